@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -10,108 +11,82 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/uuid"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/agent"
-	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
 
-// agentImplementations starts two agents, and returns a client for each of the two APIs. Each has its own lock, because package
-// lock acquires in one write only if no other client has changed the lock.
-func (s *testbed) agentImplementations(ctx context.Context, namespace string) ([]implementation, error) {
+// agents builds the plugin, and returns its HTTP agent on a Unix socket and on a TCP port.
+func (s *testbed) agents(ctx context.Context) (all []implementation, err error) {
 	plugin := filepath.Join(s.Dir(), "kubectl-distlock")
-	if err := s.build(ctx, "./cmd/kubectl-distlock", plugin); err != nil {
-		return nil, err
-	}
-	ports, err := cluster.FreePorts(ctx, 1)
-	if err != nil {
-		return nil, err
-	}
-	secret, port := string(uuid.NewUUID()), strconv.Itoa(ports[0])
-	var implementations []implementation
-	for _, a := range []struct{ name, label, flag, value, address string }{
-		{"socket", "Acquire and release through the agent, over a Unix socket", "--socket", "socket", filepath.Join(s.Dir(), "agent-socket", "socket")},
-		{"port", "Acquire and release through the agent, over 127.0.0.1", "--port", port, net.JoinHostPort("127.0.0.1", port)},
-	} {
-		folder := filepath.Join(s.Dir(), "agent-"+a.name)
-		if err := os.MkdirAll(folder, 0o755); err != nil {
-			return nil, err
-		}
-		cmd := exec.Command(plugin, "agent", a.flag, a.value, "--kubeconfig", s.Kubeconfig(), "--namespace", namespace) //nolint:noctx // package process ends it
-		cmd.Env = append(os.Environ(), agent.SecretEnv+"="+secret)
-		if err := s.startServer(ctx, cmd, folder, a.address); err != nil {
-			return nil, fmt.Errorf("starting the agent with %s: %w", a.flag, err)
-		}
-		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "agent-" + a.name}}
-		if err := s.Client().Create(ctx, l); err != nil {
-			return nil, err
-		}
-		implementations = append(implementations, implementation{"agent-" + a.name, a.label, s, 1, func(context.Context, string, string) (contender, error) {
-			return newAgentContender(a.address, secret, l.Name), nil
+	for _, network := range []string{"unix", "tcp"} {
+		all = append(all, implementation{name: "agent-" + network, on: s, connect: func(ctx context.Context, namespace string) (locker, error) {
+			return s.startAgent(ctx, plugin, network, namespace)
 		}})
 	}
-	return implementations, nil
+	return all, s.build(ctx, "./cmd/kubectl-distlock", plugin)
 }
 
-// agentContender uses the HTTP agent, as a program in another language would.
-type agentContender struct {
-	client       http.Client
-	secret, lock string
-	id           string        // of the hold
-	answer       io.ReadCloser // lasts as long as the hold
-}
-
-func newAgentContender(address, secret, lock string) *agentContender {
+// startAgent starts an agent that stops with the testbed, and returns its client.
+func (s *testbed) startAgent(ctx context.Context, plugin, network, namespace string) (_ locker, err error) {
+	address := filepath.Join(s.Dir(), "socket")
+	listen := "--socket=socket" // relative, because the length of a socket's path is limited
+	if network == "tcp" {
+		if address, err = freeAddress(ctx); err != nil {
+			return locker{}, err
+		}
+		listen = "--port=" + portOf(address)
+	}
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, networkOf(address), address)
+		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	return &agentContender{client: http.Client{Transport: &http.Transport{DialContext: dial}}, secret: secret, lock: lock}
+	c := &agentClient{Client: http.Client{Transport: &http.Transport{DialContext: dial}}, secret: string(uuid.NewUUID())}
+	cmd := exec.Command(plugin, "agent", listen, "--kubeconfig", s.Kubeconfig(), "--namespace", namespace) //nolint:noctx // package process ends it
+	cmd.Dir, cmd.Env = s.Dir(), append(os.Environ(), agent.SecretEnv+"="+c.secret)
+	return locker{c.lock, closeNothing}, s.startServer(ctx, "agent-"+network, cmd, network, address)
 }
 
-func (t *agentContender) acquire(ctx context.Context) (err error) {
-	if t.answer, err = t.ask(ctx, http.MethodPost, "/v1/locks/"+t.lock, http.StatusOK); err != nil {
-		return err
-	}
-	var jobBacklog struct{ ID string }
-	err = json.NewDecoder(t.answer).Decode(&jobBacklog)
-	t.id = jobBacklog.ID
-	return err
+// agentClient uses the HTTP agent, as a program in another language would.
+type agentClient struct {
+	http.Client
+	secret string
 }
 
-func (t *agentContender) release(ctx context.Context) error {
-	done, err := t.ask(ctx, http.MethodDelete, "/v1/holds/"+t.id, http.StatusNoContent)
+func (c *agentClient) lock(ctx context.Context, name string) (releaser, error) {
+	stream, err := c.request(ctx, http.MethodPost, "/v1/locks/"+name, http.StatusOK) // lasts as long as the hold
 	if err != nil {
-		return err
+		return nil, err
 	}
-	_, err = io.Copy(io.Discard, t.answer) // it ends now, and the next request can use its connection
-	_, _ = done.Close(), t.answer.Close()
-	return err
+	var hold struct{ ID string }
+	if err := json.NewDecoder(stream).Decode(&hold); err != nil {
+		return nil, errors.Join(err, stream.Close())
+	}
+	return releaseFunc(func(ctx context.Context) error {
+		response, err := c.request(ctx, http.MethodDelete, "/v1/holds/"+hold.ID, http.StatusNoContent)
+		if err != nil {
+			return errors.Join(err, stream.Close())
+		}
+		_, err = io.Copy(io.Discard, stream) // it ends now, and the next request can use its connection
+		return errors.Join(err, response.Close(), stream.Close())
+	}), nil
 }
 
-func (t *agentContender) stop(context.Context) error {
-	t.client.CloseIdleConnections()
-	return nil
-}
-
-// ask sends a request, and checks the response's status.
-func (t *agentContender) ask(ctx context.Context, method, path string, status int) (io.ReadCloser, error) {
+// request sends a request, checks the response's status, and returns its body.
+func (c *agentClient) request(ctx context.Context, method, path string, status int) (io.ReadCloser, error) {
 	request, err := http.NewRequestWithContext(ctx, method, "http://localhost"+path, http.NoBody)
 	if err != nil {
 		return nil, err
 	}
-	request.Header.Set("Authorization", "Bearer "+t.secret)
-	answer, err := t.client.Do(request)
+	request.Header.Set("Authorization", "Bearer "+c.secret)
+	response, err := c.Do(request)
 	if err != nil {
 		return nil, err
 	}
-	if answer.StatusCode != status {
-		defer func() { _ = answer.Body.Close() }()
-		text, _ := io.ReadAll(answer.Body)
-		return nil, fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, text)
+	if response.StatusCode != status {
+		defer func() { _ = response.Body.Close() }()
+		text, _ := io.ReadAll(response.Body)
+		return nil, fmt.Errorf("%s %s: %s: %s", method, path, response.Status, text)
 	}
-	return answer.Body, nil
+	return response.Body, nil
 }

@@ -2,74 +2,105 @@ package main
 
 import (
 	"fmt"
+	"math"
+	"slices"
+	"strings"
 )
 
-// bound is a limit for a set of figures. Durations are compared as multiples of a Lease update.
-type bound struct {
-	label  string
-	most   float64
-	least  float64
-	within []string // names of the figures
-}
-
-// tolerance is the tolerated ratio, which allows for the variation between runs.
+// tolerance is the tolerated ratio to the baseline, which allows for the variation between runs.
 const tolerance = 1.1
 
-var bounds = []bound{
-	{"goal: API server CPU time of a gated Job to one without a lock, with 1, 100 and 1000 waiting", 1.2, 0, []string{"queued-cpu-1", "queued-cpu-100", "queued-cpu-1000"}},
-	{"goal: CPU time that admission adds to unrelated Jobs and pods, %", 5, 0, []string{"gate-percent-other-job", "gate-percent-other-pod"}},
-	{"goal: the same outside the scope, %", 2, 0, []string{"gate-percent-other-job-out-of-scope", "gate-percent-other-pod-out-of-scope"}},
-	{"unrelated Job with 30000 annotations, to a cluster without DistLock", 2, 0, []string{"many-annotations-to-bare"}},
-	{"controller's peak memory with 400 large, unrelated CronJobs, MiB", 150, 0, []string{"large-cronjobs-memory"}},
-	{"controller's peak memory with 50000 waiting Jobs, MiB: as they come, after a start", 512, 0, []string{"namespaces-memory", "namespaces-memory-restart"}},
-	{"next Job with 50000 waiting to 100", 2, 0, []string{"namespaces-handover-to-few"}},
-	{"acquire and release, to the baseline", tolerance, 0, []string{"acquire-to-baseline", "release-to-baseline"}},
-	{"handover and its write, to the baseline", tolerance, 0, []string{"handover-lock-to-baseline", "write-to-baseline"}},
-	{"Job start, handover from Complete, to the baseline", tolerance, 0, []string{"free-lock-to-baseline", "next-from-complete-to-baseline"}},
-	{"first use of a key, to the baseline", tolerance, 0, []string{"key-first-to-baseline"}},
-	{"first use of a key, to an existing key", 3, 0, []string{"key-first-to-existing"}},
-	{"hot and drain rates, to the baseline", 0, 0.9, []string{"hot-lock-to-baseline", "drain-100-to-baseline"}},
-	{"1000 drained to 100", 0, 0.9, []string{"drain-many-to-few"}},
-	{"controller's peak memory with keys used once each, MiB", 200, 0, []string{"keys-peak-memory"}},
-	{"connections of a process that holds 100 locks and waits for 100", 2, 0, []string{"many-connections"}},
-	{"next Job with 5000 waiting to 50, from Complete and from the pod", 1.5, 0, []string{"next-from-complete-many-to-few", "next-from-pod-many-to-few"}},
-	{
-		"controller's peak memory with 1000 locks and 5000 Jobs, MiB: as they come, after a start; with 20000 others", 100, 0,
-		[]string{"peak-memory-own", "peak-memory-own-restart", "peak-memory-foreign", "peak-memory-foreign-restart"},
-	},
-	{"writes in an idle minute, small and large cluster", 0, 0, []string{"idle-writes-small", "idle-writes-large"}},
+// bound is a limit for a set of figures.
+type bound struct {
+	label   string
+	limit   limit
+	figures []float64
 }
 
-// bounded returns a table of the bounds and whether each was met.
-func (r report) bounded() table {
-	measured := r.values()
-	t := table{name: "bounds", head: []string{"", "measured", "bound", ""}}
-	for _, b := range bounds {
-		if row, ok := b.row(measured); ok {
-			t.rows = append(t.rows, row)
+// limit is an upper or lower limit, which a figure may equal.
+type limit struct {
+	text   string
+	allows func(float64) bool
+}
+
+func atMost(most float64) limit {
+	return limit{fmt.Sprint("at most ", most), func(v float64) bool { return v <= most }}
+}
+
+func atLeast(least float64) limit {
+	return limit{fmt.Sprint("at least ", least), func(v float64) bool { return v >= least }}
+}
+
+// bounds returns the goals and the regression bounds.
+func (r *results) bounds() []bound {
+	medians := func(names ...string) (all []float64) {
+		for _, name := range names {
+			all = append(all, r.median(name))
+		}
+		return all
+	}
+	return []bound{
+		{
+			"goal: API server CPU time of a gated Job to one without a lock, with 1, 100 and 1000 waiting", atMost(1.2),
+			[]float64{r.relativeCPU(1, ""), r.relativeCPU(100, ""), r.relativeCPU(1000, "")},
+		},
+		{"goal: CPU time that admission adds to unrelated Jobs and pods, %", atMost(5), []float64{r.addedPercent("other-job", ""), r.addedPercent("other-pod", "")}},
+		{"goal: the same outside the scope, %", atMost(2), []float64{r.addedPercent("other-job", outOfScope.suffix), r.addedPercent("other-pod", outOfScope.suffix)}},
+		{"unrelated Job with 30000 annotations, to a cluster without DistLock", atMost(2), []float64{r.ratio("annotations-cpu", "annotations-cpu-bare")}},
+		{"controller's peak memory with 400 large, unrelated CronJobs, MiB", atMost(150), medians("large-memory")},
+		{"controller's peak memory with 50000 waiting Jobs, MiB: as they come, after a start", atMost(512), medians("namespaces-memory", "namespaces-restart-memory")},
+		{"next Job with 50000 waiting to 100", atMost(2), []float64{r.ratio("namespaces-from-complete", "one-namespace-from-complete")}},
+		{"acquire and release, to the baseline", atMost(tolerance), []float64{r.toBaseline("acquire"), r.toBaseline("release")}},
+		{
+			"handover and its write, to the baseline", atMost(tolerance),
+			[]float64{r.inUpdatesToBaseline("handover-lock", "handover-lock"), r.inUpdatesToBaseline("crowded-release", "crowded")},
+		},
+		{
+			"Job start, handover from Complete, to the baseline", atMost(tolerance),
+			[]float64{r.inUpdatesToBaseline("job-start", "job"), r.inUpdatesToBaseline("job-from-complete", "job")},
+		},
+		{"first use of a key, to the baseline", atMost(tolerance), []float64{r.inUpdatesToBaseline("key-new", "key")}},
+		{"first use of a key, to an existing key", atMost(3), []float64{r.ratio("key-new", "key-existing")}},
+		{"hot and drain rates, to the baseline", atLeast(0.9), []float64{r.toBaseline("hot-0s-lock"), r.toBaseline("drain-100")}},
+		{"1000 drained to 100", atLeast(0.9), []float64{r.ratio("drain-1000", "drain-100")}},
+		{"controller's peak memory with keys used once each, MiB", atMost(200), medians("keys-memory")},
+		{"connections of a process that holds 100 locks and waits for 100", atMost(2), medians("many-connections")},
+		{
+			"next Job with 5000 waiting to 50, from Complete and from the pod", atMost(1.5),
+			[]float64{r.ratio("waiting-many-from-complete", "waiting-few-from-complete"), r.ratio("waiting-many-from-pod", "waiting-few-from-pod")},
+		},
+		{
+			"controller's peak memory with 1000 locks and 5000 Jobs, MiB: as they come, after a start; with 20000 others", atMost(100),
+			medians("size-memory", "size-restart-memory", "unrelated-memory", "unrelated-restart-memory"),
+		},
+		{"writes in an idle minute, small and large cluster", atMost(0), medians("small-idle-writes", "size-idle-writes")},
+	}
+}
+
+// toBaseline divides a series' median by the baseline's.
+func (r *results) toBaseline(name string) float64 { return r.ratio(name, name+baseline.suffix) }
+
+// inUpdatesToBaseline is toBaseline for a duration in multiples of the Lease updates that were sampled with it, as
+// REFERENCE-reference. That cancels differences between the two control planes and their load.
+func (r *results) inUpdatesToBaseline(name, reference string) float64 {
+	return r.toBaseline(name) / r.toBaseline(reference+"-reference")
+}
+
+// boundsTable shows each bound that was measured, and whether it was kept.
+func (r *results) boundsTable() table {
+	t := table{name: "bounds", head: []string{"Bound", "Measured", "Limit", "Result"}}
+	for _, b := range r.bounds() {
+		var measured []string
+		result := "kept"
+		for _, v := range slices.DeleteFunc(b.figures, math.IsNaN) {
+			measured = append(measured, number(v, 2))
+			if !b.limit.allows(v) {
+				result = "**not kept**"
+			}
+		}
+		if len(measured) > 0 {
+			t.add(b.label, strings.Join(measured, " / "), b.limit.text, result)
 		}
 	}
 	return t
-}
-
-// row returns the row of a bound; ok is false if nothing was measured.
-func (b bound) row(measured map[string]float64) (row []string, ok bool) {
-	all, kept := "", "kept"
-	for _, name := range b.within {
-		v, there := measured[name]
-		if !there {
-			continue
-		}
-		if all != "" {
-			all += " / "
-		}
-		if all += number(v); b.least > 0 && v < b.least || b.least == 0 && v > b.most {
-			kept = "**not kept**"
-		}
-	}
-	limit := fmt.Sprint("at most ", b.most)
-	if b.least > 0 {
-		limit = fmt.Sprint("at least ", b.least)
-	}
-	return []string{b.label, all, limit, kept}, all != ""
 }

@@ -4,183 +4,227 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"net"
+	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/transport"
-	"sigs.k8s.io/controller-runtime/pkg/client"
+	"golang.org/x/sync/errgroup"
+	"k8s.io/client-go/rest"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/lock"
 )
 
 const (
-	// manyHolders processes hold manyHeld locks with a long lease. With the default lease, the renewals would saturate two
+	// fewHolders processes hold fewHeld locks with defaultLease, or manyHeld in sessions.
+	fewHolders, fewHeld = 10, 1000
+	defaultLease        = 15 * time.Second
+	// manyHolders processes hold manyHeld locks with longLease. With the default lease, the renewals would saturate two
 	// CPUs.
-	manyHeld, manyHolders = 10000, 100
+	manyHolders, manyHeld = 100, 10000
 	longLease             = 5 * time.Minute
-	// fewHolders processes hold locks with defaultLease.
-	fewHolders   = 10
-	defaultLease = 15 * time.Second
-	// holdingAgent is the holders' user agent.
-	holdingAgent = "bench-holders"
+	// sessionsLock is the parent lock of the sessions.
+	sessionsLock = "sessions"
 )
 
-// holderGroup is a set of processes that hold locks, and one that acquires and releases another lock.
-type holderGroup struct {
-	*testbed
-	namespace   string
-	holders     []*lock.Client
-	lease       time.Duration
-	held        int
-	probeClient *lock.Client
-}
+// heldCounts are the numbers of held locks at which the latency of another lock is measured.
+var heldCounts = []int{1, 10, 100, 1000, manyHeld}
 
-// newHolderGroup returns a holderGroup. The holders' requests pass through an optional wrapper.
-func newHolderGroup(ctx context.Context, s *testbed, holders int, lease time.Duration, through transport.WrapperFunc, options ...lock.ClientOption) (*holderGroup, error) {
-	c := &holderGroup{testbed: s, lease: lease}
-	var err error
-	if c.namespace, err = s.newNamespace(ctx, "crowd"); err != nil {
-		return nil, err
-	}
-	join := func(agent string, through transport.WrapperFunc, options ...lock.ClientOption) (*lock.Client, error) {
-		config := s.Config()
-		config.UserAgent = agent + "/1"
-		config.Wrap(through)
-		return lock.NewClient(config, append(options, lock.Namespace(c.namespace))...)
-	}
-	for range holders {
-		h, err := join(holdingAgent, through, options...)
-		if err != nil {
-			return nil, err
-		}
-		c.holders = append(c.holders, h)
-	}
-	if c.probeClient, err = join(lockAgent, nil); err != nil {
-		return nil, err
-	}
-	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: lockName}}
-	return c, s.Client().Create(ctx, l)
-}
-
-// hold acquires the given number of locks, evenly across the processes.
-func (c *holderGroup) hold(ctx context.Context, locks int) error {
-	began, first := time.Now(), c.held
-	err := c.createAll(ctx, "locks", locks-first, func(i int) client.Object {
-		return &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: numberedLock(first + i)}}
-	})
+// measureLocks measures the latency of one lock, by the number of other locks that are held.
+func measureLocks(ctx context.Context, s *testbed) error {
+	h, err := newHolders(ctx, s, manyHolders, longLease)
 	if err != nil {
 		return err
 	}
-	var all sync.WaitGroup
-	errs := make([]error, len(c.holders))
-	for p, holder := range c.holders {
-		all.Go(func() {
-			for i := first; i < locks && errs[p] == nil; i++ {
-				if i%len(c.holders) == p {
-					_, errs[p] = holder.Acquire(ctx, numberedLock(i), lock.Lease(c.lease))
-				}
+	defer h.stop(ctx)
+	return s.distLock().contend(ctx, 1, func(ctx context.Context, c *contest) error {
+		for _, held := range heldCounts {
+			name := fmt.Sprint("locks-", held)
+			if err := h.hold(ctx, held); err != nil {
+				return err
 			}
+			if err := s.sample(ctx, name, s.n, c.uses(name)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// measureHolders counts the writes that renew holds individually.
+func measureHolders(ctx context.Context, s *testbed) error {
+	h, err := newHolders(ctx, s, fewHolders, defaultLease)
+	if err != nil {
+		return err
+	}
+	defer h.stop(ctx)
+	return h.countRenewals(ctx, "holders", fewHeld, defaultLease)
+}
+
+// measureSessions counts the writes that renew holds in sessions, and measures how long their locks outlast a crash.
+func measureSessions(ctx context.Context, s *testbed) error {
+	h, err := newHolders(ctx, s, fewHolders, defaultLease, lock.Sessions(sessionsLock))
+	if err != nil {
+		return err
+	}
+	defer h.stop(ctx)
+	if err := h.countRenewals(ctx, "sessions", manyHeld, 4*defaultLease); err != nil {
+		return err
+	}
+	successor, err := s.distLock().connect(ctx, h.namespace)
+	if err != nil {
+		return err
+	}
+	var waiters []sampler
+	for i := range fewHolders { // one lock of each process
+		waiters = append(waiters, func(ctx context.Context) error { return successor.use(ctx, numberedLock(i)) })
+	}
+	h.crashed.Store(true)
+	err = s.timed("sessions-free", concurrently(waiters, 1))(ctx)
+	return errors.Join(err, successor.close(ctx))
+}
+
+// holders is a set of processes that hold the numbered locks of a new namespace.
+type holders struct {
+	*testbed
+	namespace string
+	clients   []*lock.Client
+	lease     time.Duration
+	held      int
+	lost      atomic.Bool // whether any hold has ended
+	crashed   atomic.Bool // drops all further requests
+}
+
+func newHolders(ctx context.Context, s *testbed, processes int, lease time.Duration, options ...lock.ClientOption) (_ *holders, err error) {
+	h := &holders{testbed: s, lease: lease, clients: make([]*lock.Client, processes)}
+	if h.namespace, err = s.newNamespace(ctx); err != nil {
+		return nil, err
+	}
+	for i := range h.clients {
+		config := s.clientConfig()
+		config.Wrap(func(next http.RoundTripper) http.RoundTripper { return crashingTransport{next, &h.crashed} })
+		if h.clients[i], err = lock.NewClient(config, append(options, lock.Namespace(h.namespace))...); err != nil {
+			return nil, err
+		}
+	}
+	return h, s.create(ctx, newParent(h.namespace, sessionsLock))
+}
+
+// hold creates and acquires locks, evenly across the processes, until the given number are held.
+func (h *holders) hold(ctx context.Context, locks int) error {
+	if err := h.createLocks(ctx, h.namespace, h.held, locks); err != nil {
+		return err
+	}
+	var group errgroup.Group
+	group.SetLimit(len(h.clients))
+	for i := h.held; i < locks; i++ {
+		group.Go(func() error {
+			hold, err := h.clients[i%len(h.clients)].Acquire(ctx, numberedLock(i), lock.Lease(h.lease))
+			if err == nil {
+				context.AfterFunc(hold.Context(), func() { h.lost.Store(true) }) //nolint:contextcheck // the context of the hold is what is observed
+			}
+			return err
 		})
 	}
-	all.Wait()
-	c.held = locks
-	_, _ = fmt.Fprintf(os.Stderr, "bench: %d locks held after %s\n", locks, time.Since(began).Round(time.Second))
-	return errors.Join(errs...)
+	h.held = locks
+	return group.Wait()
 }
 
-// pass acquires and releases another lock n times, at the given interval.
-func (c *holderGroup) pass(ctx context.Context, n int, every time.Duration) ([]time.Duration, error) {
-	var latency []time.Duration
-	for range n {
-		began := time.Now()
-		h, err := c.probeClient.Acquire(ctx, lockName)
-		if err != nil {
-			return nil, err
-		}
-		if err := h.Release(ctx); err != nil {
-			return nil, err
-		}
-		latency = append(latency, time.Since(began))
-		pause(ctx, every-time.Since(began))
+// countRenewals holds locks, and records the writes per second as NAME-writes. It first waits for a lease, because a
+// hold joins its session at its first renewal.
+func (h *holders) countRenewals(ctx context.Context, name string, locks int, during time.Duration) error {
+	if err := errors.Join(h.hold(ctx, locks), pause(ctx, h.lease)); err != nil {
+		return err
 	}
-	return latency, context.Cause(ctx)
+	if err := h.recordWrites(ctx, name, during, time.Second, program, lockAgent); err != nil || !h.lost.Load() {
+		return err
+	}
+	return errors.New("holds were lost, so the rate of writes is too low: repeat this on an idle machine")
 }
 
-// renewing returns the cost per second of the group's renewals.
-func (c *holderGroup) renewing(ctx context.Context, during time.Duration) (step, error) {
-	m, err := c.newMeter()
-	if err != nil {
-		return step{}, err
-	}
-	const passes = 50
-	latency, err := c.pass(ctx, passes, during/passes)
-	if err != nil {
-		return step{}, err
-	}
-	return m.read(c.held, time.Since(m.began).Seconds(), latency, holdingAgent)
-}
-
-// stop does not release the holds, because the control plane is stopped too.
-func (c *holderGroup) stop(ctx context.Context) {
+// stop closes the clients, without waiting for them to release their holds.
+func (h *holders) stop(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	cancel()
-	for _, h := range append(c.holders, c.probeClient) {
-		_ = h.Close(ctx)
+	for _, c := range h.clients {
+		_ = c.Close(ctx)
 	}
 }
 
-// measureLocks measures the cost of an acquisition and of all renewals, by the number of held locks.
-func measureLocks(ctx context.Context, s *testbed, n int) (growth, []measure, error) {
-	g := growth{"locks", "locks held", "acquire and release", "another's acquire and release", nil}
-	c, err := newHolderGroup(ctx, s, manyHolders, longLease, nil)
-	if err != nil {
-		return g, nil, err
-	}
-	defer c.stop(ctx)
-	n = max(n, 100) // at least a second, because CPU time has a resolution of 10 ms
-	for _, locks := range []int{1, 10, 100, 1000, manyHeld} {
-		if err := c.hold(ctx, locks); err != nil {
-			return g, nil, err
-		}
-		m, err := s.newMeter()
-		if err != nil {
-			return g, nil, err
-		}
-		latency, err := c.pass(ctx, n, 0)
-		if err != nil {
-			return g, nil, err
-		}
-		step, err := m.read(locks, float64(n), latency, lockAgent)
-		if err != nil {
-			return g, nil, err
-		}
-		g.steps = append(g.steps, step)
-	}
-	cost, err := c.renewing(ctx, longLease/3)
-	return g, cost.perSecond("long-leases", "holds with a lease of "+longLease.String()), err
+// crashingTransport drops all requests once its process has crashed.
+type crashingTransport struct {
+	next    http.RoundTripper
+	crashed *atomic.Bool
 }
 
-// measureHolders measures the cost per second of renewals, by the number of holds.
-func measureHolders(ctx context.Context, s *testbed) (growth, error) {
-	g := growth{"holders", "holders renewing", "second", "another's acquire and release", nil}
-	c, err := newHolderGroup(ctx, s, fewHolders, defaultLease, nil)
-	if err != nil {
-		return g, err
+// RoundTrip implements http.RoundTripper.
+func (t crashingTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	if t.crashed.Load() {
+		<-req.Context().Done()
+		return nil, req.Context().Err()
 	}
-	defer c.stop(ctx)
-	for _, locks := range []int{1, 10, 100, 1000} {
-		if err := c.hold(ctx, locks); err != nil {
-			return g, err
+	return t.next.RoundTrip(req)
+}
+
+const (
+	// manyLocks is how many locks a process holds. It waits for as many more.
+	manyLocks = 100
+	// settleTime is long enough for a few renewals, and for the waiters to read the lock.
+	settleTime = 15 * time.Second
+)
+
+// measureMany counts the connections of a process that holds many locks while waiting for as many more.
+func measureMany(ctx context.Context, s *testbed) error {
+	var open atomic.Int64
+	counted := implementation{name: "lock", on: s, connect: func(_ context.Context, namespace string) (locker, error) {
+		return newLocker(countConnections(s.clientConfig(), &open), namespace)
+	}}
+	return counted.contend(ctx, 1, func(ctx context.Context, c *contest) error {
+		if err := s.createLocks(ctx, c.namespace, 0, 2*manyLocks); err != nil {
+			return err
 		}
-		pause(ctx, defaultLease/6) // each hold is renewed three times during the measurement
-		cost, err := c.renewing(ctx, defaultLease)
+		other, err := s.distLock().connect(ctx, c.namespace)
 		if err != nil {
-			return g, err
+			return err
 		}
-		g.steps = append(g.steps, cost)
+		c.processes = append(c.processes, other)
+		for i := range 2 * manyLocks {
+			if _, err := c.process(i).lock(ctx, numberedLock(i)); err != nil {
+				return err
+			}
+			if i%2 == 1 { // the other process holds it
+				c.spawn(func() error { return c.process(0).use(ctx, numberedLock(i)) })
+			}
+		}
+		if err := errors.Join(s.awaitClaims(ctx, c.namespace, manyLocks), pause(ctx, settleTime)); err != nil {
+			return err
+		}
+		s.record("many-connections", float64(open.Load()))
+		return nil
+	})
+}
+
+// countConnections keeps open at the number of a client's open connections.
+func countConnections(config *rest.Config, open *atomic.Int64) *rest.Config {
+	config.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		open.Add(1)
+		return &countedConn{Conn: conn, closed: sync.OnceFunc(func() { open.Add(-1) })}, nil
 	}
-	return g, nil
+	return config
+}
+
+type countedConn struct {
+	net.Conn
+	closed func()
+}
+
+// Close implements net.Conn.
+func (c *countedConn) Close() error {
+	c.closed()
+	return c.Conn.Close()
 }

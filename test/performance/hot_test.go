@@ -9,20 +9,16 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
-// blockedTurn waits for a lock that is never released, and is slow to cancel.
-type blockedTurn struct{ contender }
-
-func (blockedTurn) acquire(ctx context.Context) error {
-	<-ctx.Done()
-	time.Sleep(time.Minute) //nolint:forbidigo // virtual time
-	return ctx.Err()
-}
-
 // A blocked lock fails the run instead of scoring zero.
-func TestContention_BlockedLockFailsBenchmark(t *testing.T) {
+func TestThroughput_BlockedLockFailsBenchmark(t *testing.T) {
+	blocked := locker{lock: func(ctx context.Context, _ string) (releaser, error) {
+		<-ctx.Done()
+		time.Sleep(time.Minute) //nolint:forbidigo // a slow cancellation, on virtual time
+		return nil, ctx.Err()
+	}}
 	virtualtime.Run(t, func(t *testing.T) {
-		c := contest{from: time.Now(), until: time.Now().Add(time.Second)}
-		if err := c.run(t.Context(), []contender{blockedTurn{}}); !errors.Is(err, errBlocked) {
+		c := throughput{from: time.Now(), until: time.Now().Add(time.Second)}
+		if err := c.run(t.Context(), []locker{blocked}); !errors.Is(err, errBlocked) {
 			t.Errorf("got %v, want %v", err, errBlocked)
 		}
 		if c.longest != time.Second {

@@ -2,155 +2,82 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
 
-const (
-	// kills is the number of times that a replica is killed.
-	kills = 50
-	// An election takes 15 seconds, so only every fifth kill waits for a leader.
-	killsPerLeader = 5
-)
+// samplesPerKill reduces the number of kills, because each is followed by an election of 15 seconds.
+const samplesPerKill = 20
 
-// gap is the time from the end of one Job's pod to the start of the next Job.
-type gap struct {
-	what string
-	took []time.Duration
-}
-
-// measureKills repeatedly kills one of two replicas just before a handover. It picks the leader if there is one, and
-// otherwise alternates.
-func measureKills(ctx context.Context, s *testbed) ([]measure, error) {
+// measureKills measures Job handovers during which the leader of two replicas is killed.
+func measureKills(ctx context.Context, s *testbed) error {
 	s.controller.Stop(grace)
-	replicas, err := s.newReplicas(ctx, 2)
+	kubeconfig, err := s.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
-	for _, r := range replicas {
-		running.Go(func() { _ = r.Supervise(ctx) }) // a failure shows in awaitReady
-	}
-	p, err := newScenario(ctx, s, s.namespace)
-	if err != nil {
-		return nil, err
-	}
-	holder, pod, err := p.start(ctx, "first")
-	if err != nil {
-		return nil, err
-	}
-	gaps := []gap{{what: "nobody was killed, and one led"}, {what: "the leader was killed"}, {what: "a replica was killed while none led"}}
-	for i := -warmUp; i < kills; i++ {
-		if err := awaitReady(ctx, replicas, i%killsPerLeader == 0); err != nil {
-			return nil, err
-		}
-		next, err := p.arrive(ctx, fmt.Sprint("next-", i+warmUp), batchv1.NonIndexedCompletion)
+	var replicas []*faults.Replica
+	for _, name := range []string{"replica-a", "replica-b"} {
+		r, err := faults.NewReplica(ctx, s.controllerPath(), kubeconfig, name, s.logPath(name))
 		if err != nil {
-			return nil, err
+			return err
 		}
-		kill, into := func() {}, &gaps[0]
-		if i >= 0 {
-			// The leader hands over within milliseconds, and a follower within a few hundred.
-			victim, later := faults.Leader(ctx, replicas), time.Duration(i/killsPerLeader)*time.Millisecond
-			if into = &gaps[1]; victim == nil {
-				victim, later, into = replicas[i%2], time.Duration(i)*10*time.Millisecond, &gaps[2]
-			}
-			kill = func() { killOnce(ctx, victim, later) }
-		}
-		took, nextPod, err := p.measureHandoverDuring(ctx, kill, pod, next)
+		replicas = append(replicas, r)
+		running.Go(func() { _ = r.Supervise(ctx) }) // awaitLeader reports a failure
+	}
+	return killLeaders(ctx, s, replicas)
+}
+
+func killLeaders(ctx context.Context, s *testbed, replicas []*faults.Replica) error {
+	q, err := newJobQueue(ctx, s, s.namespace)
+	if err != nil {
+		return err
+	}
+	if err := q.fill(ctx, 1); err != nil {
+		return err
+	}
+	if err := q.handovers("no-kills").times(ctx, warmUp); err != nil {
+		return err
+	}
+	for i := range max(s.n/samplesPerKill, 1) {
+		leader, err := awaitLeader(ctx, replicas)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		into.took = append(into.took, took)
-		if err := p.Client().Delete(ctx, holder); err != nil {
-			return nil, err
+		q.onComplete = func(ctx context.Context) error {
+			defer leader.Kill()
+			return pause(ctx, time.Duration(i%10)*time.Millisecond) // the leader's handover takes a few milliseconds
 		}
-		holder, pod = next, nextPod
-	}
-	gaps[0].took = gaps[0].took[1:] // the first Job is Indexed, so its pod does not decide when the lock is free
-	return summarize(gaps), nil
-}
-
-// newReplicas returns replicas of the controller that are not running yet.
-func (s *testbed) newReplicas(ctx context.Context, n int) ([]*faults.Replica, error) {
-	kubeconfig, err := s.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	if err != nil {
-		return nil, err
-	}
-	replicas := make([]*faults.Replica, n)
-	for i := range replicas {
-		name := fmt.Sprint("replica-", i)
-		if replicas[i], err = faults.NewReplica(ctx, s.controllerPath(), kubeconfig, name, filepath.Join(s.Dir(), "logs", name+".log")); err != nil {
-			return nil, err
-		}
-	}
-	return replicas, nil
-}
-
-// killOnce kills a replica after a delay, and returns once it has restarted.
-func killOnce(ctx context.Context, victim *faults.Replica, later time.Duration) {
-	faults.Pause(ctx, later)
-	before := victim.Ended()
-	victim.Kill()
-	for victim.Ended() == before && ctx.Err() == nil {
-		faults.Pause(ctx, 10*time.Millisecond)
-	}
-}
-
-// measureHandoverDuring ends the holder's pod while an action runs. It returns the time until the next Job started, and
-// that Job's pod.
-func (p *scenario) measureHandoverDuring(ctx context.Context, happens func(), pod *corev1.Pod, next *batchv1.Job) (time.Duration, *corev1.Pod, error) {
-	if err := p.setSucceeded(ctx, pod); err != nil {
-		return 0, nil, err
-	}
-	ended := time.Now()
-	happens()
-	resumed, err := p.versions.first(ctx, "the next Job to be resumed", jobVersion(next, isResumed))
-	if err != nil {
-		return 0, nil, err
-	}
-	nextPod, err := p.runPod(ctx, next)
-	return resumed.at.Sub(ended), nextPod, err
-}
-
-// awaitReady waits until all replicas are ready and, if led is true, one of them is the leader.
-func awaitReady(ctx context.Context, replicas []*faults.Replica, led bool) error {
-	deadline := time.Now().Add(waitTimeout)
-	for led && faults.Leader(ctx, replicas) == nil {
-		if !faults.Pause(ctx, 100*time.Millisecond) || time.Now().After(deadline) {
-			return errors.New("no replica led in time")
-		}
-	}
-	for _, r := range replicas {
-		for {
-			now, err := r.Gauges(ctx)
-			if _, looked := now["distlock_missing_policies"]; err == nil && looked {
-				break
-			}
-			if !faults.Pause(ctx, 100*time.Millisecond) || time.Now().After(deadline) {
-				return fmt.Errorf("%s was not ready in time: %w", r.Name, err)
-			}
+		if err := q.handovers("kills")(ctx); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func summarize(gaps []gap) (all []measure) {
-	for _, g := range gaps {
-		name, label := "kills-"+slugify(g.what), fmt.Sprintf("%d handovers when %s: ", len(g.took), g.what)
-		all = append(all, measure{name, label + "median", ms(median(g.took)), "ms"}, measure{name + "-longest", label + "longest", ms(quantile(g.took, 1)), "ms"})
+// awaitLeader waits until all replicas are ready and one is the leader, and returns that one.
+func awaitLeader(ctx context.Context, replicas []*faults.Replica) (leader *faults.Replica, err error) {
+	err = wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+		leader = faults.Leader(ctx, replicas)
+		return leader != nil && !slices.ContainsFunc(replicas, func(r *faults.Replica) bool {
+			gauges, _ := r.Gauges(ctx) // fails while the replica is starting
+			_, checkedPolicies := gauges["distlock_missing_policies"]
+			return !checkedPolicies
+		}), nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("waiting for ready replicas with a leader: %w", err)
 	}
-	return all
+	return leader, nil
 }

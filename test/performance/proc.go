@@ -1,9 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"runtime"
+	"strings"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -18,14 +22,17 @@ const (
 	idleTimeout = 20 * time.Minute
 )
 
-// peakMemory returns a process's peak resident memory in bytes.
-func peakMemory(pid int) (float64, error) {
-	p, err := procfs.NewProc(pid)
+// recordMemory records the controller's peak resident memory since its start, as NAME-memory.
+func (s *testbed) recordMemory(name string) error {
+	p, err := procfs.NewProc(s.controller.PID())
 	if err != nil {
-		return 0, err
+		return err
 	}
 	status, err := p.NewStatus()
-	return float64(status.VmHWM), err
+	if err == nil {
+		s.record(name+"-memory", float64(status.VmHWM)/(1<<20))
+	}
+	return err
 }
 
 // cpuTime returns a process's user and system CPU time, with a resolution of 10 ms.
@@ -38,35 +45,12 @@ func cpuTime(pid int) (time.Duration, error) {
 	return time.Duration(stat.CPUTime() * float64(time.Second)), err
 }
 
-// measuredProcesses lists the processes whose CPU time is measured.
-var measuredProcesses = [...]string{"the API server", "etcd", "the controller", "the clients"}
-
-// cpuTimes is the CPU time of each measured process.
-type cpuTimes [len(measuredProcesses)]time.Duration
-
-func (s *testbed) cpuTimes() (cpuTimes, error) {
-	var now cpuTimes
-	for i, pid := range [len(measuredProcesses)]int{s.APIServer.PID(), s.Etcd.PID(), s.controller.PID(), os.Getpid()} {
-		var err error
-		if now[i], err = cpuTime(pid); err != nil {
-			return now, err
-		}
-	}
-	return now, nil
-}
-
-func (s cpuTimes) since(before cpuTimes) cpuTimes {
-	for i := range s {
-		s[i] -= before[i]
-	}
-	return s
-}
-
-func (s cpuTimes) and(more cpuTimes) cpuTimes {
-	for i := range s {
-		s[i] += more[i]
-	}
-	return s
+// serverCPUDuring returns the API server's CPU time while f runs.
+func (s *testbed) serverCPUDuring(f func() error) (time.Duration, error) {
+	before, beforeErr := cpuTime(s.APIServer.PID())
+	err := f()
+	after, afterErr := cpuTime(s.APIServer.PID())
+	return after - before, errors.Join(beforeErr, err, afterErr)
 }
 
 // awaitIdle waits until the controller is idle.
@@ -82,7 +66,28 @@ func (s *testbed) awaitIdle(ctx context.Context) error {
 		return used <= quietCPU, err
 	})
 	if err != nil {
-		return fmt.Errorf("waiting for the controller to have nothing left to do: %w", err)
+		return fmt.Errorf("waiting for the controller to become idle: %w", err)
 	}
 	return nil
+}
+
+// describeMachine returns the hardware, software and load on which the figures depend.
+func describeMachine(with settings, loadBefore string) string {
+	return fmt.Sprintf("%d CPUs (%s), %s/%s, %s, Kubernetes %s; load average %s before and %s after; -n %d.",
+		runtime.NumCPU(), cpuModel(), runtime.GOOS, runtime.GOARCH, runtime.Version(), with.results.kubernetes, loadBefore, load(), with.n)
+}
+
+// cpuModel returns the model of the processor, or "unknown".
+func cpuModel() string {
+	content, _ := os.ReadFile("/proc/cpuinfo")
+	_, after, _ := strings.Cut(string(content), "model name\t: ")
+	model, _, _ := strings.Cut(after, "\n")
+	return cmp.Or(model, "unknown")
+}
+
+// load returns the machine's load average of the last minute, or "unknown".
+func load() string {
+	content, _ := os.ReadFile("/proc/loadavg")
+	lastMinute, _, _ := strings.Cut(string(content), " ")
+	return cmp.Or(lastMinute, "unknown")
 }

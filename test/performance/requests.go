@@ -1,118 +1,74 @@
 package main
 
 import (
-	"bufio"
+	"context"
 	"io"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
 )
 
 // requestLogArgs make the API server log one line per request, and nothing else.
 var requestLogArgs = []string{"--vmodule=httplog=3"}
 
-// request is one completed API request.
-type request struct {
-	agent    string // the user agent
-	received time.Time
-	verb     string
-	resource string // with its subresource
-	code     string
-}
+// quietRequests is how long the API server must receive no request to count as quiet.
+const quietRequests = 300 * time.Millisecond
 
-// kind returns a name that is the same for all requests of one kind. Failed requests are a
-// kind of their own.
-func (r request) kind() string {
-	k := r.verb + " " + r.resource
-	if !strings.HasPrefix(r.code, "2") {
-		k += " (" + r.code + ")"
+// writeLine matches the line that k8s.io/apiserver/pkg/server/httplog writes for a mutating request, with its path and
+// the program name in its user agent.
+var writeLine = regexp.MustCompile(`"HTTP" verb="(?:POST|PUT|PATCH|APPLY|DELETE)" URI="([^"?]*).* userAgent="([^"/]+)/`)
+
+// recordWrites counts the writes of some user agents for a while, and records them per unit of time as NAME-writes.
+func (s *testbed) recordWrites(ctx context.Context, name string, during, per time.Duration, agents ...string) error {
+	writes, err := s.writesDuring(func() error { return pause(ctx, during) }, agents...)
+	if err == nil {
+		s.record(name+"-writes", float64(writes)*per.Seconds()/during.Seconds())
 	}
-	return k
+	return err
 }
 
-// allRequests returns all requests of the given user agents so far.
-func (s *testbed) allRequests(agents ...string) ([]request, error) {
+// writesDuring counts the writes of some user agents that complete while f runs.
+func (s *testbed) writesDuring(f func() error, agents ...string) (int, error) {
 	log, err := os.Open(s.APIServer.LogFile)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
 	defer func() { _ = log.Close() }()
-	return parseRequests(log, agents...)
-}
-
-// requestsSince counts the requests of the controller, and of the programs that use package
-// lock, from a given time on.
-func (s *testbed) requestsSince(began time.Time) (map[string]int, error) {
-	all, err := s.allRequests(program, lockAgent)
-	return countSince(all, began), err
-}
-
-// countSince counts requests by program and kind, apart from watches and the leader's
-// lease.
-func countSince(all []request, began time.Time) map[string]int {
-	counts := map[string]int{}
-	for _, r := range all {
-		if r.received.Before(began) || r.verb == "WATCH" || r.resource == "leases" {
-			continue
-		}
-		who := "clients"
-		if r.agent == program {
-			who = "controller"
-		}
-		counts[who+" "+r.kind()]++
+	if _, err := log.Seek(0, io.SeekEnd); err != nil {
+		return 0, err
 	}
-	return counts
+	if err := f(); err != nil {
+		return 0, err
+	}
+	return countWrites(log, agents...)
 }
 
-// requestLine matches a line that k8s.io/apiserver/pkg/server/httplog writes.
-var requestLine = regexp.MustCompile(`^I(\d{4} \d\d:\d\d:\d\d\.\d{6}) .*\] "HTTP" verb="([A-Z]+)" URI="([^"?]*).* latency="([^"]+)".* userAgent="([^"/]+)/.* resp=(\d+)`)
-
-// parseRequests returns the requests of some programs from an API server's log.
-func parseRequests(log io.Reader, agents ...string) ([]request, error) {
-	var all []request
-	lines := bufio.NewScanner(log)
-	lines.Buffer(nil, 1<<20)
-	for lines.Scan() {
-		m := requestLine.FindStringSubmatch(lines.Text())
-		if len(m) == 0 || !slices.Contains(agents, m[5]) {
-			continue
+// countWrites counts the mutating requests of some user agents in an API server's log. It includes those that failed,
+// and excludes those for leader election.
+func countWrites(log io.Reader, agents ...string) (n int, err error) {
+	text, err := io.ReadAll(log)
+	for _, m := range writeLine.FindAllStringSubmatch(string(text), -1) {
+		if path, agent := m[1], m[2]; slices.Contains(agents, agent) && !strings.HasPrefix(path, "/apis/coordination.k8s.io/") {
+			n++
 		}
-		answered, err := time.ParseInLocation("0102 15:04:05.000000", m[1], time.Local)
+	}
+	return n, err
+}
+
+// awaitQuiet waits for a pause in the API server's request log.
+func (s *testbed) awaitQuiet(ctx context.Context) error {
+	var size int64
+	return wait.PollUntilContextTimeout(ctx, quietRequests, idleTimeout, true, func(context.Context) (bool, error) {
+		log, err := os.Stat(s.APIServer.LogFile)
 		if err != nil {
-			return nil, err
+			return false, err
 		}
-		latency, err := time.ParseDuration(m[4])
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, request{
-			received: answered.AddDate(time.Now().Year(), 0, 0).Add(-latency),
-			agent:    m[5], verb: m[2], resource: resourceOf(m[3]), code: m[6],
-		})
-	}
-	return all, lines.Err()
-}
-
-// resourceOf returns the resource, and its subresource, from a path such as
-// /apis/GROUP/VERSION/namespaces/NAMESPACE/RESOURCE/NAME/SUBRESOURCE.
-func resourceOf(path string) string {
-	parts := strings.Split(strings.Trim(path, "/"), "/")
-	switch parts[0] {
-	case "api":
-		parts = parts[min(2, len(parts)):]
-	case "apis":
-		parts = parts[min(3, len(parts)):]
-	}
-	if len(parts) > 2 && parts[0] == "namespaces" {
-		parts = parts[2:]
-	}
-	switch {
-	case len(parts) == 0:
-		return strings.Trim(path, "/")
-	case len(parts) > 2:
-		return parts[0] + "/" + parts[2]
-	}
-	return parts[0]
+		quiet := log.Size() == size
+		size = log.Size()
+		return quiet, nil
+	})
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,96 +15,90 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
-	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
 // peerServer is a peer with its own server. Like etcd, each server logs every write to a file.
 type peerServer struct {
-	name, label string
-	command     func(folder string, port int, fsync bool) (*exec.Cmd, error)
-	join        func(address, name string) (contender, error)
+	name    string
+	command func(dir, port string, fsync bool) (*exec.Cmd, error)
+	connect func(address, namespace string) (locker, error)
 }
 
-// externalPeers lists the peers that need their own servers, which hack/rivals.sh installs.
-var externalPeers = []peerServer{
-	{"redis", "Redis with redsync", redisServer, newRedisContender},
-	{"zookeeper", "ZooKeeper with go-zookeeper", zooKeeperServer, newZooKeeperContender},
+// peerServers lists the peers that need their own servers, which hack/rivals.sh installs.
+var peerServers = []peerServer{
+	{"redis", redisServer, connectRedis},
+	{"zookeeper", zooKeeperServer, connectZooKeeper},
 }
 
 // errNotInstalled means that a program is neither installed nor unpacked.
-var errNotInstalled = errors.New("not here")
+var errNotInstalled = errors.New("not installed")
 
-// startServers starts the available peer servers. They end with the control plane.
-func (s *testbed) startServers(ctx context.Context) error {
-	s.servers = map[string]string{}
-	ports, err := cluster.FreePorts(ctx, len(externalPeers))
-	if err != nil {
-		return err
-	}
-	for i, o := range externalPeers {
-		folder := filepath.Join(s.Dir(), o.name)
-		if err := os.MkdirAll(folder, 0o755); err != nil {
-			return err
-		}
-		cmd, err := o.command(folder, ports[i], s.fsync)
-		if errors.Is(err, errNotInstalled) {
-			continue
-		}
+// startPeerServers returns the peers whose servers could be started. The servers stop with the testbed.
+func (s *testbed) startPeerServers(ctx context.Context) (started []implementation) {
+	for _, p := range peerServers {
+		address, err := s.startPeerServer(ctx, p)
 		if err != nil {
-			return fmt.Errorf("starting %s: %w", o.label, err)
-		}
-		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[i]))
-		if err := s.startServer(ctx, cmd, folder, address); err != nil { // the remaining peers can still be measured
-			_, _ = fmt.Fprintf(os.Stderr, "bench: %s did not start: %v\n", o.label, err)
+			progressf("skipping %s: %v", p.name, err)
 			continue
 		}
-		s.servers[o.name] = address
+		started = append(started, implementation{name: p.name, on: s, connect: func(_ context.Context, namespace string) (locker, error) {
+			return p.connect(address, namespace)
+		}})
 	}
-	return nil
+	return started
+}
+
+func (s *testbed) startPeerServer(ctx context.Context, p peerServer) (address string, err error) {
+	dir := filepath.Join(s.Dir(), p.name)
+	address, err = freeAddress(ctx)
+	if err := errors.Join(err, os.MkdirAll(dir, 0o755)); err != nil {
+		return "", err
+	}
+	cmd, err := p.command(dir, portOf(address), s.fsync)
+	if err != nil {
+		return "", err
+	}
+	cmd.Dir = dir
+	return address, s.startServer(ctx, p.name, cmd, "tcp", address)
 }
 
 // startServer starts a server, and returns when it accepts connections.
-func (s *testbed) startServer(ctx context.Context, cmd *exec.Cmd, folder, address string) error {
-	log, err := os.Create(filepath.Join(folder, "log"))
-	if err != nil {
+func (s *testbed) startServer(ctx context.Context, name string, cmd *exec.Cmd, network, address string) error {
+	if _, err := s.start(name, cmd); err != nil {
 		return err
 	}
-	defer func() { _ = log.Close() }()
-	cmd.Dir, cmd.Stdout, cmd.Stderr = folder, log, log
-	p, err := process.Start(cmd)
-	if err != nil {
-		return err
-	}
-	s.processes = append(s.processes, p)
-	err = wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, networkOf(address), address)
+	err := wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
 		if err != nil {
 			return false, nil //nolint:nilerr // not yet
 		}
 		return true, conn.Close()
 	})
 	if err != nil {
-		return fmt.Errorf("%w; its log is %s", err, log.Name())
+		return fmt.Errorf("%w; its log is %s", err, s.logPath(name))
 	}
 	return nil
 }
 
-// networkOf is the network of an address: a path is that of a Unix socket.
-func networkOf(address string) string {
-	if filepath.IsAbs(address) {
-		return "unix"
+// freeAddress returns an unused port on loopback, with its host.
+func freeAddress(ctx context.Context) (string, error) {
+	ports, err := cluster.FreePorts(ctx, 1)
+	if err != nil {
+		return "", err
 	}
-	return "tcp"
+	return fmt.Sprint("127.0.0.1:", ports[0]), nil
 }
 
-func redisServer(_ string, port int, fsync bool) (*exec.Cmd, error) {
+func portOf(address string) string { return strings.TrimPrefix(address, "127.0.0.1:") }
+
+func redisServer(_, port string, fsync bool) (*exec.Cmd, error) {
 	const program, libraries = "usr/bin/redis-server", "usr/lib/*-linux-gnu"
 	root, err := rootOf(program)
 	if err != nil {
 		return nil, err
 	}
 	cmd := exec.Command(filepath.Join(root, program), //nolint:noctx // package process ends it
-		"--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--save", "", "--appendonly", "yes", "--appendfsync", map[bool]string{true: "always", false: "no"}[fsync])
+		"--bind", "127.0.0.1", "--port", port, "--save", "", "--appendonly", "yes", "--appendfsync", map[bool]string{true: "always", false: "no"}[fsync])
 	found, _ := filepath.Glob(filepath.Join(root, libraries))
 	cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+strings.Join(found, ":"))
 	return cmd, nil
@@ -113,7 +106,7 @@ func redisServer(_ string, port int, fsync bool) (*exec.Cmd, error) {
 
 // zooKeeperServer returns the command of a ZooKeeper server. It needs an installed Java,
 // because Debian's doesn't run unpacked.
-func zooKeeperServer(folder string, port int, fsync bool) (*exec.Cmd, error) {
+func zooKeeperServer(folder, port string, fsync bool) (*exec.Cmd, error) {
 	const jars = "usr/share/java"
 	root, err := rootOf(jars + "/zookeeper.jar")
 	if err != nil {
@@ -130,7 +123,7 @@ func zooKeeperServer(folder string, port int, fsync bool) (*exec.Cmd, error) {
 		}
 	}
 	config := filepath.Join(folder, "zoo.cfg")
-	text := fmt.Sprintf("dataDir=%s\nclientPortAddress=127.0.0.1\nclientPort=%d\nadmin.enableServer=false\n", filepath.Join(folder, "data"), port)
+	text := fmt.Sprintf("dataDir=%s\nclientPortAddress=127.0.0.1\nclientPort=%s\nadmin.enableServer=false\n", filepath.Join(folder, "data"), port)
 	return exec.Command(java, "-Dzookeeper.forceSync="+map[bool]string{true: "yes", false: "no"}[fsync], "-cp", strings.Join(classes, ":"), //nolint:noctx // package process ends it
 		"org.apache.zookeeper.server.quorum.QuorumPeerMain", config), os.WriteFile(config, []byte(text), 0o644)
 }

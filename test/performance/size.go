@@ -2,74 +2,114 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/lock"
 )
 
-// In this cluster, each lock has one running Job with a pod, and the other Jobs wait.
+// In these clusters, each lock that Jobs request has one running Job, and the other Jobs wait.
 const (
-	sizeLocks     = 1000
-	sizeJobs      = 5000
-	unrelatedJobs = 20000
-	unrelatedPods = 20000
+	idleLocks, idleJobs   = 20, 100
+	sizeLocks, sizeJobs   = 1000, 5000
+	scaleLocks, scaleJobs = 10000, 20000
+	// scaleHeld of the scaleLocks are held by applications, and as many by Jobs.
+	scaleHeld = 1000
+	// unrelatedObjects is the number of Jobs without a lock, and of pods.
+	unrelatedObjects = 20000
+	// idleFor is how long the writes of an idle controller are counted.
+	idleFor = time.Minute
 )
 
-// measureSize measures the controller's peak memory while objects arrive and after a restart, with and without
-// unrelated objects. It also measures its idle cost.
-func measureSize(ctx context.Context, s *testbed) ([]measure, error) {
-	p := &peaks{testbed: s}
-	for _, stage := range []struct {
-		name, label string
-		reach       func(context.Context) error
-	}{
-		{"own", fmt.Sprintf("while %d locks and %d Jobs arrive", sizeLocks, sizeJobs), func(ctx context.Context) error { return s.createGated(ctx, sizeLocks, sizeJobs) }},
-		{"own-restart", "after a restart with them", s.restartController},
-		{"foreign", fmt.Sprintf("while %d unrelated Jobs and %d pods arrive", unrelatedJobs, unrelatedPods), s.createUnrelated},
-		{"foreign-restart", "after a restart with all of them", s.restartController},
-	} {
-		if err := stage.reach(ctx); err != nil {
-			return nil, err
-		}
-		if _, err := p.note(ctx, stage.name, stage.label); err != nil {
-			return nil, err
-		}
-	}
-	idle, err := s.measureIdle(ctx, "large")
-	return append(p.all, idle...), err
+// stage is a change to a cluster, after which the controller's memory is measured. Without a change, the controller is
+// restarted.
+type stage struct {
+	name   string
+	change func() error
 }
 
-// createGated creates locks and Jobs. It returns when the first Job of each lock has been
-// resumed, and the others are suspended.
-func (s *testbed) createGated(ctx context.Context, locks, jobs int) error {
-	err := s.createAll(ctx, "locks", locks, func(i int) client.Object {
-		return &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: numberedLock(i)}}
-	})
+// recordStages records the controller's peak memory once it is idle after each stage, as STAGE-memory.
+func (s *testbed) recordStages(ctx context.Context, stages ...stage) error {
+	for _, st := range stages {
+		if st.change == nil {
+			st.change = func() error { return s.restartController(ctx, st.name) }
+		}
+		if err := errors.Join(st.change(), s.awaitIdle(ctx)); err != nil {
+			return fmt.Errorf("%s: %w", st.name, err)
+		}
+		if err := s.recordMemory(st.name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// recordStagesAndIdle is recordStages, and then counts the idle controller's writes as NAME-idle-writes.
+func (s *testbed) recordStagesAndIdle(ctx context.Context, name string, stages ...stage) error {
+	if err := s.recordStages(ctx, stages...); err != nil {
+		return err
+	}
+	return s.recordWrites(ctx, name+"-idle", idleFor, idleFor, program)
+}
+
+// populate returns a change that creates locks, and Jobs for them.
+func (s *testbed) populate(ctx context.Context, locks, jobs int) func() error {
+	return func() error {
+		return errors.Join(s.createLocks(ctx, s.namespace, 0, locks), s.createGatedJobs(ctx, jobs, locks))
+	}
+}
+
+// measureIdle counts the idle controller's writes on a small cluster.
+func measureIdle(ctx context.Context, s *testbed) error {
+	return s.recordStagesAndIdle(ctx, "small", stage{"small", s.populate(ctx, idleLocks, idleJobs)})
+}
+
+// measureSize measures the controller's peak memory while objects arrive and after a restart, without and with
+// unrelated objects.
+func measureSize(ctx context.Context, s *testbed) error {
+	return s.recordStagesAndIdle(ctx, "size",
+		stage{"size", s.populate(ctx, sizeLocks, sizeJobs)},
+		stage{name: "size-restart"},
+		stage{"unrelated", func() error { return s.createUnrelated(ctx) }},
+		stage{name: "unrelated-restart"},
+	)
+}
+
+// measureScale measures the controller's memory per lock and per Job, and its time to the first grant, on a large
+// cluster.
+func measureScale(ctx context.Context, s *testbed) error {
+	holders, err := newHolders(ctx, s, fewHolders, defaultLease, lock.Sessions(sessionsLock))
 	if err != nil {
 		return err
 	}
-	err = s.createAll(ctx, "gated Jobs", jobs, func(i int) client.Object {
-		return newJob(s.namespace, fmt.Sprintf("job-%d", i), numberedLock(i%locks), batchv1.NonIndexedCompletion)
-	})
-	if err != nil {
-		return err
-	}
-	return s.awaitSuspended(ctx)
+	defer holders.stop(ctx)
+	return s.recordStagesAndIdle(ctx, "scale",
+		stage{name: "scale-empty"},
+		stage{"scale-arriving-locks", func() error {
+			return errors.Join(holders.hold(ctx, scaleHeld), pause(ctx, defaultLease), s.createLocks(ctx, s.namespace, 0, scaleLocks-scaleHeld))
+		}},
+		stage{name: "scale-locks"},
+		stage{"scale-jobs", func() error { return s.createGatedJobs(ctx, scaleJobs, scaleHeld) }},
+		stage{name: "scale-restart"},
+	)
 }
 
-func numberedLock(i int) string { return fmt.Sprintf("lock-%d", i) }
-
+// createUnrelated creates Jobs and pods without a lock in another namespace.
 func (s *testbed) createUnrelated(ctx context.Context) error {
-	namespace, err := s.newNamespace(ctx, "foreign")
+	namespace, err := s.newNamespace(ctx)
 	if err != nil {
 		return err
 	}
-	if err := s.createAll(ctx, "foreign Jobs", unrelatedJobs, func(i int) client.Object { return jobWithoutLock(namespace, i) }); err != nil {
+	err = s.createAll(ctx, "unrelated Jobs", unrelatedObjects, func(i int) client.Object {
+		j := newJob(namespace, fmt.Sprint("unrelated-", i), "")
+		j.Spec.ManagedBy = new("example.com/nobody") // so that it gets no pods
+		return j
+	})
+	if err != nil {
 		return err
 	}
-	return s.createAll(ctx, "foreign pods", unrelatedPods, func(i int) client.Object { return podWithoutLock(namespace, i) })
+	return s.createAll(ctx, "unrelated pods", unrelatedObjects, func(i int) client.Object { return podWithoutLock(namespace, fmt.Sprint("unrelated-", i)) })
 }

@@ -3,9 +3,11 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -19,16 +21,45 @@ type table struct {
 	rows [][]string
 }
 
-// labelWidth is the width of the first column, which is aligned to the left.
-const labelWidth = 70
+// add appends a row, unless all its cells are empty.
+func (t *table) add(label string, cells ...string) {
+	if strings.Join(cells, "") != "" {
+		t.rows = append(t.rows, append([]string{label}, cells...))
+	}
+}
 
-func (r report) print(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	_, _ = fmt.Fprintln(w, r.facts())
-	for _, t := range r.tables() {
+// number formats a figure. The result is empty if the figure was not measured.
+func number(v float64, decimals int) string {
+	if math.IsNaN(v) {
+		return ""
+	}
+	return strconv.FormatFloat(v, 'f', decimals, 64)
+}
+
+// measure is a figure with its own unit.
+type measure struct {
+	label string
+	value float64
+	unit  string
+}
+
+func measureTable(name string, all []measure) table {
+	t := table{name: name, head: []string{"Measure", "Value", "Unit"}}
+	for _, m := range all {
+		if !math.IsNaN(m.value) {
+			t.add(m.label, number(m.value, 2), m.unit)
+		}
+	}
+	return t
+}
+
+func printTables(out io.Writer, machine string, tables []table) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	_, _ = fmt.Fprintln(w, machine)
+	for _, t := range tables {
 		_, _ = fmt.Fprintf(w, "\n[%s]\n", t.name)
 		for _, row := range append([][]string{t.head}, t.rows...) {
-			_, _ = fmt.Fprintf(w, "%-*s\t%s\t\n", labelWidth, row[0], strings.Join(row[1:], "\t"))
+			_, _ = fmt.Fprintln(w, strings.Join(row, "\t"))
 		}
 	}
 	return w.Flush()
@@ -37,11 +68,11 @@ func (r report) print(out io.Writer) error {
 // markdown returns the table as Markdown.
 func (t table) markdown() string {
 	var b strings.Builder
-	jobBacklog := func(cells []string) { _, _ = fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | ")) }
-	jobBacklog(t.head)
+	line := func(cells []string) { _, _ = fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | ")) }
+	line(t.head)
 	_, _ = fmt.Fprintf(&b, "|---|%s\n", strings.Repeat("--:|", len(t.head)-1))
 	for _, row := range t.rows {
-		jobBacklog(row)
+		line(row)
 	}
 	return b.String()
 }
@@ -49,38 +80,27 @@ func (t table) markdown() string {
 // documented names the tables that the docs include. The others are only printed.
 var documented = []string{"kueue", "compared", "operations", "gate", "large", "namespaces"}
 
-// document writes the tables into their places in the docs.
-func (r report) document() error {
+// document writes the machine's description and the tables into the performance page.
+func document(machine string, tables []table) error {
 	tree, err := assets.Root()
 	if err != nil {
 		return err
 	}
-	docs := filepath.Join(tree, "docs", "reference")
-	if err := replaceSectionInFile(filepath.Join(docs, "performance.md"), "machine", r.facts()+"\n"); err != nil {
-		return err
-	}
-	for _, t := range r.tables() {
-		if !slices.Contains(documented, t.name) {
-			continue
-		}
-		if err := replaceSectionInFile(filepath.Join(docs, "performance.md"), t.name, t.markdown()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// replaceSectionInFile replaces the text between a pair of markers in a file.
-func replaceSectionInFile(file, place, content string) error {
+	file := filepath.Join(tree, "docs", "reference", "performance.md")
 	before, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	after, err := replaceSection(string(before), place, content)
+	page, err := replaceSection(string(before), "machine", machine+"\n")
+	for _, t := range tables {
+		if err == nil && slices.Contains(documented, t.name) {
+			page, err = replaceSection(page, t.name, t.markdown())
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
-	return os.WriteFile(file, []byte(after), 0o644)
+	return os.WriteFile(file, []byte(page), 0o644)
 }
 
 // replaceSection replaces the text between a pair of markers.

@@ -4,7 +4,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -40,16 +39,14 @@ func TestTable_PageHasEachMarker(t *testing.T) {
 
 // Each lock has one row with the results of all phases.
 func TestTable_OneRowPerLock(t *testing.T) {
-	c := comparison{
-		uncontendedClient: []figure{{Name: "acquire", Label: "Acquire"}, {Name: "alone-redis", Label: "Redis", Ratio: 2}},
-		handovers:         []figure{{Name: "handover-redis", Label: "Redis", Median: 3 * time.Millisecond, Ratio: 4}},
-		hot:               []hot{{Label: "Redis", Rate: 100, LeaseRate: 50}, {Label: "batched", Section: 1, Rate: 700, Longest: 1500}},
-	}
+	r := resultsOf(map[string]float64{
+		"acquire": 1, "alone-redis": 0.5, "handover-redis": 3, "hot-0s-redis": 100, "hot-1ms-turns": 700, "longest-1ms-turns": 1500, "fsync-alone-etcd": 9,
+	})
 	var rows []string
-	for _, row := range c.table("").rows {
+	for _, row := range r.locksTable("", "").rows {
 		rows = append(rows, strings.Join(row, ","))
 	}
-	want := "Redis,0.0,3.0,100,, batched,,,,700,1.5"
+	want := "Redis with redsync,0.5,3.0,100,, DistLock, batched by LocalTurns(100ms),,,,700,1.5"
 	if got := strings.Join(rows, " "); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

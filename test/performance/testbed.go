@@ -7,8 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/discovery"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
@@ -26,9 +31,11 @@ const (
 
 // settings configure a testbed.
 type settings struct {
-	dir   string // for data and logs; empty for a temporary directory
-	peers bool
-	fsync bool // of every store
+	n       int    // samples per figure
+	dir     string // for data and logs; empty for a temporary directory
+	peers   bool   // whether other locks are measured
+	fsync   bool   // of every store
+	results *results
 }
 
 // in returns the settings with a subdirectory for data and logs.
@@ -45,12 +52,13 @@ type testbed struct {
 	*env.Env
 	*product
 	settings
-	source     string   // the absolute path of the product's tree
-	baseline   *testbed // nil until withBaseline starts it
+	source     string // the absolute path of the product's tree
 	controller *process.Process
 	namespace  string
-	servers    map[string]string // addresses of the peer servers; nil until they are started
-	processes  []*process.Process
+	baseline   *testbed           // nil until withBaseline starts it
+	otherLocks []implementation   // nil until implementations starts their servers
+	programs   []*process.Process // what stop ends first
+	cleanups   []func() error     // what stop then calls, in reverse order
 }
 
 func newTestbed(ctx context.Context, p *product, with settings) (*testbed, error) {
@@ -69,6 +77,7 @@ func newTestbed(ctx context.Context, p *product, with settings) (*testbed, error
 	}); err != nil {
 		return nil, err
 	}
+	s.cleanups = append(s.cleanups, s.Stop)
 	if err := s.setUp(ctx); err != nil {
 		return nil, errors.Join(err, s.stop())
 	}
@@ -76,13 +85,57 @@ func newTestbed(ctx context.Context, p *product, with settings) (*testbed, error
 }
 
 func (s *testbed) setUp(ctx context.Context) (err error) {
-	if s.namespace, err = s.newNamespace(ctx, "bench"); err != nil {
+	version, err := discovery.NewDiscoveryClientForConfigOrDie(s.Config()).ServerVersion()
+	if err != nil {
+		return fmt.Errorf("reading the API server's version: %w", err)
+	}
+	s.results.kubernetes = version.GitVersion
+	if s.namespace, err = s.newNamespace(ctx); err != nil {
 		return err
 	}
 	if err := s.build(ctx, ".", s.controllerPath()); err != nil {
 		return err
 	}
-	return s.startController(ctx)
+	if err := s.startController(ctx); err != nil || s.prepare == nil {
+		return err
+	}
+	return s.prepare(s, ctx)
+}
+
+// alongside starts a testbed for another product, which stops with s.
+func (s *testbed) alongside(ctx context.Context, p *product) (*testbed, error) {
+	other, err := newTestbed(ctx, p, s.in(strings.TrimPrefix(p.suffix, "-")))
+	if err != nil {
+		return nil, fmt.Errorf("starting the testbed%s: %w", p.suffix, err)
+	}
+	s.cleanups = append(s.cleanups, other.stop)
+	return other, nil
+}
+
+// stop ends the control plane, and everything that was started with it.
+func (s *testbed) stop() (err error) {
+	for _, p := range slices.DeleteFunc(s.programs, (*process.Process).Exited) {
+		p.Stop(grace)
+	}
+	for _, cleanup := range slices.Backward(s.cleanups) {
+		err = errors.Join(err, cleanup())
+	}
+	return err
+}
+
+// start starts a program, which stops with the testbed. Its output is appended to the log with this name.
+func (s *testbed) start(name string, cmd *exec.Cmd) (*process.Process, error) {
+	log, err := os.OpenFile(s.logPath(name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = log.Close() }()
+	cmd.Stdout, cmd.Stderr = log, log
+	p, err := process.Start(cmd)
+	if err == nil {
+		s.programs = append(s.programs, p)
+	}
+	return p, err
 }
 
 // build compiles one of the product's programs with the flags of a release.
@@ -101,44 +154,42 @@ func (s *testbed) startController(ctx context.Context, flags ...string) error {
 	if err != nil {
 		return err
 	}
-	log, err := os.OpenFile(s.controllerLog(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = log.Close() }()
 	cmd := exec.Command(s.controllerPath(), append(flags, "--leader-elect", "--health-probe-bind-address=0")...) //nolint:noctx // package process ends it
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
-	cmd.Stdout, cmd.Stderr = log, log
-	s.controller, err = process.Start(cmd)
+	s.controller, err = s.start(program, cmd)
 	return err
 }
 
-// restartController replaces the controller's process by a new one.
-func (s *testbed) restartController(ctx context.Context) error {
+// restartController replaces the controller's process while a free lock has a waiter. It returns when that waiter has
+// been granted the lock, and records the time from the start as NAME-grant.
+func (s *testbed) restartController(ctx context.Context, name string) error {
 	s.controller.Stop(grace)
-	return s.startController(ctx)
-}
-
-func (s *testbed) stop() error {
-	if s.controller != nil {
-		s.controller.Stop(grace)
+	claim := newClaim(s.namespace, name)
+	if err := errors.Join(s.create(ctx, newLock(s.namespace, name)), s.create(ctx, claim)); err != nil {
+		return err
 	}
-	for _, p := range s.processes {
-		p.Stop(grace)
+	began := time.Now()
+	if err := s.startController(ctx); err != nil {
+		return err
 	}
-	if s.baseline != nil {
-		return errors.Join(s.baseline.stop(), s.Stop())
+	err := wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, idleTimeout, false, func(ctx context.Context) (bool, error) {
+		err := s.Client().Get(ctx, client.ObjectKeyFromObject(claim), claim)
+		return claim.Status.FencingToken > 0, err
+	})
+	if err != nil {
+		return fmt.Errorf("waiting for the controller's first grant: %w", err)
 	}
-	return s.Stop()
+	s.record(name+"-grant", ms(time.Since(began)))
+	return s.Client().Delete(ctx, claim)
 }
 
 func (s *testbed) controllerPath() string { return filepath.Join(s.Dir(), program) }
 
-func (s *testbed) controllerLog() string { return filepath.Join(s.Dir(), "logs", program+".log") }
+func (s *testbed) logPath(name string) string { return filepath.Join(s.Dir(), "logs", name+".log") }
 
 // controllerLogTail returns the last ten lines of the controller's log.
 func (s *testbed) controllerLogTail() string {
-	content, err := os.ReadFile(s.controllerLog())
+	content, err := os.ReadFile(s.logPath(program))
 	if err != nil {
 		return err.Error()
 	}

@@ -3,90 +3,98 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/lock"
 )
 
-// samplesPerBlock is the number of consecutive samples of one kind. Grouping them keeps a write's aftereffects, such as watch
-// events, from skewing other kinds.
-const samplesPerBlock = 10
-
-// uncontendedClient is one process that acquires and releases an uncontended lock.
-type uncontendedClient struct {
-	contender
-	acquire, release, both []time.Duration
-}
-
-// measureUncontended acquires and releases each lock in rotation, and samples a Lease update before each.
-func measureUncontended(ctx context.Context, s *testbed, n int) (figures []figure, err error) {
+// measureUncontended acquires and releases each kind of lock without contention, in rotation.
+func measureUncontended(ctx context.Context, s *testbed) error {
 	versions, peers, err := s.implementations(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	agents, err := s.agentImplementations(ctx, s.namespace)
+	agents, err := s.agents(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	implementations := slices.Concat(versions, peers, agents)
-	all, references, err := sampleUncontended(ctx, implementations, warmUp+n)
-	if err != nil {
-		return nil, err
-	}
-	leaseUpdate := references[0].samples[warmUp:]
-	figures = append(figures, figureOf("alone-floor", "One Lease update", leaseUpdate, leaseUpdate))
-	for i, w := range implementations {
-		name := "alone-" + w.name
-		if i < len(versions) {
-			figures = append(figures, figureOf("acquire"+w.on.suffix, "Acquire a free lock", all[i].acquire[warmUp:], leaseUpdate),
-				figureOf("release"+w.on.suffix, "Release without waiters", all[i].release[warmUp:], leaseUpdate))
-		} else if i >= len(versions)+len(peers) {
-			name = w.name
+	all := slices.Concat(versions, peers, agents)
+	return contendAll(ctx, all, func(ctx context.Context, contests []*contest) error {
+		var samplers []sampler
+		for i, c := range contests {
+			name := "alone-" + all[i].name
+			use := c.uses(name)
+			if i < len(versions) {
+				use = c.timed(name, c.acquireAndRelease)
+			}
+			// The Lease updates also give each lock the same starting conditions.
+			samplers = append(samplers, c.timed("alone-reference", c.updateLease), use)
 		}
-		figures = append(figures, figureOf(name, w.label, all[i].both[warmUp:], leaseUpdate))
-	}
-	return figures, nil
+		return s.sampleSideBySide(ctx, samplers)
+	})
 }
 
-// sampleUncontended takes n samples of each lock in blocks, so that all are measured with warm CPU caches.
-func sampleUncontended(ctx context.Context, implementations []implementation, n int) (all []uncontendedClient, references []*referenceLease, err error) {
-	var joined contenders
-	defer func() { err = errors.Join(err, joined.stop(ctx)) }()
-	for _, w := range implementations {
-		c, err := w.contend(ctx, 1, 1)
-		joined.processes = append(joined.processes, c.processes...)
-		if err != nil {
-			return nil, nil, err
-		}
-		all, references = append(all, uncontendedClient{contender: c.processes[0]}), append(references, c.leaseUpdate)
-	}
-	for done := 0; done < n; done += samplesPerBlock {
-		for i := range all {
-			for range samplesPerBlock {
-				err = errors.Join(err, references[i].sample(ctx))
-			}
-			for range samplesPerBlock {
-				err = errors.Join(err, all[i].sample(ctx))
-			}
-			if err != nil {
-				return nil, nil, fmt.Errorf("%s: %w", implementations[i].label, err)
-			}
-		}
-	}
-	return all, references, nil
-}
-
-func (a *uncontendedClient) sample(ctx context.Context) error {
+// acquireAndRelease records the two steps separately.
+func (c *contest) acquireAndRelease(ctx context.Context) error {
 	began := time.Now()
-	if err := a.contender.acquire(ctx); err != nil {
-		return fmt.Errorf("acquiring: %w", err)
+	h, err := c.process(0).lock(ctx, lockName)
+	if err != nil {
+		return err
 	}
-	acquired := time.Now()
-	if err := a.contender.release(ctx); err != nil {
-		return fmt.Errorf("releasing: %w", err)
+	c.record("acquire", ms(time.Since(began)))
+	return c.timed("release", h.Release)(ctx)
+}
+
+// sites is the number of clusters of a quorum lock.
+const sites = 3
+
+// measureQuorum compares an acquisition and release in one cluster with those in a majority of clusters.
+func measureQuorum(ctx context.Context, s *testbed) error {
+	all := []implementation{s.distLock(), {name: "quorum", on: s, connect: s.connectQuorum}}
+	return contendAll(ctx, all, func(ctx context.Context, c []*contest) error {
+		return s.sampleSideBySide(ctx, []sampler{c[0].uses("one-cluster"), c[1].uses("quorum")})
+	})
+}
+
+// connectQuorum starts the other clusters, and returns a client for a quorum lock in all of them.
+func (s *testbed) connectQuorum(ctx context.Context, namespace string) (_ locker, err error) {
+	clients := make([]*lock.Client, sites)
+	for i := range clients {
+		site := s.Env
+		if i > 0 {
+			if site, err = s.startSite(ctx, namespace); err != nil {
+				return locker{}, err
+			}
+		}
+		if clients[i], err = lock.NewClient(site.Config(), lock.Namespace(namespace)); err != nil {
+			return locker{}, err
+		}
 	}
-	a.acquire = append(a.acquire, acquired.Sub(began))
-	a.release = append(a.release, time.Since(acquired))
-	a.both = append(a.both, time.Since(began))
-	return nil
+	q, err := lock.NewQuorum(clients...)
+	return locker{
+		lock: func(ctx context.Context, name string) (releaser, error) { return q.Acquire(ctx, name) },
+		close: func(ctx context.Context) (err error) {
+			for _, c := range clients {
+				err = errors.Join(err, c.Close(ctx))
+			}
+			return err
+		},
+	}, err
+}
+
+// startSite starts an API server that has the namespace and its lock, and stops with s.
+func (s *testbed) startSite(ctx context.Context, namespace string) (*env.Env, error) {
+	site, err := env.Start(ctx, func(o *cluster.Options) { o.NoControllerManager = true })
+	if err != nil {
+		return nil, err
+	}
+	s.cleanups = append(s.cleanups, site.Stop)
+	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}
+	return site, errors.Join(site.Client().Create(ctx, ns), site.Client().Create(ctx, newLock(namespace, lockName)))
 }

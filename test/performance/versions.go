@@ -105,11 +105,11 @@ func (v *versions) forget() {
 	v.all = nil
 }
 
-// lockVersion matches a stored version of a DistLock.
-func lockVersion(name string, match func(*v1alpha1.DistLock) bool) func(version) bool {
+// lockVersion matches a stored version of the lock lockName.
+func lockVersion(match func(*v1alpha1.DistLock) bool) func(version) bool {
 	return func(v version) bool {
 		l, ok := v.object.(*v1alpha1.DistLock)
-		return ok && !v.deleted && l.Name == name && match(l)
+		return ok && !v.deleted && l.Name == lockName && match(l)
 	}
 }
 
