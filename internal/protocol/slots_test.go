@@ -8,7 +8,7 @@ import (
 )
 
 // A released slot is not reused while another is free.
-func TestSlots_LeastRecentlyUsed(t *testing.T) {
+func TestSlots_RoundRobin(t *testing.T) {
 	s := protocol.State{Version: 7, Spec: v1alpha1.DistLockSpec{Slots: []string{"red", "blue", "green"}}}
 	for _, want := range []string{"red", "blue", "green", "red"} {
 		next, err := s.Acquire(shared("a", 1), noon)
