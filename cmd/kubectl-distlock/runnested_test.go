@@ -4,9 +4,11 @@ package main
 
 import (
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -31,10 +33,12 @@ func TestNested_FailsOrReenters(t *testing.T) {
 func TestNested_AcquireWarns(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
-	acquire := "'" + strings.Join(process(t, ns, "acquire", "ledger", "--wait=1s").Args, "' '") + "' 2>&1"
-	if out := startRun(t, ns, acquire).awaitExit(t, cli.ExitTimedOut); !strings.Contains(out, "is running under a hold") {
-		t.Errorf("acquire printed %q", out)
-	}
+	r := startRun(t, ns, "exec '"+strings.Join(process(t, ns, "acquire", "ledger").Args, "' '")+"' 2>&1")
+	r.until(t, "is running under a hold")
+	untilLock(t, ns, "ledger", "waited for", waiting(1))
+	fixture.Must(t, r.Process.Signal(syscall.SIGTERM))
+	r.awaitExit(t, cli.ExitSignal+int(syscall.SIGTERM))
+	awaitFree(t, ns)
 }
 
 // All subcommands map a key to the same lock name.
