@@ -12,7 +12,7 @@ import (
 type Clock struct {
 	mu         sync.Mutex
 	mono, wall time.Duration
-	stopped    *clock.Instant // what it shows while it stands still
+	stopped    *clock.Instant // the reading while the clock is stopped
 }
 
 // WithClock makes a Client read a Clock.

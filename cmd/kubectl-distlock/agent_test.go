@@ -289,7 +289,7 @@ func TestAgent_InvalidRequest(t *testing.T) {
 func TestAgent_LimitedByRBAC(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
-	startAgent(t, ns, "--as", "somebody").send(t, http.MethodPost, "/v1/locks/ledger", "").expectLine(t, http.StatusForbidden, "somebody", "cannot")
+	startAgent(t, ns, "--as", "stranger").send(t, http.MethodPost, "/v1/locks/ledger", "").expectLine(t, http.StatusForbidden, "stranger", "cannot")
 }
 
 // The agent records run-once work and does not repeat it.

@@ -67,17 +67,17 @@ func TestDescribe_RevokedLeasedHold(t *testing.T) {
 	now := metav1.NewMicroTime(time.Now())
 	l := lockIn(t, ns, "ledger")
 	l.Status = v1alpha1.DistLockStatus{FencingToken: 1 << 40, Holders: []v1alpha1.Hold{{
-		Owner: "somebody", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 1 << 40, AcquireTime: now, RenewTime: now, RevokeTime: &now,
+		Owner: "stranger", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 1 << 40, AcquireTime: now, RenewTime: now, RevokeTime: &now,
 		LeaseDurationSeconds: new(int32(3600)), ExpiryTime: new(metav1.NewMicroTime(now.Add(time.Hour))),
 	}}}
 	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	out := distlock(t, ns, "describe", "ledger").expectSuccess(t).out
-	for _, want := range []string{"somebody Exclusive 1099511627776", "in 59m", "s ago", "Queue: <none>", "Events: <none>"} {
+	for _, want := range []string{"stranger Exclusive 1099511627776", "in 59m", "s ago", "Queue: <none>", "Events: <none>"} {
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 			t.Errorf("does not contain %q:\n%s", want, out)
 		}
 	}
-	distlock(t, ns, "list").expectExit(t, 0, "somebody (revoked)", "in 59m")
+	distlock(t, ns, "list").expectExit(t, 0, "stranger (revoked)", "in 59m")
 }
 
 // The description reports that no controller is serving the lock.

@@ -62,7 +62,7 @@ type testbed struct {
 }
 
 func newTestbed(ctx context.Context, p *product, with settings) (*testbed, error) {
-	folder, err := assets.Ensure(ctx, assets.Options{Log: os.Stderr})
+	programs, err := assets.Ensure(ctx, assets.Options{Log: os.Stderr})
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func newTestbed(ctx context.Context, p *product, with settings) (*testbed, error
 	}
 	s := &testbed{product: p, settings: with, source: filepath.Join(root, p.tree)}
 	if s.Env, err = env.StartFrom(ctx, s.source, func(o *cluster.Options) {
-		o.Dir, o.Assets, o.Fsync = s.dir, folder, s.fsync
+		o.Dir, o.Assets, o.Fsync = s.dir, programs, s.fsync
 		o.APIServerArgs = append(o.APIServerArgs, requestLogArgs...)
 	}); err != nil {
 		return nil, err

@@ -65,7 +65,7 @@ func TestQuorum_PluginRun(t *testing.T) {
 		fixture.Must(t, cmd.Start())
 		_, err = out.Read(make([]byte, len("runs")))
 		fixture.Must(t, err)
-		s.links[0].SetLatency(time.Hour) // it stands still
+		s.links[0].SetLatency(time.Hour) // the cluster stops responding
 		defer s.links[0].SetLatency(0)
 		ends := time.Now()
 		_, err = in.Write([]byte("\n"))

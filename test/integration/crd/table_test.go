@@ -94,7 +94,7 @@ var exclusion = []transition{
 	{name: "a Shared hold becomes Exclusive", history: history{status(7, sharedHold("a", 7))}, write: status(7, exclusiveHold("a", 7)), want: protocol.ErrHoldChanged},
 	{name: "an Exclusive hold becomes Shared", history: history{status(7, exclusiveHold("a", 7))}, write: status(7, sharedHold("a", 7)), want: protocol.ErrHoldChanged},
 	{name: "a hold takes more permits", capacity: 9, history: history{status(7, sharedHold("a", 7))}, write: status(7, sharedHold("a", 7, permits(2))), want: protocol.ErrHoldChanged},
-	{name: "a hold gives back permits", capacity: 9, history: history{status(7, sharedHold("a", 7, permits(2)))}, write: status(7, sharedHold("a", 7)), want: protocol.ErrHoldChanged},
+	{name: "a hold reduces its permits", capacity: 9, history: history{status(7, sharedHold("a", 7, permits(2)))}, write: status(7, sharedHold("a", 7)), want: protocol.ErrHoldChanged},
 	{name: "a hold takes more permits while another is granted", history: history{status(7, sharedHold("a", 7))}, write: status(8, sharedHold("a", 7, permits(2)), sharedHold("b", 8)), want: protocol.ErrHoldChanged},
 }
 
