@@ -28,7 +28,8 @@ func (p *jobPair) apply(operation string, s variant, seed uint64) string {
 	case "label":
 		return p.kubectl(s, "label", "--overwrite", p.kind, "work", fmt.Sprint("team=", seed%3))
 	case "scale":
-		return p.kubectl(s, "patch", "job", "work", "--patch", fmt.Sprintf(`{"spec": {"parallelism": %d}}`, 1+seed%2))
+		// The default output cannot be compared: it says "(no change)" only if no status write occurred during the command.
+		return p.kubectl(s, "patch", "job", "work", "--patch", fmt.Sprintf(`{"spec": {"parallelism": %d}}`, 1+seed%2), "--output=jsonpath={.spec.parallelism}")
 	case "trigger":
 		return p.trigger(s)
 	case "evict", "delete a pod":
@@ -50,9 +51,15 @@ func reasonOf(err error) string {
 	return "error " + string(apierrors.ReasonForError(err))
 }
 
-// kubectl returns the output of a command, or the fields that its error names.
+// kubectl returns the output of a command, or the fields that its error names. It repeats a command that conflicted
+// with a controller's write, because kubectl replace does not.
 func (p *jobPair) kubectl(s variant, args ...string) string {
-	out, err := testEnv.Kubectl(p.Context(), append(args, "--namespace", s.namespace)...)
+	var out []byte
+	modified := func(err error) bool { return strings.Contains(err.Error(), "the object has been modified") }
+	err := retry.OnError(retry.DefaultBackoff, modified, func() (err error) {
+		out, err = testEnv.Kubectl(p.Context(), append(args, "--namespace", s.namespace)...)
+		return err
+	})
 	if err != nil {
 		return fmt.Sprint("error ", regexp.MustCompile(`(spec\.selector|spec\.template): (Required|Invalid)|conflicts? with "[^"]*"|denied request`).FindString(err.Error()))
 	}
