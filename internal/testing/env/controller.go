@@ -47,6 +47,10 @@ func (e *Env) RunController(t *testing.T) {
 	if err := e.client.Create(t.Context(), pod); client.IgnoreAlreadyExists(err) != nil {
 		t.Fatal(err)
 	}
+	// The name of the log file includes the UID, which Create does not return for an existing pod.
+	if err := e.client.Get(t.Context(), client.ObjectKeyFromObject(pod), pod); err != nil {
+		t.Fatal(err)
+	}
 	t.Cleanup(func() {
 		if log, err := os.ReadFile(e.Pods.LogFile(pod, c.Name)); t.Failed() {
 			t.Logf("the controller's log (error %v):\n%s", err, log)
