@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -86,21 +87,29 @@ func (r *results) inUpdatesToBaseline(name, reference string) float64 {
 	return r.toBaseline(name) / r.toBaseline(reference+"-reference")
 }
 
-// boundsTable shows each bound that was measured, and whether it was kept.
+// boundsTable shows every bound, and whether it was kept. A dash stands for a figure without samples.
 func (r *results) boundsTable() table {
 	t := table{name: "bounds", head: []string{"Bound", "Measured", "Limit", "Result"}}
 	for _, b := range r.bounds() {
-		var measured []string
-		result := "kept"
-		for _, v := range slices.DeleteFunc(b.figures, math.IsNaN) {
-			measured = append(measured, number(v, 2))
-			if !b.limit.allows(v) {
-				result = "**not kept**"
-			}
+		var figures []string
+		for _, v := range b.figures {
+			figures = append(figures, cmp.Or(number(v, 2), "-"))
 		}
-		if len(measured) > 0 {
-			t.add(b.label, strings.Join(measured, " / "), b.limit.text, result)
-		}
+		t.add(b.label, strings.Join(figures, " / "), b.limit.text, b.result())
 	}
 	return t
+}
+
+// result reports whether the bound was kept. That requires all of its figures.
+func (b bound) result() string {
+	measured := slices.DeleteFunc(slices.Clone(b.figures), math.IsNaN)
+	switch {
+	case slices.ContainsFunc(measured, func(v float64) bool { return !b.limit.allows(v) }):
+		return "**not kept**"
+	case len(measured) == 0:
+		return "not measured"
+	case len(measured) < len(b.figures):
+		return "partly measured"
+	}
+	return "kept"
 }

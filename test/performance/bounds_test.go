@@ -15,13 +15,29 @@ func TestBounds_ReportsWhetherEachIsMet(t *testing.T) {
 	})
 	var got []string
 	for _, row := range r.boundsTable().rows {
-		got = append(got, row[1]+" "+row[2]+" "+row[3])
+		if row[3] != "not measured" {
+			got = append(got, row[1]+" "+row[2]+" "+row[3])
+		}
 	}
 	want := []string{
-		"1.20 at most 1.2 kept", "0.70 / 1.20 at most 1.1 **not kept**", "1.00 at most 1.1 kept",
-		"0.90 at least 0.9 kept", "0.89 at least 0.9 **not kept**", "0.00 at most 0 kept",
+		"- / 1.20 / - at most 1.2 partly measured", "0.70 / 1.20 at most 1.1 **not kept**", "1.00 at most 1.1 kept",
+		"- / 0.90 at least 0.9 partly measured", "0.89 at least 0.9 **not kept**", "0.00 / - at most 0 partly measured",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
+	}
+}
+
+// A bound without samples stays in the table, so that a failed phase or a misspelled series is noticed.
+func TestBounds_WithoutSamples(t *testing.T) {
+	r := newResults()
+	rows := r.boundsTable().rows
+	if len(rows) != len(r.bounds()) {
+		t.Fatalf("got %d rows for %d bounds", len(rows), len(r.bounds()))
+	}
+	for _, row := range rows {
+		if row[3] != "not measured" {
+			t.Errorf("got %q, want the result \"not measured\"", row)
+		}
 	}
 }

@@ -38,9 +38,9 @@ func TestResults_Median(t *testing.T) {
 	}
 }
 
-// Without samples, no table has a row, so a phase that did not run is never reported as zero.
+// Without samples, only the table of bounds has rows, so a phase that did not run is never reported as zero.
 func TestResults_NothingMeasured(t *testing.T) {
-	if got := newResults().tables(); len(got) > 0 {
+	if got := newResults().tables(); len(got) != 1 || got[0].name != "bounds" {
 		t.Errorf("got %v", got)
 	}
 }
