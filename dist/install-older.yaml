@@ -190,8 +190,7 @@ spec:
                 description: |-
                   The number of run-once records to keep, from 1 to 100. Required for distlock.dev/once. The
                   oldest record is evicted first, and the limit applies separately to named work and CronJob
-                  ticks. Set or remove it while the lock is free. Clients that predate this field cannot
-                  acquire the lock.
+                  ticks. Set or remove it while the lock is free.
                 format: int32
                 maximum: 100
                 minimum: 1
@@ -201,8 +200,7 @@ spec:
                   The names of 1 to 256 interchangeable resources, such as test devices. The number of slots
                   is the capacity. A Shared hold is assigned one slot per permit, and an Exclusive hold all
                   slots. A name has up to 63 letters, digits and the characters -._:@+/. A removed slot stays
-                  with its current holder. Set or remove the field while the lock is free. Clients that
-                  predate it cannot acquire the lock.
+                  with its current holder. Set or remove the field while the lock is free.
                 items:
                   maxLength: 63
                   pattern: ^[A-Za-z0-9/]([-A-Za-z0-9._:@+/]*[A-Za-z0-9])?$

@@ -104,8 +104,7 @@ type DistLockSpec struct {
 	LockDelaySeconds int32 `json:"lockDelaySeconds,omitempty"`
 	// The number of run-once records to keep, from 1 to 100. Required for distlock.dev/once. The
 	// oldest record is evicted first, and the limit applies separately to named work and CronJob
-	// ticks. Set or remove it while the lock is free. Clients that predate this field cannot
-	// acquire the lock.
+	// ticks. Set or remove it while the lock is free.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100
@@ -113,8 +112,7 @@ type DistLockSpec struct {
 	// The names of 1 to 256 interchangeable resources, such as test devices. The number of slots
 	// is the capacity. A Shared hold is assigned one slot per permit, and an Exclusive hold all
 	// slots. A name has up to 63 letters, digits and the characters -._:@+/. A removed slot stays
-	// with its current holder. Set or remove the field while the lock is free. Clients that
-	// predate it cannot acquire the lock.
+	// with its current holder. Set or remove the field while the lock is free.
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MinItems=1

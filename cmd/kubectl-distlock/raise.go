@@ -32,12 +32,12 @@ docs/operations/backup.md.
 
 By default, the token becomes the current Unix time in milliseconds, so this machine's clock must be
 correct. If existing tokens are larger, microseconds or nanoseconds are used. If the old cluster used
-nanosecond resourceVersions and all locks were recreated, pass --nanoseconds. Clients of version 0.1.0
-cannot acquire locks with tokens above %d.
+nanosecond resourceVersions and all locks were recreated, pass --nanoseconds. Check the version skew in
+docs/operations/upgrade.md before you do.
 
 Current holders keep their tokens. The maximum token is %d.
 
-Exit codes: 1 token already at or above the target, %d lock not found.`, int64(protocol.MaxTokenBefore), int64(v1alpha1.MaxToken), cli.ExitNoLock),
+Exit codes: 1 token already at or above the target, %d lock not found.`, int64(v1alpha1.MaxToken), cli.ExitNoLock),
 		Example: cli.Examples(`
 			# Raise all locks after a restore
 			kubectl distlock raise --all -A
