@@ -5,9 +5,10 @@ MODULE  := github.com/distlock-dev/distlock
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
 IMAGE   ?= ghcr.io/distlock-dev/distlock:$(VERSION)
 
-# As the control plane is built, so that what is in both is compiled once.
+# The same settings as for the control plane (assets.GoFlags), so that shared packages are compiled once. Omitting debug
+# information shortens compilation; the programs are stripped anyway.
 export CGO_ENABLED ?= 0
-export GOFLAGS     ?= -trimpath
+export GOFLAGS     ?= -trimpath -gcflags=all=-dwarf=false
 
 CONTROLLER_GEN := bin/controller-gen
 CRD_REF_DOCS   := bin/crd-ref-docs

@@ -37,7 +37,7 @@ func up(ctx context.Context, p stateDir) error {
 			fmt.Printf("  export PATH=\"%s:$PATH\"   # kubectl\n", dir)
 		}
 	}
-	fmt.Printf("\nStart the controller before you create Jobs or LockClaims:\n\n  KUBECONFIG=%s CGO_ENABLED=0 go run -trimpath . --leader-elect --health-probe-bind-address=0   # Ctrl-C before `make down`\n", p.controllerKubeconfig())
+	fmt.Printf("\nStart the controller before you create Jobs or LockClaims:\n\n  KUBECONFIG=%s CGO_ENABLED=0 go run %s . --leader-elect --health-probe-bind-address=0   # Ctrl-C before `make down`\n", p.controllerKubeconfig(), assets.GoFlags)
 	fmt.Print("\nPods run as processes of yours, by their `command`; one without a command runs until it is deleted.\n")
 	return nil
 }

@@ -14,6 +14,9 @@ import (
 	"time"
 )
 
+// GoFlags are the GOFLAGS that the Makefile exports. A build with them reuses the packages that make has compiled.
+const GoFlags = "-trimpath -gcflags=all=-dwarf=false"
+
 // build compiles the programs into a directory. The servers share one binary, with a link for each name.
 func (c *cache) build(ctx context.Context, part string, log io.Writer) error {
 	if err := linkPrograms(ctx, part, log, controlPlane, c.programs.borrowed); err != nil {
@@ -27,7 +30,7 @@ func (c *cache) build(ctx context.Context, part string, log io.Writer) error {
 	}
 	p.total = bytes.Count(listed, []byte("\n"))
 	compile := func(binary, pkg string) error {
-		_, err := c.run(ctx, p, "build", "-v", "-trimpath", "-buildvcs=false", "-ldflags", c.ldflags(), "-o", filepath.Join(part, binary), pkg)
+		_, err := c.run(ctx, p, "build", "-v", "-buildvcs=false", "-ldflags", c.ldflags(), "-o", filepath.Join(part, binary), pkg)
 		return err
 	}
 	if err := compile(c.programs.dirName(), c.programs.pkg); err != nil {
@@ -95,7 +98,7 @@ func (c *cache) ldflags() string {
 func (c *cache) run(ctx context.Context, p *progress, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = c.source
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-mod=readonly", "GOWORK=off")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-mod=readonly "+GoFlags, "GOWORK=off")
 	var out bytes.Buffer
 	cmd.Stdout = &out
 	stderr, err := cmd.StderrPipe()

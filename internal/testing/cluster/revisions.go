@@ -22,7 +22,7 @@ func InitEtcdAboveRevision(ctx context.Context, data string, revision int64) err
 	}
 	cmd := exec.CommandContext(ctx, "go", "run", ".", data, strconv.FormatInt(revision, 10)) // a module of its own
 	cmd.Dir = filepath.Join(tree, "hack", "controlplane", "revisions")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-mod=readonly -trimpath -buildvcs=false", "GOWORK=off")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-mod=readonly -buildvcs=false "+assets.GoFlags, "GOWORK=off")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("making etcd's data begin above revision %d: %w: %s", revision, err, out)
 	}

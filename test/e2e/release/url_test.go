@@ -60,7 +60,7 @@ func newUser(t *testing.T) user {
 		"HOME=" + home, "XDG_CONFIG_HOME=" + home, "GIT_CONFIG_GLOBAL=" + filepath.Join(home, "gitconfig"), "KUBECONFIG=",
 		"GOENV=" + filepath.Join(home, "goenv"), "GOBIN=" + filepath.Join(home, "bin"), "GOMODCACHE=" + filepath.Join(home, "modules"),
 		"GOCACHE=" + ours[0], "GOPROXY=file://" + filepath.Join(ours[1], "cache", "download") + "," + ours[2], // what is on this machine is not downloaded again
-		"GOSUMDB=off", "GOTOOLCHAIN=local", "GOFLAGS=-trimpath -modcacherw", "CGO_ENABLED=0",
+		"GOSUMDB=off", "GOTOOLCHAIN=local", "GOFLAGS=-modcacherw " + assets.GoFlags, "CGO_ENABLED=0",
 		"PATH=" + programs + ":" + ours[3],
 	}}
 }
