@@ -1,0 +1,75 @@
+package simulation
+
+import (
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+)
+
+// drainWithoutLock resumes and suspends a Job while no replica is running, as an earlier replica would have. It returns
+// the Job and its pod, which terminates only when the test reports that. The invariants don't count the pod as work.
+func (c *cluster) drainWithoutLock(r request) (*request, *pod) {
+	c.crashControllers()
+	draining := c.submit(r)
+	draining.controller.run = func(*pod) {}
+	stored := func() *batchv1.Job { return latest(c, draining.controller.job) }
+	draining.editJob(func(j *batchv1.Job) { j.Spec.Suspend = new(false) })
+	c.world.within(time.Minute, "the Job has a pod", func() bool { return stored().Status.Active == 1 })
+	draining.editJob(func(j *batchv1.Job) { j.Spec.Suspend = new(true) })
+	c.world.within(time.Minute, "the Job is suspended", func() bool { return jobstate.Of(stored()).Stopped })
+	c.startControllers()
+	c.world.runFor(time.Second)
+	return draining, draining.controller.pods[0]
+}
+
+// drainingCases combine a Job that is running without its lock with other features.
+var drainingCases = map[string]struct {
+	spec             spec
+	hub              bool
+	draining, waiter request
+}{
+	"mutex":             {draining: request{locks: "a"}, waiter: request{locks: "a"}},
+	"hub":               {hub: true, draining: request{locks: "a"}, waiter: request{locks: "a"}},
+	"semaphore":         {spec: spec{Capacity: new(int32(1))}, draining: request{locks: "a"}, waiter: request{locks: "a"}},
+	"per-key":           {spec: spec{PerKey: true}, draining: request{locks: "a.key"}, waiter: request{locks: "a.key"}},
+	"multi-lock Job":    {draining: request{locks: "a,b"}, waiter: request{locks: "b"}},
+	"multi-lock waiter": {draining: request{locks: "a"}, waiter: request{locks: "a,b"}},
+	"supersede":         {draining: request{locks: "a", group: "g"}, waiter: request{locks: "a", group: "g", cancels: true}},
+}
+
+// deletedWhileDraining checks that a Job without a hold blocks the next waiter until its pod has terminated. remove
+// deletes the Job while a claim holds the lock.
+func deletedWhileDraining(t *testing.T, remove func(w *world, draining *request)) {
+	t.Helper()
+	for name, c := range drainingCases {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				if c.hub {
+					w.withHubLock(c.spec)
+				} else {
+					w.withLocks(c.spec, "a", "b")
+				}
+				w.local.start(request{kind: claim, locks: c.draining.locks, mode: v1alpha1.Exclusive, duration: 20 * time.Second})
+				c.draining.kind, c.waiter.kind = job, job
+				draining, pod := w.local.drainWithoutLock(c.draining)
+				waiter := w.local.submit(c.waiter)
+				w.runFor(time.Second)
+				remove(w, draining)
+				if w.runUntil(3*time.Minute, waiter.started) {
+					w.failf("the waiter started while the pod was terminating")
+				}
+				pod.report(phaseAfter(143), 143)
+				w.within(10*time.Second, "the waiter starts", waiter.started)
+			})
+		})
+	}
+}
+
+// A Job that is deleted while its pod is terminating blocks the lock, even if no current replica has suspended it.
+func TestRunningWithoutLock_DeletedAfterFailover(t *testing.T) {
+	deletedWhileDraining(t, func(_ *world, draining *request) { draining.deleteJob(false) })
+}
