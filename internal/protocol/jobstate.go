@@ -80,6 +80,10 @@ func (j JobState) CanStart() bool { return !j.Decided && !j.Deleted }
 // MayRun reports whether the Job may have pods now or later.
 func (j JobState) MayRun() bool { return j.IsActive() && (!j.Stopped || j.Draining) }
 
+// DeletedWhileDraining reports whether the Job is being deleted, and still has pods from before its suspension. They
+// block the lock even if the Job has no hold (rule: pods before the next).
+func (j JobState) DeletedWhileDraining() bool { return j.Deleted && j.Draining && !j.Finished }
+
 // SucceededWork returns the run-once work that the Job has completed under its lock, or "".
 func (j JobState) SucceededWork() string {
 	if !j.Succeeded || !j.WasGranted {

@@ -25,7 +25,7 @@ func HasCondition(job *batchv1.Job, t batchv1.JobConditionType) bool {
 // phaseOf returns the queue phase of a Job.
 func phaseOf(f protocol.JobState) queue.Phase {
 	switch {
-	case f.Deleted && f.Draining && !f.Finished:
+	case f.DeletedWhileDraining():
 		return queue.Deleting
 	case f.Pods == protocol.NoMorePods:
 		return queue.Inactive
