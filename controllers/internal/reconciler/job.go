@@ -182,14 +182,10 @@ func (l *loader) requestOfJob(ctx context.Context, entry queue.Entry) (*protocol
 	if f.Decided && (holds || !mayRun || entry.Finding == queue.Finished) {
 		return nil, nil
 	}
-	running := false
 	if !holds && mayRun {
-		if job, running, err = l.confirmRunsWithoutLock(ctx, job); err != nil || job == nil {
-			return nil, err
-		}
-		l.Jobs[entry.UID] = job
+		return l.requestOfJobWithoutHold(ctx, entry, job)
 	}
-	return l.annotatedRequest(job, running), nil
+	return l.annotatedRequest(job, false), nil
 }
 
 // annotatedRequest returns the request in a Job's annotations, and records whether it is invalid. An invalid request

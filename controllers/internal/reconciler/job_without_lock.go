@@ -14,17 +14,31 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// confirmRunsWithoutLock uses live reads to confirm that a Job runs without its lock. It returns the current Job, or
-// nil if that no longer requests the lock, and whether it may have pods. For a stopped Job it lists the pods, because
-// the Job's status may lag.
+// requestOfJobWithoutHold returns the request of a Job that may have pods according to the cache, from a live read. If
+// the Job has been deleted since, its pods still block the lock.
+func (l *loader) requestOfJobWithoutHold(ctx context.Context, entry queue.Entry, job *batchv1.Job) (*protocol.Request, error) {
+	live, err := liveJob(ctx, l.live, protocol.JobRef(job.Name, job.UID), job.Namespace)
+	if err != nil || live != nil && jobstate.Of(live).Finished {
+		return nil, err
+	}
+	if live == nil || live.DeletionTimestamp != nil {
+		return l.requestOfDeletedJob(ctx, entry)
+	}
+	live, running, err := l.confirmRunsWithoutLock(ctx, live)
+	if err != nil || live == nil {
+		return nil, err
+	}
+	l.Jobs[entry.UID] = live
+	return l.annotatedRequest(live, running), nil
+}
+
+// confirmRunsWithoutLock confirms that an active Job, as read from the API server, runs without its lock. It returns the
+// Job, or nil if that no longer requests the lock, and whether it may have pods. For a stopped Job it lists the pods,
+// because the Job's status may lag.
 //
 // A grant precedes the Job's start, so the Job is read before the lock. If the lock has changed since the snapshot,
 // the Job may now hold it, and the result is ErrStale.
-func (l *loader) confirmRunsWithoutLock(ctx context.Context, job *batchv1.Job) (*batchv1.Job, bool, error) {
-	live, err := liveJob(ctx, l.live, protocol.JobRef(job.Name, job.UID), job.Namespace)
-	if err != nil || live == nil || !jobstate.Of(live).IsActive() {
-		return nil, false, err
-	}
+func (l *loader) confirmRunsWithoutLock(ctx context.Context, live *batchv1.Job) (*batchv1.Job, bool, error) {
 	if idle, err := l.isEndingWithoutPods(ctx, live); idle || err != nil {
 		return nil, false, err
 	}
@@ -40,7 +54,7 @@ func (l *loader) confirmRunsWithoutLock(ctx context.Context, job *batchv1.Job) (
 		return nil, false, fmt.Errorf("reading DistLock %s: %w", l.Key, err)
 	}
 	if lock.ResourceVersion != l.Lock.ResourceVersion {
-		return nil, false, fmt.Errorf("checking DistLock %s for Job %s: %w", l.Key, job.Name, ErrStale)
+		return nil, false, fmt.Errorf("checking DistLock %s for Job %s: %w", l.Key, live.Name, ErrStale)
 	}
 	l.learned.set(live.UID, queue.PodsWithoutLock)
 	return live, true, nil

@@ -73,3 +73,13 @@ func deletedWhileDraining(t *testing.T, remove func(w *world, draining *request)
 func TestRunningWithoutLock_DeletedAfterFailover(t *testing.T) {
 	deletedWhileDraining(t, func(_ *world, draining *request) { draining.deleteJob(false) })
 }
+
+// The deleted Job blocks the lock although the Job watch has not delivered the deletion.
+func TestRunningWithoutLock_DeletedWhileWatchLags(t *testing.T) {
+	deletedWhileDraining(t, func(w *world, draining *request) {
+		for _, r := range w.local.liveReplicas() {
+			r.informers["Job"].busyUntil = w.now + time.Minute
+		}
+		draining.deleteJob(false)
+	})
+}
