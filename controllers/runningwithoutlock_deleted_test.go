@@ -1,12 +1,15 @@
 package controllers_test
 
 import (
+	"slices"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -44,6 +47,15 @@ func newDrainingJob(t *testing.T) drainingJob {
 	return d
 }
 
+// awaitJobWatch waits until the controller has observed all earlier changes to Jobs, by queuing another Job.
+func (d drainingJob) awaitJobWatch(t *testing.T) {
+	t.Helper()
+	last := jobOn(t, d.job.Namespace, "last", "nightly")
+	untilLock(t, last.Namespace, "nightly", "with the last Job in its queue", func(l *v1alpha1.DistLock) bool {
+		return slices.ContainsFunc(l.Status.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == ownerOf(last) })
+	})
+}
+
 // wantHandoverAfterPod releases the lock, and checks that the waiter acquires it only after the pod has terminated.
 func (d drainingJob) wantHandoverAfterPod(t *testing.T) {
 	t.Helper()
@@ -64,11 +76,20 @@ func TestRunningWithoutLock_DeletedAfterFailover(t *testing.T) {
 			t.Parallel()
 			d := newDrainingJob(t)
 			deleteJob(t, d.job, propagation)
-			last := jobOn(t, d.job.Namespace, "last", "nightly") // the watch delivers it after the deletion
-			untilLock(t, last.Namespace, "nightly", "with the last Job in its queue", func(l *v1alpha1.DistLock) bool {
-				return len(l.Status.Queue) > 0 && l.Status.Queue[len(l.Status.Queue)-1].Owner == ownerOf(last)
-			})
+			d.awaitJobWatch(t)
 			d.wantHandoverAfterPod(t)
 		})
 	}
+}
+
+// An orphaned pod no longer counts in its Job's status, which the Job controller updates while a finalizer delays the
+// deletion. The pod still blocks the lock.
+func TestRunningWithoutLock_OrphanedPodLeavesJobStatus(t *testing.T) {
+	t.Parallel()
+	d := newDrainingJob(t)
+	fixture.Must(t, admin.Patch(t.Context(), d.job, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":["example.com/f"]}}`))))
+	deleteJob(t, d.job, metav1.DeletePropagationOrphan)
+	untilJob(t, d.job.Namespace, d.job.Name, "without pods", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Terminating, 0) == 0 })
+	d.awaitJobWatch(t)
+	d.wantHandoverAfterPod(t)
 }

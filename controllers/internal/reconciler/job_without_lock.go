@@ -83,13 +83,22 @@ func (l *loader) isEndingWithoutPods(ctx context.Context, job *batchv1.Job) (boo
 }
 
 // requestOfDeletedJob returns a request that blocks the lock while a deleted Job without a hold still has pods.
+//
+// It lists the pods even if the index knows of none. The Job may have been deleted before this replica started, so that
+// only the stored queue names it, and its status does not count orphaned pods.
 func (l *loader) requestOfDeletedJob(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
 	now, _ := l.index.Find(l.Key, entry.UID)
 	owner := protocol.JobOwner(entry.Name, entry.UID)
-	if _, holds := l.State.Hold(owner); holds || !now.MayHavePods() {
+	if _, holds := l.State.Hold(owner); holds || now.Finding == queue.Finished || !isValidRef(entry.Ref(), l.Key.Namespace) {
 		return nil, nil
 	}
-	ended, err := l.podsOfJobWithoutHoldEnded(ctx, now)
+	var ended bool
+	var err error
+	if now.MayHavePods() {
+		ended, err = l.podsOfJobWithoutHoldEnded(ctx, now)
+	} else {
+		ended, err = l.podsEnded(ctx, entry.UID)
+	}
 	if err != nil || ended {
 		return nil, err
 	}

@@ -83,3 +83,13 @@ func TestRunningWithoutLock_DeletedWhileWatchLags(t *testing.T) {
 		draining.deleteJob(false)
 	})
 }
+
+// The deleted Job blocks the lock although only the stored queue still names it.
+func TestRunningWithoutLock_DeletedBeforeRestart(t *testing.T) {
+	deletedWhileDraining(t, func(w *world, draining *request) {
+		draining.deleteJob(false)
+		w.runFor(time.Second)
+		w.local.crashControllers()
+		w.local.startControllers()
+	})
+}
