@@ -93,3 +93,16 @@ func TestRunningWithoutLock_OrphanedPodLeavesJobStatus(t *testing.T) {
 	d.awaitJobWatch(t)
 	d.wantHandoverAfterPod(t)
 }
+
+// The Job controller had acknowledged the suspension, so the deleted Job needs no grace period for a late pod.
+func TestRunningWithoutLock_DeletedJobLeavesQueueWithItsPod(t *testing.T) {
+	t.Parallel()
+	d := newDrainingJob(t)
+	deleteJob(t, d.job, metav1.DeletePropagationForeground)
+	d.awaitJobWatch(t)
+	setPhase(t, d.pod, corev1.PodFailed)
+	queue := reconcileAndGet(t, d.job.Namespace, "nightly").Status.Queue
+	if slices.ContainsFunc(queue, func(w v1alpha1.Waiter) bool { return w.Owner == ownerOf(d.job) }) {
+		t.Errorf("the Job is still queued after its pod has terminated: %+v", queue)
+	}
+}

@@ -107,8 +107,8 @@ func (l *loader) requestOfDeletedJob(ctx context.Context, entry queue.Entry) (*p
 
 // podsOfJobWithoutHoldEnded is like podsOfDeletedJobEnded for a Job without a hold.
 func (l *loader) podsOfJobWithoutHoldEnded(ctx context.Context, entry queue.Entry) (ended bool, err error) {
-	if entry.MayCreatePods() && entry.Finding != queue.HoldEnded {
-		ended, err = l.podsOfDeletedJobEnded(ctx, entry.UID, l.tracker.Job(entry.UID).Started)
+	if seen := l.tracker.Job(entry.UID); entry.MayCreatePods() && entry.Finding != queue.HoldEnded && seen.Pods != protocol.NoMorePods {
+		ended, err = l.podsOfDeletedJobEnded(ctx, entry.UID, seen.Started)
 	} else {
 		ended, err = l.podsEnded(ctx, entry.UID)
 	}
