@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -92,6 +93,8 @@ func TestWarnLocks_PerKeyParentDeletedOrMoved(t *testing.T) {
 // A tool that sets a field manager is told that its suspension had no effect, at every attempt.
 func TestWarnJobs_SuspensionWithFieldManager(t *testing.T) {
 	job := runningJob(t, newNamespace(t))
+	// This is the Job controller's last write, which would otherwise change the resourceVersion later.
+	awaitJob(t, job, "has a ready pod", func() bool { return ptr.Deref(job.Status.Ready, 0) == 1 })
 	patch := func(body string) func(client.Client) error {
 		return func(c client.Client) error {
 			return c.Patch(t.Context(), job.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(body)), client.FieldOwner("night-scheduler"))
@@ -107,6 +110,7 @@ func TestWarnJobs_SuspensionWithFieldManager(t *testing.T) {
 	}
 	before := version()
 	expectWarning(t, "To stop it, run kubectl distlock revoke", patch(suspend))
+	fixture.Must(t, patch(suspend)(author)) // expectWarning sends only a dry run
 	if after := version(); after != before {
 		t.Errorf("a repeated attempt changed the Job from version %s to %s, which would make a controller loop", before, after)
 	}
