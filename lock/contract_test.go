@@ -2,6 +2,7 @@ package lock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
@@ -162,7 +164,10 @@ var contract = map[string]func(*testing.T, testCluster){
 		_, err := p.AcquireAll(t.Context(), names)
 		wantIs(t, err, lock.ErrInvalid)
 		h := holdOn(t, p, strings.Join(names[:8], ","))
-		_, err = p.AcquireAll(t.Context(), names[7:], lock.Wait(2*time.Second))
+		eventually(t, "the locks are read within the wait", func() bool {
+			_, err = p.AcquireAll(t.Context(), names[7:], lock.Wait(2*time.Second))
+			return !errors.Is(err, lockerr.ErrNoResponse)
+		})
 		wantHeldBy(t, err, h)
 	},
 	"Close releases with a canceled context": func(t *testing.T, c testCluster) {

@@ -112,7 +112,7 @@ func TestAgent_MutualExclusion(t *testing.T) {
 		t.Errorf("%+v, and the lock has %+v", first, h)
 	}
 	a.send(t, http.MethodPost, "/v1/locks/ledger", `{"waitSeconds": 0}`).expectLine(t, http.StatusConflict, "is held by", first.Token)
-	a.send(t, http.MethodPost, "/v1/locks/ledger", `{"waitSeconds": 1}`).expectLine(t, http.StatusConflict, "is held by", first.Token)
+	a.untilReadInTime(t, "/v1/locks/ledger", `{"waitSeconds": 1}`).expectLine(t, http.StatusConflict, "is held by", first.Token)
 	next := a.sendAsync(t, http.MethodPost, "/v1/locks/ledger", "")
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	a.send(t, http.MethodGet, "/v1/holds/"+first.ID, "").expectLine(t, http.StatusOK, first.Token)

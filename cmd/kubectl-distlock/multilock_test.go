@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"strings"
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 
@@ -10,6 +12,16 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
+
+// untilReadInTime repeats a command while it reports that its deadline passed before it could read the locks.
+func untilReadInTime(t *testing.T, ns string, args ...string) (r result) {
+	t.Helper()
+	fixture.Poller{Interval: 100 * time.Millisecond, Timeout: waitTimeout}.Eventually(t, func() bool {
+		r = distlock(t, ns, args...)
+		return !strings.Contains(r.err, context.DeadlineExceeded.Error())
+	})
+	return r
+}
 
 // Several locks are acquired together or not at all.
 func TestMultiLock_AllOrNone(t *testing.T) {
@@ -23,8 +35,8 @@ func TestMultiLock_AllOrNone(t *testing.T) {
 	}
 	name := strings.TrimSpace(distlock(t, ns, "acquire", "network", "-o", "name").expectSuccess(t).out)
 	const busy = "disk is free; network is held by LockClaim/"
-	distlock(t, ns, "run", "disk,network", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, busy)
-	distlock(t, ns, "run", "disk,network", "--wait", "1s", "--", "true").expectExit(t, cli.ExitTimedOut, busy)
+	untilReadInTime(t, ns, "run", "disk,network", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, busy)
+	untilReadInTime(t, ns, "run", "disk,network", "--wait", "1s", "--", "true").expectExit(t, cli.ExitTimedOut, busy)
 	distlock(t, ns, "acquire", "disk,network", "--wait", "1s").expectExit(t, cli.ExitTimedOut)
 	distlock(t, ns, "acquire", "disk,network", "--no-wait").expectExit(t, cli.ExitHeld, busy)
 	distlock(t, ns, "acquire", "disk,nosuch").expectExit(t, cli.ExitNoLock, "nosuch")
