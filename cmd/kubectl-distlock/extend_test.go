@@ -176,12 +176,9 @@ func TestAcquire_UpdatesRejected(t *testing.T) {
 	deny(t, ns, "UPDATE", "lockclaims", func() error {
 		return admin.Update(t.Context(), claimNamed(t, ns, "first"), client.DryRunAll)
 	})
-	waiter := start(t, process(t, ns, "acquire", "ledger"))
+	waiter, messages := startWithMessages(t, process(t, ns, "acquire", "ledger"))
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	distlock(t, ns, "run", "ledger", "--wait", "2s", "--", "true").expectExit(t, cli.ExitTimedOut) // by now it has tried to renew
+	messages.until(t, "if this process is killed")
 	distlock(t, ns, "release", first).expectSuccess(t)
 	waiter.awaitExit(t, 0)
-	if out := waiter.errs.String(); !strings.Contains(out, "if this process is killed") {
-		t.Errorf("there is no warning in %q", out)
-	}
 }

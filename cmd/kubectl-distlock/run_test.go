@@ -55,6 +55,18 @@ func start(t *testing.T, cmd *exec.Cmd) *runningPlugin {
 	return run
 }
 
+// startWithMessages is like start, but also returns the standard error, which can be read while the process is running.
+func startWithMessages(t *testing.T, cmd *exec.Cmd) (*runningPlugin, *lineReader) {
+	t.Helper()
+	r, w, err := os.Pipe()
+	fixture.Must(t, err)
+	t.Cleanup(func() { _ = r.Close() })
+	cmd.Stderr = w
+	run := start(t, cmd)
+	fixture.Must(t, w.Close())
+	return run, newLineReader(r)
+}
+
 // startRun starts kubectl distlock run of a shell script.
 func startRun(t *testing.T, ns string, script string, flags ...string) *runningPlugin {
 	t.Helper()
