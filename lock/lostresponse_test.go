@@ -83,47 +83,32 @@ func TestLostResponse_ClaimIsFound(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-// A release whose response is lost still succeeds.
+// A release succeeds although its first attempt fails. Otherwise the lock would be held for the rest of the lease.
 func TestLostResponse_ReleaseSucceeds(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	p := newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	fixture.Must(t, err)
-	p.once("PUT distlocks/status", cut(true))
-	fixture.Must(t, h.Release(t.Context()))
-	until(t, l, "free", free)
-}
-
-// client-go retries a request that gets this response, and the retry finds the hold gone.
-func TestLostResponse_ReleaseIsResent(t *testing.T) {
-	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	p := newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	fixture.Must(t, err)
-	p.once("PUT distlocks/status", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
-		_, _ = cut(true)(next, req)
-		return answered(req, http.StatusGatewayTimeout, http.Header{"Retry-After": []string{"1"}}), nil
-	})
-	fixture.Must(t, h.Release(t.Context()))
-	until(t, l, "free", free)
-}
-
-// The program does not wait for it as long as the lease would allow.
-func TestLostResponse_ReleaseOfLongLeaseIsResent(t *testing.T) {
-	t.Parallel()
-	onVirtualTime(t, func(t *testing.T, ns string) {
-		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-		p := newProgram(t, ns)
-		h, err := p.Acquire(t.Context(), "ledger")
-		fixture.Must(t, err)
-		p.once("PUT distlocks/status", unreachable)
-		fixture.Must(t, h.Release(t.Context()))
-		until(t, l, "free", free)
-	})
+	for name, firstAttempt := range map[string]handler{
+		"response lost": cut(true),
+		"request lost":  unreachable,
+		"forbidden":     forbids,
+		// client-go retries a request that gets this response, and the retry finds the hold gone.
+		"resent by client-go": func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			_, _ = cut(true)(next, req)
+			return answered(req, http.StatusGatewayTimeout, http.Header{"Retry-After": []string{"1"}}), nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onVirtualTime(t, func(t *testing.T, ns string) {
+				l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+				p := newProgram(t, ns)
+				h, err := p.Acquire(t.Context(), "ledger")
+				fixture.Must(t, err)
+				p.once("PUT distlocks/status", firstAttempt)
+				fixture.Must(t, h.Release(t.Context()))
+				until(t, l, "free", free)
+			})
+		})
+	}
 }
 
 // The call returns after a timeout, and the release continues in the background.

@@ -143,20 +143,6 @@ func forbids(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 	return answered(req, http.StatusForbidden, nil), nil
 }
 
-// Otherwise the lock would be held for the rest of the hour.
-func TestOutage_ReleaseSurvives(t *testing.T) {
-	t.Parallel()
-	onVirtualTime(t, func(t *testing.T, ns string) {
-		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-		p := newProgram(t, ns)
-		h, err := p.Acquire(t.Context(), "ledger")
-		fixture.Must(t, err)
-		p.once("PUT distlocks/status", forbids)
-		fixture.Must(t, h.Release(t.Context()))
-		until(t, l, "free", free)
-	})
-}
-
 // It has lost the lock to another one, and campaigns again.
 func TestOutage_LeaderSurvives(t *testing.T) {
 	t.Parallel()

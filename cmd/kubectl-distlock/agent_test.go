@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
@@ -62,6 +63,16 @@ func (a *agentProcess) send(t *testing.T, method, path, body string) *agentRespo
 		return &agentResponse{lineReader: newLineReader(strings.NewReader("")), close: cancel}
 	}
 	return &agentResponse{newLineReader(response.Body), response.StatusCode, cancel}
+}
+
+// untilReadInTime repeats a request with a short wait while that wait ends before the agent could read the lock.
+func (a *agentProcess) untilReadInTime(t *testing.T, path, body string) (r *agentResponse) {
+	t.Helper()
+	fixture.Poller{Interval: 100 * time.Millisecond, Timeout: waitTimeout}.Eventually(t, func() bool {
+		r = a.send(t, http.MethodPost, path, body)
+		return r.status != http.StatusBadGateway
+	})
+	return r
 }
 
 // sendAsync is like send, but does not wait for the response.

@@ -56,15 +56,27 @@ func TestProgress_TerminalResized(t *testing.T) {
 	}
 }
 
-// Progress is printed as plain lines if the output has no cursor control.
-func TestProgress_PlainWithoutCursorControl(t *testing.T) {
+// Progress is printed as plain lines if the output has no cursor control, or if it would overwrite the shell's prompt.
+func TestProgress_Plain(t *testing.T) {
 	t.Parallel()
-	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran`, "TERM=dumb")
-	screen.until(t, "distlock: waiting for ledger: ", " by LockClaim/first")
-	fixture.Must(t, admin.Delete(t.Context(), first))
-	screen.until(t, "ran")
-	if seen := strings.Join(screen.seen, "\n"); strings.Contains(seen, "\x1b") {
-		t.Errorf("writes %q", seen)
+	for name, tc := range map[string]struct {
+		script      string
+		environment []string
+	}{
+		"without cursor control": {`$plugin run ledger -- echo ran; echo "code $?"`, []string{"TERM=dumb"}},
+		"in the background":      {`$plugin run ledger -- echo ran & wait; echo "code $?"`, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			first, _, screen, _ := waitingOnTerminal(t, tc.script, tc.environment...)
+			screen.until(t, "distlock: waiting for ledger: ", " by LockClaim/first")
+			fixture.Must(t, admin.Delete(t.Context(), first))
+			screen.until(t, "ran")
+			screen.until(t, "code 0")
+			if seen := strings.Join(screen.seen, "\n"); strings.Contains(seen, "\x1b") {
+				t.Errorf("writes %q", seen)
+			}
+		})
 	}
 }
 
@@ -100,16 +112,4 @@ func TestProgress_CtrlZClearsLineAndFgRestoresIt(t *testing.T) {
 	sendKeys(t, keyboard, "hello\n")
 	screen.until(t, "read <hello>")
 	screen.until(t, "code 0")
-}
-
-// A background process prints no progress line, which would overwrite the shell's prompt.
-func TestProgress_PlainInBackground(t *testing.T) {
-	t.Parallel()
-	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran & wait; echo "code $?"`)
-	screen.until(t, "distlock: waiting for ledger: ", " by LockClaim/first")
-	fixture.Must(t, admin.Delete(t.Context(), first))
-	screen.until(t, "code 0")
-	if seen := strings.Join(screen.seen, "\n"); strings.Contains(seen, "\x1b") {
-		t.Errorf("writes %q", seen)
-	}
 }
