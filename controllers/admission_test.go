@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	batchv1 "k8s.io/api/batch/v1"
@@ -12,7 +11,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -29,7 +27,7 @@ func TestJobStart_RejectedByAnotherPolicy(t *testing.T) {
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	j := jobOn(t, ns, "a", "nightly")
 	untilLock(t, ns, "nightly", "held", heldBy(j))
-	untilEvent(t, ns, "JobUpdateRefused")
+	fixture.AwaitEvent(t, admin, ns, "JobUpdateRefused", "")
 	if n, ok := c.metricValue(t, "distlock_refused_job_updates_total", nil); !ok || n < 1 {
 		t.Errorf("%v rejections are counted", n)
 	}
@@ -73,7 +71,7 @@ func rejectUpdates(t *testing.T, probe client.Object, group, resource string) (a
 		fixture.Must(t, admin.Create(t.Context(), o))
 		t.Cleanup(func() { _ = admin.Delete(context.WithoutCancel(t.Context()), o) })
 	}
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		var err error
 		if _, status := strings.CutSuffix(resource, "/status"); status {
 			err = admin.Status().Patch(ctx, probe, client.RawPatch(types.MergePatchType, []byte(`{"status":{"ready":0}}`)), client.DryRunAll)

@@ -69,7 +69,7 @@ func TestRunOnce_ClaimMarkedDone(t *testing.T) {
 	bad := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: "forgets", Once: "schema-42"}}
 	bad.Namespace, bad.Name = ns, "bad"
 	fixture.Must(t, admin.Create(t.Context(), bad))
-	until(t, bad, &v1alpha1.LockClaimList{}, "told to set spec.remember", func(c *v1alpha1.LockClaim) bool {
+	fixture.Await(t, admin, bad, "told to set spec.remember", func(c *v1alpha1.LockClaim) bool {
 		return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Message == "spec.once: the lock has no spec.remember: set it to the number of run-once records to keep"
 	})
 	untilFree(t, ns, "forgets")
@@ -105,7 +105,7 @@ func TestClaim_HoldForSurvivesRestart(t *testing.T) {
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	held := untilClaim(t, claimWith(t, ns, "held", v1alpha1.LockClaimSpec{}), v1alpha1.ReasonGranted)
 	annotate(t, held, v1alpha1.HoldForAnnotation, "1h") // as if an older replica had granted it
-	held = until(t, held, &v1alpha1.LockClaimList{}, "given a grant time", func(c *v1alpha1.LockClaim) bool { return c.Status.GrantTime != nil })
+	held = fixture.Await(t, admin, held, "given a grant time", func(c *v1alpha1.LockClaim) bool { return c.Status.GrantTime != nil })
 	next := untilClaim(t, claimWith(t, ns, "next", v1alpha1.LockClaimSpec{}), v1alpha1.ReasonWaiting)
 	first.kill()
 	held.Status.GrantTime.Time = held.Status.GrantTime.Add(-time.Hour)

@@ -170,5 +170,5 @@ func TestRunOnce_AlreadyDoneWithSkewedClock(t *testing.T) {
 	lockIn(t, ns, "migrations", v1alpha1.DistLockSpec{Remember: 10})
 	once := withRequest(v1alpha1.OnceAnnotation, "schema-42")
 	setPhase(t, podOf(t, jobOn(t, ns, "first", "migrations", once)), corev1.PodSucceeded)
-	untilJob(t, ns, jobOn(t, ns, "second", "migrations", once).Name, "complete", completed)
+	untilJob(t, ns, jobOn(t, ns, "second", "migrations", once).Name, "complete", fixture.Complete)
 }

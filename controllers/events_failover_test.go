@@ -1,17 +1,14 @@
 package controllers_test
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	eventsv1 "k8s.io/api/events/v1"
-	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -146,18 +143,7 @@ func awaitEvent(t *testing.T, o client.Object, reason string) *eventsv1.Event {
 // awaitEventContaining waits for an event about an object whose note contains a text.
 func awaitEventContaining(t *testing.T, o client.Object, reason, part string) *eventsv1.Event {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	w, err := admin.Watch(ctx, &eventsv1.EventList{}, client.InNamespace(o.GetNamespace()), client.MatchingFields{"regarding.uid": string(o.GetUID())})
-	fixture.Must(t, err)
-	defer w.Stop()
-	for e := range w.ResultChan() {
-		if event, ok := e.Object.(*eventsv1.Event); ok && e.Type == watch.Added && event.Reason == reason && strings.Contains(event.Note, part) {
-			return event
-		}
-	}
-	t.Fatalf("%s never got the event %s %s", o.GetName(), reason, part)
-	return nil
+	return fixture.AwaitEvent(t, admin, o.GetNamespace(), reason, part, client.MatchingFields{"regarding.uid": string(o.GetUID())})
 }
 
 // expectEventCounts checks the number of events per reason on an object. Events are stored in order, so wait for a later one

@@ -13,6 +13,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
+	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -113,7 +114,7 @@ func (s scenario) expectSettled(t *testing.T, ns string, bystander *holder) {
 	var jobs batchv1.JobList
 	fixture.Must(t, admin.List(t.Context(), &jobs, client.InNamespace(ns)))
 	for _, j := range jobs.Items {
-		untilJob(t, ns, j.Name, "completed", completed)
+		untilJob(t, ns, j.Name, "completed", fixture.Complete)
 		if token := j.Annotations[v1alpha1.RevokedTokenAnnotation]; (token != "") != (j.Name == s.revoked) {
 			t.Errorf("Job %s gave up the hold with token %q", j.Name, token)
 		}
@@ -203,11 +204,11 @@ func (n *network) blockWritesUntil(happened <-chan struct{}) {
 func newStandby(t *testing.T, ns string, change ...func(*settings)) (*instance, *manualElection) {
 	t.Helper()
 	e := &manualElection{}
-	return newController(t, ns, append(change, func(s *settings) {
-		s.LeaderElection = true
-		s.LeaderElectionResourceLockInterface = e
-		s.RetryPeriod = new(50 * time.Millisecond)
-	})...), e
+	return newController(t, ns, append(change, withManager(func(o *ctrl.Options) {
+		o.LeaderElection = true
+		o.LeaderElectionResourceLockInterface = e
+		o.RetryPeriod = new(50 * time.Millisecond)
+	}))...), e
 }
 
 // manualElection is a leader election whose winner the test chooses.

@@ -45,7 +45,7 @@ func TestFailover_ControllerRestarts(t *testing.T) {
 	if h, was := after.Status.Holders[0], before.Status.Holders[0]; h.Owner != was.Owner || h.FencingToken != was.FencingToken {
 		t.Errorf("held by %s with token %d, before by %s with %d", h.Owner, h.FencingToken, was.Owner, was.FencingToken)
 	}
-	if j := untilJob(t, ns, "b", "there", func(*batchv1.Job) bool { return true }); !suspended(j) {
+	if j := untilJob(t, ns, "b", "there", func(*batchv1.Job) bool { return true }); !fixture.Suspended(j) {
 		t.Error("b was started concurrently with a")
 	}
 	setPhase(t, pod, corev1.PodSucceeded)
@@ -80,7 +80,7 @@ func TestOutage_JobsCreatedWithoutController(t *testing.T) {
 	})
 	free := jobOn(t, ns, "free", "")
 	setPhase(t, podOf(t, free), corev1.PodSucceeded)
-	untilJob(t, ns, "free", "completed", completed)
+	untilJob(t, ns, "free", "completed", fixture.Complete)
 	if pods := podsOf(t, gated); len(pods) > 0 {
 		t.Fatalf("the gated Job has %d pods without holding the lock", len(pods))
 	}
@@ -263,7 +263,7 @@ func TestRevoke_DelayedResumeIsRejected(t *testing.T) {
 	stop(t, ns, "j1")
 	untilLock(t, ns, "nightly", "held by j2", heldBy(j2))
 	untilStarted(t, ns, "j2")
-	was := untilJob(t, ns, "j1", "suspended", suspended)
+	was := untilJob(t, ns, "j1", "suspended", fixture.Suspended)
 
 	onResponse := stalled.responseCodes(writes(http.MethodPatch, "/jobs/j1"))
 	unblock()
@@ -271,7 +271,7 @@ func TestRevoke_DelayedResumeIsRejected(t *testing.T) {
 		t.Errorf("the late resume got status %d", code)
 	}
 	now := untilJob(t, ns, "j1", "there", func(*batchv1.Job) bool { return true })
-	if !suspended(now) || now.Spec.Template.Annotations[v1alpha1.TokenAnnotation] != was.Spec.Template.Annotations[v1alpha1.TokenAnnotation] {
+	if !fixture.Suspended(now) || now.Spec.Template.Annotations[v1alpha1.TokenAnnotation] != was.Spec.Template.Annotations[v1alpha1.TokenAnnotation] {
 		t.Errorf("j1 was resumed late: %+v", now.Spec.Suspend)
 	}
 }

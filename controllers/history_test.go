@@ -1,7 +1,6 @@
 package controllers_test
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"strings"
@@ -11,10 +10,8 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -73,10 +70,7 @@ func TestHistory_RecordedAndDeletedWithLock(t *testing.T) {
 		t.Errorf("recorded: %s", got)
 	}
 	fixture.Must(t, admin.Delete(t.Context(), l))
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
-		err := admin.Get(ctx, client.ObjectKeyFromObject(h), h)
-		return apierrors.IsNotFound(err), client.IgnoreNotFound(err)
-	}))
+	fixture.AwaitGone(t, admin, h)
 }
 
 // After a late release, the history has the time at which the Job finished.
@@ -137,7 +131,7 @@ func TestHistory_GapAfterOutage(t *testing.T) {
 // untilHistory waits until a history has the given holds.
 func untilHistory(t *testing.T, ns, lock, turns string) {
 	t.Helper()
-	until(t, &v1alpha1.LockHistory{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: lock}}, &v1alpha1.LockHistoryList{}, "with "+turns, func(h *v1alpha1.LockHistory) bool {
+	fixture.Await(t, admin, &v1alpha1.LockHistory{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: lock}}, "with "+turns, func(h *v1alpha1.LockHistory) bool {
 		return summarizeHistory(h) == turns
 	})
 }
@@ -154,7 +148,7 @@ func TestHistory_TwoLeaders(t *testing.T) {
 		jobOn(t, ns, fmt.Sprint("job-", n), "nightly")
 	}
 	for n := range jobs {
-		untilJob(t, ns, fmt.Sprint("job-", n), "completed", completed)
+		untilJob(t, ns, fmt.Sprint("job-", n), "completed", fixture.Complete)
 	}
 	untilFree(t, ns, "nightly")
 	for _, i := range leaders {

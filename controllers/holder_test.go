@@ -113,7 +113,7 @@ func revoke(t *testing.T, ns, lock, owner string) {
 // stop acts as the kubelet for a suspended Job: it terminates the pods that are being deleted.
 func stop(t *testing.T, ns, job string) {
 	t.Helper()
-	j := untilJob(t, ns, job, "suspended", suspended)
+	j := untilJob(t, ns, job, "suspended", fixture.Suspended)
 	for _, p := range podsOf(t, j) {
 		if p.Status.Phase != corev1.PodSucceeded && p.Status.Phase != corev1.PodFailed && p.Spec.NodeName != "" {
 			setPhase(t, &p, corev1.PodFailed)

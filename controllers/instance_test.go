@@ -15,14 +15,11 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
-	"sigs.k8s.io/controller-runtime/pkg/cache"
-	"sigs.k8s.io/controller-runtime/pkg/config"
-	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
-	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
 )
 
 // instance is a controller that serves one namespace. It has its own connection, into which a test can inject faults.
@@ -39,10 +36,14 @@ type instance struct {
 
 // settings are the options of an instance.
 type settings struct {
-	ctrl.Options
-	clock  clock.PassiveClock
-	others []string          // namespaces that it serves, too
-	hidden map[string]string // names of objects that no LIST or WATCH shows, by resource
+	manager func(*ctrl.Options)
+	clock   clock.PassiveClock
+	others  []string          // namespaces that it serves, too
+	hidden  map[string]string // names of objects that no LIST or WATCH shows, by resource
+}
+
+func withManager(change func(*ctrl.Options)) func(*settings) {
+	return func(s *settings) { s.manager = change }
 }
 
 func startController(t *testing.T, ns string, change ...func(*settings)) *instance {
@@ -59,28 +60,18 @@ func newController(t *testing.T, ns string, change ...func(*settings)) *instance
 	i := &instance{network: &network{watching: map[string]*gate{}, open: map[string][]*gatedBody{}}, ended: make(chan struct{}), done: make(chan struct{})}
 	cfg := rest.CopyConfig(controllerConfig)
 	cfg.Wrap(func(rt http.RoundTripper) http.RoundTripper { i.next = rt; return i.network })
-	s := settings{clock: clock.RealClock{}, Options: ctrl.Options{
-		Scheme: env.Scheme(), Client: controllers.ClientOptions(),
-		Metrics: metricsserver.Options{BindAddress: "0"}, HealthProbeBindAddress: "0",
-		Controller: config.Controller{SkipNameValidation: new(true)},
-	}}
+	s := settings{clock: clock.RealClock{}}
 	for _, f := range change {
 		f(&s)
 	}
 	i.hidden = s.hidden
-	r := controllers.New(s.clock)
-	s.Cache = r.CacheOptions()
-	s.Cache.DefaultNamespaces = map[string]cache.Config{ns: {}}
-	for _, other := range s.others {
-		s.Cache.DefaultNamespaces[other] = cache.Config{}
-	}
-	var err error
-	i.mgr, err = ctrl.NewManager(cfg, s.Options)
-	fixture.Must(t, err)
+	i.reconciler = controllers.New(s.clock)
 	i.ctx, i.stop = context.WithCancel(context.WithoutCancel(t.Context()))
 	t.Cleanup(i.stop)
-	fixture.Must(t, r.SetupWithManager(i.ctx, i.mgr))
-	i.reconciler, i.metrics = r, r.Metrics()
+	var err error
+	i.mgr, err = inprocess.NewManager(i.ctx, cfg, inprocess.Options{Namespaces: append(s.others, ns), Reconciler: i.reconciler, Manager: s.manager})
+	fixture.Must(t, err)
+	i.metrics = i.reconciler.Metrics()
 	return i
 }
 

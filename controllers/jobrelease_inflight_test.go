@@ -20,7 +20,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/util/cert"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -86,7 +85,7 @@ func TestJobRelease_SecondPodInFlight_Slow(t *testing.T) {
 				await(t, time.After(podCreationDelay), "the end of the short wait")
 			} else {
 				stops["revoked"](t, a)
-				untilJob(t, ns, "a", "suspended", suspended)
+				untilJob(t, ns, "a", "suspended", fixture.Suspended)
 			}
 			if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 				t.Errorf("the lock was passed on while a pod was in flight: %+v", l.Status)
@@ -122,7 +121,7 @@ func TestJobRelease_ParallelJobStoppedAfterResume_Slow(t *testing.T) {
 			ns := newServedLock(t, "nightly")
 			a := jobOn(t, ns, "wide", "nightly", wide)
 			b := jobOn(t, ns, "next", "nightly")
-			untilJob(t, ns, "wide", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })
+			untilJob(t, ns, "wide", "resumed", func(j *batchv1.Job) bool { return !fixture.Suspended(j) })
 			stop(t, a)
 			untilStarted(t, ns, b.Name)
 			setPhase(t, podOf(t, b), corev1.PodSucceeded)
@@ -182,7 +181,7 @@ func blockPodCreation(t *testing.T, ns, job string) (reached <-chan struct{}, un
 	}
 	fixture.Must(t, admin.Create(t.Context(), webhook))
 	t.Cleanup(func() { _ = admin.Delete(context.WithoutCancel(t.Context()), webhook) })
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		probe := &corev1.Pod{
 			ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "probe", Labels: map[string]string{batchv1.JobNameLabel: job}},
 			Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "main", Image: "example.com/work"}}},

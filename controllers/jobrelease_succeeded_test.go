@@ -48,7 +48,7 @@ func TestRevoke_PodSucceedsDuringTermination(t *testing.T) {
 	b := jobOn(t, ns, "b", "nightly")
 	untilQueued(t, ns, "nightly", 1)
 	revoke(t, ns, "nightly", ownerOf(a))
-	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	fixture.Await(t, admin, pod, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilLock(t, ns, "nightly", "held by b", heldBy(b))
 	fixture.Must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))

@@ -1,18 +1,14 @@
 package controllers_test
 
 import (
-	"context"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -51,7 +47,7 @@ func expectStillHeld(t *testing.T, job *batchv1.Job) {
 
 func untilSkippedAsDone(t *testing.T, ns, name string) {
 	t.Helper()
-	job := untilJob(t, ns, name, "started or skipped", func(j *batchv1.Job) bool { return !suspended(j) })
+	job := untilJob(t, ns, name, "started or skipped", func(j *batchv1.Job) bool { return !fixture.Suspended(j) })
 	if end := jobstate.Outcome(job); end == nil || end.Reason != v1alpha1.ReasonAlreadyDone {
 		t.Errorf("%s repeats the work: %+v", name, job.Status)
 	}
@@ -78,7 +74,7 @@ func TestJobRelease_ScaledToZero(t *testing.T) {
 	t.Parallel()
 	a, pod, _ := holderAndWaiter(t, func(j *batchv1.Job) { j.Spec.PodReplacementPolicy = new(batchv1.Failed) })
 	patchObject(t, a, `{"spec": {"parallelism": 0}}`)
-	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	fixture.Await(t, admin, pod, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	setPhase(t, pod, corev1.PodSucceeded)
 	expectStillHeld(t, a)
 	patchObject(t, a, `{"spec": {"parallelism": 1}}`)
@@ -103,14 +99,7 @@ func TestJobRelease_FinalizerCannotBeRemoved_Slow(t *testing.T) {
 	a, pod, _ := holderAndWaiter(t, func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) })
 	rejectUpdates(t, pod.DeepCopy(), corev1.GroupName, "pods")
 	setPhase(t, pod, corev1.PodFailed)
-	reported := func(ctx context.Context) (bool, error) {
-		var events eventsv1.EventList
-		err := admin.List(ctx, &events, client.InNamespace(a.Namespace))
-		return slices.ContainsFunc(events.Items, func(e eventsv1.Event) bool {
-			return e.Reason == "LockHeldUp" && strings.Contains(e.Note, batchv1.JobTrackingFinalizer)
-		}), err
-	}
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 200*time.Millisecond, waitTimeout, true, reported))
+	fixture.AwaitEvent(t, admin, a.Namespace, "LockHeldUp", batchv1.JobTrackingFinalizer)
 	revoke(t, a.Namespace, "nightly", ownerOf(a))
 	if l := reconcileAndGet(t, a.Namespace, "nightly"); heldBy(a)(l) {
 		t.Errorf("the revoked Job keeps the lock: %+v", l.Status)
@@ -151,7 +140,7 @@ func TestRevoke_AfterTheWorkHasEnded(t *testing.T) {
 				setPhase(t, pod, corev1.PodSucceeded)
 			}
 			untilSkippedAsDone(t, a.Namespace, "b")
-			if a = untilJob(t, a.Namespace, "a", "finished", func(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil }); !completed(a) {
+			if a = untilJob(t, a.Namespace, "a", "finished", func(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil }); !fixture.Complete(a) {
 				t.Errorf("the Job has failed: %+v", a.Status)
 			}
 		})
@@ -177,7 +166,7 @@ func TestRunOnce_FinishedJobIsEdited(t *testing.T) {
 	a, pod, c := holderAndWaiter(t, withRunOnce("schema-42"))
 	c.kill()
 	setPhase(t, pod, corev1.PodSucceeded)
-	untilJob(t, a.Namespace, "a", "completed", completed)
+	untilJob(t, a.Namespace, "a", "completed", fixture.Complete)
 	patchObject(t, a, `{"metadata": {"annotations": {"distlock.dev/once": "schema-43"}}}`)
 	startController(t, a.Namespace)
 	untilSkippedAsDone(t, a.Namespace, "b")
@@ -201,7 +190,7 @@ func TestRunOnce_AlreadyDoneWithAFailedIndex(t *testing.T) {
 	revoke(t, ns, "nightly", ownerOf(a))
 	stop(t, ns, "a")
 	setPhase(t, podOf(t, untilStarted(t, ns, "b")), corev1.PodSucceeded)
-	a = untilJob(t, ns, "a", "complete and unsuspended", func(j *batchv1.Job) bool { return completed(j) && !suspended(j) })
+	a = untilJob(t, ns, "a", "complete and unsuspended", func(j *batchv1.Job) bool { return fixture.Complete(j) && !fixture.Suspended(j) })
 	if a.Status.Succeeded != 2 || a.Status.CompletedIndexes != "0-1" {
 		t.Errorf("the Job does not look complete: %+v", a.Status)
 	}
@@ -219,7 +208,7 @@ func TestSupersede_CanceledJobIsDeleted(t *testing.T) {
 	old := jobOn(t, ns, "old", "nightly", cancels)
 	pod := podOf(t, old)
 	jobOn(t, ns, "new", "nightly", cancels)
-	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	fixture.Await(t, admin, pod, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	fixture.Must(t, admin.Delete(t.Context(), old, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	expectStillHeld(t, old)
 	first.kill()

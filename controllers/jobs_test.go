@@ -8,7 +8,6 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/retry"
@@ -43,7 +42,7 @@ func TestJobs_MutualExclusion(t *testing.T) {
 			t.Errorf("pod of %s has the token %q, its hold %d", running.Name, got, last)
 		}
 		setPhase(t, pod, corev1.PodSucceeded)
-		untilJob(t, ns, running.Name, "completed", completed)
+		untilJob(t, ns, running.Name, "completed", fixture.Complete)
 	}
 	untilFree(t, ns, "nightly")
 }
@@ -112,9 +111,9 @@ func TestRevoke_JobRequeuedAtEnd(t *testing.T) {
 
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "known to be suspended", func(j *batchv1.Job) bool {
-		return suspended(j) && len(j.Status.Conditions) > 0 && j.Status.Conditions[0].Status == corev1.ConditionTrue
+		return fixture.Suspended(j) && len(j.Status.Conditions) > 0 && j.Status.Conditions[0].Status == corev1.ConditionTrue
 	})
-	untilEvent(t, ns, "LockRevoked")
+	fixture.AwaitEvent(t, admin, ns, "LockRevoked", "")
 	again := untilClaim(t, claimOn(t, ns, "e", "nightly", nil), v1alpha1.ReasonWaiting) // the controller has reconciled the lock again
 	fixture.Must(t, admin.Delete(t.Context(), again))
 	if l := untilQueued(t, ns, "nightly", 3); !heldBy(a)(l) {
@@ -155,8 +154,8 @@ func TestRunningWithoutLock_SuspendedAndBlocksGrants(t *testing.T) {
 	await(t, seen, "the suspension")
 	pod := podOf(t, intruder)
 	unblock()
-	untilEvent(t, ns, "RunningWithoutLock")
-	untilJob(t, ns, "intruder", "suspended again", suspended)
+	fixture.AwaitEvent(t, admin, ns, "RunningWithoutLock", "")
+	untilJob(t, ns, "intruder", "suspended again", fixture.Suspended)
 	c.awaitMetric(t, "distlock_intruders_total", 1)
 
 	setPhase(t, holderPod, corev1.PodSucceeded)
@@ -164,7 +163,7 @@ func TestRunningWithoutLock_SuspendedAndBlocksGrants(t *testing.T) {
 	if h := drained.Status.Holders[0]; h.RevokeTime == nil {
 		t.Errorf("the intruder's hold is not revoked: %+v", h)
 	}
-	if j := untilJob(t, ns, "later", "there", func(*batchv1.Job) bool { return true }); !suspended(j) {
+	if j := untilJob(t, ns, "later", "there", func(*batchv1.Job) bool { return true }); !fixture.Suspended(j) {
 		t.Error("another Job was started while the pod without the lock was running")
 	}
 	setPhase(t, pod, corev1.PodFailed)
@@ -177,7 +176,7 @@ func TestJobs_WaitForMissingLock(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	j := jobOn(t, ns, "early", "nightly")
-	untilEvent(t, ns, "LockNotFound")
+	fixture.AwaitEvent(t, admin, ns, "LockNotFound", "")
 	if pods := podsOf(t, j); len(pods) > 0 {
 		t.Fatalf("it has %d pods", len(pods))
 	}
@@ -207,7 +206,7 @@ func TestSemaphore_JobsUpToCapacity(t *testing.T) {
 	if l.Status.Queue[1].Owner != ownerOf(small) {
 		t.Errorf("queue %+v", l.Status.Queue)
 	}
-	untilEvent(t, ns, "TooManyPermits")
+	fixture.AwaitEvent(t, admin, ns, "TooManyPermits", "")
 	setPhase(t, podOf(t, one), corev1.PodSucceeded)
 	untilLock(t, ns, "licences", "held by two alone, with the others waiting", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && len(l.Status.Queue) == 2
@@ -228,22 +227,4 @@ func TestQueue_WaiterCountConverges(t *testing.T) {
 		}
 		untilLock(t, ns, "nightly", fmt.Sprintf("waited for by %d", c.want), func(l *v1alpha1.DistLock) bool { return l.Status.Waiting == c.want })
 	}
-}
-
-// untilEvent waits for an event with this reason in the namespace.
-func untilEvent(t *testing.T, ns, reason string) {
-	t.Helper()
-	w, err := admin.Watch(t.Context(), &eventsv1.EventList{}, client.InNamespace(ns))
-	fixture.Must(t, err)
-	defer w.Stop()
-	found := make(chan struct{})
-	go func() {
-		for e := range w.ResultChan() {
-			if e, ok := e.Object.(*eventsv1.Event); ok && e.Reason == reason {
-				close(found)
-				return
-			}
-		}
-	}()
-	await(t, found, "the event "+reason)
 }

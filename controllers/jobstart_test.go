@@ -33,7 +33,7 @@ func TestJobStart_BeforeSuspendedCondition(t *testing.T) {
 	unfreeze := pauseJobController(t)
 	a := jobOn(t, ns, "a", "nightly")
 	held := untilLock(t, ns, "nightly", "held", heldBy(a))
-	resumed := untilJob(t, ns, "a", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })
+	resumed := untilJob(t, ns, "a", "resumed", func(j *batchv1.Job) bool { return !fixture.Suspended(j) })
 	if len(resumed.Status.Conditions) > 0 || resumed.Status.StartTime != nil {
 		t.Fatalf("the Job controller wrote first: %+v", resumed.Status)
 	}
@@ -95,7 +95,7 @@ func TestRevoke_ResumedOnceTemplateIsMutable(t *testing.T) {
 	untilStarted(t, ns, "a")
 	unfreeze := pauseJobController(t)
 	revoke(t, ns, "nightly", ownerOf(a))
-	untilJob(t, ns, "a", "suspended", suspended)
+	untilJob(t, ns, "a", "suspended", fixture.Suspended)
 	setPhase(t, pod, corev1.PodFailed)
 
 	asController, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})
@@ -200,7 +200,7 @@ func TestJobStart_OverridesManifestSuspend(t *testing.T) {
 			first := jobOn(t, ns, "first", "nightly")
 			pod := podOf(t, first)
 			j := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Suspend = value })
-			if !suspended(j) {
+			if !fixture.Suspended(j) {
 				t.Fatal("it was admitted unsuspended")
 			}
 			untilQueued(t, ns, "nightly", 1)

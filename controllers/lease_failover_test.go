@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/clientcmd"
+	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -41,11 +42,11 @@ func TestFailover_KeepsLeases_Slow(t *testing.T) {
 	t.Parallel()
 	const lease = 24 // much longer than the election takes
 	ns := namespace(t)
-	elected := func(s *settings) {
-		s.LeaderElection, s.LeaderElectionNamespace = true, v1alpha1.ControllerNamespace
-		s.LeaderElectionID = "distlock-controller-manager.distlock.dev" // the name that the Role allows
-		s.LeaseDuration, s.RenewDeadline, s.RetryPeriod = new(8*time.Second), new(6*time.Second), new(250*time.Millisecond)
-	}
+	elected := withManager(func(o *ctrl.Options) {
+		o.LeaderElection, o.LeaderElectionNamespace = true, v1alpha1.ControllerNamespace
+		o.LeaderElectionID = "distlock-controller-manager.distlock.dev" // the name that the Role allows
+		o.LeaseDuration, o.RenewDeadline, o.RetryPeriod = new(8*time.Second), new(6*time.Second), new(250*time.Millisecond)
+	})
 	leader := startController(t, ns, elected)
 	await(t, leader.mgr.Elected(), "the first election")
 	standby := startController(t, ns, elected)

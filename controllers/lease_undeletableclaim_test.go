@@ -4,14 +4,12 @@ import (
 	"context"
 	"net/http"
 	"testing"
-	"time"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -73,7 +71,7 @@ func rejectClaimDeletions(t *testing.T, ns string) {
 		_ = admin.Delete(context.WithoutCancel(t.Context()), binding)
 		_ = admin.Delete(context.WithoutCancel(t.Context()), policy)
 	})
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		err := admin.Delete(ctx, probe.DeepCopy(), client.DryRunAll)
 		return apierrors.IsInvalid(err) || apierrors.IsForbidden(err), nil
 	}))

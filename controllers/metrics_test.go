@@ -12,7 +12,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -149,7 +148,7 @@ func TestMetrics_CountsRunningJobWhoseLockIsMissing(t *testing.T) {
 	ns := uncheckedNamespace(t)
 	c := startController(t, ns)
 	j := jobOn(t, ns, "orphan", "nightly")
-	untilEvent(t, ns, "LockNotFound")
+	fixture.AwaitEvent(t, admin, ns, "LockNotFound", "")
 	c.awaitMetric(t, "distlock_intruders_total", 0)
 	found, unblock := c.block(writes(http.MethodPatch, "/jobs/orphan"))
 	defer unblock()
@@ -157,7 +156,7 @@ func TestMetrics_CountsRunningJobWhoseLockIsMissing(t *testing.T) {
 	await(t, found, "the suspension")
 	podOf(t, j) // a Job that is suspended again this soon may get no pod
 	unblock()
-	untilJob(t, ns, "orphan", "suspended", suspended)
+	untilJob(t, ns, "orphan", "suspended", fixture.Suspended)
 	c.awaitMetric(t, "distlock_intruders_total", 1)
 }
 
@@ -203,7 +202,7 @@ func (i *instance) metricValue(t *testing.T, name string, labels []string) (floa
 
 func (i *instance) awaitMetric(t *testing.T, name string, want float64, labels ...string) {
 	t.Helper()
-	err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		got, ok := i.metricValue(t, name, labels)
 		return ok && got == want, nil
 	})
@@ -222,7 +221,7 @@ func (i *instance) expectNoMetric(t *testing.T, name string, labels ...string) {
 func (i *instance) untilNoSeries(t *testing.T, label string) {
 	t.Helper()
 	var left []string
-	err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		left = slices.DeleteFunc(slices.Collect(maps.Keys(i.scrapeMetrics(t))), func(s string) bool { return !strings.Contains(s, label) })
 		return len(left) == 0, nil
 	})

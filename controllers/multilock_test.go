@@ -6,11 +6,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -39,7 +37,7 @@ func TestMultiLock_JobAllOrNone(t *testing.T) {
 	lockIn(t, ns, "network", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
 	disk := podOf(t, jobOn(t, ns, "disk", "disk"))
 	both := jobOn(t, ns, "both", "disk,network")
-	awaitRecorded(t, ns, "Waiting until DistLocks disk,network are free at the same time; disk: held by job/disk/")
+	fixture.AwaitEvent(t, admin, ns, "", "Waiting until DistLocks disk,network are free at the same time; disk: held by job/disk/")
 	l := &v1alpha1.DistLock{}
 	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "network"}, l))
 	if len(l.Status.Holders)+len(l.Status.Queue) > 0 {
@@ -64,10 +62,10 @@ func TestMultiLock_JobAllOrNone(t *testing.T) {
 func completeNextJob(t *testing.T, ns, lock string) {
 	t.Helper()
 	works := &batchv1.Job{}
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		l := untilLock(t, ns, lock, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 }) //nolint:contextcheck // it uses the context of t
 		err := admin.Get(ctx, client.ObjectKey{Namespace: ns, Name: l.Status.Holders[0].Ref.Name}, works)
-		return err == nil && !suspended(works), err // a partial acquisition is rolled back without starting its Job
+		return err == nil && !fixture.Suspended(works), err // a partial acquisition is rolled back without starting its Job
 	}))
 	works = untilStarted(t, ns, works.Name)
 	allHeldBy(t, works, strings.Split(works.Annotations[v1alpha1.LockAnnotation], ",")...)
@@ -86,7 +84,7 @@ func TestMultiLock_LosingOneReleasesAll(t *testing.T) {
 	next := jobOn(t, ns, "next", "b")
 	untilQueued(t, ns, "b", 1)
 	revoke(t, ns, "b", ownerOf(job))
-	untilJob(t, ns, job.Name, "suspended", suspended)
+	untilJob(t, ns, job.Name, "suspended", fixture.Suspended)
 	for _, name := range []string{"a", "b"} {
 		untilLock(t, ns, name, "held while its pod ends", heldBy(job))
 	}
@@ -135,7 +133,7 @@ func TestMultiLock_ReservesAfterLongWait(t *testing.T) {
 	both := jobOn(t, ns, "both", "a,b", withRequest(v1alpha1.AheadAnnotation, "20m"))
 	jobOn(t, ns, "rival", "b,a", withRequest(v1alpha1.AheadAnnotation, "10m"))
 	jobOn(t, ns, "next", "a")
-	awaitRecorded(t, ns, "Can't acquire DistLock far: it is granted by hub main and can't be part of a multi-lock request")
+	fixture.AwaitEvent(t, admin, ns, "", "Can't acquire DistLock far: it is granted by hub main and can't be part of a multi-lock request")
 	untilLock(t, ns, "a", "reserved", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Queue) == 2 && l.Status.Queue[0].Owner == ownerOf(both)
 	})

@@ -13,7 +13,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	clocktesting "k8s.io/utils/clock/testing"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -99,7 +98,7 @@ func TestPerKey_RejectedCreationIsRetried(t *testing.T) {
 	fixture.Must(t, admin.Create(t.Context(), quota))
 	quota.Status = corev1.ResourceQuotaStatus{Hard: quota.Spec.Hard, Used: quota.Spec.Hard} // no controller of quotas runs here
 	fixture.Must(t, admin.Status().Update(t.Context(), quota))
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		probe := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "probe"}}
 		err := admin.Create(ctx, probe, client.DryRunAll)
 		return apierrors.IsForbidden(err), nil // it takes effect a moment later
@@ -137,7 +136,7 @@ func (k *perKeyFixture) use(lock string, change ...func(*batchv1.Job)) (*batchv1
 	token := untilLock(k.T, k.ns, lock, "held", heldBy(job)).Status.FencingToken
 	setPhase(k.T, pod, corev1.PodSucceeded)
 	untilFree(k.T, k.ns, lock)
-	untilJob(k.T, k.ns, job.Name, "complete", completed)
+	untilJob(k.T, k.ns, job.Name, "complete", fixture.Complete)
 	return job, token
 }
 
@@ -167,12 +166,12 @@ func TestPerKey_IdleLockIsDeleted(t *testing.T) {
 		t.Errorf("token %d after %d", token, before)
 	}
 	k.advanceClock(2*time.Minute, used)
-	untilDeleted(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: k.ns, Name: "orders.4712"}})
+	fixture.AwaitGone(t, admin, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: k.ns, Name: "orders.4712"}})
 	if now := getLock(t, k.ns, "orders.4711"); now.UID != made.UID {
 		t.Error("a lock that was used an hour and two minutes ago, and then two minutes ago, was removed")
 	}
 	k.advanceClock(time.Hour, second)
-	untilDeleted(t, made)
+	fixture.AwaitGone(t, admin, made)
 	if _, after := k.use("orders.4711"); after <= token {
 		t.Errorf("token %d after %d", after, token)
 	}
@@ -193,7 +192,7 @@ func TestPerKey_NewKeyStartsAboveRaisedParent(t *testing.T) {
 	}
 	job, last := k.use("orders.4712")
 	k.advanceClock(time.Hour, job)
-	untilDeleted(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: k.ns, Name: "orders.4712"}})
+	fixture.AwaitGone(t, admin, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: k.ns, Name: "orders.4712"}})
 	if _, again := k.use("orders.4712"); again <= last {
 		t.Errorf("token %d after %d", again, last)
 	}
@@ -208,7 +207,7 @@ func TestPerKey_KeptWithRunOnceRecords(t *testing.T) {
 	other, _ := k.use("orders.4712")
 	k.advanceClock(time.Hour, job)
 	k.advanceClock(0, other)
-	untilDeleted(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: k.ns, Name: "orders.4712"}})
+	fixture.AwaitGone(t, admin, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: k.ns, Name: "orders.4712"}})
 	if now := reconcileAndGet(t, k.ns, "orders.4711"); now.UID != before.UID || len(now.Status.Done) != 1 {
 		t.Errorf("the lock is %+v", now)
 	}

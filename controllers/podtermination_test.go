@@ -100,8 +100,8 @@ func TestRevoke_ProcessIgnoresSIGTERM(t *testing.T) {
 		t.Fatalf("the lock was passed on while the process of a ran: %+v", l.Status)
 	}
 	fixture.Must(t, os.WriteFile(filepath.Join(dir, "end"), nil, 0o600))
-	untilJob(t, ns, b.Name, "completed: its process found that of a gone", completed)
-	untilJob(t, ns, "a", "completed: it writes no more files", completed)
+	untilJob(t, ns, b.Name, "completed: its process found that of a gone", fixture.Complete)
+	untilJob(t, ns, "a", "completed: it writes no more files", fixture.Complete)
 }
 
 // runs makes a Job's pods run as processes in a directory.
@@ -195,7 +195,7 @@ func isTerminal(p *corev1.Pod) bool {
 func isStopped(j *batchv1.Job) bool {
 	for _, c := range j.Status.Conditions {
 		if c.Type == batchv1.JobSuspended {
-			return c.Status == corev1.ConditionTrue && suspended(j)
+			return c.Status == corev1.ConditionTrue && fixture.Suspended(j)
 		}
 	}
 	return false
@@ -203,7 +203,7 @@ func isStopped(j *batchv1.Job) bool {
 
 func untilPod(t *testing.T, p *corev1.Pod, what string, wanted func(*corev1.Pod) bool) *corev1.Pod {
 	t.Helper()
-	return until(t, p, &corev1.PodList{}, what, wanted)
+	return fixture.Await(t, admin, p, what, wanted)
 }
 
 // firstPodOf waits for a Job's pod, and does not modify it.

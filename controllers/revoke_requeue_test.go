@@ -17,7 +17,7 @@ func TestRevoke_BackdatedRevocationRequeuesLast(t *testing.T) {
 	ns := newServedLock(t, "nightly")
 	a, pod, b := twoJobs(t, ns)
 	revokeAt(t, ns, ownerOf(a), time.Now().Add(-time.Hour))
-	untilJob(t, ns, "a", "suspended", suspended)
+	untilJob(t, ns, "a", "suspended", fixture.Suspended)
 	setPhase(t, pod, corev1.PodFailed)
 	untilLock(t, ns, "nightly", "held by b", heldBy(b))
 }
@@ -31,7 +31,7 @@ func TestRevoke_SecondRevocationWithSameTimestamp(t *testing.T) {
 	for range 2 {
 		pod := podOf(t, a)
 		revokeAt(t, ns, ownerOf(a), at)
-		untilJob(t, ns, "a", "suspended", suspended)
+		untilJob(t, ns, "a", "suspended", fixture.Suspended)
 		setPhase(t, pod, corev1.PodFailed)
 		untilStarted(t, ns, "a")
 	}
@@ -53,7 +53,7 @@ func TestRevoke_RequeuedAtEndWithSlowClock(t *testing.T) {
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	a, pod, b := twoJobs(t, ns)
 	revoke(t, ns, "nightly", ownerOf(a))
-	untilJob(t, ns, "a", "suspended", suspended)
+	untilJob(t, ns, "a", "suspended", fixture.Suspended)
 	setPhase(t, pod, corev1.PodFailed)
 	l := untilLock(t, ns, "nightly", "held by the next", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].RevokeTime == nil

@@ -60,7 +60,7 @@ func TestRevoke_SuspensionObservedLate(t *testing.T) {
 	see := sync.OnceFunc(func() { seen.Store(true); second.watchMutex("jobs").Unlock() })
 	defer see()
 	revoke(t, ns, "nightly", ownerOf(a))
-	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	fixture.Await(t, admin, pod, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	first.kill()
 	listed, unblock := second.block(func(req *http.Request) bool {
 		return strings.HasSuffix(req.URL.Path, "/pods") && strings.Contains(req.URL.Query().Get("fieldSelector"), "status.phase!=")
@@ -86,7 +86,7 @@ func TestRevoke_SuspensionObservedLate(t *testing.T) {
 func succeedWhenRevoked(t *testing.T, j *batchv1.Job, pod *corev1.Pod) {
 	t.Helper()
 	revoke(t, j.Namespace, "nightly", ownerOf(j))
-	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	fixture.Await(t, admin, pod, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	setPhase(t, pod, corev1.PodSucceeded)
 }
 

@@ -69,12 +69,12 @@ func TestRevoke_BeforeJobControllerSeesResume(t *testing.T) {
 	unfreeze := pauseJobController(t)
 	a := jobOn(t, ns, "a", "nightly")
 	b := jobOn(t, ns, "b", "nightly")
-	untilJob(t, ns, "a", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })
+	untilJob(t, ns, "a", "resumed", func(j *batchv1.Job) bool { return !fixture.Suspended(j) })
 	revoke(t, ns, "nightly", ownerOf(a))
 	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on: %+v", l.Status)
 	}
-	if j := untilJob(t, ns, "a", "there", func(*batchv1.Job) bool { return true }); suspended(j) {
+	if j := untilJob(t, ns, "a", "there", func(*batchv1.Job) bool { return true }); fixture.Suspended(j) {
 		t.Error("a was suspended before its resume was acknowledged")
 	}
 	unfreeze()
@@ -92,7 +92,7 @@ func TestRevoke_Idempotent(t *testing.T) {
 	a, pod, b := twoJobs(t, ns)
 
 	revoke(t, ns, "nightly", ownerOf(a))
-	untilJob(t, ns, "a", "suspended", suspended)
+	untilJob(t, ns, "a", "suspended", fixture.Suspended)
 	revokeAt(t, ns, ownerOf(a), time.Now().Add(time.Hour))
 	reconcileAndGet(t, ns, "nightly")
 	setPhase(t, pod, corev1.PodFailed)
@@ -106,7 +106,9 @@ func TestRevoke_Idempotent(t *testing.T) {
 		}
 	}
 	queued := map[string]bool{}
-	for _, j := range versions(t, a, &batchv1.JobList{}, func(j *batchv1.Job) bool { return !suspended(j) && j.Annotations[v1alpha1.QueuedAtAnnotation] != "" }) {
+	for _, j := range versions(t, a, &batchv1.JobList{}, func(j *batchv1.Job) bool {
+		return !fixture.Suspended(j) && j.Annotations[v1alpha1.QueuedAtAnnotation] != ""
+	}) {
 		queued[j.Annotations[v1alpha1.QueuedAtAnnotation]] = true
 	}
 	delete(queued, "")
@@ -144,7 +146,7 @@ func TestRevoke_OneSharedHolder(t *testing.T) {
 		if is == nil || is.FencingToken != was.FencingToken || is.RevokeTime != nil {
 			t.Errorf("the hold of %s was %+v, is %+v", j.Name, was, is)
 		}
-		if now := untilJob(t, ns, j.Name, "there", func(*batchv1.Job) bool { return true }); suspended(now) {
+		if now := untilJob(t, ns, j.Name, "there", func(*batchv1.Job) bool { return true }); fixture.Suspended(now) {
 			t.Errorf("%s was suspended", j.Name)
 		}
 	}
@@ -170,7 +172,7 @@ func TestRevoke_JobWithoutRetries(t *testing.T) {
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
 	setPhase(t, pod, corev1.PodFailed)
-	untilJob(t, ns, "a", "started again", func(j *batchv1.Job) bool { return !suspended(j) && j.Status.Active == 1 })
+	untilJob(t, ns, "a", "started again", func(j *batchv1.Job) bool { return !fixture.Suspended(j) && j.Status.Active == 1 })
 }
 
 // The suspension is acknowledged, so no pod is in flight when the Job is deleted.

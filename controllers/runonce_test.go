@@ -8,6 +8,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Work that has succeeded does not run again.
@@ -24,9 +25,9 @@ func TestRunOnce_SucceededWorkIsSkipped(t *testing.T) {
 	untilQueued(t, ns, "migrations", 2)
 	setPhase(t, pod, corev1.PodFailed)
 	setPhase(t, podOf(t, next), corev1.PodSucceeded)
-	untilJob(t, ns, last.Name, "complete", completed)
+	untilJob(t, ns, last.Name, "complete", fixture.Complete)
 	later := jobOn(t, ns, "later", "migrations", once)
-	untilJob(t, ns, later.Name, "complete", completed)
+	untilJob(t, ns, later.Name, "complete", fixture.Complete)
 	for _, j := range []*batchv1.Job{last, later} {
 		if pods := podsOf(t, j); len(pods) > 0 {
 			t.Errorf("%s has the pod %s", j.Name, pods[0].Name)
@@ -72,7 +73,7 @@ func TestRunOnce_TwoCronJobsShareScheduledTime(t *testing.T) {
 	again := run("in-utc", utc, "2026-01-01T02:00:00Z")
 	untilQueued(t, ns, "invoices", 1)
 	setPhase(t, pod, corev1.PodSucceeded)
-	untilDeleted(t, again)
+	fixture.AwaitGone(t, admin, again)
 	setPhase(t, podOf(t, run("next-day", utc, "2026-01-02T02:00:00Z")), corev1.PodSucceeded)
 	setPhase(t, podOf(t, run("by-hand", utc, "")), corev1.PodSucceeded)
 	untilFree(t, ns, "invoices")
@@ -83,5 +84,5 @@ func TestRunOnce_LockWithoutRemember(t *testing.T) {
 	t.Parallel()
 	ns := newServedLock(t, "ledger")
 	jobOn(t, ns, "job", "ledger", withRequest(v1alpha1.OnceAnnotation, "schema-42"))
-	awaitRecorded(t, ns, "annotation distlock.dev/once: the lock has no spec.remember")
+	fixture.AwaitEvent(t, admin, ns, "", "annotation distlock.dev/once: the lock has no spec.remember")
 }

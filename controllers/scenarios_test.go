@@ -91,7 +91,7 @@ func runJobWithoutLock(t *testing.T, ns string) {
 		return heldBy(&intruder)(l) && l.Status.Holders[0].RevokeTime != nil
 	})
 	untilQueued(t, ns, "nightly", 1)
-	if j := untilJob(t, ns, "later", "there", func(*batchv1.Job) bool { return true }); !suspended(j) {
+	if j := untilJob(t, ns, "later", "there", func(*batchv1.Job) bool { return true }); !fixture.Suspended(j) {
 		t.Error("another Job was started while the pod without the lock was running")
 	}
 	stop(t, ns, "intruder")

@@ -1,14 +1,11 @@
 package controllers_test
 
 import (
-	"context"
 	"strings"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
-	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -22,10 +19,10 @@ func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
 	if h := held.Status.Holders[0]; h.Mode != v1alpha1.Exclusive {
 		t.Errorf("the Job holds %+v", h)
 	}
-	awaitRecorded(t, ns, "distlock.dev/permits: 2 has no effect without spec.capacity")
+	fixture.AwaitEvent(t, admin, ns, "", "distlock.dev/permits: 2 has no effect without spec.capacity")
 	lockIn(t, ns, "disks", v1alpha1.DistLockSpec{Capacity: new(int32(3))})
 	jobOn(t, ns, "sharing", "disks", func(j *batchv1.Job) { j.Annotations[v1alpha1.PermitsAnnotation] = "2" })
-	awaitRecorded(t, ns, ", shared")
+	fixture.AwaitEvent(t, admin, ns, "", ", shared")
 	lockIn(t, ns, "reports", v1alpha1.DistLockSpec{})
 	claim := &v1alpha1.LockClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "claim"},
@@ -35,20 +32,4 @@ func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
 	if said := untilClaim(t, claim, v1alpha1.ReasonGranted).Status.Conditions[0].Message; !strings.Contains(said, "exclusively: spec.permits: 2 has no effect") {
 		t.Errorf("the claim got %q", said)
 	}
-}
-
-// awaitRecorded waits for an event whose note contains a text.
-func awaitRecorded(t *testing.T, ns, note string) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	w, err := admin.Watch(ctx, &eventsv1.EventList{}, client.InNamespace(ns))
-	fixture.Must(t, err)
-	defer w.Stop()
-	for e := range w.ResultChan() {
-		if e, ok := e.Object.(*eventsv1.Event); ok && strings.Contains(e.Note, note) {
-			return
-		}
-	}
-	t.Errorf("no event contains %q", note)
 }

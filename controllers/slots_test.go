@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Each holder receives the name of its slot.
@@ -43,10 +44,10 @@ func TestSlots_RevokedJobGetsAnother(t *testing.T) {
 	job := jobOn(t, ns, "job", "phones")
 	pod := podOf(t, job)
 	revoke(t, ns, "phones", ownerOf(job))
-	untilJob(t, ns, job.Name, "suspended", suspended)
+	untilJob(t, ns, job.Name, "suspended", fixture.Suspended)
 	setPhase(t, pod, corev1.PodFailed)
 	again := untilJob(t, ns, job.Name, "started again", func(j *batchv1.Job) bool {
-		return !suspended(j) && j.Spec.Template.Annotations[v1alpha1.SlotAnnotation] == "nexus"
+		return !fixture.Suspended(j) && j.Spec.Template.Annotations[v1alpha1.SlotAnnotation] == "nexus"
 	})
 	setPhase(t, podOf(t, again), corev1.PodSucceeded)
 	untilFree(t, ns, "phones")

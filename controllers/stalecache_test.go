@@ -40,7 +40,7 @@ func TestStaleCache_HolderJobMissing(t *testing.T) {
 	}
 	unblock()
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)
-	untilJob(t, ns, "a", "completed", completed)
+	untilJob(t, ns, "a", "completed", fixture.Complete)
 	blind.kill()
 	startController(t, ns)
 	untilStarted(t, ns, b.Name)
@@ -94,7 +94,7 @@ func TestStaleCache_WaiterJobMissing(t *testing.T) {
 	fixture.Must(t, admin.Delete(t.Context(), holder))
 	untilLock(t, ns, "nightly", "held by a, which waited longest", heldBy(a))
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)
-	untilJob(t, ns, "a", "completed", completed)
+	untilJob(t, ns, "a", "completed", fixture.Complete)
 }
 
 // A hold does not end because its claim is missing from a new leader's cache.

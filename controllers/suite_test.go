@@ -13,9 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/rest"
-	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -64,9 +62,7 @@ func uncheckedNamespace(t *testing.T) string {
 
 func lockIn(t *testing.T, ns, name string, spec v1alpha1.DistLockSpec) *v1alpha1.DistLock {
 	t.Helper()
-	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Spec: spec}
-	fixture.Must(t, admin.Create(t.Context(), l))
-	return l
+	return fixture.In(t, admin, ns).CreateLock(name, fixture.Spec(spec))
 }
 
 // jobOn creates a Job that requests a lock, or no lock for "".
@@ -74,67 +70,32 @@ func jobOn(t *testing.T, ns, name, lock string, change ...func(*batchv1.Job)) *b
 	t.Helper()
 	j := fixture.Job(ns, name, lock)
 	j.Spec.Template.Spec.SchedulerName = scheduler
-	for _, f := range change {
-		f(j)
-	}
-	fixture.Must(t, admin.Create(t.Context(), j))
-	return j
+	return fixture.In(t, admin, ns).CreateJob(j, change...)
 }
 
 func claimOn(t *testing.T, ns, name, lock string, lease *int32) *v1alpha1.LockClaim {
 	t.Helper()
-	c := &v1alpha1.LockClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name},
-		Spec:       v1alpha1.LockClaimSpec{LockName: lock, LeaseDurationSeconds: lease},
-	}
-	fixture.Must(t, admin.Create(t.Context(), c))
-	return c
-}
-
-// until watches an object until it matches, and returns it.
-func until[T client.Object](t *testing.T, o T, list client.ObjectList, what string, wanted func(T) bool) T {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	w, err := admin.Watch(ctx, list, client.InNamespace(o.GetNamespace()), client.MatchingFields{"metadata.name": o.GetName()})
-	fixture.Must(t, err)
-	defer w.Stop()
-	last := o
-	for e := range w.ResultChan() {
-		now, ok := e.Object.(T)
-		if !ok {
-			t.Fatalf("watching %s: %v", o.GetName(), e.Object)
-		}
-		if last = now; e.Type != watch.Deleted && wanted(now) {
-			return now
-		}
-	}
-	last.SetManagedFields(nil)
-	text, _ := json.MarshalIndent(last, "", " ")
-	t.Fatalf("%s: never %s; last seen as\n%s", o.GetName(), what, text)
-	return last
+	return fixture.In(t, admin, ns).CreateClaim(name, lock, func(c *v1alpha1.LockClaim) { c.Spec.LeaseDurationSeconds = lease })
 }
 
 func untilLock(t *testing.T, ns, name, what string, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
 	t.Helper()
-	return until(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}, &v1alpha1.DistLockList{}, what, wanted)
+	return fixture.In(t, admin, ns).AwaitLock(name, what, wanted)
 }
 
 func untilJob(t *testing.T, ns, name, what string, wanted func(*batchv1.Job) bool) *batchv1.Job {
 	t.Helper()
-	return until(t, &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}, &batchv1.JobList{}, what, wanted)
+	return fixture.In(t, admin, ns).AwaitJob(name, what, wanted)
 }
 
 func untilClaim(t *testing.T, c *v1alpha1.LockClaim, reason string) *v1alpha1.LockClaim {
 	t.Helper()
-	return until(t, c, &v1alpha1.LockClaimList{}, "Granted for the reason "+reason, func(c *v1alpha1.LockClaim) bool {
-		return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Reason == reason
-	})
+	return fixture.In(t, admin, c.Namespace).AwaitClaim(c.Name, reason)
 }
 
 func untilStarted(t *testing.T, ns, name string) *batchv1.Job {
 	t.Helper()
-	return untilJob(t, ns, name, "started", func(j *batchv1.Job) bool { return !suspended(j) && j.Status.StartTime != nil })
+	return untilJob(t, ns, name, "started", func(j *batchv1.Job) bool { return !fixture.Suspended(j) && j.Status.StartTime != nil })
 }
 
 func untilQueued(t *testing.T, ns, lock string, n int) *v1alpha1.DistLock {
@@ -147,17 +108,6 @@ func untilFree(t *testing.T, ns, lock string) *v1alpha1.DistLock {
 	return untilLock(t, ns, lock, "free with nobody waiting", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 0 && len(l.Status.Queue) == 0 && l.Status.Waiting == 0
 	})
-}
-
-func suspended(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) }
-
-func completed(j *batchv1.Job) bool {
-	for _, c := range j.Status.Conditions {
-		if c.Type == batchv1.JobComplete && c.Status == corev1.ConditionTrue {
-			return true
-		}
-	}
-	return false
 }
 
 // ownerOf returns the owner name of a Job's hold.
@@ -177,19 +127,11 @@ func podOf(t *testing.T, j *batchv1.Job) *corev1.Pod {
 
 func podOn(t *testing.T, j *batchv1.Job, node string) *corev1.Pod {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	w, err := admin.Watch(ctx, &corev1.PodList{}, client.InNamespace(j.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(j.UID)})
-	fixture.Must(t, err)
-	defer w.Stop()
-	for e := range w.ResultChan() {
-		if p, ok := e.Object.(*corev1.Pod); ok && e.Type == watch.Added && p.DeletionTimestamp == nil && p.Status.Phase == corev1.PodPending {
-			run(t, p, node)
-			return p
-		}
-	}
-	t.Fatalf("Job %s never got a pod", j.Name)
-	return nil
+	p := fixture.AwaitAny(t, admin, j.Namespace, "pending", func(p *corev1.Pod) bool {
+		return p.DeletionTimestamp == nil && p.Status.Phase == corev1.PodPending
+	}, client.MatchingLabels{batchv1.ControllerUidLabel: string(j.UID)})
+	run(t, p, node)
+	return p
 }
 
 // run binds a pod to a node and sets it running. It runs until the test changes its phase.

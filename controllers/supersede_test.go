@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A superseded scheduled run is deleted and reported on its CronJob.
@@ -18,8 +19,8 @@ func TestSupersede_ScheduledRunIsDeleted(t *testing.T) {
 	of, group := fromCronJob(t, ns, "cron"), withRequest(v1alpha1.SupersedeAnnotation, "index")
 	tick := jobOn(t, ns, "tick", "ledger", of, group, withRequest(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
 	manual := jobOn(t, ns, "manual", "ledger", of, group)
-	awaitRecorded(t, ns, "Skipped the run at 2026-01-01T03:00:00Z: Job tick was superseded by Job manual")
-	untilDeleted(t, tick)
+	fixture.AwaitEvent(t, admin, ns, "", "Skipped the run at 2026-01-01T03:00:00Z: Job tick was superseded by Job manual")
+	fixture.AwaitGone(t, admin, tick)
 	setPhase(t, pod, corev1.PodSucceeded)
 	setPhase(t, podOf(t, manual), corev1.PodSucceeded)
 	untilFree(t, ns, "ledger")

@@ -41,7 +41,7 @@ func TestMaxHold_RevocationSequence(t *testing.T) {
 		return h != nil && h.RevokeTime != nil
 	})]
 	requeued, next := jobs[len(jobs)-1], locks[len(locks)-1]
-	if !suspended(requeued) || suspended(jobs[len(jobs)-2]) {
+	if !fixture.Suspended(requeued) || fixture.Suspended(jobs[len(jobs)-2]) {
 		t.Error("a was suspended and put at the end of the queue in two writes")
 	}
 	order := []int64{version(t, revoked), version(t, requeued), version(t, ended), version(t, next)}

@@ -1,16 +1,12 @@
 package controllers_test
 
 import (
-	"context"
 	"strings"
 	"testing"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -73,7 +69,7 @@ func TestTryLock_JobFails(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	early := jobOn(t, ns, "early", "ledger", withRequest(v1alpha1.IfHeldAnnotation, "Skip")) // the lock doesn't exist yet
-	awaitRecorded(t, ns, "Waiting for DistLock ledger, which does not exist")
+	fixture.AwaitEvent(t, admin, ns, "", "Waiting for DistLock ledger, which does not exist")
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	pod := podOf(t, early)
 	late := jobOn(t, ns, "late", "ledger", withRequest(v1alpha1.IfHeldAnnotation, "Skip"))
@@ -117,8 +113,8 @@ func TestTryLock_ScheduledRunIsDeleted(t *testing.T) {
 	byHand := jobOn(t, ns, "by-hand", "ledger", of, skips)
 	untilFailed(t, byHand, "LockHeld", "held by job/holder/")
 	tick := jobOn(t, ns, "tick", "ledger", of, skips, withRequest(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
-	awaitRecorded(t, ns, "Skipped the run at 2026-01-01T03:00:00Z: Job tick was skipped instead of waiting for DistLock ledger: held by job/holder/")
-	untilDeleted(t, tick)
+	fixture.AwaitEvent(t, admin, ns, "", "Skipped the run at 2026-01-01T03:00:00Z: Job tick was skipped instead of waiting for DistLock ledger: held by job/holder/")
+	fixture.AwaitGone(t, admin, tick)
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilFree(t, ns, "ledger")
 }
@@ -160,13 +156,4 @@ func TestPriority_JobQueuedEarlier(t *testing.T) {
 		setPhase(t, podOf(t, j), corev1.PodSucceeded)
 	}
 	untilFree(t, ns, "ledger")
-}
-
-// untilDeleted waits until an object is gone.
-func untilDeleted(t *testing.T, o client.Object) {
-	t.Helper()
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
-		err := admin.Get(ctx, client.ObjectKeyFromObject(o), o)
-		return apierrors.IsNotFound(err), client.IgnoreNotFound(err)
-	}))
 }

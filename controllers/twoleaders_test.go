@@ -123,7 +123,7 @@ func TestTwoLeaders_BusyLock_Slow(t *testing.T) {
 	var jobs batchv1.JobList
 	fixture.Must(t, admin.List(t.Context(), &jobs, client.InNamespace(ns)))
 	for _, j := range jobs.Items {
-		untilJob(t, ns, j.Name, "completed", completed)
+		untilJob(t, ns, j.Name, "completed", fixture.Complete)
 		if n := len(podsOf(t, &j)); n != 1 {
 			t.Errorf("Job %s has %d pods, want one", j.Name, n)
 		}

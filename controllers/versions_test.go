@@ -18,7 +18,7 @@ func reconcileAndGet(t *testing.T, ns, lock string) *v1alpha1.DistLock {
 	c := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: lock}}
 	c.Namespace, c.GenerateName = ns, "look-"
 	fixture.Must(t, admin.Create(t.Context(), c))
-	until(t, c, &v1alpha1.LockClaimList{}, "answered", func(c *v1alpha1.LockClaim) bool { return len(c.Status.Conditions) > 0 })
+	fixture.Await(t, admin, c, "answered", func(c *v1alpha1.LockClaim) bool { return len(c.Status.Conditions) > 0 })
 	seen := getLock(t, ns, lock)
 	fixture.Must(t, admin.Delete(t.Context(), c))
 	return seen

@@ -50,7 +50,7 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		for _, p := range pods {
 			setPhase(t, p, corev1.PodSucceeded)
 		}
-		untilJob(t, ns, "a", "completed", completed)
+		untilJob(t, ns, "a", "completed", fixture.Complete)
 		reconcileAndGet(t, ns, "nightly") // nothing is left to do after the end of the pods
 		unblock()
 		untilClaim(t, next, v1alpha1.ReasonGranted)

@@ -13,11 +13,11 @@ import (
 	"github.com/go-logr/logr"
 	ctrl "sigs.k8s.io/controller-runtime"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/build"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
 var (
@@ -29,10 +29,14 @@ func TestMain(m *testing.M) {
 	ctrl.SetLogger(logr.Discard())
 	os.Exit(env.Main(m, func(ctx context.Context, e *env.Env) error {
 		testEnv, programs = e, filepath.Join(e.Dir(), "programs")
-		if err := build(ctx, ".", programs+"/", "./..."); err != nil {
+		if err := build.Program(ctx, ".", programs+"/", build.Options{Flags: []string{"./..."}}); err != nil {
 			return err
 		}
-		if err := build(ctx, "..", filepath.Join(programs, "kubectl-distlock"), "./cmd/kubectl-distlock"); err != nil {
+		plugin, err := build.Plugin()
+		if err != nil {
+			return err
+		}
+		if err := os.Symlink(plugin, filepath.Join(programs, "kubectl-distlock")); err != nil {
 			return err
 		}
 		if err := addToPath(programs, "container"); err != nil { // where pods find their programs
@@ -40,15 +44,6 @@ func TestMain(m *testing.M) {
 		}
 		return startController(ctx)
 	}, env.Pods))
-}
-
-func build(ctx context.Context, dir, to, what string) error {
-	if err := os.MkdirAll(programs, 0o755); err != nil {
-		return err
-	}
-	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", to, what)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, os.Stderr, os.Stderr
-	return cmd.Run()
 }
 
 func addToPath(dirs ...string) error {
@@ -64,18 +59,11 @@ func addToPath(dirs ...string) error {
 }
 
 func startController(ctx context.Context) error {
-	kubeconfig, err := testEnv.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+	r, err := faults.NewReplica(ctx, testEnv.Cluster, faults.ReplicaOptions{Once: true, Flags: []string{"--leader-elect=false"}})
 	if err != nil {
 		return err
 	}
-	controller, err := env.BuiltController()
-	if err != nil {
-		return err
-	}
-	cmd := exec.Command(controller, "--health-probe-bind-address=0")
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
-	_, err = process.Start(cmd)
-	return err
+	return r.Start(ctx) // it ends with this process
 }
 
 // in returns a command that acts in a namespace, as kubectl does there.

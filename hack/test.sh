@@ -11,9 +11,10 @@ failed=0
 run() { go test -C "$1" "${flags[@]}" "${@:2}" || failed=1; }
 
 for runtime in "$PWD"/bin/runtimes/*/bin; do PATH=$PATH:$runtime; done
-# Link the controller once for all packages.
-export DISTLOCK_TEST_CONTROLLER=$PWD/bin/test-manager
-go build -ldflags='-s -w' -o "$DISTLOCK_TEST_CONTROLLER" .
+# Link the controller and the plugin once for all packages.
+export DISTLOCK_TEST_PROGRAMS=$PWD/bin/test-programs
+go build -ldflags='-s -w' -o "$DISTLOCK_TEST_PROGRAMS/manager" .
+go build -ldflags='-s -w' -o "$DISTLOCK_TEST_PROGRAMS/" ./cmd/kubectl-distlock
 
 case $tier in
 fast)

@@ -81,7 +81,7 @@ func TestAcquire_FIFO(t *testing.T) {
 			}
 			got <- h
 		}()
-		until(t, l, "queued", queued(i+1))
+		fixture.Await(t, admin, l, "queued", queued(i+1))
 	}
 	var order []string
 	for _, w := range read(t, l).Status.Queue {
@@ -97,7 +97,7 @@ func TestAcquire_FIFO(t *testing.T) {
 		last = h.Token()
 		fixture.Must(t, h.Release(t.Context()))
 	}
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 	untilNoClaims(t, ns)
 }
 

@@ -41,7 +41,7 @@ func untilNoGoroutines(t *testing.T) {
 			t.Logf("there are:\n%s", strings.Join(ownGoroutines(), "\n\n"))
 		}
 	}()
-	eventually(t, "without goroutines of its own", func() bool { return len(ownGoroutines()) == 0 })
+	fixture.Until(t, "without goroutines of its own", func() bool { return len(ownGoroutines()) == 0 })
 }
 
 // connections counts the open connections, and their maximum.
@@ -160,7 +160,7 @@ func TestClose_ConcurrentAcquisition(t *testing.T) {
 		waiting := acquire(t, p, "ledger")
 		p.awaitRequest(t, until)
 		if until == "POST lockclaims" { // a claim that is stored after Close stays
-			eventually(t, "stored", func() bool {
+			fixture.Until(t, "stored", func() bool {
 				var claims v1alpha1.LockClaimList
 				fixture.Must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
 				return len(claims.Items) == 1

@@ -48,7 +48,7 @@ func TestRenewal_Throttled(t *testing.T) {
 		for i, l := range locks {
 			for range 2 {
 				last := l.Status.Holders[0].RenewTime
-				l = until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
+				l = fixture.Await(t, admin, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
 			}
 			if holds[i].Context().Err() != nil {
 				t.Errorf("%s: %v", l.Name, context.Cause(holds[i].Context()))
@@ -69,7 +69,7 @@ func TestRenewal_ResponseFromProxy(t *testing.T) {
 		p.once("PUT distlocks/status", func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 			return answered(req, http.StatusNotFound, http.Header{"Content-Type": []string{"text/html"}}), nil
 		})
-		until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
+		fixture.Await(t, admin, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
 		if h.Context().Err() != nil {
 			t.Error(context.Cause(h.Context()))
 		}

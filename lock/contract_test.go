@@ -94,7 +94,7 @@ var contract = map[string]func(*testing.T, testCluster){
 			go func() {
 				_ = client.Do(t.Context(), "a", func(context.Context, *lock.Hold) error { served <- i; return nil }, lock.Ahead(ahead))
 			}()
-			eventually(t, "queued", func() bool { return len(c.Status("a").Queue) == i+1 })
+			fixture.Until(t, "queued", func() bool { return len(c.Status("a").Queue) == i+1 })
 		}
 		fixture.Must(t, first.Release(t.Context()))
 		wantEqual(t, "order", [3]int{<-served, <-served, <-served}, [3]int{2, 0, 1})
@@ -164,7 +164,7 @@ var contract = map[string]func(*testing.T, testCluster){
 		_, err := p.AcquireAll(t.Context(), names)
 		wantIs(t, err, lock.ErrInvalid)
 		h := holdOn(t, p, strings.Join(names[:8], ","))
-		eventually(t, "the locks are read within the wait", func() bool {
+		fixture.Until(t, "the locks are read within the wait", func() bool {
 			_, err = p.AcquireAll(t.Context(), names[7:], lock.Wait(2*time.Second))
 			return !errors.Is(err, lockerr.ErrNoResponse)
 		})

@@ -117,7 +117,7 @@ func TestDo_ReportsLostHold(t *testing.T) {
 		if !errors.Is(err, c.want) || !errors.Is(err, errOwn) {
 			t.Errorf("%s: got %v", name, err)
 		}
-		until(t, l, "free", free)
+		fixture.Await(t, admin, l, "free", free)
 	}
 	// Nothing checks the hold, so the loss is noticed at the release.
 	err := p.Do(t.Context(), "ledger", func(context.Context, *lock.Hold) error {
@@ -175,6 +175,6 @@ func TestRevoke_NoticedOnRenewal(t *testing.T) {
 		wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
 		wantIs(t, h.Check(t.Context()), lock.ErrRevoked)
 		fixture.Must(t, h.Release(t.Context()))
-		until(t, l, "free", free)
+		fixture.Await(t, admin, l, "free", free)
 	})
 }

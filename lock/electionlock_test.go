@@ -63,11 +63,11 @@ func TestElectionLock_ManagerElectsLeader_Slow(t *testing.T) {
 	first := newCandidate(t, p, ns, "first")
 	first.awaitElected(t)
 	second := newCandidate(t, q, ns, "second")
-	held := until(t, l, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	held := fixture.Await(t, admin, l, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	if h := held.Status.Holders[0]; h.Owner != first.Identity() || !strings.HasPrefix(h.Owner, "first_") || h.FencingToken != first.Token() || *h.LeaseDurationSeconds != 10 {
 		t.Errorf("held by %+v, want first with token %d", h, first.Token())
 	}
-	until(t, l, "renewed", func(l *v1alpha1.DistLock) bool {
+	fixture.Await(t, admin, l, "renewed", func(l *v1alpha1.DistLock) bool {
 		return l.Status.Holders[0].Owner == first.Identity() && l.Status.Holders[0].RenewTime.After(held.Status.Holders[0].RenewTime.Time)
 	})
 	select {

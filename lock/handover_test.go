@@ -23,7 +23,7 @@ func TestRevoke_FormerWaiterNotifiedImmediately_Slow(t *testing.T) {
 	first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	waiting := acquire(t, newProgram(t, ns), "ledger")
-	until(t, l, "queued", queued(1))
+	fixture.Await(t, admin, l, "queued", queued(1))
 	fixture.Must(t, first.Release(t.Context()))
 	h := waiting.hold(t)
 	revoke(t, l)

@@ -115,7 +115,7 @@ func TestRelease_RetriesRejectedWrite(t *testing.T) {
 	p.awaitRequests(t, "GET distlocks", 2)
 	p.behave(nil)
 	fixture.Must(t, <-released)
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 }
 
 // changed returns a lock with an irrelevant change.
@@ -144,7 +144,7 @@ func TestRelease_DeletesClaim(t *testing.T) {
 		q.behave(nil)
 		untilNoClaims(t, ns)
 		fixture.Must(t, h.Release(t.Context())) // it may be tried again
-		until(t, l, "free", free)
+		fixture.Await(t, admin, l, "free", free)
 	})
 }
 

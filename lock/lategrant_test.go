@@ -24,7 +24,7 @@ func TestLateGrant_RenewedBeforeUse(t *testing.T) {
 		waiting := acquire(t, q, "ledger")
 		q.awaitRequests(t, "GET distlocks", 2) // the second is the one after the watch began
 		enqueue(t, l)
-		eventually(t, "following", func() bool { return q.settled("GET distlocks") })
+		fixture.Until(t, "following", func() bool { return q.settled("GET distlocks") })
 		q.taken()
 		q.once("PUT distlocks/status", refuses) // and one error is no loss
 		clock.Jump(40*time.Second, 40*time.Second)
@@ -51,7 +51,7 @@ func TestLateGrant_ObservedAfterExpiry(t *testing.T) {
 		waiting := acquire(t, q, "ledger")
 		q.awaitRequests(t, "GET distlocks", 2)
 		enqueue(t, l)
-		eventually(t, "following", func() bool { return q.settled("GET distlocks") })
+		fixture.Until(t, "following", func() bool { return q.settled("GET distlocks") })
 		heldUp, letGo := held()
 		q.behave(heldUp) // the requests after the event
 		late.Jump(70*time.Second, 70*time.Second)
@@ -93,7 +93,7 @@ func TestLateGrant_KnownToHaveEnded(t *testing.T) {
 		waiting := acquire(t, q, "ledger")
 		q.awaitRequests(t, "GET distlocks", 2)
 		enqueue(t, l)
-		eventually(t, "following", func() bool { return q.settled("GET distlocks") })
+		fixture.Until(t, "following", func() bool { return q.settled("GET distlocks") })
 		heldUp, letGo := held()
 		q.behave(only("GET distlocks", heldUp))
 		fixture.Must(t, h.Release(t.Context()))
@@ -105,7 +105,7 @@ func TestLateGrant_KnownToHaveEnded(t *testing.T) {
 		q.taken()
 		letGo()
 		q.awaitRequest(t, "GET distlocks")
-		eventually(t, "read", func() bool { return q.settled("GET distlocks") })
+		fixture.Until(t, "read", func() bool { return q.settled("GET distlocks") })
 		catchUp()
 		fixture.Must(t, third.Release(t.Context()))
 		if next := waiting.hold(t); next.Token() <= third.Token() {

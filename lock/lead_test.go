@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -40,7 +41,7 @@ func TestLead_CampaignsAfterLoss(t *testing.T) {
 	if len(tokens) != 4 || tokens[0] >= tokens[1] || tokens[1] >= tokens[2] || tokens[2] >= tokens[3] {
 		t.Errorf("led with the tokens %d", tokens)
 	}
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 }
 
 // f may return such an error about another lock.

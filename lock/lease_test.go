@@ -69,7 +69,7 @@ func TestClock_MachineSuspended(t *testing.T) {
 		h, err := p.Acquire(t.Context(), "ledger")
 		fixture.Must(t, err)
 		clock.Jump(21*time.Minute, 21*time.Minute) // a renewal is due, and so it has looked
-		eventually(t, "renewed", func() bool { return h.Left() > 50*time.Minute })
+		fixture.Until(t, "renewed", func() bool { return h.Left() > 50*time.Minute })
 		clock.Jump(0, 2*time.Hour)
 		wantLost(t, h, 10*time.Second)
 		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
@@ -173,16 +173,16 @@ func TestLease_CountsFromLastSuccessfulSend(t *testing.T) {
 			return answer, err
 		})
 		clock.Jump(21*time.Second, 21*time.Second)
-		renewed := until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(granted.Time) })
+		renewed := fixture.Await(t, admin, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(granted.Time) })
 		p.awaitRequest(t, "PUT distlocks/status")
-		eventually(t, "counted again", func() bool { return h.Left() > 40*time.Second }) // there were 33
+		fixture.Until(t, "counted again", func() bool { return h.Left() > 40*time.Second }) // there were 33
 		if left := h.Left(); left > 44*time.Second {
 			t.Errorf("%s is left, counted from the response", left)
 		}
 		// From now on, every renewal is stored, but its response is lost.
 		p.behave(lost("PUT distlocks/status", true))
 		clock.Jump(11*time.Second, 11*time.Second)
-		until(t, l, "renewed unknown to its holder", func(l *v1alpha1.DistLock) bool {
+		fixture.Await(t, admin, l, "renewed unknown to its holder", func(l *v1alpha1.DistLock) bool {
 			return l.Status.Holders[0].RenewTime.After(renewed.Status.Holders[0].RenewTime.Time)
 		})
 		if left := h.Left(); left > 33*time.Second {
@@ -195,14 +195,11 @@ func TestLease_CountsFromLastSuccessfulSend(t *testing.T) {
 	})
 }
 
-// eventually polls for a condition inside this process.
-var eventually = fixture.Poller{Interval: time.Millisecond, Timeout: waitTimeout}.Until
-
 // renews has a third of a lease of 15 seconds pass for a holder, and waits until it has renewed, or lost the lock.
 func renews(t *testing.T, h *lock.Hold, clock *lock.Clock) {
 	t.Helper()
 	clock.Jump(5*time.Second, 5*time.Second)
-	eventually(t, "renewed", func() bool { return h.Context().Err() != nil || h.Left() > 10*time.Second })
+	fixture.Until(t, "renewed", func() bool { return h.Context().Err() != nil || h.Left() > 10*time.Second })
 }
 
 // stallTimer returns a function that reports how long a busy machine has stalled this process. Add that time to any

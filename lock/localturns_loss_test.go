@@ -37,7 +37,7 @@ func TestLocalTurns_NoTurnAfterLoss_Slow(t *testing.T) {
 		}
 		fixture.Must(t, again.Release(t.Context()))
 	}
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 	untilNoClaims(t, ns)
 }
 
@@ -54,7 +54,7 @@ func TestLocalTurns_NoTurnAfterRevoke(t *testing.T) {
 	revoke(t, l)
 	wantIs(t, h.Check(t.Context()), lock.ErrRevoked)
 	<-h.Lost()
-	until(t, l, "queued", queued(1))
+	fixture.Await(t, admin, l, "queued", queued(1))
 	waiting.stillWaits(t) // until the first one has stopped
 	fixture.Must(t, h.Release(t.Context()))
 	again := waiting.hold(t)
@@ -62,7 +62,7 @@ func TestLocalTurns_NoTurnAfterRevoke(t *testing.T) {
 		t.Errorf("token %d after %d", again.Token(), h.Token())
 	}
 	fixture.Must(t, again.Release(t.Context()))
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 }
 
 // A turn begins with at least half of the lease remaining.

@@ -26,7 +26,7 @@ func queueLocalWaiters(t *testing.T, p *program, n int, options ...lock.Option) 
 	before := p.WaitForTurns()
 	for i := range all {
 		all[i] = acquire(t, p, "ledger", options...)
-		eventually(t, "waiting", func() bool { return p.WaitForTurns() == before+i+1 })
+		fixture.Until(t, "waiting", func() bool { return p.WaitForTurns() == before+i+1 })
 	}
 	return all
 }
@@ -103,7 +103,7 @@ func TestLocalTurns_YieldsAfterTimeSlice(t *testing.T) {
 	fixture.Must(t, err)
 	mine := queueLocalWaiters(t, p, 3, aSecond)
 	other := acquire(t, q, "ledger")
-	until(t, l, "queued", queued(1))
+	fixture.Await(t, admin, l, "queued", queued(1))
 	fixture.Must(t, h.Release(t.Context()))
 	h = mine[0].hold(t)
 	clock.Jump(time.Second, time.Second)
@@ -117,7 +117,7 @@ func TestLocalTurns_YieldsAfterTimeSlice(t *testing.T) {
 	}
 	between := other.hold(t)
 	mine[1].stillWaits(t)
-	until(t, l, "queued", queued(1)) // one queue entry for all
+	fixture.Await(t, admin, l, "queued", queued(1)) // one queue entry for all
 	fixture.Must(t, between.Release(t.Context()))
 	again := mine[1].hold(t)
 	if again.Token() <= between.Token() || between.Token() <= h.Token() {
@@ -125,7 +125,7 @@ func TestLocalTurns_YieldsAfterTimeSlice(t *testing.T) {
 	}
 	fixture.Must(t, again.Release(t.Context()))
 	fixture.Must(t, mine[2].hold(t).Release(t.Context()))
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 	untilNoClaims(t, ns)
 }
 
@@ -170,7 +170,7 @@ func TestLocalTurns_BusyClientsAlternate_Slow(t *testing.T) {
 	_, stop := busy(t, 10*time.Millisecond, newProgram(t, ns), newProgram(t, ns), newProgram(t, ns))
 	defer stop()
 	last, grants := int64(0), map[string]int{} // by the client
-	until(t, l, "granted ten times to each", func(l *v1alpha1.DistLock) bool {
+	fixture.Await(t, admin, l, "granted ten times to each", func(l *v1alpha1.DistLock) bool {
 		if len(l.Status.Holders) == 0 || l.Status.Holders[0].FencingToken == last {
 			return false
 		}
@@ -194,7 +194,7 @@ func TestLocalTurns_YieldsWithoutController_Slow(t *testing.T) {
 	defer stop()
 	for range 2 {
 		before := turns.Load()
-		eventually(t, "busy", func() bool { return turns.Load() > before })
+		fixture.Until(t, "busy", func() bool { return turns.Load() > before })
 		fixture.Must(t, acquire(t, q, "ledger").hold(t).Release(t.Context()))
 	}
 }
@@ -208,7 +208,7 @@ func TestLocalTurns_UncontendedClientSendsFewWrites_Slow(t *testing.T) {
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	turns, stop := busy(t, 10*time.Millisecond, p)
 	p.awaitRequests(t, "GET distlocks", 20) // after each ten milliseconds it looks whether others wait
-	eventually(t, "busy for long", func() bool { return turns.Load() >= 1000 })
+	fixture.Until(t, "busy for long", func() bool { return turns.Load() >= 1000 })
 	asked := p.taken()
 	if writes := count(asked, "PUT distlocks/status") + count(asked, "POST lockclaims"); writes > int(turns.Load()/50) { // all ten may be elsewhere for a moment
 		t.Errorf("%d writes for %d turns", writes, turns.Load())
@@ -229,7 +229,7 @@ func TestLocalTurns_CanceledWaiterDoesNotAffectOthers(t *testing.T) {
 	h, err := q.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	all := queueLocalWaiters(t, p, 4, longTimeSlice)
-	queue := until(t, l, "queued", queued(1)).Status.Queue
+	queue := fixture.Await(t, admin, l, "queued", queued(1)).Status.Queue
 	for _, i := range []int{0, 2} {
 		all[i].cancel()
 		got := all[i].result(t)
@@ -249,7 +249,7 @@ func TestLocalTurns_CanceledWaiterDoesNotAffectOthers(t *testing.T) {
 	}
 	fixture.Must(t, h.Release(t.Context()))
 	fixture.Must(t, all[3].hold(t).Release(t.Context()))
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 }
 
 // The last goroutine to give up also removes the client's queue entry.
@@ -262,15 +262,15 @@ func TestLocalTurns_LastCanceledWaiterLeavesQueue(t *testing.T) {
 	h, err := q.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	all := queueLocalWaiters(t, p, 2, longTimeSlice)
-	until(t, l, "queued", queued(1))
+	fixture.Await(t, admin, l, "queued", queued(1))
 	for _, a := range all {
 		a.cancel()
 		wantHeldBy(t, a.result(t).err, h)
 	}
-	until(t, l, "left", queued(0)) // a lagging controller may store the entry again
+	fixture.Await(t, admin, l, "left", queued(0)) // a lagging controller may store the entry again
 	fixture.Must(t, h.Release(t.Context()))
 	fixture.Must(t, acquire(t, p, "ledger", longTimeSlice).hold(t).Release(t.Context()))
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 	untilNoClaims(t, ns)
 }
 

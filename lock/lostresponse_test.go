@@ -105,7 +105,7 @@ func TestLostResponse_ReleaseSucceeds(t *testing.T) {
 				fixture.Must(t, err)
 				p.once("PUT distlocks/status", firstAttempt)
 				fixture.Must(t, h.Release(t.Context()))
-				until(t, l, "free", free)
+				fixture.Await(t, admin, l, "free", free)
 			})
 		})
 	}
@@ -128,7 +128,7 @@ func TestLostResponse_ReleaseContinuesInBackground(t *testing.T) {
 			t.Errorf("it took %s", took)
 		}
 		p.behave(nil)
-		until(t, l, "free", free)
+		fixture.Await(t, admin, l, "free", free)
 	})
 }
 

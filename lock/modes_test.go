@@ -33,7 +33,7 @@ func TestMode_ReadersShareAndWriterExcludes(t *testing.T) {
 	_, err = a.TryAcquire(t.Context(), "table", lock.Shared())
 	wantHeldBy(t, err, alone)
 	fixture.Must(t, alone.Release(t.Context()))
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 }
 
 func wantHeldBy(t *testing.T, err error, h *lock.Hold) {
@@ -54,14 +54,14 @@ func TestQueue_NotOvertaken(t *testing.T) {
 	reading, err := reader.Acquire(t.Context(), "table", lock.Shared())
 	fixture.Must(t, err)
 	writing := acquire(t, writer, "table")
-	until(t, l, "queued", queued(1))
+	fixture.Await(t, admin, l, "queued", queued(1))
 	_, err = late.TryAcquire(t.Context(), "table", lock.Shared()) // it would fit with the first
 	var held *lock.HeldError
 	if !errors.As(err, &held) || held.Waiting != 1 {
 		t.Fatalf("got %v", err)
 	}
 	behind := acquire(t, late, "table", lock.Shared())
-	until(t, l, "queued", queued(2))
+	fixture.Await(t, admin, l, "queued", queued(2))
 	fixture.Must(t, reading.Release(t.Context()))
 	w := writing.hold(t)
 	behind.stillWaits(t)
@@ -107,9 +107,9 @@ func TestSemaphore_SharedByPermits(t *testing.T) {
 	_, err = c.TryAcquire(t.Context(), "pool")
 	wantHeldBy(t, err, two)
 	waiting := acquire(t, c, "pool", lock.Permits(2))
-	until(t, l, "queued", queued(1))
+	fixture.Await(t, admin, l, "queued", queued(1))
 	behind := acquire(t, b, "pool")
-	until(t, l, "queued", queued(2))
+	fixture.Await(t, admin, l, "queued", queued(2))
 	fixture.Must(t, one.Release(t.Context())) // one permit is free; the head wants two
 	waiting.stillWaits(t)
 	behind.stillWaits(t)
@@ -122,11 +122,11 @@ func TestSemaphore_SharedByPermits(t *testing.T) {
 		t.Errorf("holders: %+v", now.Status.Holders)
 	}
 	alone := acquire(t, a, "pool", lock.Exclusive())
-	until(t, l, "queued", queued(1))
+	fixture.Await(t, admin, l, "queued", queued(1))
 	fixture.Must(t, x.Release(t.Context()))
 	alone.stillWaits(t)
 	fixture.Must(t, y.Release(t.Context()))
 	fixture.Must(t, alone.hold(t).Release(t.Context()))
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 	untilNoClaims(t, ns)
 }

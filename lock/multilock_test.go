@@ -58,7 +58,7 @@ func TestMultiLock_MutualExclusion(t *testing.T) {
 	}
 	programs.Wait()
 	for _, name := range []string{"a", "b", "c"} {
-		until(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}, "free", free)
+		fixture.Await(t, admin, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}, "free", free)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestMultiLock_LosingOneStopsHolder_Slow(t *testing.T) {
 		t.Errorf("lost because %v", cause)
 	}
 	fixture.Must(t, h.Release(t.Context()))
-	until(t, b, "free", free)
+	fixture.Await(t, admin, b, "free", free)
 }
 
 // A multi-lock request reports that the controller is unavailable.
@@ -117,5 +117,5 @@ func TestMultiLock_ErrorGivesReason(t *testing.T) {
 		t.Error("permits are accepted")
 	}
 	fixture.Must(t, held.Release(t.Context()))
-	until(t, b, "free", free)
+	fixture.Await(t, admin, b, "free", free)
 }

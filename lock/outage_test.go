@@ -47,7 +47,7 @@ func TestOutage_APIServerRestarts_Slow(t *testing.T) {
 			clock.Jump(41*time.Second, 41*time.Second) // a renewal is due, and gets no response
 			fixture.Must(t, controlPlane.APIServer.Start(t.Context()))
 
-			until(t, l, "renewed", func(l *v1alpha1.DistLock) bool {
+			fixture.Await(t, admin, l, "renewed", func(l *v1alpha1.DistLock) bool {
 				return len(l.Status.Holders) == 1 && l.Status.Holders[0].RenewTime.After(before.Status.Holders[0].RenewTime.Time)
 			})
 			fixture.Must(t, h.Check(t.Context()))
@@ -78,7 +78,7 @@ func asHolder(t *testing.T, ns string) func(*rest.Config) {
 	fixture.Must(t, err)
 	locks, err := lock.NewClient(config, lock.Namespace(ns))
 	fixture.Must(t, err)
-	eventually(t, "in effect", func() bool {
+	fixture.Until(t, "in effect", func() bool {
 		_, err := locks.TryAcquire(t.Context(), "none")
 		return errors.Is(err, lock.ErrNoLock)
 	})
@@ -221,7 +221,7 @@ func TestWait_PermissionRemoved(t *testing.T) {
 		waiting := acquire(t, q, "ledger")
 		q.awaitRequests(t, "GET distlocks", 2)
 		q.behave(forbids)
-		eventually(t, "given up", func() bool {
+		fixture.Until(t, "given up", func() bool {
 			clock.Jump(10*time.Millisecond, 0)
 			return len(waiting.done) > 0
 		})

@@ -34,7 +34,7 @@ func TestPerKey_LimitReached(t *testing.T) {
 	}
 	holdOn(t, p, "orders.2", lock.Shared())
 	fixture.Must(t, first.Release(t.Context()))
-	eventually(t, "admitted", func() bool { return p.Do(t.Context(), "orders.3", nothing) == nil })
+	fixture.Until(t, "admitted", func() bool { return p.Do(t.Context(), "orders.3", nothing) == nil })
 }
 
 // An idle key is deleted after the configured retention.
@@ -46,7 +46,7 @@ func TestPerKey_Retention(t *testing.T) {
 	p := newProgram(t, ns).Client
 	first := holdOn(t, p, "orders.1")
 	fixture.Must(t, first.Release(t.Context()))
-	eventually(t, "deleted", func() bool {
+	fixture.Until(t, "deleted", func() bool {
 		return apierrors.IsNotFound(admin.Get(t.Context(), types.NamespacedName{Namespace: ns, Name: "orders.1"}, &v1alpha1.DistLock{}))
 	})
 	wantEqual(t, "greater token", holdOn(t, p, "orders.1").Token() > first.Token(), true)

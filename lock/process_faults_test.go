@@ -85,7 +85,7 @@ func TestLostResponse_RenewalKeepsHold_Slow(t *testing.T) {
 		proxy.eatAnAnswer()
 		<-proxy.eaten // and stored
 		last := read(t, l).Status.Holders[0].RenewTime
-		until(t, l, "renewed again", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
+		fixture.Await(t, admin, l, "renewed again", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
 		a.tell("write")
 		a.says("200")
 	}
@@ -93,7 +93,7 @@ func TestLostResponse_RenewalKeepsHold_Slow(t *testing.T) {
 		t.Errorf("held with token %d, and the program has %d", h.FencingToken, token)
 	}
 	a.tell("release")
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 	<-a.Done()
 	if a.ExitCode() != 0 {
 		t.Errorf("it ended with %d", a.ExitCode())
@@ -123,12 +123,12 @@ func TestQueue_KilledWaiterGrantedOnce_Slow(t *testing.T) {
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger", lock.Lease(time.Minute))
 	fixture.Must(t, err)
 	a := startProgram(t, ns, controlPlane.Kubeconfig(), &register{})
-	until(t, l, "queued", queued(1))
+	fixture.Await(t, admin, l, "queued", queued(1))
 	a.signal(syscall.SIGKILL)
 	<-a.Done()
 	fixture.Must(t, h.Release(t.Context()))
-	granted := until(t, l, "granted", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted != h.Owner() })
-	now := until(t, l, "free", free)
+	granted := fixture.Await(t, admin, l, "granted", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted != h.Owner() })
+	now := fixture.Await(t, admin, l, "free", free)
 	if now.Status.FencingToken != granted.Status.FencingToken {
 		t.Errorf("granted again: %+v", now.Status)
 	}

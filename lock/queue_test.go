@@ -43,12 +43,12 @@ func TestQueue_WaiterPodDeleted_Slow(t *testing.T) {
 	pod := inPod(t, ns, "head")
 	head := newProgram(t, ns)
 	dead := acquire(t, head, "ledger")
-	until(t, l, "queued", queued(1))
+	fixture.Await(t, admin, l, "queued", queued(1))
 	waiting := acquire(t, behind, "ledger")
-	until(t, l, "queued", queued(2))
+	fixture.Await(t, admin, l, "queued", queued(2))
 	head.behave(unreachable)
 	fixture.Must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))
-	until(t, l, "passed over", queued(1))
+	fixture.Await(t, admin, l, "passed over", queued(1))
 	fixture.Must(t, h.Release(t.Context()))
 	next := waiting.hold(t)
 	if now := read(t, l); now.Status.Holders[0].Owner != next.Owner() {
@@ -155,7 +155,7 @@ func TestQueue_WaiterBeyondStoredQueue(t *testing.T) {
 				}
 				waiting := acquire(t, q, "ledger")
 				q.awaitRequests(t, "GET distlocks", 2) // one to try, and one after the watch began
-				eventually(t, "waiting", func() bool { return q.settled("GET distlocks") })
+				fixture.Until(t, "waiting", func() bool { return q.settled("GET distlocks") })
 				fixture.Must(t, h.Release(t.Context()))
 				freed := time.Now()
 				got := waiting.result(t)
@@ -224,11 +224,11 @@ func TestClaim_OrphanIsGrantedOnlyOnce_Slow(t *testing.T) {
 			if away {
 				enqueue(t, l)
 			}
-			until(t, l, "queued", queued(1))
+			fixture.Await(t, admin, l, "queued", queued(1))
 			dead.behave(refuses) // it cannot leave
 			gone.cancel()
 			fixture.Must(t, h.Release(t.Context()))
-			until(t, l, "granted to it", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted == "claim/"+string(claims.Items[0].UID) })
+			fixture.Await(t, admin, l, "granted to it", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted == "claim/"+string(claims.Items[0].UID) })
 			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			defer cancel()
 			next, err := q.Acquire(ctx, "ledger")
@@ -241,7 +241,7 @@ func TestClaim_OrphanIsGrantedOnlyOnce_Slow(t *testing.T) {
 				}
 			}
 			fixture.Must(t, next.Release(t.Context()))
-			if now := until(t, l, "free", free); now.Status.FencingToken != next.Token() {
+			if now := fixture.Await(t, admin, l, "free", free); now.Status.FencingToken != next.Token() {
 				t.Errorf("granted again, with token %d", now.Status.FencingToken)
 			}
 			dead.behave(nil)

@@ -197,7 +197,7 @@ func TestRenewal_RacesExpiry(t *testing.T) {
 					go try()
 					q.awaitRequest(t, "PUT distlocks/status") // and blocked
 					first := read(t, l).Status.Holders[0].RenewTime
-					until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(first.Time) })
+					fixture.Await(t, admin, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(first.Time) })
 					letGo()
 					got := <-tried
 					wantHeldBy(t, got.err, h)
@@ -263,8 +263,8 @@ func TestRenewal_SingleError(t *testing.T) {
 			})
 			clock.Jump(5*time.Second, 5*time.Second)
 			<-failed
-			until(t, l, "renewed after "+name, func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(before.Time) })
-			eventually(t, "counted again after "+name, func() bool { return h.Context().Err() != nil || h.Left() > 10*time.Second })
+			fixture.Await(t, admin, l, "renewed after "+name, func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(before.Time) })
+			fixture.Until(t, "counted again after "+name, func() bool { return h.Context().Err() != nil || h.Left() > 10*time.Second })
 			if h.Context().Err() != nil {
 				t.Fatalf("%s: %v", name, context.Cause(h.Context()))
 			}
@@ -286,7 +286,7 @@ func TestRenewal_AlwaysChangesHold(t *testing.T) {
 		_, err = q.TryAcquire(t.Context(), "ledger")
 		wantHeldBy(t, err, h)
 		clock.Jump(21*time.Second, -time.Hour)
-		renewed := until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.ResourceVersion != first.ResourceVersion })
+		renewed := fixture.Await(t, admin, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.ResourceVersion != first.ResourceVersion })
 		before, after := first.Status.Holders[0].RenewTime, renewed.Status.Holders[0].RenewTime
 		if after.Sub(before.Time) != time.Microsecond {
 			t.Errorf("renewed at %s, and before at %s", after, before)
@@ -323,7 +323,7 @@ func TestRenewal_SlowAPIServer(t *testing.T) {
 				p.behave(slow(when.before, when.after))
 				for i := range 5 {
 					before := read(t, last).Status.Holders[0].RenewTime
-					until(t, last, fmt.Sprintf("renewed %d times", i+1), func(l *v1alpha1.DistLock) bool {
+					fixture.Await(t, admin, last, fmt.Sprintf("renewed %d times", i+1), func(l *v1alpha1.DistLock) bool {
 						return holds[9].Context().Err() != nil || l.Status.Holders[0].RenewTime.After(before.Time)
 					})
 				}
@@ -331,7 +331,7 @@ func TestRenewal_SlowAPIServer(t *testing.T) {
 					fixture.Must(t, context.Cause(h.Context()))
 				}
 				_ = holds[9].Release(t.Context()) // it may take longer than it waits for
-				until(t, last, "free", free)
+				fixture.Await(t, admin, last, "free", free)
 			})
 		})
 	}
@@ -356,7 +356,7 @@ func TestRenewal_ErrorsWhileAwaitingResponse(t *testing.T) {
 			}
 			return next.RoundTrip(req)
 		}))
-		until(t, l, "renewed", func(l *v1alpha1.DistLock) bool {
+		fixture.Await(t, admin, l, "renewed", func(l *v1alpha1.DistLock) bool {
 			return h.Context().Err() != nil || l.Status.Holders[0].RenewTime.After(before.Time)
 		})
 		fixture.Must(t, context.Cause(h.Context()))

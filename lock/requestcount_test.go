@@ -37,8 +37,8 @@ func TestRequestCount_Waiting(t *testing.T) {
 		enqueue(t, l)
 		q.awaitRequests(t, "GET distlocks", 6) // one to try, one after the watch began, and then one in a quarter of a lease and more
 		waited := time.Since(began)
-		eventually(t, "read", func() bool { return q.settled("GET distlocks") }) // if this read shows the hold, a renewal is due immediately
-		clock.Stop()                                                             // and else none before the requests are counted
+		fixture.Until(t, "read", func() bool { return q.settled("GET distlocks") }) // if this read shows the hold, a renewal is due immediately
+		clock.Stop()                                                                // and else none before the requests are counted
 		fixture.Must(t, h.Release(t.Context()))
 		next := waiting.hold(t)
 		asked := q.taken()
@@ -76,7 +76,7 @@ func TestRequestCount_WaitersShareWatchAndRead_Slow(t *testing.T) {
 	}
 	q.awaitRequests(t, "POST lockclaims", n)
 	q.awaitRequest(t, "WATCH distlocks")
-	eventually(t, "read", func() bool { return q.settled("GET distlocks") && q.settled("POST lockclaims") })
+	fixture.Until(t, "read", func() bool { return q.settled("GET distlocks") && q.settled("POST lockclaims") })
 	watches := count(q.taken(), "WATCH distlocks")
 	began := time.Now()
 	q.awaitRequests(t, "GET distlocks", 4)
@@ -98,9 +98,9 @@ func TestRequestCount_WaitersShareWatchAndRead_Slow(t *testing.T) {
 		a.result(t)
 	}
 	// A waiter that leaves shortens the stored queue, which is refilled only with another write. Force one.
-	until(t, l, "left by the canceled waiters", func(l *v1alpha1.DistLock) bool { return int(l.Status.Waiting) == len(left) })
+	fixture.Await(t, admin, l, "left by the canceled waiters", func(l *v1alpha1.DistLock) bool { return int(l.Status.Waiting) == len(left) })
 	fixture.Must(t, admin.Status().Patch(t.Context(), l.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"status": {"waiting": 99}}`))))
-	until(t, l, "waited for by the others", queued(len(left))) // if the stored queue ran empty, the watch would pause
+	fixture.Await(t, admin, l, "waited for by the others", queued(len(left))) // if the stored queue ran empty, the watch would pause
 	fixture.Must(t, h.Release(t.Context()))
 	eachHolds(t, left)
 	if watches += count(q.taken(), "WATCH distlocks"); watches != 1 {
@@ -169,7 +169,7 @@ func eventsOfADrain(t *testing.T, programs, each int) [][]string {
 	}
 	for _, p := range waiting {
 		p.awaitRequest(t, "WATCH distlocks")
-		eventually(t, "waiting", func() bool { return p.settled("POST lockclaims") && p.settled("GET distlocks") })
+		fixture.Until(t, "waiting", func() bool { return p.settled("POST lockclaims") && p.settled("GET distlocks") })
 	}
 	enqueue(t, l)
 	fixture.Must(t, h.Release(t.Context()))
@@ -208,7 +208,7 @@ func TestRequestCount_TwoConnectionsForManyLocks_Slow(t *testing.T) {
 	}
 	p.awaitRequests(t, "POST lockclaims", n)
 	p.awaitRequests(t, "GET distlocks", 3*n) // one to acquire, one to try, and one after the watch began
-	eventually(t, "settled", func() bool { return p.settled("POST lockclaims") && p.settled("GET distlocks") })
+	fixture.Until(t, "settled", func() bool { return p.settled("POST lockclaims") && p.settled("GET distlocks") })
 	waiting, waitingMemory := runtime.NumGoroutine(), allocated()
 	t.Logf("%d locks held and %d held by another client: %d goroutines and %d KiB more; %d waited for: another %d and %d KiB, the test's own included",
 		n, n, holding-goroutines, (holdingMemory-memory)>>10, n, waiting-holding, (waitingMemory-holdingMemory)>>10)
@@ -225,7 +225,7 @@ func TestRequestCount_TwoConnectionsForManyLocks_Slow(t *testing.T) {
 	// Every waiter is woken, even if it shares a watch.
 	startController(t, ns)
 	for i := range all {
-		until(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: fmt.Sprintf("theirs-%d", i)}}, "queued", queued(1))
+		fixture.Await(t, admin, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: fmt.Sprintf("theirs-%d", i)}}, "queued", queued(1))
 	}
 	fixture.Must(t, q.Close(t.Context()))
 	for i, a := range all {

@@ -11,8 +11,6 @@ import (
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -60,7 +58,7 @@ func TestRunOnce_ManyReplicas(t *testing.T) {
 	if done := read(t, l).Status.Done; !slices.Equal(done, []string{"schema-2", "schema-3"}) {
 		t.Errorf("the lock remembers %q", done)
 	}
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 }
 
 // Once requires a lock with the remember setting.
@@ -87,14 +85,10 @@ func TestRunOnce_JobSkipsWorkDoneByApplication(t *testing.T) {
 	startController(t, ns)
 	h, err := newProgram(t, ns).Acquire(t.Context(), "migrations", lock.Once("x"))
 	fixture.Must(t, err)
-	j := &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "j", Annotations: map[string]string{v1alpha1.LockAnnotation: "migrations", v1alpha1.OnceAnnotation: "x"}},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{Name: "main", Image: "example.com/work"}},
-		}}},
-	}
+	j := fixture.Job(ns, "j", "migrations")
+	j.Annotations[v1alpha1.OnceAnnotation] = "x"
 	fixture.Must(t, admin.Create(t.Context(), j))
-	until(t, l, "with the Job in its queue", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	fixture.Await(t, admin, l, "with the Job in its queue", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	fixture.Must(t, h.Complete(t.Context()))
 	for {
 		fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(j), j))

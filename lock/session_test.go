@@ -45,7 +45,7 @@ func newSessionProgram(t *testing.T, ns string) *program {
 // bound waits until the hold of a lock is bound to a session, and returns that.
 func bound(t *testing.T, l *v1alpha1.DistLock) *v1alpha1.DistLock {
 	t.Helper()
-	l = until(t, l, "in a session", func(l *v1alpha1.DistLock) bool {
+	l = fixture.Await(t, admin, l, "in a session", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref != nil && l.Status.Holders[0].Ref.Kind == "DistLock"
 	})
 	return read(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: l.Namespace, Name: l.Status.Holders[0].Ref.Name}})
@@ -70,14 +70,14 @@ func TestSession_ReleaseRetriedAfterRejection_Slow(t *testing.T) {
 	if err := h.Release(t.Context()); err == nil {
 		t.Error("the rejection was not reported")
 	}
-	until(t, l, "free", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
+	fixture.Await(t, admin, l, "free", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 }
 
 // beats waits for so many heartbeats of a session.
 func beats(t *testing.T, session *v1alpha1.DistLock, times int) {
 	t.Helper()
 	var last metav1.MicroTime
-	until(t, session, "renewed so often", func(l *v1alpha1.DistLock) bool {
+	fixture.Await(t, admin, session, "renewed so often", func(l *v1alpha1.DistLock) bool {
 		if len(l.Status.Holders) == 1 && !l.Status.Holders[0].RenewTime.Equal(&last) {
 			last = l.Status.Holders[0].RenewTime
 			times--
@@ -150,7 +150,7 @@ func TestSession_HoldsEndWithDeadProcess_Slow(t *testing.T) {
 			}
 			acquired <- h
 		}()
-		until(t, l, "waited for", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+		fixture.Await(t, admin, l, "waited for", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 		fixture.Must(t, h.Release(t.Context()))
 		holds = append(holds, <-acquired)
 		bound(t, l)
@@ -263,7 +263,7 @@ func TestSession_LocalTurnsStayInSession_Slow(t *testing.T) {
 	fixture.Must(t, err)
 	bound(t, l)
 	waiting := queueLocalWaiters(t, p, 1, longTimeSlice)[0]
-	eventually(t, "renewed a moment ago", func() bool { return h.Left() > 5*time.Second })
+	fixture.Until(t, "renewed a moment ago", func() bool { return h.Left() > 5*time.Second })
 	clock.Jump(2500*time.Millisecond, 2500*time.Millisecond)
 	fixture.Must(t, h.Release(t.Context()))
 	next := waiting.hold(t)
@@ -298,7 +298,7 @@ func TestSession_IneligibleHoldRenewsItself_Slow(t *testing.T) {
 	h, err := p.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	<-refused
-	until(t, l, "renewed for longer than a lease, or lost", func(l *v1alpha1.DistLock) bool {
+	fixture.Await(t, admin, l, "renewed for longer than a lease, or lost", func(l *v1alpha1.DistLock) bool {
 		return free(l) || l.Status.Holders[0].RenewTime.Sub(l.Status.Holders[0].AcquireTime.Time) > 7*time.Second
 	})
 	fixture.Must(t, errors.Join(h.Check(t.Context()), h.Release(t.Context())))

@@ -10,9 +10,9 @@ import (
 
 	"github.com/go-logr/logr"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/retry"
+	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -74,9 +74,7 @@ func adminConfig() *rest.Config {
 
 func lockIn(t *testing.T, ns, name string, spec v1alpha1.DistLockSpec) *v1alpha1.DistLock {
 	t.Helper()
-	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Spec: spec}
-	fixture.Must(t, admin.Create(t.Context(), l))
-	return l
+	return fixture.In(t, admin, ns).CreateLock(name, fixture.Spec(spec))
 }
 
 // startController runs the controller for a namespace, until the test ends. Other tests'
@@ -85,7 +83,11 @@ func startController(t *testing.T, ns string, configure ...func(*controllers.Rec
 	t.Helper()
 	account, err := controlPlane.ControllerConfig(t.Context())
 	fixture.Must(t, err)
-	inprocess.StartController(t, account, ns, configure...)
+	r := controllers.New(clock.RealClock{})
+	for _, f := range configure {
+		f(r)
+	}
+	inprocess.Start(t, account, inprocess.Options{Namespaces: []string{ns}, Reconciler: r})
 }
 
 // program is a client and the network between it and the API server.
@@ -133,25 +135,6 @@ func newProgramOf(t *testing.T, ns string, options []lock.ClientOption, change .
 		}
 	})
 	return p
-}
-
-// until watches a lock until it is as wanted, and returns it.
-func until(t *testing.T, l *v1alpha1.DistLock, what string, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	w, err := admin.Watch(ctx, &v1alpha1.DistLockList{}, client.InNamespace(l.Namespace), client.MatchingFields{"metadata.name": l.Name})
-	fixture.Must(t, err)
-	defer w.Stop()
-	for e := range w.ResultChan() {
-		if now, ok := e.Object.(*v1alpha1.DistLock); ok && e.Type != watch.Deleted {
-			if l = now; wanted(now) {
-				return now
-			}
-		}
-	}
-	t.Fatalf("DistLock %s: never %s; last seen as %+v", l.Name, what, l.Status)
-	return nil
 }
 
 func free(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 && len(l.Status.Queue) == 0 }

@@ -108,7 +108,7 @@ func TestWait_TimeoutLeavesQueue(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) || t.Context().Err() != nil {
 		t.Errorf("got %v", err)
 	}
-	until(t, l, "left", queued(0))
+	fixture.Await(t, admin, l, "left", queued(0))
 	untilNoClaims(t, ns)
 	if asked := p.taken(); !slices.Contains(asked, "POST lockclaims") {
 		t.Errorf("it never waited: %q", asked)
@@ -125,17 +125,17 @@ func TestWait_CancellationLeavesQueue(t *testing.T) {
 	fixture.Must(t, err)
 	waiting := acquire(t, newProgram(t, ns), "ledger")
 	behind := acquire(t, newProgram(t, ns), "ledger")
-	until(t, l, "queued", queued(2))
+	fixture.Await(t, admin, l, "queued", queued(2))
 	waiting.cancel()
 	got := waiting.result(t)
 	wantHeldBy(t, got.err, h)
 	if !errors.Is(got.err, context.Canceled) || errors.Is(got.err, context.DeadlineExceeded) {
 		t.Errorf("got %v", got.err)
 	}
-	until(t, l, "left by one", queued(1))
+	fixture.Await(t, admin, l, "left by one", queued(1))
 	fixture.Must(t, h.Release(t.Context()))
 	fixture.Must(t, behind.hold(t).Release(t.Context()))
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 	untilNoClaims(t, ns)
 }
 
@@ -163,7 +163,7 @@ func TestWait_CanceledAtAnyStep(t *testing.T) {
 				t.Errorf("%s: got %v, %v", when, got.Hold, got.err)
 			}
 			fixture.Must(t, h.Release(t.Context()))
-			until(t, l, "free after "+when, free)
+			fixture.Await(t, admin, l, "free after "+when, free)
 			untilNoClaims(t, ns)
 		}
 	}
@@ -242,7 +242,7 @@ func TestWait_NotStarvedByOtherClients(t *testing.T) {
 		waiting := acquire(t, p, "ledger")
 		p.awaitRequests(t, "GET distlocks", 2)
 		fixture.Must(t, h.Release(t.Context()))
-		eventually(t, "granted to the one that waits", func() bool {
+		fixture.Until(t, "granted to the one that waits", func() bool {
 			if count(p.taken(), "GET distlocks") > 0 { // it has looked
 				if h, err := q.TryAcquire(t.Context(), "ledger"); err == nil {
 					fixture.Must(t, h.Release(t.Context()))
@@ -301,9 +301,9 @@ func TestWait_PollsClaimAfterWatchEnds_Slow(t *testing.T) {
 	for range n {
 		acquire(t, q, "ledger")
 	}
-	until(t, l, "queued", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 16 && l.Status.Waiting == n })
+	fixture.Await(t, admin, l, "queued", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 16 && l.Status.Waiting == n })
 	q.awaitRequest(t, "WATCH distlocks")
-	eventually(t, "watching", func() bool { return q.settled("WATCH distlocks") })
+	fixture.Until(t, "watching", func() bool { return q.settled("WATCH distlocks") })
 	q.taken()
 	mu.Lock()
 	fixture.Must(t, watched.Close())
@@ -324,9 +324,9 @@ func TestWait_WokenDespiteUnansweredRelease(t *testing.T) {
 	h, err := p.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	between := acquire(t, q, "ledger")
-	until(t, l, "queued", queued(1))
+	fixture.Await(t, admin, l, "queued", queued(1))
 	next := acquire(t, p, "ledger")
-	until(t, l, "queued", queued(2))
+	fixture.Await(t, admin, l, "queued", queued(2))
 	p.awaitRequest(t, "WATCH distlocks")
 	fixture.Must(t, h.Check(t.Context())) // its release starts from the last version
 	p.behave(lost("PUT distlocks/status", true))

@@ -29,21 +29,21 @@ func TestWithdrawal_GrantedWhileLeaving(t *testing.T) {
 	h, err := p.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	leaving := acquire(t, q, "ledger")
-	until(t, l, "queued", queued(1))
+	fixture.Await(t, admin, l, "queued", queued(1))
 	heldUp, letGo := held()
 	q.behave(only("DELETE lockclaims", heldUp))
 	leaving.cancel()
 	q.awaitRequest(t, "DELETE lockclaims")
-	until(t, l, "queued", queued(1)) // even if it was dequeued, because its claim exists
+	fixture.Await(t, admin, l, "queued", queued(1)) // even if it was dequeued, because its claim exists
 	fixture.Must(t, h.Release(t.Context()))
-	until(t, l, "granted", func(l *v1alpha1.DistLock) bool {
+	fixture.Await(t, admin, l, "granted", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Owner != h.Owner()
 	})
 	letGo()
 	if got := leaving.result(t); got.err == nil {
 		t.Fatal("it has the lock")
 	}
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 	untilNoClaims(t, ns)
 }
 
@@ -58,7 +58,7 @@ func TestWithdrawal_GrantedAfterLeaving(t *testing.T) {
 		fixture.Must(t, err)
 		leaving := acquire(t, q, "ledger")
 		q.awaitRequests(t, "GET distlocks", 2)
-		eventually(t, "following", func() bool { return q.settled("GET distlocks") })
+		fixture.Until(t, "following", func() bool { return q.settled("GET distlocks") })
 		enqueue(t, l)
 		late := read(t, l).Status.Queue[0]
 		now := read(t, l)
@@ -74,7 +74,7 @@ func TestWithdrawal_GrantedAfterLeaving(t *testing.T) {
 		if got := leaving.result(t); got.err == nil {
 			t.Fatal("it has the lock")
 		}
-		until(t, l, "granted and free", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted == late.Owner && free(l) })
+		fixture.Await(t, admin, l, "granted and free", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted == late.Owner && free(l) })
 		untilNoClaims(t, ns)
 	})
 }
@@ -102,7 +102,7 @@ func TestWithdrawal_UnobservedGrant(t *testing.T) {
 		q.behave(lost("POST lockclaims", true))
 		leaving := acquire(t, q, "ledger")
 		q.awaitRequest(t, "POST lockclaims")
-		eventually(t, "stored", func() bool {
+		fixture.Until(t, "stored", func() bool {
 			enqueue(t, l)
 			return len(read(t, l).Status.Queue) == 1
 		})
@@ -112,7 +112,7 @@ func TestWithdrawal_UnobservedGrant(t *testing.T) {
 		if got := leaving.result(t); got.err == nil {
 			t.Fatal("it has the lock")
 		}
-		until(t, l, "free", free)
+		fixture.Await(t, admin, l, "free", free)
 		untilNoClaims(t, ns)
 	})
 }
@@ -145,7 +145,7 @@ func TestWithdrawal_CanceledAtAnyInstant_Slow(t *testing.T) {
 	}
 	all.Wait()
 	t.Logf("%d were held, %d were cut", held.Load(), cut.Load())
-	until(t, l, "free", free)
+	fixture.Await(t, admin, l, "free", free)
 	untilNoClaims(t, ns)
 }
 
@@ -168,7 +168,7 @@ func TestWatch_StallDoesNotBlockOthers_Slow(t *testing.T) {
 		_, err := p.Acquire(t.Context(), name, lock.Lease(time.Hour))
 		fixture.Must(t, err)
 		if i == 48 {
-			eventually(t, "settled", func() bool { return q.settled("GET distlocks") })
+			fixture.Until(t, "settled", func() bool { return q.settled("GET distlocks") })
 			q.behave(only("WATCH distlocks", unreachable))
 		}
 		all[i] = acquire(t, q, name, lock.Lease(time.Hour))
@@ -227,7 +227,7 @@ func TestWatch_SharedWatchDeliversEveryChange_Slow(t *testing.T) {
 		}
 		all[i] = acquire(t, q, name, lease)
 		q.awaitRequests(t, "GET distlocks", 2)
-		eventually(t, "settled", func() bool { return q.settled("GET distlocks") })
+		fixture.Until(t, "settled", func() bool { return q.settled("GET distlocks") })
 	}
 	if watches := count(q.taken(), "WATCH distlocks"); watches != 0 {
 		t.Errorf("the last one began %d watches", watches)
@@ -271,7 +271,7 @@ func TestWatch_FallsBackToOneWatchPerLock_Slow(t *testing.T) {
 	}
 	q.awaitRequests(t, "WATCH distlocks", n+1)
 	q.awaitRequests(t, "GET distlocks", 2*n) // one to try, and one after the watch began
-	eventually(t, "settled", func() bool { return q.settled("GET distlocks") && q.settled("POST lockclaims") })
+	fixture.Until(t, "settled", func() bool { return q.settled("GET distlocks") && q.settled("POST lockclaims") })
 	for i := range all {
 		enqueue(t, locks[i])
 		fixture.Must(t, holds[i].Release(t.Context()))

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/distlock-dev/distlock/internal/agent"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -59,7 +58,7 @@ func (a *agentProcess) send(t *testing.T, method, path, body string) *agentRespo
 // untilReadInTime repeats a request with a short wait while that wait ends before the agent could read the lock.
 func (a *agentProcess) untilReadInTime(t *testing.T, path, body string) (r *agentResponse) {
 	t.Helper()
-	fixture.Poller{Interval: 100 * time.Millisecond, Timeout: waitTimeout}.Eventually(t, func() bool {
+	fixture.Eventually(t, func() bool {
 		r = a.send(t, http.MethodPost, path, body)
 		return r.status != http.StatusBadGateway
 	})

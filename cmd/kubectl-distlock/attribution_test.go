@@ -74,7 +74,7 @@ func TestAttribution_KeptInHistory(t *testing.T) {
 	if l := untilLock(t, ns, "ledger", "free", isFree); len(l.Status.Attributions) > 0 {
 		t.Errorf("a free lock has %v", l.Status.Attributions)
 	}
-	until(t, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, &v1alpha1.LockHistoryList{}, "written", func(h *v1alpha1.LockHistory) bool { return len(h.Turns) > 0 })
+	fixture.Await(t, admin, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, "written", func(h *v1alpha1.LockHistory) bool { return len(h.Turns) > 0 })
 	distlock(t, ns, "timeline", "ledger").expectExit(t, 0, shownReason)
 }
 

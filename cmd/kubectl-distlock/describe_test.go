@@ -13,7 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -38,7 +37,7 @@ func TestDescribe_HoldersQueueAndEvents(t *testing.T) {
 	})
 
 	var out string
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		out = distlock(t, ns, "describe", "ledger").expectSuccess(t).out //nolint:contextcheck // it has the test's
 		return strings.Contains(out, "WaitingForLock"), nil              // events follow the write that they report
 	})
@@ -86,7 +85,7 @@ func TestDescribe_NoController(t *testing.T) {
 	var out bytes.Buffer
 	c := &cli.Cluster{Plugin: &cli.Plugin{IOStreams: genericiooptions.IOStreams{Out: &out}}, WithWatch: admin}
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}
-	waits := gated("billing", "nightly-1")
+	waits := fixture.Job("billing", "nightly-1", "ledger")
 	waits.Spec.Suspend = new(true)
 	for age, want := range map[time.Duration]bool{time.Hour: true, time.Second: false} {
 		waits.CreationTimestamp = metav1.NewTime(time.Now().Add(-age))
@@ -141,7 +140,7 @@ func holderRoleFlags(t *testing.T, ns string) string {
 // awaitReadAccess waits until a user may read the lock ledger: a role takes effect a moment after it is bound.
 func awaitReadAccess(t *testing.T, ns, user string) {
 	t.Helper()
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		return distlock(t, ns, "list", "ledger", "--as", user).code == 0, nil //nolint:contextcheck // it has the test's
 	}))
 }
@@ -212,7 +211,7 @@ func TestDescribe_EscapesControlCharacters(t *testing.T) {
 func untilDescribed(t *testing.T, ns, want string) {
 	t.Helper()
 	var out string
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		out = distlock(t, ns, "describe", "ledger").expectSuccess(t).out //nolint:contextcheck // it has the test's
 		return strings.Contains(out, want), nil
 	})

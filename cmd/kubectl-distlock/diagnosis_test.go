@@ -36,7 +36,7 @@ func untilEvent(t *testing.T, ns, object, reason, text string) (e *corev1.Event)
 func cronJobOn(t *testing.T, ns, name, lock string) *batchv1.CronJob {
 	t.Helper()
 	cron := &batchv1.CronJob{ObjectMeta: metaName(ns, name), Spec: batchv1.CronJobSpec{Schedule: "0 3 * * *", Suspend: new(true)}}
-	cron.Annotations, cron.Spec.JobTemplate.Spec = map[string]string{v1alpha1.LockAnnotation: lock}, gated(ns, name).Spec
+	cron.Annotations, cron.Spec.JobTemplate.Spec = map[string]string{v1alpha1.LockAnnotation: lock}, fixture.Job(ns, name, "ledger").Spec
 	fixture.Must(t, admin.Create(t.Context(), cron))
 	return cron
 }

@@ -23,7 +23,7 @@ import (
 // untilPrinted repeats a command until its output contains the given text, and returns that output.
 func untilPrinted(t *testing.T, ns, text string, args ...string) (r result) {
 	t.Helper()
-	if !(fixture.Poller{Interval: time.Second, Timeout: waitTimeout}).Eventually(t, func() bool {
+	if !fixture.Eventually(t, func() bool {
 		r = distlock(t, ns, args...)
 		return strings.Contains(r.out+r.err, text)
 	}) {
@@ -58,7 +58,7 @@ func deny(t *testing.T, ns, operation, resource string, probe func() error) {
 	binding.Spec.PolicyName, binding.Spec.ValidationActions = ns, []admissionregistrationv1.ValidationAction{admissionregistrationv1.Deny}
 	fixture.Must(t, errors.Join(admin.Create(t.Context(), policy), admin.Create(t.Context(), binding)))
 	t.Cleanup(func() { fixture.Must(t, admin.Delete(context.WithoutCancel(t.Context()), binding)) })
-	fixture.Poller{Interval: 100 * time.Millisecond, Timeout: waitTimeout}.Until(t, "the policy is in effect", func() bool {
+	fixture.Until(t, "the policy is in effect", func() bool {
 		return strings.Contains(fmt.Sprint(probe()), "change freeze")
 	})
 }

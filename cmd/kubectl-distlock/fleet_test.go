@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -67,7 +66,7 @@ func TestHub_JoinLimitsMemberToOwnClaims(t *testing.T) {
 	}
 	member, err := client.New(config, client.Options{Scheme: cli.Scheme})
 	fixture.Must(t, err)
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		return member.List(ctx, &v1alpha1.LockClaimList{}, client.InNamespace("east")) == nil, nil // its role takes effect a moment after it is bound
 	}))
 	claim := func(in string) *v1alpha1.LockClaim {

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,21 +14,16 @@ import (
 
 	"github.com/go-logr/logr"
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
-	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
 )
 
 // asPluginEnv makes the test binary act as the plugin, for tests that run the plugin as a process.
@@ -67,15 +61,8 @@ func runController(ctx context.Context, e *env.Env) error {
 	if err != nil {
 		return err
 	}
-	r := controllers.New(clock.RealClock{})
-	mgr, err := ctrl.NewManager(config, ctrl.Options{
-		Scheme: env.Scheme(), Cache: r.CacheOptions(), Client: controllers.ClientOptions(),
-		Metrics: metricsserver.Options{BindAddress: "0"}, HealthProbeBindAddress: "0",
-	})
+	mgr, err := inprocess.NewManager(ctx, config, inprocess.Options{})
 	if err != nil {
-		return err
-	}
-	if err := r.SetupWithManager(ctx, mgr); err != nil {
 		return err
 	}
 	go func() {
@@ -138,12 +125,7 @@ func process(t *testing.T, ns string, args ...string) *exec.Cmd {
 
 func lockIn(t *testing.T, ns, name string, change ...func(*v1alpha1.DistLock)) *v1alpha1.DistLock {
 	t.Helper()
-	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}
-	for _, f := range change {
-		f(l)
-	}
-	fixture.Must(t, admin.Create(t.Context(), l))
-	return l
+	return fixture.In(t, admin, ns).CreateLock(name, change...)
 }
 
 func withCapacity(n int32) func(*v1alpha1.DistLock) {
@@ -152,68 +134,31 @@ func withCapacity(n int32) func(*v1alpha1.DistLock) {
 
 func claimOn(t *testing.T, ns, name, lock string, change ...func(*v1alpha1.LockClaim)) *v1alpha1.LockClaim {
 	t.Helper()
-	c := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Spec: v1alpha1.LockClaimSpec{LockName: lock}}
-	for _, f := range change {
-		f(c)
-	}
-	fixture.Must(t, admin.Create(t.Context(), c))
-	return c
+	return fixture.In(t, admin, ns).CreateClaim(name, lock, change...)
 }
 
 // jobOn creates a Job that requests a lock and runs a shell script.
 func jobOn(t *testing.T, ns, name, lock, script string, grace int64, change ...func(*batchv1.Job)) *batchv1.Job {
 	t.Helper()
-	j := fixture.Job(ns, name, lock, "sh", "-c", script)
-	j.Spec.Template.Spec.TerminationGracePeriodSeconds = &grace
-	for _, f := range change {
-		f(j)
-	}
-	fixture.Must(t, admin.Create(t.Context(), j))
-	return j
+	return fixture.In(t, admin, ns).CreateJob(fixture.WithGrace(grace, fixture.Job(ns, name, lock, "sh", "-c", script)), change...)
 }
 
 // ignoreSIGTERMScript is a script that ignores SIGTERM and never exits.
 const ignoreSIGTERMScript = "trap '' TERM; while :; do sleep 0.2; done"
 
-// until watches an object until it matches, and returns it. It reads the object first, because a watch can start at an
-// older version.
-func until[T client.Object](t *testing.T, o T, list client.ObjectList, what string, wanted func(T) bool) T {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	last := o
-	c := &cli.Cluster{WithWatch: admin, Namespace: o.GetNamespace()}
-	err := c.Follow(ctx, list, func(found runtime.Object) bool {
-		now, there := found.(T)
-		if there {
-			last = now
-		}
-		return there && wanted(now)
-	}, c.NameSelector(o.GetName()))
-	if err != nil {
-		last.SetManagedFields(nil)
-		text, _ := json.MarshalIndent(last, "", " ")
-		t.Fatalf("%s: never %s: %v; last seen as\n%s", o.GetName(), what, err, text)
-	}
-	return last
-}
-
 func untilLock(t *testing.T, ns, name, what string, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
 	t.Helper()
-	return until(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}, &v1alpha1.DistLockList{}, what, wanted)
+	return fixture.In(t, admin, ns).AwaitLock(name, what, wanted)
 }
 
 func untilClaim(t *testing.T, ns, name, reason string) *v1alpha1.LockClaim {
 	t.Helper()
-	c := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}
-	return until(t, c, &v1alpha1.LockClaimList{}, "Granted for the reason "+reason, func(c *v1alpha1.LockClaim) bool {
-		return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Reason == reason
-	})
+	return fixture.In(t, admin, ns).AwaitClaim(name, reason)
 }
 
 func untilJob(t *testing.T, ns, name, what string, wanted func(*batchv1.Job) bool) *batchv1.Job {
 	t.Helper()
-	return until(t, &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}, &batchv1.JobList{}, what, wanted)
+	return fixture.In(t, admin, ns).AwaitJob(name, what, wanted)
 }
 
 func untilRuns(t *testing.T, ns, name string) *batchv1.Job {

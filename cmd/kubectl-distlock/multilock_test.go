@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 
@@ -16,7 +15,7 @@ import (
 // untilReadInTime repeats a command while it reports that its deadline passed before it could read the locks.
 func untilReadInTime(t *testing.T, ns string, args ...string) (r result) {
 	t.Helper()
-	fixture.Poller{Interval: 100 * time.Millisecond, Timeout: waitTimeout}.Eventually(t, func() bool {
+	fixture.Eventually(t, func() bool {
 		r = distlock(t, ns, args...)
 		return !strings.Contains(r.err, context.DeadlineExceeded.Error())
 	})

@@ -6,12 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -157,7 +155,7 @@ func TestRevoke_NowWithOrphanedPod(t *testing.T) {
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
 	fixture.Must(t, admin.Delete(t.Context(), job, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
 	hold := untilLock(t, ns, "ledger", "held", heldBy("first")).Status.Holders[0]
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		holder, err := inspect.Client{Client: admin}.Observe(ctx, ns, hold)
 		return holder.Job == nil && len(holder.Pods[0].OwnerReferences) == 0, err
 	}))

@@ -47,7 +47,7 @@ func TestTimeline_ExplainsLateStart(t *testing.T) {
 	}
 	answered("while the Jobs are there")
 	fixture.Must(t, admin.DeleteAllOf(t.Context(), &batchv1.Job{}, client.InNamespace(ns), client.PropagationPolicy(metav1.DeletePropagationBackground)))
-	until(t, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, &v1alpha1.LockHistoryList{}, "with both turns", func(h *v1alpha1.LockHistory) bool {
+	fixture.Await(t, admin, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, "with both turns", func(h *v1alpha1.LockHistory) bool {
 		return len(h.Turns) == 2 && h.Turns[1].State == v1alpha1.TurnReleased
 	})
 	answered("when they are gone")

@@ -12,13 +12,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/go-rod/rod/lib/input"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/browser"
@@ -148,7 +146,7 @@ func TestUI_SecretNotInBrowserArguments(t *testing.T) {
 	u := start(t, cmd)
 	_, secret, _ := strings.Cut(u.until(t, "http://127.0.0.1:"), "#secret=")
 	var said string
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		text, err := os.ReadFile(opened)
 		said = string(text)
 		return err == nil, nil

@@ -49,7 +49,7 @@ func TestUI_BackendReportsLatestJobState(t *testing.T) {
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	until(t, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, &v1alpha1.LockHistoryList{}, "with the first turn", func(h *v1alpha1.LockHistory) bool { return len(h.Turns) > 0 })
+	fixture.Await(t, admin, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, "with the first turn", func(h *v1alpha1.LockHistory) bool { return len(h.Turns) > 0 })
 	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
 	awaitResponse(t, b, first, "Job/first is waiting at position 1 of 1; the lock is held by Job/second")
 	distlock(t, ns, "revoke", "ledger").expectSuccess(t)

@@ -5,13 +5,11 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -26,12 +24,10 @@ import (
 func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	t.Parallel()
 	env.RequireMutatingPolicies(t, testEnv.Cluster)
-	e, err := env.Start(t.Context())
-	fixture.Must(t, err)
-	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
+	e := env.New(t)
 	c, ns := e.Client(), e.Namespace(t)
 	for _, name := range []string{"one", "two", "three", "four"} {
-		fixture.Must(t, c.Create(t.Context(), gated(ns, name)))
+		fixture.Must(t, c.Create(t.Context(), fixture.Job(ns, name, "ledger")))
 	}
 	plugin := func(args ...string) result {
 		var out, errOut bytes.Buffer
@@ -59,7 +55,7 @@ func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	resumed(t, func() result { return plugin("waiting", "--resume", "four") })
 
 	kubectl("delete", "-k", root+"/config/crd")
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		return strings.Contains(plugin("list").err, "not installed"), nil // the API server forgets the kinds a moment later
 	}))
 	plugin("list").expectExit(t, cli.ExitFailed, "not installed")
@@ -78,7 +74,7 @@ func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 func resumed(t *testing.T, plugin func() result) {
 	t.Helper()
 	var last result
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		last = plugin()
 		if last.code != 0 && !strings.Contains(last.err, "spec.suspend: is managed by DistLock") {
 			t.Fatalf("rejected for another reason than the guard's: %s", last.err)
@@ -98,16 +94,6 @@ func wantSuspended(t *testing.T, c client.Client, ns string, want map[string]boo
 		if ptr.Deref(j.Spec.Suspend, false) != suspended {
 			t.Errorf("Job %s is suspended: %t", name, !suspended)
 		}
-	}
-}
-
-func gated(ns, name string) *batchv1.Job {
-	return &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever,
-			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work"}},
-		}}},
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
 
 // waitTimeout limits every wait, except the wait for the next CronJob tick.
@@ -21,7 +21,7 @@ const waitTimeout = time.Minute
 
 type demo struct {
 	cluster     *cluster.Cluster
-	replicas    []*replica
+	replicas    []*faults.Replica
 	podObserver *podObserver
 }
 
@@ -48,40 +48,35 @@ func (d *demo) install(ctx context.Context, root string) error {
 		return err
 	}
 	printGuarantee("CRDs, RBAC and policies are in effect")
-	binary := filepath.Join(d.cluster.Dir(), "manager")
-	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", binary, ".")
-	build.Dir = root
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("building the controller: %w\n%s", err, out)
-	}
-	kubeconfig, err := d.cluster.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	if err != nil {
-		return err
-	}
-	for i := range 2 {
-		r, err := startReplica(ctx, i+1, binary, kubeconfig, d.cluster.Dir())
+	for _, name := range []string{"1", "2"} {
+		r, err := faults.NewReplica(ctx, d.cluster, faults.ReplicaOptions{Name: name, Once: true})
 		if err != nil {
+			return err
+		}
+		if err := r.Start(ctx); err != nil {
 			return err
 		}
 		d.replicas = append(d.replicas, r)
 	}
-	if _, err := d.leader(ctx); err != nil {
+	if _, err := faults.AwaitLeader(ctx, d.replicas); err != nil {
 		return err
 	}
 	if err := d.cluster.AwaitGate(ctx); err != nil {
 		return err
 	}
 	printGuarantee("two controller replicas are running as %s", v1alpha1.ControllerUser)
+	var err error
 	d.podObserver, err = watchPods(ctx, d.cluster.Config())
 	return err
 }
 
 // cleanUp stops everything and removes all files.
 func (d *demo) cleanUp() error {
+	var err error
 	for _, r := range d.replicas {
-		r.stop()
+		err = errors.Join(err, r.Stop())
 	}
-	return d.cluster.Stop()
+	return errors.Join(err, d.cluster.Stop())
 }
 
 // kubectl prints a command, runs it, and prints its output.

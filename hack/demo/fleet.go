@@ -16,7 +16,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
 )
 
@@ -26,12 +25,8 @@ type fleetDemo struct{ *fleet.Fleet }
 // runFleetDemo shows that each tick runs once, even during a hub partition and after a cluster has failed.
 func runFleetDemo(ctx context.Context) (err error) {
 	heading("Three Kubernetes control planes on this machine: a hub, and the clusters east and west")
-	program, err := env.BuiltController()
-	if err != nil {
-		return err
-	}
 	ctrl.SetLogger(logr.Discard())
-	all, err := fleet.Start(ctx, fleet.Options{Members: []string{"east", "west"}, Controller: program, Log: indented{os.Stdout}})
+	all, err := fleet.Start(ctx, fleet.Options{Members: []string{"east", "west"}, Log: indented{os.Stdout}})
 	if err != nil {
 		return err
 	}

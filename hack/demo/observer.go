@@ -104,8 +104,8 @@ func (a *podObserver) note(what string, isWrong bool) {
 	}
 }
 
-// until waits until the runs satisfy a condition.
-func (a *podObserver) until(ctx context.Context, what string, wanted func([]*run) bool) error {
+// awaitRuns waits until the runs satisfy a condition.
+func (a *podObserver) awaitRuns(ctx context.Context, what string, wanted func([]*run) bool) error {
 	for {
 		a.mu.Lock()
 		ok, changed := wanted(a.runs), a.changed

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
 
 const lockManifest = `apiVersion: distlock.dev/v1alpha1
@@ -78,7 +80,7 @@ func (d *demo) contend(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	if err := d.podObserver.until(ctx, "five Jobs have run", func(runs []*run) bool { return ended(runs, "job-") == len(names) }); err != nil {
+	if err := d.podObserver.awaitRuns(ctx, "five Jobs have run", func(runs []*run) bool { return ended(runs, "job-") == len(names) }); err != nil {
 		return err
 	}
 	return d.podObserver.checkOrder(names)
@@ -104,7 +106,7 @@ func (d *demo) attemptBypass(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	if err := d.podObserver.until(ctx, "long runs", func(runs []*run) bool { return len(started(runs, "long")) == 1 }); err != nil {
+	if err := d.podObserver.awaitRuns(ctx, "long runs", func(runs []*run) bool { return len(started(runs, "long")) == 1 }); err != nil {
 		return err
 	}
 	for _, args := range [][]string{
@@ -119,7 +121,7 @@ func (d *demo) attemptBypass(ctx context.Context) error {
 		printNote("%s", indent(dim(rejectionMessage(err))))
 	}
 	printGuarantee("each attempt was rejected with a reason")
-	return d.podObserver.until(ctx, "sneaky had its turn", func(runs []*run) bool { return ended(runs, "sneaky") == 1 })
+	return d.podObserver.awaitRuns(ctx, "sneaky had its turn", func(runs []*run) bool { return ended(runs, "sneaky") == 1 })
 }
 
 func isRejection(err error) bool {
@@ -142,15 +144,15 @@ func (d *demo) crash(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*waitTimeout)
 	defer cancel()
-	if err := d.podObserver.until(ctx, "before runs", func(runs []*run) bool { return len(started(runs, "before")) == 1 }); err != nil {
+	if err := d.podObserver.awaitRuns(ctx, "before runs", func(runs []*run) bool { return len(started(runs, "before")) == 1 }); err != nil {
 		return err
 	}
-	leader, err := d.leader(ctx)
+	leader, err := faults.AwaitLeader(ctx, d.replicas)
 	if err != nil {
 		return err
 	}
-	leader.kill()
-	recordEvent("sent SIGKILL to replica %d, the leader", leader.number)
+	leader.Process().Kill()
+	recordEvent("sent SIGKILL to replica %s, the leader", leader.Name)
 	if err := d.apply(ctx, job("unrelated", 1, "")); err != nil {
 		return err
 	}
@@ -158,11 +160,11 @@ func (d *demo) crash(ctx context.Context) error {
 		return err
 	}
 	printGuarantee("Jobs without the annotation are not affected")
-	if err := d.podObserver.until(ctx, "before has run", func(runs []*run) bool { return ended(runs, "before") == 1 }); err != nil {
+	if err := d.podObserver.awaitRuns(ctx, "before has run", func(runs []*run) bool { return ended(runs, "before") == 1 }); err != nil {
 		return err
 	}
 	printNote("   The other replica takes over.")
-	if err := d.podObserver.until(ctx, "after has run", func(runs []*run) bool { return ended(runs, "after") == 1 }); err != nil {
+	if err := d.podObserver.awaitRuns(ctx, "after has run", func(runs []*run) bool { return ended(runs, "after") == 1 }); err != nil {
 		return err
 	}
 	printGuarantee("the holder finished, and then the next Job started")
@@ -173,7 +175,7 @@ func (d *demo) awaitCronJobs(ctx context.Context) error {
 	heading("The two CronJobs are due in the same second and run one at a time")
 	ctx, cancel := context.WithTimeout(ctx, time.Minute+waitTimeout)
 	defer cancel()
-	if err := d.podObserver.until(ctx, "both CronJobs have run", func(runs []*run) bool {
+	if err := d.podObserver.awaitRuns(ctx, "both CronJobs have run", func(runs []*run) bool {
 		return ended(runs, "invoices-") > 0 && ended(runs, "payments-") > 0
 	}); err != nil {
 		return err

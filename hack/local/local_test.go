@@ -8,9 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
-
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
@@ -42,7 +39,7 @@ func TestUp_IdempotentAndSurvivesKilledSupervisor_Slow(t *testing.T) {
 	}
 
 	fixture.Must(t, syscall.Kill(first, syscall.SIGKILL))
-	err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		pid, err := p.supervisor()
 		return pid == 0, err
 	})
@@ -104,7 +101,7 @@ func wantNothingLeft(t *testing.T, p stateDir) {
 	if _, err := os.Stat(string(p)); !os.IsNotExist(err) {
 		t.Errorf("the directory still exists: error %v", err)
 	}
-	err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		out, err := exec.CommandContext(ctx, "ps", "-A", "-o", "command=").Output()
 		return !strings.Contains(string(out), string(p)), err
 	})

@@ -24,7 +24,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
@@ -64,7 +63,7 @@ func (p brokenCluster) named(name string, annotations ...string) metav1.ObjectMe
 func (p brokenCluster) shows(texts ...string) {
 	p.Helper()
 	var report string
-	if err := wait.PollUntilContextTimeout(p.Context(), 200*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
+	if err := fixture.Poll(p.Context(), func(ctx context.Context) (bool, error) {
 		config := rest.CopyConfig(p.config)
 		config.WarningHandler = rest.NoWarnings{}
 		c, err := client.New(config, client.Options{Scheme: env.Scheme()})

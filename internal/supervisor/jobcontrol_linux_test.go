@@ -52,7 +52,7 @@ func eachCommandLine(t *testing.T, command string, test func(t *testing.T, s *sh
 // have stopped before it.
 func (s *shell) wantSuspended(pids []string) {
 	s.t.Helper()
-	s.until("the supervisor is stopped", func() bool { return isStopped(pids[0]) })
+	fixture.Until(s.t, "the supervisor is stopped", func() bool { return isStopped(pids[0]) })
 	if !allStopped(pids[1:]) {
 		s.t.Fatal("the supervisor is stopped, and the command is running")
 	}
@@ -69,7 +69,7 @@ func (s *shell) wantResumed(pids []string) {
 		}
 		answer(result)
 	}
-	s.until("the command is running", func() bool { return !slices.ContainsFunc(pids, isStopped) })
+	fixture.Until(s.t, "the command is running", func() bool { return !slices.ContainsFunc(pids, isStopped) })
 }
 
 // Every stop signal that reaches the job stops all processes of the command before the supervisor, and
@@ -198,9 +198,9 @@ func TestJobControl_CtrlC(t *testing.T) {
 	eachCommandLine(t, "echo $PPID $$ >pids; exec sleep 1000", func(t *testing.T, s *shell, line string) {
 		s.types(line + "\n")
 		pids := s.pids("pids")
-		s.until("the command has started", func() bool { return strings.Contains(commandName(pids[1]), "sleep") })
+		fixture.Until(s.t, "the command has started", func() bool { return strings.Contains(commandName(pids[1]), "sleep") })
 		s.types("\x03")
-		s.until("all have exited", func() bool { return hasExited(pids[0]) && hasExited(pids[1]) })
+		fixture.Until(s.t, "all have exited", func() bool { return hasExited(pids[0]) && hasExited(pids[1]) })
 		s.untilPrompt()
 		s.types("echo end-$?\n")
 		s.shows("\nend-")

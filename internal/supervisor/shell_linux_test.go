@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -164,22 +163,15 @@ func (s *shell) types(keys string) {
 	fixture.Must(s.t, err)
 }
 
-func (s *shell) until(what string, done func() bool) {
-	s.t.Helper()
-	if wait.PollUntilContextTimeout(s.t.Context(), 5*time.Millisecond, timeout, true, func(context.Context) (bool, error) { return done(), nil }) != nil {
-		s.t.Fatalf("timed out waiting until %s", what)
-	}
-}
-
 func (s *shell) shows(text string) {
 	s.t.Helper()
-	s.until("the screen shows "+text, func() bool { return strings.Contains(s.text(), text) })
+	fixture.Until(s.t, "the screen shows "+text, func() bool { return strings.Contains(s.text(), text) })
 }
 
 // pids returns the process IDs that a script writes to a file, as one line.
 func (s *shell) pids(file string) (pids []string) {
 	s.t.Helper()
-	s.until("the command has written "+file, func() bool {
+	fixture.Until(s.t, "the command has written "+file, func() bool {
 		line, _ := os.ReadFile(filepath.Join(s.dir, file))
 		pids = strings.Fields(string(line))
 		return strings.HasSuffix(string(line), "\n")
@@ -194,7 +186,7 @@ func (s *shell) hasFile(name string) bool {
 
 func (s *shell) untilPrompt() {
 	s.t.Helper()
-	s.until("the shell has the terminal", func() bool {
+	fixture.Until(s.t, "the shell has the terminal", func() bool {
 		group, _ := unix.IoctlGetInt(int(s.keyboard.Fd()), unix.TIOCGPGRP)
 		return group == s.pid
 	})

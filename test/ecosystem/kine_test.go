@@ -14,7 +14,6 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"golang.org/x/sync/errgroup"
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
@@ -81,9 +80,7 @@ func kineAssets(t *testing.T) string {
 
 func startOnKine(t *testing.T, programs string, args ...string) *env.Env {
 	t.Helper()
-	e, err := env.Start(t.Context(), env.Pods, func(o *cluster.Options) { o.Assets, o.EtcdArgs = programs, args })
-	fixture.Must(t, err)
-	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
+	e := env.New(t, env.Pods, func(o *cluster.Options) { o.Assets, o.EtcdArgs = programs, args })
 	e.RunController(t)
 	return e
 }
@@ -105,13 +102,13 @@ func contend(t *testing.T, e *env.Env, configs ...*rest.Config) {
 		}
 		fixture.Must(t, clients.Wait())
 		want := 2 * (round + 1) * (jobsPerLock + holdsPerClient*len(configs))
-		eventually(t, "every hold has ended", func() bool { return len(wordsIn(log)) == want })
-		eventually(t, "the lock is free", func() bool {
+		fixture.Until(t, "every hold has ended", func() bool { return len(wordsIn(log)) == want })
+		fixture.Until(t, "the lock is free", func() bool {
 			fixture.Must(t, e.Client().Get(t.Context(), client.ObjectKeyFromObject(l), l))
 			return len(l.Status.Holders) == 0
 		})
 		fixture.Must(t, e.Client().Delete(t.Context(), l))
-		eventually(t, "the lock is deleted", func() bool {
+		fixture.Until(t, "the lock is deleted", func() bool {
 			return apierrors.IsNotFound(e.Client().Get(t.Context(), client.ObjectKeyFromObject(l), l))
 		})
 	}
@@ -141,11 +138,7 @@ func holdRepeatedly(ctx context.Context, config *rest.Config, namespace, log str
 }
 
 func loggingJob(namespace, log string) *batchv1.Job {
-	return &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, GenerateName: "work-", Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever,
-			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work", Command: []string{"sh", "-c", criticalSection, log}}},
-		}}},
-	}
+	job := fixture.Job(namespace, "", "ledger", "sh", "-c", criticalSection, log)
+	job.GenerateName = "work-"
+	return job
 }

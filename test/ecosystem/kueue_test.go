@@ -77,11 +77,11 @@ func (n tenant) finish(name string) {
 }
 
 func (n tenant) awaitRuns(want ...string) {
-	eventually(n.T, fmt.Sprint("the runs are ", want), func() bool { return slices.Equal(wordsIn(filepath.Join(n.dir, "runs")), want) })
+	fixture.Until(n.T, fmt.Sprint("the runs are ", want), func() bool { return slices.Equal(wordsIn(filepath.Join(n.dir, "runs")), want) })
 }
 
 func (n tenant) awaitEvent(reason, text string) {
-	eventually(n.T, "there is an event "+reason, func() bool {
+	fixture.Until(n.T, "there is an event "+reason, func() bool {
 		var events corev1.EventList
 		fixture.Must(n.T, testEnv.Client().List(n.Context(), &events, client.InNamespace(n.namespace), client.MatchingFields{"reason": reason}))
 		return slices.ContainsFunc(events.Items, func(e corev1.Event) bool { return strings.Contains(e.Message, text) })

@@ -20,6 +20,7 @@ const waitTimeout = 3 * time.Minute
 var testEnv *env.Env
 
 func TestMain(m *testing.M) {
+	fixture.Timeout = waitTimeout
 	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error {
 		testEnv = e
 		e.StopGate() // the controller serves it
@@ -37,8 +38,6 @@ func createLock(t *testing.T, namespace, name string) {
 	t.Helper()
 	fixture.Must(t, testEnv.Client().Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}))
 }
-
-var eventually = fixture.Poller{Interval: 200 * time.Millisecond, Timeout: waitTimeout}.Until
 
 // wordsIn returns the words that pods have appended to a file.
 func wordsIn(file string) []string {

@@ -70,7 +70,7 @@ func TestTerraform_ReplacesNothingAndConverges(t *testing.T) {
 	terraform, documented, runs := newTerraform(t, dir, ns), documentedSettings(t), filepath.Join(dir, "runs")
 	configure(t, dir, map[string]string{"kubernetes_manifest": documented["kubernetes_manifest"]})
 	terraform("apply", "-auto-approve")
-	eventually(t, "each Job has run", func() bool { return len(wordsIn(runs)) >= 4 })
+	fixture.Until(t, "each Job has run", func() bool { return len(wordsIn(runs)) >= 4 })
 	if out := terraform("apply", "-auto-approve"); !regexp.MustCompile(`0 added, \d changed, 0 destroyed`).MatchString(out) {
 		t.Errorf("without lifecycle blocks, the second apply replaced something:\n%s", out)
 	}

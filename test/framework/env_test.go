@@ -7,11 +7,8 @@ import (
 	"os"
 	"testing"
 
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -30,29 +27,6 @@ func TestMain(m *testing.M) {
 		clientset, err = kubernetes.NewForConfig(e.Config())
 		return err
 	}, env.Pods))
-}
-
-// This test does not wait, because the policies must be in effect before the first test starts.
-func TestEnv_PoliciesInEffect(t *testing.T) {
-	job := &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: shared.Namespace(t), Name: "gated",
-			Annotations: map[string]string{v1alpha1.LockAnnotation: "lock"},
-		},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever,
-			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work"}},
-		}}},
-	}
-	fixture.Must(t, shared.Client().Create(t.Context(), job, client.DryRunAll))
-	if !ptr.Deref(job.Spec.Suspend, false) {
-		t.Error("the Job was not gated")
-	}
-	job.Annotations["distlock.dev/unknown"] = "x"
-	job.ResourceVersion = ""
-	if err := shared.Client().Create(t.Context(), job, client.DryRunAll); err == nil {
-		t.Error("an unknown annotation was let through")
-	}
 }
 
 // The controller acts under its own service account.

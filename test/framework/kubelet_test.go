@@ -62,10 +62,10 @@ func TestPodRunner_ResendsAChangedPhase(t *testing.T) {
 		return len(slices.DeleteFunc(slices.Clone(phases), func(p corev1.PodPhase) bool { return p != phase }))
 	}
 	pod := run(t, container("main", "sh", "-c", `until [ -e "$0" ]; do sleep 0.05; done`, done), func(p *corev1.Pod) { p.Labels = labels })
-	eventually(t, "the webhook is in effect", func(ctx context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		_, err := clientset.CoreV1().Pods(pod.Namespace).Patch(ctx, pod.Name, types.MergePatchType, []byte("{}"), metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}}, "status")
 		return count(corev1.PodRunning) > 0, err
-	})
+	}))
 	fixture.Must(t, os.WriteFile(done, nil, 0o600))
-	eventually(t, "Succeeded was sent twice", func(context.Context) (bool, error) { return count(corev1.PodSucceeded) == 2, nil })
+	fixture.Until(t, "Succeeded was sent twice", func() bool { return count(corev1.PodSucceeded) == 2 })
 }

@@ -1,7 +1,6 @@
 package framework
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -10,12 +9,9 @@ import (
 	"testing"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -33,7 +29,7 @@ func TestPodRunner_CommandSucceeds(t *testing.T) {
 			{Name: "NAME", ValueFrom: fieldRef("metadata.name")},
 		}
 	})
-	pod = until(t, pod, ended)
+	pod = fixture.Await(t, shared.Client(), pod, "as expected", ended)
 	if pod.Status.Phase != corev1.PodSucceeded || exitCode(pod) != 0 {
 		t.Errorf("phase %s, exit code %d", pod.Status.Phase, exitCode(pod))
 	}
@@ -48,7 +44,7 @@ func TestPodRunner_CommandSucceeds(t *testing.T) {
 // A failed command reports its exit code.
 func TestPodRunner_ExitCode(t *testing.T) {
 	t.Parallel()
-	pod := until(t, run(t, container("main", "sh", "-c", "exit 7")), ended)
+	pod := fixture.Await(t, shared.Client(), run(t, container("main", "sh", "-c", "exit 7")), "as expected", ended)
 	if pod.Status.Phase != corev1.PodFailed || exitCode(pod) != 7 {
 		t.Errorf("phase %s, exit code %d", pod.Status.Phase, exitCode(pod))
 	}
@@ -57,7 +53,7 @@ func TestPodRunner_ExitCode(t *testing.T) {
 // A missing program fails the pod.
 func TestPodRunner_MissingProgram(t *testing.T) {
 	t.Parallel()
-	pod := until(t, run(t, container("main", "/no/such/program")), ended)
+	pod := fixture.Await(t, shared.Client(), run(t, container("main", "/no/such/program")), "as expected", ended)
 	state := pod.Status.ContainerStatuses[0].State.Terminated
 	if pod.Status.Phase != corev1.PodFailed || state.Reason != "StartError" || state.ExitCode != 128 {
 		t.Errorf("phase %s, state %+v", pod.Status.Phase, state)
@@ -72,7 +68,7 @@ func TestPodRunner_InitContainersInOrder(t *testing.T) {
 			container("first", "sh", "-c", "echo 1 >> steps"), container("image-only"), container("second", "sh", "-c", "echo 2 >> steps"),
 		}
 	})
-	if pod = until(t, pod, ended); pod.Status.Phase != corev1.PodSucceeded {
+	if pod = fixture.Await(t, shared.Client(), pod, "as expected", ended); pod.Status.Phase != corev1.PodSucceeded {
 		t.Errorf("phase %s", pod.Status.Phase)
 	}
 	wantLog(t, pod, "1\n2\n")
@@ -84,7 +80,7 @@ func TestPodRunner_InitContainerFails(t *testing.T) {
 	pod := run(t, container("main", "sh", "-c", "echo ran"), func(p *corev1.Pod) {
 		p.Spec.InitContainers = []corev1.Container{container("init", "false")}
 	})
-	if pod = until(t, pod, ended); pod.Status.Phase != corev1.PodFailed {
+	if pod = fixture.Await(t, shared.Client(), pod, "as expected", ended); pod.Status.Phase != corev1.PodFailed {
 		t.Errorf("phase %s", pod.Status.Phase)
 	}
 	if _, err := os.Stat(shared.Pods.LogFile(pod, "main")); !os.IsNotExist(err) {
@@ -100,7 +96,7 @@ func TestPodRunner_SidecarOutlivesContainers(t *testing.T) {
 		sidecar.RestartPolicy = ptr.To(corev1.ContainerRestartPolicyAlways)
 		p.Spec.InitContainers = []corev1.Container{sidecar, container("init", "true")}
 	})
-	pod = until(t, pod, ended)
+	pod = fixture.Await(t, shared.Client(), pod, "as expected", ended)
 	status := pod.Status.InitContainerStatuses[0]
 	if pod.Status.Phase != corev1.PodSucceeded || status.RestartCount != 1 || status.State.Terminated.ExitCode != 4 {
 		t.Errorf("phase %s, sidecar %+v", pod.Status.Phase, status)
@@ -118,7 +114,7 @@ func TestPodRunner_SidecarTerminatedLast(t *testing.T) {
 	})
 	untilLog(t, pod, "ready\n")
 	deletePod(t, pod, 60)
-	pod = until(t, pod, ended)
+	pod = fixture.Await(t, shared.Client(), pod, "as expected", ended)
 	if code := pod.Status.InitContainerStatuses[0].State.Terminated.ExitCode; code != 6 {
 		t.Errorf("the sidecar's exit code is %d", code)
 	}
@@ -131,7 +127,7 @@ func TestPodRunner_RestartOnFailure(t *testing.T) {
 	pod := run(t, container("main", "sh", "-c", "test -e again || { touch again; exit 3; }"), func(p *corev1.Pod) {
 		p.Spec.RestartPolicy = corev1.RestartPolicyOnFailure
 	})
-	pod = until(t, pod, ended)
+	pod = fixture.Await(t, shared.Client(), pod, "as expected", ended)
 	status := pod.Status.ContainerStatuses[0]
 	if pod.Status.Phase != corev1.PodSucceeded || status.RestartCount != 1 || status.LastTerminationState.Terminated.ExitCode != 3 {
 		t.Errorf("phase %s, status %+v", pod.Status.Phase, status)
@@ -144,15 +140,15 @@ func TestPodRunner_GracefulDeletion(t *testing.T) {
 	pod := run(t, container("main", "sh", "-c", "trap 'echo bye; exit 5' TERM; echo ready; while :; do sleep 0.1; done"), keepObject)
 	untilLog(t, pod, "ready\n")
 	deletePod(t, pod, 60)
-	pod = until(t, pod, ended)
+	pod = fixture.Await(t, shared.Client(), pod, "as expected", ended)
 	if pod.DeletionTimestamp == nil || pod.Status.Phase != corev1.PodFailed || exitCode(pod) != 5 {
 		t.Errorf("deleted %v, phase %s, exit code %d", pod.DeletionTimestamp, pod.Status.Phase, exitCode(pod))
 	}
 	untilLog(t, pod, "bye\n")
 	// The object is removed after its final status, unless a finalizer keeps it.
-	pod = until(t, pod, func(p *corev1.Pod) bool { return ptr.Deref(p.DeletionGracePeriodSeconds, -1) == 0 })
+	pod = fixture.Await(t, shared.Client(), pod, "as expected", func(p *corev1.Pod) bool { return ptr.Deref(p.DeletionGracePeriodSeconds, -1) == 0 })
 	releaseObject(t, pod)
-	untilGone(t, pod)
+	fixture.AwaitGone(t, shared.Client(), pod)
 }
 
 // A pod that ignores SIGTERM is killed after its grace period.
@@ -162,7 +158,7 @@ func TestPodRunner_KilledAfterGracePeriod(t *testing.T) {
 	untilLog(t, pod, "ready\n")
 	asked := time.Now()
 	deletePod(t, pod, 2)
-	pod = until(t, pod, ended)
+	pod = fixture.Await(t, shared.Client(), pod, "as expected", ended)
 	if took := time.Since(asked); took < 2*time.Second {
 		t.Errorf("killed after %s, within its grace period", took)
 	}
@@ -179,7 +175,7 @@ func TestPodRunner_SecondDeletionShortensGrace(t *testing.T) {
 	untilLog(t, pod, "ready\n")
 	deletePod(t, pod, 3600)
 	deletePod(t, pod, 1)
-	untilGone(t, pod)
+	fixture.AwaitGone(t, shared.Client(), pod)
 }
 
 // A force-deleted pod is killed.
@@ -188,22 +184,22 @@ func TestPodRunner_ForceDeletion(t *testing.T) {
 	pod := run(t, container("main", "sh", "-c", "trap 'echo asked' TERM; echo ready; while :; do sleep 600 & wait; done"))
 	untilLog(t, pod, "ready\n")
 	deletePod(t, pod, 0)
-	untilGone(t, pod)
+	fixture.AwaitGone(t, shared.Client(), pod)
 	untilLog(t, pod, "asked\n")
 }
 
 // A pod without a command runs until it is ended externally.
 func TestPodRunner_NoCommand(t *testing.T) {
 	t.Parallel()
-	pod := until(t, run(t, container("main")), func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
+	pod := fixture.Await(t, shared.Client(), run(t, container("main")), "as expected", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
 	setPhase(t, pod, corev1.PodSucceeded)
-	pod = until(t, pod, ended)
+	pod = fixture.Await(t, shared.Client(), pod, "as expected", ended)
 	deletePod(t, pod, 30)
-	untilGone(t, pod)
+	fixture.AwaitGone(t, shared.Client(), pod)
 
-	deleted := until(t, run(t, container("main"), keepObject), func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
+	deleted := fixture.Await(t, shared.Client(), run(t, container("main"), keepObject), "as expected", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
 	deletePod(t, deleted, 3600)
-	if deleted = until(t, deleted, ended); deleted.Status.Phase != corev1.PodFailed || exitCode(deleted) != 143 {
+	if deleted = fixture.Await(t, shared.Client(), deleted, "as expected", ended); deleted.Status.Phase != corev1.PodFailed || exitCode(deleted) != 143 {
 		t.Errorf("phase %s, exit code %d", deleted.Status.Phase, exitCode(deleted))
 	}
 	releaseObject(t, deleted)
@@ -229,29 +225,6 @@ func TestPodRunner_Logs(t *testing.T) {
 	}
 	if out, err := shared.Kubectl(t.Context(), "logs", pod.Name, "-c", "none"); err == nil {
 		t.Errorf("for a missing container: %q", out)
-	}
-}
-
-// A Job completes through its pods.
-func TestPodRunner_JobCompletes(t *testing.T) {
-	t.Parallel()
-	job := &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: "job-", Namespace: "default"},
-		Spec: batchv1.JobSpec{
-			Completions: ptr.To(int32(100)), Parallelism: ptr.To(int32(100)),
-			Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-				RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{container("main", "true")},
-			}},
-		},
-	}
-	job, err := clientset.BatchV1().Jobs("default").Create(t.Context(), job, metav1.CreateOptions{})
-	fixture.Must(t, err)
-	eventually(t, "the Job is complete", func(ctx context.Context) (bool, error) {
-		job, err = clientset.BatchV1().Jobs("default").Get(ctx, job.Name, metav1.GetOptions{})
-		return err == nil && job.Status.CompletionTime != nil, err
-	})
-	if job.Status.Succeeded != 100 {
-		t.Errorf("%d pods succeeded", job.Status.Succeeded)
 	}
 }
 
@@ -312,32 +285,11 @@ func ended(p *corev1.Pod) bool {
 
 func exitCode(p *corev1.Pod) int32 { return p.Status.ContainerStatuses[0].State.Terminated.ExitCode }
 
-func until(t *testing.T, pod *corev1.Pod, wanted func(*corev1.Pod) bool) *corev1.Pod {
-	t.Helper()
-	eventually(t, "the pod is as wanted", func(ctx context.Context) (bool, error) {
-		now, err := clientset.CoreV1().Pods(pod.Namespace).Get(ctx, pod.Name, metav1.GetOptions{})
-		if err != nil {
-			return false, err
-		}
-		pod = now
-		return wanted(pod), nil
-	})
-	return pod
-}
-
-func untilGone(t *testing.T, pod *corev1.Pod) {
-	t.Helper()
-	eventually(t, "the pod is gone", func(ctx context.Context) (bool, error) {
-		_, err := clientset.CoreV1().Pods(pod.Namespace).Get(ctx, pod.Name, metav1.GetOptions{})
-		return apierrors.IsNotFound(err), nil
-	})
-}
-
 func untilLog(t *testing.T, pod *corev1.Pod, words string) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("the log contains %q", words), func(context.Context) (bool, error) {
+	fixture.Until(t, fmt.Sprintf("the log contains %q", words), func() bool {
 		content, err := os.ReadFile(shared.Pods.LogFile(pod, "main"))
-		return err == nil && strings.Contains(string(content), words), nil
+		return err == nil && strings.Contains(string(content), words)
 	})
 }
 
@@ -346,12 +298,5 @@ func wantLog(t *testing.T, pod *corev1.Pod, want string) {
 	got, err := os.ReadFile(shared.Pods.LogFile(pod, "main"))
 	if err != nil || string(got) != want {
 		t.Errorf("log %q, want %q (error %v)", got, want, err)
-	}
-}
-
-func eventually(t *testing.T, what string, holds wait.ConditionWithContextFunc) {
-	t.Helper()
-	if err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, time.Minute, true, holds); err != nil {
-		t.Fatalf("timed out waiting until %s: %v", what, err)
 	}
 }

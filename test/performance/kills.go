@@ -29,7 +29,7 @@ func measureKills(ctx context.Context, s *testbed) error {
 	defer cancel()
 	var replicas []*faults.Replica
 	for _, name := range []string{"replica-a", "replica-b"} {
-		r, err := faults.NewReplica(ctx, s.controllerPath(), kubeconfig, name, s.logPath(name))
+		r, err := faults.NewReplica(ctx, s.Cluster, faults.ReplicaOptions{Name: name, Path: s.controllerPath(), Kubeconfig: kubeconfig})
 		if err != nil {
 			return err
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	batchv1 "k8s.io/api/batch/v1"
@@ -13,11 +12,11 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/util/retry"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // realJob applies a script to a Job in a real cluster, in place of its user and kubelet.
@@ -57,7 +56,7 @@ func (r *realJob) follow(ctx context.Context, steps []jobStep, want []string) er
 		if err := retry.RetryOnConflict(retry.DefaultBackoff, func() error { return r.apply(ctx, step) }); err != nil {
 			return fmt.Errorf("%s: %w", step, err)
 		}
-		if err := poll(ctx, func(ctx context.Context) (bool, error) {
+		if err := fixture.Poll(ctx, func(ctx context.Context) (bool, error) {
 			err := r.read(ctx)
 			return stateOf(r.job, r.pods) == want[i], err
 		}); err != nil {
@@ -65,10 +64,6 @@ func (r *realJob) follow(ctx context.Context, steps []jobStep, want []string) er
 		}
 	}
 	return nil
-}
-
-func poll(ctx context.Context, done wait.ConditionWithContextFunc) error {
-	return wait.PollUntilContextTimeout(ctx, 250*time.Millisecond, 2*time.Minute, true, done)
 }
 
 func (r *realJob) read(ctx context.Context) error {
@@ -94,7 +89,7 @@ func (r *realJob) apply(ctx context.Context, step jobStep) error {
 	}
 	p := podFor(step, r.pods)
 	if step == blockUpdates {
-		return poll(ctx, func(ctx context.Context) (bool, error) { // until the policy is in effect
+		return fixture.Poll(ctx, func(ctx context.Context) (bool, error) { // until the policy is in effect
 			err := r.Patch(ctx, p, client.RawPatch(types.MergePatchType, fmt.Appendf(nil, `{"metadata": {"labels": {%q: ""}}}`, blockedLabel)))
 			return apierrors.IsInvalid(err), nil
 		})

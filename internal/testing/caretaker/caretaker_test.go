@@ -12,9 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // owner is the variable that turns the test binary into a parent process with a directory.
@@ -92,7 +91,7 @@ func TestCaretaker_CleansUpAfterAnyExit(t *testing.T) {
 func untilGone(t *testing.T, dir string, processes []string) {
 	t.Helper()
 	var there string
-	err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		out, _ := exec.CommandContext(ctx, "ps", "-o", "pid=,stat=,args=", "-p", strings.Join(processes, ",")).Output()
 		_, err := os.Stat(dir)
 		there = fmt.Sprintf("processes:\n%sfolder: error %v", out, err)

@@ -1,10 +1,8 @@
 package env
 
 import (
-	"context"
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -14,8 +12,8 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
-	"github.com/distlock-dev/distlock/internal/testing/faults"
-	"github.com/distlock-dev/distlock/internal/testing/temporary"
+	"github.com/distlock-dev/distlock/internal/testing/build"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // RunController runs the controller as a pod from its Deployment's template, so that deleting its namespace stops it.
@@ -23,13 +21,9 @@ import (
 func (e *Env) RunController(t *testing.T) {
 	t.Helper()
 	kubeconfig, err := e.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	manifest, err := os.ReadFile(filepath.Join(Root(t), "config", "manager", "manager.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	deployment := &appsv1.Deployment{}
 	if err := yaml.UnmarshalStrict(manifest, deployment); err != nil {
 		t.Fatal(err)
@@ -41,7 +35,7 @@ func (e *Env) RunController(t *testing.T) {
 	c.Command = []string{BuildController(t)}
 	c.Args = []string{"--leader-elect", "--health-probe-bind-address=0"} // other processes on this machine may use the same port
 	if e.stopGate != nil {                                               // the Env serves the webhook
-		c.Args = append(c.Args, "--webhook-bind-address=0")
+		c.Args = append(c.Args, WithoutWebhook)
 	}
 	c.Env = []corev1.EnvVar{{Name: "KUBECONFIG", Value: kubeconfig}}
 	if err := e.client.Create(t.Context(), pod); client.IgnoreAlreadyExists(err) != nil {
@@ -58,37 +52,26 @@ func (e *Env) RunController(t *testing.T) {
 	})
 }
 
-// ControllerProgram is the environment variable with the path of a prebuilt controller. `make test` sets it.
-const ControllerProgram = "DISTLOCK_TEST_CONTROLLER"
-
-// BuildController is like BuiltController, but fails the test on an error.
+// BuildController returns the path of this tree's controller.
 func BuildController(t *testing.T) string {
 	t.Helper()
-	program, err := BuiltController()
-	if err != nil {
-		t.Fatal(err)
-	}
+	program, err := build.Controller()
+	fixture.Must(t, err)
 	return program
 }
 
-// BuiltController builds the controller once, and returns its path.
-var BuiltController = sync.OnceValues(func() (string, error) {
-	if program := os.Getenv(ControllerProgram); program != "" {
-		return program, nil
-	}
-	temp, err := temporary.New("distlock-controller-") // removed when the process exits
-	if err != nil {
-		return "", err
-	}
-	return faults.BuildController(context.Background(), temp.Path, "-ldflags=-s -w")
-})
+// BuildPlugin returns the path of this tree's kubectl plugin.
+func BuildPlugin(t *testing.T) string {
+	t.Helper()
+	program, err := build.Plugin()
+	fixture.Must(t, err)
+	return program
+}
 
 // Root returns the root of the source tree.
 func Root(t *testing.T) string {
 	t.Helper()
 	dir, err := assets.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return dir
 }

@@ -8,14 +8,12 @@ import (
 	"fmt"
 	"os"
 	"testing"
-	"time"
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
-	"k8s.io/apimachinery/pkg/util/wait"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -24,14 +22,10 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
-
-// rbacTimeout is how long to wait for RBAC changes to take effect.
-const rbacTimeout = time.Minute
-
-const pollInterval = 20 * time.Millisecond
 
 // Env is a control plane with the CRDs, RBAC and policies of config/ in effect.
 type Env struct {
@@ -83,6 +77,9 @@ func withTempDir(f func() error) error {
 	return errors.Join(f(), dir.Remove())
 }
 
+// WithoutJobs is an option for an API server alone, without kube-controller-manager.
+func WithoutJobs(o *cluster.Options) { o.NoControllerManager = true }
+
 // Pods is an option that runs the commands of pods.
 func Pods(o *cluster.Options) { o.NoPods = false }
 
@@ -90,7 +87,16 @@ func Pods(o *cluster.Options) { o.NoPods = false }
 // are the time in nanoseconds.
 func WithNanosecondRevisions(o *cluster.Options) { o.FirstRevision = cluster.Nanoseconds }
 
-// Start starts a dedicated Env. The test must call Stop.
+// New starts a dedicated Env, which stops when the test ends.
+func New(t *testing.T, options ...func(*cluster.Options)) *Env {
+	t.Helper()
+	e, err := Start(t.Context(), options...)
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
+	return e
+}
+
+// Start starts a dedicated Env. The caller must call Stop.
 func Start(ctx context.Context, options ...func(*cluster.Options)) (*Env, error) {
 	tree, err := assets.Root()
 	if err != nil {
@@ -160,13 +166,9 @@ func (e *Env) awaitRBAC(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var last error
-	err = wait.PollUntilContextTimeout(ctx, pollInterval, rbacTimeout, true, func(ctx context.Context) (bool, error) {
-		last = controller.List(ctx, &v1alpha1.DistLockList{})
-		return last == nil, nil
-	})
+	err = fixture.Retry(ctx, func(ctx context.Context) error { return controller.List(ctx, &v1alpha1.DistLockList{}) })
 	if err != nil {
-		return fmt.Errorf("waiting for the controller's permissions: %w: %w", err, last)
+		return fmt.Errorf("waiting for the controller's permissions: %w", err)
 	}
 	return nil
 }

@@ -11,6 +11,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
 
+// WithoutWebhook is the flag for a controller in a cluster whose Env serves the gate.
+const WithoutWebhook = "--webhook-bind-address=0"
+
 // ServeGateIfNeeded serves the gate if Kubernetes needs the webhook. Otherwise it does
 // nothing.
 func ServeGateIfNeeded(ctx context.Context, c *cluster.Cluster) (stop func(), err error) {

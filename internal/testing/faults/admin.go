@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Admin performs random administrative actions. It is safe for concurrent use.
@@ -110,7 +111,7 @@ func (a *Admin) deleteJob(ctx context.Context) error {
 	}
 	running := a.Rand.OneIn(2)
 	jobs.Items = slices.DeleteFunc(jobs.Items, func(j batchv1.Job) bool {
-		return JobFinished(&j) || running && ptr.Deref(j.Spec.Suspend, false)
+		return fixture.Finished(&j) || running && ptr.Deref(j.Spec.Suspend, false)
 	})
 	if len(jobs.Items) == 0 {
 		return ErrNothing
@@ -141,14 +142,4 @@ func (a *Admin) String() string {
 		parts = append(parts, fmt.Sprintf("%d %s", a.done[what], what))
 	}
 	return strings.Join(parts, ", ")
-}
-
-// JobFinished reports whether a Job has completed or failed.
-func JobFinished(j *batchv1.Job) bool {
-	for _, c := range j.Status.Conditions {
-		if (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) && c.Status == corev1.ConditionTrue {
-			return true
-		}
-	}
-	return false
 }

@@ -18,36 +18,69 @@ const (
 	stopTimeout = 10 * time.Second
 )
 
-// Program is a child process that is restarted whenever it exits. Its fields may be changed until Keep is called.
+// Program is a child process that is restarted whenever it exits. Its fields may be changed until it is started.
 type Program struct {
 	Name string
 	// Path is the path of the program. LogFile receives its output.
 	Path, LogFile string
 	Args, Env     []string
+	// Once leaves the process ended when it exits.
+	Once bool
 
 	mu     sync.Mutex
 	proc   *process.Process
 	starts int
+	stop   func() error // nil before Start
+}
+
+// Start runs the program in the background until Stop is called.
+func (p *Program) Start(ctx context.Context) error {
+	proc, err := p.start()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	ended := make(chan error, 1)
+	go func() { ended <- p.keep(ctx, proc) }()
+	p.stop = sync.OnceValue(func() error {
+		cancel()
+		return <-ended
+	})
+	return nil
+}
+
+// Stop terminates a program that Start has started, and waits for it. It returns the error of a failed restart.
+func (p *Program) Stop() error {
+	if p.stop == nil {
+		return nil
+	}
+	return p.stop()
 }
 
 // Supervise runs the program until ctx ends, and then stops it.
 func (p *Program) Supervise(ctx context.Context) error {
-	for {
-		proc, err := p.start()
-		if err != nil {
-			return err
-		}
+	proc, err := p.start()
+	if err != nil {
+		return err
+	}
+	return p.keep(ctx, proc)
+}
+
+func (p *Program) keep(ctx context.Context, proc *process.Process) (err error) {
+	for err == nil {
 		again := false
 		select {
 		case <-proc.Done():
-			again = Pause(ctx, restartDelay)
+			again = !p.Once && Pause(ctx, restartDelay)
 		case <-ctx.Done():
 		}
 		if !again {
 			proc.Stop(stopTimeout)
 			return nil
 		}
+		proc, err = p.start()
 	}
+	return err
 }
 
 func (p *Program) start() (*process.Process, error) {
@@ -56,7 +89,7 @@ func (p *Program) start() (*process.Process, error) {
 		return nil, err
 	}
 	defer func() { _ = log.Close() }()
-	cmd := exec.Command(p.Path, p.Args...) //nolint:noctx // it lives until Keep ends it
+	cmd := exec.Command(p.Path, p.Args...) //nolint:noctx // it lives until keep stops it
 	cmd.Env, cmd.Stdout, cmd.Stderr = p.Env, log, log
 	proc, err := process.Start(cmd)
 	if err != nil {
@@ -66,6 +99,22 @@ func (p *Program) start() (*process.Process, error) {
 	defer p.mu.Unlock()
 	p.proc, p.starts = proc, p.starts+1
 	return proc, nil
+}
+
+// Process returns the most recent process, or nil before the first start.
+func (p *Program) Process() *process.Process {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.proc
+}
+
+// Log returns the output so far, or the error from reading it.
+func (p *Program) Log() string {
+	text, err := os.ReadFile(p.LogFile)
+	if err != nil {
+		return err.Error()
+	}
+	return string(text)
 }
 
 // Ended returns how often the process has ended, by itself or because it was killed.

@@ -16,9 +16,6 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/testing/assets"
-	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
@@ -33,8 +30,6 @@ const account = "distlock"
 type Options struct {
 	// Members lists the clusters other than the hub.
 	Members []string
-	// Controller is the path of the controller's program.
-	Controller string
 	// Log receives one line per step, and may be nil.
 	Log io.Writer
 }
@@ -47,14 +42,11 @@ type Fleet struct {
 
 // Cluster is one cluster of a fleet, with one replica of the controller.
 type Cluster struct {
-	*cluster.Cluster
+	*env.Env
 	Name       string
 	Client     client.WithWatch
 	Controller *faults.Replica
 	Link       *Link // to the hub; nil for the hub
-
-	stop    context.CancelFunc
-	stopped sync.WaitGroup
 }
 
 // Start starts a fleet. The hub has a namespace named after each member.
@@ -93,7 +85,7 @@ func (f *Fleet) start(ctx context.Context, o Options) error {
 		}
 	}
 	for _, c := range all {
-		if err := c.run(ctx, o.Controller); err != nil {
+		if err := c.run(ctx); err != nil {
 			return fmt.Errorf("starting the controller of %s: %w", c.Name, err)
 		}
 	}
@@ -102,19 +94,12 @@ func (f *Fleet) start(ctx context.Context, o Options) error {
 
 // start starts a cluster with DistLock, and without its controller.
 func start(ctx context.Context, o Options, name string) (*Cluster, error) {
-	c, err := cluster.Start(ctx, cluster.Options{})
+	e, err := env.Start(ctx, env.Pods)
 	if err != nil {
 		return nil, err
 	}
-	started := &Cluster{Cluster: c, Name: name}
-	root, err := assets.Root()
-	if err == nil {
-		err = c.Install(ctx, root)
-	}
-	if err == nil {
-		started.Client, err = client.NewWithWatch(c.Config(), client.Options{Scheme: env.Scheme()})
-	}
-	if err == nil && o.Log != nil {
+	started := &Cluster{Env: e, Name: name, Client: e.Client()}
+	if o.Log != nil {
 		_, err = fmt.Fprintf(o.Log, "cluster %s is ready\n", name)
 	}
 	return started, err
@@ -181,30 +166,24 @@ func (c *Cluster) AddHub(name, kubeconfig string) error {
 func (c *Cluster) hubs() string { return filepath.Join(c.Dir(), "hubs") }
 
 // run starts the controller.
-func (c *Cluster) run(ctx context.Context, program string) error {
-	kubeconfig, err := c.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	if err != nil {
+func (c *Cluster) run(ctx context.Context) (err error) {
+	flags := []string{"--hubs=" + c.hubs(), env.WithoutWebhook}
+	if c.Controller, err = faults.NewReplica(ctx, c.Cluster, faults.ReplicaOptions{Name: c.Name, Flags: flags}); err != nil {
 		return err
 	}
-	if c.Controller, err = faults.NewReplica(ctx, program, kubeconfig, c.Name, filepath.Join(c.Dir(), "logs", "manager.log")); err != nil {
-		return err
-	}
-	c.Controller.Args = append(c.Controller.Args, "--hubs="+c.hubs())
-	ctx, c.stop = context.WithCancel(context.WithoutCancel(ctx))
-	c.stopped.Go(func() { _ = c.Controller.Supervise(ctx) })
-	return c.AwaitGate(ctx)
+	return c.Controller.Start(ctx)
 }
 
 // Stop stops a cluster.
 func (c *Cluster) Stop() error {
-	if c.stop != nil {
-		c.stop()
-		c.stopped.Wait()
+	var err error
+	if c.Controller != nil {
+		err = c.Controller.Stop()
 	}
 	if c.Link != nil {
 		c.Link.Close()
 	}
-	return c.Cluster.Stop()
+	return errors.Join(err, c.Env.Stop())
 }
 
 // Stop stops all clusters.

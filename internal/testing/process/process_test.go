@@ -2,7 +2,6 @@ package process
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // parent is the environment variable that makes the test binary start a child, so that a test can kill the parent.
@@ -59,9 +58,7 @@ func TestProcess_DiesWithParent(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait()
-	if err := eventually(t, func() bool { return !running(child) }); err != nil {
-		t.Errorf("the child lives on: %v", err)
-	}
+	fixture.Until(t, "the child has ended", func() bool { return !running(child) })
 }
 
 // Exit codes follow the shell's convention.
@@ -92,9 +89,7 @@ func TestProcess_TerminatesOnlyChild(t *testing.T) {
 	turns := func() { // when this returns, the child's child has handled every earlier signal
 		for range 2 {
 			_ = os.Remove(filepath.Join(dir, "turn"))
-			if err := eventually(t, func() bool { return exists(filepath.Join(dir, "turn")) }); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Until(t, "the child is ready", func() bool { return exists(filepath.Join(dir, "turn")) })
 		}
 	}
 	turns()
@@ -116,18 +111,14 @@ func TestStop_WholeGroup(t *testing.T) {
 	if !p.Stop(time.Minute) {
 		t.Error("not in time")
 	}
-	if err := eventually(t, func() bool { return syscall.Kill(-p.PID(), 0) != nil }); err != nil {
-		t.Errorf("the group lives on: %v", err)
-	}
+	fixture.Until(t, "the group has ended", func() bool { return syscall.Kill(-p.PID(), 0) != nil })
 }
 
 // Stop kills a process that ignores SIGTERM.
 func TestStop_SIGTERMIgnored(t *testing.T) {
 	trapped := filepath.Join(t.TempDir(), "trapped")
 	p := start(t, "trap '' TERM; : > "+trapped+"; while :; do sleep 1; done")
-	if err := eventually(t, func() bool { return exists(trapped) }); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Until(t, "the child is ready", func() bool { return exists(trapped) })
 	if p.Stop(50 * time.Millisecond) {
 		t.Error("ended by SIGTERM")
 	}
@@ -167,13 +158,6 @@ func start(t *testing.T, script string) *Process {
 func exists(file string) bool {
 	_, err := os.Stat(file)
 	return err == nil
-}
-
-// eventually waits until the condition is true.
-func eventually(t *testing.T, holds func() bool) error {
-	t.Helper()
-	return wait.PollUntilContextTimeout(t.Context(), 5*time.Millisecond, time.Minute, true,
-		func(context.Context) (bool, error) { return holds(), nil })
 }
 
 // running reports whether a process is alive. A zombie counts as ended.

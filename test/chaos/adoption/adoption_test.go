@@ -49,18 +49,18 @@ func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
 	s.worker("done", "ledger", withCommand("true"))
 	cron := s.cron("cron", "ledger")
 	for _, j := range []*batchv1.Job{first, second} {
-		if now := s.AwaitJob(j.Name, "running", running); gated(now) {
+		if now := s.AwaitJob(j.Name, "running", fixture.Running); gated(now) {
 			t.Fatalf("%s is gated", j.Name)
 		}
 	}
-	s.AwaitJob("done", "complete", complete)
+	s.AwaitJob("done", "complete", fixture.Complete)
 
 	s.restorePolicies()
 	for _, j := range []*batchv1.Job{first, second, waiting} {
 		s.AwaitJob(j.Name, "taken in", adopted)
 		s.untilEvent(s.ns, "Job", j.Name, "TakenIn", "It is suspended until it acquires DistLock ledger")
 	}
-	until(s, cron, "handed down", inheritedRequest)
+	fixture.Await(t, s.Client(), cron, "handed down", inheritedRequest)
 	s.untilEvent(s.ns, "CronJob", "cron", "TakenIn", "ledger")
 	for _, m := range []manager{leader, standby} {
 		m.untilReady()
@@ -71,7 +71,7 @@ func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
 	// Each is granted in turn, and package invariants checks for overlaps.
 	for left := []*batchv1.Job{first, second, waiting}; len(left) > 0; {
 		var holder int
-		until(s, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "ledger"}}, "held by one that has not been yet", func(l *v1alpha1.DistLock) bool {
+		fixture.Await(t, s.Client(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "ledger"}}, "held by one that has not been yet", func(l *v1alpha1.DistLock) bool {
 			for i, j := range left {
 				if granted(l, j) {
 					holder = i
@@ -87,7 +87,7 @@ func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
 		t.Error("a finished Job was taken in")
 	}
 	was := before.ResourceVersion
-	if now := until(s, before, "there", func(*batchv1.CronJob) bool { return true }); now.ResourceVersion != was {
+	if now := fixture.Await(t, s.Client(), before, "there", func(*batchv1.CronJob) bool { return true }); now.ResourceVersion != was {
 		t.Error("a CronJob that was in order was written")
 	}
 }
@@ -116,20 +116,20 @@ func TestAdoption_PoliciesInstalledAfterJobs(t *testing.T) {
 	for i := range 510 { // more than one page, sorted before the others
 		s.worker(fmt.Sprintf("foreign-%03d", i), "", paused)
 	}
-	s.AwaitJob("ungated", "running", running)
+	s.AwaitJob("ungated", "running", fixture.Running)
 	s.restorePolicies()
 	gated := s.worker("gated", "ledger")
 
 	m := s.startManager()
 	s.AwaitJob("ungated", "taken in", adopted)
-	until(s, cron, "handed down", inheritedRequest)
+	fixture.Await(t, s.Client(), cron, "handed down", inheritedRequest)
 	m.untilReady()
 	s.untilEvent(s.ns, "Job", "ungated", "TakenIn", "suspended")
-	s.AwaitJob("ungated", "suspended", suspended)
+	s.AwaitJob("ungated", "suspended", fixture.Suspended)
 	s.heldBy("ledger", gated) // the Jobs that were suspended wait at the end of the queue
 	s.end(gated)
 	s.heldBy("ledger", ungated)
-	s.AwaitJob("ungated", "running", running)
+	s.AwaitJob("ungated", "running", fixture.Running)
 	if foreign := s.AwaitJob("foreign-000", "there", exists); foreign.Labels[v1alpha1.GatedLabel] != "" || foreign.Generation != 1 {
 		t.Error("a Job without the annotation was touched")
 	}
@@ -141,7 +141,7 @@ func TestAdoption_NoGrantsDuringScan(t *testing.T) {
 	s.deletePolicies()
 	s.CreateLock("ledger")
 	s.worker("ungated", "ledger")
-	s.AwaitJob("ungated", "running", running)
+	s.AwaitJob("ungated", "running", fixture.Running)
 	s.restorePolicies()
 	gated := s.worker("gated", "ledger")
 
@@ -167,7 +167,7 @@ func TestAdoption_NoGrantsDuringScan(t *testing.T) {
 			}
 			return resp, err
 		})
-	})
+	}, nil)
 	s.AwaitJob("ungated", "taken in", adopted)
 	s.heldBy("ledger", gated) // package invariants checks that no pods of the other Job still run
 }
@@ -182,7 +182,7 @@ func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
 	s.worker("ungated", "ledger", withCommand("trap '' TERM; until [ -e "+end+" ]; do sleep .1; done"), func(j *batchv1.Job) {
 		j.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int64(3600)) // it is suspended immediately
 	})
-	s.AwaitJob("ungated", "running", running)
+	s.AwaitJob("ungated", "running", fixture.Running)
 	s.restorePolicies()
 	gated, elsewhere := s.worker("gated", "ledger"), s.worker("elsewhere", "other")
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: v1alpha1.ControllerNamespace, Name: "distlock-controller-manager.distlock.dev"}}
@@ -200,7 +200,7 @@ func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
 	s.heldBy("other", elsewhere)
 	s.end(elsewhere)
 	s.heldBy("other", s.worker("next", "other"))
-	if now := s.AwaitJob("gated", "there", exists); !suspended(now) {
+	if now := s.AwaitJob("gated", "there", exists); !fixture.Suspended(now) {
 		t.Error("it was started while a Job was running without the lock")
 	}
 	leave()
@@ -225,7 +225,7 @@ func TestAdoption_FailureBlocksOnlyItsLock(t *testing.T) {
 	cron := s.cron("a", "ledger", func(c *batchv1.CronJob) { c.Labels = unwritable })
 	later := s.cron("z", "ledger")
 	s.worker("z", "third", paused)
-	s.AwaitJob("ungated", "running", running)
+	s.AwaitJob("ungated", "running", fixture.Running)
 	s.restorePolicies()
 	webhook := s.unresponsiveWebhook(unwritable)
 	gated, elsewhere := s.worker("gated", "ledger"), s.worker("elsewhere", "other")
@@ -234,14 +234,14 @@ func TestAdoption_FailureBlocksOnlyItsLock(t *testing.T) {
 	s.heldBy("other", elsewhere)
 	m.untilReady()
 	s.AwaitJob("z", "taken in", adopted)
-	until(s, later, "handed down", inheritedRequest)
+	fixture.Await(t, s.Client(), later, "handed down", inheritedRequest)
 	s.untilEvent(s.ns, "Job", "ungated", "NotTakenIn", "retrying")
 	s.untilEvent(s.ns, "CronJob", "a", "NotTakenIn", "retrying")
 	s.untilEvent(s.ns, "Job", "gated", "WaitingForLock", "ungated")
 
 	fixture.Must(t, s.Client().Delete(t.Context(), webhook))
 	s.AwaitJob("ungated", "taken in", adopted)
-	until(s, cron, "handed down", inheritedRequest)
+	fixture.Await(t, s.Client(), cron, "handed down", inheritedRequest)
 	s.heldBy("ledger", gated)
 	s.end(gated)
 	s.heldBy("ledger", ungated)
@@ -259,13 +259,13 @@ func TestAdoption_StalledWriteBlocksNoOtherLock(t *testing.T) {
 			}
 			return next.RoundTrip(req)
 		})
-	})
+	}, nil)
 	first := s.worker("first", "other")
 	s.heldBy("other", first) // the controller has checked the policies
 	s.end(first)
 	s.deletePolicies()
 	s.worker("ungated", "ledger")
-	s.AwaitJob("ungated", "running", running)
+	s.AwaitJob("ungated", "running", fixture.Running)
 	s.restorePolicies()
 	s.heldBy("other", s.worker("elsewhere", "other"))
 }
@@ -279,7 +279,7 @@ func TestAdoption_PoliciesInstalledAfterController(t *testing.T) {
 	m := s.startManager()
 	m.untilReadyz("policies", http.StatusInternalServerError, "distlock-gate-jobs is missing")
 	ungated := s.worker("ungated", "ledger")
-	s.AwaitJob("ungated", "running", running)
+	s.AwaitJob("ungated", "running", fixture.Running)
 	s.restorePolicies()
 	m.untilReady()
 	s.AwaitJob("ungated", "taken in", adopted)

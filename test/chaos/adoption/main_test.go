@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -19,17 +18,15 @@ import (
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
@@ -53,7 +50,7 @@ type testNamespace struct {
 }
 
 func inNamespace(t *testing.T, e *env.Env, ns string) testNamespace {
-	return testNamespace{e, fixture.In(t, e.Client(), ns, waitTimeout), t, ns}
+	return testNamespace{e, fixture.In(t, e.Client(), ns), t, ns}
 }
 
 // newTestNamespace creates a namespace in which package invariants checks every stored version.
@@ -67,23 +64,11 @@ func newTestNamespace(t *testing.T, e *env.Env) testNamespace {
 // worker returns a Job whose pod ignores SIGTERM, and is killed after two seconds.
 func (s testNamespace) worker(name, lock string, change ...func(*batchv1.Job)) *batchv1.Job {
 	s.t.Helper()
-	j := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name}, Spec: jobSpec("trap '' TERM; sleep 1000")}
-	if lock != "" {
-		j.Annotations = map[string]string{v1alpha1.LockAnnotation: lock}
-	}
-	for _, f := range change {
-		f(j)
-	}
-	s.Create(j)
-	return j
+	return s.CreateJob(fixture.WithGrace(2, fixture.Job(s.ns, name, lock, "sh", "-c", "trap '' TERM; sleep 1000")), change...)
 }
 
 func jobSpec(command string) batchv1.JobSpec {
-	return batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-		RestartPolicy:                 corev1.RestartPolicyNever,
-		TerminationGracePeriodSeconds: ptr.To(int64(2)),
-		Containers:                    []corev1.Container{{Name: "main", Image: "example.com/work", Command: []string{"sh", "-c", command}}},
-	}}}
+	return fixture.WithGrace(2, fixture.Job("", "", "", "sh", "-c", command)).Spec
 }
 
 func withCommand(command string) func(*batchv1.Job) {
@@ -106,12 +91,6 @@ func (s testNamespace) cron(name, lock string, change ...func(*batchv1.CronJob))
 	return c
 }
 
-// until polls an object until it matches.
-func until[T client.Object](s testNamespace, o T, what string, wanted func(T) bool) T {
-	s.t.Helper()
-	return fixture.Await(s.t, s.Client(), waitTimeout, o, what, wanted)
-}
-
 func (s testNamespace) heldBy(lock string, j *batchv1.Job) *v1alpha1.DistLock {
 	s.t.Helper()
 	return s.AwaitLock(lock, "held by "+j.Name, func(l *v1alpha1.DistLock) bool {
@@ -127,27 +106,17 @@ func granted(l *v1alpha1.DistLock, j *batchv1.Job) bool {
 
 func exists(*batchv1.Job) bool { return true }
 
-func running(j *batchv1.Job) bool { return !suspended(j) && ptr.Deref(j.Status.Ready, 0) > 0 }
-
-func suspended(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) }
-
 func gated(j *batchv1.Job) bool { return j.Labels[v1alpha1.GatedLabel] == "true" }
 
 func adopted(j *batchv1.Job) bool {
 	return gated(j) && ptr.Deref(j.Spec.PodReplacementPolicy, "") == batchv1.Failed
 }
 
-func complete(j *batchv1.Job) bool {
-	return slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool {
-		return c.Type == batchv1.JobComplete && c.Status == corev1.ConditionTrue
-	})
-}
-
 // end waits until a Job is running, and then deletes it and its pods. A Job that is deleted earlier keeps its lock for
 // a minute.
 func (s testNamespace) end(j *batchv1.Job) {
 	s.t.Helper()
-	s.AwaitJob(j.Name, "running", running)
+	s.AwaitJob(j.Name, "running", fixture.Running)
 	fixture.Must(s.t, s.Client().Delete(s.t.Context(), j, client.PropagationPolicy(metav1.DeletePropagationForeground)))
 }
 
@@ -178,7 +147,7 @@ func (s testNamespace) unresponsiveWebhook(labels map[string]string) client.Obje
 		}
 	})
 	probe := s.cron("probe", "", func(c *batchv1.CronJob) { c.Annotations, c.Labels = nil, labels })
-	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	err := fixture.Poll(s.t.Context(), func(ctx context.Context) (bool, error) {
 		err := s.Client().Patch(ctx, probe.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"probe":"`+time.Now().Format(time.RFC3339Nano)+`"}}}`)))
 		return err != nil && strings.Contains(err.Error(), "down.example.com"), nil
 	})
@@ -191,16 +160,7 @@ func (s testNamespace) unresponsiveWebhook(labels map[string]string) client.Obje
 // untilEvent waits for an event about an object.
 func (s testNamespace) untilEvent(namespace, kind, name, reason, note string) {
 	s.t.Helper()
-	var last eventsv1.EventList
-	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
-		err := s.Client().List(ctx, &last, client.InNamespace(namespace))
-		return slices.ContainsFunc(last.Items, func(e eventsv1.Event) bool {
-			return e.Regarding.Kind == kind && e.Regarding.Name == name && e.Reason == reason && strings.Contains(e.Note, note)
-		}), err
-	})
-	if err != nil {
-		s.t.Errorf("no event %s with %q on %s %s: %v", reason, note, kind, name, err)
-	}
+	fixture.AwaitEvent(s.t, s.Client(), namespace, reason, note, client.MatchingFields{"regarding.kind": kind, "regarding.name": name})
 }
 
 // deletePolicies deletes the policies until the test ends, and returns once the gate is off.
@@ -230,7 +190,7 @@ func (s testNamespace) restore(ctx context.Context) error {
 
 func policyDir(t *testing.T) string {
 	t.Helper()
-	return filepath.Join(root(t), "config", "policy")
+	return filepath.Join(env.Root(t), "config", "policy")
 }
 
 func (s testNamespace) kubectl(args ...string) string {
@@ -242,35 +202,21 @@ func (s testNamespace) kubectl(args ...string) string {
 
 // manager is the controller's binary, running with its service account.
 type manager struct {
-	t      *testing.T
-	logged func() string
-	probe  string
+	*faults.Replica
+	t *testing.T
 }
 
 func (s testNamespace) startManager() manager {
-	t := s.t
-	t.Helper()
-	kubeconfig, err := s.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	fixture.Must(t, err)
-	m := manager{t: t, probe: freeAddress(t)}
-	_, m.logged = fixture.StartController(t, env.BuildController(t), kubeconfig, "--health-probe-bind-address="+m.probe)
-	return m
-}
-
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	fixture.Must(t, err)
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
+	s.t.Helper()
+	return manager{faults.StartReplica(s.t, s.Cluster, faults.ReplicaOptions{Once: true}), s.t}
 }
 
 // untilReadyz waits for the result of one readiness check, or of all for "".
 func (m manager) untilReadyz(check string, code int, body string) {
 	m.t.Helper()
 	last := ""
-	err := wait.PollUntilContextTimeout(m.t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.probe+"/readyz/"+check, http.NoBody)
+	err := fixture.Poll(m.t.Context(), func(ctx context.Context) (bool, error) {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.Probes+"/readyz/"+check, http.NoBody)
 		if err != nil {
 			return false, err
 		}
@@ -297,8 +243,8 @@ func (m manager) untilReady() {
 // untilLogged waits for a line in the log that contains all these texts.
 func (m manager) untilLogged(parts ...string) {
 	m.t.Helper()
-	err := wait.PollUntilContextTimeout(m.t.Context(), 50*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
-		for line := range strings.SplitSeq(m.logged(), "\n") {
+	err := fixture.Poll(m.t.Context(), func(context.Context) (bool, error) {
+		for line := range strings.SplitSeq(m.Log(), "\n") {
 			if !slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(line, p) }) {
 				return true, nil
 			}
@@ -308,11 +254,4 @@ func (m manager) untilLogged(parts ...string) {
 	if err != nil {
 		m.t.Errorf("never logged: %q", parts)
 	}
-}
-
-func root(t *testing.T) string {
-	t.Helper()
-	dir, err := assets.Root()
-	fixture.Must(t, err)
-	return dir
 }

@@ -9,25 +9,22 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
-	"sigs.k8s.io/controller-runtime/pkg/config"
-	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
 )
 
 // Deleting dist/install.yaml deletes the CRDs, and therefore the locks, while the controller is still running.
 func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
-	e, err := env.Start(t.Context(), env.Pods)
-	fixture.Must(t, err)
-	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
+	e := env.New(t, env.Pods)
 	s := inNamespace(t, e, e.Namespace(t))
 	s.CreateLock("ledger")
 	seen := s.startInProcess()
 	s.worker("holder", "ledger")
-	was := s.AwaitJob("holder", "running", running)
+	was := s.AwaitJob("holder", "running", fixture.Running)
 	seen.forget()
 
 	s.kubectl("delete", "crd", "distlocks.distlock.dev", "lockclaims.distlock.dev")
@@ -36,10 +33,10 @@ func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
 	s.worker("later", "ledger")
 	seen.awaitCRDCheck(t, "a Job that came after it")
 
-	if now := s.AwaitJob("holder", "there", exists); suspended(now) || now.Generation != was.Generation {
-		t.Errorf("the Job that ran is suspended: %t, generation %d, before %d", suspended(now), now.Generation, was.Generation)
+	if now := s.AwaitJob("holder", "there", exists); fixture.Suspended(now) || now.Generation != was.Generation {
+		t.Errorf("the Job that ran is suspended: %t, generation %d, before %d", fixture.Suspended(now), now.Generation, was.Generation)
 	}
-	if now := s.AwaitJob("later", "there", exists); !suspended(now) {
+	if now := s.AwaitJob("later", "there", exists); !fixture.Suspended(now) {
 		t.Error("a Job was started without the lock")
 	}
 	if told := s.kubectl("get", "events", "-n", s.ns, "--field-selector", "reason=LockNotFound", "-o", "name"); told != "" {
@@ -98,39 +95,21 @@ func (r *requests) awaitCRDCheck(t *testing.T, why string) {
 func (s testNamespace) startInProcess() *requests {
 	s.t.Helper()
 	r := &requests{crdChecked: make(chan struct{}, 1), writes: make(chan string, 100)}
-	s.startWith(func(rt http.RoundTripper) http.RoundTripper { r.next = rt; return r })
+	s.startWith(func(rt http.RoundTripper) http.RoundTripper { r.next = rt; return r }, nil)
 	return r
 }
 
-// startWith runs the controller with the given transport.
-func (s testNamespace) startWith(network func(http.RoundTripper) http.RoundTripper, change ...func(*ctrl.Options)) {
+// startWith runs the controller and its policy watch with the given transport.
+func (s testNamespace) startWith(network func(http.RoundTripper) http.RoundTripper, manager func(*ctrl.Options)) {
 	s.t.Helper()
-	cfg, err := s.ControllerConfig(s.t.Context())
+	account, err := s.ControllerConfig(s.t.Context())
 	fixture.Must(s.t, err)
-	cfg.Wrap(network)
-	controller := controllers.New(clock.RealClock{})
-	o := ctrl.Options{
-		Scheme: env.Scheme(), Cache: controller.CacheOptions(), Client: controllers.ClientOptions(),
-		Metrics: metricsserver.Options{BindAddress: "0"}, HealthProbeBindAddress: "0",
-		Controller: config.Controller{SkipNameValidation: new(true)},
-	}
-	for _, f := range change {
-		f(&o)
-	}
-	mgr, err := ctrl.NewManager(cfg, o)
-	fixture.Must(s.t, err)
-	ctx, cancel := context.WithCancel(context.WithoutCancel(s.t.Context()))
-	fixture.Must(s.t, controller.SetupWithManager(ctx, mgr))
-	_, err = controller.WatchPolicies(ctx, mgr, &corev1.ObjectReference{
-		APIVersion: "v1", Kind: "ServiceAccount", Namespace: v1alpha1.ControllerNamespace, Name: v1alpha1.ControllerServiceAccount,
-	})
-	fixture.Must(s.t, err)
-	done := make(chan error, 1)
-	go func() { done <- mgr.Start(ctx) }()
-	s.t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			s.t.Errorf("controller: %v", err)
-		}
+	account.Wrap(network)
+	r := controllers.New(clock.RealClock{})
+	inprocess.Start(s.t, account, inprocess.Options{Reconciler: r, Manager: manager}, func(ctx context.Context, m ctrl.Manager) {
+		_, err := r.WatchPolicies(ctx, m, &corev1.ObjectReference{
+			APIVersion: "v1", Kind: "ServiceAccount", Namespace: v1alpha1.ControllerNamespace, Name: v1alpha1.ControllerServiceAccount,
+		})
+		fixture.Must(s.t, err)
 	})
 }

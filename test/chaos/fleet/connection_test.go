@@ -28,7 +28,7 @@ func TestHub_TwoNamesForOneHub(t *testing.T) {
 	j := newJob(ns, "by-the-second-name", []string{"true"})
 	j.Annotations[v1alpha1.LockAnnotation] = other.Name
 	fixture.Must(t, east.Client.Create(t.Context(), j))
-	untilJob(t, east, ns, j.Name, hasEnded)
+	untilJob(t, east, ns, j.Name, fixture.Finished)
 
 	jobIn(t, west, ns, "first", work(dir, "first"))
 	untilJob(t, west, ns, "first", runs)
@@ -38,12 +38,12 @@ func TestHub_TwoNamesForOneHub(t *testing.T) {
 			return strings.HasSuffix(c.Name, string(j.UID)) && len(c.Status.Conditions) > 0
 		}
 	}
-	asks := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, claimOf(waits))
+	asks := fixture.AwaitAny(t, all.Hub.Client, east.Name, "as expected", claimOf(waits))
 	third := jobIn(t, east, ns, "third", work(dir, "third")) // triggers another reconcile
-	until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, claimOf(third))
+	fixture.AwaitAny(t, all.Hub.Client, east.Name, "as expected", claimOf(third))
 	finish(t, dir, "first")
 	untilJob(t, east, ns, "second", runs)
-	if now := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, claimOf(waits)); now.UID != asks.UID {
+	if now := fixture.AwaitAny(t, all.Hub.Client, east.Name, "as expected", claimOf(waits)); now.UID != asks.UID {
 		t.Error("its claim was deleted and recreated while it was waiting")
 	}
 	finish(t, dir, "second")
@@ -59,14 +59,14 @@ func TestHub_CapacityOnlyInMember(t *testing.T) {
 	jobIn(t, east, ns, "first", work(dir, "first"))
 	untilJob(t, east, ns, "first", runs)
 	jobIn(t, west, ns, "second", work(dir, "second"))
-	if l := until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool {
+	if l := fixture.AwaitAny(t, all.Hub.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders)+len(l.Status.Queue) == 2
 	}); len(l.Status.Holders) != 1 {
 		t.Errorf("both hold it: %+v", l.Status.Holders)
 	}
 	finish(t, dir, "first")
 	finish(t, dir, "second")
-	untilJob(t, west, ns, "second", hasEnded)
+	untilJob(t, west, ns, "second", fixture.Finished)
 }
 
 // A try-lock does not skip a free lock before a distant hub has responded.
@@ -77,7 +77,7 @@ func TestHub_TryLockWaitsForSlowHub(t *testing.T) {
 	t.Cleanup(func() { east.Link.SetLatency(0) })
 	east.Controller.Kill()
 	jobIn(t, east, ns, "skips", []string{"true"}, v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld)
-	if j := untilJob(t, east, ns, "skips", hasEnded); j.Status.Succeeded == 0 {
+	if j := untilJob(t, east, ns, "skips", fixture.Finished); j.Status.Succeeded == 0 {
 		t.Errorf("the lock has no holder: %+v", j.Status.Conditions)
 	}
 }
@@ -92,14 +92,14 @@ func TestHub_TryLockSkipsAfterLongOutage(t *testing.T) {
 	}
 	east.Link.Cut(true)
 	skips("first")
-	awaitEvent(t, east, ns, "Waiting for DistLock ledger")
+	fixture.AwaitEvent(t, east.Client, ns, "", "Waiting for DistLock ledger")
 	east.Link.Cut(false)
-	if j := untilJob(t, east, ns, "first", hasEnded); j.Status.Succeeded == 0 {
+	if j := untilJob(t, east, ns, "first", fixture.Finished); j.Status.Succeeded == 0 {
 		t.Errorf("the lock has no holder, although the hub is available again: %+v", j.Status.Conditions)
 	}
 	east.Link.Cut(true)
 	skips("second")
-	if j := untilJob(t, east, ns, "second", hasEnded); j.Status.Succeeded > 0 {
+	if j := untilJob(t, east, ns, "second", fixture.Finished); j.Status.Succeeded > 0 {
 		t.Error("it ran although the hub did not respond")
 	}
 }

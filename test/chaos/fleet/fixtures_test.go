@@ -1,14 +1,10 @@
 package fleet_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -16,11 +12,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 	"k8s.io/utils/ptr"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
@@ -63,13 +57,9 @@ func jobIn(t *testing.T, c *fleet.Cluster, ns, name string, command []string, an
 }
 
 func newJob(ns, name string, command []string) *batchv1.Job {
-	return &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
-		Spec: batchv1.JobSpec{BackoffLimit: ptr.To[int32](0), Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever, TerminationGracePeriodSeconds: ptr.To[int64](1),
-			Containers: []corev1.Container{{Name: "main", Image: "example.com/work", Command: command}},
-		}}},
-	}
+	j := fixture.WithGrace(1, fixture.Job(ns, name, "ledger", command...))
+	j.Spec.BackoffLimit = new(int32(0))
+	return j
 }
 
 // shell runs commands with a kubeconfig that has a context for each cluster: main is the hub.
@@ -98,67 +88,21 @@ func shell(t *testing.T, script string) {
 func awaitCleanup(t *testing.T, ns string) {
 	t.Helper()
 	for _, c := range []*fleet.Cluster{east, west, all.Hub} {
-		until(t, c, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders)+len(l.Status.Queue) == 0 })
+		fixture.AwaitAny(t, c.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders)+len(l.Status.Queue) == 0 })
 	}
 }
 
 func runs(j *batchv1.Job) bool { return !ptr.Deref(j.Spec.Suspend, false) && j.Status.Active == 1 }
 
-func hasEnded(j *batchv1.Job) bool {
-	return slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool {
-		return (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) && c.Status == corev1.ConditionTrue
-	})
-}
-
-func tokenOf(t *testing.T, j *batchv1.Job) int64 {
-	t.Helper()
-	token, err := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
-	fixture.Must(t, err)
-	return token
-}
-
-func awaitEvent(t *testing.T, c *fleet.Cluster, ns, text string) {
-	t.Helper()
-	until(t, c, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool { return strings.Contains(e.Note, text) })
-}
-
 // awaitWaitingEvent waits for a Job's waiting event, which may report a slow hub instead.
 func awaitWaitingEvent(t *testing.T, c *fleet.Cluster, ns, text string) {
 	t.Helper()
-	until(t, c, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
+	fixture.AwaitAny(t, c.Client, ns, "as expected", func(e *eventsv1.Event) bool {
 		return strings.Contains(e.Note, text) || strings.Contains(e.Note, "hub main is unreachable")
 	})
 }
 
 func untilJob(t *testing.T, c *fleet.Cluster, ns, name string, wanted func(*batchv1.Job) bool) *batchv1.Job {
 	t.Helper()
-	return until(t, c, ns, &batchv1.JobList{}, func(j *batchv1.Job) bool { return j.Name == name && wanted(j) })
-}
-
-// until watches the objects of a namespace until one matches.
-func until[T client.Object](t *testing.T, c *fleet.Cluster, ns string, list client.ObjectList, wanted func(T) bool) (found T) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	var last T
-	for {
-		w, err := c.Client.Watch(ctx, list, client.InNamespace(ns))
-		if err != nil {
-			t.Fatalf("%s: watching: %v; last seen: %+v", c.Name, err, last)
-		}
-		for e := range w.ResultChan() {
-			o, ok := e.Object.(T)
-			if !ok || e.Type == watch.Deleted {
-				continue
-			}
-			if last = o; wanted(o) {
-				w.Stop()
-				return o
-			}
-		}
-		if ctx.Err() != nil {
-			last.SetManagedFields(nil)
-			t.Fatalf("%s: %v; last seen: %+v", c.Name, errors.Join(errors.New("never as wanted"), ctx.Err()), last)
-		}
-	}
+	return fixture.In(t, c.Client, ns).AwaitJob(name, "as expected in "+c.Name, wanted)
 }

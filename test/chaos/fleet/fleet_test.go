@@ -19,7 +19,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
 	"github.com/distlock-dev/distlock/lock"
@@ -42,10 +41,8 @@ func TestMain(m *testing.M) {
 func run(m *testing.M) int {
 	ctrl.SetLogger(logr.Discard())
 	ctx := context.Background()
-	program, err := env.BuiltController()
-	if err == nil {
-		all, err = fleet.Start(ctx, fleet.Options{Members: []string{"east", "west"}, Controller: program})
-	}
+	var err error
+	all, err = fleet.Start(ctx, fleet.Options{Members: []string{"east", "west"}})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "starting three clusters:", err)
 		return 1
@@ -70,14 +67,14 @@ func TestHub_MutualExclusion(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, east, ns, "first", work(dir, "first"))
-	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
+	one := fixture.Token(untilJob(t, east, ns, "first", runs))
 	jobIn(t, west, ns, "second", work(dir, "second"))
 	awaitWaitingEvent(t, west, ns, "Waiting for DistLock ledger: not granted by its hub: hub main reports: waiting for DistLock "+ns+"/ledger: the lock is held; position 1 of 1")
 	jobIn(t, east, ns, "third", work(dir, "third"))
 	finish(t, dir, "first")
-	two := tokenOf(t, untilJob(t, west, ns, "second", runs))
+	two := fixture.Token(untilJob(t, west, ns, "second", runs))
 	finish(t, dir, "second")
-	three := tokenOf(t, untilJob(t, east, ns, "third", runs))
+	three := fixture.Token(untilJob(t, east, ns, "third", runs))
 	finish(t, dir, "third")
 	for job, c := range map[string]*fleet.Cluster{"first": east, "second": west, "third": east} {
 		untilJob(t, c, ns, job, func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
@@ -117,10 +114,10 @@ func TestHub_OutageKeepsHoldersAndBlocksWaiters(t *testing.T) {
 	t.Cleanup(func() { east.Link.Cut(false) })
 	jobIn(t, east, ns, "second", work(dir, "second"))
 	jobIn(t, west, ns, "third", work(dir, "third"))
-	awaitEvent(t, east, ns, "hub main is unreachable")
+	fixture.AwaitEvent(t, east.Client, ns, "", "hub main is unreachable")
 	finish(t, dir, "first")
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
-	awaitEvent(t, west, ns, "Waiting for DistLock ledger")
+	fixture.AwaitEvent(t, west.Client, ns, "", "Waiting for DistLock ledger")
 	for c, name := range map[*fleet.Cluster]string{east: "second", west: "third"} {
 		j := &batchv1.Job{}
 		fixture.Must(t, c.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, j))
@@ -141,15 +138,15 @@ func TestHub_RevokeStopsMemberJob(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
-	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
+	one := fixture.Token(untilJob(t, east, ns, "first", runs))
 	jobIn(t, west, ns, "second", work(dir, "second"))
-	l := until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	l := fixture.AwaitAny(t, all.Hub.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	fixture.Must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
 		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
-	two := tokenOf(t, untilJob(t, west, ns, "second", runs))
+	two := fixture.Token(untilJob(t, west, ns, "second", runs))
 	awaitWaitingEvent(t, east, ns, "Waiting for DistLock ledger: not granted by its hub: hub main reports: waiting for DistLock "+ns+"/ledger: the lock is held")
 	finish(t, dir, "second")
-	three := tokenOf(t, untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) != one }))
+	three := fixture.Token(untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && fixture.Token(j) != one }))
 	if one >= two || two >= three {
 		t.Errorf("the tokens are %d, %d, %d", one, two, three)
 	}
@@ -160,8 +157,8 @@ func TestHub_NewKubeconfigDeliversMissedChanges(t *testing.T) {
 	// not parallel: other tests' locks would reload the kubeconfig
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
-	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
-	claim := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
+	one := fixture.Token(untilJob(t, east, ns, "first", runs))
+	claim := fixture.AwaitAny(t, all.Hub.Client, east.Name, "as expected", func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
 	east.Link.Cut(true)
 	fixture.Must(t, all.Hub.Client.Delete(t.Context(), claim))
 	jobIn(t, west, ns, "second", work(dir, "second"))
@@ -169,7 +166,7 @@ func TestHub_NewKubeconfigDeliversMissedChanges(t *testing.T) {
 	fixture.Must(t, all.Connect(t.Context(), east))
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) })
 	finish(t, dir, "second")
-	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) > one })
+	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && fixture.Token(j) > one })
 }
 
 // A member that is partitioned for too long stops its Jobs.
@@ -181,24 +178,24 @@ func TestHub_LongPartitionStopsJobs(t *testing.T) {
 	l.Spec.Hub.LostAfterSeconds = ptr.To[int32](300)
 	fixture.Must(t, east.Client.Update(t.Context(), l))
 	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
-	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
-	claim := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
+	one := fixture.Token(untilJob(t, east, ns, "first", runs))
+	claim := fixture.AwaitAny(t, all.Hub.Client, east.Name, "as expected", func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
 	if most := ptr.Deref(claim.Spec.RenewSeconds, 0); most < 300+60 {
 		t.Errorf("the hub waits for only %d seconds", most)
 	}
 	east.Link.Cut(true)
 	t.Cleanup(func() { east.Link.Cut(false) })
-	l = until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	l = fixture.AwaitAny(t, east.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	fixture.Must(t, east.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil, // as if the partition had started then
 		`[{"op": "add", "path": "/status/holders/0/renewTime", "value": %q}]`, time.Now().Add(-301*time.Second).UTC().Format(metav1.RFC3339Micro)))))
-	awaitEvent(t, east, ns, "because this cluster has not reached hub main for 5m0s")
+	fixture.AwaitEvent(t, east.Client, ns, "", "because this cluster has not reached hub main for 5m0s")
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) && j.Status.Active == 0 })
-	until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
+	fixture.AwaitAny(t, east.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 	jobIn(t, west, ns, "second", work(dir, "second"))
 	east.Link.Cut(false)
 	untilJob(t, west, ns, "second", runs)
 	finish(t, dir, "second")
-	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) > one })
+	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && fixture.Token(j) > one })
 }
 
 // A member's claim acquires the lock in its turn.
@@ -212,13 +209,13 @@ func TestHub_MemberClaim(t *testing.T) {
 			return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Reason == reason
 		}
 	}
-	until(t, east, ns, &v1alpha1.LockClaimList{}, reason(v1alpha1.ReasonGranted))
+	fixture.AwaitAny(t, east.Client, ns, "as expected", reason(v1alpha1.ReasonGranted))
 	jobIn(t, west, ns, "skips", work(dir, "skips"), v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld)
 	untilJob(t, west, ns, "skips", func(j *batchv1.Job) bool {
 		return len(j.Status.Conditions) > 0 && j.Status.Conditions[len(j.Status.Conditions)-1].Reason == v1alpha1.ReasonLockHeld
 	})
 	jobIn(t, west, ns, "second", work(dir, "second"))
-	awaitEvent(t, west, ns, "Waiting for DistLock ledger")
+	fixture.AwaitEvent(t, west.Client, ns, "", "Waiting for DistLock ledger")
 	fixture.Must(t, east.Client.Delete(t.Context(), claim))
 	untilJob(t, west, ns, "second", runs)
 	finish(t, dir, "second")
@@ -234,14 +231,14 @@ func TestHub_RevokeBeforeClaimIsGranted(t *testing.T) {
 	h, err := c.Acquire(t.Context(), "ledger", lock.Lease(time.Minute))
 	fixture.Must(t, err)
 	jobIn(t, east, ns, "first", work(dir, "first"))
-	until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool {
+	fixture.AwaitAny(t, all.Hub.Client, east.Name, "as expected", func(c *v1alpha1.LockClaim) bool {
 		return c.Spec.LockName == ns+"/ledger" && len(c.Status.Conditions) > 0
 	})
-	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	fixture.AwaitAny(t, all.Hub.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	resume := all.Hub.Controller.Suspend()
 	t.Cleanup(resume)
 	fixture.Must(t, h.Release(t.Context()))
-	l := until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool {
+	l := fixture.AwaitAny(t, all.Hub.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].LeaseDurationSeconds == nil
 	})
 	fixture.Must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
@@ -273,8 +270,8 @@ func TestHub_ClaimKeptWhileTimeoutIsRejected(t *testing.T) {
 	fixture.Must(t, east.Client.Create(t.Context(), binding))
 	fixture.Must(t, east.AwaitPolicies(t.Context()))
 	jobIn(t, east, ns, "gives-up", work(dir, "gives-up"), v1alpha1.WaitTimeoutAnnotation, "5s")
-	claim := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
-	awaitEvent(t, east, ns, "Cannot be started or suspended")
+	claim := fixture.AwaitAny(t, all.Hub.Client, east.Name, "as expected", func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
+	fixture.AwaitEvent(t, east.Client, ns, "", "Cannot be started or suspended")
 	now := &v1alpha1.LockClaim{}
 	if err := all.Hub.Client.Get(t.Context(), client.ObjectKeyFromObject(claim), now); err != nil || now.UID != claim.UID {
 		t.Errorf("its claim at the hub is gone (%v), and the Job could still be started", err)
@@ -294,7 +291,7 @@ func TestHub_DeletedNamespaceReleasesClaims(t *testing.T) {
 	jobIn(t, east, ns, "first", work(dir, "first"))
 	untilJob(t, east, ns, "first", runs)
 	jobIn(t, east, ns, "waits", work(dir, "waits"))
-	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	fixture.AwaitAny(t, all.Hub.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	jobIn(t, west, ns, "second", []string{"true"})
 	fixture.Must(t, east.Client.Delete(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
 	untilJob(t, west, ns, "second", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
@@ -308,7 +305,7 @@ func TestHub_MembersDoNotShareClaim(t *testing.T) {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "other"}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "copied"}}}
 	fixture.Must(t, west.Client.Create(t.Context(), l))
 	jobIn(t, west, ns, "waits", []string{"true"}, v1alpha1.LockAnnotation, "other")
-	awaitEvent(t, west, ns, "hub copied: another cluster uses namespace east at the hub")
+	fixture.AwaitEvent(t, west.Client, ns, "", "hub copied: another cluster uses namespace east at the hub")
 }
 
 // A hub whose controller is unavailable is reported by name.
@@ -318,7 +315,7 @@ func TestHub_ControllerUnavailable(t *testing.T) {
 	resume := all.Hub.Controller.Suspend()
 	t.Cleanup(resume)
 	jobIn(t, east, ns, "waits", []string{"true"})
-	awaitEvent(t, east, ns, "hub main has not responded: check the DistLock controller there")
+	fixture.AwaitEvent(t, east.Client, ns, "", "hub main has not responded: check the DistLock controller there")
 	resume()
 	untilJob(t, east, ns, "waits", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
 }
@@ -330,5 +327,5 @@ func TestHub_NotConnected(t *testing.T) {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "other"}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "nowhere"}}}
 	fixture.Must(t, east.Client.Create(t.Context(), l))
 	jobIn(t, east, ns, "waits", []string{"true"}, v1alpha1.LockAnnotation, "other")
-	awaitEvent(t, east, ns, "hub nowhere has no kubeconfig: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs")
+	fixture.AwaitEvent(t, east.Client, ns, "", "hub nowhere has no kubeconfig: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs")
 }

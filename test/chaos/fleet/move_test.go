@@ -23,15 +23,15 @@ func TestHub_TokensIncreaseAfterMove(t *testing.T) {
 	l.Status.FencingToken, l.Status.Rules = 1_000_000, v1alpha1.StatusRules // it has lived here before
 	fixture.Must(t, east.Client.Status().Update(t.Context(), l))
 	jobIn(t, east, ns, "first", work(dir, "first"))
-	awaitEvent(t, east, ns, "kubectl distlock raise --to 1000000")
+	fixture.AwaitEvent(t, east.Client, ns, "", "kubectl distlock raise --to 1000000")
 	jobIn(t, west, ns, "second", work(dir, "second"))
 	untilJob(t, west, ns, "second", runs) // the lock is not blocked
 	finish(t, dir, "second")
-	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
+	fixture.AwaitAny(t, all.Hub.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 	fixture.Must(t, all.Hub.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
 	l.Status.FencingToken = 1_000_000
 	fixture.Must(t, all.Hub.Client.Status().Update(t.Context(), l))
-	if token := tokenOf(t, untilJob(t, east, ns, "first", runs)); token <= 1_000_000 {
+	if token := fixture.Token(untilJob(t, east, ns, "first", runs)); token <= 1_000_000 {
 		t.Errorf("token %d", token)
 	}
 	finish(t, dir, "first")
@@ -50,19 +50,19 @@ func TestHub_StateSurvivesMoveAndReturn(t *testing.T) {
 	for _, work := range []string{"schema-41", "schema-42"} {
 		jobIn(t, west, ns, work, []string{"true"}, v1alpha1.OnceAnnotation, work)
 	}
-	if j := untilJob(t, west, ns, "schema-41", hasEnded); j.Status.Succeeded > 0 {
+	if j := untilJob(t, west, ns, "schema-41", fixture.Finished); j.Status.Succeeded > 0 {
 		t.Error("the hub does not know what was done before")
 	}
-	one := tokenOf(t, untilJob(t, west, ns, "schema-42", hasEnded))
+	one := fixture.Token(untilJob(t, west, ns, "schema-42", fixture.Finished))
 	awaitCleanup(t, ns)
 	shell(t, strings.Replace(move, "from=east to=main", "from=main to=east", 1))
 	fixture.Must(t, east.Client.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"hub": null, "remember": 5}}`))))
 	jobIn(t, east, ns, "again", []string{"true"}, v1alpha1.OnceAnnotation, "schema-42")
 	jobIn(t, east, ns, "next", []string{"true"})
-	if j := untilJob(t, east, ns, "again", hasEnded); j.Status.Succeeded > 0 {
+	if j := untilJob(t, east, ns, "again", fixture.Finished); j.Status.Succeeded > 0 {
 		t.Error("the cluster does not know what was done while the lock lived in the hub")
 	}
-	if two := tokenOf(t, untilJob(t, east, ns, "next", hasEnded)); one <= 1_000_000 || two <= one {
+	if two := fixture.Token(untilJob(t, east, ns, "next", fixture.Finished)); one <= 1_000_000 || two <= one {
 		t.Errorf("the tokens are 1000000, %d, %d", one, two)
 	}
 }
@@ -75,7 +75,7 @@ func TestHub_RunOnceAcrossClusters(t *testing.T) {
 	untilJob(t, east, ns, "first", runs)
 	jobIn(t, west, ns, "second", []string{"false"}, v1alpha1.OnceAnnotation, "schema-42")
 	finish(t, dir, "first")
-	if ended := untilJob(t, west, ns, "second", hasEnded); ended.Status.Succeeded+ended.Status.Failed > 0 {
+	if ended := untilJob(t, west, ns, "second", fixture.Finished); ended.Status.Succeeded+ended.Status.Failed > 0 {
 		t.Errorf("the second one has had a pod: %+v", ended.Status)
 	}
 	awaitCleanup(t, ns)
@@ -88,11 +88,11 @@ func TestHub_RunOnceWithoutHubController(t *testing.T) {
 	jobIn(t, east, ns, "first", work(dir, "first"), v1alpha1.OnceAnnotation, "pay-42")
 	untilJob(t, east, ns, "first", runs)
 	jobIn(t, west, ns, "second", []string{"false"}, v1alpha1.OnceAnnotation, "pay-42")
-	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	fixture.AwaitAny(t, all.Hub.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	resume := all.Hub.Controller.Suspend()
 	t.Cleanup(resume)
 	finish(t, dir, "first")
-	until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool {
+	fixture.AwaitAny(t, all.Hub.Client, east.Name, "as expected", func(c *v1alpha1.LockClaim) bool {
 		return c.Spec.LockName == ns+"/ledger" && c.Annotations[v1alpha1.DoneAnnotation] == "true"
 	})
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
@@ -107,19 +107,19 @@ func TestHub_RunOnceClaimDeletedDuringOutage(t *testing.T) {
 	// not parallel: it partitions a cluster
 	ns := shared(t, v1alpha1.DistLockSpec{Remember: 5}, v1alpha1.DistLockSpec{})
 	fixture.Must(t, east.Client.Create(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "first"}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger", Once: "pay-42"}}))
-	first := until(t, east, ns, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Status.FencingToken > 0 })
+	first := fixture.AwaitAny(t, east.Client, ns, "as expected", func(c *v1alpha1.LockClaim) bool { return c.Status.FencingToken > 0 })
 	jobIn(t, west, ns, "second", []string{"false"}, v1alpha1.OnceAnnotation, "pay-42")
-	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	fixture.AwaitAny(t, all.Hub.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	east.Link.Cut(true)
 	t.Cleanup(func() { east.Link.Cut(false) })
 	first.Annotations = map[string]string{v1alpha1.DoneAnnotation: "true"}
 	fixture.Must(t, east.Client.Update(t.Context(), first))
-	until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Done) == 1 })
+	fixture.AwaitAny(t, east.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Done) == 1 })
 	fixture.Must(t, east.Client.Delete(t.Context(), first))
 	east.Controller.Kill()
-	until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
+	fixture.AwaitAny(t, east.Client, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 	east.Link.Cut(false)
-	if ended := untilJob(t, west, ns, "second", hasEnded); ended.Status.Succeeded+ended.Status.Failed > 0 {
+	if ended := untilJob(t, west, ns, "second", fixture.Finished); ended.Status.Succeeded+ended.Status.Failed > 0 {
 		t.Errorf("the work was done again: %+v", ended.Status)
 	}
 	awaitCleanup(t, ns)

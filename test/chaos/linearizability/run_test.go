@@ -207,7 +207,7 @@ func (s *testbed) describeLeftovers(ctx context.Context) (string, error) {
 		left = append(left, "LockClaim "+c.Name)
 	}
 	for _, j := range jobs.Items {
-		if !faults.JobFinished(&j) {
+		if !fixture.Finished(&j) {
 			left = append(left, "Job "+j.Name)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,6 +23,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/fence"
+	"github.com/distlock-dev/distlock/internal/testing/build"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
@@ -90,14 +90,8 @@ func prepare(t *testing.T, name string, patches []patch) infrastructure {
 	fixture.Must(t, os.MkdirAll(dir, 0o700))
 	flag, err := overlay(env.Root(t), dir, slices.Concat(commonPatches, patches))
 	fixture.Must(t, err)
-	_, err = faults.BuildController(t.Context(), dir, flag)
-	fixture.Must(t, err)
-	for program, source := range map[string]string{"worker": "test/chaos/linearizability/worker", "kubectl-distlock": "cmd/kubectl-distlock"} {
-		build := exec.CommandContext(t.Context(), "go", "build", flag, "-o", filepath.Join(dir, program), ".")
-		build.Dir = filepath.Join(env.Root(t), source)
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("building %s: %v\n%s", program, err, out)
-		}
+	for program, source := range map[string]string{"manager": ".", "worker": "test/chaos/linearizability/worker", "kubectl-distlock": "cmd/kubectl-distlock"} {
+		fixture.Must(t, build.Program(t.Context(), filepath.Join(env.Root(t), source), filepath.Join(dir, program), build.Options{Flags: []string{flag}}))
 	}
 	_, registers := database.StartPostgreSQL(t)
 	return infrastructure{dir, registers}
@@ -178,7 +172,7 @@ func (s *testbed) addReplicas(ctx context.Context) error {
 		if err := s.kubeconfig(direct, kubeconfig, i); err != nil {
 			return err
 		}
-		r, err := faults.NewReplica(ctx, filepath.Join(s.programs, "manager"), kubeconfig, name, filepath.Join(s.Dir(), "logs", "manager-"+name+".log"))
+		r, err := faults.NewReplica(ctx, s.Cluster, faults.ReplicaOptions{Name: name, Path: filepath.Join(s.programs, "manager"), Kubeconfig: kubeconfig})
 		if err != nil {
 			return err
 		}

@@ -40,7 +40,7 @@ func TestQuorum_NoOverlapUnderRandomFaults(t *testing.T) {
 			counts := injectFaults(t, programs, faults.NewRand(uint64(seed), 1))
 			for _, p := range programs {
 				before := p.holdCount(t)
-				until(t, "held again by each program", func() bool { return p.holdCount(t) > before })
+				fixture.Until(t, "held again by each program", func() bool { return p.holdCount(t) > before })
 			}
 			records := make([]string, len(programs))
 			for i, p := range programs {

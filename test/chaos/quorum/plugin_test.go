@@ -11,7 +11,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
-	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -27,15 +27,8 @@ func TestQuorum_PluginRun(t *testing.T) {
 		all.Clusters[cluster], all.AuthInfos[cluster] = config.Clusters[in.Cluster], config.AuthInfos[in.AuthInfo]
 		all.Contexts[cluster] = &clientcmdapi.Context{Cluster: cluster, AuthInfo: cluster}
 	}
-	kubeconfig, plugin := filepath.Join(dir, "kubeconfig"), filepath.Join(dir, "kubectl-distlock")
+	kubeconfig, plugin := filepath.Join(dir, "kubeconfig"), env.BuildPlugin(t)
 	fixture.Must(t, clientcmd.WriteToFile(*all, kubeconfig))
-	tree, err := assets.Root()
-	fixture.Must(t, err)
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", plugin, "./cmd/kubectl-distlock")
-	build.Dir = tree
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("building the plugin: %v\n%s", err, out)
-	}
 	command := func(args ...string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), plugin, append([]string{"run", name}, args...)...)
 		cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
@@ -53,7 +46,7 @@ func TestQuorum_PluginRun(t *testing.T) {
 	if out, code := run("--contexts", "east,west,north", "--", "sh", "-c", "echo $DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN; exit 3"); code != 3 || !strings.HasPrefix(out, name+" ") {
 		t.Errorf("ends with %d: %s", code, out)
 	}
-	until(t, "free everywhere", func() bool { return holders(t, name) == 0 })
+	fixture.Until(t, "free everywhere", func() bool { return holders(t, name) == 0 })
 	s.links[0].Cut(false)
 	t.Run("exits promptly, and reports where the lock may still be held", func(t *testing.T) {
 		cmd, says := command("--contexts", "east,west,north", "--", "sh", "-c", "echo runs; read end"), &strings.Builder{}

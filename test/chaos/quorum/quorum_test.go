@@ -49,11 +49,11 @@ func TestQuorum_NextHolderHasGreaterToken(t *testing.T) {
 			return nil
 		})
 	}()
-	until(t, "queued", func() bool { return members[0].hasWaiter(t, name) })
+	fixture.Until(t, "queued", func() bool { return members[0].hasWaiter(t, name) })
 	fixture.Must(t, first.Release(t.Context()))
 	fixture.Must(t, first.Release(t.Context()))
 	fixture.Must(t, <-next)
-	until(t, "free everywhere", func() bool { return holders(t, name) == 0 })
+	fixture.Until(t, "free everywhere", func() bool { return holders(t, name) == 0 })
 	if err := first.Check(t.Context()); !errors.Is(err, lock.ErrNotHeld) {
 		t.Errorf("after its release: %v", err)
 	}
@@ -73,9 +73,9 @@ func TestQuorum_MinorityLostAndReacquired(t *testing.T) {
 				t.Errorf("held in %d clusters", n)
 			}
 			s.links[away].Cut(false)
-			until(t, "taken back", func() bool { return holders(t, name) == 3 })
+			fixture.Until(t, "taken back", func() bool { return holders(t, name) == 3 })
 			s.links[(away+1)%3].Cut(true)
-			until(t, "without the next one", func() bool { return h.Context().Err() != nil || heldInOneCluster(t, h, name, away) })
+			fixture.Until(t, "without the next one", func() bool { return h.Context().Err() != nil || heldInOneCluster(t, h, name, away) })
 			fixture.Must(t, h.Release(t.Context()))
 		})
 	}
@@ -150,7 +150,7 @@ func TestQuorum_RevokeInOneCluster(t *testing.T) {
 		}, lock.Lease(6*time.Second))
 	}()
 	h := <-held
-	until(t, "revoked", func() bool { // the holder has the lock there soon, if it had the majority without it, and renews it meanwhile
+	fixture.Until(t, "revoked", func() bool { // the holder has the lock there soon, if it had the majority without it, and renews it meanwhile
 		l := members[1].read(t, name)
 		if len(l.Status.Holders) == 0 {
 			return false
@@ -165,7 +165,7 @@ func TestQuorum_RevokeInOneCluster(t *testing.T) {
 	if !errors.Is(err, lock.ErrRevoked) {
 		t.Errorf("ended with %v", err)
 	}
-	until(t, "free everywhere", func() bool { return holders(t, name) == 0 })
+	fixture.Until(t, "free everywhere", func() bool { return holders(t, name) == 0 })
 }
 
 // Another holder in a single cluster only removes that cluster from the quorum.
@@ -180,7 +180,7 @@ func TestQuorum_MinorityHolderDoesNotBlock(t *testing.T) {
 	first := acquire(t, q, name)
 	got := make(chan *lock.QuorumHold)
 	go func() { got <- acquire(t, other, name, lock.Lease(5*time.Second)) }()
-	until(t, "queued", func() bool { return members[0].hasWaiter(t, name) })
+	fixture.Until(t, "queued", func() bool { return members[0].hasWaiter(t, name) })
 	fixture.Must(t, first.Release(t.Context()))
 	fixture.Must(t, (<-got).Release(t.Context()))
 }
@@ -198,5 +198,5 @@ func TestQuorum_InvalidRequests(t *testing.T) {
 	if _, err := q.Acquire(t.Context(), name); err == nil || !strings.Contains(err.Error(), "2 of 3 clusters") {
 		t.Errorf("without a majority: %v", err)
 	}
-	until(t, "free again", func() bool { return holders(t, name) == 0 })
+	fixture.Until(t, "free again", func() bool { return holders(t, name) == 0 })
 }

@@ -64,14 +64,14 @@ func TestQuorum_RestoreWithProcedure(t *testing.T) {
 	here.links[2].Cut(true)
 	first := acquire(t, here.quorum(t), name, lock.Lease(lease))
 	here.links[2].Cut(false)
-	until(t, "taken back", func() bool { return len(members[2].read(t, name).Status.Holders) == 1 })
+	fixture.Until(t, "taken back", func() bool { return len(members[2].read(t, name).Status.Holders) == 1 })
 
 	t.Log("clients wait for the longest lease, and the token is raised")
 	here.links[1].Cut(true)
 	there.links[1].Cut(true)
 	members[1].restore(t, backup)
 	faults.Pause(t.Context(), lease+2*protocol.Margin(lease))
-	until(t, "raised", func() bool { // its controller may write meanwhile
+	fixture.Until(t, "raised", func() bool { // its controller may write meanwhile
 		restored := members[1].read(t, name)
 		restored.Status.FencingToken = 1 + max(members[0].read(t, name).Status.FencingToken, members[2].read(t, name).Status.FencingToken)
 		return members[1].client.Status().Update(t.Context(), restored) == nil

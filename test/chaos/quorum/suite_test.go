@@ -21,8 +21,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/testing/assets"
-	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -37,10 +35,9 @@ const waitTimeout = 3 * time.Minute
 var members [3]*member
 
 type member struct {
-	*cluster.Cluster
+	*env.Env
 	client     client.Client
 	controller *faults.Replica
-	stop       func()
 }
 
 func TestMain(m *testing.M) {
@@ -56,15 +53,11 @@ func TestMain(m *testing.M) {
 
 func run(m *testing.M) int {
 	ctrl.SetLogger(logr.Discard())
-	program, err := env.BuiltController()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "building the controller:", err)
-		return 1
-	}
+	fixture.Timeout = waitTimeout
 	errs := make([]error, len(members))
 	var starting sync.WaitGroup
 	for i := range members {
-		starting.Go(func() { members[i], errs[i] = start(context.Background(), program) })
+		starting.Go(func() { members[i], errs[i] = start(context.Background()) })
 	}
 	starting.Wait()
 	code := 1
@@ -73,8 +66,7 @@ func run(m *testing.M) int {
 	}
 	for i, c := range members {
 		if c != nil {
-			c.stop()
-			errs[i] = errors.Join(errs[i], c.Stop())
+			errs[i] = errors.Join(errs[i], c.controller.Stop(), c.Stop())
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -85,38 +77,16 @@ func run(m *testing.M) int {
 }
 
 // start starts a cluster with DistLock and its controller.
-func start(ctx context.Context, program string) (*member, error) {
-	c, err := cluster.Start(ctx, cluster.Options{NoControllerManager: true, NoPods: true})
+func start(ctx context.Context) (*member, error) {
+	e, err := env.Start(ctx, env.WithoutJobs)
 	if err != nil {
 		return nil, err
 	}
-	m := &member{Cluster: c, stop: func() {}}
-	tree, err := assets.Root()
-	if err == nil {
-		err = c.Install(ctx, tree)
-	}
-	if err == nil {
-		m.client, err = client.New(c.Config(), client.Options{Scheme: env.Scheme()})
-	}
+	controller, err := faults.NewReplica(ctx, e.Cluster, faults.ReplicaOptions{Flags: []string{env.WithoutWebhook}})
 	if err != nil {
-		return m, err
+		return nil, errors.Join(err, e.Stop())
 	}
-	kubeconfig, err := c.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	if err != nil {
-		return m, err
-	}
-	m.controller, err = faults.NewReplica(ctx, program, kubeconfig, "manager", filepath.Join(c.Dir(), "logs", "manager.log"))
-	if err != nil {
-		return m, err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var kept sync.WaitGroup
-	kept.Go(func() { _ = m.controller.Supervise(ctx) })
-	m.stop = func() {
-		cancel()
-		kept.Wait()
-	}
-	return m, nil
+	return &member{Env: e, client: e.Client(), controller: controller}, controller.Start(ctx)
 }
 
 // newLock creates a lock in all clusters, and returns its name. The clusters' tokens differ widely, as they do between
@@ -139,9 +109,6 @@ func (c *member) read(t *testing.T, name string) *v1alpha1.DistLock {
 	fixture.Must(t, c.client.Get(t.Context(), client.ObjectKey{Namespace: "default", Name: name}, l))
 	return l
 }
-
-// until waits until a condition is true.
-var until = fixture.Poller{Interval: 50 * time.Millisecond, Timeout: waitTimeout}.Until
 
 // site is a location for programs, with a link to each cluster.
 type site struct {

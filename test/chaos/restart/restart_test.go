@@ -14,7 +14,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -88,7 +87,7 @@ func startController(t *testing.T) {
 	t.Helper()
 	cfg, err := controlPlane.ControllerConfig(t.Context())
 	fixture.Must(t, err)
-	inprocess.StartController(t, cfg, "")
+	inprocess.Start(t, cfg, inprocess.Options{})
 }
 
 func create(t *testing.T, o client.Object) {
@@ -98,9 +97,7 @@ func create(t *testing.T, o client.Object) {
 
 func claimOn(t *testing.T, ns, name, lock string) *v1alpha1.LockClaim {
 	t.Helper()
-	c := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Spec: v1alpha1.LockClaimSpec{LockName: lock}}
-	create(t, c)
-	return c
+	return fixture.In(t, controlPlane.Client(), ns).CreateClaim(name, lock)
 }
 
 func jobOn(t *testing.T, ns, name string) {
@@ -120,26 +117,15 @@ func acquireLeased(t *testing.T, ns, name string) {
 	fixture.Must(t, controlPlane.Client().Status().Update(t.Context(), l))
 }
 
-// untilLock polls a lock until it matches, because a watch would end with the API server.
 func untilLock(t *testing.T, ns, name string, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
 	t.Helper()
-	l := &v1alpha1.DistLock{}
-	eventually(t, func(ctx context.Context) (bool, error) {
-		err := controlPlane.Client().Get(ctx, types.NamespacedName{Namespace: ns, Name: name}, l)
-		return err == nil && wanted(l), err
-	}, func() any { return l.Status })
-	return l
+	return fixture.In(t, controlPlane.Client(), ns).AwaitLock(name, "as expected", wanted)
 }
 
 // runningPod waits for a Job's pod, and sets it running on a node.
 func runningPod(t *testing.T, ns, job string) *corev1.Pod {
 	t.Helper()
-	var pods corev1.PodList
-	eventually(t, func(ctx context.Context) (bool, error) {
-		err := controlPlane.Client().List(ctx, &pods, client.InNamespace(ns), client.MatchingLabels{batchv1.JobNameLabel: job})
-		return len(pods.Items) == 1, err
-	}, func() any { return job + " has no pod" })
-	p := &pods.Items[0]
+	p := fixture.AwaitAny(t, controlPlane.Client(), ns, "created", func(*corev1.Pod) bool { return true }, client.MatchingLabels{batchv1.JobNameLabel: job})
 	fixture.Must(t, controlPlane.Client().SubResource("binding").Create(t.Context(), p.DeepCopy(), &corev1.Binding{Target: corev1.ObjectReference{Kind: "Node", Name: node}}))
 	fixture.Must(t, setPhase(t.Context(), p, corev1.PodRunning))
 	return p
@@ -151,17 +137,4 @@ func setPhase(ctx context.Context, p *corev1.Pod, phase corev1.PodPhase) error {
 		return err
 	}
 	return controlPlane.Client().Status().Patch(ctx, p.DeepCopy(), client.RawPatch(types.MergePatchType, patch))
-}
-
-// eventually polls a condition, and ignores errors.
-func eventually(t *testing.T, condition wait.ConditionWithContextFunc, last func() any) {
-	t.Helper()
-	var failed error
-	err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (ok bool, _ error) {
-		ok, failed = condition(ctx)
-		return ok && failed == nil, nil
-	})
-	if err != nil {
-		t.Fatalf("%v; last error: %v; last seen: %+v", err, failed, last())
-	}
 }

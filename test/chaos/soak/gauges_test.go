@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const (
@@ -108,7 +109,7 @@ func (g *gauges) holders(ctx context.Context, l *v1alpha1.DistLock) (text string
 
 func describe(j *batchv1.Job) string {
 	return fmt.Sprintf(" (suspended %t, deleted %t, active %d, failed %d, succeeded %d, ended %t, annotations %v)", ptr.Deref(j.Spec.Suspend, false),
-		j.DeletionTimestamp != nil, j.Status.Active, j.Status.Failed, j.Status.Succeeded, faults.JobFinished(j), j.Annotations)
+		j.DeletionTimestamp != nil, j.Status.Active, j.Status.Failed, j.Status.Succeeded, fixture.Finished(j), j.Annotations)
 }
 
 // longestStall returns the longest time that a lock with waiters went without a grant.

@@ -16,7 +16,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -51,7 +50,6 @@ type soak struct {
 	namespace  string
 	startTime  time.Time
 	watcher    *invariants.Watcher
-	kubelet    *kubelet
 	workload   workload
 	admin      *faults.Admin
 	proxies    []*faults.Proxy   // one for the replicas that may lead, and one for the standby
@@ -67,7 +65,8 @@ type soak struct {
 // The invariants hold while leaders are killed and requests fail.
 func TestSoak_InvariantsUnderFaults(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
-	s, err := newSoak(t.Context(), env.BuildController(t))
+	fixture.Timeout = waitTimeout
+	s, err := newSoak(t.Context())
 	fixture.Must(t, err)
 	t.Cleanup(func() {
 		if err := s.stop(); err != nil {
@@ -78,35 +77,37 @@ func TestSoak_InvariantsUnderFaults(t *testing.T) {
 	s.checkResults(t)
 }
 
-func newSoak(ctx context.Context, controller string) (*soak, error) {
-	e, err := env.Start(ctx, func(o *cluster.Options) { o.Dir = *dir })
+func newSoak(ctx context.Context) (*soak, error) {
+	e, err := env.Start(ctx, env.Pods, func(o *cluster.Options) {
+		o.Dir = *dir
+		o.PodSeed = *seed
+	})
 	if err != nil {
 		return nil, err
 	}
 	s := &soak{Env: e, tally: newTally()}
-	if err := s.setUp(ctx, controller); err != nil {
+	if err := s.setUp(ctx); err != nil {
 		return nil, errors.Join(err, s.stop())
 	}
 	return s, nil
 }
 
-func (s *soak) setUp(ctx context.Context, controller string) error {
+func (s *soak) setUp(ctx context.Context) error {
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "soak-"}}
 	if err := s.Client().Create(ctx, ns); err != nil {
 		return err
 	}
 	s.namespace = ns.Name
-	s.kubelet = newKubelet(s.Client(), faults.NewRand(*seed, 1))
 	s.admin = &faults.Admin{Client: s.Client(), Namespace: s.namespace, Rand: faults.NewRand(*seed, 2)}
 	s.workload = workload{client: s.Client(), namespace: s.namespace, locks: *locks, cronJobs: *cronJobs}
-	if err := s.addReplicas(ctx, controller); err != nil {
+	if err := s.addReplicas(ctx); err != nil {
 		return err
 	}
 	s.gauges = &gauges{client: s.Client(), namespace: s.namespace, replicas: s.replicas}
 	return nil
 }
 
-func (s *soak) addReplicas(ctx context.Context, controller string) error {
+func (s *soak) addReplicas(ctx context.Context) error {
 	direct, err := s.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	if err != nil {
 		return err
@@ -124,7 +125,7 @@ func (s *soak) addReplicas(ctx context.Context, controller string) error {
 		if err := p.Kubeconfig(direct, kubeconfig, p.Address()); err != nil {
 			return err
 		}
-		r, err := faults.NewReplica(ctx, controller, kubeconfig, name, filepath.Join(s.Dir(), "logs", "manager-"+name+".log"))
+		r, err := faults.NewReplica(ctx, s.Cluster, faults.ReplicaOptions{Name: name, Kubeconfig: kubeconfig})
 		if err != nil {
 			return err
 		}
@@ -151,9 +152,6 @@ func (s *soak) run(t *testing.T) error {
 		t.Errorf("%s after %s: %s", time.Now().Format(time.TimeOnly), time.Since(s.startTime).Round(time.Second), b)
 	}, s.tally.count)
 	if err != nil {
-		return err
-	}
-	if err := s.kubelet.runPods(ctx, s.namespace); err != nil {
 		return err
 	}
 	var parts sync.WaitGroup
@@ -251,12 +249,12 @@ func (s *soak) settle(ctx context.Context) error {
 		return err
 	}
 	var left string
-	err := wait.PollUntilContextTimeout(ctx, time.Second, waitTimeout, true, func(ctx context.Context) (_ bool, err error) {
+	err := fixture.Poll(ctx, func(ctx context.Context) (_ bool, err error) {
 		left, err = s.describeUnfinished(ctx)
 		return left == "", err
 	})
 	if err != nil {
-		return fmt.Errorf("no more Jobs are created, but these remain: %s: %w", left, errors.Join(err, context.Cause(ctx), s.kubelet.failed()))
+		return fmt.Errorf("no more Jobs are created, but these remain: %s: %w", left, errors.Join(err, context.Cause(ctx)))
 	}
 	s.checked, err = s.watcher.Finish(ctx)
 	return err
@@ -278,7 +276,7 @@ func (s *soak) describeUnfinished(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for i := range jobs.Items {
-		if !faults.JobFinished(&jobs.Items[i]) {
+		if !fixture.Finished(&jobs.Items[i]) {
 			return fmt.Sprintf("Job %s has not ended%s", jobs.Items[i].Name, describe(&jobs.Items[i])), nil
 		}
 	}
@@ -307,11 +305,7 @@ func (s *soak) checkResults(t *testing.T) {
 		if grown {
 			t.Errorf("replica %s has grown", r.Name)
 		}
-		panics, err := r.Panics()
-		if err != nil {
-			t.Error(err)
-		}
-		for _, p := range panics {
+		for _, p := range r.Panics() {
 			t.Error(p)
 		}
 	}
@@ -320,8 +314,5 @@ func (s *soak) checkResults(t *testing.T) {
 	}
 	if stall > stuckAfter {
 		t.Errorf("DistLock %s was not granted for %s while some waited", stalled, stall)
-	}
-	if err := s.kubelet.failed(); err != nil {
-		t.Errorf("kubelet: %v", err)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
@@ -41,7 +41,7 @@ func (y *tally) count(v invariants.Version) {
 		}
 		y.holds[o.Name] = holds
 	case *batchv1.Job:
-		if faults.JobFinished(o) && !y.finished[o.UID] {
+		if fixture.Finished(o) && !y.finished[o.UID] {
 			y.finished[o.UID] = true
 			y.runs++
 		}

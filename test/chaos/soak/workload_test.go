@@ -5,12 +5,12 @@ import (
 	"fmt"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // workload is a set of locks, and CronJobs that use them every minute.
@@ -58,17 +58,19 @@ func (w workload) lock(i int) *v1alpha1.DistLock {
 
 func lockName(i int) string { return fmt.Sprintf("lock-%d", i) }
 
+// randomWork runs for up to two seconds, and fails one time in ten. After SIGTERM, it takes up to two more seconds, and
+// fails every second time.
+const randomWork = `pause() { sleep $((RANDOM % 2)).$((RANDOM % 10)) & wait; }
+trap 'pause; exit $((RANDOM % 2))' TERM
+pause
+exit $((RANDOM % 10 == 0))`
+
 // cronJob returns the ith CronJob. They vary in mode, parallelism, retries, timeouts, run-once work and number of
 // locks.
 func (w workload) cronJob(i int) *batchv1.CronJob {
 	lock, nth := i%w.locks, i/w.locks
-	job := batchv1.JobSpec{
-		BackoffLimit: new(int32(nth % 2)),
-		Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever,
-			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work"}},
-		}},
-	}
+	job := fixture.Job("", "", "", "bash", "-c", randomWork).Spec
+	job.BackoffLimit = new(int32(nth % 2))
 	annotations := map[string]string{v1alpha1.LockAnnotation: lockName(lock)}
 	switch {
 	case lock%4 == 0 && nth%3 == 0:

@@ -6,7 +6,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -44,9 +44,9 @@ func newHelmCluster(t *testing.T) helmCluster {
 	c, err := cluster.Start(t.Context(), cluster.Options{})
 	fixture.Must(t, err)
 	t.Cleanup(func() { fixture.Must(t, c.Stop()) })
-	admin, err := client.New(c.Config(), client.Options{Scheme: env.Scheme()})
+	admin, err := client.NewWithWatch(c.Config(), client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
-	s := helmCluster{Cluster: c, Workspace: fixture.In(t, admin, "work", waitTimeout), t: t, admin: admin, try: env.Helm(t, c)}
+	s := helmCluster{Cluster: c, Workspace: fixture.In(t, admin, "work"), t: t, admin: admin, try: env.Helm(t, c)}
 	s.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "work"}})
 	return s
 }
@@ -120,7 +120,7 @@ func TestChart_JobsSurviveHelmOperations(t *testing.T) {
 	asBefore("another installation")
 	fixture.Must(t, os.WriteFile(end, nil, 0o600))
 	second = s.AwaitJob("second", "as expected", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) == 1 })
-	if one, two := token(first), token(second); one == 0 || two <= one {
+	if one, two := fixture.Token(first), fixture.Token(second); one == 0 || two <= one {
 		t.Errorf("the tokens are %d and %d", one, two)
 	}
 }
@@ -158,21 +158,10 @@ func (s helmCluster) startController(namespace string) (stop func()) {
 	s.t.Helper()
 	kubeconfig, err := s.ServiceAccountKubeconfig(s.t.Context(), namespace, v1alpha1.ControllerServiceAccount)
 	fixture.Must(s.t, err)
-	p, _ := fixture.StartController(s.t, env.BuildController(s.t), kubeconfig)
-	return func() { p.Stop(fixture.StopTimeout) }
-}
-
-func token(j *batchv1.Job) int64 {
-	n, _ := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
-	return n
+	r := faults.StartReplica(s.t, s.Cluster, faults.ReplicaOptions{Kubeconfig: kubeconfig, Once: true})
+	return func() { fixture.Must(s.t, r.Stop()) }
 }
 
 func job(name string, command ...string) *batchv1.Job {
-	return &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "work", Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever, TerminationGracePeriodSeconds: ptr.To[int64](1),
-			Containers: []corev1.Container{{Name: "main", Image: "example.com/work", Command: command}},
-		}}},
-	}
+	return fixture.WithGrace(1, fixture.Job("work", name, "ledger", command...))
 }

@@ -31,7 +31,7 @@ func TestAgent_SidecarJobCompletes(t *testing.T) {
 	work.ServiceAccountName, work.InitContainers = "holder", sidecars
 	j.Namespace, j.Spec.Template.Spec = s.ns, work
 	fixture.Must(s, c.Create(t.Context(), j))
-	j = untilObject(s, j, &batchv1.JobList{}, "complete", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
+	j = fixture.Await(s, c, j, "complete", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
 	if j.Status.Failed > 0 {
 		t.Errorf("%d pods failed", j.Status.Failed)
 	}

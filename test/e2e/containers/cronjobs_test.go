@@ -32,7 +32,7 @@ func TestCronJobs_MutualExclusion(t *testing.T) {
 		}))
 	}
 	for _, name := range crons {
-		s.until(3, guard.Ended, name)
+		s.awaitEntry(3, guard.Ended, name)
 	}
 	s.expectNoOverlap()
 	log, tokens := s.log(), granted()

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -24,7 +23,7 @@ func TestDeploy_Upgrade(t *testing.T) {
 	s := fixtureOn(t, testSite.Nodes()[0])
 	s.lock("ledger")
 	s.job("holder", "ledger", []string{"-for=20m"})
-	holder := s.until(1, guard.Started, "holder")
+	holder := s.awaitEntry(1, guard.Started, "holder")
 	s.job("waiter", "ledger", nil)
 	s.untilWaiting("ledger", 1)
 	before := s.controller()
@@ -50,7 +49,7 @@ func TestDeploy_Upgrade(t *testing.T) {
 	}
 	s.expectOnlyProcess(holder)
 	shell(t, "kubectl delete job holder -n "+s.ns)
-	s.until(1, guard.Ended, "waiter")
+	s.awaitEntry(1, guard.Ended, "waiter")
 	s.expectNoOverlap()
 }
 
@@ -61,13 +60,12 @@ func TestDeploy_READMEExample(t *testing.T) {
 	fixture.Must(s, err)
 	kubectl := `kubectl() { command kubectl --namespace=` + s.ns + ` "$@"; }; `
 	shell(t, kubectl+commands[1])
-	poll := fixture.Poller{Interval: time.Second, Timeout: waitTimeout}
-	poll.Until(t, "a Job is waiting for another", func() bool {
+	fixture.Until(t, "a Job is waiting for another", func() bool {
 		jobs := shell(t, kubectl+strings.Replace(commands[2], "--watch", "", 1))
 		return strings.Contains(jobs, "Running") && strings.Contains(jobs, "Suspended")
 	})
 	var runs []*corev1.ContainerStateTerminated
-	poll.Until(t, "two containers have succeeded", func() bool {
+	fixture.Until(t, "two containers have succeeded", func() bool {
 		runs = s.succeededContainers()
 		return len(runs) >= 2
 	})

@@ -42,9 +42,9 @@ func TestFailover_LeaderKilled(t *testing.T) {
 	s.holder("kept", "kept", []string{"-for=10m"}) // its lease is shorter than the election
 	s.holder("handing", "handed", []string{"-for=10m"})
 	s.job("first", "jobs", []string{"-for=10m"}, func(j *batchv1.JobSpec) { j.BackoffLimit = new(int32(0)) })
-	s.until(1, guard.Started, "handing")
-	first := s.until(1, guard.Started, "first")
-	s.until(1, guard.Started, "kept")
+	s.awaitEntry(1, guard.Started, "handing")
+	first := s.awaitEntry(1, guard.Started, "first")
+	s.awaitEntry(1, guard.Started, "kept")
 	s.holder("handed", "handed", []string{"-for=1s"})
 	s.job("second", "jobs", nil)
 	s.untilWaiting("handed", 1)
@@ -63,9 +63,9 @@ func TestFailover_LeaderKilled(t *testing.T) {
 	s.signal("TERM", first.Pod)
 	awaitLeader(s, leader) // this may be another process in the same pod
 	elected := s.logTime()
-	handed, next := s.until(1, guard.Started, "handed"), s.until(1, guard.Started, "second")
+	handed, next := s.awaitEntry(1, guard.Started, "handed"), s.awaitEntry(1, guard.Started, "second")
 	t.Logf("the leader was killed; a program handed its lock on within %s; another one led after %s, and the next Job began after %s",
-		formatDuration(handed.At-s.until(1, guard.Ended, "handing").At), formatDuration(elected-killed), formatDuration(next.At-killed))
+		formatDuration(handed.At-s.awaitEntry(1, guard.Ended, "handing").At), formatDuration(elected-killed), formatDuration(next.At-killed))
 	if took := elected - killed; took > election {
 		t.Errorf("there was no leader for %s", took)
 	}
@@ -84,21 +84,21 @@ func TestFailover_RollingUpdateUnderLoad(t *testing.T) {
 	s.lock("kept")
 	s.lock("ledger")
 	s.holder("kept", "kept", []string{"-for=10m"})
-	s.until(1, guard.Started, "kept")
+	s.awaitEntry(1, guard.Started, "kept")
 	for i := range jobs {
 		s.job(fmt.Sprintf("job-%02d", i), "ledger", nil)
 	}
 	for i := range programs {
 		s.holder(fmt.Sprintf("program-%02d", i), "ledger", nil)
 	}
-	s.until(2, guard.Started, "")
+	s.awaitEntry(2, guard.Started, "")
 	before := s.logTime()
 	fixture.Must(s, c.Patch(t.Context(), deployment(), client.RawPatch(types.StrategicMergePatchType, fmt.Appendf(nil,
 		`{"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": %q}}}}}`, time.Now().Format(time.RFC3339)))))
 	untilRolledOut(s)
 	after := s.logTime()
-	s.until(jobs, guard.Ended, "job-")
-	s.until(programs, guard.Ended, "program-")
+	s.awaitEntry(jobs, guard.Ended, "job-")
+	s.awaitEntry(programs, guard.Ended, "program-")
 	s.expectNoOverlap()
 	s.expectStillHeld("kept")
 	s.expectWithinResourceRequests()
@@ -144,7 +144,7 @@ func (s *nodeFixture) expectWithinResourceRequests() {
 func awaitLeader(s *nodeFixture, before string) string {
 	s.Helper()
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: v1alpha1.ControllerNamespace, Name: "distlock-controller-manager.distlock.dev"}}
-	return *untilObject(s, lease, &coordinationv1.LeaseList{}, "held by another than "+before, func(l *coordinationv1.Lease) bool {
+	return *fixture.Await(s, c, lease, "held by another than "+before, func(l *coordinationv1.Lease) bool {
 		holder := l.Spec.HolderIdentity
 		return holder != nil && *holder != "" && *holder != before
 	}).Spec.HolderIdentity
@@ -157,7 +157,7 @@ func deployment() *appsv1.Deployment {
 // untilRolledOut waits until all replicas are new and ready.
 func untilRolledOut(s *nodeFixture) {
 	s.Helper()
-	untilObject(s, deployment(), &appsv1.DeploymentList{}, "rolled out", func(d *appsv1.Deployment) bool {
+	fixture.Await(s, c, deployment(), "rolled out", func(d *appsv1.Deployment) bool {
 		n := *d.Spec.Replicas
 		return d.Status.ObservedGeneration >= d.Generation && d.Status.UpdatedReplicas == n && d.Status.ReadyReplicas == n && d.Status.Replicas == n
 	})
@@ -171,7 +171,7 @@ func (s *nodeFixture) expectStillHeld(name string) {
 	}
 	l := &v1alpha1.DistLock{}
 	fixture.Must(s, c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: name}, l))
-	if len(l.Status.Holders) != 1 || l.Status.Holders[0].FencingToken != s.until(1, guard.Started, name).Token {
+	if len(l.Status.Holders) != 1 || l.Status.Holders[0].FencingToken != s.awaitEntry(1, guard.Started, name).Token {
 		s.Errorf("%s is held by %s", name, text(l.Status.Holders))
 	}
 }

@@ -38,15 +38,15 @@ func TestFence_RejectsFrozenProcess(t *testing.T) {
 	for i := range 3 {
 		sellers = append(sellers, sell(fmt.Sprint("seller-", i)))
 	}
-	held := untilObject(s, l, &v1alpha1.DistLockList{}, "held by another one", func(l *v1alpha1.DistLock) bool {
+	held := fixture.Await(s, c, l, "held by another one", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && strings.HasPrefix(l.Status.Holders[0].Owner, "pod/seller-")
 	})
-	untilObject(s, l, &v1alpha1.DistLockList{}, "handed on, when that one had sold", func(l *v1alpha1.DistLock) bool {
+	fixture.Await(s, c, l, "handed on, when that one had sold", func(l *v1alpha1.DistLock) bool {
 		return l.Status.FencingToken > held.Status.FencingToken
 	})
 	s.signal("CONT", still.Name)
 	for _, p := range sellers {
-		untilObject(s, p, &corev1.PodList{}, "done", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodSucceeded })
+		fixture.Await(s, c, p, "done", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodSucceeded })
 	}
 	if containerLog := s.containerLog(still); !strings.Contains(containerLog, "lost the lock:") || !strings.Contains(containerLog, "stale fencing token") {
 		t.Errorf("the frozen seller printed %q", containerLog)

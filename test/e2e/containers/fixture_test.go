@@ -13,8 +13,6 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -66,7 +64,7 @@ func (s *nodeFixture) cleanUp() {
 	if s.ns == "" {
 		return
 	}
-	err := wait.PollUntilContextTimeout(ctx, 500*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	err := fixture.Poll(ctx, func(ctx context.Context) (bool, error) {
 		err := c.Get(ctx, client.ObjectKey{Name: s.ns}, &corev1.Namespace{})
 		if err == nil {
 			err = s.runOnAllNodes(ctx, "kill -9 $(grep -lzx STAGE="+s.ns+" /proc/[0-9]*/environ | cut -d/ -f3) 2>/dev/null || true")
@@ -124,10 +122,8 @@ func (s *nodeFixture) pod(command ...string) corev1.PodSpec {
 // job creates a Job that requests a lock. The flags are passed to its workload.
 func (s *nodeFixture) job(name, lock string, flags []string, change ...func(*batchv1.JobSpec)) *batchv1.Job {
 	s.Helper()
-	j := &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: lock}},
-		Spec:       batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: s.pod(append([]string{"/work", "guard"}, flags...)...)}},
-	}
+	j := fixture.Job(s.ns, name, lock)
+	j.Spec.Template.Spec = s.pod(append([]string{"/work", "guard"}, flags...)...)
 	for _, f := range change {
 		f(&j.Spec)
 	}
@@ -173,7 +169,7 @@ func (s *nodeFixture) revoke(lock string) {
 // untilWaiting waits until a lock has n waiters.
 func (s *nodeFixture) untilWaiting(lock string, n int32) {
 	s.Helper()
-	untilObject(s, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: lock}}, &v1alpha1.DistLockList{},
+	fixture.Await(s, c, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: lock}},
 		fmt.Sprintf("waited for by %d", n), func(l *v1alpha1.DistLock) bool { return l.Status.Waiting == n })
 }
 
@@ -187,29 +183,6 @@ func (s *nodeFixture) terminationReason(pod string) string {
 		return status.LastTerminationState.Terminated.Reason
 	}
 	return status.State.Terminated.Reason
-}
-
-// untilObject watches an object until it matches, and returns it.
-func untilObject[T client.Object](s *nodeFixture, o T, list client.ObjectList, what string, wanted func(T) bool) T {
-	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
-	defer cancel()
-	w, err := c.Watch(ctx, list, client.InNamespace(o.GetNamespace()), client.MatchingFields{"metadata.name": o.GetName()})
-	fixture.Must(s, err)
-	defer w.Stop()
-	last := o
-	for e := range w.ResultChan() {
-		now, ok := e.Object.(T)
-		if !ok {
-			s.Fatalf("watching %s: %v", o.GetName(), e.Object)
-		}
-		if last = now; e.Type != watch.Deleted && wanted(now) {
-			return now
-		}
-	}
-	last.SetManagedFields(nil)
-	s.Fatalf("%s: never %s; last seen as %s; written down: %s", o.GetName(), what, text(last), text(s.log()))
-	return last
 }
 
 func text(v any) string {

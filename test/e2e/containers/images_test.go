@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -21,6 +20,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
+	"github.com/distlock-dev/distlock/internal/testing/build"
 	realnode "github.com/distlock-dev/distlock/test/framework/node"
 )
 
@@ -51,7 +51,7 @@ func buildImages(ctx context.Context, dir string) error {
 func (i image) build(ctx context.Context, dir string) error {
 	files := map[string][]byte{"etc/passwd": []byte("root:x:0:0::/:/\nnonroot:x:65532:65532::/:/\n")}
 	for path, pkg := range i.programs {
-		program, err := build(ctx, filepath.Join(root, pkg))
+		program, err := compile(ctx, filepath.Join(root, pkg))
 		if err != nil {
 			return err
 		}
@@ -75,15 +75,12 @@ func (i image) build(ctx context.Context, dir string) error {
 	return tarball.WriteToFile(filepath.Join(dir, filepath.Base(tag.RepositoryStr())+".tar"), tag, img)
 }
 
-// build compiles a package of any module in the tree, as the Dockerfile does.
-func build(ctx context.Context, pkg string) ([]byte, error) {
+// compile compiles a package of any module in the tree, as the Dockerfile does.
+func compile(ctx context.Context, pkg string) ([]byte, error) {
 	program := filepath.Join(os.TempDir(), fmt.Sprintf("distlock-build-%d", os.Getpid()))
 	defer func() { _ = os.Remove(program) }()
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", program, ".")
-	cmd.Dir = pkg
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("building %s: %w: %s", pkg, err, out)
+	if err := build.Program(ctx, pkg, program, build.Options{Flags: []string{"-trimpath"}, Env: []string{"CGO_ENABLED=0", "GOOS=linux"}}); err != nil {
+		return nil, err
 	}
 	return os.ReadFile(program)
 }

@@ -17,7 +17,7 @@ func TestReinstall_PartsAppliedInAnyOrder(t *testing.T) {
 	image := s.controller().Spec.Template.Spec.Containers[0].Image
 	s.lock("ledger")
 	s.job("holder", "ledger", []string{"-for=10m"})
-	s.until(1, guard.Started, "holder")
+	s.awaitEntry(1, guard.Started, "holder")
 	s.job("waiter", "ledger", nil)
 	s.untilWaiting("ledger", 1)
 
@@ -28,8 +28,8 @@ func TestReinstall_PartsAppliedInAnyOrder(t *testing.T) {
 		t.Errorf("listed as waiting: %q, want only the waiter", out)
 	}
 	shell(t, "cd "+dir+"\n"+env.Commands(t, "docs/getting-started/install.md", "resume"))
-	s.until(1, guard.Ended, "waiter") // they overlap, because the lock is gone
-	if log := s.log(); count(log, "holder") != 1 || len(s.processes(s.until(1, guard.Started, "holder").Pod)) != 1 {
+	s.awaitEntry(1, guard.Ended, "waiter") // they overlap, because the lock is gone
+	if log := s.log(); count(log, "holder") != 1 || len(s.processes(s.awaitEntry(1, guard.Started, "holder").Pod)) != 1 {
 		t.Errorf("a running Job was interrupted: %s", text(log))
 	}
 	fixture.Must(s, c.Delete(t.Context(), s.podOf("holder"), client.GracePeriodSeconds(1)))
@@ -50,7 +50,7 @@ func TestReinstall_PartsAppliedInAnyOrder(t *testing.T) {
 		t.Logf("%s: ready after %s", order, formatDuration(s.logTime()-begun))
 		s.lock("ledger")
 		s.job("after", "ledger", nil)
-		s.until(1+i, guard.Ended, "after")
+		s.awaitEntry(1+i, guard.Ended, "after")
 		shell(t, "kubectl delete job after -n "+s.ns)
 	}
 }

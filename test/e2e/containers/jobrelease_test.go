@@ -1,16 +1,12 @@
 package containers
 
 import (
-	"context"
 	"testing"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/apimachinery/pkg/util/wait"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
@@ -21,18 +17,18 @@ func TestJobRelease_ProcessTrapsSIGTERM(t *testing.T) {
 	s := newNodeFixture(t)
 	s.lock("ledger")
 	s.job("stubborn", "ledger", []string{"-for=10m", "-linger=20s"})
-	s.until(1, guard.Started, "stubborn")
+	s.awaitEntry(1, guard.Started, "stubborn")
 	s.job("next", "ledger", nil)
 	s.untilWaiting("ledger", 1)
 	revoked := s.logTime()
 	s.revoke("ledger")
-	signaled, ended, next := s.until(1, guard.Signaled, "stubborn"), s.until(1, guard.Ended, "stubborn"), s.until(1, guard.Started, "next")
+	signaled, ended, next := s.awaitEntry(1, guard.Signaled, "stubborn"), s.awaitEntry(1, guard.Ended, "stubborn"), s.awaitEntry(1, guard.Started, "next")
 	t.Logf("SIGTERM %s after the revocation; it ended %s later, and the next one began %s after that",
 		formatDuration(signaled.At-revoked), formatDuration(ended.At-signaled.At), formatDuration(next.At-ended.At))
 	if next.At < ended.At || ended.At-signaled.At < 20*time.Second {
 		t.Errorf("the next one did not wait: %s", text(s.log()))
 	}
-	s.until(2, guard.Started, "stubborn") // when it has the lock again, with another token
+	s.awaitEntry(2, guard.Started, "stubborn") // when it has the lock again, with another token
 	s.expectNoOverlap()
 }
 
@@ -61,12 +57,12 @@ func TestJobRelease_ContainerKilled(t *testing.T) {
 				j.Template.Spec.RestartPolicy = killed.policy
 				j.Template.Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("64Mi")}
 			})
-			first := s.until(1, guard.Started, "killed")
+			first := s.awaitEntry(1, guard.Started, "killed")
 			s.job("next", "ledger", nil)
 			if !killed.eats {
 				s.signal("KILL", first.Pod)
 			}
-			second, ended, next := s.until(2, guard.Started, "killed"), s.until(1, guard.Ended, "killed"), s.until(1, guard.Started, "next")
+			second, ended, next := s.awaitEntry(2, guard.Started, "killed"), s.awaitEntry(1, guard.Ended, "killed"), s.awaitEntry(1, guard.Started, "next")
 			s.expectNoOverlap()
 			t.Logf("began again after %s; the next one %s after its end", formatDuration(second.At-first.At), formatDuration(next.At-ended.At))
 			if inPlace := second.Pod == first.Pod; inPlace != (killed.policy == corev1.RestartPolicyOnFailure) {
@@ -87,11 +83,11 @@ func TestJobRelease_JobFails(t *testing.T) {
 	s := newNodeFixture(t)
 	s.lock("ledger")
 	s.job("killed", "ledger", []string{"-for=10m"}, func(j *batchv1.JobSpec) { j.BackoffLimit = new(int32(0)) })
-	first := s.until(1, guard.Started, "killed")
+	first := s.awaitEntry(1, guard.Started, "killed")
 	s.job("next", "ledger", nil)
 	s.untilWaiting("ledger", 1)
 	killed := s.signal("KILL", first.Pod)
-	next := s.until(1, guard.Started, "next")
+	next := s.awaitEntry(1, guard.Started, "next")
 	t.Logf("the next one began %s after SIGKILL", formatDuration(next.At-killed))
 	s.expectNoOverlap()
 }
@@ -101,12 +97,10 @@ func TestPodReplacement_DeletedPodExitsWithZero(t *testing.T) {
 	s := newNodeFixture(t)
 	s.lock("ledger")
 	s.job("drained", "ledger", []string{"-for=10m,1s", "-linger=2s", "-clean"})
-	s.until(1, guard.Started, "drained")
+	s.awaitEntry(1, guard.Started, "drained")
 	pod := s.podOf("drained")
 	fixture.Must(s, c.Delete(t.Context(), pod))
-	s.until(2, guard.Started, "drained")
+	s.awaitEntry(2, guard.Started, "drained")
 	s.expectNoOverlap()
-	fixture.Must(s, wait.PollUntilContextTimeout(t.Context(), time.Second, time.Minute, true, func(ctx context.Context) (bool, error) {
-		return apierrors.IsNotFound(c.Get(ctx, client.ObjectKeyFromObject(pod), pod)), nil
-	}))
+	fixture.AwaitGone(s, c, pod)
 }

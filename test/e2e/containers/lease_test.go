@@ -36,12 +36,12 @@ func TestLease_EndsWhenPodIsDeleted(t *testing.T) {
 			s.account()
 			s.lock("ledger")
 			deleted := s.holder("deleted", "ledger", flags, func(p *corev1.PodSpec) { p.TerminationGracePeriodSeconds = new(int64(2)) })
-			s.until(1, guard.Started, "deleted")
+			s.awaitEntry(1, guard.Started, "deleted")
 			s.holder("next", "ledger", nil)
 			s.untilWaiting("ledger", 1)
 			now := s.logTime()
 			fixture.Must(s, c.Delete(t.Context(), deleted))
-			next := s.until(1, guard.Started, "next")
+			next := s.awaitEntry(1, guard.Started, "next")
 			s.expectNoOverlap()
 			t.Logf("the next one began %s after the deletion", formatDuration(next.At-now))
 			if took := next.At - now; took > time.Minute {
@@ -57,11 +57,11 @@ func TestLease_EndsWhenKilledPodTerminates(t *testing.T) {
 	s.account()
 	s.lock("ledger")
 	s.holder("killed", "ledger", []string{longLease, "-for=10m"})
-	first := s.until(1, guard.Started, "killed")
+	first := s.awaitEntry(1, guard.Started, "killed")
 	s.holder("next", "ledger", nil)
 	s.untilWaiting("ledger", 1)
 	killed := s.signal("KILL", "killed")
-	next := s.until(1, guard.Started, "next")
+	next := s.awaitEntry(1, guard.Started, "next")
 	s.expectNoOverlap()
 	t.Logf("the next one began %s after SIGKILL, with token %d after %d", formatDuration(next.At-killed), next.Token, first.Token)
 	if took := next.At - killed; took > time.Minute || next.Token <= first.Token {
@@ -88,20 +88,20 @@ func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
 		s.account()
 		s.lock("ledger")
 		s.holder("same", "ledger", flags, func(p *corev1.PodSpec) { p.RestartPolicy = corev1.RestartPolicyAlways })
-		first := s.until(1, guard.Started, "same")
+		first := s.awaitEntry(1, guard.Started, "same")
 		killed := s.signal("KILL", "same")
-		isNot(s, first, s.until(2, guard.Started, "same"), killed)
+		isNot(s, first, s.awaitEntry(2, guard.Started, "same"), killed)
 	})
 	t.Run("by a pod under the same name", func(t *testing.T) {
 		s := newNodeFixture(t)
 		s.account()
 		s.lock("ledger")
 		pod := s.holder("same", "ledger", flags)
-		first := s.until(1, guard.Started, "same")
+		first := s.awaitEntry(1, guard.Started, "same")
 		killed := s.signal("KILL", "same")
 		fixture.Must(s, c.Delete(t.Context(), pod, client.GracePeriodSeconds(0))) // by force, so its end is never reported
 		s.holder("same", "ledger", flags)
-		isNot(s, first, s.until(2, guard.Started, "same"), killed)
+		isNot(s, first, s.awaitEntry(2, guard.Started, "same"), killed)
 	})
 }
 
@@ -112,18 +112,18 @@ func TestLease_StoppedProcessLosesLock(t *testing.T) {
 	s.account()
 	s.lock("ledger")
 	s.holder("stopped", "ledger", []string{"-for=10m"})
-	first := s.until(1, guard.Started, "stopped")
+	first := s.awaitEntry(1, guard.Started, "stopped")
 	s.holder("next", "ledger", nil)
 	s.untilWaiting("ledger", 1)
 	stopped := s.signal("STOP", "stopped")
-	next := s.until(1, guard.Overlap, "next")
+	next := s.awaitEntry(1, guard.Overlap, "next")
 	t.Logf("a lease of %s: the next one began %s after SIGSTOP, with token %d after %d", lease, formatDuration(next.At-stopped), next.Token, first.Token)
 	if took := next.At - stopped; took < lease*2/3 || took > 3*lease || next.Token <= first.Token {
 		t.Errorf("it began after %s, with token %d after %d", took, next.Token, first.Token)
 	}
 	s.signal("CONT", "stopped")
-	s.until(1, guard.Signaled, "stopped")
-	ended := untilObject(s, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "stopped"}}, &corev1.PodList{}, "failed",
+	s.awaitEntry(1, guard.Signaled, "stopped")
+	ended := fixture.Await(s, c, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "stopped"}}, "failed",
 		func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed })
 	if containerLog := ended.Status.ContainerStatuses[0].State.Terminated.Message; !strings.Contains(containerLog, "the hold was lost") {
 		t.Errorf("got %q", containerLog)

@@ -27,7 +27,7 @@ func (s *nodeFixture) containerLog(p *corev1.Pod) string {
 func (s *nodeFixture) awaitLog(p *corev1.Pod, what string) {
 	s.Helper()
 	var containerLog string
-	if !s.eventually(func() bool {
+	if !fixture.Eventually(s, func() bool {
 		containerLog = s.containerLog(p)
 		return strings.Contains(containerLog, what)
 	}) {

@@ -55,7 +55,7 @@ func TestLostNode_ReturnsWithItsLocks(t *testing.T) {
 	})
 	s.job("finishes", "finishes", []string{"-for=15s"})
 	for _, name := range []string{"stays", "evicted", "finishes"} {
-		s.until(1, guard.Started, name)
+		s.awaitEntry(1, guard.Started, name)
 		s.job("next-"+name, name, nil, onHealthyNode)
 	}
 	evicted := s.podOf("evicted")
@@ -64,8 +64,8 @@ func TestLostNode_ReturnsWithItsLocks(t *testing.T) {
 	s.lose()
 	s.untilReady(corev1.ConditionUnknown)
 	t.Logf("the node was called lost after %s", formatDuration(s.logTime()-lost))
-	untilObject(s, evicted, &corev1.PodList{}, "terminating", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
-	s.until(1, guard.Ended, "finishes")
+	fixture.Await(s, c, evicted, "terminating", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	s.awaitEntry(1, guard.Ended, "finishes")
 	t.Log("what an operator sees:\n" + s.describeCluster())
 	for _, name := range []string{"stays", "evicted", "finishes"} {
 		if holder := s.holderOf(name); holder != name {
@@ -75,7 +75,7 @@ func TestLostNode_ReturnsWithItsLocks(t *testing.T) {
 
 	fixture.Must(s, s.defaultNode.Reconnect(t.Context()))
 	returned := s.logTime()
-	second, next, finished := s.until(2, guard.Started, "evicted"), s.until(1, guard.Started, "next-evicted"), s.until(1, guard.Started, "next-finishes")
+	second, next, finished := s.awaitEntry(2, guard.Started, "evicted"), s.awaitEntry(1, guard.Started, "next-evicted"), s.awaitEntry(1, guard.Started, "next-finishes")
 	s.expectNoOverlap()
 	t.Logf("after its return: the evicted Job began again after %s, the one behind it after %s; the one behind the finished Job after %s",
 		formatDuration(second.At-returned), formatDuration(next.At-returned), formatDuration(finished.At-returned))
@@ -92,7 +92,7 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 	s.lock("replaced")
 	s.job("revoked", "revoked", []string{"-for=10m"})
 	s.job("replaced", "replaced", []string{"-for=10m"}, onEitherNode(s.defaultNode))
-	first, kept := s.until(1, guard.Started, "revoked"), s.until(1, guard.Started, "replaced")
+	first, kept := s.awaitEntry(1, guard.Started, "revoked"), s.awaitEntry(1, guard.Started, "replaced")
 	s.job("next", "revoked", []string{"-for=10m"}, onHealthyNode)
 	s.untilWaiting("revoked", 1)
 
@@ -102,7 +102,7 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 		t.Errorf("the pods on the lost node: %s", out)
 	}
 	s.revoke("revoked")
-	untilObject(s, s.podOf("revoked"), &corev1.PodList{}, "terminating", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	fixture.Await(s, c, s.podOf("revoked"), "terminating", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	if holder := s.holderOf("revoked"); holder != "revoked" {
 		t.Errorf("the lock went to %s while the pod was terminating", holder)
 	}
@@ -110,7 +110,7 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 	for _, job := range []string{"revoked", "replaced"} {
 		fixture.Must(s, c.Delete(t.Context(), s.podOf(job), client.GracePeriodSeconds(0)))
 	}
-	next := s.until(1, guard.Overlap, "next")
+	next := s.awaitEntry(1, guard.Overlap, "next")
 	t.Logf("pods deleted by force: the next Job began after %s, with token %d after %d", formatDuration(next.At-forced), next.Token, first.Token)
 	if next.Token <= first.Token {
 		t.Errorf("token %d after %d", next.Token, first.Token)
@@ -122,7 +122,7 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 
 	removed := s.logTime()
 	fixture.Must(s, c.Delete(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.defaultNode.Name()}}))
-	replacement := s.until(1, guard.Overlap, "replaced")
+	replacement := s.awaitEntry(1, guard.Overlap, "replaced")
 	t.Logf("the node was removed: the replacement in the other Job began after %s, with token %d after %d", formatDuration(replacement.At-removed), replacement.Token, kept.Token)
 	if replacement.Token != kept.Token {
 		t.Errorf("token %d after %d", replacement.Token, kept.Token)
@@ -130,7 +130,7 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 
 	returned := s.logTime()
 	fixture.Must(s, s.defaultNode.Reconnect(t.Context()))
-	if !s.eventually(func() bool { return len(s.processes(first.Pod))+len(s.processes(kept.Pod)) == 0 }) {
+	if !fixture.Eventually(s, func() bool { return len(s.processes(first.Pod))+len(s.processes(kept.Pod)) == 0 }) {
 		t.Error("the node has returned, and its processes are still running")
 	}
 	t.Logf("the node has returned, and its orphaned processes ended after %s", formatDuration(s.logTime()-returned))
@@ -163,7 +163,7 @@ func onEitherNode(first node) func(*batchv1.JobSpec) {
 
 func (s *nodeFixture) untilReady(ready corev1.ConditionStatus) {
 	s.Helper()
-	untilObject(s, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.defaultNode.Name()}}, &corev1.NodeList{}, "Ready="+string(ready), func(n *corev1.Node) bool {
+	fixture.Await(s, c, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.defaultNode.Name()}}, "Ready="+string(ready), func(n *corev1.Node) bool {
 		for _, condition := range n.Status.Conditions {
 			if condition.Type == corev1.NodeReady {
 				return condition.Status == ready

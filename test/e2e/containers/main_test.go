@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 	realnode "github.com/distlock-dev/distlock/test/framework/node"
 )
@@ -28,6 +29,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	fixture.Timeout = waitTimeout
 	code, err := run(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "e2e:", err)

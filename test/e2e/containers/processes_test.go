@@ -2,13 +2,10 @@ package containers
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
@@ -34,11 +31,11 @@ func matchEntry(what, who string) func(guard.Entry) bool {
 	return func(e guard.Entry) bool { return e.Event == what && strings.HasPrefix(e.Pod, who) }
 }
 
-// until waits for the nth matching log entry, and returns it.
-func (s *nodeFixture) until(n int, what, who string) guard.Entry {
+// awaitEntry waits for the nth matching log entry, and returns it.
+func (s *nodeFixture) awaitEntry(n int, what, who string) guard.Entry {
 	s.Helper()
 	var log, found []guard.Entry
-	if !s.eventually(func() bool {
+	if !fixture.Eventually(s, func() bool {
 		log, found = s.log(), nil
 		for _, e := range log {
 			if matchEntry(what, who)(e) {
@@ -50,14 +47,6 @@ func (s *nodeFixture) until(n int, what, who string) guard.Entry {
 		s.Fatalf("never written down %d times that %s %s; but %s", n, who, what, text(log))
 	}
 	return found[n-1]
-}
-
-// eventually polls a condition that no watch reports.
-func (s *nodeFixture) eventually(isSo func() bool) bool {
-	s.Helper()
-	return wait.PollUntilContextTimeout(s.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
-		return isSo(), nil
-	}) == nil
 }
 
 // expectNoOverlap checks that no two processes worked under the same lock concurrently, and that tokens never

@@ -30,8 +30,8 @@ func TestRun_MutualExclusion(t *testing.T) {
 	work.ServiceAccountName = "holder"
 	j.Namespace, j.Spec.Template.Spec = s.ns, work
 	fixture.Must(s, c.Create(t.Context(), j))
-	untilObject(s, j, &batchv1.JobList{}, "complete", func(j *batchv1.Job) bool { return j.Status.Succeeded == 3 })
-	s.until(3, guard.Ended, "")
+	fixture.Await(s, c, j, "complete", func(j *batchv1.Job) bool { return j.Status.Succeeded == 3 })
+	s.awaitEntry(3, guard.Ended, "")
 	s.expectNoOverlap()
 }
 
@@ -42,7 +42,7 @@ func TestRun_ExitCode(t *testing.T) {
 	s.lock("ledger")
 	s.wantExitCode(s.underPlugin("seven", nil, "-exit=7"), 7)
 	killed := s.underPlugin("killed", nil, "-for=10m")
-	s.until(1, guard.Started, killed.Name)
+	s.awaitEntry(1, guard.Started, killed.Name)
 	command := processes(t, s.defaultNode, "STAGE="+s.ns, "HOSTNAME=killed", "DISTLOCK_NAME=ledger") // the command itself, and not kubectl distlock run
 	_, err := s.defaultNode.Shell(t.Context(), "kill -9 "+strings.Join(command, " "))
 	fixture.Must(s, err)
@@ -55,13 +55,13 @@ func TestRun_ForwardsSIGTERM(t *testing.T) {
 	s.account()
 	s.lock("ledger")
 	evicted := s.underPlugin("evicted", []string{"--lease=5m"}, "-for=10m", "-linger=5s")
-	s.until(1, guard.Started, "evicted")
+	s.awaitEntry(1, guard.Started, "evicted")
 	s.underPlugin("next", nil)
 	s.untilWaiting("ledger", 1)
 	fixture.Must(s, c.Delete(t.Context(), evicted))
-	ended, next := s.until(1, guard.Ended, "evicted"), s.until(1, guard.Started, "next")
+	ended, next := s.awaitEntry(1, guard.Ended, "evicted"), s.awaitEntry(1, guard.Started, "next")
 	s.expectNoOverlap()
-	t.Logf("the command ended %s after SIGTERM, and the next one began %s later", formatDuration(ended.At-s.until(1, guard.Signaled, "evicted").At), formatDuration(next.At-ended.At))
+	t.Logf("the command ended %s after SIGTERM, and the next one began %s later", formatDuration(ended.At-s.awaitEntry(1, guard.Signaled, "evicted").At), formatDuration(next.At-ended.At))
 	if took := next.At - ended.At; took > 10*time.Second {
 		t.Errorf("the next one began after %s", took)
 	}
@@ -73,12 +73,12 @@ func TestRun_Revoked(t *testing.T) {
 	s.account()
 	s.lock("ledger")
 	revoked := s.underPlugin("revoked", []string{"--lease=5m"}, "-for=10m", "-linger=2s")
-	s.until(1, guard.Started, "revoked")
+	s.awaitEntry(1, guard.Started, "revoked")
 	s.underPlugin("next", nil)
 	s.untilWaiting("ledger", 1)
 	now := s.logTime()
 	s.revoke("ledger")
-	signaled, next := s.until(1, guard.Signaled, "revoked"), s.until(1, guard.Started, "next")
+	signaled, next := s.awaitEntry(1, guard.Signaled, "revoked"), s.awaitEntry(1, guard.Started, "next")
 	t.Logf("the command got SIGTERM %s after the revocation, and the next one began %s later", formatDuration(signaled.At-now), formatDuration(next.At-signaled.At))
 	s.wantExitCode(revoked, 79)
 	s.expectNoOverlap()
@@ -90,14 +90,14 @@ func TestRun_PodPartitioned(t *testing.T) {
 	s.account()
 	s.lock("ledger")
 	cut := s.underPlugin("cut", nil, "-for=10m", "-deaf")
-	s.until(1, guard.Started, "cut")
+	s.awaitEntry(1, guard.Started, "cut")
 	s.underPlugin("next", nil)
 	s.untilWaiting("ledger", 1)
 	now := s.logTime()
 	_, err := s.defaultNode.Shell(t.Context(), "nsenter --net=/proc/"+s.processes("cut")[0]+"/ns/net ip link set eth0 down")
 	fixture.Must(s, err)
 	s.wantExitCode(cut, 79)
-	next := s.until(1, guard.Started, "next")
+	next := s.awaitEntry(1, guard.Started, "next")
 	s.expectNoOverlap()
 	t.Logf("with a lease of %s, the next holder started %s after the partition", lease, formatDuration(next.At-now))
 	if took := next.At - now; took > 3*lease {
@@ -121,7 +121,7 @@ func (s *nodeFixture) underPlugin(name string, flags []string, work ...string) *
 
 func (s *nodeFixture) wantExitCode(p *corev1.Pod, want int32) {
 	s.Helper()
-	p = untilObject(s, p, &corev1.PodList{}, "ended", func(p *corev1.Pod) bool {
+	p = fixture.Await(s, c, p, "ended", func(p *corev1.Pod) bool {
 		return p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
 	})
 	if got := p.Status.ContainerStatuses[0].State.Terminated; got.ExitCode != want {

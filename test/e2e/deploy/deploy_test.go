@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -18,8 +17,7 @@ import (
 const confirmed = ` CONFIRM="$(kubectl config current-context)"`
 
 var (
-	testEnv    *env.Env
-	eventually = fixture.Poller{Interval: 200 * time.Millisecond, Timeout: 2 * time.Minute}.Until
+	testEnv *env.Env
 )
 
 // The tests run in order, because the later ones uninstall DistLock.
@@ -106,7 +104,7 @@ func TestUndeploy_WaitingJobs_Slow(t *testing.T) {
 	if got := suspended(); got != "paused" {
 		t.Errorf("with RESUME, the suspended Jobs are %q", got)
 	}
-	eventually(t, "the waiter has a pod", func() bool { return shell(t, ns, "kubectl get pods -l job-name=waiter -o name") != "" })
+	fixture.Until(t, "the waiter has a pod", func() bool { return shell(t, ns, "kubectl get pods -l job-name=waiter -o name") != "" })
 	left := shell(t, ns, `kubectl get cronjob nightly -o jsonpath='{.spec}'
 		kubectl get jobs -o jsonpath='{.items[*].metadata.labels}{.items[*].metadata.annotations.distlock\.dev/lock}'
 		kubectl get namespaces,crds,clusterroles,clusterrolebindings,validatingadmissionpolicies,mutatingwebhookconfigurations -o name`)

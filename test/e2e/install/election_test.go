@@ -4,11 +4,9 @@ import (
 	"context"
 	"net/http"
 	"testing"
-	"time"
 
 	flowcontrolv1 "k8s.io/api/flowcontrol/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -35,7 +33,7 @@ func TestElection_NotDelayedByOtherRequests(t *testing.T) {
 	})
 	c, err := kubernetes.NewForConfig(rest.CopyConfig(config))
 	fixture.Must(t, err)
-	err = wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	err = fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		_, _ = c.CoordinationV1().Leases(v1alpha1.ControllerNamespace).Get(ctx, "distlock-controller-manager.distlock.dev", metav1.GetOptions{})
 		return line == string(schema.UID), nil
 	})

@@ -4,10 +4,8 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
@@ -20,19 +18,19 @@ func TestHistory_CRDMissing(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	testEnv.Shell(t, env.Root(t), ns, "kubectl delete crd lockhistories.distlock.dev")
 	t.Cleanup(func() { fixture.Must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests
-	controller, log := startController(t, v1alpha1.ControllerNamespace)
+	controller := startController(t, v1alpha1.ControllerNamespace)
 	for _, lock := range []string{"ledger", "backup"} {
 		create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: lock}})
-		create(t, job(ns, lock, lock))
-		get(t, ns, lock, running)
+		create(t, fixture.Job(ns, lock, lock))
+		get(t, ns, lock, fixture.Running)
 	}
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
-		return strings.Contains(log(), said), nil
+	err := fixture.Poll(t.Context(), func(context.Context) (bool, error) {
+		return strings.Contains(controller.Log(), said), nil
 	})
-	create(t, job(ns, "later", "third"))
+	create(t, fixture.Job(ns, "later", "third"))
 	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "third"}})
-	get(t, ns, "later", running)
-	if n := strings.Count(log(), said); err != nil || n != 1 || controller.Exited() {
-		t.Errorf("logged %d times:\n%s", n, log())
+	get(t, ns, "later", fixture.Running)
+	if n := strings.Count(controller.Log(), said); err != nil || n != 1 || controller.Process().Exited() {
+		t.Errorf("logged %d times:\n%s", n, controller.Log())
 	}
 }

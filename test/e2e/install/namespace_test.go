@@ -7,17 +7,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
 // DistLock runs in another namespace, and in only one at a time.
@@ -32,24 +30,22 @@ func TestInstall_OtherNamespace(t *testing.T) {
 	t.Cleanup(func() { fixture.Must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests
 
 	awaitPermissions(t, v1alpha1.ControllerNamespace, false)
-	if _, log := startController(t, v1alpha1.ControllerNamespace); !strings.Contains(log(), "installed in another namespace") {
-		t.Errorf("the controller of the old namespace does not explain its missing permissions:\n%s", log())
+	if log := startController(t, v1alpha1.ControllerNamespace).Log(); !strings.Contains(log, "installed in another namespace") {
+		t.Errorf("the controller of the old namespace does not explain its missing permissions:\n%s", log)
 	}
 	testEnv.Shell(t, tree, elsewhere, "kubectl create clusterrolebinding second --clusterrole=distlock-manager-role --serviceaccount=distlock-system:distlock-controller-manager")
 	awaitPermissions(t, v1alpha1.ControllerNamespace, true)
-	if _, log := startController(t, v1alpha1.ControllerNamespace); !strings.Contains(log(), "system:serviceaccount:locks:distlock-controller-manager") {
-		t.Errorf("the controller of a second installation does not name the account that may start Jobs:\n%s", log())
+	if log := startController(t, v1alpha1.ControllerNamespace).Log(); !strings.Contains(log, "system:serviceaccount:locks:distlock-controller-manager") {
+		t.Errorf("the controller of a second installation does not name the account that may start Jobs:\n%s", log)
 	}
 	ns := testEnv.Namespace(t)
 	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}})
-	create(t, job(ns, "turn", "ledger"))
-	controller, log := startController(t, elsewhere)
-	get(t, ns, "turn", running)
-	if controller.Exited() {
-		t.Errorf("it has ended:\n%s", log())
+	create(t, fixture.Job(ns, "turn", "ledger"))
+	controller := startController(t, elsewhere)
+	get(t, ns, "turn", fixture.Running)
+	if controller.Process().Exited() {
+		t.Errorf("it has ended:\n%s", controller.Log())
 	}
-	controller.Stop(10 * time.Second)
-
 }
 
 // awaitPermissions waits until the controller's permissions in a namespace are granted or withdrawn.
@@ -59,23 +55,23 @@ func awaitPermissions(t *testing.T, namespace string, want bool) {
 	fixture.Must(t, err)
 	account, err := client.New(config, client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		err := account.List(ctx, &v1alpha1.DistLockList{})
 		return (err == nil) == want, nil
 	}))
 }
 
-// startController starts the controller with the service account of a namespace. It returns
-// when the controller has begun to work, or has ended.
-func startController(t *testing.T, namespace string) (controller *process.Process, log func() string) {
+// startController starts the controller with the service account of a namespace. It returns when the controller has
+// begun to work, or has ended.
+func startController(t *testing.T, namespace string) *faults.Replica {
 	t.Helper()
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), namespace, v1alpha1.ControllerServiceAccount)
 	fixture.Must(t, err)
-	controller, log = fixture.StartController(t, env.BuildController(t), kubeconfig)
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
-		return controller.Exited() || strings.Contains(log(), "uccessfully acquired lease"), nil
-	}))
-	return controller, log
+	r := faults.StartReplica(t, testEnv.Cluster, faults.ReplicaOptions{Kubeconfig: kubeconfig, Once: true})
+	fixture.Until(t, "the controller leads or has ended", func() bool {
+		return r.Process().Exited() || strings.Contains(r.Log(), "uccessfully acquired lease")
+	})
+	return r
 }
 
 // If the kubeconfig is missing, the controller's error includes its path.

@@ -9,10 +9,7 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -35,13 +32,13 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 	testEnv.RunController(t)
 	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}})
 	for name, lock := range map[string]string{"ordinary": "", "paused": "", "holder": "ledger"} {
-		create(t, job(ns, name, lock))
+		create(t, fixture.Job(ns, name, lock))
 	}
 	paused := get(t, ns, "paused", func(*batchv1.Job) bool { return true })
 	fixture.Must(t, testEnv.Client().Patch(t.Context(), paused, client.RawPatch("application/merge-patch+json", []byte(`{"spec":{"suspend":true}}`))))
-	ordinary := get(t, ns, "ordinary", running)
-	holder := get(t, ns, "holder", running)
-	create(t, job(ns, "waiter", "ledger"))
+	ordinary := get(t, ns, "ordinary", fixture.Running)
+	holder := get(t, ns, "holder", fixture.Running)
+	create(t, fixture.Job(ns, "waiter", "ledger"))
 	waiter := get(t, ns, "waiter", func(j *batchv1.Job) bool { return len(j.Status.Conditions) > 0 })
 
 	cron, run := lockedCronJob(t, ns)
@@ -51,8 +48,8 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 
 	for _, was := range []*batchv1.Job{ordinary, holder, waiter} {
 		now := get(t, ns, was.Name, func(*batchv1.Job) bool { return true })
-		if now.Generation != was.Generation || suspended(now) != suspended(was) || now.UID != was.UID {
-			t.Errorf("%s: generation %d, suspended %t; before %d and %t", was.Name, now.Generation, suspended(now), was.Generation, suspended(was))
+		if now.Generation != was.Generation || fixture.Suspended(now) != fixture.Suspended(was) || now.UID != was.UID {
+			t.Errorf("%s: generation %d, suspended %t; before %d and %t", was.Name, now.Generation, fixture.Suspended(now), was.Generation, fixture.Suspended(was))
 		}
 	}
 	noFinalizers(t, ns)
@@ -62,12 +59,12 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 		t.Errorf("listed as waiting: %q, want only the waiter", out)
 	}
 	testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/install.md", "resume"))
-	get(t, ns, "waiter", running)
-	if !suspended(get(t, ns, "paused", func(*batchv1.Job) bool { return true })) {
+	get(t, ns, "waiter", fixture.Running)
+	if !fixture.Suspended(get(t, ns, "paused", func(*batchv1.Job) bool { return true })) {
 		t.Error("a Job that was never behind a lock was started")
 	}
-	create(t, job(ns, "later", "ledger"))
-	get(t, ns, "later", running) // the annotation has no meaning now
+	create(t, fixture.Job(ns, "later", "ledger"))
+	get(t, ns, "later", fixture.Running) // the annotation has no meaning now
 
 	testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/install.md", "cleanup"))
 	fixture.Must(t, testEnv.Client().Get(t.Context(), client.ObjectKeyFromObject(cron), cron))
@@ -83,27 +80,13 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 // lockedCronJob creates a CronJob whose request overrides its jobTemplate's, and a run that holds its lock.
 func lockedCronJob(t *testing.T, ns string) (*batchv1.CronJob, *batchv1.Job) {
 	t.Helper()
-	cron := &batchv1.CronJob{ObjectMeta: job(ns, "nightly", "reports").ObjectMeta, Spec: batchv1.CronJobSpec{Schedule: "0 0 1 1 *"}}
+	cron := &batchv1.CronJob{ObjectMeta: fixture.Job(ns, "nightly", "reports").ObjectMeta, Spec: batchv1.CronJobSpec{Schedule: "0 0 1 1 *"}}
 	cron.Annotations[v1alpha1.ModeAnnotation] = "Shared"
-	cron.Spec.JobTemplate.Annotations, cron.Spec.JobTemplate.Spec = map[string]string{v1alpha1.ModeAnnotation: "Exclusive"}, job(ns, "", "").Spec
+	cron.Spec.JobTemplate.Annotations, cron.Spec.JobTemplate.Spec = map[string]string{v1alpha1.ModeAnnotation: "Exclusive"}, fixture.Job(ns, "", "").Spec
 	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "reports"}})
 	create(t, cron)
 	testEnv.Shell(t, t.TempDir(), ns, "kubectl create job run --from=cronjob/nightly")
-	return cron, get(t, ns, "run", running)
-}
-
-func job(ns, name, lock string) *batchv1.Job {
-	j := &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever,
-			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work"}},
-		}}},
-	}
-	if lock != "" {
-		j.Annotations = map[string]string{v1alpha1.LockAnnotation: lock}
-	}
-	return j
+	return cron, get(t, ns, "run", fixture.Running)
 }
 
 func create(t *testing.T, o client.Object) {
@@ -114,20 +97,8 @@ func create(t *testing.T, o client.Object) {
 // get waits until a Job satisfies a condition.
 func get(t *testing.T, ns, name string, wanted func(*batchv1.Job) bool) *batchv1.Job {
 	t.Helper()
-	j := &batchv1.Job{}
-	err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
-		err := testEnv.Client().Get(ctx, client.ObjectKey{Namespace: ns, Name: name}, j)
-		return err == nil && wanted(j), err
-	})
-	if err != nil {
-		t.Fatalf("Job %s: %v; last seen %+v", name, err, j.Status)
-	}
-	return j
+	return fixture.In(t, testEnv.Client(), ns).AwaitJob(name, "as expected", wanted)
 }
-
-func suspended(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) }
-
-func running(j *batchv1.Job) bool { return !suspended(j) && ptr.Deref(j.Status.Ready, 0) > 0 }
 
 // noFinalizers checks that no object has a finalizer of DistLock.
 func noFinalizers(t *testing.T, ns string) {

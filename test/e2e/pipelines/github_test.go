@@ -57,7 +57,7 @@ func (r *runner) actionStep(t *testing.T, step string, inputs map[string]string)
 func (r *runner) expectStep(t *testing.T, step string, code int) {
 	t.Helper()
 	var result []byte
-	fixture.Poller{Interval: 100 * time.Millisecond, Timeout: waitTimeout}.Until(t, step+" has ended", func() bool {
+	fixture.Until(t, step+" has ended", func() bool {
 		result, _ = os.ReadFile(filepath.Join(r.dir, step+".result"))
 		return len(result) > 0
 	})

@@ -44,7 +44,7 @@ func newRunner(t *testing.T) *runner {
 	t.Helper()
 	testEnv.RunController(t)
 	r := &runner{namespace: testEnv.Namespace(t), dir: t.TempDir()}
-	r.Workspace = fixture.In(t, testEnv.Client(), r.namespace, waitTimeout)
+	r.Workspace = fixture.In(t, testEnv.Client(), r.namespace)
 	r.admin(t, env.Commands(t, "docs/tasks/environments.md", "setup")+env.Commands(t, "docs/tasks/pipelines.md", "role"))
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), r.namespace, "pipeline")
 	fixture.Must(t, err)
@@ -62,7 +62,7 @@ func (r *runner) admin(t *testing.T, script string) string {
 func (r *runner) adminUntil(t *testing.T, script, want string) {
 	t.Helper()
 	var out string
-	if !(fixture.Poller{Interval: 500 * time.Millisecond, Timeout: waitTimeout}).Eventually(t, func() bool {
+	if !fixture.Eventually(t, func() bool {
 		out = r.admin(t, script+" || true")
 		return strings.Contains(out, want)
 	}) {

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -20,12 +19,12 @@ import (
 	"time"
 
 	rbacv1 "k8s.io/api/rbac/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -58,7 +57,7 @@ func TestControllerRole_LeastPrivilege(t *testing.T) {
 	fixture.Must(t, e.AwaitPolicies(t.Context()))
 	run(apply(lock, cronJob, job("early", "ledger", "sleep 1000")))
 	metrics := startController(t, e)
-	until(t, log, func(used map[string]bool) bool { return used["distlock-manager-role: create events.k8s.io/events"] }) // it has created an event
+	awaitUsed(t, log, func(used map[string]bool) bool { return used["distlock-manager-role: create events.k8s.io/events"] }) // it has created an event
 	run(`kubectl apply --server-side -k config/policy
 		kubectl wait --for=jsonpath='{.spec.jobTemplate.spec.template.metadata.annotations}' cronjob/cron --timeout=1m
 		kubectl wait --for=jsonpath='{.metadata.labels.distlock\.dev/gated}'=true job/early --timeout=1m`)
@@ -78,7 +77,7 @@ END
 		kubectl wait --for=delete job/skipped --timeout=1m
 		kubectl patch distlock ledger --subresource=status --type=json \
 			-p '[{"op": "add", "path": "/status/holders/0/revokeTime", "value": "2026-01-01T00:00:00.000000Z"}]'`)
-	until(t, log, func(used map[string]bool) bool { return used["distlock-manager-role: patch batch/jobs/status"] }) // it runs again
+	awaitUsed(t, log, func(used map[string]bool) bool { return used["distlock-manager-role: patch batch/jobs/status"] }) // it runs again
 	run("kubectl delete job deleted")
 
 	t.Log("claims are granted, deleted, and expire")
@@ -105,7 +104,7 @@ END
 	scrape(t, e, ns, metrics)
 
 	granted := permissions(t, e)
-	used := until(t, log, func(used map[string]bool) bool {
+	used := awaitUsed(t, log, func(used map[string]bool) bool {
 		return !slices.ContainsFunc(granted, func(r string) bool { return !wasUsed(used, r) })
 	})
 	for _, r := range granted {
@@ -116,10 +115,10 @@ END
 	t.Logf("used:\n%s", strings.Join(slices.Sorted(maps.Keys(used)), "\n"))
 }
 
-// until polls the audit log until the used permissions satisfy a condition, or it times out.
-func until(t *testing.T, log string, wanted func(used map[string]bool) bool) (used map[string]bool) {
+// awaitUsed polls the audit log until the used permissions satisfy a condition, or it times out.
+func awaitUsed(t *testing.T, log string, wanted func(used map[string]bool) bool) (used map[string]bool) {
 	t.Helper()
-	_ = wait.PollUntilContextTimeout(t.Context(), 200*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+	_ = fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		used = usedPermissions(t, log)
 		return wanted(used), nil
 	})
@@ -150,14 +149,7 @@ func apply(objects ...string) string {
 // address of its metrics.
 func startController(t *testing.T, e *env.Env) string {
 	t.Helper()
-	kubeconfig, err := e.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	fixture.Must(t, err)
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	fixture.Must(t, err)
-	fixture.Must(t, listener.Close())
-	address := listener.Addr().String()
-	fixture.StartController(t, env.BuildController(t), kubeconfig, "--metrics-bind-address="+address)
-	return address
+	return faults.StartReplica(t, e.Cluster, faults.ReplicaOptions{Once: true, Flags: []string{"--metrics-secure"}}).Metrics
 }
 
 // scrape requests the metrics as an unauthorized user, which makes the controller review the token and its access.

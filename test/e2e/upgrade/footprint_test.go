@@ -1,22 +1,18 @@
 package upgrade
 
 import (
-	"context"
 	"maps"
 	"strings"
 	"testing"
-	"time"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
-	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -75,7 +71,7 @@ func TestCronJobs_UpgradeAndRollback(t *testing.T) {
 
 	stop := s.startController(t, "new", env.BuildController(t))
 	for name, l := range layouts {
-		s.until(t, crons[name], func() bool { return maps.Equal(crons[name].Spec.JobTemplate.Annotations, l.jobs) })
+		s.refreshUntil(t, crons[name], func() bool { return maps.Equal(crons[name].Spec.JobTemplate.Annotations, l.jobs) })
 	}
 	checkRuns("after the conversion")
 	stop()
@@ -84,7 +80,7 @@ func TestCronJobs_UpgradeAndRollback(t *testing.T) {
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	checkRuns("before the old controller")
 	defer s.startController(t, "old", s.manager)()
-	s.until(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
+	s.refreshUntil(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
 	checkRuns("after the rollback")
 }
 
@@ -110,7 +106,7 @@ func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
 	skewed := s.tokenCheckingJob(t, "skewed")
 	stop := s.startController(t, "old", s.manager)
 	for _, job := range []*batchv1.Job{stored, skewed} {
-		s.until(t, job, func() bool { return faults.JobFinished(job) })
+		s.refreshUntil(t, job, func() bool { return fixture.Finished(job) })
 		if job.Status.Succeeded != 1 {
 			t.Errorf("%s had no token: %+v", job.Name, job.Status)
 		}
@@ -123,11 +119,7 @@ func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
 	fixture.Must(t, s.admin.Delete(t.Context(), pruned)) // as helm rollback does
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	defer s.startController(t, "rolled-back", s.manager)()
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
-		var events corev1.EventList
-		err := s.admin.List(ctx, &events, client.InNamespace(s.namespace), client.MatchingFields{"reason": "FailedCreate", "involvedObject.name": "rolled-back"})
-		return len(events.Items) > 0 && strings.Contains(events.Items[0].Message, "After a rollback of DistLock, recreate the Job"), err
-	}))
+	fixture.AwaitEvent(t, s.admin, s.namespace, "FailedCreate", "After a rollback of DistLock, recreate the Job", client.MatchingFields{"regarding.name": "rolled-back"})
 	fresh := s.tokenCheckingJob(t, "fresh")
-	s.until(t, fresh, func() bool { return fresh.Status.Succeeded == 1 })
+	s.refreshUntil(t, fresh, func() bool { return fresh.Status.Succeeded == 1 })
 }

@@ -1,29 +1,24 @@
 package upgrade
 
 import (
-	"context"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/go-logr/logr"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
-	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -83,7 +78,7 @@ func upgradeEveryLockType(t *testing.T, s, hub *releasedCluster) {
 		t.Fatal("the run-once work did not run")
 	}
 	history := &v1alpha1.LockHistory{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "once"}}
-	s.until(t, history, func() bool { return len(history.Turns) > 0 && history.Turns[len(history.Turns)-1].FencingToken > 0 })
+	s.refreshUntil(t, history, func() bool { return len(history.Turns) > 0 && history.Turns[len(history.Turns)-1].FencingToken > 0 })
 	recorded := history.Turns[len(history.Turns)-1]
 	old := s.createJobs(t, "old")
 	s.awaitStart(t, old, nil)
@@ -114,7 +109,7 @@ func upgradeEveryLockType(t *testing.T, s, hub *releasedCluster) {
 	if slot := last["slots"].Spec.Template.Annotations[v1alpha1.SlotAnnotation]; slot != "pixel" {
 		t.Errorf("got slot %q, want pixel", slot)
 	}
-	s.until(t, history, func() bool { return history.FencingToken > recorded.FencingToken })
+	s.refreshUntil(t, history, func() bool { return history.FencingToken > recorded.FencingToken })
 	if !slices.ContainsFunc(history.Turns, func(turn v1alpha1.PastTurn) bool { return turn.FencingToken == recorded.FencingToken }) {
 		t.Errorf("the history has lost %+v: %+v", recorded, history.Turns)
 	}
@@ -136,11 +131,7 @@ func (s *releasedCluster) join(t *testing.T, member string) string {
 func (s *releasedCluster) awaitLeader(t *testing.T) {
 	t.Helper()
 	s.jobOn(t, "without-a-lock")
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
-		var events corev1.EventList
-		err := s.admin.List(ctx, &events, client.InNamespace(s.namespace), client.MatchingFields{"reason": "LockNotFound"})
-		return len(events.Items) > 0, err
-	}))
+	fixture.AwaitEvent(t, s.admin, s.namespace, "LockNotFound", "")
 }
 
 // createJobs creates a Job for each lock type. The Jobs run until finish(phase), and fail if
@@ -171,16 +162,16 @@ func (s *releasedCluster) handOver(t *testing.T, phase string, holders, waiters 
 	t.Helper()
 	for _, j := range waiters {
 		fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(j), j))
-		if tokenOf(j) != 0 {
+		if fixture.Token(j) != 0 {
 			t.Errorf("%s started while its lock was held", j.Name)
 		}
 	}
 	s.finish(t, phase)
 	for _, j := range holders {
-		token := tokenOf(j)
-		s.until(t, j, func() bool { return faults.JobFinished(j) })
-		if j.Status.Succeeded != 1 || tokenOf(j) != token {
-			t.Errorf("%s started with token %d, and ended with %d and %+v", j.Name, token, tokenOf(j), j.Status)
+		token := fixture.Token(j)
+		s.refreshUntil(t, j, func() bool { return fixture.Finished(j) })
+		if j.Status.Succeeded != 1 || fixture.Token(j) != token {
+			t.Errorf("%s started with token %d, and ended with %d and %+v", j.Name, token, fixture.Token(j), j.Status)
 		}
 	}
 	s.awaitStart(t, waiters, holders)
@@ -190,9 +181,9 @@ func (s *releasedCluster) handOver(t *testing.T, phase string, holders, waiters 
 func (s *releasedCluster) awaitStart(t *testing.T, jobs, predecessors map[string]*batchv1.Job) {
 	t.Helper()
 	for name, j := range jobs {
-		s.until(t, j, func() bool { return j.Status.Active == 1 })
-		if before := predecessors[name]; before != nil && tokenOf(j) <= tokenOf(before) {
-			t.Errorf("%s got token %d after %d", j.Name, tokenOf(j), tokenOf(before))
+		s.refreshUntil(t, j, func() bool { return j.Status.Active == 1 })
+		if before := predecessors[name]; before != nil && fixture.Token(j) <= fixture.Token(before) {
+			t.Errorf("%s got token %d after %d", j.Name, fixture.Token(j), fixture.Token(before))
 		}
 	}
 }
@@ -220,14 +211,10 @@ func (s *releasedCluster) stored(t *testing.T) map[string][]any {
 	return stored
 }
 
-// until reads an object until a condition on it holds.
-func (s *releasedCluster) until(t *testing.T, o client.Object, condition func() bool) {
+// refreshUntil reads an object into o until a condition on it holds.
+func (s *releasedCluster) refreshUntil(t *testing.T, o client.Object, condition func() bool) {
 	t.Helper()
-	fixture.Await(t, s.admin, waitTimeout, o, "as expected", func(client.Object) bool { return condition() })
-}
-
-// tokenOf returns a Job's fencing token, or 0 before its first grant.
-func tokenOf(j *batchv1.Job) int64 {
-	token, _ := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
-	return token
+	fixture.Until(t, o.GetName()+" is as expected", func() bool {
+		return s.admin.Get(t.Context(), client.ObjectKeyFromObject(o), o) == nil && condition()
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/build"
 )
 
 // The versions of package compat that individual tests depend on.
@@ -42,8 +43,8 @@ func checkOut(ctx context.Context, commit, dir string) (*release, error) {
 	return r, errors.Join(
 		run(ctx, root, "git", "archive", "--prefix=tree/", "--output="+archive, commit),
 		run(ctx, dir, "tar", "-xf", archive),
-		run(ctx, r.tree, "go", "build", "-ldflags=-s -w", "-o", r.manager, "."),
-		run(ctx, r.tree, "go", "build", "-ldflags=-s -w", "-o", r.plugin, "./cmd/kubectl-distlock"),
+		build.Program(ctx, r.tree, r.manager, build.Options{}),
+		build.Program(ctx, filepath.Join(r.tree, "cmd", "kubectl-distlock"), r.plugin, build.Options{}),
 	)
 }
 

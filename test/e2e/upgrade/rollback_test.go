@@ -1,10 +1,10 @@
 package upgrade
 
 import (
-	"errors"
 	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -16,7 +16,6 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/env"
-	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -50,7 +49,7 @@ func TestRollback_EveryFeature(t *testing.T) {
 		t.Fatalf("the check reports %v:\n%s", err, out)
 	}
 	s.finish(t, "blocker")
-	s.until(t, blocker, func() bool { return faults.JobFinished(blocker) })
+	s.refreshUntil(t, blocker, func() bool { return fixture.Finished(blocker) })
 	s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 3600 })
 	runScript(t, shell, env.Commands(t, "docs/operations/upgrade.md", "rollback-check"))
 	before := s.stored(t)
@@ -58,7 +57,7 @@ func TestRollback_EveryFeature(t *testing.T) {
 	stop()
 	fixture.Must(t, s.Install(t.Context(), s.tree))
 	defer s.startController(t, "old", s.manager, hubs)()
-	s.until(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
+	s.refreshUntil(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
 	runScript(t, shell, env.Commands(t, "docs/operations/upgrade.md", "prune"))
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	if left := s.policies(t); left != shipped {
@@ -106,8 +105,8 @@ func (s *releasedCluster) policies(t *testing.T) string {
 func (s *releasedCluster) documentedShell(t *testing.T) func(script string) (string, error) {
 	t.Helper()
 	programs, err := assets.Find(t.Context())
-	plugins := t.TempDir()
-	fixture.Must(t, errors.Join(err, run(t.Context(), env.Root(t), "go", "build", "-ldflags=-s -w", "-o", plugins, "./cmd/kubectl-distlock")))
+	fixture.Must(t, err)
+	plugins := filepath.Dir(env.BuildPlugin(t))
 	return func(script string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), "sh", "-euc", script)
 		cmd.Dir, cmd.Env = s.tree, append(os.Environ(), "KUBECONFIG="+s.Kubeconfig(), "PATH="+programs+":"+plugins+":"+os.Getenv("PATH"))

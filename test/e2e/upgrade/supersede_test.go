@@ -9,7 +9,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
-	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -28,19 +27,19 @@ func TestUpgrade_SupersedeWithOlderReplica(t *testing.T) {
 		return j
 	}
 	holder := create("holder", nil)
-	s.until(t, holder, func() bool { return holder.Status.Active == 1 })
+	s.refreshUntil(t, holder, func() bool { return holder.Status.Active == 1 })
 	backup := create("backup", nil)
 	old := create("old", annotations{v1alpha1.SupersedeAnnotation: "deploy", v1alpha1.AheadAnnotation: "10m"})
 	// A replica that is still starting orders the Jobs of one second by their last update.
-	s.until(t, old, func() bool { return len(old.Status.Conditions) > 0 })
+	s.refreshUntil(t, old, func() bool { return len(old.Status.Conditions) > 0 })
 	newest := create("newest", annotations{v1alpha1.SupersedeAnnotation: "deploy"})
-	s.until(t, old, func() bool { return faults.JobFinished(old) })
+	s.refreshUntil(t, old, func() bool { return fixture.Finished(old) })
 	stopNew()
 	s.handOver(t, "holder", map[string]*batchv1.Job{"site": holder}, map[string]*batchv1.Job{"site": newest})
 	s.handOver(t, "newest", map[string]*batchv1.Job{"site": newest}, map[string]*batchv1.Job{"site": backup})
 	s.finish(t, "backup")
 	fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(old), old))
-	if tokenOf(old) != 0 {
-		t.Errorf("the superseded Job was started with token %d", tokenOf(old))
+	if fixture.Token(old) != 0 {
+		t.Errorf("the superseded Job was started with token %d", fixture.Token(old))
 	}
 }

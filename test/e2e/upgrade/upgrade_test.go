@@ -213,28 +213,15 @@ func newReleasedCluster(t *testing.T, version string) *releasedCluster {
 	fixture.Must(t, c.AwaitGate(t.Context()))
 	admin, err := client.NewWithWatch(c.Config(), client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
-	s := &releasedCluster{Cluster: c, release: old, Workspace: fixture.In(t, admin, "work", waitTimeout), admin: admin, namespace: "work", dir: t.TempDir()}
+	s := &releasedCluster{Cluster: c, release: old, Workspace: fixture.In(t, admin, "work"), admin: admin, namespace: "work", dir: t.TempDir()}
 	s.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.namespace}})
 	return s
 }
 
 func (s *releasedCluster) startController(t *testing.T, name, program string, flags ...string) (stop func()) {
 	t.Helper()
-	kubeconfig, err := s.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	fixture.Must(t, err)
-	log := filepath.Join(t.TempDir(), name+".log")
-	r, err := faults.NewReplica(t.Context(), program, kubeconfig, name, log)
-	fixture.Must(t, err)
-	r.Args = append(r.Args, flags...)
-	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	ended := make(chan error, 1)
-	go func() { ended <- r.Supervise(ctx) }()
-	t.Cleanup(func() {
-		if text, err := os.ReadFile(log); t.Failed() {
-			t.Logf("the log of the %s controller (error %v):\n%s", name, err, text)
-		}
-	})
-	return func() { cancel(); fixture.Must(t, <-ended) }
+	r := faults.StartReplica(t, s.Cluster, faults.ReplicaOptions{Name: name, Path: program, Flags: flags})
+	return func() { fixture.Must(t, r.Stop()) }
 }
 
 // commandUntilFinished returns a command that runs until finish is called with its name.
@@ -253,13 +240,7 @@ func (s *releasedCluster) jobOn(t *testing.T, name string) {
 }
 
 func (s *releasedCluster) job(name string) *batchv1.Job {
-	return &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "jobs"}},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever,
-			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work", Command: s.commandUntilFinished(name)}},
-		}}},
-	}
+	return fixture.Job("", name, "jobs", s.commandUntilFinished(name)...)
 }
 
 // oldProgram runs a command under the released plugin, which contains that release's Go client.

@@ -12,9 +12,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
-
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
@@ -102,7 +99,7 @@ func TestSandbox_CleansUpWhenAbandoned(t *testing.T) {
 		}
 		return false, err
 	}
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), time.Millisecond, time.Minute, true, busy))
+	fixture.Must(t, fixture.Poll(t.Context(), busy))
 	cancel()
 	if err := errors.Join(<-ended, dir.Remove()); err != nil {
 		t.Error(err)
@@ -128,7 +125,7 @@ func TestSandbox_CleansUpKilledPredecessor(t *testing.T) {
 	fixture.Must(t, killed.Process.Kill())
 	_ = killed.Wait()
 	TestSandbox_CleansUp(t)
-	err = wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {
+	err = fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		return len(leftovers(name)) == 0, nil // the kernel takes some time
 	})
 	if err != nil {

@@ -19,7 +19,7 @@ func TestGitOps_ReapplyChangesNothing(t *testing.T) {
 			if !strings.HasSuffix(out, "same\n") {
 				t.Errorf("prints %q", out)
 			}
-			until(t, ns, `kubectl get job waiter -o jsonpath='{.spec.suspend}'; kubectl get cronjob invoices -o jsonpath=' {.spec.jobTemplate.spec.template.metadata.annotations.cronjob\.distlock\.dev/lock}'`, "true ledger")
+			awaitOutput(t, ns, `kubectl get job waiter -o jsonpath='{.spec.suspend}'; kubectl get cronjob invoices -o jsonpath=' {.spec.jobTemplate.spec.template.metadata.annotations.cronjob\.distlock\.dev/lock}'`, "true ledger")
 		})
 	}
 }

@@ -9,9 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
-
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // waitTimeout limits every wait.
@@ -53,11 +52,11 @@ func runFailingScript(t *testing.T, ns, script string) string {
 	return out
 }
 
-// until waits until a script prints the wanted text.
-func until(t *testing.T, ns, script, want string) {
+// awaitOutput waits until a script prints the wanted text.
+func awaitOutput(t *testing.T, ns, script, want string) {
 	t.Helper()
 	var got string
-	err := wait.PollUntilContextTimeout(t.Context(), 300*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		out, err := testEnv.TryShell(ctx, t, t.TempDir(), ns, script)
 		got = strings.TrimSpace(out)
 		return err == nil && got == want, nil

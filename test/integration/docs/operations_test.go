@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -22,13 +21,13 @@ func TestOperations_ReleaseStuckLock(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
 	ns := namespace(t, lock, job("stuck"))
-	until(t, ns, holder+`; kubectl get pods -o jsonpath=' {.items[*].status.phase}'`, "stuck Running")
+	awaitOutput(t, ns, holder+`; kubectl get pods -o jsonpath=' {.items[*].status.phase}'`, "stuck Running")
 	apply(t, ns, job("next"))
-	until(t, ns, `kubectl get distlock ledger -o jsonpath='{.status.waiting}'`, "1")
+	awaitOutput(t, ns, `kubectl get distlock ledger -o jsonpath='{.status.waiting}'`, "1")
 
 	t.Log("an editor may revoke, a viewer may not")
 	shell(t, ns, "kubectl create rolebinding ed --clusterrole=edit --user=ed; kubectl create rolebinding vi --clusterrole=view --user=vi")
-	until(t, ns, "kubectl auth can-i patch distlocks --subresource=status --as=ed", "yes")
+	awaitOutput(t, ns, "kubectl auth can-i patch distlocks --subresource=status --as=ed", "yes")
 	revoke := env.Commands(t, "docs/operations/troubleshooting.md", "revoke")
 	if out := runFailingScript(t, ns, impersonate("vi", revoke)); !strings.Contains(out, "Forbidden") {
 		t.Errorf("got %q", out)
@@ -36,13 +35,13 @@ func TestOperations_ReleaseStuckLock(t *testing.T) {
 	shell(t, ns, impersonate("ed", revoke))
 
 	t.Log("the lock waits for the pod, which ignores SIGTERM")
-	until(t, ns, `kubectl get job stuck -o jsonpath='{.spec.suspend}'; kubectl get pods -o jsonpath=' {.items[*].metadata.deletionGracePeriodSeconds}'`, "true 3600")
+	awaitOutput(t, ns, `kubectl get job stuck -o jsonpath='{.spec.suspend}'; kubectl get pods -o jsonpath=' {.items[*].metadata.deletionGracePeriodSeconds}'`, "true 3600")
 	if got := strings.TrimSpace(shell(t, ns, holder)); got != "stuck" {
 		t.Errorf("the lock was granted to %s while a pod was running", got)
 	}
 	shell(t, ns, "node="+cluster.NodeName+"\n"+env.Commands(t, "docs/operations/troubleshooting.md", "force"))
-	until(t, ns, holder, "next")
-	until(t, ns, `kubectl get distlock ledger -o jsonpath='{.status.queue[*].ref.name}'`, "stuck")
+	awaitOutput(t, ns, holder, "next")
+	awaitOutput(t, ns, `kubectl get distlock ledger -o jsonpath='{.status.queue[*].ref.name}'`, "stuck")
 	if out := runFailingScript(t, ns, strings.Replace(revoke, "token=$(", "token=1 # $(", 1)); !strings.Contains(out, "request is invalid") {
 		t.Errorf("a revocation of another hold printed %q", out)
 	}
@@ -50,14 +49,14 @@ func TestOperations_ReleaseStuckLock(t *testing.T) {
 	t.Log("a copy without the annotation runs concurrently")
 	apply(t, ns, cronJob)
 	shell(t, ns, env.Commands(t, "docs/operations/troubleshooting.md", "without-lock"))
-	until(t, ns, `kubectl get job without-lock -o jsonpath='{.status.ready} {.metadata.labels.distlock\.dev/gated}'`, "1")
+	awaitOutput(t, ns, `kubectl get job without-lock -o jsonpath='{.status.ready} {.metadata.labels.distlock\.dev/gated}'`, "1")
 	if got := strings.TrimSpace(shell(t, ns, holder)); got != "next" {
 		t.Errorf("the lock went to %s", got)
 	}
 
 	t.Log("a manual run is gated like a scheduled one")
 	shell(t, ns, "kubectl create job --from=cronjob/invoices by-hand")
-	until(t, ns, `kubectl get job by-hand -o jsonpath='{.spec.suspend} {.metadata.annotations.distlock\.dev/lock}'`, "true ledger")
+	awaitOutput(t, ns, `kubectl get job by-hand -o jsonpath='{.spec.suspend} {.metadata.annotations.distlock\.dev/lock}'`, "true ledger")
 }
 
 // Every Job in this cluster is gated, so invert the command's selector.
@@ -104,7 +103,7 @@ func TestOperations_RaiseAllTokens(t *testing.T) {
 // being deleted.
 func untilNoOtherLocks(t *testing.T, ns string) {
 	t.Helper()
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		locks := &v1alpha1.DistLockList{}
 		err := testEnv.Client().List(ctx, locks)
 		return !slices.ContainsFunc(locks.Items, func(l v1alpha1.DistLock) bool { return l.Namespace != ns }), err

@@ -8,9 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
-
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -27,7 +24,7 @@ const (
 func TestQuickstart_Output(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
-	until(t, namespace(t, lock, claim), holder, "migration") // the controller has started
+	awaitOutput(t, namespace(t, lock, claim), holder, "migration") // the controller has started
 	ns, finish := namespace(t), filepath.Join(t.TempDir(), "finish")
 	waiting, finished, _ := strings.Cut(read(t, path(t, quickstart)), "<!-- wait:")
 	create := strings.NewReplacer(
@@ -40,7 +37,7 @@ func TestQuickstart_Output(t *testing.T) {
 	fixture.Must(t, os.WriteFile(finish, nil, 0o600))
 	shell(t, ns, env.Commands(t, quickstart, "wait"))
 	wantSamples(t, ns, finished)
-	until(t, ns, `kubectl get distlock database -o jsonpath='{.status.holders}'`, "")
+	awaitOutput(t, ns, `kubectl get distlock database -o jsonpath='{.status.holders}'`, "")
 	shell(t, ns, env.Commands(t, quickstart, "clean"))
 }
 
@@ -86,7 +83,7 @@ func TestREADME_Examples(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ns := namespace(t)
 			shell(t, ns, withPlugin(t, tc.before+"\n"+env.Commands(t, "README.md", name)))
-			until(t, ns, tc.check, tc.want)
+			awaitOutput(t, ns, tc.check, tc.want)
 		})
 	}
 }
@@ -113,7 +110,7 @@ func wantSamples(t *testing.T, ns, page string) {
 	t.Helper()
 	for _, s := range samples(t, page) {
 		var got string
-		err := wait.PollUntilContextTimeout(t.Context(), 300*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+		err := fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 			got = strings.NewReplacer(ns, "default", yearly, nightly).Replace(shell(t, ns, withPlugin(t, s.command))) //nolint:contextcheck // it uses the test's context
 			return normalizeOutput(got) == normalizeOutput(s.output), nil
 		})

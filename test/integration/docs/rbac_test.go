@@ -4,14 +4,13 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // access is a request to the API server, and whether it is allowed.
@@ -71,7 +70,7 @@ func TestRBAC_HoldOwnershipLabel(t *testing.T) {
 	raise := "kubectl patch distlock ledger --subresource=status --type=merge -p '{\"status\": {\"fencingToken\": 9000000000000000000}}' --dry-run=server --as=holder-of-" + ns
 	shell(t, ns, raise)
 	shell(t, ns, "namespace="+ns+"\n"+env.Commands(t, "docs/operations/rbac.md", "guard"))
-	until(t, ns, "("+raise+" 2>&1 || true) | grep -o 'requires the verb oversee'", "requires the verb oversee")
+	awaitOutput(t, ns, "("+raise+" 2>&1 || true) | grep -o 'requires the verb oversee'", "requires the verb oversee")
 }
 
 // The example Role grants access to only one lock.
@@ -116,7 +115,7 @@ func TestRBAC_ExampleRoleListsByName(t *testing.T) {
 	ns := namespace(t, strings.ReplaceAll(lock, "ledger", "reports"), lock)
 	testEnv.Shell(t, env.Root(t), ns, "kubectl apply -f config/samples/one-lock.yaml")
 	as := " --as=system:serviceaccount:" + ns + ":report-service"
-	until(t, ns, "kubectl get distlocks --field-selector=metadata.name=reports -o name"+as, "distlock.distlock.dev/reports")
+	awaitOutput(t, ns, "kubectl get distlocks --field-selector=metadata.name=reports -o name"+as, "distlock.distlock.dev/reports")
 	if out := runFailingScript(t, ns, "kubectl get distlocks"+as); !strings.Contains(out, "cannot list") {
 		t.Errorf("got %q", out)
 	}
@@ -140,7 +139,7 @@ func wantAccess(t *testing.T, ns, user string, want access) {
 			RawSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, want.selectedName).String(),
 		}
 	}
-	err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		asked := review.DeepCopy()
 		err := testEnv.Client().Create(ctx, asked)
 		return err == nil && asked.Status.Allowed == want.allowed, err

@@ -46,7 +46,7 @@ func TestAdoption_InterruptedWorkIsRetried_Slow(t *testing.T) {
 		}
 	})
 	for _, name := range names {
-		pod := until(t, ns, &corev1.PodList{}, func(p *corev1.Pod) bool {
+		pod := fixture.AwaitAny(t, admin, ns, "as expected", func(p *corev1.Pod) bool {
 			return p.Labels[batchv1.JobNameLabel] == name && p.Annotations[v1alpha1.TokenAnnotation] != "" && p.Status.Phase == corev1.PodRunning
 		})
 		testEnv.Shell(t, dir, ns, "until [ -e "+pod.Name+" ]; do sleep 0.05; done")
@@ -71,7 +71,7 @@ func TestAdoption_InvalidRequestIsNotStarted_Slow(t *testing.T) {
 		}
 	})
 	for name, annotation := range invalid {
-		until(t, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
+		fixture.AwaitAny(t, admin, ns, "as expected", func(e *eventsv1.Event) bool {
 			return e.Regarding.Name == name && e.Reason == "NotTakenIn" && strings.Contains(e.Note, annotation[0])
 		})
 	}

@@ -6,14 +6,12 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	admissionv1 "k8s.io/api/admission/v1"
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
 
@@ -43,11 +41,11 @@ func TestJobStart_WebhookDeniesWithoutStatusCode(t *testing.T) {
 	job := jobOn(t, ns, "work", "true")
 	fixture.Must(t, admin.Create(t.Context(), denier))
 	defer func() { fixture.Must(t, admin.Delete(t.Context(), denier)) }()
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		return admin.Patch(ctx, job, client.MergeFrom(job), client.DryRunAll) != nil, nil
 	}))
 	release()
-	until(t, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
+	fixture.AwaitAny(t, admin, ns, "as expected", func(e *eventsv1.Event) bool {
 		return e.Reason == "JobUpdateRefused" && strings.Contains(e.Note, reason)
 	})
 }

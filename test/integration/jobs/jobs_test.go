@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -16,8 +15,6 @@ import (
 	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -27,8 +24,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
-
-const waitTimeout = 2 * time.Minute
 
 var (
 	testEnv *env.Env
@@ -53,14 +48,14 @@ func TestJobs_MutualExclusionAndRevoke(t *testing.T) {
 	if first := jobOn(t, ns, "first", "sleep", "1000"); !ptr.Deref(first.Spec.Suspend, false) {
 		t.Error("a Job with a lock was created, and is not suspended")
 	}
-	one := tokenOf(t, untilJob(t, ns, "first", runs))
+	one := fixture.Token(untilJob(t, ns, "first", runs))
 	jobOn(t, ns, "second", "true")
-	l := until(t, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	l := fixture.AwaitAny(t, admin, ns, "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 
 	fixture.Must(t, admin.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
 		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
-	two := tokenOf(t, untilJob(t, ns, "second", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 }))
-	three := tokenOf(t, untilJob(t, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) != one }))
+	two := fixture.Token(untilJob(t, ns, "second", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 }))
+	three := fixture.Token(untilJob(t, ns, "first", func(j *batchv1.Job) bool { return runs(j) && fixture.Token(j) != one }))
 	if one >= two || two >= three {
 		t.Errorf("the tokens are %d, %d, %d", one, two, three)
 	}
@@ -105,11 +100,11 @@ func TestRunOnce_AlreadyDoneJobHasNoPod(t *testing.T) {
 		}
 		fixture.Must(t, admin.Create(t.Context(), j))
 		ended := untilJob(t, ns, name, settled)
-		if !hasCondition(ended, batchv1.JobComplete) || hasCondition(ended, batchv1.JobSuspended) || ended.Status.Succeeded != *ended.Spec.Completions {
+		if !fixture.HasCondition(ended, batchv1.JobComplete) || fixture.HasCondition(ended, batchv1.JobSuspended) || ended.Status.Succeeded != *ended.Spec.Completions {
 			t.Errorf("%s does not look like a completed Job: %+v", name, ended.Status)
 		}
 	}
-	until(t, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
+	fixture.AwaitAny(t, admin, ns, "as expected", func(e *eventsv1.Event) bool {
 		return e.Regarding.Name == "second" && e.Reason == "AlreadyDone" && strings.Contains(e.Note, "v1.2.3+abc")
 	})
 	if pods := podsIn(t, ns); len(pods) != 1 {
@@ -153,7 +148,7 @@ func TestInstall_WrongGateReported_Slow(t *testing.T) {
 	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	_, err = testEnv.Kubectl(t.Context(), "delete", "mutatingwebhookconfiguration", policy.WebhookName)
 	fixture.Must(t, err)
-	until(t, v1alpha1.ControllerNamespace, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
+	fixture.AwaitAny(t, admin, v1alpha1.ControllerNamespace, "as expected", func(e *eventsv1.Event) bool {
 		return strings.Contains(e.Note, "apply config/older instead of config/default")
 	})
 	fixture.Must(t, testEnv.Install(t.Context(), env.Root(t)))
@@ -168,8 +163,8 @@ func TestController_LogsReadiness(t *testing.T) {
 	testEnv.RunController(t)
 	byWebhook, err := testEnv.NeedsWebhook()
 	fixture.Must(t, err)
-	pod := until(t, v1alpha1.ControllerNamespace, &corev1.PodList{}, func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+	pod := fixture.AwaitAny(t, admin, v1alpha1.ControllerNamespace, "as expected", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
+	fixture.Must(t, fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		log, err := os.ReadFile(testEnv.Pods.LogFile(pod, pod.Spec.Containers[0].Name))
 		return strings.Contains(string(log), "Starting workers") && strings.Contains(string(log), "Serving the webhook") == byWebhook, err
 	}))
@@ -193,51 +188,16 @@ func TestCronJobs_SuspendWithoutController(t *testing.T) {
 
 func runs(j *batchv1.Job) bool { return !ptr.Deref(j.Spec.Suspend, false) && j.Status.Active == 1 }
 
-func tokenOf(t *testing.T, j *batchv1.Job) int64 {
-	t.Helper()
-	token, err := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
-	fixture.Must(t, err)
-	return token
-}
-
 func jobOn(t *testing.T, ns, name string, command ...string) *batchv1.Job {
 	t.Helper()
-	j := newJob(ns, name, command...)
-	fixture.Must(t, admin.Create(t.Context(), j))
-	return j
+	return fixture.In(t, admin, ns).CreateJob(newJob(ns, name, command...))
 }
 
 func newJob(ns, name string, command ...string) *batchv1.Job {
-	return &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever, TerminationGracePeriodSeconds: ptr.To[int64](1),
-			Containers: []corev1.Container{{Name: "main", Image: "example.com/work", Command: command}},
-		}}},
-	}
+	return fixture.WithGrace(1, fixture.Job(ns, name, "ledger", command...))
 }
 
 func untilJob(t *testing.T, ns, name string, wanted func(*batchv1.Job) bool) *batchv1.Job {
 	t.Helper()
-	return until(t, ns, &batchv1.JobList{}, func(j *batchv1.Job) bool { return j.Name == name && wanted(j) })
-}
-
-// until watches the objects of a kind until one matches.
-func until[T client.Object](t *testing.T, ns string, list client.ObjectList, wanted func(T) bool) T {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	w, err := admin.Watch(ctx, list, client.InNamespace(ns))
-	fixture.Must(t, err)
-	defer w.Stop()
-	var last T
-	for e := range w.ResultChan() {
-		if now, ok := e.Object.(T); ok && e.Type != watch.Deleted {
-			if last = now; wanted(now) {
-				return now
-			}
-		}
-	}
-	t.Fatalf("none was ever as wanted; last seen: %+v", last)
-	return last
+	return fixture.In(t, admin, ns).AwaitJob(name, "as expected", wanted)
 }

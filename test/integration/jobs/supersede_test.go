@@ -36,13 +36,13 @@ func TestSupersede_DocumentedExample(t *testing.T) {
 	for i := 1; i < 5; i++ {
 		untilJob(t, ns, fmt.Sprint("deploy-", i), endedAs(v1alpha1.ReasonSuperseded))
 	}
-	until(t, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
+	fixture.AwaitAny(t, admin, ns, "as expected", func(e *eventsv1.Event) bool {
 		return e.Regarding.Name == "deploy-4" && e.Reason == "Superseded" && strings.Contains(e.Note, "Superseded by Job deploy-5 ")
 	})
 	testEnv.Shell(t, t.TempDir(), ns, blocks[1][1])
 	deploy, backup := untilJob(t, ns, "deploy-5", settled), untilJob(t, ns, "backup", settled)
-	if pods := podsIn(t, ns); len(pods) != 2 || tokenOf(t, deploy) > tokenOf(t, backup) {
-		t.Errorf("got %d pods and the tokens %d and %d, want the deploy and then the backup", len(pods), tokenOf(t, deploy), tokenOf(t, backup))
+	if pods := podsIn(t, ns); len(pods) != 2 || fixture.Token(deploy) > fixture.Token(backup) {
+		t.Errorf("got %d pods and the tokens %d and %d, want the deploy and then the backup", len(pods), fixture.Token(deploy), fixture.Token(backup))
 	}
 }
 
@@ -60,7 +60,7 @@ func TestSupersede_SuccessorWaitsForPods(t *testing.T) {
 		fixture.Must(t, admin.Create(t.Context(), j))
 	}
 	create("old", `trap 'sleep 2; rmdir "$0"; exit 0' TERM; mkdir "$0"; while :; do sleep 0.1; done`)
-	until(t, ns, &corev1.PodList{}, func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
+	fixture.AwaitAny(t, admin, ns, "as expected", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
 	create("new", `mkdir "$0"`)
 	if j := untilJob(t, ns, "new", settled); j.Status.Succeeded != 1 {
 		t.Errorf("the successor overlapped the canceled pod: %+v", j.Status)

@@ -3,7 +3,6 @@ package jobs
 import (
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -37,17 +36,12 @@ func kubectl(t *testing.T, args ...string) {
 	fixture.Must(t, err)
 }
 
-// hasCondition reports whether the Job has a condition of this type, with any status.
-func hasCondition(j *batchv1.Job, kind batchv1.JobConditionType) bool {
-	return slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == kind })
-}
-
 // settled reports whether a Job is finished and not suspended.
 func settled(j *batchv1.Job) bool {
-	return (hasCondition(j, batchv1.JobComplete) || hasCondition(j, batchv1.JobFailed)) && !*j.Spec.Suspend
+	return (fixture.HasCondition(j, batchv1.JobComplete) || fixture.HasCondition(j, batchv1.JobFailed)) && !*j.Spec.Suspend
 }
 
-func waiting(j *batchv1.Job) bool { return hasCondition(j, batchv1.JobSuspended) }
+func waiting(j *batchv1.Job) bool { return fixture.HasCondition(j, batchv1.JobSuspended) }
 
 func podsIn(t *testing.T, ns string) []corev1.Pod {
 	t.Helper()
@@ -69,7 +63,7 @@ func hold(t *testing.T, ns, lock string) (release func()) {
 	t.Helper()
 	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "holder-"}, Spec: v1alpha1.LockClaimSpec{LockName: lock}}
 	fixture.Must(t, admin.Create(t.Context(), claim))
-	until(t, ns, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.UID == claim.UID && c.Status.FencingToken > 0 })
+	fixture.AwaitAny(t, admin, ns, "as expected", func(c *v1alpha1.LockClaim) bool { return c.UID == claim.UID && c.Status.FencingToken > 0 })
 	return func() { fixture.Must(t, admin.Delete(t.Context(), claim)) }
 }
 
@@ -92,7 +86,7 @@ func TestRunOnce_EvictedPodExitsWithZero_Slow(t *testing.T) {
 			ns, started := withLedger(t), filepath.Join(t.TempDir(), "started")
 			invariants.Enforce(t, admin, ns)
 			annotatedJob(t, ns, "migration", v1alpha1.OnceAnnotation, "schema-42", "sh", "-c", "trap 'exit 0' TERM; touch "+started+"; sleep 1000 & wait")
-			first := until(t, ns, &corev1.PodList{}, func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
+			first := fixture.AwaitAny(t, admin, ns, "as expected", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
 			testEnv.Shell(t, "", ns, "until [ -e "+started+" ]; do sleep 0.05; done")
 			if outage {
 				kubectl(t, "delete", "pods", "--all", "-n", v1alpha1.ControllerNamespace)
@@ -105,7 +99,7 @@ func TestRunOnce_EvictedPodExitsWithZero_Slow(t *testing.T) {
 			if j := untilJob(t, ns, "migration", func(j *batchv1.Job) bool { return settled(j) || j.Status.Failed == 1 && runs(j) }); settled(j) {
 				t.Errorf("the interrupted Job has finished: %+v", j.Status)
 			}
-			if l := until(t, ns, &v1alpha1.DistLockList{}, func(*v1alpha1.DistLock) bool { return true }); len(l.Status.Done) > 0 {
+			if l := fixture.AwaitAny(t, admin, ns, "as expected", func(*v1alpha1.DistLock) bool { return true }); len(l.Status.Done) > 0 {
 				t.Errorf("the lock has recorded %q", l.Status.Done)
 			}
 		})
@@ -125,7 +119,7 @@ func TestRestore_KeepsTokensAndRunOnceRecords_Slow(t *testing.T) {
 	hold(t, source, "ledger.key")
 	jobOn(t, source, "holder", "sleep", "1000")
 	holder := untilJob(t, source, "holder", runs)
-	before := tokenOf(t, holder)
+	before := fixture.Token(holder)
 	testEnv.Shell(t, dir, source, env.Commands(t, page, "export"))
 
 	testEnv.Shell(t, dir, target, env.Commands(t, page, "import"))
@@ -136,7 +130,7 @@ func TestRestore_KeepsTokensAndRunOnceRecords_Slow(t *testing.T) {
 	annotatedJob(t, target, "migration", v1alpha1.OnceAnnotation, "schema-42", "true")
 	untilJob(t, target, "migration", settled)
 	fixture.Must(t, admin.Create(t.Context(), holder))
-	if after := tokenOf(t, untilJob(t, target, "holder", runs)); before <= raised || after <= before {
+	if after := fixture.Token(untilJob(t, target, "holder", runs)); before <= raised || after <= before {
 		t.Errorf("the token went from %d to %d", before, after)
 	}
 	if pods := podsIn(t, target); len(pods) != 1 {
@@ -163,12 +157,12 @@ func TestAdoption_WorkloadsFromBeforeTheGate_Slow(t *testing.T) {
 		fixture.Must(t, admin.Create(t.Context(), typed))
 	})
 
-	cron := until(t, ns, &batchv1.CronJobList{}, func(c *batchv1.CronJob) bool { return c.Generation > 1 })
+	cron := fixture.AwaitAny(t, admin, ns, "as expected", func(c *batchv1.CronJob) bool { return c.Generation > 1 })
 	fixture.Must(t, admin.Create(t.Context(), &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "triggered"}, Spec: cron.Spec.JobTemplate.Spec}))
-	until(t, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool {
+	fixture.AwaitAny(t, admin, ns, "as expected", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Queue) == 1 && l.Status.Queue[0].Ref.Name == "triggered"
 	})
-	untilJob(t, ns, "typed", func(j *batchv1.Job) bool { return hasCondition(j, batchv1.JobFailed) })
+	untilJob(t, ns, "typed", func(j *batchv1.Job) bool { return fixture.HasCondition(j, batchv1.JobFailed) })
 }
 
 func TestBackupRecipe_LimitsJobsAcrossNamespaces(t *testing.T) {

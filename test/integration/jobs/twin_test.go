@@ -10,12 +10,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -112,7 +110,7 @@ func (p *jobPair) compare(after string, atRest func(job *batchv1.Job, running in
 		differences = difference(locked, plain)
 		return ready && len(differences) == 0
 	}
-	err := wait.PollUntilContextTimeout(p.Context(), 200*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+	err := fixture.Poll(p.Context(), func(context.Context) (bool, error) {
 		return equalAtRest(), nil
 	})
 	if err != nil {

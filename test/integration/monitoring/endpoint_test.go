@@ -6,14 +6,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
-	"net"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/go-logr/logr"
 	dto "github.com/prometheus/client_model/go"
@@ -22,29 +17,22 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	ctrl "sigs.k8s.io/controller-runtime"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/internal/testing/process"
 )
-
-// waitTimeout limits every wait.
-const waitTimeout = 2 * time.Minute
 
 // The leader's metrics are served to authorized clients.
 func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
-	e, err := env.Start(t.Context())
-	fixture.Must(t, err)
-	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
+	e := env.New(t)
 	ns := e.Namespace(t)
 	reader, stranger := account(t, e, ns, "reader", "distlock-metrics-reader"), account(t, e, ns, "stranger", "")
-	program := env.BuildController(t)
-	leader := start(t, e, program)
-	leader.until(t, reader, "leads", func(s scrape) bool { return s.value("leader_election_master_status") == 1 })
+	leader := start(t, e)
+	leader.awaitScrape(t, reader, "leads", func(s scrape) bool { return s.value("leader_election_master_status") == 1 })
 
 	for name, c := range map[string]struct {
 		token string
@@ -72,13 +60,13 @@ func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
 	held := func(s scrape) bool { return s.value("distlock_holds") == 1 }
 	reconciled := func(s scrape) bool { return s["controller_runtime_reconcile_time_seconds"] != nil } // when it has seen its own writes
 	served := map[string]bool{}
-	for name := range leader.until(t, reader, "shows the hold and has reconciled", func(s scrape) bool { return held(s) && reconciled(s) }) {
+	for name := range leader.awaitScrape(t, reader, "shows the hold and has reconciled", func(s scrape) bool { return held(s) && reconciled(s) }) {
 		served[name] = true
 	}
 	wantAllServed(t, served)
 
-	standby := start(t, e, program)
-	s := standby.until(t, reader, "is ready", func(s scrape) bool { return s["distlock_conflicts_total"] != nil })
+	standby := start(t, e)
+	s := standby.awaitScrape(t, reader, "is ready", func(s scrape) bool { return s["distlock_conflicts_total"] != nil })
 	for name, family := range s {
 		for _, m := range family.GetMetric() {
 			if strings.HasPrefix(name, "distlock_") && len(m.GetLabel()) > 0 {
@@ -86,8 +74,8 @@ func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
 			}
 		}
 	}
-	leader.Stop(waitTimeout)
-	standby.until(t, reader, "leads and shows the hold", held)
+	fixture.Must(t, leader.Stop())
+	standby.awaitScrape(t, reader, "leads and shows the hold", held)
 }
 
 // scrape holds the metrics of an endpoint, by name.
@@ -119,41 +107,17 @@ func account(t *testing.T, e *env.Env, ns, name, role string) string {
 	return config.BearerToken
 }
 
-// manager is a replica of the controller, with the flags of config/manager.
-type manager struct {
-	*process.Process
-	url, log string
-}
+// manager is a replica of the controller that serves its metrics as in config/manager.
+type manager struct{ *faults.Replica }
 
-func start(t *testing.T, e *env.Env, program string) *manager {
+func start(t *testing.T, e *env.Env) *manager {
 	t.Helper()
-	kubeconfig, err := e.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	fixture.Must(t, err)
-	address := freeAddress(t)
-	m := &manager{url: "https://" + address + "/metrics", log: filepath.Join(t.TempDir(), "log")}
-	log, err := os.Create(m.log)
-	fixture.Must(t, err)
-	defer func() { _ = log.Close() }() // the process has its own copy
-	cmd := exec.Command(program, "--leader-elect", "--health-probe-bind-address=0", "--webhook-bind-address=0", "--metrics-bind-address="+address)
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
-	cmd.Stdout, cmd.Stderr = log, log
-	m.Process, err = process.Start(cmd)
-	fixture.Must(t, err)
-	t.Cleanup(func() { m.Stop(10 * time.Second) })
-	return m
-}
-
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	fixture.Must(t, err)
-	fixture.Must(t, l.Close())
-	return l.Addr().String()
+	return &manager{faults.StartReplica(t, e.Cluster, faults.ReplicaOptions{Flags: []string{env.WithoutWebhook, "--metrics-secure"}})}
 }
 
 // get scrapes the metrics with a token, or without one if it is empty.
 func (m *manager) get(ctx context.Context, token string) (code int, body []byte, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, m.url, http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+m.Metrics+"/metrics", http.NoBody)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -171,14 +135,14 @@ func (m *manager) get(ctx context.Context, token string) (code int, body []byte,
 	return resp.StatusCode, body, err
 }
 
-// until scrapes until the metrics satisfy a condition. It retries a denial, because permissions take effect
+// awaitScrape scrapes until the metrics satisfy a condition. It retries a denial, because permissions take effect
 // asynchronously.
-func (m *manager) until(t *testing.T, token, what string, wanted func(scrape) bool) scrape {
+func (m *manager) awaitScrape(t *testing.T, token, what string, wanted func(scrape) bool) scrape {
 	t.Helper()
 	var s scrape
 	var last []byte
 	var unreachable error
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	err := fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		var code int
 		if code, last, unreachable = m.get(ctx, token); code != http.StatusOK {
 			return false, nil // not yet
@@ -189,8 +153,7 @@ func (m *manager) until(t *testing.T, token, what string, wanted func(scrape) bo
 		return err == nil && wanted(s), err
 	})
 	if err != nil {
-		log, _ := os.ReadFile(m.log)
-		t.Fatalf("never %s: %v\n%s\n%s", what, errors.Join(err, unreachable), last, log)
+		t.Fatalf("never %s: %v\n%s", what, errors.Join(err, unreachable), last)
 	}
 	return s
 }

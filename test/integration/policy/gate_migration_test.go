@@ -62,7 +62,7 @@ func untilRenewed(t *testing.T, times int) {
 	t.Helper()
 	configurations := &admissionregistrationv1.MutatingWebhookConfigurationList{}
 	var last []byte
-	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
+	fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error {
 		if err := admin.List(ctx, configurations, client.MatchingFields{"metadata.name": policy.WebhookName}); err != nil {
 			return err
 		}

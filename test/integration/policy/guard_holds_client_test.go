@@ -37,7 +37,7 @@ func startController(t *testing.T, namespace string) {
 	t.Helper()
 	account := rest.CopyConfig(adminConfig)
 	account.Impersonate.UserName = v1alpha1.ControllerUser
-	inprocess.StartController(t, account, namespace)
+	inprocess.Start(t, account, inprocess.Options{Namespaces: []string{namespace}})
 }
 
 // acquireAsync acquires a lock in the background, and returns the result.
@@ -68,7 +68,7 @@ func releaseNext(t *testing.T, got <-chan *locks.Hold) {
 
 func awaitQueue(t *testing.T, l *v1alpha1.DistLock, waiting int) {
 	t.Helper()
-	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
+	fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error {
 		if err := admin.Get(ctx, client.ObjectKeyFromObject(l), l); err != nil || len(l.Status.Queue) == waiting {
 			return err
 		}
@@ -87,7 +87,7 @@ func TestGuardHolds_ApplicationsInPods_Slow(t *testing.T) {
 	second := acquireAsync(t, b, l.Name)
 	awaitQueue(t, l, 1)
 	renewed := l.Status.Holders[0].RenewTime
-	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
+	fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error {
 		if err := admin.Get(ctx, client.ObjectKeyFromObject(l), l); err != nil || l.Status.Holders[0].RenewTime.After(renewed.Time) {
 			return err
 		}
@@ -164,7 +164,7 @@ func TestGuardHolds_UnqueuedClientWaitsForController_Slow(t *testing.T) {
 	refused, p := me.deniedWrites(), me.program(t)
 	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 3}, []v1alpha1.Waiter{other.request(v1alpha1.Exclusive)}, nil)
 	waiting := acquireAsync(t, p, l.Name)
-	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
+	fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error {
 		var claims v1alpha1.LockClaimList
 		if err := admin.List(ctx, &claims, client.InNamespace(ns)); err != nil || len(claims.Items) == 1 {
 			return err
@@ -185,7 +185,7 @@ func TestGuardHolds_OverseerRevokes_Slow(t *testing.T) {
 	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}, nil, nil)
 	h, err := p.Acquire(t.Context(), l.Name)
 	fixture.Must(t, err)
-	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error { // a renewal may intervene
+	fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error { // a renewal may intervene
 		if err := overseer.Get(ctx, client.ObjectKeyFromObject(l), l); err != nil {
 			return err
 		}

@@ -57,7 +57,7 @@ func newCaller(t *testing.T, namespace, name string, roles ...string) *caller {
 			ServiceAccountName: account.Name, SchedulerName: "none",
 			Containers: []corev1.Container{{Name: "main", Image: "example.com/main"}},
 		}
-		fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error { return client.IgnoreAlreadyExists(admin.Create(ctx, c.pod)) }))
+		fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error { return client.IgnoreAlreadyExists(admin.Create(ctx, c.pod)) }))
 		request.Spec.BoundObjectRef = &authenticationv1.BoundObjectReference{APIVersion: "v1", Kind: "Pod", Name: name, UID: c.pod.UID}
 	}
 	fixture.Must(t, admin.SubResource("token").Create(t.Context(), account, request))
@@ -66,7 +66,7 @@ func newCaller(t *testing.T, namespace, name string, roles ...string) *caller {
 	var err error
 	c.Client, err = client.New(c.config, client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
-	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
+	fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error {
 		return c.List(ctx, &v1alpha1.LockClaimList{}, client.InNamespace(namespace))
 	}))
 	return c

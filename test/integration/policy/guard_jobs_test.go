@@ -288,7 +288,7 @@ func resume(t *testing.T, job *batchv1.Job) {
 
 func awaitJob(t *testing.T, job *batchv1.Job, what string, is func() bool) {
 	t.Helper()
-	err := eventually(t.Context(), func(ctx context.Context) error {
+	err := fixture.Retry(t.Context(), func(ctx context.Context) error {
 		if err := admin.Get(ctx, client.ObjectKeyFromObject(job), job); err != nil {
 			return err
 		}

@@ -76,7 +76,7 @@ func TestGuardLocks_NamespaceDeletion(t *testing.T) {
 	waitingJob(t, namespace)
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}
 	fixture.Must(t, author.Delete(t.Context(), ns))
-	err := eventually(t.Context(), func(ctx context.Context) error {
+	err := fixture.Retry(t.Context(), func(ctx context.Context) error {
 		err := admin.Get(ctx, client.ObjectKeyFromObject(ns), ns)
 		switch {
 		case apierrors.IsNotFound(err):

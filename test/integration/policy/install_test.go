@@ -74,7 +74,7 @@ func install(ctx context.Context) error {
 	if err := controlPlane.AwaitPolicies(ctx); err != nil {
 		return err
 	}
-	return eventually(ctx, func(ctx context.Context) error { return admin.List(ctx, &v1alpha1.DistLockList{}) })
+	return fixture.Retry(ctx, func(ctx context.Context) error { return admin.List(ctx, &v1alpha1.DistLockList{}) })
 }
 
 // policyFiles returns the files that config/policy/kustomization.yaml names.
@@ -178,7 +178,7 @@ func TestInstall_PoliciesStandAloneAndFailClosed(t *testing.T) {
 
 // kube-controller-manager type-checks the validating policies, and writes the result to their status.
 func TestInstall_NoExpressionWarnings(t *testing.T) {
-	err := eventually(t.Context(), func(ctx context.Context) error {
+	err := fixture.Retry(t.Context(), func(ctx context.Context) error {
 		var policies admissionregistrationv1.ValidatingAdmissionPolicyList
 		if err := admin.List(ctx, &policies); err != nil {
 			return err

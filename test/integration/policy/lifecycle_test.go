@@ -58,7 +58,7 @@ func TestGatedJob_GarbageCollected(t *testing.T) {
 		t.Run(string(policy), func(t *testing.T) {
 			job := runningJob(t, newNamespace(t))
 			fixture.Must(t, author.Delete(t.Context(), job, client.PropagationPolicy(policy)))
-			err := eventually(t.Context(), func(ctx context.Context) error {
+			err := fixture.Retry(t.Context(), func(ctx context.Context) error {
 				if err := admin.Get(ctx, client.ObjectKeyFromObject(job), job); !apierrors.IsNotFound(err) {
 					return cmp.Or(err, errors.New("the Job is still there"))
 				}

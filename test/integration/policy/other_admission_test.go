@@ -168,7 +168,7 @@ func startWebhook(t *testing.T) {
 			AdmissionReviewVersions: []string{"v1"},
 		}},
 	})
-	err := eventually(t.Context(), func(ctx context.Context) error {
+	err := fixture.Retry(t.Context(), func(ctx context.Context) error {
 		job := newJob("default", label(sabotageLabel, "none"))
 		if err := author.Create(ctx, job, client.DryRunAll); err != nil {
 			return err

@@ -132,7 +132,7 @@ func TestGatePodStatus_OnlyInterruptedPodFails(t *testing.T) {
 		fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 		pod := &corev1.Pod{ObjectMeta: job.Spec.Template.ObjectMeta, Spec: job.Spec.Template.Spec}
 		pod.Namespace, pod.GenerateName, pod.Finalizers, pod.Spec.SchedulerName = ns, "pod-", []string{"example.com/keep"}, "none"
-		fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error { return admin.Create(ctx, pod) }))
+		fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error { return admin.Create(ctx, pod) }))
 		reportExit := func(when string) {
 			if c.exited == when {
 				fixture.Must(t, admin.Status().Patch(t.Context(), pod, client.RawPatch(types.MergePatchType,

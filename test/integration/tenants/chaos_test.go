@@ -25,7 +25,7 @@ func TestCarelessTenant_OthersAreUnaffected_Slow(t *testing.T) {
 	useOwnCluster(t)
 	careless, other := newTenant(t), newTenant(t)
 	invariants.Enforce(t, testEnv.Client(), other.namespace)
-	r, stop := startController(t)
+	r := startController(t)
 	ledger, queue := newLock("ledger", v1alpha1.DistLockSpec{}), make([]*batchv1.Job, jobs)
 	other.create(ledger)
 	careless.create(newLock("orders", v1alpha1.DistLockSpec{PerKey: true}))
@@ -38,11 +38,11 @@ func TestCarelessTenant_OthersAreUnaffected_Slow(t *testing.T) {
 	for i, job := range queue {
 		other.awaitRunning(job)
 		if i == jobs/2 {
-			stop()
+			fixture.Must(t, r.Stop())
 		}
 		careless.misbehave(i, random, job)
 		if i == jobs/2 {
-			r, _ = startController(t)
+			r = startController(t)
 			other.roundTrip()
 		}
 		burst := make(chan error, 1)
@@ -52,7 +52,7 @@ func TestCarelessTenant_OthersAreUnaffected_Slow(t *testing.T) {
 			})
 		}()
 		other.finish(job.Name)
-		other.await(job, "is complete", func() bool { return faults.JobFinished(job) })
+		other.await(job, "is complete", func() bool { return fixture.Finished(job) })
 		other.await(ledger, "has passed on", func() bool { return len(ledger.Status.Holders) == 0 || ledger.Status.Holders[0].Ref.UID != job.UID })
 		fixture.Must(t, <-burst)
 		if job.Status.Succeeded != 1 || job.Status.Failed != 0 || job.Annotations[v1alpha1.RevokedTokenAnnotation] != "" {

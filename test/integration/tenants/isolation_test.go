@@ -44,7 +44,7 @@ func TestMalformedStatus_AlreadyStored_Slow(t *testing.T) {
 	_, err := testEnv.Kubectl(t.Context(), "patch", "crd", "distlocks.distlock.dev", "--type=json", "-p",
 		`[{"op": "remove", "path": "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/holders/items/properties/renewTime/pattern"}]`)
 	fixture.Must(t, err)
-	eventually(t, "the earlier schema is in effect", func() bool { return write() == nil })
+	fixture.Until(t, "the earlier schema is in effect", func() bool { return write() == nil })
 	fixture.Must(t, testEnv.Install(t.Context(), env.Root(t)))
 
 	if report := runDoctor(t, careless.namespace); !strings.Contains(report, `mine has a value that older versions can't read: status.holders[0].renewTime: "2026-01-02T03:04:05Z"`) {
@@ -113,7 +113,7 @@ func TestBurst_NamespacesServedRoundRobin_Slow(t *testing.T) {
 	fixture.Must(t, careless.createMany(burst, func(i int) client.Object { return newClaim(fmt.Sprint("c", i), fmt.Sprint("orders.", i)) }))
 	startController(t)
 	var locks v1alpha1.DistLockList
-	eventually(t, "the burst is being served", func() bool { return careless.List(t.Context(), &locks, client.Limit(2)) == nil && len(locks.Items) > 1 })
+	fixture.Until(t, "the burst is being served", func() bool { return careless.List(t.Context(), &locks, client.Limit(2)) == nil && len(locks.Items) > 1 })
 	mine := newClaim("mine", "ledger")
 	other.create(mine)
 	asked := version(t, mine)
@@ -141,7 +141,7 @@ func TestMaxKeys_ManyParents(t *testing.T) {
 	fixture.Must(t, careless.createMany(60, func(i int) client.Object { return newLock(fmt.Sprint("p", i), v1alpha1.DistLockSpec{PerKey: true}) }))
 	fixture.Must(t, careless.createMany(60, func(i int) client.Object { return newClaim(fmt.Sprint("c", i), fmt.Sprintf("p%d.key", i)) }))
 	granted := 0
-	eventually(t, "every claim has an answer", func() bool {
+	fixture.Until(t, "every claim has an answer", func() bool {
 		var claims v1alpha1.LockClaimList
 		fixture.Must(t, careless.List(t.Context(), &claims))
 		granted = len(slices.DeleteFunc(slices.Clone(claims.Items), func(c v1alpha1.LockClaim) bool { return c.Status.FencingToken == 0 }))
@@ -157,12 +157,12 @@ func TestMaxKeys_ManyParents(t *testing.T) {
 
 func TestMetrics_TenantMistakes(t *testing.T) {
 	u := newTenant(t)
-	r, _ := startController(t)
+	r := startController(t)
 	l := newLock("idle", v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "typo"}})
 	l.Annotations = map[string]string{v1alpha1.AlertAfterAnnotation: "2d"}
 	u.create(l)
 	series := fmt.Sprintf(`distlock_lock_problem{lock="idle",namespace=%q,reason="UnknownHub"}`, u.namespace)
-	eventually(t, "the problem is exported", func() bool { _, found := gauge(t, r, series); return found })
+	fixture.Until(t, "the problem is exported", func() bool { _, found := gauge(t, r, series); return found })
 	if _, found := gauge(t, r, "distlock_hub_reachable"); found {
 		t.Error("the misspelled hub counts as unreachable")
 	}
@@ -170,13 +170,13 @@ func TestMetrics_TenantMistakes(t *testing.T) {
 		t.Errorf("the alert threshold is %v", after)
 	}
 	fixture.Must(t, u.Delete(t.Context(), l))
-	eventually(t, "the problem is gone", func() bool { _, found := gauge(t, r, series); return !found })
+	fixture.Until(t, "the problem is gone", func() bool { _, found := gauge(t, r, series); return !found })
 }
 
 func TestQuota_Sample_Slow(t *testing.T) {
 	useOwnCluster(t, func(o *cluster.Options) { o.ControllerManagerArgs = []string{"--controllers=resourcequota-controller"} })
 	u := newTenant(t)
-	eventually(t, "the quota is in effect", func() bool { // one that predates the discovery of the CRDs is not updated for minutes
+	fixture.Until(t, "the quota is in effect", func() bool { // one that predates the discovery of the CRDs is not updated for minutes
 		_, err := testEnv.Kubectl(t.Context(), "replace", "--force", "-n", u.namespace, "-f", filepath.Join(env.Root(t), "config", "samples", "quota.yaml"))
 		fixture.Must(t, err)
 		<-time.After(time.Second)

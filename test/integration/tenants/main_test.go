@@ -4,12 +4,10 @@ package tenants
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
-	"sync"
 	"testing"
 	"time"
 
@@ -30,53 +28,25 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-const timeout = time.Minute
-
 var testEnv *env.Env
 
 func TestMain(m *testing.M) {
+	fixture.Timeout = time.Minute // a longer wait means that another tenant has stalled the controller
 	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { testEnv = e; return nil }, env.Pods))
 }
 
 // useOwnCluster replaces testEnv for a test that leaves many objects behind.
 func useOwnCluster(t *testing.T, options ...func(*cluster.Options)) {
 	t.Helper()
-	own, err := env.Start(t.Context(), append(options, env.Pods)...)
-	fixture.Must(t, err)
 	shared := testEnv
-	testEnv = own
-	t.Cleanup(func() {
-		testEnv = shared
-		fixture.Must(t, own.Stop())
-	})
+	testEnv = env.New(t, append(options, env.Pods)...)
+	t.Cleanup(func() { testEnv = shared })
 }
 
-var eventually = fixture.Poller{Interval: 50 * time.Millisecond, Timeout: timeout}.Until
-
-// startController runs the controller until stop is called or the test ends.
-func startController(t *testing.T, flags ...string) (r *faults.Replica, stop func()) {
+// startController runs the controller until it is stopped or the test ends.
+func startController(t *testing.T, flags ...string) *faults.Replica {
 	t.Helper()
-	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	fixture.Must(t, err)
-	r, err = faults.NewReplica(t.Context(), env.BuildController(t), kubeconfig, "controller", filepath.Join(t.TempDir(), "log"))
-	fixture.Must(t, err)
-	r.Env = append(r.Env, "GOGC=") // make raises it for the compiler
-	r.Args = append(r.Args, append(flags, "--webhook-bind-address=0", "--leader-elect=false")...)
-	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	ended := make(chan error, 1)
-	go func() { ended <- r.Supervise(ctx) }()
-	stop = sync.OnceFunc(func() {
-		cancel()
-		panics, err := r.Panics()
-		if err := errors.Join(<-ended, err); err != nil || len(panics) > 0 {
-			t.Errorf("the controller failed: %v %q", err, panics)
-		}
-		if log, _ := os.ReadFile(r.LogFile); t.Failed() {
-			t.Logf("the end of the controller's log:\n%s", log[max(0, len(log)-2000):])
-		}
-	})
-	t.Cleanup(stop)
-	return r, stop
+	return faults.StartReplica(t, testEnv.Cluster, faults.ReplicaOptions{Flags: append(flags, env.WithoutWebhook, "--leader-elect=false")})
 }
 
 func gauge(t *testing.T, r *faults.Replica, series string) (value float64, found bool) {
@@ -106,7 +76,7 @@ func newTenant(t *testing.T) *tenant {
 	c, err := client.New(config, client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
 	u := &tenant{Client: client.NewNamespacedClient(c, ns), t: t, namespace: ns, dir: t.TempDir()}
-	eventually(t, "the tenant has its role", func() bool {
+	fixture.Until(t, "the tenant has its role", func() bool {
 		return u.Create(t.Context(), newLock("probe", v1alpha1.DistLockSpec{}), client.DryRunAll) == nil
 	})
 	return u
@@ -157,7 +127,7 @@ func (u *tenant) refresh(o client.Object) {
 // await polls an object until it matches.
 func (u *tenant) await(o client.Object, what string, done func() bool) {
 	u.t.Helper()
-	eventually(u.t, o.GetName()+" "+what, func() bool { u.refresh(o); return done() })
+	fixture.Until(u.t, o.GetName()+" "+what, func() bool { u.refresh(o); return done() })
 }
 
 func (u *tenant) awaitRunning(job *batchv1.Job) {

@@ -40,7 +40,7 @@ func (u *tenant) setInScope(inScope bool) {
 	u.t.Helper()
 	_, err := testEnv.Kubectl(u.t.Context(), "label", "--overwrite", "namespace", u.namespace, map[bool]string{true: "locks=enabled", false: "locks-"}[inScope])
 	fixture.Must(u.t, err)
-	eventually(u.t, "admission sees the label", func() bool {
+	fixture.Until(u.t, "admission sees the label", func() bool {
 		return inScope == (u.Create(u.t.Context(), u.newJob("probe", "any"), client.DryRunAll) == nil)
 	})
 }
@@ -48,7 +48,7 @@ func (u *tenant) setInScope(inScope bool) {
 // awaitCached waits until the controller's cache has, or lacks, a lock.
 func awaitCached(r *faults.Replica, u *tenant, lock string, want bool) {
 	u.t.Helper()
-	eventually(u.t, fmt.Sprintf("cached is %t for %s", want, lock), func() bool {
+	fixture.Until(u.t, fmt.Sprintf("cached is %t for %s", want, lock), func() bool {
 		all, err := r.Gauges(u.t.Context())
 		_, found := all[fmt.Sprintf(`distlock_holds{lock=%q,namespace=%q}`, lock, u.namespace)]
 		return err == nil && found == want
@@ -57,7 +57,7 @@ func awaitCached(r *faults.Replica, u *tenant, lock string, want bool) {
 
 func TestScope_EnterAndLeave(t *testing.T) {
 	installScope(t)
-	r, _ := startController(t)
+	r := startController(t)
 	inside := newTenant(t)
 	inside.setInScope(true)
 	inside.roundTrip()
@@ -111,7 +111,7 @@ func testLeaveAndEnter(t *testing.T, r *faults.Replica, inside *tenant) {
 		t.Error("a waiting Job can be resumed")
 	}
 	u.finish("holder")
-	u.await(holder, "has succeeded", func() bool { return faults.JobFinished(holder) && holder.Status.Succeeded == 1 })
+	u.await(holder, "has succeeded", func() bool { return fixture.Finished(holder) && holder.Status.Succeeded == 1 })
 	inside.roundTrip()
 	u.refresh(l)
 	if l.Status.Holders[0].Ref.UID != holder.UID {

@@ -9,10 +9,7 @@ import (
 	"testing"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -67,54 +64,26 @@ func newProgram(t *testing.T, ns string) *lock.Client {
 	return c
 }
 
-// until watches the objects of a kind until one matches.
-func until[T client.Object](t *testing.T, ns string, list client.ObjectList, what string, wanted func(T) bool) T {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	w, err := admin.Watch(ctx, list, client.InNamespace(ns))
-	fixture.Must(t, err)
-	defer w.Stop()
-	var last T
-	for e := range w.ResultChan() {
-		if now, ok := e.Object.(T); ok && e.Type != watch.Deleted {
-			if last = now; wanted(now) {
-				return now
-			}
-		}
-	}
-	t.Fatalf("none was ever %s; last seen: %+v", what, last)
-	return last
-}
-
 func untilQueued(t *testing.T, ns string, n int) *v1alpha1.DistLock {
 	t.Helper()
-	return until(t, ns, &v1alpha1.DistLockList{}, "a lock for which so many wait", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == n })
+	return fixture.AwaitAny(t, admin, ns, "a lock for which so many wait", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == n })
 }
 
 func claimOn(t *testing.T, ns, name string) *v1alpha1.LockClaim {
 	t.Helper()
-	c := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger"}}
-	fixture.Must(t, admin.Create(t.Context(), c))
-	return c
+	return fixture.In(t, admin, ns).CreateClaim(name, "ledger")
 }
 
 func untilGranted(t *testing.T, ns, claim string) *v1alpha1.LockClaim {
 	t.Helper()
-	return until(t, ns, &v1alpha1.LockClaimList{}, "granted", func(c *v1alpha1.LockClaim) bool {
+	return fixture.AwaitAny(t, admin, ns, "granted", func(c *v1alpha1.LockClaim) bool {
 		return c.Name == claim && c.Status.FencingToken != 0
 	})
 }
 
 func jobOn(t *testing.T, ns, name string, command ...string) {
 	t.Helper()
-	fixture.Must(t, admin.Create(t.Context(), &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever,
-			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work", Command: command}},
-		}}},
-	}))
+	fixture.In(t, admin, ns).Create(fixture.Job(ns, name, "ledger", command...))
 }
 
 // expectIncreasing checks that each token is greater than the one before, and that all are

@@ -14,7 +14,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -154,8 +153,8 @@ func TestLargeToken_OlderCRDs_Slow(t *testing.T) {
 	if !strings.Contains(err.Error(), "apply config/crd") {
 		t.Errorf("a grant is rejected with: %v", err)
 	}
-	held := until(t, ns, &v1alpha1.DistLockList{}, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
-	until(t, ns, &v1alpha1.DistLockList{}, "renewed", func(l *v1alpha1.DistLock) bool {
+	held := fixture.AwaitAny(t, admin, ns, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	fixture.AwaitAny(t, admin, ns, "renewed", func(l *v1alpha1.DistLock) bool {
 		return l.Name == held.Name && l.ResourceVersion != held.ResourceVersion
 	})
 	fixture.Must(t, h.Check(t.Context()))
@@ -168,7 +167,7 @@ func TestLargeToken_OlderCRDs_Slow(t *testing.T) {
 // asynchronously.
 func tryUntil(t *testing.T, c *lock.Client, wanted func(error) bool) (last error) {
 	t.Helper()
-	if err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
+	if err := fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 		h, err := c.TryAcquire(ctx, "reports")
 		if err == nil {
 			err = h.Release(ctx)
