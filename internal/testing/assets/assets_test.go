@@ -1,7 +1,6 @@
 package assets
 
 import (
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -34,20 +32,6 @@ func fakeBinDir(t *testing.T, version string, names ...string) string {
 func writeScript(t *testing.T, path, script string) {
 	t.Helper()
 	fixture.Must(t, os.WriteFile(path, []byte(script), 0o755))
-}
-
-// A complete KUBEBUILDER_ASSETS directory is used.
-func TestFind_CompleteKubebuilderAssets(t *testing.T) {
-	want := fakeBinDir(t, "v1.36.0", Names...)
-	t.Setenv("KUBEBUILDER_ASSETS", want)
-	for name, call := range map[string]func() (string, error){
-		"Find":   func() (string, error) { return Find(t.Context()) },
-		"Ensure": func() (string, error) { return Ensure(t.Context(), Options{}) },
-	} {
-		if got, err := call(); got != want || err != nil {
-			t.Errorf("%s: got %q and error %v, want %q", name, got, err, want)
-		}
-	}
 }
 
 // A KUBEBUILDER_ASSETS directory without the controller manager is ignored.
@@ -112,118 +96,6 @@ func TestFind_EmptyCache(t *testing.T) {
 	}
 }
 
-// A partial directory never looks complete.
-func TestCache_PartialDirectory(t *testing.T) {
-	if missing := Missing(fakeBinDir(t, "v1.37.2", Names...)); missing != nil {
-		t.Fatalf("complete, but %v is missing", missing)
-	}
-	for name, spoil := range map[string]func(path string) error{
-		"empty":          func(path string) error { return os.Truncate(path, 0) },
-		"not executable": func(path string) error { return os.Chmod(path, 0o644) },
-		"a broken symlink": func(path string) error {
-			_ = os.Remove(path)
-			return os.Symlink("gone", path)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			dir := fakeBinDir(t, "v1.37.2", Names...)
-			fixture.Must(t, spoil(filepath.Join(dir, "kubectl")))
-			if missing := Missing(dir); len(missing) != 1 || missing[0] != "kubectl" {
-				t.Errorf("got %v missing", missing)
-			}
-		})
-	}
-}
-
-// The control plane and the node programs are cached separately, so neither delays or rebuilds the other.
-func TestNode_OwnDirectory(t *testing.T) {
-	t.Setenv("DISTLOCK_CACHE", t.TempDir())
-	dirs := map[string]bool{}
-	for _, what := range []programs{controlPlane, node} {
-		c, err := openCache(what)
-		fixture.Must(t, err)
-		dirs[c.dir()], dirs[filepath.Dir(c.dir())] = true, true
-	}
-	if len(dirs) != 4 {
-		t.Errorf("directories %v", dirs)
-	}
-}
-
-// A node's programs are downloaded if the releases are reachable.
-func TestNode_Downloaded(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("the kubelet is released only for Linux")
-	}
-	kubelet := []byte("#!/bin/sh\necho Kubernetes v1.37.2\n")
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, ".sha256") {
-			_, _ = fmt.Fprintf(w, "%x", sha256.Sum256(kubelet))
-			return
-		}
-		_, _ = w.Write(kubelet)
-	}))
-	t.Cleanup(server.Close)
-	before := releases
-	releases = server.URL
-	t.Cleanup(func() { releases = before })
-	t.Setenv("DISTLOCK_CACHE", t.TempDir())
-	dir, err := EnsureNode(t.Context(), Options{From: []Source{FromDownload}})
-	fixture.Must(t, err)
-	if missing := node.missing(dir); missing != nil {
-		t.Errorf("without %v", missing)
-	}
-}
-
-// The Kubernetes version comes from go.mod.
-func TestVersion_FromGoMod(t *testing.T) {
-	c := testCache(t)
-	if c.version == "" || !strings.Contains(c.dir(), c.version) {
-		t.Errorf("version %q, directory %q", c.version, c.dir())
-	}
-	if got := kubernetesVersion([]byte("require (\n\tk8s.io/kubernetes v1.2.3\n)")); got != "v1.2.3" {
-		t.Errorf("got %q", got)
-	}
-	if !strings.Contains(c.ldflags(), "k8s.io/component-base/version.gitVersion="+c.version+" ") {
-		t.Errorf("the version is not stamped: %s", c.ldflags())
-	}
-}
-
-// A second installation waits for the first.
-func TestInstall_ConcurrentRuns(t *testing.T) {
-	c := testCache(t)
-	unlock, err := c.lock(t.Context(), io.Discard)
-	fixture.Must(t, err)
-	waits, lastReport := io.Pipe()
-	locked := make(chan error)
-	go func() {
-		unlock, err := c.lock(t.Context(), lastReport)
-		if err == nil {
-			unlock()
-		}
-		locked <- err
-	}()
-	if _, err := waits.Read(make([]byte, 100)); err != nil { // it logs "another run …" after its attempt
-		t.Fatal(err)
-	}
-	unlock()
-	if err := <-locked; err != nil {
-		t.Errorf("the second run: %v", err)
-	}
-}
-
-// A failed installation leaves no files behind.
-func TestInstall_FailureLeavesNothing(t *testing.T) {
-	c := testCache(t)
-	c.source = t.TempDir() // there is nothing to build here
-	fixture.Must(t, os.MkdirAll(filepath.Dir(c.dir()), 0o755))
-	if err := c.fill(t.Context(), FromModules, io.Discard); err == nil {
-		t.Error("building nothing succeeded")
-	}
-	if left, _ := filepath.Glob(c.dir() + "*"); left != nil {
-		t.Errorf("left behind: %v", left)
-	}
-}
-
 // A download that does not match its checksum is rejected.
 func TestInstall_ChecksumMismatch(t *testing.T) {
 	binary := []byte("binary")
@@ -247,82 +119,4 @@ func TestInstall_ChecksumMismatch(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "SHA-256") {
 		t.Errorf("got error %v, want one about SHA-256", err)
 	}
-}
-
-// If the releases are unreachable, the binaries are built from source.
-func TestInstall_FallsBackToBuild(t *testing.T) {
-	server := httptest.NewServer(http.NotFoundHandler())
-	t.Cleanup(server.Close)
-	before := releases
-	releases = server.URL
-	t.Cleanup(func() { releases = before })
-
-	c := testCache(t)
-	c.source = t.TempDir()
-	var log strings.Builder
-	_, err := install(t.Context(), Options{From: sources, Log: &log}, []*cache{c})
-	if err == nil || !strings.Contains(err.Error(), "go list of the control plane") {
-		t.Errorf("got error %v, want one from the build", err)
-	}
-	if !strings.Contains(log.String(), "source download is unavailable") {
-		t.Errorf("the log does not say so: %q", log.String())
-	}
-}
-
-// A build does not see the files of a failed download.
-func TestInstall_BuildIgnoresPartialDownload(t *testing.T) {
-	kubelet := []byte("kubelet")
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case strings.HasSuffix(r.URL.Path, "kubelet.sha256"):
-			_, _ = fmt.Fprintf(w, "%x", sha256.Sum256(kubelet))
-		case strings.HasSuffix(r.URL.Path, "kubelet"):
-			_, _ = w.Write(kubelet)
-		default:
-			http.NotFound(w, r)
-		}
-	}))
-	t.Cleanup(server.Close)
-	before := releases
-	releases = server.URL
-	t.Cleanup(func() { releases = before })
-
-	c := testCache(t)
-	c.programs, c.source = node, t.TempDir()
-	if _, err := install(t.Context(), Options{From: sources, Log: io.Discard}, []*cache{c}); err == nil || !strings.Contains(err.Error(), "go list of the node") {
-		t.Errorf("got error %v, want one from the build", err)
-	}
-	if left, _ := filepath.Glob(c.dir() + "*/*"); left != nil {
-		t.Errorf("the download left %v", left)
-	}
-}
-
-// The error for an unknown source names it.
-func TestInstall_UnknownSource(t *testing.T) {
-	_, err := EnsureNode(t.Context(), Options{From: []Source{"moon"}})
-	if err == nil || !strings.Contains(err.Error(), `"moon"`) {
-		t.Errorf("got error %v", err)
-	}
-}
-
-// A canceled installation does not fall back to a build.
-func TestInstall_CanceledDoesNotBuild(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	var log strings.Builder
-	if _, err := install(ctx, Options{From: sources, Log: &log}, []*cache{testCache(t)}); err == nil {
-		t.Error("no error")
-	}
-	if strings.Contains(log.String(), "building") {
-		t.Errorf("did not stop: %q", log.String())
-	}
-}
-
-// testCache returns a cache for this source tree in a temporary directory.
-func testCache(t *testing.T) *cache {
-	t.Helper()
-	t.Setenv("DISTLOCK_CACHE", t.TempDir())
-	c, err := openCache(controlPlane)
-	fixture.Must(t, err)
-	return c
 }

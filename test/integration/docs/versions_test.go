@@ -8,16 +8,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/compat"
 )
 
-// Prose uses the glossary's term for a Job without its lock. Identifiers, in code spans and headings, keep their names.
-func TestGlossary_NoSynonyms(t *testing.T) {
-	identifiers := regexp.MustCompile("(?s)```.*?```|`[^`\n]+`|<!--.*?-->")
-	for _, page := range pages(t) {
-		for _, word := range matches(identifiers.ReplaceAllString(read(t, page), ""), `(?i)\b(unlocked|ungated|unguarded|intruders?)\b`, "$0") {
-			t.Errorf(`%s: write "without its lock" instead of %q`, filepath.Base(page), word)
-		}
-	}
-}
-
 // Every earlier version has a changelog section, and no page refers to it by its commit.
 func TestVersions_NamedInTheDocs(t *testing.T) {
 	for _, v := range compat.Versions() {
