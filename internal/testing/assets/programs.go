@@ -57,7 +57,8 @@ var controlPlanes = map[string]programs{
 	"1.32": installedFromConda("v1.32.3"),
 	"1.33": installedFromConda("v1.33.4"),
 	"1.34": installedFromConda("v1.34.3"),
-	"1.35": builtFromModule("older"),
+	"1.35": builtFromModule("v1.35"),
+	"1.36": builtFromModule("v1.36"),
 	Newest: controlPlane,
 }
 

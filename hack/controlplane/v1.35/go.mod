@@ -1,5 +1,5 @@
 // Kubernetes 1.35, the newest without the admission policies that change objects.
-module github.com/distlock-dev/distlock/hack/controlplane/older
+module github.com/distlock-dev/distlock/hack/controlplane/v1.35
 
 go 1.26.0
 

@@ -1,4 +1,4 @@
-// Command older combines kube-apiserver and kube-controller-manager of an older Kubernetes version in one binary,
+// This command combines kube-apiserver and kube-controller-manager of an older Kubernetes version in one binary,
 // selected by its name. The module file determines the version. etcd and kubectl come from the newest version.
 package main
 
@@ -19,7 +19,7 @@ func main() {
 	case "kube-controller-manager":
 		os.Exit(cli.Run(controllermanager.NewControllerManagerCommand()))
 	default:
-		fmt.Fprintf(os.Stderr, "older: called as %q; call it as kube-apiserver or kube-controller-manager\n", name)
+		fmt.Fprintf(os.Stderr, "controlplane: called as %q; call it as kube-apiserver or kube-controller-manager\n", name)
 		os.Exit(2)
 	}
 }
