@@ -1,5 +1,5 @@
-# Building and testing need Go, git and make. Tools are built from pinned modules into bin/, and the control plane
-# is installed into a cache on first use. `make help` lists the targets.
+# Building and testing need Go, git and make. Pinned tools are installed into bin/, and the control plane
+# into a cache, on first use. `make help` lists the targets.
 
 MODULE  := github.com/distlock-dev/distlock
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
@@ -20,6 +20,7 @@ GOTESTSUM      := bin/gotestsum
 GORELEASER     := bin/goreleaser
 GITOPS         := bin/gitops
 HELM           := bin/helm
+HELM4          := bin/helm4
 KUEUE          := bin/kueue
 KINE           := bin/kine
 DEPLOY         := bin/hack-deploy
@@ -27,7 +28,7 @@ DEPLOY         := bin/hack-deploy
 # generated is what `generate` and `manifests` write, and `verify` compares.
 generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/scope config/rbac/role.yaml config/older/policy/webhook.yaml docs/reference/api.md docs/reference/cli.md dist charts/distlock/files charts/distlock/templates/generated
 
-# with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.35, or newest. The default is the newest prebuilt version.
+# with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.36, or newest. The default is the newest prebuilt version.
 with_control_plane = KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes '$(KUBERNETES)') && export KUBEBUILDER_ASSETS
 
 # run_tests runs a tier of hack/test.sh.
@@ -49,7 +50,7 @@ demo deploy assets test test-integration test-all compat simulate lint apidiff: 
 help: ## List the targets.
 	@awk 'BEGIN { FS = ":.*## " } \
 		/^## / { printf "\n%s\n", substr($$0, 4) } \
-		/^[a-z0-9-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+		/^[a-z0-9-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' Makefile
 
 ## Use
 
@@ -144,10 +145,10 @@ test-ecosystem: $(KUEUE) $(KINE) ## Test with real Terraform, Kueue and kine, on
 	@$(with_control_plane) && CI=true go test -C test ./ecosystem -count 1 -timeout 30m -v $(TEST_ARGS)
 
 .PHONY: compat
-compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 newest)) ## Run the version-dependent tests on every version, or on those in KUBERNETES.
+compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 1.36 newest)) ## Run the version-dependent tests on every version, or on those in KUBERNETES.
 
 compat-%: override KUBERNETES = $*
-compat-%: $(GOTESTSUM)
+compat-%: $(GOTESTSUM) $(HELM) $(HELM4) $(GITOPS)
 	@$(call run_tests,compat)
 
 .PHONY: simulate
@@ -198,7 +199,7 @@ apidiff: $(APIDIFF) ## Check that the Go API is compatible with the earlier vers
 	@hack/apidiff.sh
 
 .PHONY: test-tools
-test-tools: $(HELM) $(GITOPS) ## Install the programs that test-all needs into bin/.
+test-tools: $(HELM) $(HELM4) $(GITOPS) ## Install the programs that test-all needs into bin/.
 	@hack/test-tools.sh
 
 .PHONY: vuln
@@ -206,7 +207,7 @@ vuln: $(GOVULNCHECK) ## Check for reachable known vulnerabilities.
 	$(GOVULNCHECK) ./...
 
 .PHONY: tools
-tools: $(CONTROLLER_GEN) $(GOLANGCI_LINT) $(GOVULNCHECK) $(ACTIONLINT) $(APIDIFF) $(GOTESTSUM) $(HELM) ## Build the pinned tools into bin/.
+tools: $(CONTROLLER_GEN) $(GOLANGCI_LINT) $(GOVULNCHECK) $(ACTIONLINT) $(APIDIFF) $(GOTESTSUM) $(HELM) ## Install the pinned tools into bin/.
 
 .PHONY: clean
 clean: ## Remove bin/. The control plane stays cached.
@@ -234,17 +235,11 @@ $(CRD_REF_DOCS): hack/tools/go.mod hack/tools/go.sum
 $(GOVULNCHECK): hack/tools/go.mod hack/tools/go.sum
 	go build -modfile=hack/tools/go.mod -o $@ golang.org/x/vuln/cmd/govulncheck
 
-$(ACTIONLINT): hack/tools/go.mod hack/tools/go.sum
-	go build -modfile=hack/tools/go.mod -o $@ github.com/rhysd/actionlint/cmd/actionlint
-
 $(APIDIFF): hack/tools/go.mod hack/tools/go.sum
 	go build -modfile=hack/tools/go.mod -o $@ golang.org/x/exp/cmd/apidiff
 
 $(GOTESTSUM): hack/tools/go.mod hack/tools/go.sum
 	go build -modfile=hack/tools/go.mod -o $@ gotest.tools/gotestsum
-
-$(HELM): hack/tools/helm/go.mod hack/tools/helm/go.sum
-	go build -modfile=hack/tools/helm/go.mod -trimpath -ldflags '-s -w' -o $@ helm.sh/helm/v3/cmd/helm
 
 $(KUEUE): hack/tools/kueue/go.mod hack/tools/kueue/go.sum
 	go build -C hack/tools/kueue -ldflags '-s -w' -o $(CURDIR)/$@ sigs.k8s.io/kueue/cmd/kueue
@@ -261,5 +256,4 @@ $(GITOPS): $(wildcard hack/tools/gitops/*)
 $(GORELEASER): hack/tools/goreleaser/go.mod hack/tools/goreleaser/go.sum
 	go build -modfile=hack/tools/goreleaser/go.mod -trimpath -ldflags '-s -w' -o $@ github.com/goreleaser/goreleaser/v2
 
-$(GOLANGCI_LINT): hack/tools/golangci/go.mod hack/tools/golangci/go.sum
-	go build -modfile=hack/tools/golangci/go.mod -trimpath -ldflags '-s -w' -o $@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+include hack/prebuilt.mk

@@ -24,8 +24,3 @@ for runtime in python3:python node:nodejs java:openjdk jq:jq; do
     "$conda" create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "${runtime#*:}" ||
     unavailable "$program"
 done
-
-# The Makefile builds Helm 3.
-installed bin/helm4/bin/helm ||
-  "$conda" create --yes --quiet --prefix "$PWD/bin/helm4" --override-channels --channel conda-forge kubernetes-helm=4.2 ||
-  GOBIN=$PWD/bin/helm4/bin go install helm.sh/helm/v4/cmd/helm@v4.2.0 || unavailable "Helm 4"

@@ -10,13 +10,17 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [webhook-gate, lint, policy-gate, faults, containers]
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with: {persist-credentials: false, fetch-depth: 0} # apidiff and the upgrade tests need the released commits
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
       with: {go-version: "1.26", check-latest: true}
-    - run: .ci/run
+    - run: PATH=$PATH:$CONDA/bin .ci/run ${{ matrix.stage }} # conda provides prebuilt tools
 
   vulnerabilities:
     runs-on: ubuntu-24.04

@@ -34,7 +34,7 @@ func Helm(t *testing.T, c *cluster.Cluster) func(ctx context.Context, args ...st
 // Helm4 is like Helm, for Helm 4.
 func Helm4(t *testing.T, c *cluster.Cluster) func(ctx context.Context, args ...string) (string, error) {
 	t.Helper()
-	return helmRunner(t, c, Tool(t, "helm4/bin/helm"))
+	return helmRunner(t, c, Tool(t, "helm4"))
 }
 
 // Tool returns the path of a program that `make test-tools` installs in bin/, or skips the test.
