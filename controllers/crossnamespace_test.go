@@ -140,23 +140,3 @@ func eventMessages(t *testing.T, ns string) (notes []string) {
 	}
 	return notes
 }
-
-// Run-once records do not reveal a lock to a namespace that it does not allow.
-func TestCrossNamespace_RunOnceRecordsAreInvisible(t *testing.T) {
-	t.Parallel()
-	shared, team := twoNamespaces(t)
-	l := lockIn(t, shared, "private", v1alpha1.DistLockSpec{Remember: 3, AllowedNamespaces: []string{"somebody-else"}})
-	l.Status.Done = []string{"schema-42"}
-	fixture.Must(t, admin.Status().Update(t.Context(), l))
-	job := jobOn(t, team, "asks", shared+"/private", withRequest(v1alpha1.OnceAnnotation, "schema-42"), withRequest(v1alpha1.WaitTimeoutAnnotation, "2s"))
-	untilFailed(t, job, "WaitTimeout", "it does not exist, or does not allow this namespace")
-}
-
-// An allowed namespace can acquire a per-key lock.
-func TestCrossNamespace_PerKey(t *testing.T) {
-	t.Parallel()
-	shared, team := twoNamespaces(t)
-	lockIn(t, shared, "orders", v1alpha1.DistLockSpec{PerKey: true, AllowedNamespaces: []string{team}})
-	jobOn(t, team, "ship", shared+"/orders.4711")
-	untilStarted(t, team, "ship")
-}

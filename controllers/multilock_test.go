@@ -173,19 +173,3 @@ func TestMultiLock_HubLockRejected(t *testing.T) {
 		}
 	}
 }
-
-// A request that cannot acquire all of its locks keeps no reservation.
-func TestMultiLock_UnsatisfiableRequestReservesNothing(t *testing.T) {
-	t.Parallel()
-	ns := newServedLock(t, "a")
-	lockIn(t, ns, "b", v1alpha1.DistLockSpec{})
-	c := lockIn(t, ns, "c", v1alpha1.DistLockSpec{})
-	a := podOf(t, jobOn(t, ns, "on-a", "a"))
-	podOf(t, jobOn(t, ns, "on-b", "b"))
-	three := jobOn(t, ns, "three", "a,b,c", withRequest(v1alpha1.AheadAnnotation, "20m"))
-	untilQueued(t, ns, "a", 1)
-	setPhase(t, a, corev1.PodSucceeded)
-	untilLock(t, ns, "a", "kept", heldBy(three))
-	fixture.Must(t, admin.Delete(t.Context(), c))
-	untilFree(t, ns, "a")
-}

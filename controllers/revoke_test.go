@@ -117,43 +117,6 @@ func TestRevoke_Idempotent(t *testing.T) {
 	}
 }
 
-// Revoking one Shared holder does not affect the others.
-func TestRevoke_OneSharedHolder(t *testing.T) {
-	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "licences", v1alpha1.DistLockSpec{Capacity: new(int32(3))})
-	var pods []*corev1.Pod
-	var jobs []*batchv1.Job
-	for _, name := range []string{"one", "two", "three"} {
-		jobs = append(jobs, jobOn(t, ns, name, "licences"))
-		pods = append(pods, podOf(t, jobs[len(jobs)-1]))
-	}
-	four := jobOn(t, ns, "four", "licences")
-	before := untilQueued(t, ns, "licences", 1)
-
-	revoke(t, ns, "licences", ownerOf(jobs[1]))
-	untilJob(t, ns, "two", "known to be suspended", isStopped)
-	if l := reconcileAndGet(t, ns, "licences"); len(l.Status.Holders) != 3 {
-		t.Fatalf("the permit was handed over while the pod of two was running: %+v", l.Status)
-	}
-	setPhase(t, pods[1], corev1.PodFailed)
-	after := untilLock(t, ns, "licences", "held by four and waited for by two", func(l *v1alpha1.DistLock) bool {
-		return holderOf(l, four) != nil && len(l.Status.Queue) == 1 && l.Status.Queue[0].Owner == ownerOf(jobs[1])
-	})
-	for _, j := range []*batchv1.Job{jobs[0], jobs[2]} {
-		was, is := holderOf(before, j), holderOf(after, j)
-		if is == nil || is.FencingToken != was.FencingToken || is.RevokeTime != nil {
-			t.Errorf("the hold of %s was %+v, is %+v", j.Name, was, is)
-		}
-		if now := untilJob(t, ns, j.Name, "there", func(*batchv1.Job) bool { return true }); fixture.Suspended(now) {
-			t.Errorf("%s was suspended", j.Name)
-		}
-	}
-	setPhase(t, pods[0], corev1.PodSucceeded)
-	untilLock(t, ns, "licences", "held by two again", func(l *v1alpha1.DistLock) bool { return holderOf(l, jobs[1]) != nil })
-}
-
 func holderOf(l *v1alpha1.DistLock, j *batchv1.Job) *v1alpha1.Hold {
 	for i, h := range l.Status.Holders {
 		if h.Owner == ownerOf(j) {

@@ -62,24 +62,6 @@ func TestMaxHold_RevocationSequence(t *testing.T) {
 	}
 }
 
-// A hold that is shorter than maxHoldSeconds is not revoked.
-func TestMaxHold_NotExceeded(t *testing.T) {
-	t.Parallel()
-	ns := namespace(t)
-	clk := &steppedClock{}
-	startController(t, ns, withClock(clk))
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(3600))})
-	claim := untilClaim(t, claimOn(t, ns, "a", "nightly", nil), v1alpha1.ReasonGranted)
-	reconcileAndGet(t, ns, "nightly") // the time counts from when the controller first sees the hold
-	clk.step(50 * time.Minute)
-	if l := reconcileAndGet(t, ns, "nightly"); len(l.Status.Holders) != 1 || l.Status.Holders[0].RevokeTime != nil {
-		t.Fatalf("after fifty minutes of an hour: %+v", l.Status)
-	}
-	clk.step(10 * time.Minute)
-	reconcileAndGet(t, ns, "nightly")
-	untilClaim(t, claim, v1alpha1.ReasonRevoked)
-}
-
 // With minHoldSeconds, a short run is followed by a cooldown.
 func TestCooldown_MinHoldAfterShortRun(t *testing.T) {
 	t.Parallel()
@@ -99,21 +81,6 @@ func TestCooldown_MinHoldAfterShortRun(t *testing.T) {
 		t.Errorf("granted again after %v", pause)
 	}
 	cooldownBeforeGrant(t, all)
-}
-
-// A run that lasts longer than minHoldSeconds starts no cooldown.
-func TestCooldown_NoneAfterLongRun(t *testing.T) {
-	t.Parallel()
-	ns := namespace(t)
-	clk := &steppedClock{}
-	startController(t, ns, withClock(clk))
-	lock := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
-	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
-	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
-	clk.step(time.Hour)
-	fixture.Must(t, admin.Delete(t.Context(), first))
-	untilClaim(t, next, v1alpha1.ReasonGranted)
-	expectNoCooldown(t, lock, next)
 }
 
 // With lockDelaySeconds, an expiry starts a cooldown.

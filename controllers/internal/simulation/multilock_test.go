@@ -176,3 +176,19 @@ func TestMultiLock_DeletedJobHasOneGracePeriod(t *testing.T) {
 		w.within(55*time.Second, "all locks are released", func() bool { return !w.local.holds(holder) })
 	})
 }
+
+// A request gives up its reservation when one of its locks is deleted.
+func TestMultiLock_UnsatisfiableRequestReservesNothing(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{}, "a", "b", "c")
+		w.local.start(request{kind: kind, locks: "a", duration: 10 * time.Second})
+		w.local.start(request{kind: kind, locks: "b", duration: 2 * time.Minute})
+		w.local.submit(request{kind: kind, locks: "a,b,c", ahead: 1200})
+		w.runFor(20 * time.Second)
+		next := w.local.submit(request{kind: kind, locks: "a"})
+		w.staysWaiting(10*time.Second, next)
+		must(w.local.delete("admin", w.local.lock("c")))
+		w.within(10*time.Second, "the next waiter starts", next.started)
+		w.local.createLock("c", spec{})
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // With maxHoldPolicy Fail, a hung Job fails.
@@ -180,5 +181,20 @@ func TestRevoke_SidecarNeverStops(t *testing.T) {
 		w.local.revoke("a")
 		w.within(15*time.Second, "the Job is suspended", func() bool { return *latest(w.local, holder.controller.job).Spec.Suspend })
 		holder.deleteJob(false)
+	})
+}
+
+// Revoking one holder of a semaphore passes on its permit, and leaves the other holder alone.
+func TestRevoke_OneSharedHolder(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Capacity: new(int32(2))}, "a")
+		revoked := w.local.start(request{kind: job, locks: "a", duration: 2 * time.Minute})
+		other := w.local.start(request{kind: job, locks: "a", duration: 2 * time.Minute})
+		waiter := w.local.submit(request{kind: job, locks: "a"})
+		w.staysWaiting(5*time.Second, waiter)
+		w.local.editStatus("a", func(s protocol.State) protocol.State {
+			return must(s.Revoke(s.Status.Holders[0].Owner, time.Now()))
+		})
+		w.expectRuns(revoked, other, waiter, revoked)
 	})
 }

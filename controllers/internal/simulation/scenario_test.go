@@ -59,3 +59,10 @@ func (w *world) withHubLock(s spec) {
 	w.moveToHub("a")
 	w.runFor(time.Second)
 }
+
+// staysWaiting fails if a request starts within a period.
+func (w *world) staysWaiting(period time.Duration, r *request) {
+	if w.runUntil(period, r.started) {
+		w.failf("%s started within %s", r.name, period)
+	}
+}

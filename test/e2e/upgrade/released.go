@@ -19,6 +19,7 @@ const (
 	firstRelease  = "0.1.0"
 	secondRelease = "0.2.0"
 	thirdRelease  = "0.3.0"
+	fourthRelease = "0.4.0"
 )
 
 // errNoHistory means that a released commit is missing, as in a shallow clone.
