@@ -291,7 +291,7 @@ func errorOf(a, b error) error {
 // await receives from a channel, or fails the test after a timeout.
 func await[T any](t *testing.T, c <-chan T, what string) T {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), fixture.Timeout)
 	defer cancel()
 	select {
 	case v := <-c:

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"testing"
-	"time"
 
 	"github.com/go-logr/logr"
 	batchv1 "k8s.io/api/batch/v1"
@@ -29,9 +28,6 @@ const (
 	node      = "played"
 	scheduler = "played"
 )
-
-// waitTimeout limits every wait.
-const waitTimeout = 2 * time.Minute
 
 var (
 	controlPlane *env.Env

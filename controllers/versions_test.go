@@ -64,7 +64,7 @@ func firstLockVersion(t *testing.T, l *v1alpha1.DistLock, wanted func(*v1alpha1.
 // object, until last returns true.
 func eventsSince(t *testing.T, o client.Object, list client.ObjectList, last func(watch.Event) bool, narrow ...client.ListOption) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), fixture.Timeout)
 	defer cancel()
 	since := &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: o.GetResourceVersion()}}
 	w, err := admin.Watch(ctx, list, append(narrow, since, client.InNamespace(o.GetNamespace()))...)

@@ -27,10 +27,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
-const (
-	agentSecret = "DISTLOCK_AGENT_SECRET=a secret of the tests"
-	waitTimeout = 2 * time.Minute
-)
+const agentSecret = "DISTLOCK_AGENT_SECRET=a secret of the tests"
 
 // inEachLanguage runs a test with the example in each language that this machine has.
 func inEachLanguage(t *testing.T, test func(t *testing.T, program []string)) {
@@ -100,7 +97,7 @@ func (s *store) next(t *testing.T, entry string) *write {
 			t.Fatalf("%q is written, and not %q", w.entry, entry)
 		}
 		return w
-	case <-time.After(waitTimeout):
+	case <-time.After(fixture.Timeout):
 		t.Fatalf("%q is never written", entry)
 	}
 	return nil

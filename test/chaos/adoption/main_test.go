@@ -31,9 +31,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
-// waitTimeout limits every wait.
-const waitTimeout = 2 * time.Minute
-
 var shared *env.Env
 
 func TestMain(m *testing.M) {

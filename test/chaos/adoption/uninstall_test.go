@@ -80,7 +80,7 @@ func (r *requests) forget() {
 
 func (r *requests) awaitCRDCheck(t *testing.T, why string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), fixture.Timeout)
 	defer cancel()
 	select {
 	case <-r.crdChecked:

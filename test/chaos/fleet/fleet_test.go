@@ -24,8 +24,6 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-const waitTimeout = 2 * time.Minute
-
 var (
 	all        *fleet.Fleet
 	east, west *fleet.Cluster

@@ -26,7 +26,6 @@ import (
 )
 
 const (
-	waitTimeout = 2 * time.Minute
 	// lease outlasts a restart on a busy machine, during which the holder can't renew.
 	lease = 120
 	node  = "played"

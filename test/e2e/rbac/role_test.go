@@ -16,7 +16,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	rbacv1 "k8s.io/api/rbac/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -28,8 +27,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// waitTimeout is long enough for a second write of a lock's history, a minute after the first.
-const waitTimeout = 100 * time.Second
+// fixture.Timeout is long enough for a second write of a lock's history, a minute after the first.
 
 // auditPolicy makes the API server log the controller's requests.
 const auditPolicy = `{"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": [

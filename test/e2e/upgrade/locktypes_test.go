@@ -191,7 +191,7 @@ func (s *releasedCluster) awaitStart(t *testing.T, jobs, predecessors map[string
 // runsOnce requests run-once work with the released client, and reports whether it ran.
 func (s *releasedCluster) runsOnce(t *testing.T, work string) bool {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), s.plugin, "run", "once", "--once", work, "--wait", waitTimeout.String(),
+	cmd := exec.CommandContext(t.Context(), s.plugin, "run", "once", "--once", work, "--wait", fixture.Timeout.String(),
 		"-n", s.namespace, "--kubeconfig", s.Kubeconfig(), "--", "echo", "ran")
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()

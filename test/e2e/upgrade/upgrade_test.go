@@ -32,8 +32,6 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-const waitTimeout = 2 * time.Minute
-
 // releases builds each earlier version once for all tests.
 var releases = func() map[string]func() (*release, error) {
 	byName := map[string]func() (*release, error){}

@@ -7,14 +7,10 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
-
-// waitTimeout limits every wait.
-const waitTimeout = time.Minute
 
 var testEnv *env.Env
 

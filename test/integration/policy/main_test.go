@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"os"
 	"testing"
-	"time"
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
@@ -26,11 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
-const (
-	authorUser = "ada"
-	// waitTimeout limits every wait.
-	waitTimeout = time.Minute
-)
+const authorUser = "ada"
 
 var (
 	controlPlane *cluster.Cluster

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -20,9 +19,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/lock"
 )
-
-// waitTimeout limits every wait.
-const waitTimeout = 2 * time.Minute
 
 var (
 	testEnv *env.Env
