@@ -19,9 +19,6 @@ import (
 // searchTimeout limits the search for a linearization.
 const searchTimeout = 5 * time.Minute
 
-// maxWriteLatency is the write latency above which the machine is too busy for timing checks.
-const maxWriteLatency = 2 * time.Second
-
 // checkHistory adds every violation to found, and prints a summary.
 func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings) findings {
 	t.Helper()
@@ -33,7 +30,7 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 	fixture.Must(t, err)
 	each := turnsByLock(turns, slots)
 	checked, unordered, undecided := s.order(t, withSlots(each))
-	found.incomplete = undecided
+	found.incomplete = append(found.incomplete, undecided...)
 	found.safety = slices.Concat(unordered, checkNoOverlap(withSlots(each), capacity), checkSlots(each, slots), checkNoEarlyEnd(turns), checkRegister(turns, registers),
 		checkRunOnce(append(turnsOfJobs(versions), turns...)), invariants.Check(versions))
 	classes, processes := map[string]int{}, map[string]bool{}
@@ -41,7 +38,7 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 		classes[i.class]++
 		t.Logf("%6s to %6s: %s", time.Duration(i.began-injected[0].began).Round(100*time.Millisecond), time.Duration(i.ended-injected[0].began).Round(100*time.Millisecond), i.class)
 	}
-	granted, several, local, works := 0, 0, 0, map[string]time.Duration{}
+	granted, several, local := 0, 0, 0
 	for _, turn := range turns {
 		processes[turn.Process] = true
 		if turn.Granted != 0 {
@@ -54,14 +51,7 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 			}
 		}
 	}
-	for class, took := range recoveries(each, injected) {
-		works[class] = took.Round(10 * time.Millisecond)
-	}
-	if s.longestWrite > maxWriteLatency {
-		t.Logf("NOT checked: waiting times and order. A single write took %s, more than %s, so the machine is too busy", s.longestWrite, maxWriteLatency)
-	} else {
-		found.timing = slices.Concat(checkRecoveryTimes(works), checkOrder(each, s.faultFreeSince), checkProgress(turns, s.faultFreeSince))
-	}
+	s.checkTiming(t, newTimeline(versions, s.ticks), turns, injected, &found)
 	inSessions, opened := countSessionHolds(versions)
 	t.Logf("%d holds were bound to %d sessions", inSessions, opened)
 	if inSessions == 0 {
@@ -71,10 +61,38 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 	t.Logf("%d processes were granted %d of %d requests, including %d multi-lock and %d local turns; %d versions were stored",
 		len(processes), granted, len(turns), several, local, len(versions))
 	t.Logf("%d requests failed: %s; by the administrator: %s", requests, kinds, s.admin)
-	t.Logf("longest time that a lock with waiters stayed free after each fault class: %v", works)
-	t.Logf("in the fault-free phase, a single write took at most %s", s.longestWrite)
 	t.Logf("seed %d: %d operations, %d violations, %d faults: %v", s.seed, checked, len(found.all()), len(injected), classes)
 	return found
+}
+
+// checkTiming checks waiting times and order, and prints how much the machine's load has limited that.
+func (s *testbed) checkTiming(t *testing.T, l *timeline, turns []*history.Turn, injected []injected, found *findings) {
+	t.Helper()
+	recoveries := l.recoveries(turns, injected)
+	t.Logf("longest time that a lock with waiters stayed free after each fault class: %v", recoveries)
+	found.timing = checkRecoveryTimes(recoveries)
+	if s.faultFree.to == 0 { // the run has failed before
+		return
+	}
+	found.idle = l.checkProgress(turns, s.faultFree.from)
+	found.timing = append(found.timing, l.checkOrder(turnsByLock(turns, nil), s.faultFree.from)...)
+	var slowest, idle time.Duration
+	for _, write := range s.ticks {
+		if write.overlaps(s.faultFree) {
+			slowest = max(slowest, write.length())
+		}
+	}
+	for _, turn := range turns {
+		if turn.Requested >= s.faultFree.from && !turn.Job {
+			idle = max(idle, l.longestIdle(turn, turns, s.faultFree))
+		}
+	}
+	t.Logf("in the fault-free phase, a write took at most %s, and a lock with waiters stayed free for at most %s", slowest, idle)
+	for _, stall := range l.stalls {
+		if stall.overlaps(s.faultFree) {
+			t.Logf("NOT checked: waiting times and order during %s, in which the machine was too busy for one write", stall.length())
+		}
+	}
 }
 
 // order searches for a linearization of the processes' observations.

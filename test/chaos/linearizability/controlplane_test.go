@@ -48,7 +48,12 @@ func (s *testbed) startControlPlane(t *testing.T) {
 	})
 	starting.Wait()
 	fixture.Must(t, errors.Join(errs...))
-	t.Cleanup(func() { fixture.Must(t, s.Stop()) })
+	t.Cleanup(func() {
+		s.Pods.Stop()
+		s.APIServer.Kill() // it would wait for its watches
+		s.killEtcdMembers()
+		fixture.Must(t, s.Stop())
+	})
 	s.etcds[0] = s.Etcd
 	second, config, err := s.NewAPIServer(t.Context(), "kube-apiserver-2", s.peers.members[members-1].clients)
 	fixture.Must(t, err)

@@ -15,10 +15,7 @@ import (
 	"time"
 
 	"github.com/Shopify/toxiproxy/v2"
-	batchv1 "k8s.io/api/batch/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
@@ -40,14 +37,14 @@ func (s *testbed) faultGroups() []*faultGroup {
 	}
 	return []*faultGroup{
 		{meanInterval: 2 * time.Second, faults: []fault{
-			killFault("worker killed", slices.Concat(s.workers, s.commands)), freezeFault("workers frozen", 4*lease, s.workers, 3), s.clockFault("workers' clocks set", s.workers, 3),
+			killFault("worker killed", slices.Concat(s.workers, s.commands)), freezeFault("workers frozen", 4*lease, s.workers, 2), s.clockFault("workers' clocks set", s.workers, 2),
 		}},
-		{meanInterval: 12 * time.Second, faults: []fault{
+		{meanInterval: 7 * time.Second, faults: []fault{
 			killFault("controller killed", controllers), freezeFault("controller frozen", 20*time.Second, controllers, 1),
 			s.clockFault("controllers' clocks set", controllers, 2), extraLeaderFault("two leaders", s.secondLeader),
 		}},
-		{meanInterval: 8 * time.Second, faults: servers},
-		{meanInterval: 5 * time.Second, faults: []fault{
+		{meanInterval: 4 * time.Second, faults: servers},
+		{meanInterval: 3 * time.Second, faults: []fault{
 			linkFault("network slow", s.links,
 				`{"type": "latency", "stream": "upstream", "attributes": {"latency": 2000, "jitter": 1500}}`,
 				`{"type": "latency", "stream": "downstream", "attributes": {"latency": 2000, "jitter": 1500}}`),
@@ -58,54 +55,28 @@ func (s *testbed) faultGroups() []*faultGroup {
 			linkFault("connections reset", s.links, `{"type": "reset_peer", "attributes": {"timeout": 100}}`),
 		}},
 		{meanInterval: 2 * time.Second, faults: []fault{requestFault("requests fail", s.proxies)}},
-		{meanInterval: 4 * time.Second, faults: []fault{adminFault("hold revoked", s.admin.Revoke), adminFault("pod deleted", s.admin.DeletePod)}},
-		{meanInterval: 15 * time.Second, faults: []fault{s.deleted("Job deleted")}},
-		{meanInterval: 15 * time.Second, faults: []fault{s.silentWatchFault("watches silent")}},
+		{meanInterval: 3 * time.Second, faults: []fault{adminFault("hold revoked", s.admin.Revoke), adminFault("pod deleted", s.admin.DeletePod)}},
+		{meanInterval: 10 * time.Second, faults: []fault{adminFault("Job deleted", s.admin.DeleteJob)}},
+		{meanInterval: 10 * time.Second, faults: []fault{s.silentWatchFault("watches silent")}},
 	}
 }
 
 // adminFault returns a fault in which an administrator acts, as soon as there is an object to act on.
 func adminFault(class string, do func(context.Context) error) fault {
 	return fault{class, 1, func(ctx context.Context, _ time.Duration, _ int) error {
-		retry(ctx, do)
+		_ = retry(ctx, do)
 		return nil
 	}}
 }
 
-func retry(ctx context.Context, do func(context.Context) error) {
-	for do(ctx) != nil {
-		if !faults.Pause(ctx, 200*time.Millisecond) {
-			return
+// retry calls do until it succeeds. If ctx ends first, it returns the last error.
+func retry(ctx context.Context, do func(context.Context) error) error {
+	for {
+		err := do(ctx)
+		if err == nil || !faults.Pause(ctx, 300*time.Millisecond) {
+			return err
 		}
 	}
-}
-
-// deleted deletes a Job, and returns once no deleted Job holds a lock. That takes a minute if no controller saw the
-// Job start.
-func (s *testbed) deleted(class string) fault {
-	return fault{class, 1, func(ctx context.Context, _ time.Duration, _ int) error {
-		retry(ctx, s.admin.DeleteJob)
-		return wait.PollUntilContextTimeout(context.WithoutCancel(ctx), time.Second, 2*cleanupTimeout, false, func(ctx context.Context) (bool, error) {
-			checkRegister, err := s.heldByDeletedJob(ctx)
-			return err == nil && !checkRegister, nil
-		})
-	}}
-}
-
-func (s *testbed) heldByDeletedJob(ctx context.Context) (bool, error) {
-	var locks v1alpha1.DistLockList
-	var jobs batchv1.JobList
-	if err := errors.Join(s.Client().List(ctx, &locks), s.Client().List(ctx, &jobs)); err != nil {
-		return false, err
-	}
-	for _, l := range locks.Items {
-		for _, h := range l.Status.Holders {
-			if h.Ref != nil && h.Ref.Kind == "Job" && !slices.ContainsFunc(jobs.Items, func(j batchv1.Job) bool { return j.UID == h.Ref.UID }) {
-				return true, nil
-			}
-		}
-	}
-	return false, nil
 }
 
 // killFault sends SIGKILL to a program, which restarts a second later.
@@ -228,7 +199,10 @@ func (zeros) Read(to []byte) (int, error) { clear(to); return len(to), nil }
 // upgradeFault reapplies the manifests, and restarts the controllers one at a time.
 func (s *testbed) upgradeFault(class string, controllers []*faults.Program) fault {
 	return fault{class, 10 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
-		if err := s.Install(context.WithoutCancel(ctx), s.tree); err != nil {
+		installing, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
+		defer cancel()
+		err := retry(installing, func(ctx context.Context) error { return s.Install(ctx, s.tree) }) // etcd may still be electing a leader
+		if err != nil {
 			return err
 		}
 		for _, c := range controllers {

@@ -12,13 +12,17 @@ type findings struct {
 	safety []string
 	// progress lists the requests and holds that remained after the run.
 	progress []string
-	// timing has missed time bounds, which a busy machine can cause.
+	// idle lists the requests that waited for free locks in the fault-free phase.
+	idle []string
+	// timing has the other missed time bounds, which a busy machine can cause.
 	timing []string
 	// incomplete has the checks that reached no result.
 	incomplete []string
 }
 
-func (f findings) all() []string { return slices.Concat(f.safety, f.progress, f.timing, f.incomplete) }
+func (f findings) all() []string {
+	return slices.Concat(f.safety, f.progress, f.idle, f.timing, f.incomplete)
+}
 
 // verdict returns one line that names the most serious kind of finding, or "" if there is none.
 func (f findings) verdict() string {
@@ -28,6 +32,7 @@ func (f findings) verdict() string {
 	}{
 		{"SAFETY VIOLATION", f.safety},
 		{"no safety violation, but no progress", f.progress},
+		{"no safety violation, but a lost wakeup", f.idle},
 		{"incomplete check", f.incomplete},
 		{"no safety violation, only a missed time bound", f.timing},
 	} {

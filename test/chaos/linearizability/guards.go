@@ -1,28 +1,35 @@
 package linearizability
 
-// guard is one of the product's safety mechanisms, with patches that disable it. The checks must then fail for each of
+// guard is one of the product's safeguards, with patches that disable it. The checks must then fail for each of
 // its fault classes, which proves that they can detect a violation.
 type guard struct {
 	name             string
 	classes          []string // the classes of faults that it is for
 	disablingPatches []patch
-	// progress is true if disabling the guard only leaves requests unfinished. For other guards, unfinished requests
-	// are ignored, because a busy machine can cause them too.
-	progress bool
+	detectedBy       check
 }
+
+// check selects the findings that count as the detection of a disabled guard.
+type check int
+
+const (
+	safety   check = iota // a safety violation
+	progress              // an unfinished request, or a slow recovery
+	wakeups               // a lock that stays free in the fault-free phase
+)
 
 var guards = []guard{
 	{
 		"the register rejects stale tokens",
 		[]string{"workers frozen"},
 		[]patch{{"fence/sql.go", "case mark > token:", "case mark > token && false:"}},
-		false,
+		safety,
 	},
 	{
 		"a hold that is not renewed ends",
 		[]string{"worker killed"},
 		[]patch{{"internal/protocol/lease.go", "return lease > 0 && unchanged", "return false && unchanged"}},
-		true,
+		progress,
 	},
 	{
 		"a holder stops by itself when it cannot renew its hold",
@@ -30,13 +37,13 @@ var guards = []guard{
 			"network silent", "etcd killed", "etcd stalled", "etcd member cut off", "disk full", "API server killed", "API server stalled",
 		},
 		[]patch{{"lock/internal/clock/clock.go", "return lease - protocol.Margin(lease) - now.Elapsed(start)", "return lease"}},
-		false,
+		safety,
 	},
 	{
 		"a retried release recognizes its own write",
 		[]string{"answers lost", "connections reset"},
 		[]patch{{"lock/internal/lease/release.go", "l.unconfirmedReleases.Load() > 0 &&", "false &&"}},
-		false,
+		safety,
 	},
 	{
 		"a lease is counted from the sending of what stored it",
@@ -46,7 +53,7 @@ var guards = []guard{
 			{"lock/internal/acquire/target.go", "t.leaseStart = sent // ", "_, t.leaseStart = sent, t.now() // "},
 			{"lock/internal/acquire/target.go", "t.leaseStart = read.Sent // ", "t.leaseStart = t.now() // "},
 		},
-		false,
+		safety,
 	},
 	{
 		"an ambiguous response does not count as a grant",
@@ -55,37 +62,37 @@ var guards = []guard{
 			"lock/internal/acquire/target.go", "case t.outcomeUnknown:",
 			"case t.outcomeUnknown:\n\t\tt.findGrant(&v1alpha1.DistLock{Status: next.Status})\n\t\treturn true, nil",
 		}},
-		false,
+		safety,
 	},
 	{
 		"a waiter measures a lease on its monotonic clock",
 		[]string{"workers' clocks set"},
 		[]patch{{"lock/internal/clock/clock.go", "return i.Mono - earlier.Mono", "return i.Wall.Sub(earlier.Wall)"}},
-		false,
+		safety,
 	},
 	{
 		"the controller counts leases on its monotonic clock",
 		[]string{"controllers' clocks set"},
 		[]patch{{"controllers/internal/tracker/tracker.go", "return now.Sub(seen.Changed), now.Sub(seen.First)", "return now.Round(0).Sub(seen.Changed), now.Sub(seen.First)"}},
-		false,
+		safety,
 	},
 	{
 		"a controller decides again when another has written",
 		[]string{"two leaders", "controller frozen"},
 		[]patch{{"controllers/internal/reconciler/decision.go", "if apierrors.IsInvalid(err) {", "if apierrors.IsConflict(err) {\n\t\treturn lock, nil\n\t}\n\tif apierrors.IsInvalid(err) {"}},
-		false,
+		safety,
 	},
 	{
 		"another controller takes over from a dead leader",
 		[]string{"controller killed", "upgrade"},
 		[]patch{{"main.go", "LeaderElectionReleaseOnCancel: true,", "LeaseDuration: new(time.Hour),"}},
-		true,
+		progress,
 	},
 	{
 		"a revoked Job holds its lock until its pods have ended",
 		[]string{"hold revoked"},
 		[]patch{ignorePodsPatch},
-		false,
+		safety,
 	},
 	{
 		"a Job holds its lock until its pods have ended, and not until none is active",
@@ -93,13 +100,13 @@ var guards = []guard{
 		[]patch{ignorePodsPatch, {
 			"internal/jobstate/jobstate.go", "\ts.Stopped, s.Started = ", "\ts.Finished = hasStartTime && job.Status.Active == 0\n\ts.Stopped, s.Started = ",
 		}},
-		false,
+		safety,
 	},
 	{
 		"a deleted Job holds its lock until its pods have ended",
 		[]string{"Job deleted"},
 		[]patch{{"controllers/internal/reconciler/job_pods.go", "allPodsSeen bool) (bool, error) {", "allPodsSeen bool) (bool, error) {\n\tif true {\n\t\treturn true, nil\n\t}"}},
-		false,
+		safety,
 	},
 	{
 		"a holder keeps its slots when others join",
@@ -108,37 +115,43 @@ var guards = []guard{
 			"internal/protocol/slots.go", "s.Status.LastSlot = name",
 			"s.Status.LastSlot = name\n\t\ts.Status.Slots[0].Owner, s.Status.Slots[len(s.Status.Slots)-1].Owner = r.Owner, s.Status.Slots[0].Owner",
 		}},
-		false,
+		safety,
 	},
 	{
 		"a Job starts only when it has all its locks",
 		[]string{"requests fail"},
 		[]patch{{"controllers/internal/reconciler/job.go", "case f.CanResume(h) && protocol.IsMultiLock(f.Lock):", "case f.CanResume(h) && protocol.IsMultiLock(f.Lock) && false:"}},
-		false,
+		safety,
 	},
 	{
 		"a local turn starts after its predecessor has ended",
 		[]string{"workers frozen"},
 		[]patch{{"lock/internal/handoff/queue.go", "case <-t.finished:", "case <-time.After(20 * time.Millisecond):"}},
-		false,
+		safety,
 	},
 	{
 		"a lock remembers the work that a program has done",
 		[]string{"worker killed"},
 		[]patch{{"lock/internal/lease/release.go", "next = next.Remember(work)", "l.Hold.MarkRecorded()"}},
-		false,
+		safety,
 	},
 	{
 		"a heartbeat of a session counts only when the watch has shown it",
 		[]string{"watches silent"},
 		[]patch{{"lock/internal/session/session.go", "if s.delivered >= s.heartbeat.View.Version() {", "if true {"}},
-		false,
+		safety,
 	},
 	{
 		"a revoked hold in a session ends only when its holder must have stopped",
 		[]string{"watches silent"},
 		[]patch{{"internal/protocol/session.go", "left = f.SessionLease + Margin(f.SessionLease) - f.Revoked", "left = 0"}},
-		false,
+		safety,
+	},
+	{
+		"a waiter is woken by its watch or its next poll",
+		[]string{"worker killed"},
+		[]patch{{"lock/internal/acquire/await.go", "outcome = awaitChange(ctx, r, w)", "<-ctx.Done()\n\t\t\toutcome = ctx.Err()"}},
+		wakeups,
 	},
 }
 

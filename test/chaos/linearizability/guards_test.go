@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
@@ -24,26 +23,28 @@ func TestEachGuard_RemovalIsDetected(t *testing.T) {
 		if len(classes) == 0 {
 			continue
 		}
-		on := prepare(t, strings.ReplaceAll(g.name, " ", "-"), g.disablingPatches)
-		for _, class := range classes {
-			t.Run(class, func(t *testing.T) { runUntilViolation(t, g, class, on) })
-		}
+		t.Run(g.name, func(t *testing.T) {
+			on := prepare(t, t.TempDir(), g.disablingPatches)
+			for _, class := range classes {
+				t.Run(class, func(t *testing.T) { runUntilViolation(t, g, class, on) })
+			}
+		})
 	}
 }
 
 // runUntilViolation repeats a run with a guard disabled until a check fails.
 func runUntilViolation(t *testing.T, g guard, class string, on infrastructure) {
 	t.Helper()
-	for chance := *seed; chance < *seed+*seeds; chance++ {
-		var broken []string
-		t.Run(fmt.Sprint("seed ", chance), func(t *testing.T) {
-			broken = run(t, scenario{infrastructure: on, seed: chance, length: 45 * time.Second, faultFreeTime: lease, cleanupTimeout: 15 * lease, classes: []string{class}}).all()
-		})
-		broken = slices.DeleteFunc(broken, func(b string) bool {
-			return b == noSessions || !g.progress && (strings.HasPrefix(b, remainingObjects) || strings.HasPrefix(b, recoveryLimit))
-		})
+	sc := scenario{infrastructure: on, length: *length, cleanupTimeout: 15 * lease, classes: []string{class}}
+	if g.detectedBy == wakeups {
+		sc.faultFreeTime = *quiet
+	}
+	for sc.seed = *seed; sc.seed < *seed+*seeds; sc.seed++ {
+		var found findings
+		t.Run(fmt.Sprint("seed ", sc.seed), func(t *testing.T) { found = run(t, sc) })
+		broken := map[check][]string{safety: found.safety, progress: slices.Concat(found.progress, found.timing), wakeups: found.idle}[g.detectedBy]
 		if len(broken) > 0 {
-			t.Logf("missed: with %q and without %q %d things were broken with seed %d, the first: %s", class, g.name, len(broken), chance, broken[0])
+			t.Logf("caught with seed %d by %d findings, the first: %s", sc.seed, len(broken), broken[0])
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
@@ -20,11 +21,13 @@ import (
 func (s *testbed) createJobs(ctx context.Context, d *faults.Rand) {
 	for n := 1; faults.Pause(ctx, d.Duration(4*time.Second)); n++ {
 		job := s.job(fmt.Sprint("job", n), asked[d.IntN(len(asked))], max(0, d.IntN(4)-2), d)
-		for ctx.Err() == nil && s.Client().Create(ctx, job) != nil { // the API server may be down
-			faults.Pause(ctx, 200*time.Millisecond)
-			job.ResourceVersion = ""
-		}
+		_ = s.create(ctx, job)
 	}
+}
+
+// create creates an object, even if the API server is down at first or its response is lost.
+func (s *testbed) create(ctx context.Context, o client.Object) error {
+	return retry(ctx, func(ctx context.Context) error { return client.IgnoreAlreadyExists(s.Client().Create(ctx, o)) })
 }
 
 // job returns a random Job, which may have a wait timeout or run-once work.

@@ -21,6 +21,11 @@ func until(t *history.Turn, until int64) *history.Turn {
 	return t
 }
 
+func withLock(lock string, t *history.Turn) *history.Turn {
+	t.Lock = lock
+	return t
+}
+
 func local(process int, t *history.Turn) *history.Turn {
 	t.Local = process
 	return t

@@ -33,8 +33,8 @@ var clocks = []patch{
 	{"main.go", "controllers.New(clock.RealClock{})", "controllers.New(jumpingClock{clock.RealClock{}})"},
 }
 
-// commonPatches are the patches for every run. They shorten the retry interval of sessions to fit a one-minute run.
-var commonPatches = slices.Concat(clocks, []patch{{"lock/internal/session/manager.go", "retryInterval = time.Minute", "retryInterval = time.Second"}})
+// commonPatches are the patches for every run. They shorten the retry interval of sessions to fit a short run.
+var commonPatches = slices.Concat(clocks, []patch{{"lock/internal/session/manager.go", "< retryInterval", "< time.Second"}})
 
 // overlay writes patched copies of files into dir, and returns the -overlay flag for go build. It fails if a patch no
 // longer applies.

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"path/filepath"
+	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -14,32 +17,36 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
 var (
-	length  = flag.Duration("faults.time", time.Minute, "how long things fail")
+	length  = flag.Duration("faults.time", faultTime, "how long things fail")
 	seed    = flag.Uint64("faults.seed", 0, "seed of chance; 0: a new one")
 	seeds   = flag.Uint64("faults.seeds", 1, "how many seeds, one after the other, from that on")
-	quiet   = flag.Duration("faults.calm", faultFreeTime, "how long the processes go on when nothing fails any more")
+	quiet   = flag.Duration("faults.calm", faultFreeTime, "how long the processes go on after the recovery from the last fault")
 	only    = flag.String("faults.only", "", "classes of faults, with commas between them; by default all")
 	alone   = flag.Bool("faults.alone", false, "one fault at a time, and a pause after it, so that it is seen how long each is felt")
-	built   = flag.String("faults.built", "", "directory for the programs, so that the next run need not build them; by default a temporary one")
-	workers = flag.Int("faults.workers", 12, "number of processes that share the locks")
+	workers = flag.Int("faults.workers", min(3*runtime.GOMAXPROCS(0), 12), "number of processes that share the locks; by default three per CPU, and at most 12")
 )
 
 const (
-	// faultFreeTime is the default duration of the fault-free phase. After settling, the leases of dead holders have expired,
-	// and a controller is the leader.
-	faultFreeTime, settling = time.Minute, 25 * time.Second
-	// cleanupTimeout limits the final cleanup. A deleted Job can keep its lock for a minute.
-	cleanupTimeout = 2 * time.Minute
+	// faultTime is the default duration of the faults.
+	faultTime = 45 * time.Second
+	// settling is the least time between the last fault and the fault-free phase. With it, the shorter bound of that
+	// phase is never reached before the bound of a recovery.
+	settling = maxRecoveryTime - maxIdleTime
+	// stepTimeout limits each step that the run waits for. A deleted Job can keep its lock for a minute, and an informer
+	// can back off for as long.
+	stepTimeout = 3 * time.Minute
+	// probe is the lock that shows whether the controller has recovered.
+	probe = "probe"
 )
 
 // The history is linearizable under all faults.
@@ -47,10 +54,10 @@ func TestLinearizability_UnderAllFaults(t *testing.T) {
 	if *seed == 0 {
 		*seed = uint64(time.Now().Unix())
 	}
-	on := prepare(t, "whole", nil)
+	on := prepare(t, filepath.Join(env.Root(t), "bin", "faults-programs"), nil) // the next run need not link them again
 	for i := range *seeds {
 		t.Run(fmt.Sprint("seed ", *seed+i), func(t *testing.T) {
-			found := run(t, scenario{on, *seed + i, *length, *quiet, cleanupTimeout, strings.Split(*only, ","), *alone})
+			found := run(t, scenario{on, *seed + i, *length, *quiet, stepTimeout, strings.Split(*only, ","), *alone})
 			for _, broken := range found.all() {
 				t.Error(broken)
 			}
@@ -67,8 +74,8 @@ type scenario struct {
 
 	seed           uint64
 	length         time.Duration // how long faults happen
-	faultFreeTime  time.Duration // how long nothing fails after that
-	cleanupTimeout time.Duration // the longest time until nothing is left
+	faultFreeTime  time.Duration // how long the workers continue after the recovery
+	cleanupTimeout time.Duration // the longest time until the controller recovers, or nothing is left
 	classes        []string      // the classes of faults; "": all
 	alone          bool          // one fault at a time
 }
@@ -97,10 +104,14 @@ func run(t *testing.T, sc scenario) findings {
 	t.Helper()
 	s, into := newTestbed(t, sc), &record{}
 	s.keepReplicas(t)
-	fixture.Must(t, s.runScenario(t.Context(), sc, into))
 	var found findings
+	if err := s.runScenario(t.Context(), sc, into); errors.Is(err, errNoRecovery) {
+		found.progress = append(found.progress, err.Error())
+	} else if err != nil {
+		found.incomplete = append(found.incomplete, err.Error()) // the history so far must still be safe
+	}
 	if err := s.awaitCleanup(t.Context(), sc.cleanupTimeout); err != nil {
-		found.progress = []string{err.Error()}
+		found.progress = append(found.progress, err.Error())
 	}
 	return s.checkHistory(t, into.all, found)
 }
@@ -140,6 +151,10 @@ func (s *testbed) runScenario(ctx context.Context, sc scenario, into *record) er
 		begin(&parts, func() error { return w.Supervise(ctx) })
 	}
 	parts.Go(func() { s.createJobs(ctx, faults.NewRand(sc.seed, 1001)) })
+	parts.Go(func() { s.ticks = s.tick(ctx) })
+	starting, cancel := context.WithTimeout(ctx, sc.cleanupTimeout)
+	defer cancel()
+	s.awaitSession(starting) // by then, every program is working
 	requestFault, cancel := context.WithTimeout(ctx, sc.length)
 	defer cancel()
 	for i, l := range sc.faultGroups(s) {
@@ -147,53 +162,78 @@ func (s *testbed) runScenario(ctx context.Context, sc scenario, into *record) er
 	}
 	<-requestFault.Done()
 	groups.Wait()
+	faults.Pause(ctx, settling)
+	if err := s.awaitController(ctx, sc.cleanupTimeout); err != nil {
+		stop(fmt.Errorf("%w: %w", errNoRecovery, err))
+		return context.Cause(ctx)
+	}
+	s.faultFree.from = history.Now()
+	faults.Pause(ctx, sc.faultFreeTime)
 	for _, p := range s.proxies {
 		p.AwaitDelayedRequests()
 	}
-	s.faultFreeSince = history.Now() + int64(settling)
-	faults.Pause(ctx, min(sc.faultFreeTime, settling))
-	s.longestWrite = s.probe(ctx, sc.faultFreeTime-settling)
+	s.faultFree.to = history.Now()
 	return context.Cause(ctx)
 }
 
-// probe sends periodic writes, and returns the longest latency as a measure of the machine's load.
-func (s *testbed) probe(ctx context.Context, length time.Duration) (longest time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, length)
-	defer cancel()
-	little := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, GenerateName: "probe-"}}
-	for faults.Pause(ctx, 200*time.Millisecond) {
-		began := time.Now()
-		_ = s.Client().Create(ctx, little.DeepCopy())
-		longest = max(longest, time.Since(began))
+// tick sends periodic writes until ctx ends, and returns those that succeeded.
+func (s *testbed) tick(ctx context.Context) (ticks []tick) {
+	for faults.Pause(ctx, tickInterval) {
+		empty := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, GenerateName: "tick-"}}
+		sent := history.Now()
+		if s.Client().Create(ctx, empty) == nil {
+			revision, _ := strconv.ParseInt(empty.ResourceVersion, 10, 64)
+			ticks = append(ticks, tick{period{sent, history.Now()}, revision})
+		}
 	}
-	return longest
+	return ticks
 }
 
-const remainingObjects = "nobody works any more, and still there is"
+var errNoRecovery = errors.New("the controller has not recovered from the faults")
 
-// awaitCleanup waits until no hold, waiter, claim or unfinished Job is left.
-func (s *testbed) awaitCleanup(ctx context.Context, cleanupTimeout time.Duration) error {
-	left, last := "?", error(nil)
-	err := wait.PollUntilContextTimeout(ctx, time.Second, cleanupTimeout, true, func(ctx context.Context) (bool, error) {
-		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
-		defer cancel()
-		now, err := s.describeLeftovers(ctx)
-		if last = err; err == nil {
-			left = now
-		}
-		return err == nil && left == "", nil
-	})
-	if err != nil {
-		return fmt.Errorf(remainingObjects+" %q: %w", left, errors.Join(err, last))
+// awaitController waits until the controller sees new claims and Jobs again. After an outage, its informers back off for
+// a random time.
+func (s *testbed) awaitController(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	claim := &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: probe, Labels: map[string]string{history.WorkerLabel: probe}},
+		Spec:       v1alpha1.LockClaimSpec{LockName: probe},
 	}
+	for i, request := range []client.Object{claim, fixture.Job(s.namespace, probe, probe, "true")} {
+		if err := s.create(ctx, request); err != nil {
+			return err
+		}
+		err := retry(ctx, func(ctx context.Context) error {
+			var l v1alpha1.DistLock
+			err := s.Client().Get(ctx, client.ObjectKeyFromObject(claim), &l)
+			if len(l.Status.Holders)+len(l.Status.Queue) <= i {
+				return errors.Join(fmt.Errorf("it ignores a new %T", request), err)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	_ = s.Client().Delete(ctx, claim) // or else awaitCleanup does
 	return nil
 }
 
-func (s *testbed) describeLeftovers(ctx context.Context) (string, error) {
+// awaitCleanup waits until no hold, waiter, claim or unfinished Job is left, and a replica leads.
+func (s *testbed) awaitCleanup(ctx context.Context, timeout time.Duration) error {
+	waiting, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return retry(waiting, func(context.Context) error { return s.findLeftovers(ctx) })
+}
+
+// findLeftovers returns an error that lists what remains. It deletes the workers' claims without a lease, which nothing
+// else would end.
+func (s *testbed) findLeftovers(ctx context.Context) error {
+	errs := []error{s.Client().DeleteAllOf(ctx, &v1alpha1.LockClaim{}, client.InNamespace(s.namespace), client.HasLabels{history.WorkerLabel})}
 	var claims v1alpha1.LockClaimList
 	var locks v1alpha1.DistLockList
 	var jobs batchv1.JobList
-	var errs []error
 	for _, list := range []client.ObjectList{&claims, &locks, &jobs} {
 		errs = append(errs, s.Client().List(ctx, list, client.InNamespace(s.namespace)))
 	}
@@ -211,5 +251,11 @@ func (s *testbed) describeLeftovers(ctx context.Context) (string, error) {
 			left = append(left, "Job "+j.Name)
 		}
 	}
-	return strings.Join(left, ", "), errors.Join(errs...)
+	if faults.Leader(ctx, s.replicas) == nil {
+		errs = append(errs, errors.New("no replica of the controller has become the leader"))
+	}
+	if len(left) > 0 {
+		errs = append(errs, fmt.Errorf("the workers have stopped, and these remain: %s", strings.Join(left, ", ")))
+	}
+	return errors.Join(errs...)
 }

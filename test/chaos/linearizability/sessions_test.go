@@ -23,7 +23,7 @@ const sessions = "sessions"
 const noSessions = "no hold was bound to a session, so sessions were not tested"
 
 // sessionLocks are held long enough to be renewed, which is when a hold joins a session. Each worker requests two.
-var sessionLocks = []string{"long0", "long1", "long2", "long3", "long4", "long5", "long6", "long7"}
+var sessionLocks = []string{"long0", "long1", "long2", "long3"}
 
 // inSession reports whether a hold is bound to a session.
 func inSession(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.Kind == "DistLock" }
@@ -49,9 +49,7 @@ func countSessionHolds(versions []invariants.Version) (holds, sessions int) {
 // without seeing the revocation.
 func (s *testbed) silentWatchFault(class string) fault {
 	return fault{class, 4 * lease, func(ctx context.Context, lasts time.Duration, _ int) error {
-		retry(ctx, func(ctx context.Context) error {
-			return s.inSessions(ctx, func(*v1alpha1.DistLock) error { return nil })
-		})
+		s.awaitSession(ctx)
 		if err := os.WriteFile(s.silenceFile(), nil, 0o600); err != nil {
 			return err
 		}
@@ -62,6 +60,13 @@ func (s *testbed) silentWatchFault(class string) fault {
 		faults.Pause(ctx, lasts)
 		return os.Remove(s.silenceFile())
 	}}
+}
+
+// awaitSession returns when a hold is bound to a session, or ctx ends.
+func (s *testbed) awaitSession(ctx context.Context) {
+	_ = retry(ctx, func(ctx context.Context) error {
+		return s.inSessions(ctx, func(*v1alpha1.DistLock) error { return nil })
+	})
 }
 
 // silenceFile returns the path of a file that blocks these watches while it exists.

@@ -1,7 +1,6 @@
 package linearizability
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/Shopify/toxiproxy/v2"
 	_ "github.com/jackc/pgx/v5/stdlib" // the driver
@@ -42,11 +40,11 @@ var (
 )
 
 func init() {
-	for i := range 13 {
+	for i := range 4 {
 		capacity[fmt.Sprint("lock", i)] = 0
 	}
 	asked = append(slices.Sorted(maps.Keys(capacity)), several...)
-	for _, name := range append([]string{"disk", "network", "tape", sessions}, sessionLocks...) { // some of these are never requested alone
+	for _, name := range append([]string{"disk", "network", "tape", sessions, probe}, sessionLocks...) { // some of these are never requested alone
 		capacity[name] = 0
 	}
 }
@@ -72,9 +70,8 @@ type testbed struct {
 	workers         []*faults.Program
 	commands        []*faults.Program // workers that "kubectl distlock run" runs
 	admin           *faults.Admin
-	faultFreeSince  int64 // by history.Now
-
-	longestWrite time.Duration // the longest write since then
+	faultFree       period
+	ticks           []tick
 }
 
 // infrastructure holds the components that several runs share.
@@ -83,15 +80,20 @@ type infrastructure struct {
 	registers string // the data source of the database
 }
 
-// prepare builds the programs with patches, and starts a database.
-func prepare(t *testing.T, name string, patches []patch) infrastructure {
+// prepare builds the programs with patches into a directory, and starts a database.
+func prepare(t *testing.T, dir string, patches []patch) infrastructure {
 	t.Helper()
-	dir := filepath.Join(cmp.Or(*built, t.TempDir()), name)
 	fixture.Must(t, os.MkdirAll(dir, 0o700))
 	flag, err := overlay(env.Root(t), dir, slices.Concat(commonPatches, patches))
 	fixture.Must(t, err)
-	for program, source := range map[string]string{"manager": ".", "worker": "test/chaos/linearizability/worker", "kubectl-distlock": "cmd/kubectl-distlock"} {
-		fixture.Must(t, build.Program(t.Context(), filepath.Join(env.Root(t), source), filepath.Join(dir, program), build.Options{Flags: []string{flag}}))
+	_, err = faults.BuildController(t.Context(), dir, flag, "-ldflags=-s -w")
+	fixture.Must(t, err)
+	for program, source := range map[string]string{"worker": "test/chaos/linearizability/worker", "kubectl-distlock": "cmd/kubectl-distlock"} {
+		build := exec.CommandContext(t.Context(), "go", "build", flag, "-ldflags=-s -w", "-o", filepath.Join(dir, program), ".")
+		build.Dir = filepath.Join(env.Root(t), source)
+		if out, err := build.CombinedOutput(); err != nil {
+			t.Fatalf("building %s: %v\n%s", program, err, out)
+		}
 	}
 	_, registers := database.StartPostgreSQL(t)
 	return infrastructure{dir, registers}

@@ -12,6 +12,7 @@ import (
 // Turn is one request for a lock, and its outcome. Times come from Now, and are 0 for an event that is absent or
 // unknown.
 type Turn struct {
+	Name     string // from TurnName
 	Process  string
 	Lock     string
 	AllLocks string // all requested locks, if there are several
@@ -34,6 +35,9 @@ type Turn struct {
 
 	Writes []Write
 }
+
+// TurnName returns the unique name of a turn, which is also that of its LockClaim, if the worker creates one itself.
+func TurnName(process string, turn int) string { return fmt.Sprint(process, "-", turn) }
 
 // Write is one write to the resource that the lock protects.
 type Write struct {
@@ -101,7 +105,10 @@ func readFile(path string) ([]*Turn, error) {
 			continue
 		}
 		if e.Type == Requested {
-			turns = append(turns, &Turn{Process: process, Lock: e.Lock, Permits: e.Permits, Local: e.Local, Job: e.Job, Work: e.Work, Requested: e.At})
+			turns = append(turns, &Turn{
+				Name: TurnName(process, e.Turn), Process: process,
+				Lock: e.Lock, Permits: e.Permits, Local: e.Local, Job: e.Job, Work: e.Work, Requested: e.At,
+			})
 		}
 		if e.Turn != len(turns) {
 			return nil, fmt.Errorf("turn %d after %d: %s", e.Turn, len(turns), lines.Bytes())

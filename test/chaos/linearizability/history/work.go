@@ -9,6 +9,9 @@ import (
 // LocalTurnsLock is the lock that is used with local turns.
 const LocalTurnsLock = "desk"
 
+// WorkerLabel marks each LockClaim that a worker creates itself with the name of that worker.
+const WorkerLabel = "worker"
+
 // HasLongHolds reports whether a lock's turns are long enough for its holds to join sessions.
 func HasLongHolds(lock string) bool { return strings.HasPrefix(lock, "long") }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -16,12 +15,9 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// workerLabel marks each claim with the name of its worker.
-const workerLabel = "worker"
-
 // claim creates a LockClaim without a lease, and waits until it is granted or gives up.
 func (w *clientAPIs) claim(ctx context.Context, r request) (hold, error) {
-	return w.claimAs(ctx, r, v1alpha1.LockClaimSpec{WaitTimeoutSeconds: new(int32(acquireTimeout / time.Second / 3))})
+	return w.claimAs(ctx, r, v1alpha1.LockClaimSpec{WaitTimeoutSeconds: new(int32(shortTimeout / time.Second))})
 }
 
 // claimIfFree is like claim, but does not wait for a held lock.
@@ -33,7 +29,7 @@ func (w *clientAPIs) claimAs(ctx context.Context, r request, spec v1alpha1.LockC
 	mode := v1alpha1.Exclusive
 	spec.LockName, spec.Mode = r.lock, &mode
 	c := &v1alpha1.LockClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: w.namespace, Name: fmt.Sprintf("%s-%d", w.name, history.Now()), Labels: map[string]string{workerLabel: w.name}},
+		ObjectMeta: metav1.ObjectMeta{Namespace: w.namespace, Name: r.name, Labels: map[string]string{history.WorkerLabel: w.name}},
 		Spec:       spec,
 	}
 	if r.permits > 0 {
@@ -63,7 +59,7 @@ func (w *clientAPIs) claimAs(ctx context.Context, r request, spec v1alpha1.LockC
 // sweep deletes this worker's unused claims, which remain after a kill or a creation that succeeded despite an error.
 func (w *clientAPIs) sweep(ctx context.Context) {
 	var there v1alpha1.LockClaimList
-	if w.objects.List(ctx, &there, client.InNamespace(w.namespace), client.MatchingLabels{workerLabel: w.name}) != nil {
+	if w.objects.List(ctx, &there, client.InNamespace(w.namespace), client.MatchingLabels{history.WorkerLabel: w.name}) != nil {
 		return // the next call will do it
 	}
 	for i := range there.Items {

@@ -8,10 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
@@ -19,6 +20,9 @@ import (
 const (
 	// acquireTimeout is the timeout of an acquisition.
 	acquireTimeout = 30 * time.Second
+	// shortTimeout is that of the requests that should sometimes give up. It must exceed the time that a lock may stay
+	// free, or they could lose a wakeup unnoticed.
+	shortTimeout = 15 * time.Second
 	// lease applies to multi-lock requests. A single lock uses its own.
 	lease = 3 * time.Second
 )
@@ -38,7 +42,11 @@ func newClientAPIs(o options) (*clientAPIs, error) {
 		return nil, err
 	}
 	w := &clientAPIs{namespace: o.namespace, name: o.name}
-	if w.objects, err = client.NewWithWatch(config, client.Options{Scheme: env.Scheme()}); err != nil {
+	scheme := runtime.NewScheme()
+	if err := v1alpha1.AddToScheme(scheme); err != nil {
+		return nil, err
+	}
+	if w.objects, err = client.NewWithWatch(config, client.Options{Scheme: scheme}); err != nil {
 		return nil, err
 	}
 	// Wrap only now, because a claim without a lease needs its watch to see the grant.
@@ -63,7 +71,7 @@ func (w *clientAPIs) try(ctx context.Context, r request) (hold, error) {
 
 // acquireAll uses AcquireAll of package lock.
 func (w *clientAPIs) acquireAll(ctx context.Context, r request) (hold, error) {
-	options := []lock.Option{lock.Exclusive(), lock.Lease(lease), lock.Wait(acquireTimeout / 3)}
+	options := []lock.Option{lock.Exclusive(), lock.Lease(lease), lock.Wait(shortTimeout)}
 	if r.permits > 0 {
 		options[0] = lock.Shared()
 	}

@@ -93,6 +93,5 @@ func run(o options) error {
 	turns.Wait()
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	clientAPIs.sweep(closing)
 	return clientAPIs.client.Close(closing)
 }

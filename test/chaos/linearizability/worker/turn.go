@@ -17,12 +17,13 @@ import (
 
 // Most turns are short. Some outlast a lease, so that faults can affect their renewals.
 const (
-	shortPause, shortTurn = 3 * time.Millisecond, 60
-	longPause, longTurn   = 80 * time.Millisecond, 120
+	shortPause, shortTurn = 6 * time.Millisecond, 30
+	longPause, longTurn   = 160 * time.Millisecond, 60
 )
 
 // request describes the request of a turn.
 type request struct {
+	name    string // of the turn
 	lock    string // one or more names, separated by commas
 	permits int    // 0 for Exclusive
 	local   int    // the process whose local turns share the hold, or 0
@@ -70,7 +71,7 @@ func (w *worker) record(e history.Event) {
 // runTurn takes one turn with a random client API.
 func (w *worker) runTurn(ctx context.Context, clientAPIs *clientAPIs, lock string) {
 	w.turn++
-	r := request{lock: lock, permits: max(0, w.rand.IntN(5)-2), work: history.Work(lock)} // mostly Exclusive
+	r := request{name: history.TurnName(w.id, w.turn), lock: lock, permits: max(0, w.rand.IntN(5)-2), work: history.Work(lock)} // mostly Exclusive
 	acquire := clientAPIs.wait
 	switch n := w.rand.IntN(16); {
 	case n == 4:
