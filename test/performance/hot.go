@@ -22,50 +22,37 @@ const (
 	hotPerSample = 50 * time.Millisecond
 	// hotWarmUp is the time for all goroutines to connect and join the queue.
 	hotWarmUp = 3 * time.Second
-	// hotRepeats is the number of runs per version with empty critical sections. The median run is reported.
-	hotRepeats = 3
 )
 
 // measureHot measures the throughput and the longest wait of each kind of lock that isn't a polled Lease.
 func measureHot(ctx context.Context, s *testbed) error {
-	versions, peers, err := s.implementations(ctx)
-	if err != nil {
-		return err
-	}
-	peers = slices.DeleteFunc(peers, func(w implementation) bool { return w.leasePolling > 0 })
-	if s.peers {
-		peers = append(peers, implementation{name: "turns", on: s, connect: func(_ context.Context, namespace string) (locker, error) {
-			return newLocker(s.clientConfig(), namespace, lock.LocalTurns(localTurns))
-		}})
-	}
-	for _, w := range slices.Concat(slices.Repeat(versions, hotRepeats), peers) {
-		if err := w.measureThroughput(ctx, 0); err != nil {
-			return err
-		}
-	}
-	for _, w := range slices.Concat(versions, peers) {
-		if err := w.measureThroughput(ctx, time.Millisecond); err != nil {
-			return err
+	batched := s.distLock(fmt.Sprintf("DistLock, batched by LocalTurns(%s)", localTurns), lock.LocalTurns(localTurns))
+	for _, w := range append(s.queueingLocks(ctx), batched) {
+		for _, section := range []time.Duration{0, time.Millisecond} {
+			if err := s.measureThroughput(ctx, w, section); err != nil {
+				return fmt.Errorf("%s: %w", w.label, err)
+			}
 		}
 	}
 	return nil
 }
 
-// measureThroughput records the critical sections per second as hot-SECTION-NAME, and the longest wait as
-// longest-SECTION-NAME.
-func (w implementation) measureThroughput(ctx context.Context, section time.Duration) error {
-	name, during := fmt.Sprint(section, "-", w.name), max(time.Duration(w.on.n)*hotPerSample, hotWarmUp)
-	progressf("%s of hot-%s", during, name+w.on.suffix)
-	return w.contend(ctx, hotProcesses, func(ctx context.Context, c *contest) error {
-		from := time.Now().Add(hotWarmUp)
-		t := throughput{section: section, from: from, until: from.Add(during)}
-		if err := t.run(ctx, slices.Repeat(c.processes, hotGoroutines)); err != nil {
-			return fmt.Errorf("hot-%s: %w", name+c.suffix, err)
-		}
-		c.record("hot-"+name, float64(t.sections)/during.Seconds())
-		c.record("longest-"+name, ms(t.longest))
-		return nil
-	})
+func (s *testbed) measureThroughput(ctx context.Context, w implementation, section time.Duration) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	processes, err := s.connect(ctx, w, hotProcesses)
+	if err != nil {
+		return err
+	}
+	during := max(time.Duration(*samples)*hotPerSample, hotWarmUp)
+	from := time.Now().Add(hotWarmUp)
+	t := throughput{section: section, from: from, until: from.Add(during)}
+	if err := t.run(ctx, slices.Repeat(processes, hotGoroutines)); err != nil {
+		return err
+	}
+	s.record(w.label, fmt.Sprint("Sections of ", section, " per second"), float64(t.sections)/during.Seconds())
+	s.record(w.label, fmt.Sprint("Longest wait with ", section, ", s"), t.longest.Seconds())
+	return nil
 }
 
 // throughput counts the grants and waits of contending goroutines.
@@ -112,7 +99,7 @@ func (t *throughput) run(ctx context.Context, all []locker) error {
 // runSection acquires the lock once. A wait that is cut short by the end of the measurement also counts.
 func (t *throughput) runSection(ctx context.Context, l locker) error {
 	began := time.Now()
-	hold, err := l.lock(ctx, lockName)
+	release, err := l(ctx)
 	t.count(began, err == nil && ctx.Err() == nil)
 	if err != nil {
 		return fmt.Errorf("acquiring: %w", err)
@@ -124,7 +111,7 @@ func (t *throughput) runSection(ctx context.Context, l locker) error {
 		faults.Pause(ctx, t.section)
 	}
 	t.activeHolders.Add(-1)
-	return hold.Release(context.WithoutCancel(ctx))
+	return release(context.WithoutCancel(ctx))
 }
 
 // count records a wait and the critical section after it.

@@ -11,11 +11,11 @@ import (
 
 // A blocked lock fails the run instead of scoring zero.
 func TestThroughput_BlockedLockFailsBenchmark(t *testing.T) {
-	blocked := locker{lock: func(ctx context.Context, _ string) (releaser, error) {
+	blocked := func(ctx context.Context) (func(context.Context) error, error) {
 		<-ctx.Done()
 		time.Sleep(time.Minute) //nolint:forbidigo // a slow cancellation, on virtual time
 		return nil, ctx.Err()
-	}}
+	}
 	virtualtime.Run(t, func(t *testing.T) {
 		c := throughput{from: time.Now(), until: time.Now().Add(time.Second)}
 		if err := c.run(t.Context(), []locker{blocked}); !errors.Is(err, errBlocked) {

@@ -8,130 +8,100 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/test/ecosystem/kueue"
 )
 
-// jobQueue runs Jobs one at a time, by default behind the lock lockName.
+// jobQueue runs Jobs one at a time.
 type jobQueue struct {
 	*kubelet
+	lock             string // that the Jobs request, or empty
 	holder           *batchv1.Job
 	pod              *corev1.Pod // of the holder
 	created, waiting int
-	// adapt, if set, changes each Job before it is created.
-	adapt func(*batchv1.Job)
-	// onComplete, if set, is called in each handover as soon as the holder is Complete.
-	onComplete func(context.Context) error
+	// onComplete is called in each handover as soon as the holder is Complete.
+	onComplete func() error
 }
 
-func newJobQueue(ctx context.Context, s *testbed, namespace string) (*jobQueue, error) {
-	k, err := newKubelet(ctx, s, namespace)
-	return &jobQueue{kubelet: k}, err
+// newJobQueue returns a queue in which one Job is running.
+func newJobQueue(ctx context.Context, s *testbed, lock string) (*jobQueue, error) {
+	k, err := newKubelet(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	q := &jobQueue{kubelet: k, lock: lock, onComplete: func() error { return nil }}
+	q.holder = q.nextJob()
+	if err := q.Client().Create(ctx, q.holder); err != nil {
+		return nil, err
+	}
+	q.pod, err = q.runPod(ctx, q.holder)
+	return q, err
 }
 
-// nextJob returns the next Job to create.
+// nextJob returns the next Job to create. If Kueue is installed, it needs the whole quota.
 func (q *jobQueue) nextJob() *batchv1.Job {
 	q.created++
-	j := newJob(q.namespace, fmt.Sprint("job-", q.created), lockName)
-	if q.adapt != nil {
-		q.adapt(j)
-	}
+	j := newJob(q.namespace, fmt.Sprint("job-", q.created), q.lock)
+	j.Labels = map[string]string{kueue.QueueLabel: lockName}
+	j.Spec.Template.Spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(kueue.Quota)}
 	return j
 }
 
-// start creates a Job in an empty queue and runs its pod. It returns the time until the Job was resumed.
-func (q *jobQueue) start(ctx context.Context, j *batchv1.Job) (time.Duration, error) {
-	if err := q.create(ctx, j); err != nil {
-		return 0, err
-	}
-	created := time.Now()
-	resumed, err := q.versions.first(ctx, "a Job on a free lock to be resumed", jobVersion(j, isResumed))
-	if err != nil {
-		return 0, err
-	}
-	q.holder = j
-	q.pod, err = q.runPod(ctx, j)
-	return resumed.at.Sub(created), err
-}
-
-// fill creates Jobs until one is running and the given number are waiting.
+// fill creates Jobs until the given number are waiting.
 func (q *jobQueue) fill(ctx context.Context, waiting int) error {
-	if q.holder == nil {
-		if _, err := q.start(ctx, q.nextJob()); err != nil {
-			return err
-		}
-	}
-	if err := q.createAll(ctx, "waiting Jobs", waiting-q.waiting, func(int) client.Object { return q.nextJob() }); err != nil {
-		return err
-	}
+	err := q.createAll(ctx, waiting-q.waiting, func(int) client.Object { return q.nextJob() })
 	q.waiting = waiting
-	return q.awaitSuspended(ctx)
+	return errors.Join(err, q.awaitSuspended(ctx), q.awaitQuiet(ctx))
 }
 
-// handOver completes the holder, and runs the next Job's pod. It returns the time until that Job was
-// resumed, from the end of the holder's pod and from its Complete condition.
+// handOver completes the holder, replaces it with a new waiter, and runs the next Job's pod. It returns the time until
+// that Job was resumed, from the end of the holder's pod and from its Complete condition.
 func (q *jobQueue) handOver(ctx context.Context) (fromPod, fromComplete time.Duration, err error) {
-	if err := q.awaitReady(ctx, q.holder); err != nil {
-		return 0, 0, err
-	}
-	q.versions.forget()
+	q.mu.Lock()
+	q.versions = nil
+	q.mu.Unlock()
 	ended, complete, err := q.complete(ctx, q.holder, q.pod)
-	if err == nil && q.onComplete != nil {
-		err = q.onComplete(ctx)
-	}
-	if err != nil {
+	if err := errors.Join(err, q.onComplete()); err != nil {
 		return 0, 0, err
 	}
-	resumed, err := q.versions.first(ctx, "the next Job to be resumed", func(v version) bool {
-		j, ok := v.object.(*batchv1.Job)
-		return ok && !v.deleted && j.UID != q.holder.UID && isResumed(j) && !isComplete(j)
+	resumed, err := q.first(ctx, "the next Job to be resumed", func(v version) bool {
+		j, ok := v.Object.(*batchv1.Job)
+		return ok && j.UID != q.holder.UID && !fixture.Suspended(j) && !fixture.Complete(j)
 	})
 	if err != nil {
 		return 0, 0, err
 	}
-	q.holder = resumed.object.(*batchv1.Job)
+	err = q.Client().Delete(ctx, q.holder, inBackground)
+	if err == nil && q.waiting > 0 {
+		err = q.Client().Create(ctx, q.nextJob())
+	}
+	if err != nil {
+		return 0, 0, err
+	}
+	q.holder = resumed.Object.(*batchv1.Job)
 	q.pod, err = q.runPod(ctx, q.holder)
 	return resumed.at.Sub(ended), resumed.at.Sub(complete), err
 }
 
-// handovers returns a sampler for NAME-from-pod and NAME-from-complete that keeps the number of Jobs constant.
-func (q *jobQueue) handovers(name string) sampler {
-	return func(ctx context.Context) error {
-		former := q.holder
+// measureRounds measures the handover to a single waiting Job.
+func measureRounds(ctx context.Context, s *testbed) error {
+	q, err := newJobQueue(ctx, s, lockName)
+	if err != nil {
+		return err
+	}
+	if err := q.fill(ctx, 1); err != nil {
+		return err
+	}
+	for range *samples {
 		fromPod, fromComplete, err := q.handOver(ctx)
 		if err != nil {
 			return err
 		}
-		q.record(name+"-from-pod", ms(fromPod))
-		q.record(name+"-from-complete", ms(fromComplete))
-		if err := q.Client().Delete(ctx, former, inBackground); err != nil || q.waiting == 0 {
-			return err
-		}
-		return q.create(ctx, q.nextJob())
+		s.record("Job handover, from the end of the last pod", "Median, ms", ms(fromPod))
+		s.record("Job handover, from the Complete condition", "Median, ms", ms(fromComplete))
 	}
-}
-
-// sampleHandovers measures -n handovers with the given number of waiting Jobs.
-func (q *jobQueue) sampleHandovers(ctx context.Context, name string, waiting int) error {
-	if err := errors.Join(q.fill(ctx, waiting), q.awaitIdle(ctx)); err != nil {
-		return err
-	}
-	return q.sample(ctx, name, q.n, q.handovers(name))
-}
-
-// fewWaiting and manyWaiting are the queue lengths that are compared.
-const fewWaiting, manyWaiting = 50, 5000
-
-// measureWaiting measures Job handovers in a short and in a long queue.
-func measureWaiting(ctx context.Context, s *testbed) error {
-	q, err := newJobQueue(ctx, s, s.namespace)
-	if err != nil {
-		return err
-	}
-	if err := q.sampleHandovers(ctx, "waiting-few", fewWaiting); err != nil {
-		return err
-	}
-	if err := q.sampleHandovers(ctx, "waiting-many", manyWaiting); err != nil {
-		return err
-	}
-	return s.recordMemory("waiting")
+	return nil
 }

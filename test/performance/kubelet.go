@@ -3,46 +3,98 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"slices"
+	"fmt"
+	"sync"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
+	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// kubelet runs the pods of one namespace by writing their status.
+// kubelet runs the pods of a testbed's namespace by writing their status. Unlike the pod runner, it starts no process
+// and ends a pod at a chosen instant, so the figures are those of the control plane alone.
 type kubelet struct {
 	*testbed
-	namespace string
-	versions  *versions
+	mu       sync.Mutex
+	versions []version // of Jobs and pods, in arrival order
 }
 
-func newKubelet(ctx context.Context, s *testbed, namespace string) (*kubelet, error) {
-	v, err := watchVersions(ctx, s.Client(), namespace)
-	return &kubelet{s, namespace, v}, err
+// version is one stored version of an object, and the time when its event arrived here.
+type version struct {
+	watch.Event
+	at time.Time
 }
 
-// runPod waits for a Job's pod and sets it running.
+// newKubelet watches until ctx ends.
+func newKubelet(ctx context.Context, s *testbed) (*kubelet, error) {
+	k := &kubelet{testbed: s}
+	for _, list := range []client.ObjectList{&batchv1.JobList{}, &corev1.PodList{}} {
+		fromCache := &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: "0", TimeoutSeconds: new(int64(24 * 3600))}}
+		w, err := s.Client().Watch(ctx, list, client.InNamespace(s.namespace), fromCache)
+		if err != nil {
+			return nil, err
+		}
+		go func() {
+			for e := range w.ResultChan() {
+				k.mu.Lock()
+				k.versions = append(k.versions, version{e, time.Now()})
+				k.mu.Unlock()
+			}
+		}()
+	}
+	return k, nil
+}
+
+// first waits for the first matching version, and returns it.
+func (k *kubelet) first(ctx context.Context, what string, match func(version) bool) (found version, err error) {
+	next := 0
+	err = fixture.Poll(ctx, func(context.Context) (bool, error) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		for ; next < len(k.versions); next++ {
+			found = k.versions[next]
+			if match(found) {
+				return true, nil
+			}
+		}
+		return false, nil
+	})
+	if err != nil {
+		return found, fmt.Errorf("waiting for %s: %w", what, err)
+	}
+	return found, nil
+}
+
+// awaitJob returns when a Job first matched.
+func (k *kubelet) awaitJob(ctx context.Context, j *batchv1.Job, what string, match func(*batchv1.Job) bool) (time.Time, error) {
+	v, err := k.first(ctx, j.Name+" to be "+what, func(v version) bool {
+		now, ok := v.Object.(*batchv1.Job)
+		return ok && now.UID == j.UID && match(now)
+	})
+	return v.at, err
+}
+
+// runPod waits for a Job's pod and sets it running. It returns when the Job controller has seen that.
 func (k *kubelet) runPod(ctx context.Context, j *batchv1.Job) (*corev1.Pod, error) {
-	created, err := k.versions.first(ctx, "a resumed Job's pod", func(v version) bool {
-		pod, ok := v.object.(*corev1.Pod)
+	created, err := k.first(ctx, "the pod of "+j.Name, func(v version) bool {
+		pod, ok := v.Object.(*corev1.Pod)
 		return ok && metav1.IsControlledBy(pod, j)
 	})
 	if err != nil {
 		return nil, err
 	}
-	pod := created.object.(*corev1.Pod).DeepCopy()
-	return pod, k.setPodStatus(ctx, pod, corev1.PodRunning, corev1.ConditionTrue)
-}
-
-// awaitReady waits until the Job controller has seen the Job's pod running.
-func (k *kubelet) awaitReady(ctx context.Context, j *batchv1.Job) error {
-	_, err := k.versions.first(ctx, "a Job to be ready", jobVersion(j, isReady))
-	return err
+	pod := created.Object.(*corev1.Pod).DeepCopy()
+	if err := k.setPodStatus(ctx, pod, corev1.PodRunning, corev1.ConditionTrue); err != nil {
+		return nil, err
+	}
+	_, err = k.awaitJob(ctx, j, "running", fixture.Running)
+	return pod, err
 }
 
 // complete lets a Job's pod succeed. It returns when the pod ended, and when the Job became Complete.
@@ -51,8 +103,8 @@ func (k *kubelet) complete(ctx context.Context, j *batchv1.Job, pod *corev1.Pod)
 		return ended, complete, err
 	}
 	ended = time.Now()
-	v, err := k.versions.first(ctx, "a Job to be Complete", jobVersion(j, isComplete))
-	return ended, v.at, err
+	complete, err = k.awaitJob(ctx, j, "Complete", fixture.Complete)
+	return ended, complete, err
 }
 
 // inBackground makes the deletion of a Job also delete its pods.
@@ -67,18 +119,4 @@ func (k *kubelet) setPodStatus(ctx context.Context, pod *corev1.Pod, phase corev
 		return err
 	}
 	return k.Client().Status().Patch(ctx, pod, client.RawPatch(types.StrategicMergePatchType, patch))
-}
-
-func isResumed(j *batchv1.Job) bool { return !ptr.Deref(j.Spec.Suspend, false) }
-
-func isReady(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) == 1 }
-
-func isComplete(j *batchv1.Job) bool { return hasCondition(j, batchv1.JobComplete) }
-
-func isSuspended(j *batchv1.Job) bool { return hasCondition(j, batchv1.JobSuspended) }
-
-func hasCondition(j *batchv1.Job, t batchv1.JobConditionType) bool {
-	return slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool {
-		return c.Type == t && c.Status == corev1.ConditionTrue
-	})
 }

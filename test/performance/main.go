@@ -1,11 +1,8 @@
-// Command bench measures DistLock on local control planes, and prints the results.
+// Command bench measures DistLock on local control planes, and prints tables of medians.
 //
 // The controller runs as a process with its service account, a real kube-controller-manager creates pods, and this
-// program acts as the kubelet. A "process" is a client with its own connections.
-//
-// Each phase records named series of samples. The tables and the bounds are computed from their medians. Whatever is
-// compared is sampled side by side, so that other load affects it equally: other locks, other queues, and the baseline
-// version on a second control plane (see hack/bench.sh).
+// program acts as the kubelet. A "process" is a client with its own connections. Whatever is compared is sampled side
+// by side where possible, so that other load affects it equally.
 package main
 
 import (
@@ -13,147 +10,82 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/go-logr/logr"
 	"k8s.io/klog/v2"
 	"sigs.k8s.io/controller-runtime/pkg/log"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// phase is one measurement.
-type phase struct {
-	name    string
-	measure func(context.Context, *testbed) error
-	// shared phases run on one control plane, because they leave nothing running.
-	shared bool
-	// optional phases run only if -only names them.
-	optional bool
+// phases are the measurements. Each gets its own testbed.
+var phases = map[string]func(context.Context, *testbed) error{
+	"client":   measureUncontended,
+	"handover": measureHandover,
+	"hot":      measureHot,
+	"rounds":   measureRounds,
+	"kueue":    measureKueue,
+	"gate":     measureGate,
+	"size":     measureSize,
+	"scale":    measureScale,
+	"kills":    measureKills,
 }
 
-// phases lists all phases, in order.
-var phases = []phase{
-	{name: "rounds", measure: measureRounds},
-	{name: "waiting", measure: measureWaiting},
-	{name: "size", measure: measureSize},
-	{name: "idle", measure: measureIdle},
-	{name: "kills", measure: measureKills},
-	{name: "many", measure: measureMany, shared: true},
-	{name: "client", measure: measureUncontended, shared: true},
-	{name: "newkey", measure: measureNewKey, shared: true},
-	{name: "handover", measure: measureHandover, shared: true},
-	{name: "drain", measure: measureDrain, shared: true},
-	{name: "hot", measure: measureHot, shared: true},
-	{name: fsyncPhase, measure: measureWithFsync},
-	{name: "gate", measure: measureGate},
-	{name: "waiters", measure: measureWaiters},
-	{name: "holders", measure: measureHolders},
-	{name: "locks", measure: measureLocks},
-	{name: "sessions", measure: measureSessions},
-	{name: "queued", measure: measureQueued},
-	{name: "scale", measure: measureScale},
-	{name: "large", measure: measureLargeObjects},
-	{name: "namespaces", measure: measureNamespaces},
-	{name: "keys", measure: measureKeys},
-	{name: "quorum", measure: measureQuorum},
-	{name: "kueue", measure: measureKueue, optional: true}, // it builds Kueue
-}
-
-// fsyncPhase is the phase in which every store syncs its disk. The names of its series begin with fsyncPrefix.
-const fsyncPhase, fsyncPrefix = "fsync", "fsync-"
-
-// measureWithFsync repeats the phases that compare DistLock with other locks.
-func measureWithFsync(ctx context.Context, s *testbed) error {
-	return errors.Join(measureUncontended(ctx, s), measureHandover(ctx, s), measureHot(ctx, s))
-}
+var (
+	only    = flag.String("only", "client,handover,hot,rounds,gate,size,scale,kills", "phases to run, separated by commas; there is also kueue, which builds Kueue")
+	samples = flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
+)
 
 func main() {
-	var names []string
-	for _, p := range phases {
-		names = append(names, p.name)
-	}
-	with := settings{results: newResults()}
-	only := flag.String("only", "", "phases to run, separated by commas: "+strings.Join(names, ", ")+"; by default all but kueue")
-	asDocs := flag.Bool("docs", false, "also update the tables of docs/reference/performance.md")
-	flag.IntVar(&with.n, "n", 200, "samples per figure; also scales the duration of the other phases")
-	flag.StringVar(&with.dir, "dir", "", "directory in which to keep the control planes' data and logs; by default a temporary one")
-	flag.BoolVar(&with.peers, "peers", true, "also measure other locks, and LocalTurns")
 	flag.Parse()
-	chosen, err := choose(*only)
-	if flag.NArg() > 0 || with.n < 1 || err != nil {
-		progressf("-n must be positive, -only must name known phases, and no arguments are accepted; see -help")
+	chosen := strings.Split(*only, ",")
+	unknown := slices.ContainsFunc(chosen, func(name string) bool { return phases[name] == nil })
+	if flag.NArg() > 0 || *samples < 1 || unknown {
+		progressf("-n must be positive, -only must name some of %s, and no arguments are accepted", slices.Sorted(maps.Keys(phases)))
 		os.Exit(2)
 	}
 	klog.SetLogger(logr.Discard()) // each leader election logs a lot
 	log.SetLogger(logr.Discard())
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err = run(ctx, chosen, *asDocs, with)
-	stop()
-	if err != nil {
+	fixture.Timeout = 20 * time.Minute // long enough for thousands of new Jobs
+	if err := run(chosen); err != nil {
 		progressf("%v", err)
 		os.Exit(1)
 	}
 }
 
-// choose returns the phases with these names, in order. Without names, it returns all that are not optional.
-func choose(only string) ([]phase, error) {
-	if only == "" {
-		return slices.DeleteFunc(slices.Clone(phases), func(p phase) bool { return p.optional }), nil
-	}
-	named := strings.Split(only, ",")
-	chosen := slices.DeleteFunc(slices.Clone(phases), func(p phase) bool { return !slices.Contains(named, p.name) })
-	if len(chosen) != len(named) {
-		return nil, fmt.Errorf("%q names an unknown phase", only)
-	}
-	return chosen, nil
-}
-
-// run measures the phases and reports the results, even if some phases fail or ctx ends.
-func run(ctx context.Context, chosen []phase, asDocs bool, with settings) (err error) {
-	loadBefore := load()
-	for _, together := range groupByTestbed(chosen) {
-		if err = errors.Join(err, measureAll(ctx, together, with)); ctx.Err() != nil {
+// run measures the phases and prints the results, even if some phases fail or are interrupted.
+func run(chosen []string) (err error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	r := &results{series: map[cell][]float64{}}
+	for _, name := range chosen {
+		if ctx.Err() != nil {
 			break
 		}
-	}
-	machine := describeMachine(with, loadBefore)
-	if asDocs {
-		err = errors.Join(err, document(machine, with.results.tables()))
-	}
-	return errors.Join(err, printTables(os.Stdout, machine, with.results.tables()))
-}
-
-// groupByTestbed groups the phases by the control plane on which they are measured.
-func groupByTestbed(chosen []phase) (groups [][]phase) {
-	for i, p := range chosen {
-		if i == 0 || !p.shared || !chosen[i-1].shared {
-			groups = append(groups, nil)
+		progressf("phase %s", name)
+		if failure := measure(ctx, name, r); failure != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", name, failure))
 		}
-		groups[len(groups)-1] = append(groups[len(groups)-1], p)
 	}
-	return groups
+	return errors.Join(err, r.print(os.Stdout))
 }
 
-// measureAll measures phases on a new testbed.
-func measureAll(ctx context.Context, together []phase, with settings) (err error) {
-	with.fsync = together[0].name == fsyncPhase
-	s, err := newTestbed(ctx, current, with.in(together[0].name))
+func measure(ctx context.Context, phase string, r *results) (err error) {
+	s, err := newTestbed(ctx, r)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.stop()) }()
 	ctx, cancel := context.WithCancel(ctx) // ends the watches before their control planes; otherwise they log errors
 	defer cancel()
-	for _, p := range together {
-		progressf("phase %s", p.name)
-		if err := p.measure(ctx, s); err != nil {
-			return fmt.Errorf("%s: %w\nthe end of the controller's log:\n%s", p.name, err, s.controllerLogTail())
-		}
-	}
-	return nil
+	return phases[phase](ctx, s)
 }
 
 // progressf prints a line on standard error.

@@ -1,55 +1,44 @@
 package main
 
 import (
-	"context"
-	"math"
-	"sync"
-	"sync/atomic"
+	"fmt"
+	"io"
+	"runtime"
+	"slices"
+	"text/tabwriter"
 	"time"
 
 	"golang.org/x/perf/benchmath"
 )
 
-// results holds named series of samples. Durations are in milliseconds, and memory is in MiB.
+// cell names a figure by its place in the documentation's tables.
+type cell struct{ row, column string }
+
+// results holds the samples of each figure.
 type results struct {
 	kubernetes string // the API server's version
-	discarding atomic.Bool
-
-	mu     sync.Mutex
-	series map[string][]float64
+	cells      []cell // in the order of their first samples
+	series     map[cell][]float64
 }
 
-func newResults() *results { return &results{series: map[string][]float64{}} }
-
-// add appends a sample to a series. It is safe for concurrent use.
-func (r *results) add(name string, sample float64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.discarding.Load() {
-		r.series[name] = append(r.series[name], sample)
+// record adds a sample.
+func (r *results) record(row, column string, sample float64) {
+	c := cell{row, column}
+	if !slices.Contains(r.cells, c) {
+		r.cells = append(r.cells, c)
 	}
+	r.series[c] = append(r.series[c], sample)
 }
 
-// discard calls a sampler n times, and drops all samples that are added meanwhile.
-func (r *results) discard(ctx context.Context, f sampler, n int) error {
-	r.discarding.Store(true)
-	defer r.discarding.Store(false)
-	return f.times(ctx, n)
-}
-
-// summary returns the median of a series with its 95% confidence interval, as benchstat computes them.
-func (r *results) summary(name string) benchmath.Summary {
-	if len(r.series[name]) == 0 {
-		return benchmath.Summary{Center: math.NaN()}
+// print prints the median of each figure with its 95% confidence interval, as benchstat computes them.
+func (r *results) print(out io.Writer) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	_, _ = fmt.Fprintf(w, "%d CPUs, %s/%s, %s, Kubernetes %s; -n %d\n", runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version(), r.kubernetes, *samples)
+	for _, c := range r.cells {
+		summary := benchmath.AssumeNothing.Summary(benchmath.NewSample(r.series[c], &benchmath.DefaultThresholds), 0.95)
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%.2f\t± %s\tn=%d\n", c.row, c.column, summary.Center, summary.PctRangeString(), len(r.series[c]))
 	}
-	return benchmath.AssumeNothing.Summary(benchmath.NewSample(r.series[name], &benchmath.DefaultThresholds), 0.95)
+	return w.Flush()
 }
-
-// median returns the median of a series. It is NaN if the series was not measured, and so is every figure that is
-// computed from it.
-func (r *results) median(name string) float64 { return r.summary(name).Center }
-
-// ratio divides the medians of two series.
-func (r *results) ratio(name, to string) float64 { return r.median(name) / r.median(to) }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

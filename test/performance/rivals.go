@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"path"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/util/wait"
 	coordinationclient "k8s.io/client-go/kubernetes/typed/coordination/v1"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -33,19 +35,23 @@ const (
 	electionPolling = 2 * time.Second
 )
 
-func closeNothing(context.Context) error { return nil }
+// withOwnConnection gives a client a separate connection. client-go opens one for each dialer.
+func withOwnConnection(config *rest.Config) *rest.Config {
+	config.Dial = (&net.Dialer{}).DialContext
+	return config
+}
 
-// connectLease locks a Lease with get and update, as many programs do. It supports only lockName.
+// connectLease locks a Lease with get and update, as many programs do.
 func (s *testbed) connectLease(ctx context.Context, namespace string) (locker, error) {
 	c, err := coordinationclient.NewForConfig(withOwnConnection(s.Config()))
 	if err != nil {
-		return locker{}, err
+		return nil, err
 	}
 	leases, identity := c.Leases(namespace), string(uuid.NewUUID())
-	acquire := func(ctx context.Context, name string) (releaser, error) {
+	acquire := func(ctx context.Context) (func(context.Context) error, error) {
 		var l *coordinationv1.Lease
 		err := wait.PollUntilContextCancel(ctx, leasePolling, true, func(ctx context.Context) (_ bool, err error) {
-			if l, err = leases.Get(ctx, name, metav1.GetOptions{}); err != nil || l.Spec.HolderIdentity != nil {
+			if l, err = leases.Get(ctx, lockName, metav1.GetOptions{}); err != nil || l.Spec.HolderIdentity != nil {
 				return false, err
 			}
 			now := metav1.NowMicro()
@@ -55,25 +61,25 @@ func (s *testbed) connectLease(ctx context.Context, namespace string) (locker, e
 			}
 			return true, err
 		})
-		return releaseFunc(func(ctx context.Context) error {
+		return func(ctx context.Context) error {
 			l.Spec.HolderIdentity = nil
 			_, err := leases.Update(ctx, l, metav1.UpdateOptions{})
 			return err
-		}), err
+		}, err
 	}
 	_, err = leases.Create(ctx, &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: lockName}}, metav1.CreateOptions{})
-	return locker{acquire, closeNothing}, client.IgnoreAlreadyExists(err)
+	return acquire, client.IgnoreAlreadyExists(err)
 }
 
 // connectElection uses client-go's leader election. It sets ReleaseOnCancel, without which each handover would take a
 // whole lease.
 func (s *testbed) connectElection(_ context.Context, namespace string) (locker, error) {
 	c, err := coordinationclient.NewForConfig(withOwnConnection(s.Config()))
-	acquire := func(ctx context.Context, name string) (releaser, error) {
+	acquire := func(ctx context.Context) (func(context.Context) error, error) {
 		leading, ended := make(chan struct{}), make(chan struct{})
 		elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
 			Lock: &resourcelock.LeaseLock{
-				LeaseMeta:  metav1.ObjectMeta{Namespace: namespace, Name: name},
+				LeaseMeta:  metav1.ObjectMeta{Namespace: namespace, Name: lockName},
 				Client:     c,
 				LockConfig: resourcelock.ResourceLockConfig{Identity: string(uuid.NewUUID())},
 			},
@@ -85,11 +91,11 @@ func (s *testbed) connectElection(_ context.Context, namespace string) (locker, 
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		go elector.Run(ctx)
-		resign := releaseFunc(func(context.Context) error {
+		resign := func(context.Context) error {
 			cancel()
 			<-ended
 			return nil
-		})
+		}
 		select {
 		case <-leading:
 			return resign, nil
@@ -97,14 +103,18 @@ func (s *testbed) connectElection(_ context.Context, namespace string) (locker, 
 			return nil, errors.Join(resign(ctx), context.Cause(ctx))
 		}
 	}
-	return locker{acquire, closeNothing}, err
+	return acquire, err
 }
 
 // connectEtcd uses etcd's mutex directly in the API server's etcd, without authentication.
 func (s *testbed) connectEtcd(ctx context.Context, namespace string) (locker, error) {
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{s.EtcdURL()}, Context: ctx, Logger: zap.NewNop()})
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { _ = c.Close() })
 	idle := make(chan *concurrency.Session, hotGoroutines) // concurrent acquisitions need different sessions
-	acquire := func(ctx context.Context, name string) (_ releaser, err error) {
+	acquire := func(ctx context.Context) (_ func(context.Context) error, err error) {
 		var session *concurrency.Session
 		select {
 		case session = <-idle:
@@ -113,38 +123,40 @@ func (s *testbed) connectEtcd(ctx context.Context, namespace string) (locker, er
 				return nil, fmt.Errorf("creating a session in etcd: %w", err)
 			}
 		}
-		m := concurrency.NewMutex(session, path.Join("/bench", namespace, name))
-		return releaseFunc(func(ctx context.Context) error {
+		m := concurrency.NewMutex(session, path.Join("/bench", namespace, lockName))
+		return func(ctx context.Context) error {
 			defer func() { idle <- session }()
 			return m.Unlock(ctx)
-		}), m.Lock(ctx)
+		}, m.Lock(ctx)
 	}
-	return locker{acquire, func(context.Context) error { return c.Close() }}, err // the sessions expire
+	return acquire, nil
 }
 
 // connectRedis uses redsync's mutex on one server, with its default polling of 50 to 250 ms and no retry limit.
-func connectRedis(address, namespace string) (locker, error) {
+func connectRedis(ctx context.Context, address, namespace string) (locker, error) {
 	c := redis.NewClient(&redis.Options{Addr: address})
 	mutexes := redsync.New(goredis.NewPool(c))
-	acquire := func(ctx context.Context, name string) (releaser, error) {
-		m := mutexes.NewMutex(path.Join(namespace, name), redsync.WithTries(math.MaxInt))
-		return releaseFunc(func(ctx context.Context) error {
+	acquire := func(ctx context.Context) (func(context.Context) error, error) {
+		m := mutexes.NewMutex(path.Join(namespace, lockName), redsync.WithTries(math.MaxInt))
+		return func(ctx context.Context) error {
 			_, err := m.UnlockContext(ctx)
 			return err
-		}), m.LockContext(ctx)
+		}, m.LockContext(ctx)
 	}
-	return locker{acquire, func(context.Context) error { return c.Close() }}, nil
+	context.AfterFunc(ctx, func() { _ = c.Close() })
+	return acquire, nil
 }
 
 // connectZooKeeper uses the lock recipe of ZooKeeper's Go client. An acquisition can't be canceled.
-func connectZooKeeper(address, namespace string) (locker, error) {
+func connectZooKeeper(ctx context.Context, address, namespace string) (locker, error) {
 	c, _, err := zk.Connect([]string{address}, 10*time.Second, zk.WithLogInfo(false))
-	acquire := func(_ context.Context, name string) (releaser, error) {
-		l := zk.NewLock(c, "/"+namespace+"-"+name, zk.WorldACL(zk.PermAll))
-		return releaseFunc(func(context.Context) error { return l.Unlock() }), l.Lock()
+	if err != nil {
+		return nil, err
 	}
-	return locker{acquire, func(context.Context) error {
-		c.Close()
-		return nil
-	}}, err
+	context.AfterFunc(ctx, c.Close)
+	acquire := func(context.Context) (func(context.Context) error, error) {
+		l := zk.NewLock(c, "/"+namespace+"-"+lockName, zk.WorldACL(zk.PermAll))
+		return func(context.Context) error { return l.Unlock() }, l.Lock()
+	}
+	return acquire, nil
 }

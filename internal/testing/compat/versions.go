@@ -27,9 +27,3 @@ func Versions() []Version {
 	}
 	return all
 }
-
-// Latest returns the most recent of Versions.
-func Latest() Version {
-	all := Versions()
-	return all[len(all)-1]
-}
