@@ -1,0 +1,67 @@
+package simulation
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+)
+
+// expectRequests fails unless the controllers send at most so many reads and writes within the next minute. Events and
+// histories are not simulated.
+func (w *world) expectRequests(what string, maxReads, maxWrites int) {
+	reads, writes := 0, 0
+	w.extraDelay = func(c *connection, written client.Object) time.Duration {
+		switch {
+		case !slices.ContainsFunc(w.local.replicas, func(r *replica) bool { return r.process == c.process }):
+		case written == nil:
+			reads++
+		default:
+			writes++
+		}
+		return 0
+	}
+	w.runFor(time.Minute)
+	w.extraDelay = nil
+	if reads > maxReads || writes > maxWrites {
+		w.failf("%s: %d reads and %d writes, want at most %d and %d", what, reads, writes, maxReads, maxWrites)
+	}
+}
+
+// Starting a Job and handing its lock over cost two writes each, however many Jobs are waiting. In between, the
+// controllers send nothing.
+func TestRequestCount_Jobs(t *testing.T) {
+	for _, waiting := range []int{1, 100} {
+		scenario(t, func(w *world) {
+			w.withLocks(spec{}, "a")
+			long := request{kind: job, locks: "a", duration: 200 * time.Second}
+			w.local.submit(long)
+			w.expectRequests("start", 0, 2)
+			next := w.local.submit(long)
+			for range waiting - 1 {
+				w.local.submit(request{kind: job, locks: "a"})
+			}
+			w.runFor(time.Minute)
+			w.expectRequests("idle", 0, 0)
+			w.expectRequests("handover", 1, 2)
+			w.within(0, "the next Job has started", next.started)
+		})
+	}
+}
+
+// Clients hand a lock over themselves, so the controllers only refill the stored queue.
+func TestRequestCount_ClientsDrainQueue(t *testing.T) {
+	const waiting = 100
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: program, locks: "a", duration: 20 * time.Second, leaseSeconds: 15})
+		var last *request
+		for range waiting {
+			last = w.local.submit(request{kind: program, locks: "a", duration: 50 * time.Millisecond, leaseSeconds: 15})
+		}
+		w.runFor(10 * time.Second)
+		w.expectRequests("drain", waiting/10, waiting/10)
+		w.within(0, "the last client has run", last.started)
+	})
+}
