@@ -18,6 +18,7 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // faultGroups returns all faults.
@@ -64,19 +65,9 @@ func (s *testbed) faultGroups() []*faultGroup {
 // adminFault returns a fault in which an administrator acts, as soon as there is an object to act on.
 func adminFault(class string, do func(context.Context) error) fault {
 	return fault{class, 1, func(ctx context.Context, _ time.Duration, _ int) error {
-		_ = retry(ctx, do)
+		_ = fixture.Retry(ctx, do)
 		return nil
 	}}
-}
-
-// retry calls do until it succeeds. If ctx ends first, it returns the last error.
-func retry(ctx context.Context, do func(context.Context) error) error {
-	for {
-		err := do(ctx)
-		if err == nil || !faults.Pause(ctx, 300*time.Millisecond) {
-			return err
-		}
-	}
 }
 
 // killFault sends SIGKILL to a program, which restarts a second later.
@@ -199,9 +190,8 @@ func (zeros) Read(to []byte) (int, error) { clear(to); return len(to), nil }
 // upgradeFault reapplies the manifests, and restarts the controllers one at a time.
 func (s *testbed) upgradeFault(class string, controllers []*faults.Program) fault {
 	return fault{class, 10 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
-		installing, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
-		defer cancel()
-		err := retry(installing, func(ctx context.Context) error { return s.Install(ctx, s.tree) }) // etcd may still be electing a leader
+		// The API server may still be reconnecting to etcd.
+		err := fixture.Retry(context.WithoutCancel(ctx), func(ctx context.Context) error { return s.Install(ctx, s.tree) })
 		if err != nil {
 			return err
 		}

@@ -7,12 +7,11 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
@@ -27,7 +26,7 @@ func (s *testbed) createJobs(ctx context.Context, d *faults.Rand) {
 
 // create creates an object, even if the API server is down at first or its response is lost.
 func (s *testbed) create(ctx context.Context, o client.Object) error {
-	return retry(ctx, func(ctx context.Context) error { return client.IgnoreAlreadyExists(s.Client().Create(ctx, o)) })
+	return fixture.Retry(ctx, func(ctx context.Context) error { return client.IgnoreAlreadyExists(s.Client().Create(ctx, o)) })
 }
 
 // job returns a random Job, which may have a wait timeout or run-once work.
@@ -57,16 +56,9 @@ func (s *testbed) job(name, lock string, permits int, d *faults.Rand) *batchv1.J
 		annotations[v1alpha1.AheadAnnotation] = ahead.String()
 	}
 	command := append(s.worker(name, lock), fmt.Sprint("-permits=", permits), "-work="+work, fmt.Sprint("-asked=", history.Now()))
-	return &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: name, Annotations: annotations},
-		Spec: batchv1.JobSpec{
-			TTLSecondsAfterFinished: &keep,
-			BackoffLimit:            new(int32(0)), // another pod would have the same token, and look like a second holder
-			Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-				RestartPolicy:                 corev1.RestartPolicyNever,
-				TerminationGracePeriodSeconds: new(int64(2)),
-				Containers:                    []corev1.Container{{Name: "main", Image: "example.com/work", Command: command}},
-			}},
-		},
-	}
+	job := fixture.WithGrace(2, fixture.Job(s.namespace, name, lock, command...))
+	job.Annotations = annotations
+	job.Spec.TTLSecondsAfterFinished = &keep
+	job.Spec.BackoffLimit = new(int32(0)) // another pod would have the same token, and look like a second holder
+	return job
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/go-logr/logr"
 	ctrl "sigs.k8s.io/controller-runtime"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
@@ -19,6 +20,7 @@ const ownMounts = "TEST_HAS_OWN_MOUNTS"
 
 func TestMain(m *testing.M) {
 	ctrl.SetLogger(logr.Discard())
+	fixture.Timeout = stepTimeout
 	if os.Getuid() != 0 || os.Getenv(ownMounts) != "" {
 		os.Exit(m.Run())
 	}

@@ -103,7 +103,10 @@ func (sc scenario) faultGroups(s *testbed) (groups []*faultGroup) {
 func run(t *testing.T, sc scenario) findings {
 	t.Helper()
 	s, into := newTestbed(t, sc), &record{}
-	s.keepReplicas(t)
+	for _, r := range s.replicas {
+		fixture.Must(t, r.Start(t.Context()))
+		t.Cleanup(func() { fixture.Must(t, r.Stop()) })
+	}
 	var found findings
 	if err := s.runScenario(t.Context(), sc, into); errors.Is(err, errNoRecovery) {
 		found.progress = append(found.progress, err.Error())
@@ -114,24 +117,6 @@ func run(t *testing.T, sc scenario) findings {
 		found.progress = append(found.progress, err.Error())
 	}
 	return s.checkHistory(t, into.all, found)
-}
-
-// keepReplicas keeps the controllers running until the test ends.
-func (s *testbed) keepReplicas(t *testing.T) {
-	t.Helper()
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	var all sync.WaitGroup
-	for _, r := range s.replicas {
-		all.Go(func() {
-			if err := r.Supervise(ctx); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	t.Cleanup(func() {
-		stop()
-		all.Wait()
-	})
 }
 
 // runScenario runs the workers during the faults, and through the fault-free phase that follows.
@@ -204,7 +189,7 @@ func (s *testbed) awaitController(ctx context.Context, timeout time.Duration) er
 		if err := s.create(ctx, request); err != nil {
 			return err
 		}
-		err := retry(ctx, func(ctx context.Context) error {
+		err := fixture.Retry(ctx, func(ctx context.Context) error {
 			var l v1alpha1.DistLock
 			err := s.Client().Get(ctx, client.ObjectKeyFromObject(claim), &l)
 			if len(l.Status.Holders)+len(l.Status.Queue) <= i {
@@ -224,7 +209,7 @@ func (s *testbed) awaitController(ctx context.Context, timeout time.Duration) er
 func (s *testbed) awaitCleanup(ctx context.Context, timeout time.Duration) error {
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return retry(waiting, func(context.Context) error { return s.findLeftovers(ctx) })
+	return fixture.Retry(waiting, func(context.Context) error { return s.findLeftovers(ctx) })
 }
 
 // findLeftovers returns an error that lists what remains. It deletes the workers' claims without a lease, which nothing

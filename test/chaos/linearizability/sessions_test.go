@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
@@ -64,7 +65,7 @@ func (s *testbed) silentWatchFault(class string) fault {
 
 // awaitSession returns when a hold is bound to a session, or ctx ends.
 func (s *testbed) awaitSession(ctx context.Context) {
-	_ = retry(ctx, func(ctx context.Context) error {
+	_ = fixture.Retry(ctx, func(ctx context.Context) error {
 		return s.inSessions(ctx, func(*v1alpha1.DistLock) error { return nil })
 	})
 }

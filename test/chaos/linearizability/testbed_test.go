@@ -86,14 +86,8 @@ func prepare(t *testing.T, dir string, patches []patch) infrastructure {
 	fixture.Must(t, os.MkdirAll(dir, 0o700))
 	flag, err := overlay(env.Root(t), dir, slices.Concat(commonPatches, patches))
 	fixture.Must(t, err)
-	_, err = faults.BuildController(t.Context(), dir, flag, "-ldflags=-s -w")
-	fixture.Must(t, err)
-	for program, source := range map[string]string{"worker": "test/chaos/linearizability/worker", "kubectl-distlock": "cmd/kubectl-distlock"} {
-		build := exec.CommandContext(t.Context(), "go", "build", flag, "-ldflags=-s -w", "-o", filepath.Join(dir, program), ".")
-		build.Dir = filepath.Join(env.Root(t), source)
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("building %s: %v\n%s", program, err, out)
-		}
+	for program, source := range map[string]string{"manager": ".", "worker": "test/chaos/linearizability/worker", "kubectl-distlock": "cmd/kubectl-distlock"} {
+		fixture.Must(t, build.Program(t.Context(), filepath.Join(env.Root(t), source), filepath.Join(dir, program), build.Options{Flags: []string{flag}}))
 	}
 	_, registers := database.StartPostgreSQL(t)
 	return infrastructure{dir, registers}
@@ -174,7 +168,7 @@ func (s *testbed) addReplicas(ctx context.Context) error {
 		if err := s.kubeconfig(direct, kubeconfig, i); err != nil {
 			return err
 		}
-		r, err := faults.NewReplica(ctx, s.Cluster, faults.ReplicaOptions{Name: name, Path: filepath.Join(s.programs, "manager"), Kubeconfig: kubeconfig})
+		r, err := faults.NewReplica(ctx, s.Cluster, faults.ReplicaOptions{Name: name, Path: filepath.Join(s.programs, "manager"), Kubeconfig: kubeconfig, Flags: []string{env.WithoutWebhook}})
 		if err != nil {
 			return err
 		}

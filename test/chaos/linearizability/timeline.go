@@ -127,7 +127,7 @@ func (l *timeline) reasonsToWait(t *history.Turn, turns []*history.Turn) []perio
 	reasons := slices.Clone(l.stalls)
 	for lock := range strings.SplitSeq(t.Lock, ",") {
 		for _, h := range l.holds[lock] {
-			own := h.FencingToken == t.Token || h.Ref != nil && h.Ref.Name == t.Name
+			own := h.FencingToken == t.Token || (h.Ref != nil && h.Ref.Name == t.Name)
 			if !own {
 				reasons = append(reasons, h.period)
 			}
