@@ -84,14 +84,19 @@ func (s *testbed) checkTiming(t *testing.T, l *timeline, turns []*history.Turn, 
 	}
 	for _, turn := range turns {
 		if turn.Requested >= s.faultFree.from && !turn.Job {
-			idle = max(idle, l.longestIdle(turn, turns, s.faultFree))
+			total, _ := l.idle(turn, turns, s.faultFree)
+			idle = max(idle, total)
 		}
 	}
 	t.Logf("in the fault-free phase, a write took at most %s, and a lock with waiters stayed free for at most %s", slowest, idle)
+	var stalled time.Duration
 	for _, stall := range l.stalls {
 		if stall.overlaps(s.faultFree) {
-			t.Logf("NOT checked: waiting times and order during %s, in which the machine was too busy for one write", stall.length())
+			stalled += stall.length()
 		}
+	}
+	if stalled > 0 {
+		t.Logf("NOT checked: waiting times and order during %s of the fault-free phase, because the machine was too busy", stalled)
 	}
 }
 

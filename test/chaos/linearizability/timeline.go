@@ -104,21 +104,22 @@ func storedWithin(lock *v1alpha1.DistLock, ticks []tick) period {
 	return within
 }
 
-// longestIdle returns the longest time within a window during which a turn waited for no reason.
-func (l *timeline) longestIdle(t *history.Turn, turns []*history.Turn, window period) time.Duration {
+// idle returns how long a turn waited for no reason within a window: in total, and at most without interruption.
+func (l *timeline) idle(t *history.Turn, turns []*history.Turn, window period) (total, longest time.Duration) {
 	free := max(t.Requested, window.from)
 	end := min(max(t.Granted, t.Refused), window.to)
 	if end <= free {
-		return 0
+		return 0, 0
 	}
-	reasons := l.reasonsToWait(t, turns)
+	reasons := append(l.reasonsToWait(t, turns), period{end, end})
 	slices.SortFunc(reasons, func(a, b period) int { return cmp.Compare(a.from, b.from) })
-	var longest int64
 	for _, r := range reasons {
-		longest = max(longest, min(r.from, end)-free)
-		free = max(free, r.to)
+		gap := max(0, period{free, min(r.from, end)}.length())
+		total += gap
+		longest = max(longest, gap)
+		free = max(free, min(r.to, end))
 	}
-	return time.Duration(max(longest, end-free))
+	return total, longest
 }
 
 // reasonsToWait returns the periods in which a turn could not expect to start. Its own hold is no reason, because a

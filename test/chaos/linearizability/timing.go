@@ -27,14 +27,15 @@ const (
 	faultFreeTime = 3 * maxIdleTime
 )
 
-// checkProgress checks that no request since a given time waits while all its locks are free. It ignores Jobs, whose
-// processes start long after the grant.
+// checkProgress checks that no request since a given time waits while all its locks are free. The free periods add
+// up, so that later requests can't hide a lost wakeup. It ignores Jobs, whose processes start long after the grant.
 func (l *timeline) checkProgress(turns []*history.Turn, since int64) (broken []string) {
 	for _, t := range turns {
 		if t.Requested < since || t.Job {
 			continue
 		}
-		if idle := l.longestIdle(t, turns, period{since, math.MaxInt64}); idle > maxIdleTime {
+		idle, _ := l.idle(t, turns, period{since, math.MaxInt64})
+		if idle > maxIdleTime {
 			broken = append(broken, fmt.Sprintf("%s: it was free for %s while %s waited, which got token %d (0: none)", t.Lock, idle, t.Name, t.Token))
 		}
 	}
@@ -80,7 +81,8 @@ func (l *timeline) recoveries(turns []*history.Turn, all []injected) map[string]
 		for _, t := range turns {
 			waited := t.Requested < f.ended && t.Granted > f.ended
 			if waited && calm.length() > 0 && !t.Job && !history.IsMultiLock(t.Lock) {
-				longest[f.class] = max(longest[f.class], l.longestIdle(t, turns, calm).Round(time.Millisecond))
+				_, idle := l.idle(t, turns, calm)
+				longest[f.class] = max(longest[f.class], idle.Round(time.Millisecond))
 			}
 		}
 	}

@@ -53,6 +53,7 @@ func TestProgress_JudgedByStoredVersions(t *testing.T) {
 	unlogged := held("disk", 9, 16, holdOf("LockClaim", "withdrawn", 1))
 	notStarted := held("disk", 17, 40, holdOf("Job", "job1", 2))
 	predecessor := local(1, granted("predecessor", "disk", 9, 17, 7))
+	predecessor.ReleaseStarted = 24 * second
 	for name, c := range map[string]struct {
 		turns    []*history.Turn
 		versions []invariants.Version
@@ -62,16 +63,16 @@ func TestProgress_JudgedByStoredVersions(t *testing.T) {
 		"a hold that no worker logged":       {turns: []*history.Turn{refused}, versions: unlogged},
 		"a Job whose process has not begun":  {turns: []*history.Turn{refused}, versions: notStarted},
 		"one after the other":                {turns: []*history.Turn{refused}, versions: slices.Concat(unlogged, notStarted)},
-		"a stalled machine":                  {turns: []*history.Turn{refused}, stall: period{16, 19}},
+		"a stalled machine":                  {turns: []*history.Turn{refused}, stall: period{14, 20}},
 		"a request from before the phase":    {turns: []*history.Turn{granted("waiter", "disk", 1, 25, 7)}},
 		"a local turn behind another":        {turns: []*history.Turn{predecessor, local(1, granted("waiter", "disk", 10, 25, 7))}},
 		"never woken":                        {turns: []*history.Turn{refused}, want: 1},
 		"not woken by a release":             {turns: []*history.Turn{late}, versions: held("disk", 9, 14, holdOf("Job", "job1", 1)), want: 1},
-		"woken only by the next holder":      {turns: []*history.Turn{late}, versions: held("disk", 22, 24, holdOf("Job", "job1", 1)), want: 1},
+		"passed by a later request":          {turns: []*history.Turn{late}, versions: held("disk", 16, 18, holdOf("Job", "job1", 1)), want: 1},
 		"only another lock is held":          {turns: []*history.Turn{late}, versions: held("tape", 9, 40, holdOf("Job", "job1", 1)), want: 1},
 		"told of its grant late":             {turns: []*history.Turn{late}, versions: held("disk", 11, 26, holdOf("Pod", "other", 7)), want: 1},
 		"never told that its claim holds it": {turns: []*history.Turn{refused}, versions: held("disk", 11, 26, holdOf("LockClaim", "waiter", 7)), want: 1},
-		"a stall that explains too little":   {turns: []*history.Turn{refused}, stall: period{10, 13}, want: 1},
+		"a stall that explains too little":   {turns: []*history.Turn{refused}, stall: period{16, 19}, want: 1},
 	} {
 		if broken := recorded(c.versions, c.stall).checkProgress(c.turns, 5*second); len(broken) != c.want {
 			t.Errorf("%s: found %q, want %d", name, broken, c.want)
