@@ -83,7 +83,7 @@ func (s *testbed) checkTiming(t *testing.T, l *timeline, turns []*history.Turn, 
 		}
 	}
 	for _, turn := range turns {
-		if turn.Requested >= s.faultFree.from && !turn.Job {
+		if !turn.Job {
 			total, _ := l.idle(turn, turns, s.faultFree)
 			idle = max(idle, total)
 		}

@@ -39,12 +39,16 @@ var (
 	asked    []string
 )
 
+// quietLocks are each shared by only two goroutines. A lost wakeup leaves such a lock free, while on a busy one the other
+// requests would hide it.
+var quietLocks = []string{"long-a", "long-b", "long-c", "long-d", "long-e", "long-f"}
+
 func init() {
 	for i := range 4 {
 		capacity[fmt.Sprint("lock", i)] = 0
 	}
 	asked = append(slices.Sorted(maps.Keys(capacity)), several...)
-	for _, name := range append([]string{"disk", "network", "tape", sessions, probe}, sessionLocks...) { // some of these are never requested alone
+	for _, name := range slices.Concat([]string{"disk", "network", "tape", sessions, probe}, sessionLocks, quietLocks) { // some of these are never requested alone
 		capacity[name] = 0
 	}
 }
@@ -200,6 +204,7 @@ func (s *testbed) addWorkers(ctx context.Context) error {
 		}
 		two := []string{sessionLocks[i%len(sessionLocks)], sessionLocks[(i+1)%len(sessionLocks)]}
 		command := s.worker(name, strings.Join(slices.Concat(locks, slices.Repeat(two, len(locks)/4)), " "))
+		command = append(command, "-quiet="+quietLocks[i/2%len(quietLocks)])
 		if i%3 < 2 {
 			command = append(command, "-sessions="+sessions, "-silence="+s.silenceFile())
 		}

@@ -27,11 +27,11 @@ const (
 	faultFreeTime = 3 * maxIdleTime
 )
 
-// checkProgress checks that no request since a given time waits while all its locks are free. The free periods add
-// up, so that later requests can't hide a lost wakeup. It ignores Jobs, whose processes start long after the grant.
+// checkProgress checks that no request waits after a given time while all its locks are free. The free periods
+// add up, so that later requests can't hide a lost wakeup. It ignores Jobs, whose processes start long after the grant.
 func (l *timeline) checkProgress(turns []*history.Turn, since int64) (broken []string) {
 	for _, t := range turns {
-		if t.Requested < since || t.Job {
+		if t.Job {
 			continue
 		}
 		idle, _ := l.idle(t, turns, period{since, math.MaxInt64})

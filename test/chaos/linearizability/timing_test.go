@@ -64,7 +64,7 @@ func TestProgress_JudgedByStoredVersions(t *testing.T) {
 		"a Job whose process has not begun":  {turns: []*history.Turn{refused}, versions: notStarted},
 		"one after the other":                {turns: []*history.Turn{refused}, versions: slices.Concat(unlogged, notStarted)},
 		"a stalled machine":                  {turns: []*history.Turn{refused}, stall: period{14, 20}},
-		"a request from before the phase":    {turns: []*history.Turn{granted("waiter", "disk", 1, 25, 7)}},
+		"idle mostly before the phase":       {turns: []*history.Turn{granted("waiter", "disk", 1, 14, 7)}},
 		"a local turn behind another":        {turns: []*history.Turn{predecessor, local(1, granted("waiter", "disk", 10, 25, 7))}},
 		"never woken":                        {turns: []*history.Turn{refused}, want: 1},
 		"not woken by a release":             {turns: []*history.Turn{late}, versions: held("disk", 9, 14, holdOf("Job", "job1", 1)), want: 1},

@@ -29,7 +29,7 @@ type options struct {
 	requestedAt                                  int64
 	permits                                      int
 	work, plugin                                 string
-	sessions, silence                            string
+	sessions, silence, quiet                     string
 }
 
 func main() {
@@ -46,6 +46,7 @@ func main() {
 	flag.StringVar(&o.plugin, "plugin", "", "path of kubectl-distlock, which is to run this program again, for one turn")
 	flag.StringVar(&o.sessions, "sessions", "", "lock for whose keys the sessions of this worker are; by default it has none")
 	flag.StringVar(&o.silence, "silence", "", "file; while it exists, watches show nothing")
+	flag.StringVar(&o.quiet, "quiet", "", "the only lock that the first goroutine asks for")
 	flag.Parse()
 	if err := run(o); err != nil {
 		fmt.Fprintln(os.Stderr, "worker:", err)
@@ -74,12 +75,15 @@ func run(o options) error {
 	if err != nil {
 		return err
 	}
-	locks := strings.Fields(o.locks)
 	var turns sync.WaitGroup
 	for i := range concurrentTurns {
 		w, err := newWorker(o, fmt.Sprintf("%s.%d", o.name, i), registers)
 		if err != nil {
 			return err
+		}
+		locks := strings.Fields(o.locks)
+		if i == 0 {
+			locks = []string{o.quiet}
 		}
 		turns.Go(func() {
 			for ctx.Err() == nil {
