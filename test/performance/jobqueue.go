@@ -45,7 +45,9 @@ func newJobQueue(ctx context.Context, s *testbed, lock string) (*jobQueue, error
 func (q *jobQueue) nextJob() *batchv1.Job {
 	q.created++
 	j := newJob(q.namespace, fmt.Sprint("job-", q.created), q.lock)
-	j.Labels = map[string]string{kueue.QueueLabel: lockName}
+	if q.lock == "" {
+		j.Labels = map[string]string{kueue.QueueLabel: lockName}
+	}
 	j.Spec.Template.Spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(kueue.Quota)}
 	return j
 }

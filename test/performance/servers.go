@@ -71,7 +71,7 @@ func (s *testbed) startPeerServer(ctx context.Context, p peerServer) (address st
 func redisServer(dir string, port int) (*faults.Program, error) {
 	const program = "usr/bin/redis-server"
 	root, err := rootOf(program)
-	libraries, _ := filepath.Glob(filepath.Join(root, "usr/lib/*-linux-gnu"))
+	libraries, _ := filepath.Glob(filepath.Join(root, "usr", "lib", "*-linux-gnu"))
 	return &faults.Program{
 		Path: filepath.Join(root, program),
 		Args: []string{"--bind", "127.0.0.1", "--port", fmt.Sprint(port), "--dir", dir, "--save", "", "--appendonly", "yes", "--appendfsync", "no"},

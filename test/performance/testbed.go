@@ -58,7 +58,8 @@ func (s *testbed) startReplica(ctx context.Context) (*faults.Replica, error) {
 		return nil, err
 	}
 	s.cleanups = append(s.cleanups, r.Stop)
-	return r, r.Start(ctx)
+	err = r.Start(ctx)
+	return r, err
 }
 
 // withoutDistLock starts another testbed, which has neither the policies nor the controller, and stops with s.
