@@ -119,7 +119,7 @@ func supervise(ctx context.Context, p stateDir) error {
 	if err != nil {
 		return err
 	}
-	c, err := cluster.Start(ctx, cluster.Options{Dir: p.clusterDir(), Log: os.Stdout})
+	c, err := cluster.Start(ctx, cluster.Options{Dir: p.clusterDir(), Log: os.Stdout, TypeChecks: true})
 	if err != nil {
 		return err
 	}

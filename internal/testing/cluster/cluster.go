@@ -60,6 +60,8 @@ type Options struct {
 	// Scheduler is the directory of a kube-scheduler (assets.EnsureNode). With it, the control plane starts without a
 	// node, and real nodes can join.
 	Scheduler string
+	// TypeChecks makes kube-controller-manager type-check validating policies, which takes seconds of CPU time.
+	TypeChecks bool
 	// NoControllerManager and NoPods omit a component.
 	NoControllerManager, NoPods bool
 }

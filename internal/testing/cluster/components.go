@@ -25,7 +25,7 @@ const (
 	localServiceRange = "127.96.0.0/16"
 )
 
-// controllers lists the controllers needed without real nodes: those for Jobs, CronJobs, deletion, RBAC and policies.
+// controllers lists the controllers needed without real nodes: those for Jobs, CronJobs, deletion and RBAC.
 var controllers = []string{
 	"clusterrole-aggregation-controller",
 	"cronjob-controller",
@@ -36,7 +36,6 @@ var controllers = []string{
 	"serviceaccount-controller",
 	"serviceaccount-token-controller",
 	"ttl-after-finished-controller",
-	"validatingadmissionpolicy-status-controller",
 }
 
 func (c *Cluster) component(name string, ready func(context.Context) error, args ...[]string) *Component {
@@ -102,6 +101,9 @@ func (c *Cluster) controllerManager(o Options) (*Component, error) {
 		return nil, err
 	}
 	run := strings.Join(controllers, ",")
+	if o.TypeChecks {
+		run += ",validatingadmissionpolicy-status-controller"
+	}
 	if o.Scheduler != "" {
 		run = "*" // all of them, as by default
 	}

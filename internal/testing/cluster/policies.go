@@ -26,7 +26,7 @@ func (c *Cluster) AwaitPolicies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if older && c.ControllerManager != nil {
+	if older && c.options.TypeChecks {
 		if err := c.awaitTypeChecks(ctx); err != nil {
 			return fmt.Errorf("waiting for policies to be type-checked: %w", err)
 		}

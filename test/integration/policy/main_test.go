@@ -52,7 +52,7 @@ func TestMain(m *testing.M) {
 func run(m *testing.M) (code int, err error) {
 	ctx := context.Background()
 	log.SetLogger(logr.Discard()) // these are the logs of the test's own webhook
-	if controlPlane, err = cluster.Start(ctx, cluster.Options{}); err != nil {
+	if controlPlane, err = cluster.Start(ctx, cluster.Options{TypeChecks: true}); err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, controlPlane.Stop()) }()
