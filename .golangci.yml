@@ -1,9 +1,6 @@
 # Strict where a mistake costs something; taste is left to review.
 version: "2"
 
-run:
-  timeout: 30m
-
 linters:
   default: none
   enable:

@@ -126,11 +126,11 @@ fmt: $(GOLANGCI_LINT) ## Format the code.
 ## Check
 
 .PHONY: test
-test: $(GOTESTSUM) ## Test the controller, the plugin and the Go packages on a real API server. TEST_ARGS are flags for go test.
+test: $(GOTESTSUM) ## Test the controller and the Go packages on a real API server. TEST_ARGS are flags for go test.
 	@$(call run_tests,fast)
 
 .PHONY: test-integration
-test-integration: $(GOTESTSUM) ## Test the CRDs, the policies, the monitoring and the documented commands.
+test-integration: $(GOTESTSUM) ## Test the plugin, the CRDs, the policies, the monitoring and the documented commands.
 	@$(call run_tests,integration)
 
 .PHONY: test-all

@@ -11,18 +11,26 @@ failed=0
 run() { go test -C "$1" "${flags[@]}" "${@:2}" || failed=1; }
 
 for runtime in "$PWD"/bin/runtimes/*/bin; do PATH=$PATH:$runtime; done
-# Link the controller and the plugin once for all packages.
-export DISTLOCK_TEST_PROGRAMS=$PWD/bin/test-programs
-go build -ldflags='-s -w' -o "$DISTLOCK_TEST_PROGRAMS/manager" .
-go build -ldflags='-s -w' -o "$DISTLOCK_TEST_PROGRAMS/" ./cmd/kubectl-distlock
+if [[ $tier != fast ]]; then # link the controller and the plugin once for all packages
+  export DISTLOCK_TEST_PROGRAMS=$PWD/bin/test-programs
+  go build -ldflags='-s -w' -o "$DISTLOCK_TEST_PROGRAMS/manager" .
+  go build -ldflags='-s -w' -o "$DISTLOCK_TEST_PROGRAMS/" ./cmd/kubectl-distlock
+fi
+
+# The packages of the main module that the fast tier leaves to the integration tier: the plugin and the test tools.
+not_fast='/distlock/(cmd|hack|internal/(doctor|inspect|testing|ui))(/|$)'
+tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@"; }
 
 case $tier in
 fast)
   flags=(-skip='_Slow$' "${flags[@]}")
-  run . ./controllers ./cmd/kubectl-distlock ./internal/doctor ./lock ./... # the slowest packages first
+  # shellcheck disable=SC2046 # one argument per package
+  run . $(tested ./controllers ./lock ./... | grep -Ev "$not_fast") # the slowest packages first
   ;;
 integration)
   flags=(-skip='_Slow$' "${flags[@]}")
+  # shellcheck disable=SC2046
+  run . $(tested ./... | grep -E "$not_fast")
   run test ./integration/...
   ;;
 compat)
@@ -32,7 +40,7 @@ compat)
 all)
   # make faults, make e2e and make test-ecosystem run the other suites.
   flags=(-skip=TestLinearizability_UnderAllFaults "${flags[@]}")
-  suites=$(go list -C test ./... | grep -v -e '/e2e/containers$' -e '/ecosystem$')
+  suites=$(go list -C test ./... | grep -v -e '/e2e/containers$' -e '/ecosystem')
   # gotestsum reports any other output as an error.
   output=$(hack/oldest-client-go.sh 2>&1) || { echo "$output" >&2; failed=1; }
   # Compile first: real-time tests miss their leases while the compiler occupies every core.
