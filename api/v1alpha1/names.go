@@ -73,6 +73,10 @@ const (
 	HoldingAnnotation = "distlock.dev/holding"
 )
 
+// WaitAnnotation on a multi-lock LockClaim is the number of seconds for which its creator waits. The
+// claim starts to reserve its locks early enough for that. It does not end the wait.
+const WaitAnnotation = "distlock.dev/wait-seconds"
+
 // PauseAnnotation makes an Exclusive LockClaim a pause, and gives the reason. A pause precedes all
 // waiters. With spec.renewSeconds, it ends that long after its creation.
 const PauseAnnotation = "distlock.dev/pause-reason"

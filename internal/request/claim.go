@@ -16,6 +16,7 @@ func FromClaim(c *v1alpha1.LockClaim) Request {
 		Since: c.CreationTimestamp.Time, Ahead: time.Duration(valueOf(spec.AheadSeconds)) * time.Second,
 		RevokedToken: c.Status.RevokedToken, FromMember: c.Annotations[v1alpha1.ForAnnotation] != "",
 	}
+	r.ClientTimeout = time.Duration(valueOf(count(c.Annotations[v1alpha1.WaitAnnotation]))) * time.Second
 	if r.FromMember {
 		r.SlotCount = count(c.Annotations[v1alpha1.SlotCountAnnotation])
 	}

@@ -30,6 +30,8 @@ type Request struct {
 	Skip bool
 	// Timeout is the maximum wait. Zero means no limit.
 	Timeout time.Duration
+	// ClientTimeout is how long the creator of a claim waits before it deletes the claim. Zero means unknown.
+	ClientTimeout time.Duration
 	// Work is the name under which run-once work is recorded, or empty.
 	Work string
 	// Group is the supersede group, or empty. CancelsRunning applies to that group.

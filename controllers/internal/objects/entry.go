@@ -50,6 +50,7 @@ func multiLockNames(names string) string {
 
 // EntryOfClaim returns a claim's entry for the queue.
 func EntryOfClaim(c *v1alpha1.LockClaim) queue.Entry {
+	r := request.FromClaim(c)
 	phase := queue.Inactive
 	if protocol.ClaimWaits(c) {
 		phase = queue.Waiting
@@ -59,7 +60,7 @@ func EntryOfClaim(c *v1alpha1.LockClaim) queue.Entry {
 	return queue.Entry{
 		Kind: queue.Claim, UID: c.UID, Name: c.Name, Since: c.CreationTimestamp.Add(-protocol.ClaimAhead(c)), Version: VersionOf(c),
 		Phase: phase, Leased: c.Spec.LeaseDurationSeconds != nil, Locks: multiLockNames(c.Spec.LockName), Namespace: foreignNamespace(c.Namespace, c.Spec.LockName),
-		Deadline: deadlineOf(request.FromClaim(c)),
+		Deadline: deadlineOf(r), ReservationDelay: protocol.ReservationDelay(r),
 	}
 }
 
@@ -87,7 +88,7 @@ func EntryOfJob(job *batchv1.Job) queue.Entry {
 		Kind: queue.Job, UID: job.UID, Name: job.Name, Version: VersionOf(job), Phase: phaseOf(jobstate.Of(job)),
 		Locks: multiLockNames(r.Lock), Namespace: foreignNamespace(job.Namespace, r.Lock),
 		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: r.InheritedOrder,
-		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r),
+		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r), ReservationDelay: protocol.ReservationDelay(r),
 	}
 }
 

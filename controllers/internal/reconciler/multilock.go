@@ -197,21 +197,33 @@ func (l *loader) multiLockBeyondLimit(ctx context.Context) (found []queue.Entry)
 	return found
 }
 
-// findReserver returns the Job or claim of the lock's namespace that may reserve locks now, or "".
+// findReserver returns the Job or claim that may reserve this lock now, or "".
 func (l *loader) findReserver(ctx context.Context) (types.UID, error) {
 	now, err := l.server.Time(ctx)
 	if err != nil {
 		return "", err
 	}
-	for _, oldest := range l.index.MultiLockWaitersIn(l.Key.Namespace) {
-		if left := protocol.UntilReservation(oldest.Since, now); left > 0 {
-			l.recheckAfter(left)
-			return "", nil
+	reserved := sets.New[string]()
+	for _, entry := range l.index.MultiLockWaitersIn(l.Key.Namespace) {
+		names := protocol.LockNames(entry.Locks)
+		namesThisLock := slices.Contains(names, l.Key.Name)
+		left := protocol.UntilReservation(entry.Since, entry.ReservationDelay, now)
+		if namesThisLock {
+			// Once it is due, it can start or stop reserving without any event for this lock, so poll.
+			l.recheckAfter(cmp.Or(left, PollInterval))
 		}
-		// Another request can become the reserver without any event for this lock, so poll.
-		l.recheckAfter(PollInterval)
-		if set, err := readLocks(ctx, l.cache, objects.LocksIn(l.Key.Namespace, oldest.Locks)); err != nil || protocol.CanReserve(set.States) {
-			return oldest.UID, err
+		if left > 0 || reserved.HasAny(names...) {
+			continue
+		}
+		set, err := readLocks(ctx, l.cache, objects.LocksIn(l.Key.Namespace, entry.Locks))
+		switch {
+		case err != nil:
+			return "", err
+		case !protocol.CanReserve(set.States):
+		case namesThisLock:
+			return entry.UID, nil
+		default:
+			reserved.Insert(names...)
 		}
 	}
 	return "", nil

@@ -192,3 +192,21 @@ func TestMultiLock_UnsatisfiableRequestReservesNothing(t *testing.T) {
 		w.local.createLock("c", spec{})
 	})
 }
+
+// A request with a timeout is served in time on busy locks, although an older request is reserving other locks.
+func TestMultiLock_ServedWithinTimeout(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{}, "a", "b", "p", "q")
+		w.local.start(request{kind: claim, locks: "p", duration: 3 * time.Minute})
+		w.local.submit(request{kind: claim, locks: "p,q", ahead: 600})
+		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
+		w.local.start(request{kind: claim, locks: "b", duration: 15 * time.Second})
+		both := w.local.submit(request{kind: kind, locks: "a,b", timeout: 60})
+		w.runFor(2 * time.Second)
+		for range 10 {
+			w.local.submit(request{kind: claim, locks: "a", duration: 10 * time.Second})
+			w.local.submit(request{kind: claim, locks: "b", duration: 11 * time.Second})
+		}
+		w.within(50*time.Second, "the waiter acquires both locks", both.started)
+	})
+}
