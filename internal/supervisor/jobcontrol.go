@@ -218,5 +218,5 @@ func (s *Supervisor) wake() {
 }
 
 func (s *Supervisor) mayContinue() bool {
-	return s.left() > s.longest/killReserve && (!s.job.frozen() || !errors.Is(context.Cause(s.hold.Context()), lockerr.ErrLost))
+	return s.untilEnd() > 0 && s.left() > s.longest/killReserve && (!s.job.frozen() || !errors.Is(context.Cause(s.hold.Context()), lockerr.ErrLost))
 }

@@ -47,6 +47,19 @@ func groupsCreatedBy(command int, mark string) (groups []int) {
 	return groups
 }
 
+// programsIn returns the names of the running processes in the groups.
+func programsIn(groups []int) (names []string) {
+	for _, p := range processes() {
+		if !slices.Contains(groups, p.group) || !p.mayRun() {
+			continue
+		}
+		if name, err := os.ReadFile("/proc/" + p.pid + "/comm"); err == nil {
+			names = append(names, strings.TrimSpace(string(name)))
+		}
+	}
+	return names
+}
+
 // groupsStopped reports whether no member of the groups can execute. After SIGSTOP, that includes a
 // process in an uninterruptible sleep. It fails if a running member cannot be signaled.
 func groupsStopped(groups []int, afterSIGSTOP bool) (stopped bool, err error) {

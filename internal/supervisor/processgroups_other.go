@@ -18,6 +18,9 @@ func GroupRuns(group int) bool { return !errors.Is(syscall.Kill(-group, 0), sysc
 // groupsCreatedBy finds none: the environment of other processes cannot be read.
 func groupsCreatedBy(int, string) []int { return nil }
 
+// programsIn finds none: the names of other processes cannot be read.
+func programsIn([]int) []string { return nil }
+
 // groupsStopped assumes that SIGSTOP has worked: the state of other processes cannot be read.
 func groupsStopped(_ []int, afterSIGSTOP bool) (bool, error) { return afterSIGSTOP, nil }
 

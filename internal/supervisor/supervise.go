@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/signal"
 	"runtime"
@@ -29,13 +30,20 @@ const (
 	fastPoll = 20 * time.Millisecond
 )
 
-// ErrStart means that the command could not be executed.
-var ErrStart = errors.New("cannot be started")
+// maxOverlap limits the grace period after a loss, when another holder might have started.
+const maxOverlap = time.Second
 
+// Errors of Run.
 var (
-	errNotRenewed = errors.New("the lease could not be renewed in time")
-	errLeftOver   = errors.New("the command has exited and left processes running")
+	// ErrStart means that the command could not be executed.
+	ErrStart = errors.New("cannot be started")
+	// ErrNotRenewed means that the hold's validity was about to run out.
+	ErrNotRenewed = errors.New("the lease could not be renewed in time")
+	// ErrEndTime means that Supervisor.End was near or had passed.
+	ErrEndTime = errors.New("the reservation is ending")
 )
+
+var errLeftOver = errors.New("the command has exited and left processes running")
 
 // Hold is the hold that a command runs under.
 type Hold interface {
@@ -48,7 +56,8 @@ type Hold interface {
 type Supervisor struct {
 	// Signals delivers the signals to forward.
 	Signals <-chan os.Signal
-	// Grace is the maximum time between SIGTERM and SIGKILL.
+	// Grace is the maximum time between SIGTERM and SIGKILL. Processes that outlive the command also get this long
+	// to finish before SIGTERM.
 	Grace time.Duration
 	// LimitsForwarded applies Grace to a forwarded SIGTERM too. Otherwise its sender decides when to kill.
 	LimitsForwarded bool
@@ -57,6 +66,9 @@ type Supervisor struct {
 	// ObserveKeyboard keeps the terminal's foreground until the command needs it, so that
 	// Result.Interrupted includes Ctrl-C until then.
 	ObserveKeyboard bool
+	// UntilEnd, unless it is nil, returns the time until the hold ends regardless of renewals. The command
+	// has stopped by then. The time can change, and is math.MaxInt64 while there is no end.
+	UntilEnd func() time.Duration
 
 	*child
 	hold            Hold
@@ -73,7 +85,9 @@ type Supervisor struct {
 	groupGone   bool                // the group is empty, so its ID can be reused
 	status      *syscall.WaitStatus // set once the command has exited
 	interrupted syscall.Signal      // the first terminating signal that was forwarded before that
-	ctrlC       *int                // the argument of kill(2) that propagates Ctrl-C, if that ended the command
+	furthestEnd time.Duration       // the longest time until an end
+	leftovers   leftovers
+	ctrlC       *int // the argument of kill(2) that propagates Ctrl-C, if that ended the command
 }
 
 // Result describes how a command ended.
@@ -82,6 +96,8 @@ type Result struct {
 	Code int
 	// Interrupted is the first terminating signal that was forwarded to the running command, or 0.
 	Interrupted syscall.Signal
+	// Stopped names the processes that outlived the command and had to be stopped. It is empty if there were none.
+	Stopped string
 }
 
 // Run starts a command and waits until all its processes have exited. An error is either ErrStart or
@@ -105,7 +121,10 @@ func (s *Supervisor) Run(h Hold, cmd Command) (Result, error) {
 	if s.why == nil && s.left() <= 0 || errors.Is(s.why, errLeftOver) && h.Context().Err() != nil {
 		s.why = s.whyLost()
 	}
-	result := Result{exitCodeOf(*s.status), s.interrupted}
+	result := Result{Code: exitCodeOf(*s.status), Interrupted: s.interrupted, Stopped: s.leftovers.stopped}
+	if result.Code == 0 && s.leftovers.interrupted != 0 {
+		result.Code = signalBase + int(s.leftovers.interrupted)
+	}
 	if s.why != nil && !errors.Is(s.why, errLeftOver) {
 		return result, fmt.Errorf("the command was stopped: %w", s.why)
 	}
@@ -117,6 +136,9 @@ func (s *Supervisor) Run(h Hold, cmd Command) (Result, error) {
 func (s *Supervisor) start(cmd Command) (err error) {
 	if s.hold.Context().Err() != nil || s.left() <= 0 {
 		return fmt.Errorf("the command was not started: %w", s.whyLost())
+	}
+	if s.untilEnd() <= 0 {
+		return fmt.Errorf("the command was not started: %w", ErrEndTime)
 	}
 	var foreground *terminal
 	if s.wantsTerminal = stdinIsTerminal() && !writesToPipe() && !s.ObserveKeyboard; s.wantsTerminal {
@@ -140,6 +162,16 @@ func (s *Supervisor) left() time.Duration {
 	}
 	return min(time.Until(s.deadline), time.Until(until)+s.longest/termReserve)
 }
+
+func (s *Supervisor) untilEnd() time.Duration {
+	if s.UntilEnd == nil {
+		return math.MaxInt64
+	}
+	return s.UntilEnd()
+}
+
+// endReserve returns how long before its end time the command receives SIGTERM.
+func (s *Supervisor) endReserve() time.Duration { return min(s.Grace, s.furthestEnd/termReserve) }
 
 // followCommand handles events until the command and all its processes have exited.
 func (s *Supervisor) followCommand() {
@@ -183,6 +215,9 @@ func (s *Supervisor) forward(sig syscall.Signal) {
 		s.pollCommand()
 		if s.status == nil {
 			s.interrupted = cmp.Or(s.interrupted, sig)
+		} else if s.why == nil && s.leftOver() {
+			s.leftovers.interrupted = sig
+			s.stopLeftovers()
 		}
 		if sig == syscall.SIGTERM && s.LimitsForwarded { // an interactive command can survive the others on purpose
 			s.killAfter(s.Grace)
@@ -224,7 +259,7 @@ func (s *Supervisor) stop(why error) {
 	}
 	grace := s.Grace
 	if errors.Is(why, lockerr.ErrLost) {
-		grace = min(grace, s.longest/killReserve) // another holder might have started
+		grace = min(grace, s.longest/killReserve, maxOverlap)
 	}
 	s.why = why
 	go s.Logf("%v: stopping the process group of the command", why) // standard error can block
@@ -239,11 +274,20 @@ func (s *Supervisor) stop(why error) {
 func (s *Supervisor) enforceDeadlines() {
 	left := s.left()
 	s.longest = max(s.longest, left)
+	untilEnd := s.untilEnd()
+	if untilEnd != math.MaxInt64 {
+		s.furthestEnd = max(s.furthestEnd, untilEnd)
+	}
 	switch {
+	case s.status != nil && !s.leftOver():
+		return
+	case untilEnd <= s.endReserve():
+		s.stop(ErrEndTime)
+		s.killAfter(untilEnd)
 	case s.why == nil && left <= s.longest/termReserve && !s.job.frozen(): // a stopped command can wait for the next renewal
-		s.stop(errNotRenewed)
-	case s.why == nil && s.status != nil && s.leftOver():
-		s.stop(errLeftOver)
+		s.stop(ErrNotRenewed)
+	case s.why == nil && s.status != nil:
+		s.awaitLeftovers()
 	}
 	if !s.killAt.IsZero() && (s.killed || s.why != nil && left <= s.longest/killReserve || !time.Now().Before(s.killAt)) {
 		s.killed = true // repeated, because new groups can appear
@@ -261,8 +305,14 @@ func (s *Supervisor) untilDue() time.Duration {
 	if s.status != nil || s.job.phase != running {
 		next = fastPoll
 	}
+	if s.why == nil && s.leftovers.announced {
+		next = leftoverPoll
+	}
 	if !s.killAt.IsZero() {
 		next = min(next, time.Until(s.killAt))
+	}
+	if s.why == nil {
+		next = min(next, s.untilEnd()-s.endReserve())
 	}
 	if s.why != nil {
 		next = min(next, s.left()-s.longest/killReserve)

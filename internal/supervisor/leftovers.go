@@ -1,0 +1,63 @@
+//go:build unix
+
+package supervisor
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// A process that outlives the command can still be doing its work, as a compressor behind a process
+// substitution is. It therefore gets time to finish under the hold.
+
+// leftoverPoll is the polling interval for such processes, and the delay before they are reported.
+const leftoverPoll = 250 * time.Millisecond
+
+// leftovers is the state of the processes that have outlived the command.
+type leftovers struct {
+	since       time.Time // zero until they are found
+	announced   bool
+	stopped     string         // their names, once they are being stopped
+	interrupted syscall.Signal // that ended the wait for them
+}
+
+// awaitLeftovers stops the processes once their time is up. It does not wait if the command was interrupted.
+func (s *Supervisor) awaitLeftovers() {
+	if s.interrupted != 0 || s.status.Signaled() {
+		s.stopLeftovers()
+		return
+	}
+	if s.leftovers.since.IsZero() {
+		s.leftovers.since = time.Now()
+		s.wantsTerminal = false
+		s.restoreTerminal() // so that Ctrl-C ends the wait
+	}
+	waited := time.Since(s.leftovers.since)
+	switch {
+	case waited >= s.Grace:
+		s.stopLeftovers()
+	case waited >= leftoverPoll && !s.leftovers.announced:
+		s.leftovers.announced = true
+		go s.Logf("the command has exited; waiting up to %s for its background processes to finish: %s", s.Grace, s.leftoverNames())
+	}
+}
+
+func (s *Supervisor) stopLeftovers() {
+	s.leftovers.stopped = s.leftoverNames()
+	s.stop(errLeftOver)
+}
+
+// leftoverNames lists the first few programs that are still running.
+func (s *Supervisor) leftoverNames() string {
+	const shown = 5
+	names := programsIn(append(groupsCreatedBy(s.pid, s.mark), s.pid))
+	slices.Sort(names)
+	names = slices.Compact(names)
+	if len(names) > shown {
+		names = append(names[:shown], "…")
+	}
+	return cmp.Or(strings.Join(names, ", "), "its process group")
+}
