@@ -6,8 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/runcontext"
 	"github.com/distlock-dev/distlock/lock/internal/acquire"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 )
@@ -41,12 +44,17 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 
 // AcquireAll acquires up to eight locks, all or none, without risk of deadlock. It requires the
 // controller. The Hold's token exceeds every earlier token of each lock. If any of the locks is lost
-// or revoked, all are.
+// or revoked, all are. A repeated name counts once.
+//
+// The request lets other waiters pass for a tenth of its timeout, which is [Wait] or the deadline of
+// ctx, and for at most five minutes. It then queues as of its arrival, and keeps each lock that it
+// gets. Set a timeout if the locks are busy.
 //
 // Options and errors are those of [Client.Acquire], except that Permits, Once, OnWait and
 // LocalTurns are not supported. The lease defaults to 15 seconds regardless of the locks'
 // specs.
 func (c *Client) AcquireAll(ctx context.Context, names []string, opts ...Option) (*Hold, error) {
+	names = distinct(names)
 	o, err := resolve(opts)
 	if err = cmp.Or(err, acquire.CheckNames(names...)); err == nil && len(names) > 1 {
 		err = o.Reject("a multi-lock acquisition", lockerr.Permits, lockerr.Once, lockerr.LocalTurns, lockerr.OnWait)
@@ -55,9 +63,22 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, opts ...Option)
 		return nil, err
 	}
 	o.Sessions = c.sessions
+	o.DefaultLease = runcontext.From(ctx).DefaultLease
 	return c.observe(ctx, strings.Join(names, ","), func(p *acquire.Progress) (*hold.Hold, error) {
 		return acquire.Persist(ctx, c.backend.Open, o, func(o acquire.Options) (*hold.Hold, error) { return c.acquire(ctx, names, o, p) })
 	})
+}
+
+// distinct returns the names in order, without repetitions.
+func distinct(names []string) (unique []string) {
+	seen := sets.New[string]()
+	for _, name := range names {
+		if !seen.Has(name) {
+			seen.Insert(name)
+			unique = append(unique, name)
+		}
+	}
+	return unique
 }
 
 func (c *Client) acquire(ctx context.Context, names []string, o acquire.Options, p *acquire.Progress) (*hold.Hold, error) {

@@ -67,7 +67,7 @@ type HeldError struct {
 	// Waiting is the approximate number of waiters.
 	Waiting int
 	// Attribution says who acquired the hold, why and until when. It is the zero value unless the
-	// holder has recorded that, as kubectl distlock does.
+	// holder has recorded that, as kubectl distlock, [Reason] and [Link] do.
 	Attribution v1alpha1.Attribution
 
 	cause error

@@ -3,11 +3,13 @@ package lock
 import (
 	"context"
 	"iter"
+	"reflect"
 	"slices"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/acquire"
 	"github.com/distlock-dev/distlock/lock/internal/observe"
 )
@@ -28,6 +30,11 @@ type Holder struct {
 	Shared bool
 	// Revoked reports whether the holder has been told to stop.
 	Revoked bool
+	// Slot is the holder's [Hold.Slot].
+	Slot string
+	// Attribution is as in [HeldError]. For a holder that had to wait, the controller adds it after the grant,
+	// which package locktest does not.
+	Attribution v1alpha1.Attribution
 }
 
 // Holders returns a lock's holders from a live read, without acquiring it. For a lock used with
@@ -51,9 +58,9 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[[]Holder, e
 		if err == nil {
 			var last []Holder
 			first := true
-			err = observe.Follow(ctx, c.backend, name, func(stored []v1alpha1.Hold) bool {
+			err = observe.Follow(ctx, c.backend, name, func(stored v1alpha1.DistLockStatus) bool {
 				now := holdersOf(stored)
-				if !first && slices.Equal(now, last) {
+				if !first && reflect.DeepEqual(now, last) {
 					return true
 				}
 				first, last = false, now
@@ -66,11 +73,13 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[[]Holder, e
 	}
 }
 
-func holdersOf(stored []v1alpha1.Hold) (holders []Holder) {
-	for _, h := range stored {
+func holdersOf(stored v1alpha1.DistLockStatus) (holders []Holder) {
+	for _, h := range stored.Holders {
+		a := protocol.AttributionIn(stored, h.Owner)
 		holders = append(holders, Holder{
 			Name: lockerr.HolderName(h), Owner: h.Owner, Token: h.FencingToken, Since: h.AcquireTime.UTC(),
 			Shared: h.Mode == v1alpha1.Shared, Revoked: h.RevokeTime != nil,
+			Slot: protocol.SlotsOf(stored, h.Owner), Attribution: *a.DeepCopy(),
 		})
 	}
 	return holders

@@ -108,7 +108,7 @@ func TestMultiLock_ErrorGivesReason(t *testing.T) {
 	if _, err := p.AcquireAll(t.Context(), []string{"a", "missing"}); !errors.Is(err, lock.ErrNoLock) {
 		t.Errorf("with a lock that is missing: %v", err)
 	}
-	for _, names := range [][]string{nil, {"a", "a"}, {"a", "B"}} {
+	for _, names := range [][]string{nil, {"a", "B"}} {
 		if _, err := p.AcquireAll(t.Context(), names); err == nil {
 			t.Errorf("%q are accepted", names)
 		}
@@ -118,4 +118,34 @@ func TestMultiLock_ErrorGivesReason(t *testing.T) {
 	}
 	fixture.Must(t, held.Release(t.Context()))
 	fixture.Await(t, admin, b, "free", free)
+}
+
+// Transfers between two accounts succeed although single-lock callers always wait for both.
+func TestDoAll_BusyLocks(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	busy, stop := context.WithCancel(t.Context())
+	var callers sync.WaitGroup
+	defer callers.Wait()
+	defer stop()
+	for _, name := range []string{"a", "b"} {
+		l := lockIn(t, ns, name, v1alpha1.DistLockSpec{})
+		for range 4 {
+			p := newProgram(t, ns)
+			callers.Go(func() {
+				for busy.Err() == nil {
+					_ = p.Do(busy, name, func(ctx context.Context, _ *lock.Hold) error {
+						working, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+						defer cancel()
+						<-working.Done()
+						return nil
+					})
+				}
+			})
+		}
+		fixture.Await(t, admin, l, "busy", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) > 1 })
+	}
+	transfer := func(context.Context, *lock.Hold) error { return nil }
+	fixture.Must(t, newProgram(t, ns).DoAll(t.Context(), []string{"a", "b"}, transfer, lock.Wait(30*time.Second)))
 }

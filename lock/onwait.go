@@ -15,8 +15,7 @@ type Waiting struct {
 	Place int
 	// Waiting is the approximate number of waiters.
 	Waiting int
-	// HeldBy names the first holder, such as Job/nightly or anna@laptop. It is empty during a
-	// cooldown or handover.
+	// HeldBy is the first holder's [Holder.Name]. It is empty during a cooldown or handover.
 	HeldBy string
 	// Holders is the number of holders.
 	Holders int
@@ -50,7 +49,8 @@ func waitingFor(l *v1alpha1.DistLock, owner string) Waiting {
 	w.Place, w.Waiting = protocol.PositionIn(l.Status, owner)
 	if w.Holders > 0 {
 		first := l.Status.Holders[0]
-		w.HeldBy, w.Since = protocol.NameOf(first.Owner, first.Ref), first.AcquireTime.Time
+		w.HeldBy = lockerr.HolderName(first)
+		w.Since = first.AcquireTime.Time
 		w.Attribution = protocol.AttributionIn(l.Status, first.Owner)
 	}
 	return w

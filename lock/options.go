@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/acquire"
@@ -130,6 +131,24 @@ func LocalTurns(atMost time.Duration) Option {
 func Reentrant() Option {
 	return func(o *options) error {
 		o.Reentrant = true
+		return nil
+	}
+}
+
+// Reason says why the lock is held. Waiters, [Client.Holders] and kubectl distlock show it. It never
+// fails an acquisition: text beyond 200 characters is cut. [LocalTurns] show the first turn's reason.
+func Reason(text string) Option {
+	return func(o *options) error {
+		o.Reason = attribution.Storable(v1alpha1.Attribution{Reason: text}).Reason
+		return nil
+	}
+}
+
+// Link is the URL of a ticket or trace, which is shown with the [Reason]. It never fails an acquisition:
+// it is omitted unless it is an http or https URL without credentials, of at most 400 characters.
+func Link(url string) Option {
+	return func(o *options) error {
+		o.Link = attribution.Storable(v1alpha1.Attribution{Link: url}).Link
 		return nil
 	}
 }

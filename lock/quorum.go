@@ -42,7 +42,8 @@ func NewQuorum(members ...*Client) (*Quorum, error) {
 }
 
 // Acquire waits until it holds the lock exclusively in a majority of clusters, ctx ends or
-// [Wait] elapses. It also accepts [Reentrant], and [Lease], which defaults to 15 seconds regardless of
+// [Wait] elapses. It also accepts [Reentrant], [Reason], [Link],
+// and [Lease], which defaults to 15 seconds regardless of
 // the locks' specs. Order is only approximately FIFO, because each cluster has its own queue.
 //
 // On a timeout, it returns a [*HeldError] or [ErrUnavailable]. With [Wait], or once it is queued, it

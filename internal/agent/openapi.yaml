@@ -125,6 +125,8 @@ components:
         key: {type: string, description: Any string. The request is for this key's lock under each named parent.}
         within: {type: string, description: 'The id of an enclosing hold. If that hold blocks the request, the response is an immediate 409.'}
         reentrant: {type: boolean, description: Share the enclosing hold and its token if it covers the request.}
+        reason: {type: string, description: 'Why the lock is held, which waiters see. It is cut after 200 characters.'}
+        link: {type: string, description: 'An http or https URL of at most 400 characters, which waiters see. Any other value is ignored.'}
     Hold:
       type: object
       required: [validForSeconds]

@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -26,6 +27,7 @@ type request struct {
 	mode               *v1alpha1.Mode
 	permits            *int32
 	once, key, within  *string
+	reason, link       *string
 	reentrant          *bool
 }
 
@@ -33,13 +35,16 @@ type request struct {
 func (r *request) fields() map[string]any {
 	return map[string]any{
 		"waitSeconds": &r.wait, "leaseSeconds": &r.lease, "aheadSeconds": &r.ahead, "mode": &r.mode, "permits": &r.permits,
-		"once": &r.once, "key": &r.key, "within": &r.within, "reentrant": &r.reentrant,
+		"once": &r.once, "key": &r.key, "within": &r.within, "reentrant": &r.reentrant, "reason": &r.reason, "link": &r.link,
 	}
 }
 
 // parseRequest parses comma-separated lock names and a body, which may be empty.
 func parseRequest(names string, body []byte) (r request, err error) {
 	r.names = grammar.SplitList(names)
+	if sets.New(r.names...).Len() < len(r.names) { // as in annotations and the plugin
+		return r, fmt.Errorf("lock names %.260q: a name appears twice: name each lock once", names)
+	}
 	if len(body) == 0 {
 		return r, nil
 	}
@@ -104,6 +109,12 @@ func (r request) options() (all []lock.Option) {
 	}
 	if r.once != nil {
 		all = append(all, lock.Once(*r.once))
+	}
+	if r.reason != nil {
+		all = append(all, lock.Reason(*r.reason))
+	}
+	if r.link != nil {
+		all = append(all, lock.Link(*r.link))
 	}
 	if ptr.Deref(r.reentrant, false) {
 		all = append(all, lock.Reentrant())

@@ -7,9 +7,11 @@ import (
 	"net/url"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/printable"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // Text formats an attribution as one printable line, which is empty for the zero value. Text that the
@@ -24,7 +26,7 @@ func Text(a v1alpha1.Attribution) string {
 	add("user %s (authenticated)", a.User)
 	add("%q (self-declared)", a.DeclaredUser)
 	if a.EndTime != nil {
-		add("until %s", a.EndTime.UTC().Format(time.RFC3339))
+		add("until %s", a.EndTime.Local().Format(time.RFC3339))
 	}
 	add("reason %q", a.Reason)
 	if IsWebLink(a.Link) {
@@ -43,11 +45,32 @@ func Suffix(a v1alpha1.Attribution) string {
 	return ""
 }
 
+// Storable returns an attribution that the API server accepts and every client can print. It cuts long text, and omits
+// a link that is too long or fails IsWebLink.
+func Storable(a v1alpha1.Attribution) v1alpha1.Attribution {
+	a.DeclaredUser = StorableText(a.DeclaredUser)
+	a.Reason = StorableText(a.Reason)
+	if !IsWebLink(a.Link) {
+		a.Link = ""
+	}
+	return protocol.Bounded(a)
+}
+
+// StorableText replaces invalid UTF-8, and the characters for which kubectl can't print an object as YAML.
+func StorableText(text string) string {
+	return strings.Map(func(r rune) rune {
+		if (r >= 0x7f && r <= 0x9f) || r == 0xfffe || r == 0xffff {
+			return utf8.RuneError
+		}
+		return r
+	}, text)
+}
+
 // IsWebLink reports whether a link is an http or https URL without credentials, and so may be clickable.
 func IsWebLink(link string) bool {
 	u, err := url.Parse(link)
 	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && u.User == nil &&
-		!strings.ContainsAny(link, ` "\`) && printable.Line(link) == link
+		!strings.ContainsAny(link, ` "\`) && utf8.ValidString(link) && printable.Line(link) == link
 }
 
 type contextKey struct{}

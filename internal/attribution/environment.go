@@ -12,6 +12,19 @@ import (
 
 // FromEnvironment returns the pipeline run that the environment describes, or else the local user and host.
 func FromEnvironment(getenv func(string) string) v1alpha1.Attribution {
+	if run := PipelineRun(getenv); run != (v1alpha1.Attribution{}) {
+		return run
+	}
+	return v1alpha1.Attribution{DeclaredUser: UserAndHost()}
+}
+
+// PipelineJob returns the name of the job within a pipeline run, or "".
+func PipelineJob(getenv func(string) string) string {
+	return cmp.Or(getenv("GITHUB_JOB"), getenv("CI_JOB_NAME"), getenv("STAGE_NAME"))
+}
+
+// PipelineRun returns the pipeline run that the environment describes, or the zero value.
+func PipelineRun(getenv func(string) string) v1alpha1.Attribution {
 	words := func(all ...string) string { return strings.Join(strings.Fields(strings.Join(all, " ")), " ") }
 	switch {
 	case getenv("GITHUB_ACTIONS") == "true":
@@ -36,7 +49,7 @@ func FromEnvironment(getenv func(string) string) v1alpha1.Attribution {
 		}
 		return a
 	}
-	return v1alpha1.Attribution{DeclaredUser: UserAndHost()}
+	return v1alpha1.Attribution{}
 }
 
 // UserAndHost returns USER@HOST, or only the host if the user has no name.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
-	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -104,8 +103,12 @@ func (e *HeldError) Error() string {
 	if e.Holder == "" {
 		return fmt.Sprintf("DistLock %s: %v; %d waiting", LockName(e.Lock), cmp.Or(e.Reason, ErrHeld), e.Waiting)
 	}
+	holder := attribution.StoredSummary(e.Attribution, cmp.Or(e.HolderName, e.Holder), e.Since)
+	if e.Attribution.Reason != "" {
+		holder += ","
+	}
 	return fmt.Sprintf("DistLock %s is held by %s with fencing token %d since %s%s; %d waiting",
-		LockName(e.Lock), printable.Line(cmp.Or(e.HolderName, e.Holder)), e.Token, e.Since.UTC().Format(time.RFC3339), attribution.Suffix(e.Attribution), e.Waiting)
+		LockName(e.Lock), holder, e.Token, e.Since.UTC().Format(time.RFC3339), attribution.Details(e.Attribution), e.Waiting)
 }
 
 // Is reports whether target is ErrHeld.

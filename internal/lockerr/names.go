@@ -1,6 +1,7 @@
 package lockerr
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -21,6 +22,31 @@ var (
 	sessionOwner = regexp.MustCompile(`\.([^.]+)-[0-9a-f]{8}$`)
 )
 
+// hostSeparator replaces the @ of USER@HOST in a label.
+const hostSeparator = "--at-"
+
+var notInLabels = regexp.MustCompile("[^a-z0-9]+")
+
+// Label returns a name as a DNS label without consecutive hyphens.
+func Label(name string) string { return shortLabel(name, 63) }
+
+func shortLabel(name string, length int) string {
+	name = notInLabels.ReplaceAllString(strings.ToLower(name), "-")
+	return cmp.Or(strings.Trim(name[:min(len(name), length)], "-"), "client")
+}
+
+// ClientLabel returns USER@HOST, or only a host, as a DNS label from which HolderName recovers both parts.
+func ClientLabel(userAndHost string) string {
+	at := strings.LastIndexByte(userAndHost, '@')
+	if at < 0 {
+		return Label(userAndHost)
+	}
+	return shortLabel(userAndHost[:at], 18) + hostSeparator + shortLabel(userAndHost[at+1:], 40)
+}
+
+// clientName reverses ClientLabel, as far as that is possible.
+func clientName(label string) string { return strings.Replace(label, hostSeparator, "@", 1) }
+
 // LockName returns a lock name, or comma-separated names, for a message. It decodes encoded keys.
 func LockName(names string) string {
 	all := strings.Split(names, ",")
@@ -33,12 +59,12 @@ func LockName(names string) string {
 }
 
 // HolderName returns who is behind a hold, such as Job/nightly, Pod/worker-0 or anna@laptop. A claim or
-// a session is replaced by the pod or host that has created it, where its name shows that.
+// a session is replaced by the pod or user that has created it, where its name shows that.
 func HolderName(h v1alpha1.Hold) string {
 	switch {
 	case protocol.InSession(h):
 		if m := sessionOwner.FindStringSubmatch(h.Ref.Name); m != nil && strings.HasPrefix(h.Owner, "claim/") {
-			return m[1]
+			return clientName(m[1])
 		}
 		h.Ref = nil
 	case h.Ref != nil && h.Ref.Kind == "LockClaim":
@@ -47,12 +73,15 @@ func HolderName(h v1alpha1.Hold) string {
 		case m[2] != "":
 			return "Pod/" + m[1]
 		default:
-			return m[1]
+			return clientName(m[1])
 		}
 	}
 	name := protocol.NameOf(h.Owner, h.Ref)
 	if pod, ok := strings.CutPrefix(name, "pod/"); ok {
 		return "Pod/" + pod
+	}
+	if strings.HasPrefix(h.Owner, "client/") && h.Ref == nil {
+		return clientName(ClientLabel(name)) // the same as if it had waited
 	}
 	return name
 }

@@ -134,3 +134,40 @@ func TestObserve_Ends(t *testing.T) {
 		}
 	})
 }
+
+// A process has one name, whether or not it had to wait.
+func TestHolderName_SameAfterWaiting(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		s := locktest.New(t, "a")
+		first, c := s.Hold("a"), s.Client()
+		direct, err := c.Holders(t.Context(), "a")
+		fixture.Must(t, err)
+		time.AfterFunc(time.Minute, func() { _ = first.Release(t.Context()) })
+		var heldBy string
+		_, err = c.Acquire(t.Context(), "a", lock.OnWait(func(w lock.Waiting) { heldBy = w.HeldBy }))
+		fixture.Must(t, err)
+		waited, err := c.Holders(t.Context(), "a")
+		fixture.Must(t, err)
+		if waited[0].Name != direct[0].Name || heldBy != direct[0].Name {
+			t.Errorf("got the names %q, %q and %q", direct[0].Name, waited[0].Name, heldBy)
+		}
+	})
+}
+
+// Holders has the slot, reason and link, and a repeated name counts once. Config works in any namespace.
+func TestHolders_Details(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		s := locktest.New(t)
+		s.Apply("phones", v1alpha1.DistLockSpec{Slots: []string{"pixel"}})
+		c, err := lock.NewClient(s.Config(), lock.Namespace("shop"))
+		fixture.Must(t, err)
+		defer func() { fixture.Must(t, c.Close(t.Context())) }()
+		want := v1alpha1.Attribution{Reason: strings.Repeat("x", v1alpha1.MaxReason), Link: "https://example.com/42"}
+		_, err = c.AcquireAll(t.Context(), []string{"phones", "phones"}, lock.Reason(want.Reason+" and more"), lock.Link(want.Link))
+		fixture.Must(t, err)
+		holders, err := c.Holders(t.Context(), "phones")
+		if err != nil || len(holders) != 1 || holders[0].Slot != "pixel" || holders[0].Attribution != want {
+			t.Errorf("got %+v, %v", holders, err)
+		}
+	})
+}

@@ -8,8 +8,9 @@
 //	}
 //
 // It uses no network, so it works in a testing/synctest bubble, where leases and timeouts take no real
-// time. It does not model Jobs, RBAC, admission policies, spec validation, hubs, multi-lock
-// reservations, or the limit and deletion of per-key locks.
+// time. It does not model Jobs, RBAC, admission policies, spec validation, hubs, or the limit and
+// deletion of per-key locks. A multi-lock request reserves no locks, so it is granted only when all of
+// them are free at once.
 package locktest
 
 import (
@@ -105,8 +106,8 @@ func (s *Server) Client(opts ...lock.ClientOption) *lock.Client {
 	return c
 }
 
-// Config returns a config for code that calls lock.NewClient itself, with the namespace "default".
-// Such a client notices Revoke and Expire at its next renewal.
+// Config returns a config for code that calls lock.NewClient itself. Such a client notices Revoke and
+// Expire at its next renewal. Unlike in a cluster, clients in all namespaces share the same locks.
 func (s *Server) Config() *rest.Config { return &rest.Config{Host: s.host, Transport: s.network} }
 
 func (s *Server) track(_ context.Context, e lock.Event) {
@@ -136,6 +137,9 @@ func (s *Server) Held(name string) bool { return len(s.Status(name).Holders) > 0
 
 // Revoke revokes a lock's holds, as an administrator would. When it returns, the contexts of connected
 // holders are canceled with lock.ErrRevoked. The lock stays held until they release it or it expires.
+//
+// In a cluster, a holder can keep working until its next renewal, for up to a third of its lease. To test
+// that, create the holder's client from [Server.Config].
 func (s *Server) Revoke(name string) {
 	s.end("Revoke", name, func(state protocol.State, h v1alpha1.Hold) (protocol.State, error) {
 		return state.Revoke(h.Owner, time.Now())
@@ -167,6 +171,9 @@ func (s *Server) end(action, name string, transition func(protocol.State, v1alph
 
 // Pause pauses a lock for maintenance until resume is called, as kubectl distlock pause does. Current
 // holders keep running, and all other requests wait.
+//
+// Pausing a parent does not pause its per-key locks. kubectl distlock pause therefore rejects a parent,
+// but Pause accepts it, because every lock from [New] is one. To pause a key, Apply and pause its lock.
 func (s *Server) Pause(name string) (resume func()) {
 	if !s.cluster.Exists(name) {
 		s.fail("Pause(%q): the lock does not exist; pass it to New or Apply", name)

@@ -152,6 +152,11 @@ func (m *multi) checkClaim(ctx context.Context, delay time.Duration) error {
 	return errPending
 }
 
-func (m *multi) interval() time.Duration { return m.options.leaseOn(v1alpha1.DistLockSpec{}) / 4 }
+func (m *multi) interval() time.Duration {
+	if m.options.Lease == 0 { // a longer DefaultLease must not delay noticing the grant
+		return v1alpha1.DefaultLeaseSeconds * time.Second / 4
+	}
+	return m.options.Lease / 4
+}
 
 func (m *multi) nextPoll() time.Duration { return m.pollAt }

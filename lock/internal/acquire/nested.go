@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/runcontext"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
@@ -44,9 +45,17 @@ func CheckNested(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLoc
 	return nil
 }
 
+// inherited returns the holds that the whole process runs under.
+func inherited(ctx context.Context, b *backend.Backend) enclosing.Holds {
+	if holds := runcontext.From(ctx).Enclosing; holds != nil {
+		return holds
+	}
+	return b.Inherited
+}
+
 // outerHolds returns the holds that the caller keeps while it waits, on any lock.
 func outerHolds(ctx context.Context, b *backend.Backend) enclosing.Holds {
-	holds := b.Inherited
+	holds := inherited(ctx, b)
 	for _, h := range hold.Enclosing(ctx) {
 		holds = holds.With(h.Name, h.Token, enclosing.Owner(h.Owner))
 	}
@@ -54,7 +63,7 @@ func outerHolds(ctx context.Context, b *backend.Backend) enclosing.Holds {
 }
 
 func enclosingHolds(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLock) []v1alpha1.Hold {
-	own := inheritedHolds(b, lock)
+	own := inheritedHolds(inherited(ctx, b), lock)
 	for _, h := range hold.Enclosing(ctx) {
 		counted := slices.ContainsFunc(own, func(other v1alpha1.Hold) bool { return other.Owner == h.Owner })
 		if stored := view.HoldOf(lock, h.Owner); stored != nil && !counted {
@@ -66,15 +75,15 @@ func enclosingHolds(ctx context.Context, b *backend.Backend, lock *v1alpha1.Dist
 
 // inheritedHolds returns the stored holds that the environment names. Shared holds can have the same
 // token, so it assumes the smallest. A quorum's token is the lock's last token, not that of the hold.
-func inheritedHolds(b *backend.Backend, lock *v1alpha1.DistLock) (own []v1alpha1.Hold) {
+func inheritedHolds(outer enclosing.Holds, lock *v1alpha1.DistLock) (own []v1alpha1.Hold) {
 	tokens := sets.New[int64]()
 	for _, h := range lock.Status.Holders {
-		tokens.Insert(b.Inherited.Tokens(lock, h)...)
+		tokens.Insert(outer.Tokens(lock, h)...)
 	}
 	for _, token := range sets.List(tokens) {
 		matches := slices.DeleteFunc(slices.Clone(lock.Status.Holders), func(h v1alpha1.Hold) bool {
-			return !slices.Contains(b.Inherited.Tokens(lock, h), token) ||
-				h.FencingToken != token && (h.Mode != v1alpha1.Exclusive || lock.Status.FencingToken != token)
+			return !slices.Contains(outer.Tokens(lock, h), token) ||
+				(h.FencingToken != token && (h.Mode != v1alpha1.Exclusive || lock.Status.FencingToken != token))
 		})
 		if len(matches) > 0 {
 			own = append(own, slices.MinFunc(matches, func(a, b v1alpha1.Hold) int { return cmp.Compare(a.Permits, b.Permits) }))
@@ -121,7 +130,8 @@ func (t *target) reenter(ctx context.Context) (*hold.Hold, error) {
 		}
 		return nil
 	}
-	if h := reenterOuter(t.view.Latest()); h != nil || len(outer)+len(b.Inherited[t.view.Name]) == 0 {
+	ofProcess := inherited(ctx, b)
+	if h := reenterOuter(t.view.Latest()); h != nil || len(outer)+len(ofProcess[t.view.Name]) == 0 {
 		return h, nil
 	}
 	read, err := t.read(ctx, t.now())
@@ -131,8 +141,8 @@ func (t *target) reenter(ctx context.Context) (*hold.Hold, error) {
 	if h := reenterOuter(read.Lock); h != nil {
 		return h, nil
 	}
-	for _, stored := range inheritedHolds(b, read.Lock) {
-		if o.coveredBy(&stored, read.Lock.Spec) && b.Inherited.Include(read.Lock, stored) {
+	for _, stored := range inheritedHolds(ofProcess, read.Lock) {
+		if o.coveredBy(&stored, read.Lock.Spec) && ofProcess.Include(read.Lock, stored) {
 			return lease.Inherit(ctx, b, read, stored, o.leaseOn(read.Lock.Spec))
 		}
 	}

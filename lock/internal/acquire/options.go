@@ -25,9 +25,13 @@ type Options struct {
 	Once       string
 	LocalTurns time.Duration
 	Reentrant  bool
+	// Reason and Link describe the hold. They are within the limits of the schema.
+	Reason, Link string
 	// OnWait receives each version of the lock that a queued request observes.
 	OnWait *func(lock *v1alpha1.DistLock, owner string)
 
+	// DefaultLease, unless it is zero, applies if neither Lease nor the lock sets another lease.
+	DefaultLease time.Duration
 	// NoWait fails instead of waiting for other holders.
 	NoWait bool
 	// Sessions is nil if the hold must renew individually.
@@ -94,7 +98,12 @@ func (o Options) Reject(feature string, unsupported ...lockerr.Option) error {
 
 // leaseOn returns the lease that the request gets on a lock.
 func (o Options) leaseOn(spec v1alpha1.DistLockSpec) time.Duration {
-	return cmp.Or(o.Lease, time.Duration(cmp.Or(spec.LeaseDurationSeconds, v1alpha1.DefaultLeaseSeconds))*time.Second)
+	seconds := cmp.Or(spec.LeaseDurationSeconds, v1alpha1.DefaultLeaseSeconds)
+	ofLock := time.Duration(seconds) * time.Second
+	if seconds == v1alpha1.DefaultLeaseSeconds { // the API server stores the default, so it is the same as none
+		return cmp.Or(o.Lease, o.DefaultLease, ofLock)
+	}
+	return cmp.Or(o.Lease, ofLock)
 }
 
 // waiterOn returns the request as an entry in a lock's queue.
@@ -103,17 +112,14 @@ func (o Options) waiterOn(spec v1alpha1.DistLockSpec, owner string) v1alpha1.Wai
 	return protocol.NewWaiter(spec, owner, o.Mode, o.Permits, &seconds, nil)
 }
 
-// CheckNames returns ErrInvalid unless names are the valid, distinct locks of one request.
+// CheckNames returns ErrInvalid unless names are valid as the locks of one request.
 func CheckNames(names ...string) error {
 	if len(names) == 0 || len(names) > protocol.MaxLocks {
 		return lockerr.Invalid("lock names: got %d: must name at least one and at most %d locks", len(names), protocol.MaxLocks)
 	}
-	for i, name := range names {
+	for _, name := range names {
 		if len(name) > validation.DNS1123SubdomainMaxLength || len(validation.IsDNS1123Subdomain(name)) > 0 {
 			return lockerr.Invalid("lock name %.260q: must be at most 253 lowercase letters, digits, hyphens and dots; for an arbitrary key, use %s", name, lockerr.Key)
-		}
-		if slices.Contains(names[:i], name) {
-			return lockerr.Invalid("lock name %q: appears twice: name each lock once", name)
 		}
 	}
 	return nil

@@ -4,10 +4,12 @@
 package acquire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -58,6 +60,8 @@ func (r *request) name() string {
 func (r *request) run(ctx context.Context, obtain func(context.Context) error) (leases []*lease.Lease, err error) {
 	granted := false
 	r.attribution = attribution.FromContext(ctx)
+	r.attribution.Reason = cmp.Or(r.options.Reason, r.attribution.Reason)
+	r.attribution.Link = cmp.Or(r.options.Link, r.attribution.Link)
 	defer func() {
 		r.sub.Close()
 		if !granted {
@@ -125,6 +129,9 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 	}
 	protocol.Annotate(claim, r.attribution)
 	outerHolds(ctx, b).Annotate(claim)
+	if deadline, limited := ctx.Deadline(); limited {
+		protocol.AnnotateWait(claim, time.Until(deadline))
+	}
 	for delays := retry.Backoff(); ; retry.Sleep(ctx, delays.Step()) {
 		created, err := b.Requests.CreateClaim(ctx, claim)
 		if !transport.NotSent(err) && !retry.Rejected(err) {

@@ -2,13 +2,11 @@
 package identity
 
 import (
-	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -85,16 +83,12 @@ func (id *Identity) readToken(token string) {
 	id.Namespace, id.pod, id.uid = claims.Kubernetes.Namespace, claims.Kubernetes.Pod.Name, claims.Kubernetes.Pod.UID
 }
 
-var notInNames = regexp.MustCompile("[^a-z0-9]+")
-
-// Label returns the pod or host name as a DNS label.
+// Label returns the pod, or else the user and host, as a DNS label.
 func (id Identity) Label() string {
-	who := id.pod
-	if who == "" {
-		who, _ = os.Hostname()
+	if id.pod != "" {
+		return lockerr.Label(id.pod)
 	}
-	who = notInNames.ReplaceAllString(strings.ToLower(who), "-")
-	return cmp.Or(strings.Trim(who[:min(len(who), 63)], "-"), "client")
+	return lockerr.ClientLabel(strings.TrimPrefix(id.name, "client/"))
 }
 
 // NewOwner returns a unique name of at most 320 characters for one acquisition.
@@ -117,7 +111,7 @@ func (id Identity) OwnerReferences(namespace string) []metav1.OwnerReference {
 	return []metav1.OwnerReference{{APIVersion: pod.APIVersion, Kind: pod.Kind, Name: pod.Name, UID: pod.UID}}
 }
 
-// NewClaimName returns a unique name of at most 253 characters. It includes the pod or host, because
+// NewClaimName returns a unique name of at most 253 characters. It includes the Label, because
 // users see it as the holder's name. The hold ownership policies require it to end with the pod's UID.
 func (id Identity) NewClaimName(lock string) string {
 	unique := string(uuid.NewUUID())

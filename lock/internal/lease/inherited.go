@@ -75,7 +75,8 @@ func (i *inherited) Verify(ctx context.Context) error {
 	}
 	err = lockerr.ErrLost
 	for _, h := range read.Lock.Status.Holders {
-		if h.FencingToken == i.hold.Token && i.backend.Inherited.Include(read.Lock, h) && err != nil {
+		encloses := h.Owner == i.hold.Owner || i.backend.Inherited.Include(read.Lock, h)
+		if h.FencingToken == i.hold.Token && encloses && err != nil {
 			err = view.LossOf(read.Lock, h.Owner, h.FencingToken)
 		}
 	}

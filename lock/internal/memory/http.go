@@ -58,7 +58,8 @@ func statusOf(err error) metav1.Status {
 }
 
 func (c *Cluster) serve(req *http.Request, body []byte) (any, error) {
-	_, route, _ := strings.Cut(req.URL.Path, "/namespaces/"+Namespace+"/")
+	_, route, _ := strings.Cut(req.URL.Path, "/namespaces/")
+	_, route, _ = strings.Cut(route, "/") // every namespace is Namespace
 	resource, name, _ := strings.Cut(route, "/")
 	switch req.Method + " " + resource {
 	case "GET distlocks":
@@ -75,7 +76,7 @@ func (c *Cluster) serve(req *http.Request, body []byte) (any, error) {
 	case "DELETE lockclaims":
 		return c.deleteClaim(name)
 	}
-	return nil, apierrors.NewBadRequest(fmt.Sprintf("locktest serves only the lock client in namespace %s, not %s %s", Namespace, req.Method, req.URL.Path))
+	return nil, apierrors.NewBadRequest(fmt.Sprintf("locktest serves only the lock client, not %s %s", req.Method, req.URL.Path))
 }
 
 func decoded[T any](body []byte, write func(*T) (*T, error)) (*T, error) {

@@ -21,13 +21,13 @@ import (
 // pollInterval bounds how long a change that the watch has missed stays unreported.
 const pollInterval = 15 * time.Second
 
-// Read returns a lock's holds from a live read.
-func Read(ctx context.Context, b *backend.Backend, name string) ([]v1alpha1.Hold, error) {
+// Read returns a lock's status from a live read.
+func Read(ctx context.Context, b *backend.Backend, name string) (v1alpha1.DistLockStatus, error) {
 	lock, err := read(ctx, b, name)
 	if err != nil {
-		return nil, err
+		return v1alpha1.DistLockStatus{}, err
 	}
-	return lock.Status.Holders, nil
+	return lock.Status, nil
 }
 
 // read returns a free lock in place of a per-key lock that does not exist.
@@ -59,9 +59,9 @@ func read(ctx context.Context, b *backend.Backend, name string) (*v1alpha1.DistL
 	return nil, cmp.Or(ctx.Err(), retry.Classify(err))
 }
 
-// Follow reports a lock's holds, in order and possibly unchanged, until report returns false or an error
+// Follow reports a lock's status, in order and possibly unchanged, until report returns false or an error
 // is permanent. Close does not wait for report.
-func Follow(ctx context.Context, b *backend.Backend, name string, report func([]v1alpha1.Hold) bool) error {
+func Follow(ctx context.Context, b *backend.Backend, name string, report func(v1alpha1.DistLockStatus) bool) error {
 	following, cancel := retry.Either(ctx, b.Open)
 	defer cancel()
 	for loop := retry.NewLoop(); ; {
@@ -81,7 +81,7 @@ func Follow(ctx context.Context, b *backend.Backend, name string, report func([]
 }
 
 // watch follows a lock until report stops it, the watch ends, or a request fails.
-func watch(ctx context.Context, b *backend.Backend, name string, report func([]v1alpha1.Hold) bool) (stopped bool, _ error) {
+func watch(ctx context.Context, b *backend.Backend, name string, report func(v1alpha1.DistLockStatus) bool) (stopped bool, _ error) {
 	sub, err := b.Watches.Subscribe(ctx, name, v1alpha1.Waiter{Mode: v1alpha1.Shared}) // that mode sees every change
 	if err != nil {
 		return false, err
@@ -93,7 +93,7 @@ func watch(ctx context.Context, b *backend.Backend, name string, report func([]v
 			return false, err
 		}
 		for poll := time.After(pollInterval); newest != nil; {
-			if !report(newest.Status.Holders) {
+			if !report(newest.Status) {
 				return true, nil
 			}
 			select {

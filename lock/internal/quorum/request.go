@@ -87,7 +87,7 @@ func (m Members) Acquire(ctx context.Context, name string, o acquire.Options, p 
 		ctx, cancel = context.WithTimeout(ctx, o.Wait)
 		defer cancel()
 	}
-	r := &request{members: m, name: name, lease: cmp.Or(o.Lease, v1alpha1.DefaultLeaseSeconds*time.Second), onQueued: p.Queued}
+	r := &request{members: m, name: name, lease: cmp.Or(o.Lease, v1alpha1.DefaultLeaseSeconds*time.Second), onQueued: p.Queued, reason: o.Reason, link: o.Link}
 	return r.acquire(ctx)
 }
 
@@ -97,6 +97,8 @@ type request struct {
 	name     string
 	lease    time.Duration
 	onQueued func()
+
+	reason, link string
 
 	// Only acquire's goroutine uses these.
 	queued bool  // from then on, the request waits through outages
@@ -137,7 +139,7 @@ func (r *request) acquire(ctx context.Context) (*hold.Hold, error) {
 
 // acquireAt requests the lock in one cluster. The hold joins no session, which could end it late.
 func (r *request) acquireAt(ctx context.Context, member int, noWait bool) result {
-	o := acquire.Options{Mode: new(v1alpha1.Exclusive), Lease: r.lease, NoWait: noWait}
+	o := acquire.Options{Mode: new(v1alpha1.Exclusive), Lease: r.lease, NoWait: noWait, Reason: r.reason, Link: r.link}
 	l, err := acquire.One(ctx, r.members[member], r.name, o, &acquire.Progress{OnQueued: r.onQueued})
 	return result{member, l, err}
 }
@@ -200,7 +202,8 @@ func (r *request) waitAt(ctx context.Context, at int) result {
 	defer leave()
 	granted := make(chan result, 1)
 	go func() { granted <- r.acquireAt(waiting, at, false) }()
-	for next := memberTimeout / 10; ; next = wait.Jitter(r.lease/4, 0.3) {
+	interval := min(r.lease, v1alpha1.DefaultLeaseSeconds*time.Second) / 4
+	for next := memberTimeout / 10; ; next = wait.Jitter(interval, 0.3) {
 		select {
 		case res := <-granted:
 			return res

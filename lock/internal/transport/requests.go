@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"strings"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -90,6 +91,8 @@ func translate(ctx context.Context, err error) error {
 		return errors.New("the server does not serve DistLocks: either the CRDs are not installed, or it is not the API server")
 	case apierrors.IsUnauthorized(err): // credentials expire and are refreshed, and authenticators fail
 		return lockerr.Unavailable(err)
+	case apierrors.IsForbidden(err) && strings.Contains(err.Error(), " cannot "): // as RBAC words it, unlike a policy or a quota
+		return fmt.Errorf("%w; bind the ClusterRole distlock-holder-role to that user in the lock's namespace", err)
 	}
 	return err
 }
