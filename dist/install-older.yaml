@@ -1284,6 +1284,7 @@ rules:
   - list
   - watch
   - create
+  - patch
   - delete
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1249,6 +1249,7 @@ rules:
   - list
   - watch
   - create
+  - patch
   - delete
 ---
 apiVersion: rbac.authorization.k8s.io/v1

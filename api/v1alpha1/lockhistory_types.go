@@ -109,7 +109,7 @@ const (
 	TurnHolding = "Holding"
 	// TurnReleased: the hold was released, or ended with its Job or LockClaim.
 	TurnReleased = "Released"
-	// TurnExpired: the lease expired.
+	// TurnExpired: the lease expired, or the hold reached its end time.
 	TurnExpired = "Expired"
 	// TurnRevoked: the hold ended after a revocation.
 	TurnRevoked = "Revoked"

@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -38,21 +39,22 @@ type acquireOptions struct {
 	holdFor   time.Duration
 	tokenFile string
 	format    string
+	hasFormat bool // --output was given
 }
 
 func acquireCommand(p *cli.Plugin) *cobra.Command {
 	o := &acquireOptions{}
 	cmd := &cobra.Command{
-		Use:     "acquire NAME",
-		Aliases: []string{"lock"},
-		Short:   "Acquire a lock for yourself, a script or a pipeline",
-		Long: fmt.Sprintf(`Create a LockClaim, wait until it is granted, and print shell assignments for DISTLOCK_CLAIM,
-DISTLOCK_NAME, DISTLOCK_FENCING_TOKEN and DISTLOCK_SLOT.
+		Use:        "acquire NAME",
+		Aliases:    []string{"lock"},
+		SuggestFor: []string{"reserve", "book", "take", "hold"},
+		Short:      "Reserve a lock for yourself, a script or a pipeline",
+		Long: fmt.Sprintf(`Wait for a lock, and hold it until you release it or --for has elapsed. The hold is a LockClaim, and
+needs no running process. A request that times out, is interrupted or is killed leaves the queue.
 
-The claim holds the lock until it is released or --for has elapsed, even if the script crashes. Release
-it in a trap, or use run instead. On a timeout or interruption, acquire deletes the claim, and if it is
-killed while waiting, the controller does. On failure, it prints the shell command "(exit N)", so that
-eval fails with the same exit code.
+Unless its output is a terminal, acquire prints shell assignments for DISTLOCK_CLAIM, DISTLOCK_NAME,
+DISTLOCK_FENCING_TOKEN and DISTLOCK_SLOT. On failure, it prints the shell command "(exit N)", so that
+eval fails with the same exit code. A script should release the lock in a trap, or use run instead.
 
 Exit codes: %d lock not found, %d lock held (--no-wait), %d timed out (--wait), %d claim revoked or
 deleted while waiting, %d+N interrupted by signal N.`, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitSignal),
@@ -71,6 +73,7 @@ deleted while waiting, %d+N interrupted by signal N.`, cli.ExitNoLock, cli.ExitH
 			kubectl distlock acquire disk,network`),
 		Args:              cli.CheckArguments,
 		ValidArgsFunction: p.CompleteLocks(1),
+		PreRun:            func(cmd *cobra.Command, _ []string) { o.hasFormat = cmd.Flags().Changed("output") },
 		RunE:              p.RunE(o.run),
 	}
 	o.Add(cmd)
@@ -91,6 +94,7 @@ func (o *acquireOptions) run(ctx context.Context, c *cli.Cluster, args []string)
 	if err != nil {
 		return err
 	}
+	o.WarnIfAltered(c.Plugin)
 	ctx, stop := cli.CancelOnSignal(ctx)
 	defer stop()
 	names, err := o.LockName(args[0])
@@ -107,16 +111,26 @@ func (o *acquireOptions) run(ctx context.Context, c *cli.Cluster, args []string)
 	if err = cmp.Or(err, context.Cause(ctx)); err == nil && o.tokenFile != "" {
 		err = os.WriteFile(o.tokenFile, strconv.AppendInt(nil, claim.Status.FencingToken, 10), 0o644)
 	}
-	if err == nil {
+	forPerson := !o.hasFormat && printers.IsTerminal(c.Stdout)
+	if err == nil && !forPerson {
 		err = printer.PrintObj(claim, c.Out)
 	}
 	if err != nil {
 		return errors.Join(err, acquisition.DeleteClaim(ctx, c, claim))
 	}
-	if o.holdFor > 0 && claim.Status.GrantTime == nil || o.format == formatShell && printers.IsTerminal(c.Stdout) {
-		c.Infof("the lock is %s; to release it: kubectl distlock release %s", heldUntil(claim), acquisition.Handle(claim))
+	if forPerson || (o.holdFor > 0 && claim.Status.GrantTime == nil) {
+		printGrant(c, claim)
 	}
 	return nil
+}
+
+// printGrant tells a person what they hold, and how to release it.
+func printGrant(c *cli.Cluster, claim *v1alpha1.LockClaim) {
+	c.Infof("%s is %s (token %d)", lockerr.LockName(claim.Spec.LockName), heldUntil(claim), claim.Status.FencingToken)
+	if claim.Status.Slot != "" {
+		c.Infof("your slot is %s", claim.Status.Slot)
+	}
+	c.Infof("to release it: %s", c.Suggest("release", claim.Spec.LockName))
 }
 
 // errLapsed means that a claim is gone after it could not be renewed, as during an outage.
@@ -125,17 +139,16 @@ var errLapsed = errors.New("the claim was not renewed in time")
 // acquire returns the granted claim. On an error, it returns the claim that the caller must delete, if any.
 func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names string) (*v1alpha1.LockClaim, error) {
 	template := o.newClaim(c, names)
-	protocol.Annotate(template, o.Attribution(ctx, c))
+	o.Caller(ctx, c).Annotate(template)
+	protocol.AnnotateWait(template, o.Wait)
 	enclosing.FromEnv("").Annotate(template)
 	for _, name := range protocol.LockNames(names) {
-		if o.holdFor == 0 {
-			break
-		}
 		if l, err := c.LockToAcquire(ctx, name); err == nil {
 			warnIfRevokedEarlier(c, l, o.holdFor)
+			acquisition.WarnIfParent(c, l)
 		}
 	}
-	inTime, cancel := o.withTimeout(ctx, names)
+	inTime, cancel := o.withTimeout(ctx, c, names)
 	defer cancel()
 	for {
 		claim, err := acquisition.CreateClaim(ctx, c, template.DeepCopy())
@@ -217,7 +230,7 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 		default:
 			late.Stop()
 			waits = true
-			warnIfNested(inTime, c, name)
+			warnIfOwnHold(inTime, c, name)
 			acquisition.ReportLocks(c, w, name, protocol.ClaimOwner(claim.UID))
 			return false
 		}
@@ -232,9 +245,9 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 	return claim, cmp.Or(refusal, err)
 }
 
-// warnIfNested warns if this process is about to wait for a lock that its own script holds. This is not an error,
-// because a background process may release that hold.
-func warnIfNested(ctx context.Context, c *cli.Cluster, names string) {
+// warnIfOwnHold warns if this process is about to wait for a lock that its own script or user holds. This is not an
+// error, because another process may release that hold.
+func warnIfOwnHold(ctx context.Context, c *cli.Cluster, names string) {
 	outer := enclosing.FromEnv("")
 	for _, name := range protocol.LockNames(names) {
 		if len(outer[name]) == 0 {
@@ -243,16 +256,21 @@ func warnIfNested(ctx context.Context, c *cli.Cluster, names string) {
 		l, err := c.Lock(ctx, name)
 		if err == nil && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return outer.Include(l, h) }) {
 			c.Infof("warning: this process is running under a hold of DistLock %q, so it might wait forever; to share that hold, use run --reentrant", name)
+			return
 		}
+	}
+	if own, _ := acquisition.OwnHolds(ctx, c, names); len(own) > 0 { // the warning is optional
+		c.Infof("warning: you already hold DistLock %q, and this request waits behind that hold; to keep it longer instead, run: %s",
+			own[0].Spec.LockName, c.Suggest("extend", own[0].Spec.LockName, "--for", "1h"))
 	}
 }
 
 // withTimeout returns a context that ends after --wait or, with --no-wait, after the response timeout.
-func (o *acquireOptions) withTimeout(ctx context.Context, lock string) (context.Context, context.CancelFunc) {
+func (o *acquireOptions) withTimeout(ctx context.Context, c *cli.Cluster, lock string) (context.Context, context.CancelFunc) {
 	switch {
 	case o.NoWait:
 		return context.WithTimeoutCause(ctx, acquisition.ResponseTimeout, cli.ExitWith(cli.ExitFailed,
-			"the controller did not report within %s whether DistLock %q is free: run kubectl distlock doctor", acquisition.ResponseTimeout, lock))
+			"the controller did not report within %s whether DistLock %q is free: run %s", acquisition.ResponseTimeout, lock, c.Suggest("doctor")))
 	case o.Wait > 0:
 		return context.WithTimeoutCause(ctx, o.Wait, cli.ExitWith(cli.ExitTimedOut, "DistLock %q was not granted within %s", lock, o.Wait))
 	}
@@ -291,7 +309,7 @@ func (o *acquireOptions) printer() (printers.ResourcePrinter, error) {
 
 // printFailingCommand prints a failing command, so that a script that evaluates the output does not continue without the lock.
 func printFailingCommand(p *cli.Plugin, cmd *cobra.Command, code int) {
-	if cmd.Flag("output").Value.String() == formatShell {
+	if cmd.Flag("output").Value.String() == formatShell && !printers.IsTerminal(p.Stdout) {
 		_ = p.Printf("(exit %d)", code)
 	}
 }

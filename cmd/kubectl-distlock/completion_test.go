@@ -22,7 +22,7 @@ func TestCompletion_Names(t *testing.T) {
 		"acquire ":                   "ledger ledger-2 reports",
 		"acquire ledger ":            "",
 		"revoke ledger ":             "LockClaim/mine",
-		"release ":                   "mine",
+		"release ":                   "ledger",
 		"raise reports l":            "ledger ledger-2",
 		"list --namespace " + ns[:6]: ns,
 		"list -o wi":                 "wide",

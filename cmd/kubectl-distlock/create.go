@@ -19,6 +19,7 @@ type createOptions struct {
 	capacity int32
 	slots    []string
 	perKey   bool
+	remember int32
 }
 
 func createCommand(p *cli.Plugin) *cobra.Command {
@@ -48,6 +49,8 @@ distlock.spec. To delete a lock, run kubectl delete distlock NAME.`,
 	cmd.Flags().StringSliceVar(&o.slots, "slots", nil, "Comma-separated resource names. Each holder is assigned one.")
 	cmd.MarkFlagsMutuallyExclusive("capacity", "slots")
 	cmd.Flags().BoolVar(&o.perKey, "per-key", false, "Create a lock named NAME.KEY when it is first requested.")
+	cmd.Flags().Int32Var(&o.remember, "remember", 0, "Keep this many records of run-once work, which run --once requires.")
+	cli.Restrict(cmd, "remember", "must be from 1 to 100", func() bool { return o.remember >= 1 && o.remember <= 100 })
 	cli.Restrict(cmd, "capacity", fmt.Sprintf("must be from 1 to %d", acquisition.MaxPermits), func() bool { return o.capacity >= 1 && o.capacity <= acquisition.MaxPermits })
 	return cmd
 }
@@ -69,6 +72,7 @@ func (o *createOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 		l.Spec.Slots = append(l.Spec.Slots, strings.TrimSpace(slot))
 	}
 	l.Spec.PerKey = o.perKey
+	l.Spec.Remember = o.remember
 	if o.capacity > 0 {
 		l.Spec.Capacity = &o.capacity
 	}
@@ -90,7 +94,7 @@ func deleteHint(p *cli.Plugin) *cobra.Command {
 		Example: cli.Examples(`kubectl delete distlock ledger`),
 		RunE: func(_ *cobra.Command, names []string) error {
 			p.Parsed = true
-			return cli.UsageError("to delete a lock, run kubectl delete distlock %s", strings.Join(names, " "))
+			return cli.UsageError("to delete a lock, run %s", p.SuggestKubectl(append([]string{"delete", "distlock"}, names...)...))
 		},
 	}
 }

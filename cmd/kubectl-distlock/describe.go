@@ -95,7 +95,13 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 	if u.Pause() != nil {
 		field(w, "State", inspect.State(u))
 	}
+	for _, h := range u.Lock.Status.Holders {
+		if u.Attribution(h.Owner, h.Ref) != (v1alpha1.Attribution{}) {
+			field(w, "Held By", inspect.Summary(u, h.Owner, h.Ref))
+		}
+	}
 	for _, p := range report.Problems {
+		p.Remedy = c.Qualify(p.Remedy)
 		field(w, "Warning", p.String())
 	}
 	describeHolders(w, u)
@@ -104,11 +110,7 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 			field(w, "Acquired By", u.Name(h.Owner, h.Ref)+": "+text)
 		}
 	}
-	for _, h := range u.Lock.Status.Holders {
-		if what := report.WaitingFor[h.Owner]; what != "" {
-			field(w, "Waiting For", what)
-		}
-	}
+	describeOutlook(w, u, report)
 	describeQueue(w, u)
 	rows := make([][]string, 0, len(u.CronJobs))
 	for _, cron := range inspect.CronJobs(u) {
@@ -132,11 +134,30 @@ func describeHolders(w io.Writer, u *diagnosis.Usage) {
 	section(w, "Holders", "", []string{"Holder", "Mode", "Token", "Age", "Expires", "Revoked", "Owner"}, rows)
 }
 
+// describeOutlook says what has to happen for each hold to end.
+func describeOutlook(w io.Writer, u *diagnosis.Usage, report inspect.Report) {
+	queue, others := u.Queue()
+	for _, h := range u.Lock.Status.Holders {
+		switch {
+		case report.Outlook[h.Owner] == "":
+		case len(queue)+len(others) > 0:
+			field(w, "Waiting For", report.WaitingFor[h.Owner])
+		default:
+			field(w, "Status", u.Name(h.Owner, h.Ref)+": "+report.Outlook[h.Owner])
+		}
+	}
+}
+
 func describeQueue(w io.Writer, u *diagnosis.Usage) {
 	queue, others := u.Queue()
 	rows := make([][]string, 0, len(queue)+len(others))
 	add := func(place string, x diagnosis.Waiter) {
-		rows = append(rows, []string{place, u.Name(x.Owner, x.Ref), inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Since), strings.TrimSpace(x.Note + attribution.Suffix(u.Attribution(x.Owner, x.Ref)))})
+		a, note := u.Attribution(x.Owner, x.Ref), x.Note
+		if attribution.Person(a) != "" {
+			note += " " + u.Name(x.Owner, x.Ref)
+		}
+		note = strings.TrimSpace(note + attribution.Details(a))
+		rows = append(rows, []string{place, inspect.Summary(u, x.Owner, x.Ref), inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Since), note})
 	}
 	for i, x := range queue {
 		add(fmt.Sprint(i+1), x)

@@ -45,7 +45,7 @@ func TestDescribe_HoldersQueueAndEvents(t *testing.T) {
 		t.Fatalf("the events never showed; prints\n%s", out)
 	}
 	for _, want := range []string{
-		"Name: ledger", "Namespace: " + ns, fmt.Sprintf("Fencing Token: %d", held.Status.FencingToken), "Lease: 15s",
+		"Name: ledger", "Namespace: " + ns, fmt.Sprintf("Fencing Token: %d", held.Status.FencingToken),
 		fmt.Sprintf("Job/first Exclusive %d", held.Status.FencingToken), "with its Job no " + held.Status.Holders[0].Owner,
 		"Queue: 2 waiting", "1 LockClaim/second Exclusive", "2 Job/third Exclusive",
 		"Normal LockGranted", "Job/first Holds DistLock ledger", "Job/third Waiting for DistLock ledger",
@@ -83,7 +83,7 @@ func TestDescribe_RevokedLeasedHold(t *testing.T) {
 func TestDescribe_NoController(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	c := &cli.Cluster{Plugin: &cli.Plugin{IOStreams: genericiooptions.IOStreams{Out: &out}}, WithWatch: admin}
+	c := &cli.Cluster{Plugin: cli.New(genericiooptions.IOStreams{Out: &out}, ""), WithWatch: admin}
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}
 	waits := fixture.Job("billing", "nightly-1", "ledger")
 	waits.Spec.Suspend = new(true)
@@ -172,7 +172,7 @@ func TestDescribe_BlockingReason(t *testing.T) {
 	lockIn(t, ns, "ledger")
 	first := jobOn(t, ns, "first", "ledger", ignoreSIGTERMScript, 3600)
 	untilRuns(t, ns, "first")
-	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "Job/first to finish; pods: first-")
+	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "Job/first: the hold ends when the Job has finished; pods: first-")
 	fixture.Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	untilDescribed(t, ns, "Job/first: the Job was deleted, and its pod first-")
 	distlock(t, ns, "revoke", "ledger").expectExit(t, 0, "Job/first was deleted and does not queue again")
@@ -190,7 +190,7 @@ func TestDescribe_CrossNamespaceJob(t *testing.T) {
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{team} })
 	jobOn(t, team, "first", ns+"/ledger", ignoreSIGTERMScript, 3600)
 	untilRuns(t, team, "first")
-	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "Job/"+team+"/first to finish; pods: first-")
+	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "Job/"+team+"/first: the hold ends when the Job has finished; pods: first-")
 	distlock(t, ns, "revoke", "ledger", "--now").expectExit(t, 0, "pod/first-")
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/doctor"
 )
 
@@ -56,6 +58,11 @@ func (o *doctorOptions) run(ctx context.Context, c *cli.Cluster, _ []string) err
 		return err
 	}
 	report := doctor.Run(ctx, api, doctor.Options{Namespace: c.Namespace, AllNamespaces: o.allNamespaces, Version: versionText(), Rollback: o.rollback})
+	for _, check := range report.Checks {
+		for _, p := range slices.Concat(diagnosis.Pointers(check.Problems), diagnosis.Pointers(check.Warnings)) {
+			p.Remedy = c.Qualify(p.Remedy)
+		}
+	}
 	if o.output == "json" {
 		encoder := json.NewEncoder(c.Out)
 		encoder.SetIndent("", "  ")

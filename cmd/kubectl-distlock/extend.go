@@ -11,10 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/retry"
-	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -26,6 +25,7 @@ import (
 )
 
 type extendOptions struct {
+	acquisition.Target
 	duration time.Duration
 	whilePID int
 }
@@ -33,13 +33,13 @@ type extendOptions struct {
 func extendCommand(p *cli.Plugin) *cobra.Command {
 	o := &extendOptions{}
 	cmd := &cobra.Command{
-		Use:        "extend [CLAIM]",
+		Use:        "extend [NAME]",
 		SuggestFor: []string{"renew", "refresh", "prolong"},
-		Short:      "Extend a hold that has an end time",
-		Long: fmt.Sprintf(`Move the end of a hold from acquire --for to the given time from now, unless it is already later.
-CLAIM is as for release.
+		Short:      "Extend your hold of a lock",
+		Long: fmt.Sprintf(`Move the end of a hold from acquire to the given time from now, unless it is already later. A hold
+without an end time gets one. NAME is as for release.
 
-Exit codes: %d if the hold has ended or was revoked. If CLAIM is the value that acquire printed,
+Exit codes: %d if the hold has ended or was revoked. If NAME is the value that acquire printed,
 code 0 proves that the lock was held throughout. For a hub lock, that requires a reachable hub.`, cli.ExitLost),
 		Example: cli.Examples(`
 			# Keep the lock for one more hour from now
@@ -47,9 +47,10 @@ code 0 proves that the lock was held throughout. For a hub lock, that requires a
 			# Keep the lock while this script is alive, and for at most two minutes longer
 			kubectl distlock extend "$DISTLOCK_CLAIM" --for 2m --while-pid $$ &`),
 		Args:              cli.CheckArguments,
-		ValidArgsFunction: claimCompletion(p),
+		ValidArgsFunction: acquisition.CompleteOwnLocks(p),
 		RunE:              p.RunE(o.run),
 	}
+	o.AddKey(cmd)
 	addHoldFor(cmd, &o.duration, "Hold the lock for at least this long from now, such as 1h. Required.")
 	cmd.Flags().IntVar(&o.whilePID, "while-pid", 0, "Keep extending the hold while the process with this `ID` is running, even after a revocation.")
 	cli.Restrict(cmd, "while-pid", "must be a process ID", func() bool { return o.whilePID > 0 })
@@ -66,34 +67,53 @@ func (o *extendOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	if o.duration == 0 {
 		return cli.UsageError("--for: missing: say how long to hold the lock from now, such as --for 1h")
 	}
-	server, err := serverClockOf(c)
+	server, err := c.ServerClock()
 	if err != nil {
 		return err
 	}
-	claim, err := acquisition.FindClaim(ctx, c, args)
+	o.Command = []string{"extend", "--for", o.duration.String()}
+	claim, err := o.Find(ctx, c, args)
 	switch {
-	case errors.Is(err, acquisition.ErrNoClaim), errors.Is(err, acquisition.ErrNoOwnHold):
+	case errors.Is(err, acquisition.ErrEnded), errors.Is(err, acquisition.ErrNoOwnHold), cli.ExitCode(err) == cli.ExitNoLock:
 		return cli.ExitError{Code: cli.ExitLost, Err: err}
 	case err != nil:
 		return err
 	case o.whilePID != 0:
 		return o.keepExtending(ctx, c, server, claim)
 	}
+	if err := acquisition.Announce(ctx, c, claim, "Change"); err != nil {
+		return err
+	}
 	if err := o.checkStillHeld(ctx, c, claim); err != nil {
 		return err
 	}
-	if claim, err = o.extend(ctx, c, server, claim); err != nil {
+	extended, err := o.extend(ctx, c, server, claim)
+	if err != nil {
 		return err
 	}
-	return c.Printf("distlock.distlock.dev/%s %s", claim.Spec.LockName, heldUntil(claim))
+	result := heldUntil(awaitEndTime(ctx, c, extended))
+	if protocol.HoldFor(extended) == protocol.HoldFor(claim) {
+		result += " (unchanged: extend never shortens a hold)"
+	}
+	return c.Printf("distlock.distlock.dev/%s %s", claim.Spec.LockName, result)
 }
 
-func serverClockOf(c *cli.Cluster) (*serverclock.Clock, error) {
-	httpClient, err := rest.HTTPClientFor(c.Config)
-	if err != nil {
-		return nil, err
+// awaitEndTime returns the claim once the controller has started its time limit, or unchanged if that takes too long.
+func awaitEndTime(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) *v1alpha1.LockClaim {
+	if claim.Status.GrantTime != nil {
+		return claim
 	}
-	return serverclock.New(clock.RealClock{}, c.Config, httpClient)
+	ctx, cancel := context.WithTimeout(ctx, acquisition.ResponseWarningDelay)
+	defer cancel()
+	_ = c.Follow(ctx, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool { // the time is only for display
+		now, there := found.(*v1alpha1.LockClaim)
+		if !there || now.UID != claim.UID {
+			return true
+		}
+		claim = now
+		return claim.Status.GrantTime != nil
+	}, c.NameSelector(claim.Name))
+	return claim
 }
 
 // checkStillHeld verifies that the claim has an unrevoked hold on each of its locks. It reads the locks, because the
@@ -102,6 +122,7 @@ func (o *extendOptions) checkStillHeld(ctx context.Context, c *cli.Cluster, clai
 	if claim.Status.FencingToken == 0 {
 		return cli.ExitWith(cli.ExitLost, "LockClaim %q has not been granted, so it has no hold to extend", claim.Name)
 	}
+	release := c.Suggest("release", "lockclaim/"+claim.Name)
 	for _, name := range protocol.LockNames(claim.Spec.LockName) {
 		l, err := c.Lock(ctx, name)
 		if err != nil {
@@ -110,9 +131,9 @@ func (o *extendOptions) checkStillHeld(ctx context.Context, c *cli.Cluster, clai
 		h, holds := protocol.State{Status: l.Status}.Hold(protocol.ClaimOwner(claim.UID))
 		switch {
 		case !holds || h.FencingToken != claim.Status.FencingToken:
-			return cli.ExitWith(cli.ExitLost, "LockClaim %q has lost DistLock %q: stop the work, then release the claim", claim.Name, name)
+			return cli.ExitWith(cli.ExitLost, "LockClaim %q has lost DistLock %q: stop the work, then run %s", claim.Name, name, release)
 		case h.RevokeTime != nil:
-			return cli.ExitWith(cli.ExitLost, "the hold of DistLock %q was revoked: stop the work, then release LockClaim %q", name, claim.Name)
+			return cli.ExitWith(cli.ExitLost, "the hold of DistLock %q was revoked: stop the work, then run %s", name, release)
 		case l.Spec.Hub != nil:
 			c.Infof("warning: the hold of DistLock %q was checked only in this cluster, and not at its hub", name)
 		}
@@ -139,9 +160,6 @@ func (o *extendOptions) extend(ctx context.Context, c *cli.Cluster, server *serv
 		}
 		if next.UID != claim.UID {
 			return cli.ExitWith(cli.ExitLost, "the hold has ended: LockClaim %q reached its end time or was deleted", claim.Name)
-		}
-		if protocol.HoldFor(next) == 0 {
-			return cli.UsageError("CLAIM: LockClaim %q has no end time, and holds its lock until it is released", claim.Name)
 		}
 		wanted := o.duration
 		if next.Status.GrantTime != nil { // otherwise the time has yet to start
@@ -201,7 +219,7 @@ func heldUntil(claim *v1alpha1.LockClaim) string {
 	case !end.IsZero():
 		return "held until " + end.Local().Format(time.DateTime+" MST")
 	case protocol.HoldFor(claim) > 0:
-		return "held with no end time yet, which requires a controller of this version"
+		return "held with no end time yet, because the controller has not responded or is outdated"
 	}
 	return "held until you release it"
 }

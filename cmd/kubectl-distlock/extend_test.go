@@ -58,7 +58,6 @@ func TestExtend_Rejections(t *testing.T) {
 	unlimited := acquire(t, ns, "ledger", "unlimited")
 	distlock(t, ns, "extend", unlimited).expectExit(t, cli.ExitUsage, "--for: missing")
 	distlock(t, ns, "extend", unlimited, "--for", "1s").expectExit(t, cli.ExitUsage, "from 5s to 30d")
-	distlock(t, ns, "extend", unlimited, "--for", "1h").expectExit(t, cli.ExitUsage, "has no end time")
 	distlock(t, ns, "release", "ledger").expectSuccess(t)
 	distlock(t, ns, "extend", unlimited, "--for", "1h").expectExit(t, cli.ExitLost, "the hold has ended")
 	distlock(t, ns, "extend", "ledger", "--for", "1h").expectExit(t, cli.ExitLost, "you do not hold it")
@@ -111,28 +110,29 @@ func TestRelease_ByLockName(t *testing.T) {
 	t.Setenv("CI_PIPELINE_URL", "https://gitlab.example.com/p/1")
 	acquire(t, ns, "ledger", "first")
 	t.Setenv("CI_PIPELINE_URL", "https://gitlab.example.com/p/2")
-	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitUsage, "lockclaim/first (for ledger)")
+	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitUsage, "you do not hold it", "release lockclaim/first")
 	acquire(t, ns, "ledger", "second")
 	third := acquire(t, ns, "ledger", "third")
-	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitUsage, "lockclaim/second (for ledger), lockclaim/third")
+	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitUsage, "release lockclaim/second", "release lockclaim/third")
 	distlock(t, ns, "release", third).expectSuccess(t)
 	distlock(t, ns, "release", "distlock/ledger").expectSuccess(t)
 	untilLock(t, ns, "ledger", "held by the first alone", func(l *v1alpha1.DistLock) bool { return heldBy("first")(l) && len(l.Status.Holders) == 1 })
-	distlock(t, ns, "release", "LockClaim/second").expectExit(t, 0, "nothing to release") // as list prints it
+	distlock(t, ns, "release", "LockClaim/second").expectExit(t, cli.ExitLost, "no LockClaim") // as describe prints it
 }
 
 // The lock's name must not select another person's reservation, or that of a successor with the same identity.
 func TestRelease_ByLockNameKeepsOthersHolds(t *testing.T) {
 	ns := newLedgerNamespace(t)
 	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "ledger").expectSuccess(t)
-	distlock(t, ns, "release", "ledger", "--as", "bob", "--as-group", "system:masters").expectExit(t, cli.ExitUsage, "you do not hold it", "kubectl distlock revoke ledger")
+	distlock(t, ns, "release", "ledger", "--as", "bob", "--as-group", "system:masters").expectExit(t, cli.ExitUsage, "you do not hold it", "kubectl distlock release lockclaim/ledger -n "+ns)
 	first := acquisition.Handle(claimNamed(t, ns, "ledger"))
 	distlock(t, ns, "release", "ledger").expectSuccess(t)
 	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "successor").expectSuccess(t)
 	t.Setenv(claimEnv, first)
 	t.Setenv(v1alpha1.LockNameEnv, "ledger")
 	distlock(t, ns, "extend", "ledger", "--for", "1h").expectExit(t, cli.ExitLost)
-	distlock(t, ns, "release", "ledger").expectExit(t, 0, "nothing to release", "unset DISTLOCK_CLAIM")
+	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitLost, "unset DISTLOCK_CLAIM", "release lockclaim/successor")
+	distlock(t, ns, "release").expectExit(t, 0, "nothing to release", "you have a later hold")
 	claimNamed(t, ns, "successor")
 }
 

@@ -47,7 +47,7 @@ func showFleet(ctx context.Context, c *cli.Cluster, _ []string) error {
 		return err
 	}
 	if len(members) == 0 {
-		c.Infof("this cluster has no member clusters; connect one with kubectl distlock fleet join")
+		c.Infof("this cluster has no member clusters; connect one with %s", c.Suggest("fleet", "join", "CLUSTER"))
 		return nil
 	}
 	t := cli.NewTable([]string{"Cluster", "Seen", "Holds", "Waiting"}, nil)

@@ -37,7 +37,7 @@ func forget(ctx context.Context, c *cli.Cluster, args []string) error {
 		}
 		state := protocol.State{Spec: l.Spec, Status: l.Status}
 		if !state.HasDone(work) {
-			return false, cli.ExitWith(cli.ExitFailed, "WORK: DistLock %q has no record of %q: kubectl distlock describe %[1]s lists its records", l.Name, work)
+			return false, cli.ExitWith(cli.ExitFailed, "WORK: DistLock %q has no record of %q: to list its records, run %s", l.Name, work, c.Suggest("describe", l.Name))
 		}
 		l.Status = state.Forget(work).Status
 		return true, nil

@@ -49,7 +49,7 @@ func TestAcquire_DocumentedScript(t *testing.T) {
 	out := asKubectlPlugin(t, ns, env.Commands(t, reference, "acquire")+`
 kubectl distlock list
 echo "works with $DISTLOCK_NAME and $DISTLOCK_FENCING_TOKEN"`)
-	if !strings.Contains(out, "Held    LockClaim/ledger-") || !strings.Contains(out, "works with ledger and ") {
+	if !strings.Contains(out, "ledger   Held    ") || !strings.Contains(out, "works with ledger and ") {
 		t.Errorf("prints %q", out)
 	}
 	awaitFree(t, ns)

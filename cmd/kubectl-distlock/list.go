@@ -5,6 +5,9 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,6 +25,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/printable"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/supervisor"
 )
 
 type listOptions struct {
@@ -41,7 +46,7 @@ func listCommand(p *cli.Plugin) *cobra.Command {
 			kubectl distlock list
 			# List one lock
 			kubectl distlock list ledger
-			# List the locks in all namespaces, with the owners of their holds
+			# List the locks in all namespaces, with all columns
 			kubectl distlock list -A -o wide
 			# Watch for changes
 			kubectl distlock list --watch
@@ -101,13 +106,23 @@ func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer pr
 	}
 	usages := s.Usages()
 	if len(locks) == 0 {
-		c.Infof("no DistLocks found%s; create one with kubectl distlock create, or use -n or -A", c.ScopeSuffix(o.AllNamespaces))
+		c.Infof("no DistLocks found%s; use -n or -A, or create one with %s", c.ScopeSuffix(o.AllNamespaces), c.Suggest("create", "NAME"))
 	} else {
-		err = printer.PrintObj(locksTable(usages, locks...), c.Out)
+		t := withKeys(locksTable(usages, locks...))
+		if !o.fits(withKeys(locksTable(usages, locks...)), supervisor.Columns(c.Stdout)) {
+			narrow(t)
+		}
+		err = printer.PrintObj(t, c.Out)
 	}
 	maps.DeleteFunc(usages, func(_ types.NamespacedName, u *diagnosis.Usage) bool { return u.Lock == nil && u.Missing == "" })
 	for _, p := range usages.Problems(time.Now()) {
+		p.Remedy = c.Qualify(p.Remedy)
 		_, _ = fmt.Fprintln(c.Messages, "Warning:", printable.Line(p.String()))
+	}
+	for _, u := range usages.Sorted() {
+		if u.Pause() != nil && !slices.ContainsFunc(u.Lock.Status.Holders, protocol.IsPauseHold) { // its row shows the holder
+			c.Infof("%s is %s", u.Key.Name, printable.Line(diagnosis.PauseText(u.Pause())))
+		}
 	}
 	return err
 }
@@ -171,9 +186,64 @@ func locksTable(usages diagnosis.Usages, locks ...v1alpha1.DistLock) *metav1.Tab
 		if len(l.Status.Holders) > 0 {
 			held, expires = inspect.Age(l.Status.Holders[0].AcquireTime.Time), inspect.Expiry(l.Status.Holders[0], by)
 		}
-		by.EndTime = nil // it has its own column
-		t.Rows = append(t.Rows, cli.Row(l, l.Name, string(s.State), inspect.Holders(s.Usage), l.Status.FencingToken, held, expires, inspect.Permits(l),
-			l.Status.Waiting, inspect.Age(s.WaitingSince), inspect.Age(l.CreationTimestamp.Time), cli.OrNone(attribution.Text(by)), acquisition.Owners(l)))
+		holders := inspect.HoldersAs(s.Usage, func(h v1alpha1.Hold) string { return holderCell(s.Usage, h) })
+		details := cli.None
+		if by != (v1alpha1.Attribution{}) {
+			by.EndTime = nil // it has its own column
+			details = s.Name(l.Status.Holders[0].Owner, l.Status.Holders[0].Ref) + ": " + attribution.Text(by)
+		}
+		t.Rows = append(t.Rows, cli.Row(l, l.Name, string(s.State), holders, l.Status.FencingToken, held, expires, inspect.Permits(l),
+			l.Status.Waiting, inspect.Age(s.WaitingSince), inspect.Age(l.CreationTimestamp.Time), details, acquisition.Owners(l)))
 	}
 	return t
+}
+
+// holderCell describes a hold. It shortens a long reason, which the column Acquired By has in full.
+func holderCell(u *diagnosis.Usage, h v1alpha1.Hold) string {
+	const length = 24
+	a := u.Attribution(h.Owner, h.Ref)
+	if short := cli.Cut(a.Reason, length); short != a.Reason {
+		a.Reason = short + "…"
+	}
+	return attribution.Summary(a, u.Name(h.Owner, h.Ref), time.Now())
+}
+
+// withKeys adds a column with the original keys, if the name of any lock encodes one.
+func withKeys(t *metav1.Table) *metav1.Table {
+	keys := make([]string, len(t.Rows))
+	for i, row := range t.Rows {
+		if key, encoded := protocol.OriginalKey(row.Object.Object.(*v1alpha1.DistLock).Name); encoded {
+			keys[i] = strconv.Quote(key)
+		}
+	}
+	if cmp.Or(keys...) == "" {
+		return t
+	}
+	t.ColumnDefinitions = append(t.ColumnDefinitions, metav1.TableColumnDefinition{Name: "Key"})
+	for i := range t.Rows {
+		t.Rows[i].Cells = append(t.Rows[i].Cells, cli.OrNone(keys[i]))
+	}
+	return t
+}
+
+// fits reports whether a table fits a terminal with this many columns. 0 means that the output is no terminal.
+// Printing can modify the table.
+func (o *listOptions) fits(t *metav1.Table, columns int) bool {
+	if columns == 0 {
+		return true
+	}
+	var text strings.Builder
+	if printer, err := o.Printer(); err == nil {
+		_ = printer.PrintObj(t, &text) // the real output reports errors
+	}
+	return !slices.ContainsFunc(strings.Split(text.String(), "\n"), func(line string) bool { return cli.Cut(line, columns) != line })
+}
+
+// narrow leaves the less important columns to -o wide, so that the table fits a terminal.
+func narrow(t *metav1.Table) {
+	for i, column := range t.ColumnDefinitions {
+		if slices.Contains([]string{"Token", "Expires", "Permits", "Longest Wait", "Age", "Acquired By"}, column.Name) {
+			t.ColumnDefinitions[i].Priority = 1
+		}
+	}
 }

@@ -53,11 +53,12 @@ func rootCommand(p *cli.Plugin) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "kubectl-distlock",
 		Short: "Inspect and manage distributed locks",
-		Long:  `Inspect and manage distributed locks. Every subcommand accepts kubectl's flags, such as -n and --context.`,
+		Long:  "Inspect and manage distributed locks.\nEvery subcommand accepts kubectl's flags, such as -n and --context.",
 		Example: cli.Examples(`
-			kubectl distlock create ledger
-			kubectl distlock run ledger -- sleep 60
-			kubectl distlock list`),
+			kubectl distlock create staging
+			kubectl distlock acquire staging --for 2h --reason "load test"
+			kubectl distlock run staging --reentrant -- ./deploy.sh
+			kubectl distlock release staging`),
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl distlock"},
 		Version:       versionText(),
 		SilenceErrors: true,
@@ -70,13 +71,25 @@ func rootCommand(p *cli.Plugin) *cobra.Command {
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), // every subcommand lists kubectl's flags, so omit them here
 		"{{if .HasAvailableLocalFlags}}", "{{if and .HasParent .HasAvailableLocalFlags}}", 1))
 	p.CompleteKubectlFlags(root)
-	root.AddCommand(
-		createCommand(p), deleteHint(p), listCommand(p), describeCommand(p), timelineCommand(p), waitingCommand(p),
-		acquireCommand(p), extendCommand(p), releaseCommand(p), run.Command(p), keyCommand(p), agentCommand(p), uiCommand(p),
-		doctorCommand(p), pauseCommand(p), resumeCommand(p),
-		revokeCommand(p), forgetCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p),
-	)
+	addGroup(root, "Use a lock:", acquireCommand(p), run.Command(p), extendCommand(p), releaseCommand(p))
+	addGroup(root, "See who holds it:", listCommand(p), describeCommand(p), timelineCommand(p), waitingCommand(p), uiCommand(p))
+	addGroup(root, "Manage locks:", createCommand(p), pauseCommand(p), resumeCommand(p), revokeCommand(p), forgetCommand(p), deleteHint(p))
+	const other = "Integrate and operate:"
+	addGroup(root, other, agentCommand(p), keyCommand(p), doctorCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p))
+	root.SetHelpCommandGroupID(other)
+	root.SetCompletionCommandGroupID(other)
 	return root
+}
+
+func init() { cobra.EnableCommandSorting = false } // the help lists commands in the order of their use
+
+// addGroup adds subcommands under one heading of the help.
+func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+		root.AddCommand(cmd)
+	}
 }
 
 func newPlugin(streams genericiooptions.IOStreams) *cli.Plugin {

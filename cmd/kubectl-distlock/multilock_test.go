@@ -33,7 +33,7 @@ func TestMultiLock_AllOrNone(t *testing.T) {
 		t.Errorf("the command finds %q", r.out)
 	}
 	name := strings.TrimSpace(distlock(t, ns, "acquire", "network", "-o", "name").expectSuccess(t).out)
-	const busy = "disk is free; network is held by LockClaim/"
+	const busy = "disk is free; network is held by "
 	untilReadInTime(t, ns, "run", "disk,network", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, busy)
 	untilReadInTime(t, ns, "run", "disk,network", "--wait", "1s", "--", "true").expectExit(t, cli.ExitTimedOut, busy)
 	distlock(t, ns, "acquire", "disk,network", "--wait", "1s").expectExit(t, cli.ExitTimedOut)

@@ -89,7 +89,8 @@ func (o *pauseOptions) run(ctx context.Context, c *cli.Cluster, args []string) e
 func awaitPause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, earlier []*v1alpha1.LockClaim) error {
 	name, owner := claim.Spec.LockName, protocol.ClaimOwner(claim.UID)
 	ctx, cancel := context.WithTimeoutCause(ctx, diagnosis.ResponseTime, cli.ExitWith(cli.ExitFailed,
-		"DistLock %q is not paused yet: LockClaim %s has not reached the head of the queue. Run kubectl distlock doctor, or cancel with kubectl distlock resume", name, claim.Name))
+		"DistLock %q is not paused yet: LockClaim %s has not reached the head of the queue. To find out why, run %s; to cancel, run %s",
+		name, claim.Name, c.Suggest("doctor"), c.Suggest("resume", name)))
 	defer cancel()
 	pauses := sets.New(owner)
 	for _, old := range earlier {
@@ -103,7 +104,8 @@ func awaitPause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, 
 		position, _ := protocol.PositionIn(l.Status, owner)
 		next := position > 0 && !slices.ContainsFunc(l.Status.Queue[:position], func(w v1alpha1.Waiter) bool { return !pauses.Has(w.Owner) })
 		if next && len(l.Status.Holders) > 0 && !pauses.Has(l.Status.Holders[0].Owner) {
-			c.Infof("still held by %s; to wait until all holders have finished, run kubectl wait -n %s lockclaim/%s --for=condition=Granted --timeout=1h", acquisition.Holder(l), c.Namespace, claim.Name)
+			c.Infof("still held by %s; to wait until all holders have finished, run %s",
+				acquisition.Holder(l), c.SuggestKubectl("wait", "lockclaim/"+claim.Name, "--for=condition=Granted", "--timeout=1h"))
 		}
 		_, holds := protocol.State{Status: l.Status}.Hold(owner)
 		return holds || next

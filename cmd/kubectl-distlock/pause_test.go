@@ -24,10 +24,10 @@ func TestPause_HoldersFinishAndNothingStarts(t *testing.T) {
 	untilEvent(t, ns, "next", "LockPaused", `"upgrade"`)
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "held by the pause", func(l *v1alpha1.DistLock) bool {
-		return strings.Contains(acquisition.Holder(l), "-pause-") && waiting(1)(l)
+		return strings.HasSuffix(acquisition.Holder(l), "(paused)") && waiting(1)(l)
 	})
 	distlock(t, ns, "describe", "ledger", "--show-events=false").expectExit(t, 0, `"upgrade"`)
-	distlock(t, ns, "list").expectExit(t, 0, "(paused)")
+	distlock(t, ns, "list").expectExit(t, 0, ", until ", ", upgrade (paused)")
 	distlock(t, ns, "acquire", "ledger", "--no-wait").expectExit(t, cli.ExitHeld, `"upgrade"`)
 	runUntilStderr(t, ns, []string{"run", "ledger", "--", "true"}, "waiting for ledger", `"upgrade"`)
 	distlock(t, ns, "resume", "ledger").expectExit(t, 0, "resumed")

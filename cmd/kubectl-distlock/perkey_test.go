@@ -27,7 +27,7 @@ func TestPerKey_AcquiredLikeAnyLock(t *testing.T) {
 		if out := distlock(t, ns, "acquire", line, waits).expectSuccess(t).out; !strings.Contains(out, "DISTLOCK_NAME="+line+"\n") {
 			t.Errorf("acquire prints %q", out)
 		}
-		distlock(t, ns, "run", line, "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "held by LockClaim/"+line)
+		distlock(t, ns, "run", line, "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "(LockClaim/"+line)
 	}
 	distlock(t, ns, "run", "order.7", "--", "true").expectExit(t, cli.ExitNoLock, `"order.7"`)
 	distlock(t, ns, "acquire", "order.7").expectExit(t, cli.ExitNoLock, `"order.7"`)

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,7 +25,8 @@ func init() {
 }
 
 func document(page *strings.Builder, parent *cobra.Command) {
-	for _, cmd := range parent.Commands() {
+	byName := func(a, b *cobra.Command) int { return cmp.Compare(a.Name(), b.Name()) }
+	for _, cmd := range slices.SortedFunc(slices.Values(parent.Commands()), byName) {
 		if !cmd.IsAvailableCommand() {
 			continue
 		}

@@ -4,75 +4,86 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"os"
 
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/printers"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // claimEnv is the variable through which acquire passes its claim to release.
 const claimEnv = enclosing.ClaimEnv
 
+type releaseOptions struct{ acquisition.Target }
+
 func releaseCommand(p *cli.Plugin) *cobra.Command {
-	return &cobra.Command{
-		Use:     "release [CLAIM]",
+	o := &releaseOptions{}
+	cmd := &cobra.Command{
+		Use:     "release [NAME]",
 		Aliases: []string{"unlock"},
 		Short:   "Release a lock that you acquired",
-		Long: fmt.Sprintf(`Delete a LockClaim that acquire created, which releases its lock or removes it from the queue.
+		Long: fmt.Sprintf(`Release a lock that you acquired with acquire, or withdraw your waiting request.
 
-CLAIM defaults to $DISTLOCK_CLAIM. That value includes the claim's UID, so releasing it twice is
-safe. CLAIM can also be the name of a claim that acquire created, or the name of a lock that you
-acquired with the same credentials, on the same machine or in the same pipeline run.
+NAME is the lock. In a script, pass $DISTLOCK_CLAIM, which is also the default: it never matches a
+later hold, and releasing it twice is safe. To release another user's hold, pass lockclaim/NAME.
+release then names that user, and asks first on a terminal.
 
-Exit codes: %d if the claim had already lost its hold; the claim is still deleted. Code 0 does not
-prove that the lock was held throughout: a revoked or deleted claim also returns 0.`, cli.ExitLost),
+Exit codes: %d you do not hold the lock, %d lock not found, %d the hold had already ended. Code 0 does
+not prove that the lock was held throughout: $DISTLOCK_CLAIM also returns 0 after a revocation or deletion.`, cli.ExitUsage, cli.ExitNoLock, cli.ExitLost),
 		Example: cli.Examples(`
-			kubectl distlock release "$DISTLOCK_CLAIM"
-			# Release your own hold of a lock
 			kubectl distlock release staging
-			# Release a claim left by a crashed script
-			kubectl distlock release ledger-x7k2pq9d`),
+			# In a script
+			kubectl distlock release "$DISTLOCK_CLAIM"
+			# Release the hold of a colleague or a crashed script, by the name that describe shows
+			kubectl distlock release lockclaim/staging-x7k2pq9d`),
 		Args:              cli.CheckArguments,
-		ValidArgsFunction: claimCompletion(p),
-		RunE:              p.RunE(release),
+		ValidArgsFunction: acquisition.CompleteOwnLocks(p),
+		RunE:              p.RunE(o.run),
 	}
+	o.AddKey(cmd)
+	return cmd
 }
 
-func release(ctx context.Context, c *cli.Cluster, args []string) error {
-	claim, err := acquisition.FindClaim(ctx, c, args)
-	if errors.Is(err, acquisition.ErrNoClaim) {
+func (o *releaseOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
+	o.Command = []string{"release"}
+	claim, err := o.Find(ctx, c, args)
+	if errors.Is(err, acquisition.ErrEnded) {
 		c.Infof("%v: nothing to release", err)
+		warnIfStillHeld(ctx, c, args)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
+	if err := acquisition.Announce(ctx, c, claim, "Release"); err != nil {
+		return err
+	}
 	if err := acquisition.DeleteClaim(ctx, c, claim); err != nil {
 		return err
 	}
-	if acquisition.IsLost(claim) {
+	switch {
+	case acquisition.IsLost(claim):
 		return cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted, but had already lost DistLock %q: another holder may have overlapped", claim.Name, claim.Spec.LockName)
-	}
-	if printers.IsTerminal(c.Stdout) {
+	case protocol.ClaimWaits(claim):
+		c.Infof("withdrew the waiting request for DistLock %q", claim.Spec.LockName)
+	case printers.IsTerminal(c.Stdout):
 		c.Infof("released DistLock %q", claim.Spec.LockName)
 	}
 	return nil
 }
 
-func claimCompletion(p *cli.Plugin) cobra.CompletionFunc {
-	return p.Complete(func(ctx context.Context, c *cli.Cluster, args []string) ([]string, error) {
-		if len(args) > 0 {
-			return nil, nil
-		}
-		claims := &v1alpha1.LockClaimList{}
-		err := c.List(ctx, claims, client.InNamespace(c.Namespace))
-		claims.Items = slices.DeleteFunc(claims.Items, func(claim v1alpha1.LockClaim) bool { return claim.Annotations[acquisition.AttemptAnnotation] == "" })
-		return cli.NamesIn(claims), err
-	})
+// warnIfStillHeld warns if a stale $DISTLOCK_CLAIM was used by default, although the caller holds its lock again.
+func warnIfStillHeld(ctx context.Context, c *cli.Cluster, args []string) {
+	if len(args) > 0 {
+		return
+	}
+	own, _ := acquisition.OwnHolds(ctx, c, os.Getenv(v1alpha1.LockNameEnv)) // the warning is optional
+	for _, claim := range own {
+		c.Infof("warning: you have a later hold of DistLock %q; to release it, run: %s", claim.Spec.LockName, c.Suggest("release", "lockclaim/"+claim.Name))
+	}
 }

@@ -91,6 +91,6 @@ func TestRelease_BriefOutage(t *testing.T) {
 // A release without a claim is rejected.
 func TestRelease_EmptyArgument(t *testing.T) {
 	t.Setenv(claimEnv, "")
-	distlock(t, "default", "release").expectExit(t, cli.ExitUsage, "CLAIM")
-	distlock(t, "default", "release", "a/b").expectExit(t, cli.ExitUsage, "CLAIM")
+	distlock(t, "default", "release").expectExit(t, cli.ExitUsage, "NAME")
+	distlock(t, "default", "release", "a/b").expectExit(t, cli.ExitUsage, "NAME")
 }

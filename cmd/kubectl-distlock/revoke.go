@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/jobstate"
@@ -41,10 +42,11 @@ func revokeCommand(p *cli.Plugin) *cobra.Command {
 		Long: `Revoke a hold. It can no longer be renewed, and ends when the holder has stopped:
 
   Job          It is requeued, or fails with --fail. The hold ends when its pods have terminated.
-  LockClaim    Its Granted condition becomes False. The hold ends when the claim is deleted.
+  Reservation  The lock stays held, because its user might still be working. revoke prints the
+               command that frees it. The same applies to any other LockClaim.
   Application  It is notified at its next renewal. The hold ends on release or lease expiry.
 
-OWNER is the Holder or Owner column of describe, such as Job/nightly. It is optional
+OWNER is a user, or the Holder or Owner column of describe, such as Job/nightly. It is optional
 if there is one holder.
 Revoking a hold that has ended or is already revoked succeeds.
 
@@ -75,7 +77,7 @@ func (o *revokeOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	if err != nil {
 		return err
 	}
-	u, _ := c.QuietInspector().Usage(ctx, l) // only for the names of member clusters' Jobs
+	u, _ := c.QuietInspector().Usage(ctx, l) // only for the names of the holders
 	chosen, err := o.choose(u, args[1:])
 	if err != nil {
 		return err
@@ -125,7 +127,7 @@ func remoteHoldsHint(l *v1alpha1.DistLock) string {
 }
 
 func (o *revokeOptions) revoke(ctx context.Context, c *cli.Cluster, u *diagnosis.Usage, h v1alpha1.Hold) (err error) {
-	name := printable.Line(u.Name(h.Owner, h.Ref))
+	name := printable.Line(inspect.Identify(u, h))
 	if c.DryRun != cli.DryRunClient {
 		err = c.Inspector().Revoke(ctx, u.Lock, h, o.fail)
 	}
@@ -136,12 +138,14 @@ func (o *revokeOptions) revoke(ctx context.Context, c *cli.Cluster, u *diagnosis
 	if err != nil {
 		return err
 	}
-	if err := c.Printf("distlock.distlock.dev/%s: revoked the hold of %s with token %d%s", u.Key.Name, name, h.FencingToken, c.DryRunNote()); err != nil || c.DryRunNote() != "" {
+	details := attribution.Details(u.Attribution(h.Owner, h.Ref))
+	if err := c.Printf("distlock.distlock.dev/%s: revoked the hold of %s with token %d%s%s", u.Key.Name, name, h.FencingToken, details, c.DryRunNote()); err != nil || c.DryRunNote() != "" {
 		return err
 	}
-	c.Infof("%s", c.Inspector().AfterRevocation(ctx, c.Namespace, h, o.fail || protocol.State{Status: u.Lock.Status}.FailReason(h) != ""))
+	fails := o.fail || protocol.State{Status: u.Lock.Status}.FailReason(h) != ""
+	c.Infof("%s", c.Qualify(c.Inspector().AfterRevocation(ctx, u.Lock, h, fails)))
 	if overdue := u.Overdue(time.Now()); overdue != "" {
-		c.Infof("the controller is not serving this lock (%s): run kubectl distlock doctor", overdue)
+		c.Infof("the controller is not serving this lock (%s): run %s", overdue, c.Suggest("doctor"))
 	}
 	if !o.now || !diagnosis.IsJob(h) {
 		return nil
@@ -189,8 +193,8 @@ func expeditePods(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold) error {
 	err := waitForStop(ctx, c, h)
 	slow.Stop()
 	if errors.Is(err, errNotSuspended) {
-		return cli.ExitWith(cli.ExitFailed, "Job %q was not suspended within %s, so its pods were not deleted; the hold stays revoked. Run kubectl distlock doctor",
-			h.Ref.Name, suspendTimeout)
+		return cli.ExitWith(cli.ExitFailed, "Job %q was not suspended within %s, so its pods were not deleted; the hold stays revoked. Run %s",
+			h.Ref.Name, suspendTimeout, c.Suggest("doctor"))
 	}
 	if err != nil {
 		return err

@@ -339,7 +339,7 @@ func TestRun_RenewalFails_Slow(t *testing.T) {
 	}
 	p.reconnect() // otherwise run keeps retrying the release
 	r.awaitExit(t, cli.ExitLost)
-	if !strings.Contains(r.errs.String(), "the lease could not be renewed in time") {
+	if !strings.Contains(r.errs.String(), "the lease could not be renewed in time") || !strings.Contains(r.errs.String(), "A longer --lease") {
 		t.Errorf("got %q", r.errs)
 	}
 	expectNoClaims(t, ns)

@@ -80,6 +80,9 @@ func TestTerminal_AcquirePrintsReleaseHint(t *testing.T) {
 	ns := newLedgerNamespace(t)
 	_, screen := onTerminal(t, pluginScript(t, ns, `$plugin lock ledger; echo done`))
 	_, release, _ := strings.Cut(screen.until(t, "kubectl distlock release "), "kubectl distlock ")
+	if seen := strings.Join(screen.seen, "\n"); !strings.HasPrefix(release, "release ledger ") || strings.Contains(seen, "export") {
+		t.Errorf("printed %q", seen)
+	}
 	distlock(t, "default", strings.Fields(release)...).expectSuccess(t)
 	awaitFree(t, ns)
 }

@@ -80,6 +80,24 @@ func TestUI_KeyboardOnly_Slow(t *testing.T) {
 	p.AwaitText(t, "Not up to date", "kubectl distlock ui is not responding")
 }
 
+// The page leads with the person, and says once how a revoked reservation ends.
+func TestUI_RevokeReservation_Slow(t *testing.T) {
+	ns := newLedgerNamespace(t)
+	as(t, "anna", ns, "acquire", "ledger", "--for", "2h", "--reason", "load test", "--link", ticketURL).expectSuccess(t)
+	p, _ := openUI(t, ns)
+	p.AwaitText(t, "anna, until ", ", load test")
+	p.Eval(t, "document.querySelector('.locks a').click()")
+	p.AwaitText(t, "anna (authenticated)", "hold ends on release, or in ")
+	p.Capture(t, "reservation")
+	for _, button := range []string{"Revoke the hold of anna", "Revoke"} {
+		tabTo(t, p, button)
+		p.Press(t, input.Enter)
+	}
+	p.AwaitText(t, "kubectl delete -n "+ns+" lockclaim ledger-", "was revoked and ends when")
+	p.Until(t, "document.querySelector('.holders').innerText.split('ends').length === 2")
+	p.Capture(t, "revoked")
+}
+
 // The page can fail a hung Job.
 func TestUI_FailHungJob_Slow(t *testing.T) {
 	ns := newLedgerNamespace(t)
@@ -203,7 +221,7 @@ func TestUI_RevokeWithoutResponse_Slow(t *testing.T) {
 		document.querySelector("button[data-owner]").click();
 		document.querySelector("#revoke").click();
 	}`)
-	p.AwaitText(t, "may have been revoked", "Revoked. The hold ends when the holder has stopped.")
+	p.AwaitText(t, "may have been revoked", "LockClaim/patient (revoked)")
 	p.Capture(t, "answer-lost")
 }
 
@@ -241,7 +259,7 @@ func TestUI_StaleDuringOutage_Slow(t *testing.T) {
 	way = newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(way.url, "https://"))
 	p.AwaitText(t, "ledger", "Live")
 	way.close()
-	p.AwaitText(t, "Not up to date", "Last updated at", "connection refused", "ledger")
+	p.AwaitText(t, "Not up to date", "Last updated ", "connection refused", "ledger")
 	lockIn(t, ns, "backup")
 	newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(way.url, "https://"))
 	p.AwaitText(t, "Live", "backup")

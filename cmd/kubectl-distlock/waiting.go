@@ -129,9 +129,9 @@ func filterByName(ctx context.Context, c *cli.Cluster, jobs []batchv1.Job, names
 			return nil
 		}
 		if _, err := c.Lock(ctx, name); err == nil {
-			return cli.ExitWith(cli.ExitFailed, "JOB: %q is a lock: kubectl distlock describe %s shows its waiters", name, name)
+			return cli.ExitWith(cli.ExitFailed, "JOB: %q is a lock: to see its waiters, run %s", name, c.Suggest("describe", name))
 		}
-		return cli.ExitWith(cli.ExitFailed, "JOB: Job %q is not waiting in namespace %q: list waiting Jobs with kubectl distlock waiting -A", name, c.Namespace)
+		return cli.ExitWith(cli.ExitFailed, "JOB: Job %q is not waiting in namespace %q: list waiting Jobs with %s", name, c.Namespace, c.Suggest("waiting", "-A"))
 	})
 	return found, failed
 }

@@ -58,7 +58,7 @@ rules:
   verbs: [get, update, patch]
 - apiGroups: [distlock.dev]
   resources: [lockclaims]
-  verbs: [get, list, watch, create, delete]
+  verbs: [get, list, watch, create, patch, delete]
 ---
 # For the service account of a member cluster (docs/tasks/multi-cluster.md). When bound in that member's namespace, it
 # grants access only to the member's own claims.

@@ -100,6 +100,9 @@ func (h Holder) Blocker(now time.Time) Blocker {
 			Reason: ForClaim, Lasts: now.Sub(h.RevokeTime.Time), Detail: "the hold was revoked and ends when " + ClaimText(h.Ref) + " is deleted",
 			Remedy: "Confirm that its work has stopped, then delete the LockClaim.",
 		}
+		if h.Claim != nil {
+			b.Remedy = fmt.Sprintf("Confirm that its work has stopped, then delete the LockClaim: kubectl delete -n %s lockclaim %s", h.Claim.Namespace, h.Claim.Name)
+		}
 	}
 	b.Hold = h.Hold
 	return b
@@ -299,8 +302,8 @@ func ClaimText(ref *v1alpha1.ObjectRef) string {
 	return text
 }
 
-// TimeText formats a time for a message.
-func TimeText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+// TimeText formats a time for a message, in the time zone of the process. That of the controller is UTC.
+func TimeText(t time.Time) string { return t.Local().Format(time.RFC3339) }
 
 // MaxPauseReason is the maximum length of a pause's reason, in characters.
 const MaxPauseReason = 200

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
@@ -21,7 +23,7 @@ type Problem struct {
 	Reason string `json:"reason"`
 	// Message states what was observed.
 	Message string `json:"message"`
-	// Remedy says what to do.
+	// Remedy says what to do. It contains no text that users have chosen, other than names.
 	Remedy string `json:"remedy"`
 }
 
@@ -187,7 +189,8 @@ func (u *Usage) holderProblem(b Blocker) []Problem {
 	if b.Remedy == "" || b.Lasts < Grace || b.Reason == ForHolder && !u.hasWaiters() {
 		return nil
 	}
-	return []Problem{{HolderStuck, fmt.Sprintf("%s holds DistLock %s, but %s", u.Name(b.Hold.Owner, b.Hold.Ref), u.Key, strings.TrimSuffix(b.Detail, ".")), b.Remedy}}
+	holder := cmp.Or(attribution.Person(u.Attribution(b.Hold.Owner, b.Hold.Ref)), u.Name(b.Hold.Owner, b.Hold.Ref))
+	return []Problem{{HolderStuck, fmt.Sprintf("%s holds DistLock %s, but %s", holder, u.Key, strings.TrimSuffix(b.Detail, ".")), b.Remedy}}
 }
 
 func (u *Usage) hasWaiters() bool { return u.Lock.Status.Waiting > 0 || len(u.Lock.Status.Queue) > 0 }

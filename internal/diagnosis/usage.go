@@ -193,10 +193,18 @@ func (u *Usage) Name(owner string, ref *v1alpha1.ObjectRef) string {
 
 // Attribution returns who is behind a holder or waiter. A claim is more current than the lock's copy.
 func (u *Usage) Attribution(owner string, ref *v1alpha1.ObjectRef) v1alpha1.Attribution {
-	if ref != nil && u.claims[ref.UID] != nil {
-		return protocol.AttributionOf(u.claims[ref.UID])
+	if ref == nil || u.claims[ref.UID] == nil {
+		return protocol.AttributionIn(u.state().Status, owner)
 	}
-	return protocol.AttributionIn(u.state().Status, owner)
+	claim := u.claims[ref.UID]
+	a := protocol.AttributionOf(claim)
+	if protocol.IsPause(claim) {
+		a.Reason = claim.Annotations[v1alpha1.PauseAnnotation]
+		if end := protocol.PauseEnd(claim); !end.IsZero() {
+			a.EndTime = &metav1.Time{Time: end}
+		}
+	}
+	return protocol.Bounded(a)
 }
 
 // ObjectName returns the display name of an object that names the lock.

@@ -63,11 +63,13 @@ func (c *Check) skipf(format string, args ...any) {
 	c.Unchecked = append(c.Unchecked, fmt.Sprintf(format, args...))
 }
 
+const noPermission = "no permission to read "
+
 // read reports whether a request succeeded, and records why not.
 func (c *Check) read(what string, err error) bool {
 	switch {
 	case apierrors.IsForbidden(err):
-		c.skipf("no permission to read %s", what)
+		c.skipf("%s%s", noPermission, what)
 	case err != nil:
 		c.problemf("RequestFailed", "Check the kubeconfig and the API server, then retry.", "Can't read %s: %v", what, inspect.Explain(err))
 	}
@@ -151,6 +153,7 @@ func (c *Check) status() string {
 func (r *Report) String() string {
 	var b strings.Builder
 	incomplete := 0
+	var forbidden, unchecked []string
 	for _, c := range r.Checks {
 		fmt.Fprintf(&b, "%-12s %s\n", c.Name, c.status())
 		for i, p := range slices.Concat(c.Problems, c.Warnings) {
@@ -160,9 +163,19 @@ func (r *Report) String() string {
 			fmt.Fprintf(&b, "  %s: %s\n    %s\n", p.Reason, printable.Line(p.Message), printable.Line(p.Remedy))
 		}
 		for _, why := range c.Unchecked {
-			fmt.Fprintf(&b, "  Not checked: %s\n", printable.Line(why))
+			if what, found := strings.CutPrefix(why, noPermission); found {
+				forbidden = append(forbidden, what)
+			} else if !slices.Contains(unchecked, why) {
+				unchecked = append(unchecked, why)
+			}
 		}
 		incomplete += min(len(c.Unchecked), 1)
+	}
+	if len(forbidden) > 0 {
+		unchecked = slices.Insert(unchecked, 0, noPermission+strings.Join(forbidden, ", "))
+	}
+	if len(unchecked) > 0 {
+		fmt.Fprintf(&b, "\nNot checked: %s.\n", printable.Line(strings.Join(unchecked, "; ")))
 	}
 	scope := "all namespaces"
 	if r.narrowed {

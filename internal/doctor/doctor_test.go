@@ -130,7 +130,7 @@ func (p brokenCluster) breakAccess() {
 	unknown.shows("NamespaceNotFound")
 	p.config = rest.CopyConfig(p.config)
 	p.config.Impersonate.UserName, p.all = "nobody", true
-	p.shows("no permission to read the controller's Deployment", "Problems: 0. Incomplete checks: 7. Scope: namespace "+p.namespace+" (no permission for all)")
+	p.shows("Not checked: no permission to read ", "the controller's Deployment", "Problems: 0. Incomplete checks: 7. Scope: namespace "+p.namespace+" (no permission for all)")
 	broken := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
 	defer broken.Close()
 	p.config = &rest.Config{Host: broken.URL}

@@ -38,8 +38,26 @@ func Relative(t time.Time) string {
 
 func seconds(n int32) string { return (time.Duration(n) * time.Second).String() }
 
+// Summary describes a holder or waiter, such as "anna, until 17:00, load test" or "Job/nightly".
+func Summary(u *diagnosis.Usage, owner string, ref *v1alpha1.ObjectRef) string {
+	return attribution.Summary(u.Attribution(owner, ref), u.Name(owner, ref), time.Now())
+}
+
+// Identify is Summary followed by the holder's name, if it has left that out.
+func Identify(u *diagnosis.Usage, h v1alpha1.Hold) string {
+	if attribution.Person(u.Attribution(h.Owner, h.Ref)) == "" {
+		return Summary(u, h.Owner, h.Ref)
+	}
+	return Summary(u, h.Owner, h.Ref) + " (" + u.Name(h.Owner, h.Ref) + ")"
+}
+
 // Holders summarizes the holders of a lock, such as "Job/nightly +2".
 func Holders(u *diagnosis.Usage) string {
+	return HoldersAs(u, func(h v1alpha1.Hold) string { return Summary(u, h.Owner, h.Ref) })
+}
+
+// HoldersAs is Holders with another description of the first hold.
+func HoldersAs(u *diagnosis.Usage, describe func(v1alpha1.Hold) string) string {
 	holds := u.Lock.Status.Holders
 	if len(holds) == 0 && u.Pause() != nil {
 		return None + " (paused)"
@@ -47,14 +65,14 @@ func Holders(u *diagnosis.Usage) string {
 	if len(holds) == 0 {
 		return None
 	}
-	s := u.Name(holds[0].Owner, holds[0].Ref)
+	s := describe(holds[0])
 	if holds[0].RevokeTime != nil {
 		s += " (revoked)"
 	}
 	if more := len(holds) - 1; more > 0 {
 		s += fmt.Sprintf(" +%d", more)
 	}
-	if u.Pause() != nil {
+	if u.Pause() != nil || protocol.IsPauseHold(holds[0]) {
 		s += " (paused)"
 	}
 	return s
@@ -74,7 +92,8 @@ func State(u *diagnosis.Usage) string {
 	case u.Pause() != nil:
 		return diagnosis.PauseText(u.Pause())
 	case len(l.Status.Holders) > 0:
-		return fmt.Sprintf("held by %s for %s%s", Holders(u), Age(l.Status.Holders[0].AcquireTime.Time), attribution.Suffix(FirstAttribution(u)))
+		holders := HoldersAs(u, func(h v1alpha1.Hold) string { return Identify(u, h) })
+		return fmt.Sprintf("held by %s for %s%s", holders, Age(l.Status.Holders[0].AcquireTime.Time), attribution.Details(FirstAttribution(u)))
 	case l.Spec.Hub != nil:
 		return "not held in this cluster; hub " + l.Spec.Hub.Name + " grants it"
 	case l.Status.ClosedSeconds > 0:
@@ -142,6 +161,7 @@ func Settings(l *v1alpha1.DistLock) (all []Setting) {
 			all = append(all, Setting{name, fmt.Sprint(value)})
 		}
 	}
+	lease := cmp.Or(l.Spec.LeaseDurationSeconds, v1alpha1.DefaultLeaseSeconds)
 	key, hasKey := protocol.OriginalKey(l.Name)
 	add(true, "Name", l.Name)
 	add(true, "Namespace", l.Namespace)
@@ -149,7 +169,7 @@ func Settings(l *v1alpha1.DistLock) (all []Setting) {
 	add(true, "Age", Age(l.CreationTimestamp.Time))
 	add(true, "Fencing Token", l.Status.FencingToken)
 	add(true, "Permits", Permits(l))
-	add(true, "Lease", seconds(cmp.Or(l.Spec.LeaseDurationSeconds, v1alpha1.DefaultLeaseSeconds)))
+	add(lease != v1alpha1.DefaultLeaseSeconds, "Lease", seconds(lease))
 	add(len(l.Spec.Slots) > 0, "Slots", strings.Join(l.Spec.Slots, ", "))
 	add(l.Spec.Hub != nil, "Hub", ptr.Deref(l.Spec.Hub, v1alpha1.Hub{}).Name)
 	add(l.Spec.PerKey, "Per Key", "yes: "+l.Name+".KEY is created on first use")

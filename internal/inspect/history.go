@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/timeline"
 )
@@ -30,6 +31,9 @@ func (c Client) events(ctx context.Context, namespace, field, value string, matc
 	list := &corev1.EventList{}
 	err := c.List(ctx, list, client.InNamespace(namespace), client.MatchingFields{field: value})
 	events := slices.DeleteFunc(list.Items, func(e corev1.Event) bool { return !match(&e) })
+	for i, e := range events {
+		events[i].Message = attribution.Localize(e.Message, timeline.LastSeen(e), time.Now())
+	}
 	slices.SortStableFunc(events, func(a, b corev1.Event) int { return timeline.LastSeen(a).Compare(timeline.LastSeen(b)) })
 	return events, err
 }

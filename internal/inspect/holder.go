@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -25,7 +27,9 @@ import (
 type Report struct {
 	// WaitingFor says, by owner, what has to happen for a hold to end. Healthy holds beyond the first few are left out.
 	WaitingFor map[string]string
-	Problems   []diagnosis.Problem
+	// Outlook says the same as a sentence about the hold, for a lock without waiters or next to the holder's name.
+	Outlook  map[string]string
+	Problems []diagnosis.Problem
 	// Warnings are about holders that may still be working.
 	Warnings []diagnosis.Problem
 }
@@ -35,7 +39,7 @@ const explainedHolders = 5
 
 // Diagnose reads the pods and events of a lock's holders, and reports on the lock.
 func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
-	r := Report{WaitingFor: map[string]string{}, Problems: u.Problems(time.Now())}
+	r := Report{WaitingFor: map[string]string{}, Outlook: map[string]string{}, Problems: u.Problems(time.Now())}
 	if u.Lock == nil {
 		return r
 	}
@@ -49,7 +53,10 @@ func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
 			c.Warn("the state of %s is unknown: %v", name, err)
 			continue
 		}
-		r.WaitingFor[h.Owner], r.Problems = name+waitingFor(holder, blocker), append(r.Problems, u.Stuck(blocker)...)
+		awaited, outlook := explainHold(holder, blocker)
+		r.WaitingFor[h.Owner] = cmp.Or(attribution.Person(u.Attribution(h.Owner, h.Ref)), name) + awaited
+		r.Outlook[h.Owner] = outlook
+		r.Problems = append(r.Problems, u.Stuck(blocker)...)
 		r.Warnings = append(r.Warnings, u.MayBeStuck(blocker)...)
 	}
 	r.Problems = c.explainRejection(ctx, u, r.Problems)
@@ -137,24 +144,28 @@ func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) 
 	return holder, err
 }
 
-// waitingFor continues "waiting for NAME".
-func waitingFor(h diagnosis.Holder, b diagnosis.Blocker) string {
+// explainHold says what has to happen for a hold to end. awaited continues "waiting for NAME", and outlook stands alone.
+func explainHold(h diagnosis.Holder, b diagnosis.Blocker) (awaited, outlook string) {
 	switch {
 	case b.Reason == diagnosis.ForPause:
-		return " to be removed by kubectl distlock resume"
+		return " to resume the lock", "the hold ends when the lock is resumed"
 	case b.Detail != "":
-		return ": " + strings.TrimSuffix(b.Detail, ".") + podStates(h.Pods)
+		detail := strings.TrimSuffix(b.Detail, ".") + podStates(h.Pods)
+		return ": " + detail, detail
 	case h.LeaseDurationSeconds != nil:
-		return " to release the lock, or for its lease to expire"
+		return " to release the lock, or for its lease to expire", "the hold ends on release or lease expiry"
 	case h.Job != nil && jobstate.Outcome(h.Job) != nil:
-		return ": the Job has finished, and the controller has yet to release the lock"
+		const detail = "the Job has finished, and the controller has yet to release the lock"
+		return ": " + detail, detail
 	case h.Job != nil || diagnosis.MemberName(h.Claim) != "":
-		return " to finish" + podStates(h.Pods)
+		return " to finish" + podStates(h.Pods), "the hold ends when the Job has finished" + podStates(h.Pods)
+	case h.Claim != nil && !protocol.HoldEnd(h.Claim).IsZero():
+		end := Relative(protocol.HoldEnd(h.Claim))
+		return " to release the lock, or for the end time " + end, "the hold ends on release, or " + end
+	case h.Claim != nil && attribution.Person(protocol.AttributionOf(h.Claim)) != "":
+		return " to release the lock", "the hold ends on release"
 	}
-	if h.Claim != nil && !protocol.HoldEnd(h.Claim).IsZero() {
-		return " to be released, or to reach its end time " + Relative(protocol.HoldEnd(h.Claim))
-	}
-	return " to be deleted"
+	return " to be deleted", "the hold ends when the claim is deleted"
 }
 
 func podStates(pods []corev1.Pod) string {

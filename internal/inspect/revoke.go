@@ -50,8 +50,9 @@ func (c Client) Revoke(ctx context.Context, l *v1alpha1.DistLock, h v1alpha1.Hol
 	})
 }
 
-// AfterRevocation says what still has to happen before a revoked hold ends. namespace is the lock's.
-func (c Client) AfterRevocation(ctx context.Context, namespace string, h v1alpha1.Hold, fail bool) string {
+// AfterRevocation says what still has to happen before a revoked hold ends.
+func (c Client) AfterRevocation(ctx context.Context, l *v1alpha1.DistLock, h v1alpha1.Hold, fail bool) string {
+	namespace := l.Namespace
 	name := protocol.NameOf(h.Owner, h.Ref)
 	switch holder, err := c.Observe(ctx, namespace, h); {
 	case h.LeaseDurationSeconds != nil || h.Ref == nil:
@@ -68,11 +69,11 @@ func (c Client) AfterRevocation(ctx context.Context, namespace string, h v1alpha
 	case diagnosis.IsJob(h):
 		return "requested that the controller suspend and requeue " + name + "; the hold ends when its pods have terminated"
 	case protocol.IsPause(holder.Claim):
-		return "the lock stays paused until you run kubectl distlock resume"
+		return "the lock stays paused until you run kubectl distlock resume -n " + namespace + " " + l.Name
 	case diagnosis.MemberName(holder.Claim) != "":
 		return "the hold ends when the member cluster has stopped " + diagnosis.MemberName(holder.Claim) + "; if kubectl distlock fleet shows it as lost, see docs/tasks/multi-cluster.md"
 	}
-	return fmt.Sprintf("the hold ends when the claim is deleted: confirm that its work has stopped, then run kubectl delete -n %s lockclaim %s",
+	return fmt.Sprintf("the lock stays held, because its holder might still be working. To free it once that work has stopped, run: kubectl delete -n %s lockclaim %s",
 		protocol.NamespaceOf(h.Ref, namespace), h.Ref.Name)
 }
 

@@ -223,6 +223,9 @@ func (b *builder) addHolders() {
 		}
 		e := b.find(holder, h.FencingToken)
 		e.Attribution = cmp.Or(b.Attribution(h.Owner, h.Ref), e.Attribution)
+		if h.RevokeTime != nil {
+			e.RevokedAt = h.RevokeTime.Time
+		}
 	}
 	b.positions = map[string]int{}
 	queue, _ := b.Queue()

@@ -1,10 +1,12 @@
 package timeline
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
@@ -60,7 +62,7 @@ func (t Timeline) clockTime(at time.Time) string {
 	return at.In(t.To.Location()).Format(format)
 }
 
-// holderName names an entry in a row.
+// holderName names the person or object behind an entry.
 func (e Entry) holderName() string {
 	switch e.State { //nolint:exhaustive // the other states have a holder
 	case Gap:
@@ -68,7 +70,19 @@ func (e Entry) holderName() string {
 	case SummedUp:
 		return fmt.Sprintf("(%d holds) %s", e.Turns, printable.Line(e.Holder))
 	}
-	return printable.Line(e.Holder)
+	return printable.Line(cmp.Or(attribution.Person(e.Attribution), e.Holder))
+}
+
+// rowName is holderName with the reason, and with the end time of a hold that continues.
+func (t Timeline) rowName(e Entry) string {
+	a := e.Attribution
+	if e.State == SummedUp || a == (v1alpha1.Attribution{}) {
+		return e.holderName()
+	}
+	if e.State != Holding {
+		a.EndTime = nil
+	}
+	return attribution.Summary(a, e.Holder, t.To)
 }
 
 // longest returns the maximum duration of merged holds.

@@ -36,7 +36,8 @@ func (t Timeline) Text(w io.Writer) error {
 		case e.State == Unguarded || (!e.FinishedAt.IsZero() || e.State == Skipped) && t.Answer == "":
 			b.WriteString(t.Sentence(e) + ".\n")
 		case e.Attribution != v1alpha1.Attribution{}:
-			fmt.Fprintf(&b, "%s at %s: %s\n", e.holderName(), t.clockTime(firstNonZero(e.HeldSince, e.WaitingSince)), attribution.Text(e.Attribution))
+			began := t.clockTime(firstNonZero(e.HeldSince, e.WaitingSince))
+			fmt.Fprintf(&b, "%s from %s, %s - %s\n", printable.Line(e.Holder), began, e.State, attribution.Text(e.Attribution))
 		}
 	}
 	if t.Incomplete != "" {
@@ -73,9 +74,18 @@ func (t Timeline) writeTable(w io.Writer) {
 		if e.Token > 0 {
 			token = fmt.Sprint(e.Token)
 		}
-		row(e.holderName(), t.clockTime(e.WaitingSince), waited, t.clockTime(e.HeldSince), held, string(e.State), token, "|"+t.bar(e)+"|")
+		row(t.tableName(e), t.clockTime(e.WaitingSince), waited, t.clockTime(e.HeldSince), held, string(e.State), token, "|"+t.bar(e)+"|")
 	}
 	_ = table.Flush()
+}
+
+// tableName shortens a row's name if it includes a reason, which a later line repeats.
+func (t Timeline) tableName(e Entry) string {
+	const length = 44
+	if e.Attribution.Reason == "" {
+		return t.rowName(e)
+	}
+	return shorten(t.rowName(e), length)
 }
 
 // upperBound marks a duration as an upper bound, with the prefix <=.

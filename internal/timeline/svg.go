@@ -115,19 +115,22 @@ func (t Timeline) x(at time.Time) float64 {
 func (t Timeline) drawRow(b *bytes.Buffer, top int, e Entry) {
 	sentence := escape(t.Sentence(e))
 	fmt.Fprintf(b, `<g role="img" aria-label="%s"><title>%s</title>`+"\n", sentence, sentence)
-	label(b, 16, top+17, "", shorten(e.holderName(), nameLength))
+	label(b, 16, top+17, "", shorten(t.rowName(e), nameLength))
 	if !e.WaitingSince.IsZero() {
 		t.drawBar(b, top, "distlock-wait", e.WaitingSince, firstNonZero(e.HeldSince, e.end(t.To)))
 	}
 	if !e.HeldSince.IsZero() {
-		t.drawBar(b, top, classOf(e.State), e.HeldSince, firstNonZero(e.Until, t.To))
+		t.drawBar(b, top, classOf(e), e.HeldSince, firstNonZero(e.Until, t.To))
 	}
 	label(b, chartLeft+chartWidth+12, top+17, "distlock-faint", t.describeDurations(e))
 	b.WriteString("</g>\n")
 }
 
-func classOf(s State) string {
-	switch s {
+func classOf(e Entry) string {
+	if !e.RevokedAt.IsZero() {
+		return "distlock-lost"
+	}
+	switch e.State {
 	case Gap, Unknown:
 		return "distlock-gap"
 	case Expired, Revoked, Unguarded:

@@ -43,6 +43,8 @@ type Entry struct {
 	StartedAt time.Time `json:"startedAt,omitzero"`
 	// FinishedAt is when its Job finished, if the hold lasted much longer.
 	FinishedAt time.Time `json:"finishedAt,omitzero"`
+	// RevokedAt is when a current hold was revoked.
+	RevokedAt time.Time `json:"revokedAt,omitzero"`
 	// Attribution says who acquired the hold and why, if that is known.
 	Attribution v1alpha1.Attribution `json:"attribution,omitzero"`
 	// Turns is the number of merged holds or skipped runs.
@@ -65,7 +67,7 @@ const (
 	Unguarded   State = "Unguarded"                // it ran without the lock, from HeldSince
 	Holding     State = v1alpha1.TurnHolding       // it still holds the lock
 	Released    State = v1alpha1.TurnReleased      // it released the lock
-	Expired     State = v1alpha1.TurnExpired       // its lease expired
+	Expired     State = v1alpha1.TurnExpired       // its lease expired, or it reached its end time
 	Revoked     State = v1alpha1.TurnRevoked       // it stopped after a revocation
 	Unknown     State = v1alpha1.TurnUnknown       // the end of the hold was not observed
 	SummedUp    State = v1alpha1.TurnsSummedUp     // several merged holds

@@ -37,18 +37,29 @@ type Query struct {
 
 // View is the overview of the locks.
 type View struct {
-	Server    string    `json:"server"`    // the URL of the API server
-	Namespace string    `json:"namespace"` // empty for all namespaces
-	Reading   bool      `json:"reading"`   // the locks have not been listed yet
-	Old       *Old      `json:"old"`       // nil if the data is current
-	Missing   []string  `json:"missing"`   // permission errors and problems
-	All       int       `json:"all"`       // the number of matching locks
-	Held      int       `json:"held"`      // the number of those that are held
-	Waited    int       `json:"waited"`    // the number of those that have waiters
-	From      int       `json:"from"`      // the offset of the first entry of Locks
-	Locks     []Lock    `json:"locks"`
-	Requests  []Request `json:"requests"` // the matching requests; empty without a search
-	Found     int       `json:"found"`    // their total number, which can exceed len(Requests)
+	Server       string    `json:"server"`       // the URL of the API server
+	Namespace    string    `json:"namespace"`    // empty for all namespaces
+	Reading      bool      `json:"reading"`      // the locks have not been listed yet
+	Old          *Old      `json:"old"`          // nil if the data is current
+	Missing      []string  `json:"missing"`      // permission errors
+	Problems     []Problem `json:"problems"`     // the first few
+	MoreProblems int       `json:"moreProblems"` // the number of the others
+	Zone         string    `json:"zone"`         // the time zone of all times in text, such as CET
+	All          int       `json:"all"`          // the number of matching locks
+	Held         int       `json:"held"`         // the number of those that are held
+	Waited       int       `json:"waited"`       // the number of those that have waiters
+	From         int       `json:"from"`         // the offset of the first entry of Locks
+	Locks        []Lock    `json:"locks"`
+	Requests     []Request `json:"requests"` // the matching requests; empty without a search
+	Found        int       `json:"found"`    // their total number, which can exceed len(Requests)
+}
+
+// Problem is a problem with a lock.
+type Problem struct {
+	Namespace string `json:"namespace"`
+	Lock      string `json:"lock"`
+	Exists    bool   `json:"exists"` // whether the lock has a page
+	Text      string `json:"text"`
 }
 
 // Old describes since when the data has been stale, and why.
@@ -64,6 +75,7 @@ type Lock struct {
 	Key       string     `json:"key"`    // the quoted key that Name encodes, if any
 	Holder    string     `json:"holder"` // empty if the lock is free
 	Since     *time.Time `json:"since"`  // when the first hold was granted
+	Ends      string     `json:"ends"`   // such as "in 2h"; empty if the first hold has no end time
 	Token     string     `json:"token"`  // JavaScript would round a number
 	Waiting   int32      `json:"waiting"`
 
@@ -116,14 +128,15 @@ type Details struct {
 // Holder is a current hold.
 type Holder struct {
 	Name     string    `json:"name"`
+	Summary  string    `json:"summary"` // such as "anna, until 17:00, load test", or the name
+	Person   string    `json:"person"`  // or the name
 	Owner    string    `json:"owner"`
 	Mode     string    `json:"mode"`
 	Token    string    `json:"token"`
 	Since    time.Time `json:"since"`
-	Expires  string    `json:"expires"`
 	Revoked  bool      `json:"revoked"`
 	IsJob    bool      `json:"isJob"`
-	WaitsFor string    `json:"waitsFor"` // what has to happen before the hold ends
+	Outlook  string    `json:"outlook"`  // what has to happen before the hold ends
 	Revoking string    `json:"revoking"` // what happens if the hold is revoked
 
 	Attribution Attribution `json:"attribution"`
@@ -142,7 +155,7 @@ type HoldRef struct {
 // Waiter is a queued request.
 type Waiter struct {
 	Place string     `json:"place"` // the queue position; if it is empty, Note gives the reason
-	Name  string     `json:"name"`
+	Name  string     `json:"name"`  // as Holder.Summary
 	Owner string     `json:"owner"`
 	Mode  string     `json:"mode"`
 	Since *time.Time `json:"since"` // nil if unknown

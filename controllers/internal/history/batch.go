@@ -95,10 +95,21 @@ func entryOf(status v1alpha1.DistLockStatus, h v1alpha1.Hold, c metrics.HoldChan
 		return t
 	}
 	t.startedBeforeBatch, t.ended, t.Until = true, version, &metav1.Time{Time: at}
-	if t.State = string(c.Ending); skipped {
+	switch {
+	case skipped:
 		t.State = v1alpha1.TurnUnknown
+	case c.Ending == protocol.Released && reachedEnd(t.Attribution, at):
+		t.State = v1alpha1.TurnExpired
+	default:
+		t.State = string(c.Ending)
 	}
 	return t
+}
+
+// reachedEnd reports whether a reservation has lasted until its end time. That time is by the API server's clock, so
+// it allows for a second of skew.
+func reachedEnd(a *v1alpha1.Attribution, at time.Time) bool {
+	return a != nil && a.EndTime != nil && a.EndTime.Sub(at) < time.Second
 }
 
 // put adds a hold, or replaces the record of its start.

@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -122,6 +123,10 @@ func (w *claimWriter) expire(ctx context.Context, d *decision, c expiredClaim) e
 	if err != nil {
 		return fmt.Errorf("deleting LockClaim %s/%s, which %s: %w", c.Namespace, c.Name, c.Why, err)
 	}
-	w.cluster.Events.Eventf(d.Stored, nil, corev1.EventTypeWarning, events.Expired, "Expire", "LockClaim %s %s", c.Name, c.Why)
+	lead := ""
+	if c.Namespace == d.Key.Namespace { // other namespaces' users are not disclosed
+		lead = report.Lead(protocol.AttributionOf(c.LockClaim), w.cluster.Clock.Now())
+	}
+	w.cluster.Events.Eventf(d.Stored, nil, corev1.EventTypeWarning, events.Expired, "Expire", "%sLockClaim %s %s", lead, c.Name, c.Why)
 	return nil
 }

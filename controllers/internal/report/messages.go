@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"time"
 
 	"k8s.io/utils/ptr"
 
@@ -69,12 +70,9 @@ func heldBy(v View) string {
 	if v.Blocker.Hold.Owner != "" {
 		h = v.Blocker.Hold
 	}
-	s := fmt.Sprintf("held by %s with fencing token %d since %s", holderName(v, h), h.FencingToken, diagnosis.TimeText(h.AcquireTime.Time))
-	if c := v.Claims[ptr.Deref(h.Ref, v1alpha1.ObjectRef{}).UID]; c != nil && c.Namespace == v.Key.Namespace {
-		s += attribution.Suffix(protocol.AttributionOf(c)) // the lock has only the first few
-	} else {
-		s += attribution.Suffix(protocol.AttributionIn(v.Lock.Status, h.Owner))
-	}
+	a := attributionOf(v, h)
+	s := fmt.Sprintf("held by %s%s with fencing token %d since %s%s",
+		Lead(a, h.AcquireTime.Time), holderName(v, h), h.FencingToken, diagnosis.TimeText(h.AcquireTime.Time), attribution.Details(a))
 	if more := len(holders) - 1; more > 0 {
 		s += fmt.Sprintf(" and %d more", more)
 	}
@@ -82,6 +80,23 @@ func heldBy(v View) string {
 		s += "; " + v.Blocker.Detail
 	}
 	return s
+}
+
+// attributionOf returns who is behind a hold. It discloses nothing about a claim in another namespace.
+func attributionOf(v View, h v1alpha1.Hold) v1alpha1.Attribution {
+	if c := v.Claims[ptr.Deref(h.Ref, v1alpha1.ObjectRef{}).UID]; c != nil && c.Namespace == v.Key.Namespace {
+		return protocol.AttributionOf(c) // the lock has only the first few
+	}
+	return protocol.AttributionIn(v.Lock.Status, h.Owner)
+}
+
+// Lead returns the text that precedes a holder's name, such as "anna, until 17:00 UTC, load test: ". It is empty if
+// nothing is known. The date is omitted if the hold ends on the day of its grant.
+func Lead(a v1alpha1.Attribution, granted time.Time) string {
+	if attribution.Person(a) == "" && a.Reason == "" && a.EndTime == nil {
+		return ""
+	}
+	return attribution.StoredSummary(a, "a client", granted) + ": "
 }
 
 // holderName returns the owner of a hold. For a claim, whose owner is a UID, it adds the claim's name.

@@ -47,7 +47,8 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 		r.Revoked(v, h)
 	}
 	for _, h := range e.Expired {
-		r.warnLockAndJob(v, h.Ref, events.Expired, "Expire", "The lease of %s with fencing token %d was not renewed", h.Owner, h.FencingToken)
+		r.warnLockAndJob(v, h.Ref, events.Expired, "Expire", "The lease of %s%s with fencing token %d was not renewed",
+			Lead(attributionOf(v, h), h.AcquireTime.Time), h.Owner, h.FencingToken)
 	}
 	r.reportBlocker(v, e)
 	r.reportBypassedQuota(v)
@@ -213,7 +214,8 @@ func (r *Reporter) Revoked(v View, h v1alpha1.Hold) {
 		if why != "" {
 			why = ", because " + why
 		}
-		r.warnLockAndJob(v, h.Ref, events.Revoked, "Revoke", "Revoked the hold of %s with fencing token %s%s", h.Owner, diagnosis.EventHold{Token: h.FencingToken}, why)
+		r.warnLockAndJob(v, h.Ref, events.Revoked, "Revoke", "Revoked the hold of %s%s with fencing token %s%s",
+			Lead(attributionOf(v, h), h.AcquireTime.Time), h.Owner, diagnosis.EventHold{Token: h.FencingToken}, why)
 	}
 }
 

@@ -91,9 +91,10 @@ func (b *Backend) View(q ui.Query) ui.View {
 	v := ui.View{Server: b.server, Namespace: b.namespace, All: len(found), Held: len(held), Waited: len(waited), Locks: []ui.Lock{}, Requests: []ui.Request{}}
 	v.Reading, v.Old, v.Missing = b.trouble()
 	if !v.Reading && v.Old == nil {
-		v.Missing = append(v.Missing, problems(usages)...)
+		v.Problems, v.MoreProblems = problems(usages)
 	}
-	shown := found
+	v.Zone = time.Now().Format("MST")
+	shown := busiestFirst(found)
 	switch q.Show {
 	case "held":
 		shown = longestHeldFirst(held)
@@ -138,17 +139,23 @@ func (b *Backend) trouble() (reading bool, old *ui.Old, missing []string) {
 	return reading, old, missing
 }
 
-// problems returns the first few problems, for the top of the page.
-func problems(usages diagnosis.Usages) (lines []string) {
-	const shown = 5
-	all := usages.Problems(time.Now())
-	for _, p := range all[:min(len(all), shown)] {
-		lines = append(lines, p.String())
+// problems returns the first few problems, for the top of the page, and the number of the others.
+func problems(usages diagnosis.Usages) (shown []ui.Problem, more int) {
+	const most = 5
+	var all []diagnosis.Problem
+	about := map[diagnosis.Problem]*diagnosis.Usage{}
+	for _, u := range usages.Sorted() {
+		for _, p := range (diagnosis.Usages{u.Key: u}).Problems(time.Now()) {
+			all = append(all, p)
+			about[p] = cmp.Or(about[p], u)
+		}
 	}
-	if len(all) > shown {
-		lines = append(lines, fmt.Sprintf("Run kubectl distlock doctor to see %d more.", len(all)-shown))
+	all = diagnosis.Distinct(all)
+	for _, p := range all[:min(len(all), most)] {
+		u := about[p]
+		shown = append(shown, ui.Problem{Namespace: u.Key.Namespace, Lock: u.Key.Name, Exists: u.Lock != nil, Text: p.String()})
 	}
-	return lines
+	return shown, len(all) - len(shown)
 }
 
 // objectsOf returns the watched objects, sorted by namespace and name.
@@ -166,6 +173,21 @@ func objectsOf[T client.Object](w *watched) []T {
 
 func filter[T any](all []T, matches func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(all), func(one T) bool { return !matches(one) })
+}
+
+// busiestFirst puts the locks with waiters first and the free ones last, and otherwise keeps the order.
+func busiestFirst(locks []*v1alpha1.DistLock) []*v1alpha1.DistLock {
+	rank := func(l *v1alpha1.DistLock) int {
+		switch {
+		case l.Status.Waiting > 0 || len(l.Status.Queue) > 0:
+			return 0
+		case len(l.Status.Holders) > 0:
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(locks, func(a, b *v1alpha1.DistLock) int { return cmp.Compare(rank(a), rank(b)) })
+	return locks
 }
 
 // longestHeldFirst sorts locks by the age of their first hold, oldest first.
@@ -203,6 +225,9 @@ func lockRow(s diagnosis.Summary) ui.Lock {
 	}
 	if len(l.Status.Holders) > 0 {
 		row.Holder, row.Since = inspect.Holders(u), &l.Status.Holders[0].AcquireTime.Time
+	}
+	if end := row.Attribution.EndTime; end != nil {
+		row.Ends = inspect.Relative(end.Time)
 	}
 	return row
 }

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -86,7 +87,7 @@ func TestBackend_NoController(t *testing.T) {
 			}
 			fixture.Must(t, errors.Join(b.pods.Replace(nil, ""), b.jobs.Replace(nil, ""), into.Replace([]any{c.object}, "")))
 			fixture.Must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}, Status: c.status}}, ""))
-			said := strings.Join(b.View(ui.Query{}).Missing, "\n")
+			said := fmt.Sprint(b.View(ui.Query{}).Problems)
 			if c.want == "" && strings.Contains(said, "controller") || !strings.Contains(said, c.want) {
 				t.Errorf("got %q, want %q", said, c.want)
 			}
@@ -113,7 +114,7 @@ func TestBackend_MissingLockAndRunningWithoutLock(t *testing.T) {
 	typo.Spec.Suspend, typo.Annotations[v1alpha1.LockAnnotation], rogue.Labels = new(true), "ledgr", nil
 	fixture.Must(t, b.jobs.Replace([]any{typo, rogue}, ""))
 	fixture.Must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}}, ""))
-	shown := strings.Join(b.View(ui.Query{}).Missing, "\n")
+	shown := fmt.Sprint(b.View(ui.Query{}).Problems)
 	for _, want := range []string{"Job/typo. Did you mean ledger?", "without holding DistLock billing/ledger: Job/rogue"} {
 		if !strings.Contains(shown, want) {
 			t.Errorf("the page shows %q, want %q", shown, want)

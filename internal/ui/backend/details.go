@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -70,15 +72,12 @@ func (b *Backend) usage(ctx context.Context, c inspect.Client, key types.Namespa
 func (b *Backend) addHolders(ctx context.Context, d *ui.Details, u *diagnosis.Usage, report inspect.Report) {
 	d.Holders, d.Problems = []ui.Holder{}, append([]diagnosis.Problem{}, report.Problems...)
 	for _, h := range u.Lock.Status.Holders {
-		shown := ui.Holder{
+		a := u.Attribution(h.Owner, h.Ref)
+		d.Holders = append(d.Holders, ui.Holder{
 			Name: u.Name(h.Owner, h.Ref), Owner: h.Owner, Mode: inspect.HoldMode(u.Lock, h), Token: strconv.FormatInt(h.FencingToken, 10), Since: h.AcquireTime.Time,
-			Expires: inspect.Expiry(h, u.Attribution(h.Owner, h.Ref)), Attribution: attributionOf(u.Attribution(h.Owner, h.Ref)),
-			Revoked: h.RevokeTime != nil, Revoking: revocationEffect(h), WaitsFor: report.WaitingFor[h.Owner], IsJob: diagnosis.IsJob(h),
-		}
-		if h.LeaseDurationSeconds != nil && !protocol.InSession(h) {
-			shown.Expires += " unless it is renewed"
-		}
-		d.Holders = append(d.Holders, shown)
+			Summary: inspect.Summary(u, h.Owner, h.Ref), Person: cmp.Or(attribution.Person(a), u.Name(h.Owner, h.Ref)), Attribution: attributionOf(a),
+			Revoked: h.RevokeTime != nil, Revoking: revocationEffect(h), Outlook: report.Outlook[h.Owner], IsJob: diagnosis.IsJob(h),
+		})
 	}
 	if len(d.Holders) > 0 {
 		d.NoRevoke = b.whyNoRevoke(ctx, u.Key)
@@ -94,7 +93,7 @@ func addQueue(d *ui.Details, u *diagnosis.Usage, owner string) {
 		if i >= ui.PageSize && x.Owner != owner {
 			continue
 		}
-		row := ui.Waiter{Name: u.Name(x.Owner, x.Ref), Owner: x.Owner, Mode: inspect.Mode(x.Mode, x.Permits), Note: x.Note, Attribution: attributionOf(u.Attribution(x.Owner, x.Ref))}
+		row := ui.Waiter{Name: inspect.Summary(u, x.Owner, x.Ref), Owner: x.Owner, Mode: inspect.Mode(x.Mode, x.Permits), Note: x.Note, Attribution: attributionOf(u.Attribution(x.Owner, x.Ref))}
 		if i < len(queue) {
 			row.Place = fmt.Sprint(i + 1)
 		}

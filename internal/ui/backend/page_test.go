@@ -130,8 +130,10 @@ func TestPage_StatesAndAttributions_Slow(t *testing.T) {
 	b := storedBoard()
 	fixture.Must(t, errors.Join(b.jobs.Replace(nil, ""), b.pods.Replace(nil, ""), b.claims.Replace([]any{waiter}, ""), b.locks.Replace([]any{staging, builders, stuck, cooling, free}, "")))
 	p := openBoard(t, browser.Start(t), b)
-	p.AwaitText(t, "anna@example.com (authenticated)", "“load test”", "<b>bold</b>", "javascript:alert(1)", "1/4 permits", "Cooldown", "Free", "42m")
+	p.AwaitText(t, "anna@example.com, until ", ", load test", "<b>bold</b>", "javascript:alert(1)", "1/4 permits", "Cooldown", "Free", "42m")
 	p.Until(t, "/^warehouse\\s+Stuck/.test(document.querySelector('.locks tbody tr').innerText)")
 	p.Until(t, "[...document.querySelectorAll('.attribution a')].map((a) => a.href).join() === 'https://example.com/tickets/42'")
+	p.Until(t, "[...document.querySelectorAll('.locks tbody tr')].map((r) => r.className).join() === 'held,held,held,free,free'")
+	p.Until(t, "document.querySelector('#problems a').hash.includes('lock=warehouse')")
 	p.Capture(t, "states")
 }

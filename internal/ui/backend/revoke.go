@@ -41,7 +41,7 @@ func (b *Backend) Revoke(ctx context.Context, ref ui.HoldRef) (string, error) {
 	case err != nil:
 		return "", inspect.Explain(err)
 	}
-	return fmt.Sprintf("Revoked the hold of %s with token %s: %s.", protocol.NameOf(h.Owner, h.Ref), ref.Token, c.AfterRevocation(ctx, l.Namespace, h, ref.Fail)), nil
+	return fmt.Sprintf("Revoked the hold of %s with token %s: %s", inspect.Identify(&diagnosis.Usage{Lock: l}, h), ref.Token, c.AfterRevocation(ctx, l, h, ref.Fail)), nil
 }
 
 // whyNoRevoke returns why the user can't revoke a hold on a lock, or "".
@@ -76,5 +76,5 @@ func revocationEffect(h v1alpha1.Hold) string {
 	case diagnosis.IsJob(h):
 		return "The Job's pods get SIGTERM, and the hold ends when they have terminated. Unless you fail the Job, it then queues again and restarts from the beginning."
 	}
-	return "The claim's Granted condition becomes False, with the reason Revoked. The hold ends when the claim is deleted."
+	return "The hold can no longer be extended, and commands that run under it are stopped. The lock stays held until you run the command that is then shown."
 }

@@ -67,22 +67,23 @@ export function table(key, caption, columns, rows) {
     el("tbody", {}, rows));
 }
 
-// attributionOf returns who is behind a hold, why, and the link, or undefined. Only a link that the server has
+// attributionOf returns the users behind a hold and its link, or undefined. Only a link that the server has
 // recognized as http or https is clickable.
 export function attributionOf(a) {
   const parts = [
     a.user && `${a.user} (authenticated)`,
     a.declaredUser && `“${a.declaredUser}” (self-declared)`,
-    a.reason && `“${a.reason}”`,
-    a.endTime && `until ${new Date(a.endTime).toLocaleString()}`,
     a.link && (a.clickable ? el("a", { href: a.link, target: "_blank", rel: "noopener noreferrer" }, a.link) : a.link),
   ].filter(Boolean);
   return parts.length > 0 ? el("p", { class: "attribution" }, parts.map((part) => el("span", {}, part))) : undefined;
 }
 
-// since returns a live age, whose tooltip is the time itself.
+// linkOf returns only the link of a hold, or undefined.
+export const linkOf = ({ link, clickable }) => attributionOf({ link, clickable });
+
+// since returns a live age, whose tooltip is the time itself, with its zone.
 export function since(time) {
-  return el("time", { datetime: time, title: new Date(time).toLocaleString() }, age(time));
+  return el("time", { datetime: time, title: new Date(time).toLocaleString([], { timeZoneName: "short" }) }, age(time));
 }
 
 // age formats a duration as kubectl does.

@@ -91,13 +91,12 @@ function pictureOf(svg) {
 function drawHolders(d) {
   const rows = d.holders.map((h) =>
     el("li", { "data-key": h.owner + h.token, ...marked(h.owner === asked.owner) },
-      el("strong", {}, h.name),
+      el("strong", {}, h.summary), h.revoked ? el("span", { class: "problem" }, " (revoked)") : undefined,
       attributionOf(h.attribution),
-      el("p", {}, "Held for ", since(h.since), `, with token ${h.token}. ${h.mode}, ends ${h.expires}.`),
-      h.waitsFor ? el("p", {}, `Waiting for ${h.waitsFor}.`) : undefined,
-      h.revoked ? el("p", {}, "Revoked. The hold ends when the holder has stopped.") : undefined,
+      el("p", {}, "Held for ", since(h.since), `${h.person === h.name ? "" : ` as ${h.name}`}, with token ${h.token}. ${h.mode}.`),
+      h.outlook ? el("p", { class: "sentence" }, `${h.outlook}.`) : undefined,
       h.revoked || d.noRevoke ? undefined
-        : el("button", { type: "button", class: "danger", "data-owner": h.owner, "data-token": h.token, "data-name": h.name, "data-effect": h.revoking, "data-job": h.isJob && "true" }, `Revoke the hold of ${h.name}`)));
+        : el("button", { type: "button", class: "danger", "data-owner": h.owner, "data-token": h.token, "data-name": h.person, "data-effect": h.revoking, "data-job": h.isJob && "true" }, `Revoke the hold of ${h.person}`)));
   return [el("h3", {}, "Holders"), el("ul", { class: "holders" }, rows), d.noRevoke ? el("p", { class: "faint" }, d.noRevoke) : undefined];
 }
 

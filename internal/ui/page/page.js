@@ -1,6 +1,6 @@
 // The overview of the locks. The URL fragment stores the page's state, so that reloading and the back button work.
 
-import { attributionOf, el, fill, plain, since, table } from "./dom.js";
+import { el, fill, linkOf, plain, since, table } from "./dom.js";
 import { showDetails } from "./lock.js";
 import { follow } from "./server.js";
 
@@ -22,7 +22,7 @@ let following = { path: "", stop: new AbortController() };
 
 function draw() {
   const many = view.namespace === "";
-  byId("where").textContent = plain(`${many ? "All namespaces" : `Namespace ${view.namespace}`} · ${view.server}`);
+  byId("where").textContent = plain(`${many ? "All namespaces" : `Namespace ${view.namespace}`} · ${view.server} · Times in ${view.zone}`);
   for (const count of ["all", "held", "waited"]) byId(count).textContent = view[count].toLocaleString();
   const now = shown();
   byId("found").textContent = plain(summary(now.search));
@@ -36,7 +36,7 @@ function summary(search) {
   const one = view.namespace !== "";
   const where = one ? `in namespace ${view.namespace}` : "in any namespace";
   const elsewhere = one ? " To see all namespaces, start kubectl distlock ui -A." : "";
-  if (!search) return view.all === 0 ? `There are no locks ${where}. Create one with kubectl distlock create NAME.${elsewhere}` : "";
+  if (!search) return view.all === 0 ? `There are no locks ${where}. Create one with kubectl distlock create NAME${one ? ` -n ${view.namespace}` : ""}.${elsewhere}` : "";
   if (view.all + view.found > 0) return `Found ${count(view.found, "request", "requests")} and ${count(view.all, "lock", "locks")}${one ? ` ${where}` : ""}.`;
   return `No lock, holder or waiter ${where} matches.${elsewhere} For a deleted Job, see the timeline of its lock. For a Job without a lock, run kubectl describe job${one ? ` -n ${view.namespace}` : ""} ${search}`;
 }
@@ -61,20 +61,20 @@ const known = (time) => (time && !time.startsWith("0001-") ? since(time) : "");
 function drawLocks(many, now) {
   const rows = view.locks.map((l) => {
     const chosen = l.namespace === now.namespace && l.name === now.lock && !now.owner;
-    return el("tr", { "data-key": `${l.namespace}/${l.name}`, class: chosen && "chosen" },
+    return el("tr", { "data-key": `${l.namespace}/${l.name}`, class: `${l.holder ? "held" : "free"}${chosen ? " chosen" : ""}` },
       el("th", { scope: "row" },
         many ? [el("span", { class: "faint" }, `${l.namespace}/`), el("wbr", {})] : undefined,
         el("a", { href: linkTo({ namespace: l.namespace, lock: l.name, owner: "" }), "aria-current": chosen && "true" }, l.name),
         l.key ? el("span", { class: "faint" }, ` key ${l.key}`) : undefined),
       el("td", { class: "state" }, el("span", { class: l.hasProblem ? "problem" : l.state === "Free" && "faint" }, l.state, l.hasProblem ? " ⚠" : undefined),
         l.permits ? el("p", { class: "faint" }, `${l.permits} permits`) : undefined),
-      el("td", {}, l.holder, attributionOf(l.attribution)),
+      el("td", {}, l.holder, linkOf(l.attribution)),
       el("td", { class: "time" }, known(l.since)),
       el("td", { class: "number" }, l.waiting > 0 ? el("strong", {}, l.waiting.toLocaleString()) : ""),
       el("td", { class: "time longest" }, known(l.waitingSince)),
-      el("td", { class: "number token" }, l.token));
+      el("td", { class: "time ends" }, l.ends));
   });
-  return table("locks", "Locks", { Lock: "name", State: "state", Holder: "", Held: "time", Waiting: "number", "Longest wait": "time longest", Token: "number token" }, rows);
+  return table("locks", "Locks", { Lock: "name", State: "state", Holder: "", Held: "time", Waiting: "number", "Longest wait": "time longest", Ends: "time ends" }, rows);
 }
 
 function drawPager(now) {
@@ -88,12 +88,25 @@ function drawPager(now) {
     to(view.from + pageSize, "Next"));
 }
 
+const narrow = matchMedia("(max-width: 36rem)");
+
+// drawProblems lists the locks that need attention. A narrow window shows only their names until the user opens it.
+function drawProblems() {
+  const link = (p) => (p.exists ? el("a", { href: linkTo({ namespace: p.namespace, lock: p.lock, owner: "" }) }, p.lock) : p.lock);
+  const locks = [...new Map(view.problems.map((p) => [`${p.namespace}/${p.lock}`, p])).values()];
+  const isNew = !byId("problems").querySelector("details");
+  return el("details", { "data-key": "problems", open: isNew && !narrow.matches },
+    el("summary", {}, `${count(view.problems.length + view.moreProblems, "problem", "problems")}: `, locks.map((p, i) => [i > 0 ? ", " : undefined, link(p)])),
+    view.problems.map((p) => el("p", {}, p.text)),
+    view.moreProblems > 0 ? el("p", {}, `To see ${view.moreProblems} more, run kubectl distlock doctor ${view.namespace ? `-n ${view.namespace}` : "-A"}`) : undefined);
+}
+
 // drawTrouble reports stale or missing data.
 function drawTrouble() {
   const old = lost ?? view?.old;
-  const from = old && view && !view.reading ? `Last updated at ${new Date(old.since).toLocaleTimeString()}. ` : "";
-  const all = [...(old ? [from + old.why] : []), ...(view?.missing ?? [])];
-  fill(byId("problems"), all.map((what) => el("p", {}, what)));
+  const from = old && view && !view.reading ? ["Last updated ", since(new Date(old.since).toISOString()), " ago. "] : [];
+  const all = [...(old ? [[from, old.why]] : []), ...(view?.missing ?? [])];
+  fill(byId("problems"), all.map((what) => el("p", {}, what)), view?.problems?.length > 0 ? drawProblems() : undefined);
   byId("live").textContent = old ? "Not up to date" : "Live";
   document.body.classList.toggle("old", Boolean(old));
 }

@@ -66,7 +66,11 @@ func subcommands(t *testing.T, plugin string, words ...string) []string {
 	}
 	name := strings.Join(append([]string{"distlock"}, words...), " ")
 	lines := slices.Concat(matches(section("Aliases"), `, (\w+)`, "alias "+name+" $1"), matches(section("Flags"), flagLine, "flag "+name+" $2$3 $1"))
-	for _, word := range matches(section("Available Commands"), `^  (\w+)`, "$1") {
+	commands := section("Available Commands")
+	if len(words) == 0 { // they are in groups, which follow the examples
+		_, commands, _ = strings.Cut(help, section("Examples"))
+	}
+	for _, word := range matches(commands, `^  (\w+)`, "$1") {
 		lines = append(lines, subcommands(t, plugin, slices.Concat(words, []string{word})...)...)
 	}
 	return lines

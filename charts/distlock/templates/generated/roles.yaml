@@ -98,6 +98,7 @@ rules:
   - list
   - watch
   - create
+  - patch
   - delete
 ---
 apiVersion: rbac.authorization.k8s.io/v1

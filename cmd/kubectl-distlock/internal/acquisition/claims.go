@@ -33,8 +33,8 @@ func Handle(c *v1alpha1.LockClaim) string {
 }
 
 // DeleteCommand returns a kubectl command that deletes a claim.
-func DeleteCommand(namespace, claim string) string {
-	return fmt.Sprintf("kubectl delete -n %s lockclaim %s", namespace, claim)
+func DeleteCommand(c *cli.Cluster, claim *v1alpha1.LockClaim) string {
+	return c.Qualify(fmt.Sprintf("kubectl delete -n %s lockclaim %s", claim.Namespace, claim.Name))
 }
 
 // GrantedCondition returns a claim's Granted condition, or nil if the controller has not responded.
@@ -46,6 +46,11 @@ func GrantedCondition(c *v1alpha1.LockClaim) *metav1.Condition {
 func IsLost(claim *v1alpha1.LockClaim) bool {
 	condition := GrantedCondition(claim)
 	return condition != nil && condition.Reason == v1alpha1.ReasonLost
+}
+
+// IsHolding reports whether a claim was granted, and is not known to have lost its hold.
+func IsHolding(claim *v1alpha1.LockClaim) bool {
+	return claim.Status.FencingToken != 0 && !IsLost(claim)
 }
 
 // CreateClaim creates a claim exactly once, despite lost responses (rule: lost replies). It continues after ctx ends,
@@ -60,8 +65,8 @@ func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 	case apierrors.IsAlreadyExists(err):
 		return findOwnClaim(ctx, c, claim)
 	case inspect.IsTransient(err):
-		return nil, fmt.Errorf("the API server did not confirm whether LockClaim %q was created; when it is available again, run %s: %w",
-			claim.Name, DeleteCommand(claim.Namespace, claim.Name), err)
+		return nil, fmt.Errorf("the API server did not confirm whether LockClaim %q was created: %w; when it is available again, run %s",
+			claim.Name, err, DeleteCommand(c, claim))
 	}
 	return nil, err
 }
@@ -70,8 +75,8 @@ func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 func findOwnClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	found, err := ReadClaim(ctx, c, claim.Name)
 	if err == nil && found.Annotations[AttemptAnnotation] != claim.Annotations[AttemptAnnotation] {
-		err = cli.ExitWith(cli.ExitFailed, "--claim: LockClaim %q already exists: choose another name, or release a leftover claim with kubectl distlock release %s",
-			claim.Name, Handle(found))
+		err = cli.ExitWith(cli.ExitFailed, "--claim: LockClaim %q already exists: choose another name, or release a leftover claim with %s",
+			claim.Name, c.Suggest("release", "lockclaim/"+claim.Name))
 	}
 	return found, err
 }
@@ -90,8 +95,8 @@ func DeleteClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 	if err == nil || apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return nil
 	}
-	return fmt.Errorf("LockClaim %q was not deleted and keeps its lock or queue position; run %s: %w",
-		claim.Name, DeleteCommand(claim.Namespace, claim.Name), err)
+	return fmt.Errorf("LockClaim %q was not deleted and keeps its lock or queue position: %w; run %s",
+		claim.Name, err, DeleteCommand(c, claim))
 }
 
 // retryUntilResponse retries a request until the API server responds, for at most retryTimeout.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/printable"
@@ -110,7 +111,7 @@ func PausesOf(ctx context.Context, c *cli.Cluster, lock string) ([]*v1alpha1.Loc
 
 // WithPauseReason adds the reason to a status if a pause holds the lock.
 func WithPauseReason(ctx context.Context, c *cli.Cluster, s WaitStatus, name string) WaitStatus {
-	if !strings.HasPrefix(s.holder, "LockClaim/"+protocol.PausePrefix) {
+	if !s.paused {
 		return s
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // the waiter can't accept a grant meanwhile
@@ -121,9 +122,12 @@ func WithPauseReason(ctx context.Context, c *cli.Cluster, s WaitStatus, name str
 	return s
 }
 
-// MatchesHolder reports whether an argument names a holder. It accepts the owner, the name that list prints, and
-// KIND/NAME.
+// MatchesHolder reports whether an argument names a holder. It accepts the person, the owner, the name that describe
+// prints, and KIND/NAME.
 func MatchesHolder(u *diagnosis.Usage, given string, h v1alpha1.Hold) bool {
+	if given != "" && given == attribution.Person(u.Attribution(h.Owner, h.Ref)) {
+		return true
+	}
 	resource, name, _ := strings.Cut(given, "/")
 	kind, _, _ := strings.Cut(resource, ".")
 	return given == h.Owner || h.Ref != nil && given == h.Ref.Name || strings.EqualFold(given, u.Name(h.Owner, h.Ref)) ||

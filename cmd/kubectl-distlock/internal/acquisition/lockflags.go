@@ -107,6 +107,13 @@ func (f *LockFlags) FindLocks(ctx context.Context, c *cli.Cluster, given string)
 	return name, nil
 }
 
+// WarnIfParent warns that holding the parent of per-key locks blocks none of them.
+func WarnIfParent(c *cli.Cluster, l *v1alpha1.DistLock) {
+	if l.Spec.PerKey {
+		c.Infof("warning: holding DistLock %q does not block its per-key locks, such as %[1]s.KEY; to select one of them, pass --key", l.Name)
+	}
+}
+
 // CloseTimeout bounds the final releases and claim deletions.
 const CloseTimeout = 10 * time.Second
 
@@ -126,7 +133,7 @@ type KeyFlag struct{ key *string }
 
 // AddKey registers the flag.
 func (f *KeyFlag) AddKey(cmd *cobra.Command) {
-	cmd.Flags().Func("key", "Acquire the per-key lock of NAME for this `string`, such as an order ID.", func(key string) error {
+	cmd.Flags().Func("key", "Select the per-key lock of NAME for this `string`, such as an order ID.", func(key string) error {
 		WarnIfEmpty(cmd, key)
 		f.key = &key
 		return nil

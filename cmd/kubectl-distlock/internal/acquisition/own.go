@@ -7,127 +7,288 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/attribution"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Errors of FindClaim.
+// Errors of Target.Find.
 var (
-	// ErrNoClaim means that the named claim does not exist.
-	ErrNoClaim = errors.New("the hold has ended or never existed")
+	// ErrEnded means that a value from the output of acquire names a claim that no longer exists.
+	ErrEnded = errors.New("the hold has ended")
 	// ErrNoOwnHold means that the named lock has no hold of the caller. Its exit code is cli.ExitUsage.
 	ErrNoOwnHold = errors.New("you do not hold it")
 )
 
-// FindClaim returns the claim that the argument of release or extend refers to. The argument is a Handle, a claim
-// name, or the name of a lock that the caller holds. Without an argument, FindClaim uses $DISTLOCK_CLAIM.
-func FindClaim(ctx context.Context, c *cli.Cluster, args []string) (*v1alpha1.LockClaim, error) {
-	given, uid := os.Getenv(enclosing.ClaimEnv), ""
+// printedKind precedes the claim's name in the output of acquire -o name.
+const printedKind = "lockclaim.distlock.dev/"
+
+// Target selects the claim that release or extend acts on.
+type Target struct {
+	KeyFlag
+	// Command is the subcommand and its required flags, for suggestions.
+	Command []string
+}
+
+// Find returns the claim that the argument refers to: the caller's claim on a lock, a Handle, or the name of a claim.
+// Without an argument, it uses $DISTLOCK_CLAIM. Unless the argument is a lock, the claim can be another user's.
+func (t Target) Find(ctx context.Context, c *cli.Cluster, args []string) (*v1alpha1.LockClaim, error) {
+	given := os.Getenv(enclosing.ClaimEnv)
 	if len(args) > 0 {
 		given = args[0]
 	}
-	if given == "" {
-		return nil, cli.UsageError("CLAIM: missing, and %s is not set: pass the name of the lock, or the value that acquire printed", enclosing.ClaimEnv)
+	if given == "" || (t.key != nil && len(args) == 0) {
+		return nil, cli.UsageError("NAME: missing: pass the name of the lock, or the value of %s that acquire printed", enclosing.ClaimEnv)
 	}
-	if parts := strings.Split(given, "/"); len(parts) == 3 {
-		c.Namespace, given, uid = parts[0], parts[1], parts[2]
-	} else if lock, err := cli.NameOfKind("DistLock", "CLAIM", given); err == nil && (lock != given || protocol.IsMultiLock(lock)) {
-		return ownClaim(ctx, c, lock)
+	if isHandle(given) && t.key == nil {
+		return findByHandle(ctx, c, given)
 	}
-	name, err := cli.NameOfKind("LockClaim", "CLAIM", given)
+	kind, _, hasKind := strings.Cut(given, "/")
+	_, notALock := cli.NameOfKind("DistLock", "NAME", kind+"/name")
+	if hasKind && notALock != nil && t.key == nil {
+		return findByName(ctx, c, given)
+	}
+	lock, err := t.LockName(given)
 	if err != nil {
 		return nil, err
 	}
-	isLockName := uid == "" && name == given && exists(ctx, c, name)
+	if lock != given || protocol.IsMultiLock(lock) {
+		return t.findOwn(ctx, c, lock)
+	}
+	return t.findByLockOrClaim(ctx, c, lock)
+}
+
+func isHandle(text string) bool { return strings.Count(text, "/") == 2 }
+
+func findByHandle(ctx context.Context, c *cli.Cluster, handle string) (*v1alpha1.LockClaim, error) {
+	parts := strings.Split(handle, "/")
+	c.SelectNamespace(parts[0])
+	name, err := cli.NameOfKind("LockClaim", "NAME", parts[1])
+	if err != nil {
+		return nil, err
+	}
 	found, err := ReadClaim(ctx, c, name)
 	switch {
-	case apierrors.IsNotFound(err) && isLockName:
-		return ownClaim(ctx, c, name)
 	case apierrors.IsNotFound(err):
-		return nil, fmt.Errorf("%w: there is no LockClaim %q in namespace %q", ErrNoClaim, name, c.Namespace)
+		return nil, fmt.Errorf("%w: there is no LockClaim %q in namespace %q", ErrEnded, name, c.Namespace)
 	case err != nil:
 		return nil, err
-	case uid != "" && uid != string(found.UID):
-		return nil, fmt.Errorf("%w: LockClaim %q was already released, and a newer claim has its name", ErrNoClaim, name)
-	case found.Annotations[AttemptAnnotation] == "":
-		return nil, cli.ExitWith(cli.ExitFailed, "LockClaim %q was not created by kubectl distlock acquire: if it is yours, run %s", name, DeleteCommand(c.Namespace, name))
-	case isLockName:
+	case parts[2] != "" && parts[2] != string(found.UID):
+		return nil, fmt.Errorf("%w: LockClaim %q was already released, and a newer claim has its name", ErrEnded, name)
+	}
+	return found, checkAcquired(c, found)
+}
+
+// findByName finds the claim in an argument of the form KIND/NAME.
+func findByName(ctx context.Context, c *cli.Cluster, given string) (*v1alpha1.LockClaim, error) {
+	name, err := cli.NameOfKind("LockClaim", "NAME", given)
+	if err != nil {
+		return nil, err
+	}
+	found, err := ReadClaim(ctx, c, name)
+	switch {
+	case apierrors.IsNotFound(err) && strings.HasPrefix(given, printedKind):
+		return nil, fmt.Errorf("%w: there is no LockClaim %q in namespace %q", ErrEnded, name, c.Namespace)
+	case apierrors.IsNotFound(err):
+		return nil, cli.ExitWith(cli.ExitLost, "there is no LockClaim %q in namespace %q: either its hold has ended, or the name or namespace is wrong", name, c.Namespace)
+	case err != nil:
+		return nil, err
+	}
+	return found, checkAcquired(c, found)
+}
+
+// findByLockOrClaim handles a name without a kind.
+func (t Target) findByLockOrClaim(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1.LockClaim, error) {
+	found, err := ReadClaim(ctx, c, name)
+	if apierrors.IsNotFound(err) {
+		return t.findOwn(ctx, c, name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if _, err := c.Lock(ctx, name); err == nil { // scripts name a claim after its lock, and release it from elsewhere
 		if protocol.HoldFor(found) > 0 {
-			return ownClaim(ctx, c, name)
+			return t.findOwn(ctx, c, name)
 		}
 		c.Infof("warning: %q is both a lock and a claim; selecting the claim, which is not necessarily yours", name)
 	}
-	return found, nil
+	return found, checkAcquired(c, found)
+}
+
+func checkAcquired(c *cli.Cluster, claim *v1alpha1.LockClaim) error {
+	if claim.Annotations[AttemptAnnotation] == "" {
+		return cli.ExitWith(cli.ExitFailed, "LockClaim %q was not created by kubectl distlock acquire: if it is yours, run %s", claim.Name, DeleteCommand(c, claim))
+	}
+	return nil
+}
+
+// findOwn returns the caller's claim on a lock: the one in $DISTLOCK_CLAIM, or else the caller's only one.
+func (t Target) findOwn(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockClaim, error) {
+	inEnv, err := claimInEnv(ctx, c, lock)
+	stale := errors.Is(err, ErrEnded)
+	if !stale && (inEnv != nil || err != nil) {
+		return inEnv, err
+	}
+	me := FindCaller(ctx, c)
+	all, err := listClaims(ctx, c, func(claim *v1alpha1.LockClaim) bool { return isRelated(claim, lock) })
+	if err != nil {
+		return nil, err
+	}
+	related := keep(all, me.Owns)
+	own := keep(related, func(claim *v1alpha1.LockClaim) bool { return sameLocks(claim.Spec.LockName, lock) })
+	own = prefer(own, IsHolding)
+	own = prefer(own, func(claim *v1alpha1.LockClaim) bool { return me.SiblingJob(claim) == "" })
+	switch {
+	case stale && len(own) > 0: // a script must not end the hold of its successor
+		return nil, cli.ExitWith(cli.ExitLost, "the hold in $%s has ended, and DistLock %q has a later one of yours. To select that, unset %[1]s, or run:%[3]s",
+			enclosing.ClaimEnv, lock, t.choices(c, own))
+	case len(own) == 1:
+		return own[0], nil
+	case len(own) > 1:
+		return nil, cli.UsageError("NAME: you have %d requests for DistLock %q. To select one, run:%s", len(own), lock, t.choices(c, own))
+	case len(related) > 0:
+		return nil, cli.UsageError("NAME: %q does not identify one hold of yours. If you mean one of these, run:%s", lock, t.choices(c, related))
+	}
+	return nil, t.notHeld(ctx, c, me, lock, keep(all, func(claim *v1alpha1.LockClaim) bool { return sameLocks(claim.Spec.LockName, lock) && IsHolding(claim) }))
+}
+
+// notHeld returns the error for a lock on which the caller has no claim. others are the claims that hold it.
+func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock string, others []*v1alpha1.LockClaim) error {
+	held := false
+	for _, name := range protocol.LockNames(lock) {
+		l, err := c.LockToAcquire(ctx, name)
+		if cli.ExitCode(err) == cli.ExitNoLock {
+			return err
+		}
+		if err == nil && len(l.Status.Holders) > 0 {
+			held = true
+		}
+	}
+	text := "It is " + StateNow(ctx, c, lock)
+	switch {
+	case len(others) > 0:
+		text += ". To act on another's hold, run:" + t.choices(c, others)
+	case held && !protocol.IsMultiLock(lock):
+		text += ". A running command or Job releases it when it ends. To stop that, run: " + c.Suggest("revoke", lock)
+	}
+	who := attribution.Text(v1alpha1.Attribution{User: me.User, DeclaredUser: me.DeclaredUser})
+	return cli.UsageError("DistLock %q in namespace %q: %w through acquire as %s. %s", lock, c.Namespace, ErrNoOwnHold, who, text)
+}
+
+// choices returns a line with a command for each of the first few claims.
+func (t Target) choices(c *cli.Cluster, claims []*v1alpha1.LockClaim) string {
+	const shown = 5
+	var lines strings.Builder
+	for _, claim := range claims[:min(len(claims), shown)] {
+		command := c.Suggest(slices.Insert(slices.Clone(t.Command), 1, "lockclaim/"+claim.Name)...)
+		summary := attribution.Summary(protocol.AttributionOf(claim), "unknown user", time.Now())
+		fmt.Fprintf(&lines, "\n  # %s: %s\n  %s", printable.Line(lockerr.LockName(claim.Spec.LockName)), summary, command)
+	}
+	return lines.String()
 }
 
 // claimInEnv returns the claim in $DISTLOCK_CLAIM if it is a claim on the given lock, and otherwise nil. If that claim
-// is gone, it returns ErrNoClaim, so that the caller never selects a later holder's claim.
+// is gone, it returns ErrEnded.
 func claimInEnv(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockClaim, error) {
 	handle := os.Getenv(enclosing.ClaimEnv)
-	if strings.Count(handle, "/") != 2 || !strings.HasPrefix(handle, c.Namespace+"/") || !sameLocks(os.Getenv(v1alpha1.LockNameEnv), lock) {
+	if !isHandle(handle) || !strings.HasPrefix(handle, c.Namespace+"/") || !sameLocks(os.Getenv(v1alpha1.LockNameEnv), lock) {
 		return nil, nil
 	}
-	claim, err := FindClaim(ctx, c, []string{handle})
-	switch {
-	case errors.Is(err, ErrNoClaim):
-		return nil, fmt.Errorf("%w (to select another hold, unset %s)", err, enclosing.ClaimEnv)
-	case err != nil || !sameLocks(claim.Spec.LockName, lock): // run replaces only the lock's name in the environment
+	claim, err := findByHandle(ctx, c, handle)
+	if err != nil || !sameLocks(claim.Spec.LockName, lock) { // run replaces only the lock's name in the environment
 		return nil, err
 	}
 	return claim, nil
 }
 
-func exists(ctx context.Context, c *cli.Cluster, lock string) bool {
-	_, err := c.Lock(ctx, lock)
-	return err == nil
+// Announce names the owner of a claim that is about to be changed, unless that is the caller. On a terminal, it asks
+// first about another user's claim, and fails if the answer is no. verb is what happens to the claim.
+func Announce(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, verb string) error {
+	me := FindCaller(ctx, c)
+	own := me.Owns(claim)
+	if own && me.SiblingJob(claim) == "" {
+		return nil
+	}
+	what := "held"
+	if protocol.ClaimWaits(claim) {
+		what = "requested"
+	}
+	c.Infof("DistLock %q is %s by %s", claim.Spec.LockName, what, Describe(claim))
+	passedOn := Handle(claim) == os.Getenv(enclosing.ClaimEnv)
+	if own || passedOn || c.Confirm("That is not you. "+verb+" it anyway?") {
+		return nil
+	}
+	return cli.ExitWith(cli.ExitFailed, "nothing was changed")
 }
 
-// ownClaim returns the caller's claim on a lock: the one in $DISTLOCK_CLAIM, or else the caller's only granted claim.
-// People and pipelines often share credentials, so the self-declared user and the pipeline run must match too.
-func ownClaim(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockClaim, error) {
-	if claim, err := claimInEnv(ctx, c, lock); claim != nil || err != nil {
-		return claim, err
-	}
-	me := (&AttributionFlags{}).Attribution(ctx, c)
-	similar, err := inspect.List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, func(o metav1.Object) bool {
-		claim := o.(*v1alpha1.LockClaim)
-		a := protocol.AttributionOf(claim)
-		return claim.Annotations[AttemptAnnotation] != "" && !protocol.IsPause(claim) && claim.Status.FencingToken != 0 && a.User == me.User && a.DeclaredUser == me.DeclaredUser &&
-			slices.ContainsFunc(protocol.LockNames(claim.Spec.LockName), func(name string) bool {
-				return protocol.ParentOf(name) == lock || slices.Contains(protocol.LockNames(lock), name)
-			})
-	}, c.NamespaceOption(false))
-	own := slices.DeleteFunc(slices.Clone(similar), func(claim *v1alpha1.LockClaim) bool {
-		return !sameLocks(claim.Spec.LockName, lock) || me.Link != "" && protocol.AttributionOf(claim).Link != me.Link
-	})
-	if holding := slices.DeleteFunc(slices.Clone(own), IsLost); len(holding) > 0 {
-		own = holding
-	}
-	switch {
-	case err != nil:
+// OwnHolds returns the caller's claims that hold any of the comma-separated locks. In a pipeline, those of other jobs
+// are left out, because jobs run concurrently.
+func OwnHolds(ctx context.Context, c *cli.Cluster, locks string) ([]*v1alpha1.LockClaim, error) {
+	holding, err := listClaims(ctx, c, func(claim *v1alpha1.LockClaim) bool { return IsHolding(claim) && shareLock(claim.Spec.LockName, locks) })
+	if len(holding) == 0 {
 		return nil, err
-	case len(own) == 1:
-		return own[0], nil
-	case len(similar) > 0:
-		names := make([]string, len(similar))
-		for i, claim := range similar {
-			names[i] = fmt.Sprintf("lockclaim/%s (for %s)", claim.Name, claim.Spec.LockName)
-		}
-		return nil, cli.UsageError("CLAIM: %q does not identify one hold of yours: if you mean one of these, pass its name: %s", lock, diagnosis.Summarize(names))
 	}
-	return nil, cli.UsageError("DistLock %q: %w as %s. It is %s. Name another user's claim as lockclaim/NAME, or stop a Job with kubectl distlock revoke %[1]s",
-		lock, ErrNoOwnHold, attribution.Text(v1alpha1.Attribution{User: me.User, DeclaredUser: me.DeclaredUser}), StateNow(ctx, c, lock))
+	me := FindCaller(ctx, c)
+	return keep(holding, func(claim *v1alpha1.LockClaim) bool { return me.Owns(claim) && me.SiblingJob(claim) == "" }), err
+}
+
+// CompleteOwnLocks completes the locks that the caller holds or waits for.
+func CompleteOwnLocks(p *cli.Plugin) cobra.CompletionFunc {
+	return p.Complete(func(ctx context.Context, c *cli.Cluster, args []string) (locks []string, err error) {
+		if len(args) > 0 {
+			return nil, nil
+		}
+		own, err := listClaims(ctx, c, FindCaller(ctx, c).Owns)
+		for _, claim := range own {
+			locks = append(locks, claim.Spec.LockName)
+		}
+		slices.Sort(locks)
+		return slices.Compact(locks), err
+	})
+}
+
+// listClaims returns the matching claims that acquire has created.
+func listClaims(ctx context.Context, c *cli.Cluster, match func(*v1alpha1.LockClaim) bool) ([]*v1alpha1.LockClaim, error) {
+	return inspect.List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, func(o metav1.Object) bool {
+		claim := o.(*v1alpha1.LockClaim)
+		return claim.Annotations[AttemptAnnotation] != "" && !protocol.IsPause(claim) && match(claim)
+	}, c.NamespaceOption(false))
+}
+
+func keep(claims []*v1alpha1.LockClaim, match func(*v1alpha1.LockClaim) bool) []*v1alpha1.LockClaim {
+	return slices.DeleteFunc(slices.Clone(claims), func(claim *v1alpha1.LockClaim) bool { return !match(claim) })
+}
+
+// prefer is like keep, but returns all claims if none matches.
+func prefer(claims []*v1alpha1.LockClaim, match func(*v1alpha1.LockClaim) bool) []*v1alpha1.LockClaim {
+	if matching := keep(claims, match); len(matching) > 0 {
+		return matching
+	}
+	return claims
+}
+
+// isRelated reports whether a claim names one of the locks, or one of their per-key locks.
+func isRelated(claim *v1alpha1.LockClaim, locks string) bool {
+	isKey := func(name string) bool { return protocol.ParentOf(name) == locks }
+	return shareLock(claim.Spec.LockName, locks) || slices.ContainsFunc(protocol.LockNames(claim.Spec.LockName), isKey)
+}
+
+func shareLock(a, b string) bool {
+	return sets.New(protocol.LockNames(a)...).HasAny(protocol.LockNames(b)...)
 }
 
 func sameLocks(a, b string) bool {
-	return slices.Equal(slices.Sorted(slices.Values(protocol.LockNames(a))), slices.Sorted(slices.Values(protocol.LockNames(b))))
+	return sets.New(protocol.LockNames(a)...).Equal(sets.New(protocol.LockNames(b)...))
 }

@@ -1,6 +1,7 @@
 package acquisition
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,18 +16,19 @@ import (
 
 // WaitStatus describes a waiter's progress.
 type WaitStatus struct {
-	Target            string    // is waited for
-	position, waiting int       // one-based queue position and number of waiters; 0 if unknown
-	holder            string    // such as Job/nightly +2; empty if the lock is free
-	since             time.Time // when the first holder was granted the lock
-	attribution       string    // of the first holder, as attribution.Suffix formats it
-	Note              string    // additional detail
+	Target            string               // is waited for
+	position, waiting int                  // one-based queue position and number of waiters; 0 if unknown
+	holder            string               // such as Job/nightly +2, or "anna, until 17:00, load test"; empty if the lock is free
+	since             time.Time            // when the first holder was granted the lock
+	attribution       v1alpha1.Attribution // of the first holder
+	paused            bool                 // the first holder is a pause
+	Note              string               // additional detail
 }
 
 // changeKey returns a text that changes whenever the status is worth reporting.
 func (s WaitStatus) changeKey() string { return fmt.Sprint(s.Target, s.position, s.holder, s.Note) }
 
-// String puts the position first, because a narrow terminal truncates the line.
+// String puts a person first, and otherwise the position, because a narrow terminal truncates the line.
 func (s WaitStatus) String() string {
 	var facts []string
 	switch {
@@ -35,18 +37,29 @@ func (s WaitStatus) String() string {
 	case s.waiting > 0:
 		facts = append(facts, fmt.Sprintf("%d waiting", s.waiting))
 	}
-	if s.holder != "" {
-		facts = append(facts, fmt.Sprintf("held for %s by %s%s", inspect.Age(s.since), s.holder, s.attribution))
+	lead := ""
+	switch {
+	case s.holder == "":
+	case s.paused:
+		lead = cmp.Or(s.Note, "paused") + "; "
+		facts = append(facts, "paused for "+inspect.Age(s.since)+attribution.Details(s.attribution))
+	case s.attribution == v1alpha1.Attribution{}:
+		facts = append(facts, fmt.Sprintf("held for %s by %s", inspect.Age(s.since), s.holder))
+	default:
+		lead = "held by " + s.holder + "; "
+		facts = append(facts, "held for "+inspect.Age(s.since)+attribution.Details(s.attribution))
 	}
-	if s.Note != "" {
+	if s.Note != "" && !s.paused {
 		facts = append(facts, s.Note)
 	}
-	return "waiting for " + s.Target + ": " + strings.Join(facts, ", ")
+	return "waiting for " + s.Target + ": " + lead + strings.Join(facts, ", ")
 }
 
 // WaitStatusOf returns the status of a request of package lock.
 func WaitStatusOf(name string, w lock.Waiting) WaitStatus {
-	s := WaitStatus{Target: name, position: w.Place, waiting: w.Waiting, holder: w.HeldBy, since: w.Since, attribution: attribution.Suffix(w.Attribution)}
+	s := WaitStatus{Target: name, position: w.Place, waiting: w.Waiting, since: w.Since, attribution: w.Attribution}
+	s.holder = attribution.Summary(w.Attribution, w.HeldBy, time.Now())
+	s.paused = strings.HasPrefix(w.HeldBy, "LockClaim/"+protocol.PausePrefix)
 	switch {
 	case w.Holders == 0:
 		s.Note = "in cooldown, or not yet granted to the next waiter"
@@ -72,7 +85,8 @@ func waitStatusFor(asked string, locks []*v1alpha1.DistLock, owner string) (s Wa
 		s.Note = lockState(l)
 	default:
 		s.holder, s.since = Holder(l), l.Status.Holders[0].AcquireTime.Time
-		s.attribution = attribution.Suffix(protocol.AttributionIn(l.Status, l.Status.Holders[0].Owner))
+		s.attribution = protocol.AttributionIn(l.Status, l.Status.Holders[0].Owner)
+		s.paused = protocol.IsPauseHold(l.Status.Holders[0])
 	}
 	if !protocol.IsMultiLock(asked) { // multi-lock requests have no position
 		s.position, s.waiting = protocol.PositionIn(locks[0].Status, owner)

@@ -45,14 +45,14 @@ func NameOfKind(kind, argument, given string) (string, error) {
 		return "", UsageError("%s: %q is not the name of a %s; use -n to select a namespace", argument, given, kind)
 	}
 	for one := range strings.SplitSeq(name, ",") { // possibly a list of locks
-		bad := validation.IsDNS1123Subdomain(strings.TrimSpace(one))
-		if len(bad) == 0 {
+		if len(validation.IsDNS1123Subdomain(strings.TrimSpace(one))) == 0 {
 			continue
 		}
+		rule := "use up to 253 lowercase letters, digits, - and dots, and begin and end with a letter or digit"
 		if kind == "DistLock" && strings.Contains(one, ".") {
-			bad[0] = "use up to 253 lowercase letters, digits, - and dots; for the name of a per-key lock, run kubectl distlock key PARENT KEY"
+			rule += "; for the name of a per-key lock, run kubectl distlock key PARENT KEY"
 		}
-		return "", UsageError("%s: %q cannot be the name of a %s: %s", argument, one, kind, bad[0])
+		return "", UsageError("%s: %q cannot be the name of a %s: %s", argument, one, kind, rule)
 	}
 	return grammar.CanonicalList(name), nil
 }

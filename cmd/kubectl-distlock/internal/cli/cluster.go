@@ -15,6 +15,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/util/retry"
+	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -23,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/kubeconfig"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
 // Scheme contains the Kubernetes and DistLock types.
@@ -53,6 +55,23 @@ func (p *Plugin) Connect() (*Cluster, error) {
 	config.WarningHandler = rest.NewWarningWriter(p.Messages, rest.WarningWriterOptions{Deduplicate: true})
 	c, err := client.NewWithWatch(config, client.Options{Scheme: Scheme, DryRun: ptr.To(p.DryRun == dryRunServer)})
 	return &Cluster{Plugin: p, WithWatch: c, Config: config, Namespace: namespace}, err
+}
+
+// SelectNamespace continues as if the user had passed -n.
+func (c *Cluster) SelectNamespace(name string) {
+	if name != c.Namespace {
+		c.Namespace = name
+		c.KubectlFlags.Namespace = &name
+	}
+}
+
+// ServerClock returns the API server's clock.
+func (c *Cluster) ServerClock() (*serverclock.Clock, error) {
+	httpClient, err := rest.HTTPClientFor(c.Config)
+	if err != nil {
+		return nil, err
+	}
+	return serverclock.New(clock.RealClock{}, c.Config, httpClient)
 }
 
 // Key returns the key of an object in the current namespace.

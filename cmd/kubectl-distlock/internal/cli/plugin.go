@@ -2,10 +2,12 @@
 package cli
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
@@ -66,6 +68,18 @@ func (p *Plugin) Printf(format string, args ...any) error {
 // Infof writes a diagnostic line to standard error.
 func (p *Plugin) Infof(format string, args ...any) {
 	_, _ = fmt.Fprintf(p.Messages, "distlock: "+format+"\n", args...)
+}
+
+// Confirm asks a question if the user is at a terminal, and reports whether the answer is yes. Without a terminal, it
+// reports true.
+func (p *Plugin) Confirm(question string) bool {
+	in, isFile := p.In.(*os.File)
+	if !isFile || !printers.IsTerminal(in) || !printers.IsTerminal(p.ErrOut) {
+		return true
+	}
+	_, _ = fmt.Fprintf(p.Messages, "%s [y/N] ", question)
+	answer, _ := bufio.NewReader(in).ReadString('\n') // an error is no answer
+	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))
 }
 
 // Report writes an error to standard error.

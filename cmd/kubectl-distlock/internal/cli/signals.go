@@ -35,6 +35,8 @@ func CancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
 	return ctx, stop
 }
 
+var terminatingSignals = map[os.Signal]string{syscall.SIGTERM: "SIGTERM", syscall.SIGINT: "SIGINT", syscall.SIGHUP: "SIGHUP", syscall.SIGQUIT: "SIGQUIT"}
+
 // Interruptible returns a context that the first terminating signal cancels, with the signal's exit code as the cause.
 // Call stop to stop receiving signals from the channel.
 func Interruptible(ctx context.Context, caught <-chan os.Signal) (_ context.Context, stop func()) {
@@ -44,9 +46,8 @@ func Interruptible(ctx context.Context, caught <-chan os.Signal) (_ context.Cont
 		for {
 			select {
 			case s := <-caught:
-				switch s {
-				case syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT:
-					cancel(ExitWith(ExitSignal+int(s.(syscall.Signal)), "interrupted by %s", s))
+				if name, terminates := terminatingSignals[s]; terminates {
+					cancel(ExitWith(ExitSignal+int(s.(syscall.Signal)), "interrupted by %s", name))
 				}
 			case <-ctx.Done():
 				return

@@ -17,11 +17,24 @@ import (
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/runcontext"
 	"github.com/distlock-dev/distlock/lock"
 )
 
 // preflightTimeout is added to --wait for the requests that precede queuing.
 const preflightTimeout = 2 * time.Second
+
+// remoteLease is the default lease outside a pod, where networks stall. It survives an outage of 30 seconds: the
+// outage can begin when a third of the lease has passed, and the command is stopped after 72% of it.
+const remoteLease = 2 * time.Minute
+
+// defaultLease returns zero in a pod, where the lock's default applies.
+func defaultLease() time.Duration {
+	if os.Getenv("KUBERNETES_SERVICE_HOST") != "" || os.Getenv(acquisition.PodEnv) != "" {
+		return 0
+	}
+	return remoteLease
+}
 
 // flagNames maps the options of package lock to the flags of run.
 var flagNames = map[lockerr.Option]string{
@@ -51,6 +64,11 @@ func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Cl
 		defer cancel()
 	}
 	ctx = attribution.NewContext(ctx, o.Attribution(ctx, c))
+	settings := runcontext.Settings{DefaultLease: defaultLease()}
+	if o.reentrant {
+		settings.Enclosing = withOwnHolds(ctx, c, name)
+	}
+	ctx = runcontext.New(ctx, settings)
 	obtain, subject := o.acquireOne, fmt.Sprintf("DistLock %q is", name)
 	if protocol.IsMultiLock(name) {
 		obtain, subject = o.acquireAll, fmt.Sprintf("DistLocks %q are", name)
@@ -72,6 +90,26 @@ func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Cl
 		return nil, cli.ExitWith(cli.ExitTimedOut, "DistLock %q was not granted within %s: %s", name, o.Wait, acquisition.StateNow(ctx, c, name))
 	}
 	return nil, o.withExitCode(name, err)
+}
+
+// warnAboutParents warns in the background if a lock is the parent of per-key locks. The result waits briefly for that.
+func warnAboutParents(ctx context.Context, c *cli.Cluster, names string) (await func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for _, name := range protocol.LockNames(names) {
+			l := &v1alpha1.DistLock{}
+			if c.Get(ctx, c.Key(name), l) == nil {
+				acquisition.WarnIfParent(c, l)
+			}
+		}
+	}()
+	return func() {
+		select {
+		case <-done:
+		case <-time.After(time.Second):
+		}
+	}
 }
 
 // withExitCode classifies an error of package lock.
@@ -96,17 +134,29 @@ func isFinal(err error) bool {
 	return hasCode
 }
 
+// checkLock rejects flags that the lock's spec does not support.
+func (o *runOptions) checkLock(ctx context.Context, c *cli.Cluster, name string) error {
+	if o.Permits == 0 && o.once == "" {
+		return nil
+	}
+	l, err := o.FindLock(ctx, c, name)
+	if isFinal(err) {
+		return err
+	}
+	if err == nil && o.once != "" && l.Spec.Remember == 0 && l.Spec.Hub == nil {
+		return cli.UsageError("--once: %s: DistLock %q has no spec.remember: set it to the number of run-once records to keep", o.once, name)
+	}
+	return nil
+}
+
 func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock.Client, name string) (*lock.Hold, error) {
-	if o.Permits > 0 || o.once != "" {
-		l, err := o.FindLock(ctx, c, name)
-		if isFinal(err) {
-			return nil, err
-		}
-		if err == nil && o.once != "" && l.Spec.Remember == 0 && l.Spec.Hub == nil {
-			return nil, cli.UsageError("--once: %s: DistLock %q has no spec.remember: set it to the number of run-once records to keep", o.once, name)
-		}
+	if err := o.checkLock(ctx, c, name); err != nil {
+		return nil, err
 	}
 	h, err := locks.TryAcquire(ctx, name, o.lockOptions()...)
+	if errors.Is(err, lock.ErrHeld) && !errors.Is(err, lock.ErrNested) {
+		o.warnIfOwnHold(ctx, c, name)
+	}
 	notCreated, outage := errors.Is(err, lock.ErrNotMade), errors.Is(err, lock.ErrUnavailable) && o.Wait > 0
 	if o.NoWait || ctx.Err() != nil || errors.Is(err, lock.ErrNested) || !notCreated && !outage && !errors.Is(err, lock.ErrHeld) {
 		return h, err
@@ -136,11 +186,17 @@ func (o *runOptions) acquireAll(ctx context.Context, c *cli.Cluster, locks *lock
 	if _, err := o.FindLocks(ctx, c, names); isFinal(err) {
 		return nil, err
 	}
-	options, reportAfter, outer := o.lockOptions(), acquisition.ResponseWarningDelay, enclosing.FromEnv("")
+	options, reportAfter, outer := o.lockOptions(), acquisition.ResponseWarningDelay, runcontext.From(ctx).Enclosing
+	if outer == nil {
+		outer = enclosing.FromEnv("")
+	}
 	held := slices.ContainsFunc(protocol.LockNames(names), func(name string) bool {
 		l, err := c.Lock(ctx, name)
 		return err == nil && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return !outer.Include(l, h) })
 	})
+	if held {
+		o.warnIfOwnHold(ctx, c, names)
+	}
 	switch {
 	case o.NoWait && held:
 		return nil, lock.ErrHeld

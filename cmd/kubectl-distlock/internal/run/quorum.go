@@ -3,6 +3,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os/signal"
@@ -48,6 +49,8 @@ func (o *runOptions) runQuorum(p *cli.Plugin, cmd *cobra.Command, args []string)
 	if protocol.IsMultiLock(name) {
 		return cli.UsageError("NAME: %q: with --contexts, name one lock", name)
 	}
+	o.lease = cmp.Or(o.lease, defaultLease())
+	o.WarnIfAltered(p)
 	command, err := findCommand(p, args[1:])
 	if err != nil {
 		return err
@@ -69,7 +72,7 @@ func (o *runOptions) runQuorum(p *cli.Plugin, cmd *cobra.Command, args []string)
 	err = o.runUnderQuorum(cmd.Context(), q, name, scopes, command, s)
 	o.closeClients(context.WithoutCancel(cmd.Context()), p, clients, !errors.Is(err, lock.ErrHeld))
 	s.PropagateCtrlC()
-	return err
+	return o.explainLoss(err, p.Suggest("timeline", name, "--context", o.contexts[0]))
 }
 
 // minorityTimeout is how long run waits for the other clusters once a majority has released the lock.

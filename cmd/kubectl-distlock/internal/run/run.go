@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -40,6 +41,8 @@ type runOptions struct {
 	hasGrace  bool // --grace was given
 
 	contexts []string // the clusters of a quorum lock
+
+	renewalFailure atomic.Pointer[error] // the last one
 }
 
 // Command returns the subcommand run.
@@ -53,6 +56,8 @@ func Command(p *cli.Plugin) *cobra.Command {
 		Example: cli.Examples(`
 			# Wait indefinitely
 			kubectl distlock run ledger -- ./migrate.sh --all
+			# Deploy under your own reservation
+			kubectl distlock run staging --reentrant -- ./deploy.sh
 			# Do not wait, or wait up to five minutes
 			kubectl distlock run ledger --no-wait -- ./nightly.sh
 			kubectl distlock run ledger --wait 5m -- ./nightly.sh
@@ -85,15 +90,15 @@ func Command(p *cli.Plugin) *cobra.Command {
 	cli.Restrict(cmd, "once", protocol.WorkNameRule, func() bool { return protocol.IsWorkName(o.once) })
 	cmd.MarkFlagsMutuallyExclusive("once", "shared")
 	cmd.MarkFlagsMutuallyExclusive("once", "permits")
-	cli.DurationFlag(cmd, &o.lease, "lease", 0, "Lease duration in whole seconds, from 3s to 1h. Defaults to the lock's spec.leaseDurationSeconds.")
-	cli.DurationFlag(cmd, &o.grace, "grace", 30*time.Second, "Maximum time between SIGTERM and SIGKILL. The remaining lease can shorten it. If you set it, it also applies to a forwarded SIGTERM.")
+	cli.DurationFlag(cmd, &o.lease, "lease", 0, "Lease duration in whole seconds, from 3s to 1h. Defaults to the lock's spec.leaseDurationSeconds, or outside a pod to 2m if that is 15.")
+	cli.DurationFlag(cmd, &o.grace, "grace", 30*time.Second, "Maximum time for background processes to finish, and between SIGTERM and SIGKILL. The remaining lease can shorten it. If you set it, it also applies to a forwarded SIGTERM.")
 	cli.Restrict(cmd, "lease", "must be whole seconds with their unit, from 3s to 1h", func() bool {
 		return o.lease == 0 || o.lease >= 3*time.Second && o.lease <= time.Hour && o.lease%time.Second == 0
 	})
 	cli.Restrict(cmd, "grace", "must be a duration such as 30s, and must not be negative", func() bool { return o.grace >= 0 })
 	o.AddKey(cmd)
 	o.AddAttribution(cmd)
-	cmd.Flags().BoolVar(&o.reentrant, "reentrant", false, "If an enclosing run or Job holds the lock, run under its hold and token.")
+	cmd.Flags().BoolVar(&o.reentrant, "reentrant", false, "If you have acquired the lock, or an enclosing run or Job holds it, run under that hold and token.")
 	cmd.MarkFlagsMutuallyExclusive("once", "reentrant")
 	o.addContexts(p, cmd)
 	return cmd
@@ -104,17 +109,19 @@ func runHelp() string {
 DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT.
 
 Signals are forwarded to the command's process group. If the hold is lost or revoked, the group
-receives SIGTERM, then SIGKILL before the lease ends. Background processes are stopped before the
-lock is released, except for daemons with their own session.
+receives SIGTERM, then SIGKILL before the lease ends. Background processes that outlive the command
+get --grace to finish, and are then stopped, except for daemons with their own session.
 
 Ctrl-Z stops the command and the renewal of its lease. After fg or bg, the command continues only
 if the lock is still held. If this process is frozen or receives SIGSTOP, it cannot stop the
 command, so validate the fencing token in the protected resource.
 
-With --once, success is recorded only if the command exits with code 0 before it is told to stop.
+With --once, success is recorded only if the command exits with code 0 before it is told to stop, and
+no background process has to be stopped.
 
 If the hold of an enclosing run or Job blocks the request, waiting would deadlock, so run fails
 immediately. With --reentrant, run shares that hold if it covers the requested mode and permits.
+It also shares your own hold from acquire, and stops the command before that hold's end time.
 
 run can be a container's entry point, and reaps orphans as PID 1.
 
@@ -157,7 +164,8 @@ func (o *runOptions) run(ctx context.Context, c *cli.Cluster, args []string) err
 	}
 	caught := catchRunSignals()
 	defer signal.Stop(caught)
-	locks, err := lock.NewClient(c.Config, lock.Namespace(c.Namespace))
+	o.WarnIfAltered(c.Plugin)
+	locks, err := lock.NewClient(c.Config, lock.Namespace(c.Namespace), lock.OnEvent(o.noteRenewalFailure))
 	if err != nil {
 		return err
 	}
@@ -192,6 +200,7 @@ func findCommand(p *cli.Plugin, args []string) (supervisor.Command, error) {
 
 func (o *runOptions) runUnderLock(ctx context.Context, c *cli.Cluster, locks *lock.Client, name string, cmd supervisor.Command, s *supervisor.Supervisor) error {
 	h, err := untilSignal(ctx, s.Signals, func(ctx context.Context) (*lock.Hold, error) {
+		defer warnAboutParents(ctx, c, name)()
 		return o.acquire(ctx, c, locks, name)
 	})
 	if errors.Is(err, lock.ErrAlreadyDone) {
@@ -203,11 +212,50 @@ func (o *runOptions) runUnderLock(ctx context.Context, c *cli.Cluster, locks *lo
 	}
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
+	if o.reentrant {
+		if s.UntilEnd, err = followReservation(watching, c, h); err != nil {
+			return err
+		}
+	}
 	for _, name := range protocol.LockNames(h.Name()) {
 		go watchHold(watching, c, h, name)
 	}
 	cmd.Env = enclosing.Environ(name, h.Token(), h.Slot(), enclosing.Owner(h.Owner()))
-	return o.runAndRelease(ctx, s, cmd, h, h.Complete)
+	err = o.runAndRelease(ctx, s, cmd, h, h.Complete)
+	return o.explainLoss(err, c.Suggest("timeline", protocol.LockNames(name)[0]))
+}
+
+// explainLoss adds the cause and the remedy to the error for a lost hold. timeline is the command that shows the lock's history.
+func (o *runOptions) explainLoss(err error, timeline string) error {
+	if remedy := o.remedyForLoss(err, timeline); remedy != "" {
+		return cli.ExitWith(cli.ExitLost, "%w\n%s", err, remedy)
+	}
+	return err
+}
+
+func (o *runOptions) noteRenewalFailure(_ context.Context, e lock.Event) {
+	if e.Kind == lock.EventRenewalFailed {
+		o.renewalFailure.Store(&e.Err)
+	}
+}
+
+// remedyForLoss returns "" for any other outcome.
+func (o *runOptions) remedyForLoss(err error, timeline string) string {
+	switch {
+	case errors.Is(err, supervisor.ErrEndTime):
+		return "Check what the command has done. To run it again, acquire the lock with a longer --for, or extend the hold while the command is running."
+	case errors.Is(err, lock.ErrRevoked):
+		return "An administrator or the lock's spec.maxHoldSeconds ended the hold. To see when, run: " + timeline
+	case errors.Is(err, supervisor.ErrNotRenewed):
+		cause := "the API server did not respond, or this process was paused"
+		if last := o.renewalFailure.Load(); last != nil {
+			cause = (*last).Error()
+		}
+		return "Cause: " + cause + ". Check the connection and what the command has done, then run it again. A longer --lease, such as 10m, survives a longer outage."
+	case errors.Is(err, lock.ErrLost), errors.Is(err, lock.ErrNotHeld):
+		return "Either the hold was released or removed, or its lease ran out during an outage or a pause, which a longer --lease survives. To see who has held the lock since, run: " + timeline
+	}
+	return ""
 }
 
 // runHold is a lock.Hold or a lock.QuorumHold.
@@ -221,13 +269,17 @@ type runHold interface {
 func (o *runOptions) runAndRelease(ctx context.Context, s *supervisor.Supervisor, cmd supervisor.Command, h runHold, complete func(context.Context) error) error {
 	result, failure := s.Run(h, cmd) //nolint:contextcheck // only the hold stops the command
 	release, unrecorded := complete, error(nil)
-	if result.Code != 0 || failure != nil || result.Interrupted != 0 {
+	if result.Code != 0 || failure != nil || result.Interrupted != 0 || result.Stopped != "" {
 		release = h.Release
 		if result.Code == 0 && o.once != "" {
 			unrecorded = fmt.Errorf("run-once work %s: the command exited with code 0, but was interrupted: %w", o.once, lock.ErrNotRecorded)
 		}
 	}
-	switch err := release(ctx); {
+	err := release(ctx)
+	if result.Stopped != "" {
+		s.Logf("warning: stopped background processes whose work might be incomplete: %s. Let the command wait for them, or raise --grace", result.Stopped)
+	}
+	switch {
 	case errors.Is(failure, supervisor.ErrStart):
 		return cli.ExitWith(cli.ExitCannotRun, "COMMAND: %w", failure)
 	case failure != nil, errors.Is(err, lock.ErrNotHeld):

@@ -1,0 +1,147 @@
+package acquisition
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// The annotations with which acquire records its Caller, in addition to the attribution. Version 0.4.0 wrote neither.
+const (
+	originAnnotation = "distlock.dev/origin"
+	jobAnnotation    = "distlock.dev/pipeline-job"
+)
+
+// The kinds of origin.
+const (
+	runPrefix  = "run-"  // followed by a hash that identifies a pipeline run
+	homePrefix = "home-" // followed by a hash that identifies a home directory
+)
+
+// callerTimeout limits the request for the caller's username where that selects a hold.
+const callerTimeout = 10 * time.Second
+
+// Caller is the person or pipeline run behind a command. It prevents mistakes, and is no access control: only the
+// authenticated user is verified.
+type Caller struct {
+	v1alpha1.Attribution
+	origin string // empty if unknown
+	job    string // within a pipeline run
+}
+
+// FindCaller returns the caller of this command.
+func FindCaller(ctx context.Context, c *cli.Cluster) Caller {
+	return (&AttributionFlags{}).Caller(ctx, c)
+}
+
+// Caller returns the caller of this command, with the reason and link from the flags.
+func (f *AttributionFlags) Caller(ctx context.Context, c *cli.Cluster) Caller {
+	me := Caller{Attribution: f.attributionWithin(ctx, c, callerTimeout)}
+	if run := attribution.PipelineRun(os.Getenv); run != (v1alpha1.Attribution{}) {
+		me.origin = runPrefix + digest(run.Link)
+		me.job = fmt.Sprintf("%.128s", attribution.StorableText(attribution.PipelineJob(os.Getenv)))
+	} else if id := homeID(); id != "" {
+		me.origin = homePrefix + digest(id)
+	}
+	return me
+}
+
+func digest(text string) string { return fmt.Sprintf("%.12x", sha256.Sum256([]byte(text))) }
+
+// homeID returns a random value that is kept in the user's configuration directory, or "" if that is not writable.
+func homeID() string {
+	dir, err := os.UserConfigDir()
+	if err != nil {
+		return ""
+	}
+	path := filepath.Join(dir, "distlock", "id")
+	if _, err := os.Stat(path); err != nil {
+		_ = os.MkdirAll(filepath.Dir(path), 0o700) // the read reports a failure
+		draft := path + "." + rand.Text()
+		_ = os.WriteFile(draft, []byte(rand.Text()), 0o600)
+		_ = os.Link(draft, path) // of concurrent commands, the first one wins
+		_ = os.Remove(draft)
+	}
+	id, _ := os.ReadFile(path)
+	return string(id)
+}
+
+// Annotate records the caller in a new claim.
+func (me Caller) Annotate(claim *v1alpha1.LockClaim) {
+	protocol.Annotate(claim, me.Attribution)
+	if me.origin != "" {
+		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, originAnnotation, me.origin)
+	}
+	if me.job != "" {
+		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, jobAnnotation, me.job)
+	}
+}
+
+func callerOf(claim *v1alpha1.LockClaim) Caller {
+	return Caller{Attribution: protocol.AttributionOf(claim), origin: claim.Annotations[originAnnotation], job: claim.Annotations[jobAnnotation]}
+}
+
+// Owns reports whether acquire created a claim for this caller. Every subcommand decides that here.
+func (me Caller) Owns(claim *v1alpha1.LockClaim) bool {
+	return claim.Annotations[AttemptAnnotation] != "" && !protocol.IsPause(claim) && me.is(callerOf(claim))
+}
+
+// is reports whether two callers are the same. Credentials are often shared, and host names change, so neither decides alone.
+func (me Caller) is(other Caller) bool {
+	inPipeline := strings.HasPrefix(me.origin, runPrefix)
+	sameName := me.DeclaredUser == other.DeclaredUser
+	sameOrigin := me.origin != "" && me.origin == other.origin
+	switch {
+	case me.User != other.User:
+		return false
+	case inPipeline && other.origin == "":
+		return sameName && (me.Link == "" || me.Link == other.Link)
+	case inPipeline || strings.HasPrefix(other.origin, runPrefix):
+		return sameName && sameOrigin
+	case sameName:
+		return true
+	}
+	// The host differs. Each of these facts can hold for two people, such as two who log in as root, so two must agree.
+	sameLogin := login(me.DeclaredUser) == login(other.DeclaredUser)
+	account, _, _ := strings.Cut(me.User, "@")
+	ownCredentials := account != "" && account == login(other.DeclaredUser) && !attribution.IsShared(me.User)
+	if sameOrigin {
+		return sameLogin || ownCredentials
+	}
+	return sameLogin && ownCredentials
+}
+
+// login returns the user of USER@HOST, or "" for only a host.
+func login(userAndHost string) string {
+	return userAndHost[:max(strings.LastIndexByte(userAndHost, '@'), 0)]
+}
+
+// SiblingJob returns the job that created one of the caller's claims, if that is another job of the same pipeline run.
+func (me Caller) SiblingJob(claim *v1alpha1.LockClaim) string {
+	if job := callerOf(claim).job; job != me.job {
+		return job
+	}
+	return ""
+}
+
+// Describe says whose claim it is, as in `anna, until 17:00, load test [user anna (authenticated), …]`.
+func Describe(claim *v1alpha1.LockClaim) string {
+	owner := callerOf(claim)
+	text := attribution.Summary(owner.Attribution, "LockClaim/"+claim.Name, time.Now())
+	if owner.job != "" {
+		text += fmt.Sprintf(" (job %q)", owner.job)
+	}
+	return text + attribution.Details(owner.Attribution)
+}

@@ -1,0 +1,149 @@
+//go:build unix
+
+package run
+
+import (
+	"context"
+	"math"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/serverclock"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+const (
+	// littleTime is the remaining time of a reservation below which run warns.
+	littleTime = 10 * time.Minute
+	// endMargin covers the second by which the API server's time can be behind, and the time to kill the command.
+	endMargin = time.Second + 250*time.Millisecond
+	// Bounds of the interval at which a reservation is reread.
+	minRereadInterval = 250 * time.Millisecond
+	maxRereadInterval = 10 * time.Second
+)
+
+// withOwnHolds returns the holds that enclose this process, and those that its user has acquired.
+func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) enclosing.Holds {
+	outer := enclosing.FromEnv("")
+	own, _ := acquisition.OwnHolds(ctx, c, names) // after an error, the request queues as any other
+	if len(own) == 0 {
+		return nil
+	}
+	for _, claim := range own {
+		outer = outer.With(claim.Spec.LockName, claim.Status.FencingToken, enclosing.Owner(protocol.ClaimOwner(claim.UID)))
+	}
+	return outer
+}
+
+// warnIfOwnHold explains that the caller's own reservation blocks the request. This is not an error, because another
+// script of the same user may release it.
+func (o *runOptions) warnIfOwnHold(ctx context.Context, c *cli.Cluster, names string) {
+	if o.reentrant {
+		return
+	}
+	own, _ := acquisition.OwnHolds(ctx, c, names) // the warning is optional
+	if len(own) == 0 {
+		return
+	}
+	held := own[0].Spec.LockName
+	c.Infof("you hold %s yourself: %s", lockerr.LockName(held), attribution.Summary(protocol.AttributionOf(own[0]), "you", time.Now()))
+	if o.once == "" && held == names {
+		c.Infof("to run under that hold instead of waiting for it, add --reentrant")
+		return
+	}
+	c.Infof("to release that hold instead of waiting for it, run: %s", c.Suggest("release", held))
+}
+
+// reservation follows the end time of the claim that a reentrant command runs under. It is safe for concurrent use.
+type reservation struct {
+	cluster *cli.Cluster
+	server  *serverclock.Clock
+	hold    *lock.Hold
+	claim   *types.NamespacedName // nil until it is known
+
+	deadline atomic.Pointer[time.Time] // by this machine's clock; nil without an end time
+}
+
+// followReservation returns the supervisor's UntilEnd for a hold, which is nil unless the hold belongs to a claim.
+func followReservation(ctx context.Context, c *cli.Cluster, h *lock.Hold) (untilEnd func() time.Duration, err error) {
+	if !strings.HasPrefix(h.Owner(), protocol.ClaimOwner("")) {
+		return nil, nil
+	}
+	server, err := c.ServerClock()
+	if err != nil {
+		return nil, err
+	}
+	r := &reservation{cluster: c, server: server, hold: h}
+	if err := r.read(ctx); err != nil {
+		c.Infof("warning: the end time of the hold is unknown, so the command might outlast it: %v", err)
+	}
+	if left := r.untilEnd(); left > 0 && left < littleTime {
+		c.Infof("warning: the reservation ends in %s, and the command is stopped before then; for more time, run: %s",
+			left.Round(time.Second), c.Suggest("extend", h.Name(), "--for", "1h"))
+	}
+	go r.follow(ctx)
+	return r.untilEnd, nil
+}
+
+// untilEnd uses whichever clock has advanced more, because the monotonic one can stop while the machine is suspended.
+func (r *reservation) untilEnd() time.Duration {
+	deadline := r.deadline.Load()
+	if deadline == nil {
+		return math.MaxInt64
+	}
+	return min(time.Until(*deadline), time.Until(deadline.Round(0)))
+}
+
+// follow notices extensions until ctx ends.
+func (r *reservation) follow(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(min(max(r.untilEnd()/10, minRereadInterval), maxRereadInterval)):
+			_ = r.read(ctx) // the last known end time stays in force
+		}
+	}
+}
+
+// read updates the deadline. It measures the time that is left on the API server's clock, which ends the hold.
+func (r *reservation) read(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, maxRereadInterval)
+	defer cancel()
+	if r.claim == nil {
+		l, err := r.cluster.Lock(ctx, protocol.LockNames(r.hold.Name())[0])
+		if err != nil {
+			return err
+		}
+		stored, _ := protocol.State{Status: l.Status}.Hold(r.hold.Owner())
+		if stored.Ref == nil || stored.LeaseDurationSeconds != nil {
+			return nil
+		}
+		r.claim = &types.NamespacedName{Namespace: protocol.NamespaceOf(stored.Ref, l.Namespace), Name: stored.Ref.Name}
+	}
+	claim := &v1alpha1.LockClaim{}
+	if err := r.cluster.Get(ctx, *r.claim, claim); err != nil {
+		return err
+	}
+	end := protocol.HoldEnd(claim)
+	if end.IsZero() || protocol.ClaimOwner(claim.UID) != r.hold.Owner() {
+		return nil
+	}
+	asked := time.Now()
+	now, err := r.server.Ask(ctx)
+	if err != nil {
+		return err
+	}
+	r.deadline.Store(new(asked.Add(end.Sub(now) - endMargin)))
+	return nil
+}

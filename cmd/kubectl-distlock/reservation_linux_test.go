@@ -1,0 +1,164 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// plainTerminal is the environment of a person's terminal, although the tests can run in a pipeline.
+var plainTerminal = []string{"TERM=xterm", "GITHUB_ACTIONS=", "TZ=Asia/Kolkata"}
+
+// On a terminal of 80 columns, every view of a hold leads with the person, and shows local time.
+func TestTerminal_LeadsWithPerson(t *testing.T) {
+	t.Parallel()
+	zone, err := time.LoadLocation("Asia/Kolkata")
+	if err != nil {
+		t.Skipf("no time zone database: %v", err)
+	}
+	ns := newLedgerNamespace(t)
+	as(t, "anna", ns, "acquire", "ledger", "--for", "48h", "--reason", "load test", "--claim", "x7k2pq9d").expectSuccess(t)
+	untilLock(t, ns, "ledger", "shown with its end", func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Attributions) == 1 && l.Status.Attributions[0].EndTime != nil
+	})
+	want := "anna, until " + protocol.HoldEnd(claimNamed(t, ns, "x7k2pq9d")).In(zone).Format("2006-01-02 15:04") + ", load test"
+	cmd := pluginScript(t, ns, `read go; for verb in list describe timeline acquire; do echo "== $verb"; $plugin $verb ledger; done`)
+	cmd.Env = append(cmd.Env, plainTerminal...)
+	keyboard, screen := onTerminal(t, cmd)
+	fixture.Must(t, unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 80}))
+	sendKeys(t, keyboard, "\n")
+	for _, verb := range []string{"list", "describe", "timeline", "acquire"} {
+		screen.until(t, "== "+verb)
+		before := len(screen.seen)
+		line := strings.TrimPrefix(screen.until(t, "anna"), eraseLine)
+		if !strings.Contains(cli.Cut(line, 80), want) || verb == "list" && len(line) > 80 {
+			t.Errorf("%s printed %q, want %q within 80 columns", verb, line, want)
+		}
+		if earlier := strings.Join(screen.seen[before:], "\n"); strings.Contains(earlier, "x7k2pq9d") {
+			t.Errorf("%s printed the claim's name first:\n%s", verb, earlier)
+		}
+	}
+}
+
+// On a terminal, release asks before it ends another's hold.
+func TestTerminal_ReleaseAsks(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	as(t, "anna", ns, "acquire", "ledger", "--claim", "annas").expectSuccess(t)
+	keyboard, screen := onTerminal(t, pluginScript(t, ns, `for _ in 1 2; do $plugin release lockclaim/annas; echo "code $?"; done`))
+	screen.until(t, "is held by anna")
+	sendKeys(t, keyboard, "\n")
+	screen.until(t, "code 1")
+	claimNamed(t, ns, "annas")
+	sendKeys(t, keyboard, "y\n")
+	screen.until(t, "code 0")
+	awaitFree(t, ns)
+}
+
+// The command that revoke prints for a reservation can be pasted, and frees the lock.
+func TestRevoke_PrintsCommandThatFreesReservation(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	as(t, "anna", ns, "acquire", "ledger", "--for", "1h").expectSuccess(t)
+	_, command, _ := strings.Cut(distlock(t, ns, "revoke", "ledger", "anna").expectSuccess(t).err, "run: kubectl ")
+	_, err := testEnv.Kubectl(t.Context(), strings.Fields(command)...)
+	fixture.Must(t, err)
+	awaitFree(t, ns)
+}
+
+func TestRun_UnderOwnReservation(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "9m", "--claim", "mine").expectSuccess(t)
+	token := fmt.Sprintln(claimNamed(t, ns, "mine").Status.FencingToken)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "you hold ledger yourself", "add --reentrant")
+	distlock(t, ns, "run", "ledger", "--reentrant", "--", "printenv", v1alpha1.TokenEnv).expectExit(t, 0, token, "the reservation ends in")
+	as(t, "bob", ns, "run", "ledger", "--reentrant", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld)
+	r := startRun(t, ns, ignoresSIGTERM, "--reentrant")
+	r.group(t)
+	distlock(t, ns, "release", "ledger").expectSuccess(t)
+	r.awaitExit(t, cli.ExitLost)
+}
+
+// A command that ignores SIGTERM has ended before the reservation does, but not before an extension has passed.
+func TestRun_StopsBeforeReservationEnds_Slow(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "25s", "--claim", "mine").expectSuccess(t)
+	first := protocol.HoldEnd(claimNamed(t, ns, "mine"))
+	r := startRun(t, ns, `trap '' TERM; while :; do date +%s%N; sleep 0.05; done`, "--reentrant")
+	r.until(t, "1")
+	distlock(t, ns, "extend", "ledger", "--for", "30s").expectSuccess(t)
+	end := protocol.HoldEnd(claimNamed(t, ns, "mine"))
+	r.awaitExit(t, cli.ExitLost)
+	nanoseconds, err := strconv.ParseInt(r.seen[len(r.seen)-1], 10, 64)
+	fixture.Must(t, err)
+	if last := time.Unix(0, nanoseconds); last.After(end) || last.Before(first) {
+		t.Errorf("the last write was at %v, want it between %v and %v", last, first, end)
+	}
+}
+
+// Work that outlives the command finishes under the lock. If it has to be stopped, nothing is recorded.
+func TestRunOnce_BackgroundProcess(t *testing.T) {
+	t.Parallel()
+	ns := ledgerWithRemember(t)
+	stopped := startRun(t, ns, "sleep 3600 &", "--once", "backup", "--grace", "100ms")
+	stopped.awaitExit(t, cli.ExitFailed)
+	if !strings.Contains(stopped.errs.String(), "stopped background processes") {
+		t.Errorf("reported %q", stopped.errs)
+	}
+	wantNotRecorded(t, ns)
+	r, messages := startWithMessages(t, process(t, ns, "run", "ledger", "--once", "backup", "--grace", "1h", "--", "sh", "-c", "exec 3<&0; (cat <&3; echo compressed) &"))
+	messages.until(t, "waiting up to 1h0m0s for its background processes")
+	untilHeld(t, ns)
+	fixture.Must(t, r.stdin.Close())
+	if out := r.awaitExit(t, 0); out != "compressed" {
+		t.Errorf("printed %q", out)
+	}
+	untilLock(t, ns, "ledger", "recorded", func(l *v1alpha1.DistLock) bool { return len(l.Status.Done) == 1 })
+}
+
+// A signal ends the wait for background processes, and is no success.
+func TestRun_InterruptedWhileAwaitingBackgroundProcess(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	r, messages := startWithMessages(t, process(t, ns, "run", "ledger", "--grace", "1h", "--", "sh", "-c", "sleep 3600 &"))
+	messages.until(t, "background processes to finish")
+	fixture.Must(t, r.Process.Signal(syscall.SIGINT))
+	r.awaitExit(t, cli.ExitSignal+int(syscall.SIGINT))
+	awaitFree(t, ns)
+}
+
+func TestRun_DefaultLease(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		ofLock, want int32
+		host, flag   string
+	}{
+		"outside a pod":   {want: 120, flag: "--lease=0s"},
+		"in a pod":        {want: 15, flag: "--lease=0s", host: "127.0.0.1"},
+		"set by the lock": {ofLock: 40, want: 40, flag: "--lease=0s"},
+		"set by the flag": {ofLock: 40, want: 50, flag: "--lease=50s"},
+	} {
+		ns := testEnv.Namespace(t)
+		lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.LeaseDurationSeconds = c.ofLock })
+		cmd := process(t, ns, "run", "ledger", c.flag, "--", "cat")
+		cmd.Env = append(cmd.Env, "KUBERNETES_SERVICE_HOST="+c.host)
+		r := start(t, cmd)
+		if got := *untilHeld(t, ns).Status.Holders[0].LeaseDurationSeconds; got != c.want {
+			t.Errorf("%s: the lease is %d seconds, want %d", name, got, c.want)
+		}
+		fixture.Must(t, r.stdin.Close())
+		r.awaitExit(t, 0)
+	}
+}
