@@ -1,5 +1,5 @@
 name: DistLock
-description: Hold a DistLock for the rest of the job. Requires kubectl-distlock on the PATH, and a kubeconfig.
+description: Hold a DistLock for the rest of the job. Requires a kubeconfig, and installs kubectl-distlock if it is missing.
 inputs:
   lock:
     description: The name of the lock, or several names separated by commas.
@@ -7,9 +7,9 @@ inputs:
   namespace:
     description: The namespace of the lock. Defaults to that of the context.
   context:
-    description: The kubeconfig context. Set it if a later step switches the current context.
+    description: The kubeconfig context. Defaults to the current one.
   reason:
-    description: Why the lock is held. Defaults to the repository, workflow and ref.
+    description: Why the lock is held, cut to 200 characters. Defaults to the repository, workflow and ref.
   wait:
     description: How long to wait for the lock, such as 30m. By default, until the job times out.
   ttl:

@@ -1,25 +1,58 @@
-// Acquires the lock, and extends the hold in the background while the runner's process for this job is alive.
+// Acquires the lock, and starts keeper.js.
 "use strict";
 
-const { spawn } = require("node:child_process");
+const { fork } = require("node:child_process");
 const { randomUUID } = require("node:crypto");
-const { fail, flags, input, plugin, program, publish } = require("./runner.js");
+const { join } = require("node:path");
+const { findOrInstall } = require("./install.js");
+const { pluginName, startPlugin } = require("./plugin.js");
+const { describeJob } = require("./processes.js");
+const { fail, flags, input, print, publish, withoutCommands } = require("./runner.js");
+
+// maxReason is in characters. Version 0.4.0 of the plugin, which may be on the PATH, rejects a longer reason.
+const maxReason = 200;
+
+// acquire resolves to the plugin's result. On a failure or a signal, the plugin deletes its claim.
+function acquire(program, args) {
+  const name = `github-${process.env.GITHUB_RUN_ID}-${randomUUID().slice(0, 8)}`;
+  const reason = [...input("reason")].slice(0, maxReason).join("");
+  const { child, result } = startPlugin(program, ["acquire", ...args, `--reason=${reason}`, `--claim=${name}`, "--output=json", "--", input("lock")], print);
+  const forward = (signal) => child.kill(signal);
+  process.on("SIGINT", forward).on("SIGTERM", forward);
+  return result;
+}
+
+// startKeeper resolves to the keeper's process ID and address, or to undefined if it has failed.
+function startKeeper(hold) {
+  // Without the tracking ID, the keeper outlives the processes that the runner kills at the end of the job.
+  const env = { ...process.env, RUNNER_TRACKING_ID: "" };
+  const keeper = fork(join(__dirname, "keeper.js"), [JSON.stringify(hold)], { env, detached: true, stdio: "ignore" });
+  return new Promise((resolve) => {
+    keeper.on("error", () => resolve()).on("exit", () => resolve());
+    keeper.on("message", (address) => {
+      keeper.disconnect();
+      keeper.unref();
+      resolve({ pid: keeper.pid, ...address });
+    });
+  });
+}
 
 async function main() {
-  const worker = process.ppid || 1; // in a container job, the parent is outside the container
+  const job = describeJob();
+  const program = await withoutCommands(findOrInstall);
+  if (!program) return fail(1, `${pluginName} was not installed. Use a release tag of the action, or install Go or the plugin in an earlier step.`);
+
   const cluster = flags("context", "namespace");
   const ttl = `--for=${input("ttl") || "90s"}`;
-  // The post step must know the claim even if this step is killed.
-  const name = `github-${process.env.GITHUB_RUN_ID}-${randomUUID().slice(0, 8)}`;
-  publish("GITHUB_STATE", { claim: `lockclaim/${name}`, kubeconfig: process.env.KUBECONFIG ?? "" });
-
-  const { code, output } = await plugin(["acquire", ...cluster, ...flags("reason", "wait"), ttl, `--claim=${name}`, "--output=json", "--", input("lock")]);
+  const { code, output } = await withoutCommands(() => acquire(program, [...cluster, ...flags("wait"), ttl]));
   if (code !== 0) return fail(code, "The lock was not acquired.");
 
   const { metadata, spec, status } = JSON.parse(output.replace(/("fencingToken": )(\d+)/, '$1"$2"')); // a number would be rounded
   const claim = `${metadata.namespace}/${metadata.name}/${metadata.uid}`;
-  spawn(program, ["extend", ...cluster, ttl, `--while-pid=${worker}`, claim], { detached: true, stdio: "ignore" }).unref();
-  publish("GITHUB_STATE", { granted: claim });
+  const hold = { program, cluster, ttl, claim, job };
+  const keeper = await startKeeper(hold);
+  publish("GITHUB_STATE", { hold: JSON.stringify({ ...hold, keeperPID: keeper?.pid }), keeper: JSON.stringify(keeper ?? {}), kubeconfig: process.env.KUBECONFIG ?? "" });
+  if (!keeper) return fail(1, "The process that extends the hold did not start.");
   publish("GITHUB_OUTPUT", { token: status.fencingToken, slot: status.slot ?? "" });
   publish("GITHUB_ENV", { DISTLOCK_CLAIM: claim, DISTLOCK_NAME: spec.lockName, DISTLOCK_FENCING_TOKEN: status.fencingToken, DISTLOCK_SLOT: status.slot ?? "" });
 }

@@ -1,17 +1,42 @@
-// Releases the lock, and fails the job if the lock was not held throughout.
+// Has the keeper release the lock, and fails the job if the lock was not held throughout. It reads no input, because a
+// nested composite action passes the wrong ones.
 "use strict";
 
-const { fail, flags, plugin } = require("./runner.js");
+const { connect } = require("node:net");
+const { json } = require("node:stream/consumers");
+const { readKubeconfigs } = require("./credentials.js");
+const { checkAndRelease } = require("./release.js");
+const { fail, print, withoutCommands } = require("./runner.js");
+
+const keeperTimeout = 120_000; // milliseconds
+
+function askKeeper({ port, secret }) {
+  const connection = connect(port, "127.0.0.1");
+  connection.setTimeout(keeperTimeout, () => connection.destroy(new Error("no response")));
+  connection.write(`${secret} ${process.pid}\n`);
+  return json(connection);
+}
+
+// endHold resolves to the result of checkAndRelease. If a step has killed the keeper, it uses the current credentials.
+async function endHold() {
+  try {
+    return await askKeeper(JSON.parse(process.env.STATE_keeper));
+  } catch (error) {
+    print(`The action's background process has failed (${error.message}), so this step uses its own credentials.\n`);
+    process.env.KUBECONFIG = process.env.STATE_kubeconfig ?? ""; // a later step may have exported another
+    return checkAndRelease(JSON.parse(process.env.STATE_hold), readKubeconfigs(), process.pid);
+  }
+}
 
 async function post() {
-  const { STATE_claim: claim, STATE_granted: granted, STATE_kubeconfig: KUBECONFIG } = process.env;
-  if (!claim) return;
-  const cluster = flags("context", "namespace");
-  const env = { ...process.env, KUBECONFIG }; // a later step may have exported another
-  const held = granted ? await plugin(["extend", ...cluster, "--for=5s", granted], env) : { code: 0 };
-  const released = await plugin(["release", ...cluster, granted || claim], env);
-  if (held.code !== 0) fail(held.code, "The lock is not known to have been held throughout, so another holder may have overlapped.");
-  else if (released.code !== 0) fail(released.code, "The lock was not released. The hold ends when its ttl has elapsed.");
+  if (!process.env.STATE_hold) return;
+  const { heldCode, code, running, messages } = await endHold();
+  await withoutCommands(() => {
+    print(messages);
+    if (running) print(`The lock stays held until these processes have ended, and for at most its ttl after the job: ${running.join(", ")}\n`);
+  });
+  if (heldCode !== 0) fail(heldCode, "The lock is not known to have been held throughout, so another holder may have overlapped.");
+  else if (code) fail(code, "The lock was not released. The hold ends when its ttl has elapsed.");
 }
 
 post();

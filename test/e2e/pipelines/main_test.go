@@ -36,8 +36,8 @@ func TestMain(m *testing.M) {
 // runner stands in for a CI system. It has the lock staging, and only the permissions of the documented Role.
 type runner struct {
 	fixture.Workspace
-	namespace, dir string
-	env            []string
+	namespace, dir, kubeconfig string
+	env                        []string
 }
 
 func newRunner(t *testing.T) *runner {
@@ -48,6 +48,7 @@ func newRunner(t *testing.T) *runner {
 	r.admin(t, env.Commands(t, "docs/tasks/environments.md", "setup")+env.Commands(t, "docs/tasks/pipelines.md", "role"))
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), r.namespace, "pipeline")
 	fixture.Must(t, err)
+	r.kubeconfig = kubeconfig
 	r.env = []string{"KUBECONFIG=" + kubeconfig, "HOME=" + r.dir, "PATH=" + filepath.Dir(env.BuildPlugin(t)) + ":" + os.Getenv("PATH")}
 	r.adminUntil(t, "kubectl auth can-i patch lockclaims --as system:serviceaccount:"+r.namespace+":pipeline", "yes")
 	return r

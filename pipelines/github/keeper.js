@@ -1,0 +1,58 @@
+// The background process that keeps the hold while the runner's process for this job is alive. It has the environment and
+// the kubeconfig of the main step, so it also releases the lock, at the request of the post step.
+"use strict";
+
+const { randomUUID } = require("node:crypto");
+const { createServer } = require("node:net");
+const { createInterface } = require("node:readline");
+const { readKubeconfigs, withKubeconfigs } = require("./credentials.js");
+const { startPlugin } = require("./plugin.js");
+const { isRunning } = require("./processes.js");
+const { checkAndRelease, releaseWhenIdle } = require("./release.js");
+
+const hold = { ...JSON.parse(process.argv[2]), keeperPID: process.pid };
+const kubeconfigs = readKubeconfigs();
+const secret = randomUUID(); // other users of the machine can connect too
+const jobIsRunning = () => isRunning(hold.job.worker);
+const ignore = () => {};
+
+let extender;
+let exiting = false;
+
+// keepExtending retries, because the next step can replace the kubeconfig before the plugin has read it.
+async function keepExtending() {
+  const args = ["extend", ...hold.cluster, hold.ttl, `--while-pid=${hold.job.worker}`, hold.claim];
+  for (let attempt = 0; attempt < 3 && !exiting; attempt++) {
+    await withKubeconfigs(kubeconfigs, (env) => {
+      extender = startPlugin(hold.program, args, ignore, env);
+      return extender.result;
+    });
+  }
+}
+
+const extending = keepExtending();
+
+async function exit() {
+  exiting = true;
+  extender.child.kill();
+  await extending;
+  process.exit();
+}
+
+// If the job ends without a post step, its processes may still be running, so the hold must lapse.
+const watchdog = setInterval(() => jobIsRunning() || exit(), 1000);
+
+async function serve(connection, request) {
+  const [given, postPID] = request.split(" ");
+  if (given !== secret) return connection.destroy();
+  clearInterval(watchdog);
+  const result = await checkAndRelease(hold, kubeconfigs, Number(postPID));
+  connection.end(JSON.stringify(result));
+  if (result.running) await releaseWhenIdle(hold, kubeconfigs, Number(postPID), jobIsRunning, ignore);
+  await exit();
+}
+
+const server = createServer((connection) => {
+  createInterface(connection).on("error", ignore).once("line", (request) => serve(connection, request));
+});
+server.listen(0, "127.0.0.1", () => process.send({ port: server.address().port, secret }));
