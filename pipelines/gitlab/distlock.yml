@@ -1,6 +1,9 @@
 # Holds a DistLock from the start of a pipeline to its end. Each job needs kubectl-distlock and a kubeconfig, and a job that
 # needs the lock extends .distlock. See docs/tasks/pipelines.md for the variables.
 #
+# It needs more runner slots than waiting pipelines, because each waiting pipeline occupies one. If one job can do the work,
+# use `kubectl-distlock run` instead.
+#
 # A canceled pipeline starts no further job, so its hold ends DISTLOCK_TTL after its last job has stopped. Releasing in
 # after_script would be unsafe, because other jobs can still be running.
 
@@ -21,7 +24,8 @@ distlock-acquire:
   before_script:
   # This fails unless the pipeline still holds the lock.
   - kubectl-distlock extend --for="${DISTLOCK_TTL:-10m}" -- "${DISTLOCK_CLAIM:?add distlock-acquire to needs or dependencies}"
-  - kubectl-distlock extend --for="${DISTLOCK_TTL:-10m}" --while-pid=$$ -- "$DISTLOCK_CLAIM" </dev/null >/dev/null 2>&1 &
+  # The subshell hides the extender from the job's `wait` and `$!`.
+  - (kubectl-distlock extend --for="${DISTLOCK_TTL:-10m}" --while-pid=$$ -- "$DISTLOCK_CLAIM" </dev/null >/dev/null 2>&1 &)
 
 distlock-release:
   stage: .post

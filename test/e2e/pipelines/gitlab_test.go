@@ -46,6 +46,13 @@ func TestGitLab_HoldsOverSeveralJobs(t *testing.T) {
 	expectExit(t, r.gitlabJob(t, ".distlock", "", "true"), 79) // a retry must not run without the lock
 }
 
+func TestGitLab_ScriptWaitsForItsChildren(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t)
+	expectExit(t, r.gitlabJob(t, "distlock-acquire", ""), 0)
+	expectExit(t, r.gitlabJob(t, ".distlock", "", "true & true & wait"), 0)
+}
+
 // Only the job's shell is signaled, so its background process must notice.
 func TestGitLab_JobCanceledOrKilled(t *testing.T) {
 	for name, signal := range map[string]syscall.Signal{"canceled": syscall.SIGTERM, "killed": syscall.SIGKILL} {
