@@ -16,6 +16,16 @@ const secret = randomUUID(); // other users of the machine can connect too
 const jobIsRunning = () => isRunning(hold.job.worker);
 const ignore = () => {};
 
+// lingerTime is how many milliseconds after the job its processes can still end in time for a release. The hold is not
+// extended meanwhile.
+const lingerTime = 90_000;
+let jobLastSeen = Date.now();
+
+function jobWasRunningRecently() {
+  if (jobIsRunning()) jobLastSeen = Date.now();
+  return Date.now() - jobLastSeen < lingerTime;
+}
+
 let extender;
 let exiting = false;
 
@@ -48,7 +58,7 @@ async function serve(connection, request) {
   clearInterval(watchdog);
   const result = await checkAndRelease(hold, kubeconfigs, Number(postPID));
   connection.end(JSON.stringify(result));
-  if (result.running) await releaseWhenIdle(hold, kubeconfigs, Number(postPID), jobIsRunning, ignore);
+  if (result.running) await releaseWhenIdle(hold, kubeconfigs, Number(postPID), jobWasRunningRecently, ignore);
   await exit();
 }
 

@@ -9,23 +9,23 @@ const { checkAndRelease } = require("./release.js");
 const { fail, print, withoutCommands } = require("./runner.js");
 
 const keeperTimeout = 120_000; // milliseconds
+const exitLost = 79;
 
-function askKeeper({ port, secret }) {
+async function askKeeper({ port, secret }) {
   const connection = connect(port, "127.0.0.1");
   connection.setTimeout(keeperTimeout, () => connection.destroy(new Error("no response")));
   connection.write(`${secret} ${process.pid}\n`);
   return json(connection);
 }
 
-// endHold resolves to the result of checkAndRelease. If a step has killed the keeper, it uses the current credentials.
+// endHold resolves to the result of checkAndRelease. It uses this step's credentials if a step has killed the keeper, or
+// if the keeper's have expired.
 async function endHold() {
-  try {
-    return await askKeeper(JSON.parse(process.env.STATE_keeper));
-  } catch (error) {
-    print(`The action's background process has failed (${error.message}), so this step uses its own credentials.\n`);
-    process.env.KUBECONFIG = process.env.STATE_kubeconfig ?? ""; // a later step may have exported another
-    return checkAndRelease(JSON.parse(process.env.STATE_hold), readKubeconfigs(), process.pid);
-  }
+  const result = await askKeeper(JSON.parse(process.env.STATE_keeper)).catch((error) => ({ messages: `${error.message}\n` }));
+  if (result.heldCode === 0 || result.heldCode === exitLost) return result;
+  process.env.KUBECONFIG = process.env.STATE_kubeconfig ?? ""; // a later step may have exported another
+  const retry = await checkAndRelease(JSON.parse(process.env.STATE_hold), readKubeconfigs(), process.pid);
+  return { ...retry, messages: `${result.messages}The background process could not check the hold, so this step retried.\n${retry.messages}` };
 }
 
 async function post() {

@@ -165,6 +165,7 @@ func TestGitHub_LaterSteps(t *testing.T) {
 		"overwrite the kubeconfig": `echo broken >"$KUBECONFIG"`,
 		"delete its directory":     `rm -r kube`,
 		"log in again":             `printf 'SESSION<<end\n\nend\nKUBECONFIG<<end\nother\nend\n' >>"$GITHUB_ENV"`,
+		"renew an expired login":   `sed -i.old 's/-e expired/-e never/' "$KUBECONFIG"; rm "$KUBECONFIG.old"; touch expired`,
 		"start a lasting service":  `RUNNER_TRACKING_ID= sleep 600 &`,
 		"kill the keeper":          `kill -KILL "$(sed -n 's/^{"pid":\([0-9]*\).*/\1/p' state)"`,
 	} {
@@ -182,10 +183,12 @@ func TestGitHub_LaterSteps(t *testing.T) {
 	}
 }
 
-// useCredentialHelper returns variables for the kubeconfig kube/config, whose helper reads the token from $SESSION.
+// useCredentialHelper returns variables for the kubeconfig kube/config, whose helper reads the token from $SESSION, and
+// fails if the file expired exists.
 func (r *runner) useCredentialHelper(t *testing.T) []string {
 	t.Helper()
-	const helper = `printf '{"apiVersion":"client.authentication.k8s.io/v1beta1","kind":"ExecCredential","status":{"token":"%s"}}' "${SESSION:?}"`
+	const helper = `[ ! -e expired ] &&
+printf '{"apiVersion":"client.authentication.k8s.io/v1beta1","kind":"ExecCredential","status":{"token":"%s"}}' "${SESSION:?}"`
 	config, err := clientcmd.LoadFromFile(r.kubeconfig)
 	fixture.Must(t, err)
 	user := config.AuthInfos[config.Contexts[config.CurrentContext].AuthInfo]
