@@ -1,11 +1,11 @@
-# Tasks that hold a DistLock for a whole PipelineRun: run distlock-acquire first, and distlock-release in finally. They use
-# no shell, so parameters are only ever arguments. See docs/tasks/pipelines.md.
+# Tasks that hold a DistLock for a whole PipelineRun: run distlock-acquire first, and distlock-finish in finally.
+# Parameters are only ever arguments, and never shell text. See docs/tasks/pipelines.md.
 apiVersion: tekton.dev/v1
 kind: Task
 metadata:
   name: distlock-acquire
 spec:
-  description: Waits for a DistLock, and holds it until distlock-release runs or the time is up.
+  description: Waits for a DistLock, and holds it until it is released or the time is up.
   params:
   - {name: image, description: The DistLock image.}
   - {name: lock, description: "The name of the lock, or several names separated by commas."}
@@ -41,12 +41,39 @@ kind: Task
 metadata:
   name: distlock-release
 spec:
-  description: Releases the hold of distlock-acquire, or leaves the queue. It succeeds if there is nothing to release.
+  description: Releases the hold of distlock-acquire at once, or leaves the queue. It fails if the hold has already ended.
   params:
   - {name: image, description: The DistLock image.}
   - {name: claim, description: The same value as for distlock-acquire.}
   - {name: namespace, default: "", description: The same value as for distlock-acquire.}
   steps:
+  - name: release
+    image: $(params.image)
+    command: [kubectl-distlock, release]
+    args:
+    - --namespace=$(params.namespace)
+    - lockclaim/$(params.claim)
+---
+apiVersion: tekton.dev/v1
+kind: Task
+metadata:
+  name: distlock-finish
+spec:
+  description: >-
+    Like distlock-release, but first waits if a task has failed. After a timeout or a cancellation, Tekton starts finally
+    while the task's pod is still terminating.
+  params:
+  - {name: image, description: The DistLock image.}
+  - {name: claim, description: The same value as for distlock-acquire.}
+  - {name: status, description: The Pipeline's variable tasks.status.}
+  - {name: namespace, default: "", description: The same value as for distlock-acquire.}
+  - {name: delay, default: "40", description: How many seconds to wait. It must exceed the pods' termination grace period.}
+  - {name: shell-image, default: "docker.io/library/busybox:1.37", description: An image with sh and sleep.}
+  steps:
+  - name: wait
+    image: $(params.shell-image)
+    command: [sh, -c, 'case "$1" in Succeeded | Completed) ;; *) exec sleep "$2" ;; esac', wait]
+    args: [$(params.status), $(params.delay)]
   - name: release
     image: $(params.image)
     command: [kubectl-distlock, release]

@@ -77,10 +77,13 @@ func TestTekton_CanceledWhileWaiting(t *testing.T) {
 	r.adminUntil(t, "kubectl get lockclaim tekton-7 2>&1", "NotFound")
 }
 
-func TestTekton_FinallyNeverRuns(t *testing.T) {
+// The hold ends without finally, and a late release fails the run.
+func TestTekton_HoldLapses(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)
 	expectExit(t, r.tektonTask(t, "distlock-acquire", tektonParams("5s")), 0)
 	r.untilFree(t)
-	expectExit(t, r.tektonTask(t, "distlock-release", tektonParams("")), 0)
+	if r.tektonTask(t, "distlock-release", tektonParams("")).ExitCode() == 0 {
+		t.Error("the release succeeded after the hold had ended")
+	}
 }
