@@ -23,6 +23,8 @@ HELM           := bin/helm
 HELM4          := bin/helm4
 KUEUE          := bin/kueue
 KINE           := bin/kine
+ACT            := bin/act
+TEKTON         := bin/tekton/controller
 DEPLOY         := bin/hack-deploy
 
 # generated is what `generate` and `manifests` write, and `verify` compares.
@@ -139,10 +141,13 @@ test-all: $(GOTESTSUM) $(DEPLOY) test-tools ## Run both, and the slow, chaos, up
 	@$(call run_tests,all)
 
 .PHONY: test-ecosystem
-test-ecosystem: $(KUEUE) $(KINE) ## Test with real Terraform, Kueue and kine, on Linux. TEST_ARGS are flags for go test.
+test-ecosystem: $(KUEUE) $(KINE) $(ACT) $(TEKTON) ## Test with real Terraform, Kueue, kine and pipeline runners, on Linux. TEST_ARGS are flags for go test.
 	@hack/terraform.sh
 	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql
 	@$(with_control_plane) && CI=true go test -C test ./ecosystem -count 1 -timeout 30m -v $(TEST_ARGS)
+	@hack/runners.sh
+	@go mod download && go mod download -C hack/tools/tekton github.com/tektoncd/pipeline # the tests below have no network
+	@$(with_control_plane) && CI=true go test -C test ./ecosystem/pipelines -exec $(CURDIR)/hack/loopback.sh -count 1 -parallel 5 -timeout 30m -v $(TEST_ARGS)
 
 .PHONY: compat
 compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 1.36 newest)) ## Run the version-dependent tests on every version, or on those in KUBERNETES.
@@ -243,6 +248,12 @@ $(GOTESTSUM): hack/tools/go.mod hack/tools/go.sum
 
 $(KUEUE): hack/tools/kueue/go.mod hack/tools/kueue/go.sum
 	go build -C hack/tools/kueue -ldflags '-s -w' -o $(CURDIR)/$@ sigs.k8s.io/kueue/cmd/kueue
+
+$(TEKTON): hack/tools/tekton/go.mod hack/tools/tekton/go.sum
+	go build -C hack/tools/tekton -ldflags '-s -w' -o $(CURDIR)/$(@D)/ tool && touch $@
+
+$(ACT):
+	hack/tool.sh act act=0.2.87 env GOBIN=$(CURDIR)/bin go install github.com/nektos/act@v0.2.87
 
 $(KINE): $(wildcard hack/tools/kine/*)
 	go build -C hack/tools/kine -ldflags '-s -w' -o $(CURDIR)/$@ .

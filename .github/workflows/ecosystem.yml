@@ -19,6 +19,6 @@ jobs:
       with: {persist-credentials: false}
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
       with: {go-version: "1.26", check-latest: true}
-    # Kueue runs in a user namespace, which Ubuntu restricts by default.
+    # Kueue and the pipeline runners run in user namespaces, which Ubuntu restricts by default.
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
     - run: PATH=$PATH:$CONDA/bin make test-ecosystem KUBERNETES=${{ matrix.kubernetes }}
