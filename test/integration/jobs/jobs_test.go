@@ -100,7 +100,8 @@ func TestRunOnce_AlreadyDoneJobHasNoPod(t *testing.T) {
 		}
 		fixture.Must(t, admin.Create(t.Context(), j))
 		ended := untilJob(t, ns, name, settled)
-		if !fixture.HasCondition(ended, batchv1.JobComplete) || fixture.HasCondition(ended, batchv1.JobSuspended) || ended.Status.Succeeded != *ended.Spec.Completions {
+		mentionsSuspension := slices.ContainsFunc(ended.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobSuspended })
+		if !fixture.Complete(ended) || mentionsSuspension || ended.Status.Succeeded != *ended.Spec.Completions {
 			t.Errorf("%s does not look like a completed Job: %+v", name, ended.Status)
 		}
 	}
