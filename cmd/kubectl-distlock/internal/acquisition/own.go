@@ -187,14 +187,16 @@ func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock str
 	return cli.UsageError("DistLock %q in namespace %q: %w through acquire as %s. %s", lock, c.Namespace, ErrNoOwnHold, who, text)
 }
 
-// choices returns a line with a command for each of the first few claims.
+// choices returns a line with a command for each of the first few claims. It quotes the comments, because an
+// interactive zsh runs them by default.
 func (t Target) choices(c *cli.Cluster, claims []*v1alpha1.LockClaim) string {
 	const shown = 5
 	var lines strings.Builder
 	for _, claim := range claims[:min(len(claims), shown)] {
 		command := c.Suggest(slices.Insert(slices.Clone(t.Command), 1, "lockclaim/"+claim.Name)...)
 		summary := attribution.Summary(protocol.AttributionOf(claim), "unknown user", time.Now())
-		fmt.Fprintf(&lines, "\n  # %s: %s\n  %s", printable.Line(lockerr.LockName(claim.Spec.LockName)), summary, command)
+		comment := printable.Line(lockerr.LockName(claim.Spec.LockName)) + ": " + summary
+		fmt.Fprintf(&lines, "\n  # %s\n  %s", cli.ShellWords([]string{comment}), command)
 	}
 	return lines.String()
 }

@@ -15,7 +15,7 @@ func (p *Plugin) Suggest(args ...string) string {
 
 // SuggestKubectl is Suggest for any kubectl command.
 func (p *Plugin) SuggestKubectl(args ...string) string {
-	return "kubectl " + shellWords(args) + p.namespaceFlag() + p.clusterFlags()
+	return "kubectl " + ShellWords(args) + p.namespaceFlag() + p.clusterFlags()
 }
 
 // kubectlCommand matches the beginning of a command in a remedy, and a namespace flag that follows it.
@@ -60,13 +60,13 @@ func flagText(name, value string) string {
 	if value == "" {
 		return ""
 	}
-	return " " + shellWords([]string{name, value})
+	return " " + ShellWords([]string{name, value})
 }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)
 
-// shellWords quotes arguments for a POSIX shell.
-func shellWords(args []string) string {
+// ShellWords quotes arguments for a POSIX shell.
+func ShellWords(args []string) string {
 	words := make([]string, len(args))
 	for i, arg := range args {
 		words[i] = arg
