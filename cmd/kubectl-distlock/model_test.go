@@ -59,7 +59,8 @@ func (c modelCommand) want() int {
 	case c.verb == "release":
 		return codeUnless(own, cli.ExitUsage)
 	case c.verb == "run --reentrant":
-		return codeUnless(free || own && !c.lock.revoked, cli.ExitHeld)
+		shares := own && !c.lock.revoked && !c.by.inPipeline // another job of a matrix may have acquired it
+		return codeUnless(free || shares, cli.ExitHeld)
 	case c.verb == "revoke":
 		return 0
 	}

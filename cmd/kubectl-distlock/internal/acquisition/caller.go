@@ -58,6 +58,9 @@ func (f *AttributionFlags) Caller(ctx context.Context, c *cli.Cluster) Caller {
 	return me
 }
 
+// InPipeline reports whether this command is part of a pipeline run.
+func InPipeline() bool { return attribution.PipelineRun(os.Getenv) != (v1alpha1.Attribution{}) }
+
 func digest(text string) string { return fmt.Sprintf("%.12x", sha256.Sum256([]byte(text))) }
 
 // homeID returns a random value that is kept in the user's configuration directory, or "" if that is not writable.

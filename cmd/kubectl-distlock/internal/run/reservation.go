@@ -32,8 +32,12 @@ const (
 	maxRereadInterval = 10 * time.Second
 )
 
-// withOwnHolds returns the holds that enclose this process, and those that its user has acquired.
+// withOwnHolds returns the holds that enclose this process, and those that its user has acquired. It returns nil in a
+// pipeline, where the parallel jobs of a matrix look like one caller, so only the variables from acquire share a hold.
 func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) enclosing.Holds {
+	if acquisition.InPipeline() {
+		return nil
+	}
 	outer := enclosing.FromEnv("")
 	own, _ := acquisition.OwnHolds(ctx, c, names) // after an error, the request queues as any other
 	if len(own) == 0 {
@@ -57,7 +61,7 @@ func (o *runOptions) warnIfOwnHold(ctx context.Context, c *cli.Cluster, names st
 	}
 	held := own[0].Spec.LockName
 	c.Infof("you hold %s yourself: %s", lockerr.LockName(held), attribution.Summary(protocol.AttributionOf(own[0]), "you", time.Now()))
-	if o.once == "" && held == names {
+	if o.once == "" && held == names && !acquisition.InPipeline() {
 		c.Infof("to run under that hold instead of waiting for it, add --reentrant")
 		return
 	}
