@@ -241,6 +241,9 @@ linters:
     - path: _test\.go$
       linters: [revive]
       text: "exported:|unused-parameter:"
+    - path: _test\.go$
+      linters: [modernize]
+      text: "stringsbuilder:"
 
 formatters:
   enable:
