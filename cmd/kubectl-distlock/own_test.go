@@ -78,8 +78,10 @@ func TestRelease_SiblingJob(t *testing.T) {
 	ns := newLedgerNamespace(t)
 	inWorkflow(t, "deploy")
 	distlock(t, ns, "acquire", "ledger", "--link", ticketURL).expectSuccess(t)
-	t.Setenv("GITHUB_JOB", "cleanup")
-	distlock(t, ns, "run", "ledger", "--reentrant", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld) // jobs run concurrently
+	for _, job := range []string{"deploy", "cleanup"} { // jobs run concurrently, and those of a matrix have one name
+		t.Setenv("GITHUB_JOB", job)
+		distlock(t, ns, "run", "ledger", "--reentrant", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld)
+	}
 	distlock(t, ns, "release", "ledger").expectExit(t, 0, `job "deploy"`)
 	expectNoClaims(t, ns)
 }
