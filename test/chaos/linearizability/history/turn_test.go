@@ -41,14 +41,14 @@ func TestHistory_ParsedFromLog(t *testing.T) {
 	got, err := Read(dir)
 	fixture.Must(t, err)
 	want := []*Turn{
-		{Process: "a-1", Lock: "x", Permits: 2, Requested: 1, Refused: 2},
-		{Process: "a-1", Lock: "y", Requested: 3, Granted: 4, Token: 7, Slots: []string{"red", "blue"}, Until: 9, ReleaseStarted: 12, Gone: 13, Writes: []Write{
+		{Name: "a-1-1", Process: "a-1", Lock: "x", Permits: 2, Requested: 1, Refused: 2},
+		{Name: "a-1-2", Process: "a-1", Lock: "y", Requested: 3, Granted: 4, Token: 7, Slots: []string{"red", "blue"}, Until: 9, ReleaseStarted: 12, Gone: 13, Writes: []Write{
 			{Called: 6, Returned: 7, Register: "y-red", Value: "1", Before: "0", Outcome: Accepted},
 			{Called: 8, Returned: 9, Value: "2", Outcome: Rejected},
 			{Called: 10, Value: "3"},
 		}},
-		{Process: "a-1", Lock: "z", Work: "w", Requested: 14, Granted: 15, Token: 8, ReleaseStarted: 16, Done: 16, Noted: 17, Slots: []string{}},
-		{Process: "a-1", Lock: "z", Work: "w", Requested: 18, Refused: 19, Known: 19},
+		{Name: "a-1-3", Process: "a-1", Lock: "z", Work: "w", Requested: 14, Granted: 15, Token: 8, ReleaseStarted: 16, Done: 16, Noted: 17, Slots: []string{}},
+		{Name: "a-1-4", Process: "a-1", Lock: "z", Work: "w", Requested: 18, Refused: 19, Known: 19},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
