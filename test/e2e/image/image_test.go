@@ -40,7 +40,8 @@ const standIns = `
 buildah commit --quiet "$(buildah from scratch)" gcr.io/distroless/static:nonroot
 golang=$(buildah from scratch)
 mkdir "$(buildah mount $golang)/tmp"
-buildah config --env PATH=/goroot/bin:/bin --env GOMODCACHE=/modules --env GOCACHE=/cache --env GOPROXY=off $golang
+buildah config --env PATH=/goroot/bin:/bin --env GOMODCACHE=/modules --env GOCACHE=/cache --env GOPROXY=off \
+  --env GOFLAGS=-gcflags=all=-dwarf=false $golang # as under make, so that the build cache applies
 buildah commit --quiet $golang docker.io/library/golang:1.26
 `
 
