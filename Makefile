@@ -181,6 +181,10 @@ faults: ## Check linearizability under random faults. Example: FAULTS_ARGS='-fau
 	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql || echo "faults: without PostgreSQL, so NOTHING is checked" >&2
 	@hack/faults.sh $(FAULTS_ARGS)
 
+# The linter's cache stores absolute paths, but with -trimpath its keys do not. If two clones shared it, one would get
+# the other's findings, without its exclusions.
+lint fmt: export GOLANGCI_LINT_CACHE = $(CURDIR)/bin/golangci-lint.cache
+
 .PHONY: lint
 lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## Lint and vet the code, including tests.
 	$(ACTIONLINT)
