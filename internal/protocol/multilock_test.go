@@ -43,19 +43,27 @@ func TestMultiLock_ReservesInOrder(t *testing.T) {
 		}
 		return s
 	}
+	full := held("a", 9)
+	full.Spec = semaphore(1)
 	for name, c := range map[string]struct {
-		locks []protocol.State
-		want  int
+		locks     []protocol.State
+		withdrawn int64
+		want      int
 	}{
-		"the lock held longest":                {[]protocol.State{held("a", 1), held("b", 9), held("c", 5)}, 1},
-		"not a lock that it holds":             {[]protocol.State{held("me", 9), held("b", 1)}, 1},
-		"not a free lock":                      {[]protocol.State{{}, held("b", 1)}, 1},
-		"none, if all that it lacks are free":  {[]protocol.State{held("me", 9), {}}, -1},
-		"the one whose queue it has joined":    {[]protocol.State{held("a", 9), held("b", 1, "x", "me")}, 1},
-		"none, if there are none to queue for": {nil, -1},
+		"the lock held longest":                {[]protocol.State{held("a", 1), held("b", 9), held("c", 5)}, 0, 1},
+		"the first, after giving up a hold":    {[]protocol.State{{}, held("a", 1), held("b", 9)}, 7, 1},
+		"a semaphore last":                     {[]protocol.State{full, held("b", 1)}, 0, 1},
+		"not a lock that it holds":             {[]protocol.State{held("me", 9), held("b", 1)}, 0, 1},
+		"not a free lock":                      {[]protocol.State{{}, held("b", 1)}, 0, 1},
+		"none, if all that it lacks are free":  {[]protocol.State{held("me", 9), {}}, 0, -1},
+		"the one whose queue it has joined":    {[]protocol.State{held("a", 9), held("b", 1, "x", "me")}, 0, 1},
+		"none, if there are none to queue for": {nil, 0, -1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := protocol.NextToReserve(c.locks, "me"); got != c.want {
+			request := func(v1alpha1.DistLockSpec) protocol.Request {
+				return protocol.Request{Waiter: exclusive("me"), RevokedToken: c.withdrawn}
+			}
+			if got := (protocol.MultiLockFacts{Locks: c.locks, Request: request}).NextToReserve(); got != c.want {
 				t.Errorf("queues for lock %d, want %d", got, c.want)
 			}
 		})

@@ -14,7 +14,7 @@ type MultiLockFacts struct {
 	Request func(v1alpha1.DistLockSpec) Request
 	// Locks are its locks, in the order in which it names them.
 	Locks []State
-	// Reserves reports whether it keeps its holds while it waits for its other locks.
+	// Reserves reports whether it may queue for its locks, and keep some while it waits for the others.
 	Reserves bool
 }
 
@@ -69,19 +69,24 @@ func planMultiLocks(before, decided State, observed []MultiLockFacts, free []Req
 	return plans
 }
 
-// plan acquires all locks. If that is impossible, it rolls back the holds, unless the request may keep partial holds.
+// plan acquires all locks. If that is impossible, it rolls back the holds that the request may not keep.
 func (m MultiLockFacts) plan(now time.Time) MultiLockPlan {
 	r := m.Request(v1alpha1.DistLockSpec{})
 	next, err := GrantAll(m.Locks, func(spec v1alpha1.DistLockSpec) v1alpha1.Waiter { return m.Request(spec).Waiter }, r.RevokedToken, now)
 	if err == nil {
 		return MultiLockPlan{Ref: r.Ref, Next: next, Start: true}
 	}
-	plan := MultiLockPlan{Ref: r.Ref, Withdraw: GreatestToken(m.Locks, r.Owner)}
-	if plan.Withdraw == 0 || m.Reserves || errors.Is(err, ErrRevoked) { // evaluateHolds ends a revoked hold
-		return MultiLockPlan{Ref: r.Ref}
+	plan := MultiLockPlan{Ref: r.Ref}
+	if errors.Is(err, ErrRevoked) { // evaluateHolds ends a revoked hold
+		return plan
 	}
-	for _, s := range m.Locks {
-		plan.Next = append(plan.Next, s.RollBack(r.Owner, now))
+	next = slices.Clone(m.Locks)
+	for _, i := range m.mustGiveUp() {
+		if h, holds := m.Locks[i].Hold(r.Owner); holds {
+			next[i] = m.Locks[i].RollBack(r.Owner, now)
+			plan.Withdraw = max(plan.Withdraw, h.FencingToken)
+			plan.Next = next
+		}
 	}
 	return plan
 }

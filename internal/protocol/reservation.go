@@ -6,6 +6,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -37,9 +38,7 @@ func AnnotateWait(c *v1alpha1.LockClaim, wait time.Duration) {
 }
 
 // UntilReservation returns how long a multi-lock request must still wait before it may reserve. since
-// includes its priority. Both times are by the API server's clock. Of the requests that may, and that
-// CanReserve, each does so unless it shares a lock with an older one that does. Reservations
-// therefore never wait for each other, which prevents deadlock (rule: all or none).
+// includes its priority. Both times are by the API server's clock.
 func UntilReservation(since time.Time, delay time.Duration, now time.Time) time.Duration {
 	if delay == 0 { // now can be a second behind
 		return 0
@@ -47,9 +46,23 @@ func UntilReservation(since time.Time, delay time.Duration, now time.Time) time.
 	return max(since.Add(delay).Sub(now), 0)
 }
 
-// CanReserve reports whether a request for these locks can ever acquire all of them.
-func CanReserve(locks []State) bool {
-	return !slices.ContainsFunc(locks, func(s State) bool { return s.Missing || s.Deleted || s.Spec.Hub != nil })
+// CanReserve reports whether a request that has waited long enough may reserve these locks. It must be able to acquire
+// all of them, and no older request may be reserving any. So it never keeps a lock while it waits for an older request,
+// and gives up one that an older request queues for, which prevents deadlock (rule: all or none).
+//
+// isOlder reports whether a holder or waiter of locks[i] is an older multi-lock request that has not started.
+func CanReserve(locks []State, isOlder func(i int, uid types.UID) bool) bool {
+	for i, s := range locks {
+		if s.Missing || s.Deleted || s.Spec.Hub != nil {
+			return false
+		}
+		for _, ref := range RefsIn(s.Status) {
+			if ref.APIVersion == v1alpha1.SeveralLocks && isOlder(i, ref.UID) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // Queued returns a multi-lock request as a waiter in one lock's queue. It keeps that lock while it waits for the
@@ -59,21 +72,64 @@ func (r Request) Queued() Request {
 	return r
 }
 
-// NextToReserve returns the index of the lock that a multi-lock request should queue for, or -1 if all its missing
-// locks are free. It stays in a queue that it has joined. Otherwise it picks the lock that has been held longest,
-// which is likely to be free first.
-func NextToReserve(locks []State, owner string) int {
-	next := -1
-	for i, s := range locks {
-		if slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == owner }) {
+// NextToReserve returns the index of the lock that the request should queue for, or -1 if it waits for no holder. It
+// stays in a queue that it has joined. Otherwise it picks the lock that has been held longest, so as to keep none
+// idle. Once it has had to give up a hold, it follows the reservation order, which guarantees progress.
+func (m MultiLockFacts) NextToReserve() int {
+	r := m.Request(v1alpha1.DistLockSpec{})
+	for i, s := range m.Locks {
+		if slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == r.Owner }) {
 			return i
 		}
-		if _, holds := s.Hold(owner); holds || len(s.Status.Holders) == 0 {
-			continue
-		}
-		if next < 0 || s.Status.Holders[0].AcquireTime.Before(&locks[next].Status.Holders[0].AcquireTime) {
+	}
+	next := -1
+	for _, i := range m.reservationOrder() {
+		switch s := m.Locks[i]; {
+		case !m.waitsFor(s):
+		case next < 0:
+			next = i
+		case r.RevokedToken != 0, s.Spec.Permits() != nil:
+			return next
+		case s.Status.Holders[0].AcquireTime.Before(&m.Locks[next].Status.Holders[0].AcquireTime):
 			next = i
 		}
 	}
 	return next
+}
+
+// reservationOrder returns the indexes of the locks in the order in which the request names them, with the semaphores
+// last.
+func (m MultiLockFacts) reservationOrder() []int {
+	var others, semaphores []int
+	for i, s := range m.Locks {
+		if s.Spec.Permits() == nil {
+			others = append(others, i)
+		} else {
+			semaphores = append(semaphores, i)
+		}
+	}
+	return append(others, semaphores...)
+}
+
+// waitsFor reports whether the request has to wait for a holder of one of its locks.
+func (m MultiLockFacts) waitsFor(s State) bool {
+	w := m.Request(s.Spec).Waiter
+	_, holds := s.Hold(w.Owner)
+	_, err := s.roomFor(w)
+	return !holds && err != nil && len(s.Status.Holders) > 0
+}
+
+// mustGiveUp returns the indexes of the locks that the request may not keep while it waits. A reserving request keeps
+// those that come before the first one that it waits for, in the reservation order. So it doesn't deadlock with a
+// program that acquires the locks one by one in that order, and it doesn't use up a semaphore meanwhile.
+func (m MultiLockFacts) mustGiveUp() []int {
+	order := m.reservationOrder()
+	if !m.Reserves {
+		return order
+	}
+	first := slices.IndexFunc(order, func(i int) bool { return m.waitsFor(m.Locks[i]) })
+	if first < 0 {
+		return nil
+	}
+	return order[first:]
 }

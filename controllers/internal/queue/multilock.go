@@ -3,7 +3,6 @@ package queue
 import (
 	"cmp"
 	"iter"
-	"slices"
 
 	"k8s.io/apimachinery/pkg/types"
 )
@@ -32,21 +31,10 @@ func (l *lockEntries) unstartedMultiLock(n int) (found []Entry) {
 	return found
 }
 
-// MultiLockWaitersIn returns the waiting multi-lock requests of a namespace, in an order on which all replicas agree.
-// FirstVersion can't break ties, because it changes with a restart.
-func (s *Index) MultiLockWaitersIn(namespace string) []Entry {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var all []Entry
-	for lock, l := range s.locks {
-		if lock.Namespace == namespace {
-			all = append(all, l.unstartedMultiLock(len(l.multiLock))...)
-		}
-	}
-	slices.SortFunc(all, func(e, b Entry) int {
-		return cmp.Or(cmp.Compare(e.Since.Unix(), b.Since.Unix()), cmp.Compare(e.Name, b.Name), cmp.Compare(e.UID, b.UID))
-	})
-	return slices.CompactFunc(all, func(e, b Entry) bool { return e.UID == b.UID })
+// CompareAge orders two multi-lock requests, the older first, in a way on which all replicas agree. FirstVersion can't
+// break ties, because it changes with a restart.
+func CompareAge(a, b Entry) int {
+	return cmp.Or(cmp.Compare(a.Since.Unix(), b.Since.Unix()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.UID, b.UID))
 }
 
 // WaitingBefore iterates over the single-lock requests that precede a multi-lock request, in order.

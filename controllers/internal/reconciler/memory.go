@@ -39,7 +39,6 @@ type indexReader interface {
 	Find(lock types.NamespacedName, uid types.UID) (queue.Entry, bool)
 	IsRequested(lock types.NamespacedName) bool
 	MultiLockWaiters(lock types.NamespacedName, n int) []queue.Entry
-	MultiLockWaitersIn(namespace string) []queue.Entry
 	NeedingCheck(lock types.NamespacedName) []queue.Entry
 	Position(lock types.NamespacedName, uid types.UID) (position, total int)
 	TimedOut(lock types.NamespacedName, now time.Time) (due []queue.Entry, next time.Time)

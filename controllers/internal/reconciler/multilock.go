@@ -70,12 +70,19 @@ func (l *loader) loadMultiLocks(ctx context.Context) error {
 // them.
 func (l *loader) loadMultiLock(ctx context.Context, ref *v1alpha1.ObjectRef) (found bool, err error) {
 	m := MultiLock{Requester: l.requester(ref)}
-	facts := func() protocol.MultiLockFacts {
-		return protocol.MultiLockFacts{Locks: m.States, Request: m.Request, Reserves: l.reserver == ref.UID}
-	}
+	entry, watched := l.index.Find(l.Key, ref.UID)
 	// If the request is not cached yet, earlier waiters may be missing too.
-	if _, watched := l.index.Find(l.Key, ref.UID); !watched || m.Requester == nil || !m.AwaitsStart() {
+	if !watched || m.Requester == nil || !m.AwaitsStart() {
 		return false, nil
+	}
+	now, err := l.server.Time(ctx)
+	if err != nil {
+		return false, err
+	}
+	isDue := protocol.UntilReservation(entry.Since, entry.ReservationDelay, now) == 0
+	facts := func() protocol.MultiLockFacts {
+		reserves := isDue && l.canReserve(entry, m.Locks(), m.States)
+		return protocol.MultiLockFacts{Locks: m.States, Request: m.Request, Reserves: reserves}
 	}
 	if m.lockSet, err = l.readLocksFor(ctx, l.cache, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
 		return false, err
@@ -106,10 +113,9 @@ func (l *loader) hasEarlierWaiter(ctx context.Context, lock types.NamespacedName
 		if entry.Phase != queue.Waiting {
 			continue
 		}
-		key := types.NamespacedName{Namespace: cmp.Or(entry.Namespace, lock.Namespace), Name: entry.Name}
-		waiter, object := objects.NewRequester(entry.Kind)
-		if l.cache.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
-			return true // its event is still being processed
+		waiter, cached := l.cachedWaiter(ctx, entry)
+		if !cached {
+			return true
 		}
 		if waiter.AwaitsStart() && s.PrecedesMultiLock(waiter.Request(s.Spec), lock.Namespace) {
 			return true
@@ -132,17 +138,18 @@ func readLocks(ctx context.Context, from client.Reader, names []types.Namespaced
 	return set, nil
 }
 
-// addMultiLockRequests adds the multi-lock requests. Only the one that is reserving blocks other waiters.
-func (l *loader) addMultiLockRequests(ctx context.Context) (err error) {
+// addMultiLockRequests adds the multi-lock requests. Only the one that reserves this lock blocks other waiters.
+func (l *loader) addMultiLockRequests(ctx context.Context) error {
 	multiLock := l.index.MultiLockWaiters(l.Key, protocol.Limits.MultiLock)
 	if len(multiLock) == 0 {
 		return nil
 	}
-	if l.reserver, err = l.findReserver(ctx); err != nil {
+	reserver, err := l.findReserver(ctx)
+	if err != nil {
 		return err
 	}
 	if len(multiLock) == protocol.Limits.MultiLock {
-		multiLock = append(multiLock, l.multiLockBeyondLimit(ctx)...)
+		multiLock = append(multiLock, l.multiLockBeyondLimit(ctx, reserver)...)
 	}
 	for _, entry := range multiLock {
 		req, err := l.loadRequest(ctx, entry)
@@ -157,20 +164,17 @@ func (l *loader) addMultiLockRequests(ctx context.Context) (err error) {
 		if i := slices.IndexFunc(set.States, func(s protocol.State) bool { return s.Spec.Hub != nil }); i >= 0 {
 			l.InHub[entry.UID] = names[i].Name
 		}
-		if req == nil || entry.UID != l.reserver {
-			continue
-		}
-		if next := protocol.NextToReserve(set.States, req.Owner); next >= 0 && names[next] == l.Key {
+		if req != nil && entry.UID == reserver {
 			*req = req.Queued()
 		}
 	}
 	return nil
 }
 
-// multiLockBeyondLimit returns up to two multi-lock requests from beyond the first waiters: the one that may reserve
-// locks, and the first whose locks are all free. It reads only caches.
-func (l *loader) multiLockBeyondLimit(ctx context.Context) (found []queue.Entry) {
-	if entry, known := l.index.Find(l.Key, l.reserver); known {
+// multiLockBeyondLimit returns up to two multi-lock requests from beyond the first waiters: the one that reserves
+// this lock, and the first whose locks are all free. It reads only caches.
+func (l *loader) multiLockBeyondLimit(ctx context.Context, reserver types.UID) (found []queue.Entry) {
+	if entry, known := l.index.Find(l.Key, reserver); known {
 		found = append(found, entry)
 	}
 	if !l.State.HasRoom() { // its release triggers the next reconcile
@@ -178,10 +182,9 @@ func (l *loader) multiLockBeyondLimit(ctx context.Context) (found []queue.Entry)
 	}
 	blocked := sets.New[string]()
 	for _, entry := range l.index.MultiLockWaiters(l.Key, math.MaxInt) {
-		waiter, object := objects.NewRequester(entry.Kind)
-		key := types.NamespacedName{Namespace: l.Key.Namespace, Name: entry.Name}
-		if l.cache.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
-			continue // its event is still being processed
+		waiter, cached := l.cachedWaiter(ctx, entry)
+		if !cached {
+			continue
 		}
 		req := waiter.Request(protocol.AnySemaphore())
 		kind := fmt.Sprint(entry.Locks, req.Mode, waiter.Request(v1alpha1.DistLockSpec{}).Mode)
@@ -197,36 +200,53 @@ func (l *loader) multiLockBeyondLimit(ctx context.Context) (found []queue.Entry)
 	return found
 }
 
-// findReserver returns the Job or claim that may reserve this lock now, or "".
+// findReserver returns the oldest Job or claim that reserves this lock next, or "". It reads only caches.
 func (l *loader) findReserver(ctx context.Context) (types.UID, error) {
 	now, err := l.server.Time(ctx)
 	if err != nil {
 		return "", err
 	}
-	reserved := sets.New[string]()
-	for _, entry := range l.index.MultiLockWaitersIn(l.Key.Namespace) {
-		names := protocol.LockNames(entry.Locks)
-		namesThisLock := slices.Contains(names, l.Key.Name)
+	waiters := l.index.MultiLockWaiters(l.Key, math.MaxInt)
+	slices.SortFunc(waiters, queue.CompareAge)
+	for _, entry := range waiters {
 		left := protocol.UntilReservation(entry.Since, entry.ReservationDelay, now)
-		if namesThisLock {
-			// Once it is due, it can start or stop reserving without any event for this lock, so poll.
-			l.recheckAfter(cmp.Or(left, PollInterval))
-		}
-		if left > 0 || reserved.HasAny(names...) {
+		// Once it is due, it can start or stop reserving without any event for this lock, so poll.
+		l.recheckAfter(cmp.Or(left, PollInterval))
+		if left > 0 {
 			continue
 		}
-		set, err := readLocks(ctx, l.cache, objects.LocksIn(l.Key.Namespace, entry.Locks))
-		switch {
-		case err != nil:
+		waiter, cached := l.cachedWaiter(ctx, entry)
+		if !cached {
+			continue
+		}
+		names := objects.LocksIn(l.Key.Namespace, entry.Locks)
+		set, err := readLocks(ctx, l.cache, names)
+		if err != nil {
 			return "", err
-		case !protocol.CanReserve(set.States):
-		case namesThisLock:
+		}
+		next := protocol.MultiLockFacts{Locks: set.States, Request: waiter.Request}.NextToReserve()
+		if next >= 0 && names[next] == l.Key && l.canReserve(entry, names, set.States) {
 			return entry.UID, nil
-		default:
-			reserved.Insert(names...)
 		}
 	}
 	return "", nil
+}
+
+// canReserve applies protocol.CanReserve to a multi-lock request and its locks.
+func (l *loader) canReserve(entry queue.Entry, names []types.NamespacedName, locks []protocol.State) bool {
+	return protocol.CanReserve(locks, func(i int, uid types.UID) bool {
+		other, known := l.index.Find(names[i], uid)
+		return known && other.Phase == queue.Waiting && queue.CompareAge(other, entry) < 0
+	})
+}
+
+// cachedWaiter returns an entry's Job or claim, which must not be modified, or false while its event is still being
+// processed.
+func (l *loader) cachedWaiter(ctx context.Context, entry queue.Entry) (objects.Requester, bool) {
+	key := types.NamespacedName{Namespace: cmp.Or(entry.Namespace, l.Key.Namespace), Name: entry.Name}
+	waiter, object := objects.NewRequester(entry.Kind)
+	err := l.cache.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	return waiter, err == nil
 }
 
 // multiLockWriter acquires several locks for one request.

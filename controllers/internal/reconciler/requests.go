@@ -20,7 +20,6 @@ type requestSet struct {
 	counted    int                             // how many of them the index counts as waiting
 	disallowed int                             // waiters from namespaces that the lock doesn't allow
 	contested  map[types.UID]bool              // the Jobs in Observed.Groups, which may leave the queue
-	reserver   types.UID                       // the multi-lock request that may reserve locks, if any
 }
 
 func newRequestSet() requestSet {

@@ -210,3 +210,55 @@ func TestMultiLock_ServedWithinTimeout(t *testing.T) {
 		w.within(50*time.Second, "the waiter acquires both locks", both.started)
 	})
 }
+
+// An older request that is stuck on another lock does not keep a later one from reserving a lock that both name.
+func TestMultiLock_ServedPastStuckRequest(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{}, "a", "b", "p")
+		w.local.start(request{kind: claim, locks: "p", duration: 3 * time.Minute})
+		w.local.submit(request{kind: claim, locks: "a,p", ahead: 600})
+		w.runFor(2 * time.Second)
+		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
+		w.local.start(request{kind: claim, locks: "b", duration: 15 * time.Second})
+		both := w.local.submit(request{kind: kind, locks: "a,b", timeout: 60})
+		w.runFor(2 * time.Second)
+		for range 10 {
+			w.local.submit(request{kind: claim, locks: "a", duration: 10 * time.Second})
+			w.local.submit(request{kind: claim, locks: "b", duration: 11 * time.Second})
+		}
+		w.within(50*time.Second, "the waiter acquires both locks", both.started)
+	})
+}
+
+// A waiting request does not keep a lock from work that the holder of an earlier-named lock depends on.
+func TestMultiLock_NestedHolderDoesNotDeadlock(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{}, "outer", "inner")
+		w.local.start(request{kind: job, locks: "inner", duration: 20 * time.Second})
+		both := w.local.submit(request{kind: kind, locks: "outer,inner", ahead: 600})
+		w.runFor(5 * time.Second)
+		w.local.start(request{kind: claim, locks: "outer", duration: 2 * time.Minute})
+		nested := w.local.submit(request{kind: job, locks: "inner"})
+		w.within(30*time.Second, "the nested Job starts", nested.started)
+		w.within(3*time.Minute, "the waiter acquires both locks", both.started)
+	})
+}
+
+// A request that waits for an exclusive lock takes no permit of a semaphore meanwhile, in whichever order it names them.
+func TestMultiLock_KeepsNoIdlePermit(t *testing.T) {
+	for _, locks := range []string{"busy,pool", "pool,busy"} {
+		t.Run(locks, func(t *testing.T) {
+			forKinds(t, allKinds, func(w *world, kind requestKind) {
+				w.local.createLock("pool", spec{Capacity: new(int32(2))})
+				w.withLocks(spec{}, "busy", "idle")
+				w.local.start(request{kind: claim, locks: "pool", duration: 3 * time.Minute})
+				w.local.start(request{kind: claim, locks: "pool", duration: 20 * time.Second})
+				w.local.submit(request{kind: kind, locks: locks, ahead: 600})
+				w.runFor(5 * time.Second)
+				w.local.start(request{kind: claim, locks: "busy", duration: 2 * time.Minute})
+				other := w.local.submit(request{kind: job, locks: "idle,pool"})
+				w.within(30*time.Second, "the Job for a free lock starts", other.started)
+			})
+		})
+	}
+}
