@@ -3,7 +3,6 @@ package lock
 import (
 	"context"
 	"iter"
-	"reflect"
 	"slices"
 	"time"
 
@@ -32,8 +31,8 @@ type Holder struct {
 	Revoked bool
 	// Slot is the holder's [Hold.Slot].
 	Slot string
-	// Attribution is as in [HeldError]. For a holder that had to wait, the controller adds it after the grant,
-	// which package locktest does not.
+	// Attribution is as in [HeldError], but has no EndTime, so that Holders can be compared with ==. For a holder
+	// that had to wait, the controller adds it after the grant, which package locktest does not.
 	Attribution v1alpha1.Attribution
 }
 
@@ -60,7 +59,7 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[[]Holder, e
 			first := true
 			err = observe.Follow(ctx, c.backend, name, func(stored v1alpha1.DistLockStatus) bool {
 				now := holdersOf(stored)
-				if !first && reflect.DeepEqual(now, last) {
+				if !first && slices.Equal(now, last) {
 					return true
 				}
 				first, last = false, now
@@ -76,10 +75,11 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[[]Holder, e
 func holdersOf(stored v1alpha1.DistLockStatus) (holders []Holder) {
 	for _, h := range stored.Holders {
 		a := protocol.AttributionIn(stored, h.Owner)
+		a.EndTime = nil
 		holders = append(holders, Holder{
 			Name: lockerr.HolderName(h), Owner: h.Owner, Token: h.FencingToken, Since: h.AcquireTime.UTC(),
 			Shared: h.Mode == v1alpha1.Shared, Revoked: h.RevokeTime != nil,
-			Slot: protocol.SlotsOf(stored, h.Owner), Attribution: *a.DeepCopy(),
+			Slot: protocol.SlotsOf(stored, h.Owner), Attribution: a,
 		})
 	}
 	return holders
