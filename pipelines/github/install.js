@@ -1,11 +1,11 @@
 // Installs the plugin in the version of the action.
 "use strict";
 
-const { execFileSync, spawnSync } = require("node:child_process");
+const { execFileSync } = require("node:child_process");
 const { createHash } = require("node:crypto");
-const { appendFileSync, mkdtempSync, writeFileSync } = require("node:fs");
+const { appendFileSync, existsSync, mkdtempSync, writeFileSync } = require("node:fs");
 const { tmpdir } = require("node:os");
-const { join } = require("node:path");
+const { delimiter, join, resolve } = require("node:path");
 const { pluginName } = require("./plugin.js");
 const { print } = require("./runner.js");
 
@@ -13,11 +13,11 @@ const windows = process.platform === "win32";
 const executable = windows ? `${pluginName}.exe` : pluginName;
 const downloadTimeout = 120_000; // milliseconds
 
-// findOrInstall resolves to the plugin's command, or to undefined after printing why it can't be installed. A plugin
+// findOrInstall resolves to the plugin's path, or to undefined after printing why it can't be installed. A plugin
 // that it installs is also on the PATH of later steps.
 async function findOrInstall() {
-  const missing = spawnSync(pluginName, ["--help"]).error?.code === "ENOENT";
-  if (!missing) return pluginName;
+  const found = process.env.PATH.split(delimiter).map((dir) => resolve(dir, executable)).find(existsSync);
+  if (found) return found;
   const dir = mkdtempSync(join(process.env.RUNNER_TEMP || tmpdir(), "distlock-"));
   for (const install of [fromRelease, fromSource]) {
     try {

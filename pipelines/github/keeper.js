@@ -3,7 +3,10 @@
 "use strict";
 
 const { randomUUID } = require("node:crypto");
+const { copyFileSync, mkdtempSync, rmSync } = require("node:fs");
 const { createServer } = require("node:net");
+const { tmpdir } = require("node:os");
+const { basename, join } = require("node:path");
 const { createInterface } = require("node:readline");
 const { readKubeconfigs, withKubeconfigs } = require("./credentials.js");
 const { startPlugin } = require("./plugin.js");
@@ -52,11 +55,22 @@ async function exit() {
 // If the job ends without a post step, its processes may still be running, so the hold must lapse.
 const watchdog = setInterval(() => jobIsRunning() || exit(), 1000);
 
+// keepPlugin copies the plugin if it is in RUNNER_TEMP, which the runner empties at the end of the job.
+function keepPlugin() {
+  if (!hold.program.startsWith(process.env.RUNNER_TEMP)) return;
+  const dir = mkdtempSync(join(tmpdir(), "distlock-"));
+  process.on("exit", () => rmSync(dir, { recursive: true }));
+  const copy = join(dir, basename(hold.program));
+  copyFileSync(hold.program, copy);
+  hold.program = copy;
+}
+
 async function serve(connection, request) {
   const [given, postPID] = request.split(" ");
   if (given !== secret) return connection.destroy();
   clearInterval(watchdog);
   const result = await checkAndRelease(hold, kubeconfigs, Number(postPID));
+  if (result.running) keepPlugin();
   connection.end(JSON.stringify(result));
   if (result.running) await releaseWhenIdle(hold, kubeconfigs, Number(postPID), jobWasRunningRecently, ignore);
   await exit();

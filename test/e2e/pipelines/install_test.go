@@ -32,12 +32,7 @@ func TestGitHub_InstallsPlugin(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRunner(t)
-			tools := t.TempDir()
-			for _, tool := range []string{"tar", "gzip", "cp"} {
-				path, err := exec.LookPath(tool)
-				fixture.Must(t, err)
-				fixture.Must(t, os.Symlink(path, filepath.Join(tools, tool)))
-			}
+			tools := pathWith(t, "tar", "gzip", "cp")
 			if !c.noGo {
 				writeScript(t, filepath.Join(tools, "go"), `until [ "$1" = -o ]; do shift; done; [ -d "$3" ] && cp `+pluginFrom(t, "source")+` "$2"`)
 			}
@@ -54,6 +49,29 @@ func TestGitHub_InstallsPlugin(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The release waits for a leftover process, and so comes after the runner has deleted the installed plugin.
+func TestGitHub_InstalledPluginOutlastsJob(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t)
+	r.githubJob(t, "sleep 600 &", "PATH="+pathWith(t, "tar", "gzip", "sleep"), "INPUT_TTL=1h",
+		"GITHUB_SERVER_URL="+serveRelease(t, false), "GITHUB_ACTION_REPOSITORY=acme/distlock", "GITHUB_ACTION_REF=v1.2.3")
+	r.expectStep(t, "post", 0)
+	r.touch(t, "cleanup")
+	r.untilFree(t)
+}
+
+// pathWith returns a directory that has only the given programs.
+func pathWith(t *testing.T, programs ...string) string {
+	t.Helper()
+	dir := t.TempDir()
+	for _, program := range programs {
+		path, err := exec.LookPath(program)
+		fixture.Must(t, err)
+		fixture.Must(t, os.Symlink(path, filepath.Join(dir, program)))
+	}
+	return dir
 }
 
 func writeScript(t *testing.T, path, script string) {

@@ -49,6 +49,8 @@ async function job() {
   if (code === 0) await step("script", "/bin/sh", ["-ec", script]);
   await step("post", process.execPath, [join(action, "post.js")], { ...variables("state", "STATE_"), INPUT_CONTEXT: "other", INPUT_NAMESPACE: "other" });
   while (!fs.existsSync("cleanup")) await sleep(50);
+  // The runner empties RUNNER_TEMP just after it has killed them. This is the worst timing.
+  for (const entry of fs.readdirSync(".")) if (entry.startsWith("distlock-")) fs.rmSync(entry, { recursive: true });
   killOrphans();
 }
 
