@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"syscall"
 	"time"
 
@@ -71,7 +72,7 @@ func (o *extendOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	if err != nil {
 		return err
 	}
-	o.Command = []string{"extend", "--for", o.duration.String()}
+	o.Command = []string{"extend", "--for", shortDuration(o.duration)}
 	claim, err := o.Find(ctx, c, args)
 	switch {
 	case errors.Is(err, acquisition.ErrEnded), errors.Is(err, acquisition.ErrNoOwnHold), cli.ExitCode(err) == cli.ExitNoLock:
@@ -96,6 +97,11 @@ func (o *extendOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 		result += " (unchanged: extend never shortens a hold)"
 	}
 	return c.Printf("distlock.distlock.dev/%s %s", claim.Spec.LockName, result)
+}
+
+// shortDuration formats a duration as people type it: 3h instead of 3h0m0s.
+func shortDuration(d time.Duration) string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }
 
 // awaitEndTime returns the claim once the controller has started its time limit, or unchanged if that takes too long.

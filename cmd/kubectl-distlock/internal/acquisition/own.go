@@ -179,12 +179,12 @@ func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock str
 	text := "It is " + StateNow(ctx, c, lock)
 	switch {
 	case len(others) > 0:
-		text += ". To act on another's hold, run:" + t.choices(c, others)
+		text += ".\nTo act on another's hold, run:" + t.choices(c, others)
 	case held && !protocol.IsMultiLock(lock):
-		text += ". A running command or Job releases it when it ends. To stop that, run: " + c.Suggest("revoke", lock)
+		text += ".\nA running command or Job releases it when it ends. To stop that, run:\n  " + c.Suggest("revoke", lock)
 	}
 	who := attribution.Text(v1alpha1.Attribution{User: me.User, DeclaredUser: me.DeclaredUser})
-	return cli.UsageError("DistLock %q in namespace %q: %w through acquire as %s. %s", lock, c.Namespace, ErrNoOwnHold, who, text)
+	return cli.UsageError("DistLock %q in namespace %q: %w through acquire as %s.\n%s", lock, c.Namespace, ErrNoOwnHold, who, text)
 }
 
 // choices returns a line with a command for each of the first few claims. It quotes the comments, because an
