@@ -21,7 +21,13 @@ import (
 
 // Every lock type has a holder and waiters while the documented rollback runs. The Jobs that the check reports are deleted first.
 func TestRollback_EveryFeature(t *testing.T) {
-	s, hub := newReleasedCluster(t, thirdRelease), newReleasedCluster(t, thirdRelease)
+	for _, version := range []string{thirdRelease, fourthRelease} {
+		t.Run(version, func(t *testing.T) { rollBackEveryFeature(t, version) })
+	}
+}
+
+func rollBackEveryFeature(t *testing.T, version string) {
+	s, hub := newReleasedCluster(t, version), newReleasedCluster(t, version)
 	hubs := hub.join(t, "east")
 	hub.Create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "global"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{"east"}}})
 	defer hub.startController(t, "hub", hub.manager)()
@@ -57,7 +63,9 @@ func TestRollback_EveryFeature(t *testing.T) {
 	stop()
 	fixture.Must(t, s.Install(t.Context(), s.tree))
 	defer s.startController(t, "old", s.manager, hubs)()
-	s.refreshUntil(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
+	if version == thirdRelease { // it copies the request into the jobTemplate
+		s.refreshUntil(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
+	}
 	runScript(t, shell, env.Commands(t, "docs/operations/upgrade.md", "prune"))
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	if left := s.policies(t); left != shipped {
