@@ -46,7 +46,7 @@ run_deploy = $(DEPLOY) -image '$(call argument,IMAGE)' -version '$(VERSION)' -ar
 .DEFAULT_GOAL := help
 
 # Trade memory for CPU time in the compiler and the control planes.
-demo deploy assets test test-integration test-all compat simulate lint apidiff: export GOGC ?= 300
+demo deploy assets compile test test-integration test-all compat simulate lint apidiff: export GOGC ?= 300
 
 .PHONY: help
 help: ## List the targets.
@@ -210,6 +210,12 @@ apidiff: $(APIDIFF) ## Check that the Go API is compatible with the earlier vers
 .PHONY: test-tools
 test-tools: $(HELM) $(HELM4) $(GITOPS) ## Install the programs that test-all needs into bin/.
 	@hack/test-tools.sh
+
+# .ci/run calls this while other tests are running, so it writes nothing that they use, except the build cache.
+.PHONY: compile
+compile: $(CONTROLLER_GEN) $(CRD_REF_DOCS) ## Compile what test-all and verify need.
+	@go build -C hack/deploy -o /dev/null .
+	@hack/test.sh compile
 
 .PHONY: vuln
 vuln: $(GOVULNCHECK) ## Check for reachable known vulnerabilities.

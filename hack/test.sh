@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # test.sh fast|integration|all|compat [FLAG...]: runs go test -json on the packages of a tier, across modules.
+# test.sh compile: fills the build cache for the tier all.
 # The Makefile provides the control plane and formats the output with gotestsum.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -9,6 +10,15 @@ shift
 flags=(-json -count=1 -vet=off -timeout=20m -p=3 "$@")
 failed=0
 run() { go test -C "$1" "${flags[@]}" "${@:2}" || failed=1; }
+
+compile() {
+  for module in . test examples; do go list -C $module -export -test ./... >/dev/null; done
+  [[ -z ${RACE:-} ]] || CGO_ENABLED=1 go list -race -export -test ./... >/dev/null
+}
+if [[ $tier == compile ]]; then
+  compile
+  exit
+fi
 
 for runtime in "$PWD"/bin/runtimes/*/bin; do PATH=$PATH:$runtime; done
 if [[ $tier != fast ]]; then # link the controller and the plugin once for all packages
@@ -40,14 +50,17 @@ compat)
 all)
   # make faults, make e2e and make test-ecosystem run the other suites.
   flags=(-skip=TestLinearizability_UnderAllFaults "${flags[@]}")
-  suites=$(go list -C test ./... | grep -v -e '/e2e/containers$' -e '/ecosystem')
+  slowest=(./e2e/upgrade ./integration/tenants ./chaos/adoption ./integration/jobs ./chaos/fleet) # they start first
+  suites=$(go list -C test "${slowest[@]}" ./... | grep -v -e '/e2e/containers$' -e '/ecosystem')
   # gotestsum reports any other output as an error.
   output=$(hack/oldest-client-go.sh 2>&1) || { echo "$output" >&2; failed=1; }
-  # Compile first: real-time tests miss their leases while the compiler occupies every core.
-  for module in . test examples; do go list -C $module -export -test ./... >/dev/null; done
+  compile # real-time tests miss their leases while the compiler occupies every core
   if [[ -n ${RACE:-} ]]; then
-    CGO_ENABLED=1 go list -race -export -test ./... >/dev/null
-    CGO_ENABLED=1 run . -race -p=2 ./...
+    # The simulator runs one goroutine at a time, so the race detector would only slow it down.
+    simulator=controllers/internal/simulation
+    # shellcheck disable=SC2046
+    CGO_ENABLED=1 run . -race -p=2 $(tested ./controllers ./lock ./cmd/... ./... | grep -v "/$simulator$")
+    run . ./$simulator
   else
     run . ./...
   fi
