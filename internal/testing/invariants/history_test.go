@@ -77,6 +77,11 @@ func TestChecker_FindsEachViolation(t *testing.T) {
 	exclusive, shared := v1alpha1.Exclusive, v1alpha1.Shared
 	gone := podAt(14, "a", corev1.PodRunning)
 	gone.Deleted = true
+	reserved := func(token int64) v1alpha1.Hold {
+		h := holdBy("a", token, exclusive)
+		h.Ref.APIVersion = v1alpha1.SeveralLocks
+		return h
+	}
 	for name, c := range map[string]struct {
 		versions []Version
 		rule     string // the broken rule; "": none
@@ -100,6 +105,9 @@ func TestChecker_FindsEachViolation(t *testing.T) {
 		}, "pods before the next"},
 		"a grant to a Job that was taken in, after its pod": {[]Version{
 			gated(jobAt(1, "a", 0)), ungatedPod(podAt(2, "a", corev1.PodRunning)), ungatedPod(podAt(3, "a", corev1.PodFailed)), lockAt(10, 5, holdBy("a", 5, exclusive)),
+		}, ""},
+		"a new token for a reserved lock, after its Job was put back": {[]Version{
+			jobAt(1, "a", 0), jobAt(2, "b", 1), lockAt(10, 5, reserved(5)), requeuedAt(jobAt(11, "a", 0), 2), lockAt(12, 10, reserved(10)),
 		}, ""},
 		"the later of two Jobs first":                     {[]Version{jobAt(1, "a", 0), jobAt(2, "b", 1), lockAt(10, 5, holdBy("b", 5, exclusive))}, "order"},
 		"a Shared Job past an earlier Exclusive one":      {[]Version{jobAt(1, "a", 0), jobAt(2, "b", 1), lockAt(10, 5, holdBy("b", 5, shared))}, "order"},

@@ -43,7 +43,7 @@ func (w *checker) checkOrder(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 		return
 	}
 	granted, ok := w.jobs[h.Ref.UID]
-	if !ok || w.mayInherit(h) {
+	if !ok || w.mayInherit(h) || wasReserved(before, h) {
 		return
 	}
 	wasStored := before != nil && positionOf(before.Status.Queue, h.Owner) >= 0
@@ -55,6 +55,14 @@ func (w *checker) checkOrder(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 			w.reportViolation("order", "%s was granted to Job %s before Job %s, which had come earlier", l.Name, granted.Name, j.Name)
 		}
 	}
+}
+
+// wasReserved reports whether a multi-lock request already had this hold, and has only received its final token.
+func wasReserved(before *v1alpha1.DistLock, h v1alpha1.Hold) bool {
+	if before == nil || h.Ref.APIVersion != v1alpha1.SeveralLocks {
+		return false
+	}
+	return slices.ContainsFunc(before.Status.Holders, func(old v1alpha1.Hold) bool { return old.Owner == h.Owner && old.RevokeTime == nil })
 }
 
 // waits reports whether a Job requests the lock and is eligible for it.
