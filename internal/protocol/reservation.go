@@ -46,20 +46,31 @@ func UntilReservation(since time.Time, delay time.Duration, now time.Time) time.
 	return max(since.Add(delay).Sub(now), 0)
 }
 
-// CanReserve reports whether a request that has waited long enough may reserve these locks. It must be able to acquire
-// all of them, and no older request may be reserving any. So it never keeps a lock while it waits for an older request,
-// and gives up one that an older request queues for, which prevents deadlock (rule: all or none).
+// CanReserve reports whether a request that has waited long enough may reserve its locks. It must be able to acquire
+// all of them, and older requests may neither queue for one nor have reserved all its room. So it never keeps a lock
+// while it waits for an older request, and gives up one that an older request queues for, which prevents deadlock
+// (rule: all or none).
 //
-// isOlder reports whether a holder or waiter of locks[i] is an older multi-lock request that has not started.
-func CanReserve(locks []State, isOlder func(i int, uid types.UID) bool) bool {
-	for i, s := range locks {
+// isOlder reports whether a holder or waiter of Locks[i] is an older multi-lock request that has not started.
+func (m MultiLockFacts) CanReserve(isOlder func(i int, uid types.UID) bool) bool {
+	for i, s := range m.Locks {
 		if s.Missing || s.Deleted || s.Spec.Hub != nil {
 			return false
 		}
-		for _, ref := range RefsIn(s.Status) {
-			if ref.APIVersion == v1alpha1.SeveralLocks && isOlder(i, ref.UID) {
-				return false
+		older := func(ref *v1alpha1.ObjectRef) bool {
+			return ref != nil && ref.APIVersion == v1alpha1.SeveralLocks && isOlder(i, ref.UID)
+		}
+		if slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return older(w.Ref) }) {
+			return false
+		}
+		reserved := State{Spec: v1alpha1.DistLockSpec{Capacity: s.Spec.Permits()}}
+		for _, h := range s.Status.Holders {
+			if older(h.Ref) {
+				reserved.Status.Holders = append(reserved.Status.Holders, h)
 			}
+		}
+		if len(reserved.Status.Holders) > 0 && reserved.checkRoom(m.Request(s.Spec).Waiter) != nil {
+			return false
 		}
 	}
 	return true
@@ -72,7 +83,7 @@ func (r Request) Queued() Request {
 	return r
 }
 
-// NextToReserve returns the index of the lock that the request should queue for, or -1 if it waits for no holder. It
+// NextToReserve returns the index of the lock that the request should queue for, or -1 if it waits for none. It
 // stays in a queue that it has joined. Otherwise it picks the lock that has been held longest, so as to keep none
 // idle. Once it has had to give up a hold, it follows the reservation order, which guarantees progress.
 func (m MultiLockFacts) NextToReserve() int {
@@ -90,11 +101,19 @@ func (m MultiLockFacts) NextToReserve() int {
 			next = i
 		case r.RevokedToken != 0, s.Spec.Permits() != nil:
 			return next
-		case s.Status.Holders[0].AcquireTime.Before(&m.Locks[next].Status.Holders[0].AcquireTime):
+		case s.heldSince().Before(m.Locks[next].heldSince()):
 			next = i
 		}
 	}
 	return next
+}
+
+// heldSince returns when the first holder acquired the lock, or the zero time if there is none.
+func (s State) heldSince() time.Time {
+	if len(s.Status.Holders) == 0 {
+		return time.Time{}
+	}
+	return s.Status.Holders[0].AcquireTime.Time
 }
 
 // reservationOrder returns the indexes of the locks in the order in which the request names them, with the semaphores
@@ -111,12 +130,13 @@ func (m MultiLockFacts) reservationOrder() []int {
 	return append(others, semaphores...)
 }
 
-// waitsFor reports whether the request has to wait for a holder of one of its locks.
+// waitsFor reports whether the request has to wait for a holder or the cooldown of one of its locks.
 func (m MultiLockFacts) waitsFor(s State) bool {
 	w := m.Request(s.Spec).Waiter
 	_, holds := s.Hold(w.Owner)
 	_, err := s.roomFor(w)
-	return !holds && err != nil && len(s.Status.Holders) > 0
+	isTaken := len(s.Status.Holders) > 0 || s.Status.ClosedSeconds > 0
+	return !holds && err != nil && isTaken
 }
 
 // mustGiveUp returns the indexes of the locks that the request may not keep while it waits. A reserving request keeps

@@ -81,8 +81,9 @@ func (l *loader) loadMultiLock(ctx context.Context, ref *v1alpha1.ObjectRef) (fo
 	}
 	isDue := protocol.UntilReservation(entry.Since, entry.ReservationDelay, now) == 0
 	facts := func() protocol.MultiLockFacts {
-		reserves := isDue && l.canReserve(entry, m.Locks(), m.States)
-		return protocol.MultiLockFacts{Locks: m.States, Request: m.Request, Reserves: reserves}
+		f := protocol.MultiLockFacts{Locks: m.States, Request: m.Request}
+		f.Reserves = isDue && l.canReserve(entry, m.Locks(), f)
+		return f
 	}
 	if m.lockSet, err = l.readLocksFor(ctx, l.cache, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
 		return false, err
@@ -224,17 +225,18 @@ func (l *loader) findReserver(ctx context.Context) (types.UID, error) {
 		if err != nil {
 			return "", err
 		}
-		next := protocol.MultiLockFacts{Locks: set.States, Request: waiter.Request}.NextToReserve()
-		if next >= 0 && names[next] == l.Key && l.canReserve(entry, names, set.States) {
+		facts := protocol.MultiLockFacts{Locks: set.States, Request: waiter.Request}
+		next := facts.NextToReserve()
+		if next >= 0 && names[next] == l.Key && l.canReserve(entry, names, facts) {
 			return entry.UID, nil
 		}
 	}
 	return "", nil
 }
 
-// canReserve applies protocol.CanReserve to a multi-lock request and its locks.
-func (l *loader) canReserve(entry queue.Entry, names []types.NamespacedName, locks []protocol.State) bool {
-	return protocol.CanReserve(locks, func(i int, uid types.UID) bool {
+// canReserve applies CanReserve to a multi-lock request and its locks.
+func (l *loader) canReserve(entry queue.Entry, names []types.NamespacedName, facts protocol.MultiLockFacts) bool {
+	return facts.CanReserve(func(i int, uid types.UID) bool {
 		other, known := l.index.Find(names[i], uid)
 		return known && other.Phase == queue.Waiting && queue.CompareAge(other, entry) < 0
 	})

@@ -262,3 +262,38 @@ func TestMultiLock_KeepsNoIdlePermit(t *testing.T) {
 		})
 	}
 }
+
+// A request that waits for a lock's cooldown takes no permit of a semaphore meanwhile.
+func TestMultiLock_KeepsNoPermitDuringCooldown(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.local.createLock("pool", spec{Capacity: new(int32(1))})
+		w.withLocks(spec{MinHoldSeconds: 120}, "table")
+		w.local.complete(request{kind: claim, locks: "table"})
+		w.local.start(request{kind: claim, locks: "pool", duration: 10 * time.Second})
+		both := w.local.submit(request{kind: kind, locks: "table,pool", ahead: 600})
+		w.runFor(5 * time.Second)
+		other := w.local.submit(request{kind: job, locks: "pool"})
+		w.within(30*time.Second, "the Job for the semaphore starts", other.started)
+		w.within(2*time.Minute, "the waiter acquires both locks", both.started)
+	})
+}
+
+// A permit that an older, stuck request has reserved does not starve a later request for which there is still room.
+func TestMultiLock_ServedBesideReservedPermit(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.local.createLock("pool", spec{Capacity: new(int32(2))})
+		w.local.createLock("full", spec{Capacity: new(int32(1))})
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "pool", permits: 2, duration: 10 * time.Second})
+		w.local.start(request{kind: claim, locks: "full", duration: 3 * time.Minute})
+		w.local.submit(request{kind: claim, locks: "pool,full", ahead: 600})
+		w.runFor(15 * time.Second)
+		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
+		both := w.local.submit(request{kind: kind, locks: "a,pool", timeout: 60})
+		w.runFor(2 * time.Second)
+		for range 10 {
+			w.local.submit(request{kind: claim, locks: "a", duration: 10 * time.Second})
+		}
+		w.within(50*time.Second, "the waiter acquires both locks", both.started)
+	})
+}
