@@ -259,10 +259,16 @@ func warnIfOwnHold(ctx context.Context, c *cli.Cluster, names string) {
 			return
 		}
 	}
-	if own, _ := acquisition.OwnHolds(ctx, c, names); len(own) > 0 { // the warning is optional
-		c.Infof("warning: you already hold DistLock %q, and this request waits behind that hold; to keep it longer instead, run: %s",
-			own[0].Spec.LockName, c.Suggest("extend", own[0].Spec.LockName, "--for", "1h"))
+	own, _ := acquisition.OwnHolds(ctx, c, names) // the warning is optional
+	if len(own) == 0 {
+		return
 	}
+	held := own[0].Spec.LockName
+	remedy := "to keep it longer instead, run: " + c.Suggest("extend", held, "--for", "1h")
+	if acquisition.IsRevoked(own[0]) {
+		remedy = "it was revoked, so stop its work and run: " + c.Suggest("release", held)
+	}
+	c.Infof("warning: you already hold DistLock %q, and this request waits behind that hold; %s", held, remedy)
 }
 
 // withTimeout returns a context that ends after --wait or, with --no-wait, after the response timeout.

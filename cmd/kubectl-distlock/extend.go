@@ -82,7 +82,7 @@ func (o *extendOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	case o.whilePID != 0:
 		return o.keepExtending(ctx, c, server, claim)
 	}
-	if err := acquisition.Announce(ctx, c, claim, "Change"); err != nil {
+	if err := acquisition.Announce(ctx, c, claim, args, "Change"); err != nil {
 		return err
 	}
 	if err := o.checkStillHeld(ctx, c, claim); err != nil {

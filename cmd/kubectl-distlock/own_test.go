@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -136,4 +137,32 @@ func TestAttribution_UnusableText(t *testing.T) {
 		distlock(t, ns, "release", "ledger").expectSuccess(t)
 		distlock(t, ns, "run", "ledger", "--reason", text, "--link", text, "--", "true").expectSuccess(t)
 	}
+}
+
+// The jobs of a matrix look like one caller, so a job that releases by the lock's name is told whose hold that was.
+func TestRelease_NamesHoldInMatrix(t *testing.T) {
+	ns := newLedgerNamespace(t)
+	inWorkflow(t, "deploy")
+	distlock(t, ns, "acquire", "ledger", "--reason", "eu-west").expectSuccess(t)
+	distlock(t, ns, "release", "ledger").expectExit(t, 0, `job "deploy"`, "eu-west")
+}
+
+func TestRelease_PausedLock(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "pause", "ledger", "--reason", "maintenance").expectSuccess(t)
+	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitUsage, "kubectl distlock resume ledger")
+}
+
+// A revoked hold can be neither extended nor shared, so a request that waits behind it is told to release it.
+func TestOwnHold_Revoked(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "acquire", "ledger", "--claim", "mine").expectSuccess(t)
+	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
+	fixture.Await(t, admin, claimNamed(t, ns, "mine"), "revoked", func(c *v1alpha1.LockClaim) bool {
+		return meta.IsStatusConditionFalse(c.Status.Conditions, v1alpha1.GrantedCondition)
+	})
+	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "kubectl distlock release ledger")
+	distlock(t, ns, "acquire", "ledger", "--wait", "3s").expectExit(t, cli.ExitTimedOut, "kubectl distlock release ledger")
 }

@@ -60,7 +60,7 @@ func (o *releaseOptions) run(ctx context.Context, c *cli.Cluster, args []string)
 	if err != nil {
 		return err
 	}
-	if err := acquisition.Announce(ctx, c, claim, "Release"); err != nil {
+	if err := acquisition.Announce(ctx, c, claim, args, "Release"); err != nil {
 		return err
 	}
 	if err := acquisition.DeleteClaim(ctx, c, claim); err != nil {

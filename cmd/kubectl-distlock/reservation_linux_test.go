@@ -90,6 +90,15 @@ func TestRun_UnderOwnReservation(t *testing.T) {
 	r.awaitExit(t, cli.ExitLost)
 }
 
+// The suggested extend names all locks of the reservation, because one of them does not select it.
+func TestRun_UnderPartOfReservation(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	lockIn(t, ns, "legal")
+	distlock(t, ns, "acquire", "ledger,legal", "--for", "9m").expectSuccess(t)
+	distlock(t, ns, "run", "ledger", "--reentrant", "--", "true").expectExit(t, 0, "extend ledger,legal --for 1h")
+}
+
 // A command that ignores SIGTERM has ended before the reservation does, but not before an extension has passed.
 func TestRun_StopsBeforeReservationEnds_Slow(t *testing.T) {
 	t.Parallel()

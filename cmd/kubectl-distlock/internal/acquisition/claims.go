@@ -48,6 +48,12 @@ func IsLost(claim *v1alpha1.LockClaim) bool {
 	return condition != nil && condition.Reason == v1alpha1.ReasonLost
 }
 
+// IsRevoked reports whether the controller has marked a claim's hold as revoked. The claim still blocks other requests.
+func IsRevoked(claim *v1alpha1.LockClaim) bool {
+	condition := GrantedCondition(claim)
+	return condition != nil && condition.Reason == v1alpha1.ReasonRevoked
+}
+
 // IsHolding reports whether a claim was granted, and is not known to have lost its hold.
 func IsHolding(claim *v1alpha1.LockClaim) bool {
 	return claim.Status.FencingToken != 0 && !IsLost(claim)

@@ -167,6 +167,7 @@ func (t Target) findOwn(ctx context.Context, c *cli.Cluster, lock string) (*v1al
 // notHeld returns the error for a lock on which the caller has no claim. others are the claims that hold it.
 func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock string, others []*v1alpha1.LockClaim) error {
 	held := false
+	paused := ""
 	for _, name := range protocol.LockNames(lock) {
 		l, err := c.LockToAcquire(ctx, name)
 		if cli.ExitCode(err) == cli.ExitNoLock {
@@ -174,12 +175,17 @@ func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock str
 		}
 		if err == nil && len(l.Status.Holders) > 0 {
 			held = true
+			if slices.ContainsFunc(l.Status.Holders, protocol.IsPauseHold) {
+				paused = name
+			}
 		}
 	}
 	text := "It is " + StateNow(ctx, c, lock)
 	switch {
 	case len(others) > 0:
 		text += ".\nTo act on another's hold, run:" + t.choices(c, others)
+	case paused != "":
+		text += ".\nTo end the pause, run:\n  " + c.Suggest("resume", paused)
 	case held && !protocol.IsMultiLock(lock):
 		text += ".\nA running command or Job releases it when it ends. To stop that, run:\n  " + c.Suggest("revoke", lock)
 	}
@@ -216,11 +222,15 @@ func claimInEnv(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.Loc
 }
 
 // Announce names the owner of a claim that is about to be changed, unless that is the caller. On a terminal, it asks
-// first about another user's claim, and fails if the answer is no. verb is what happens to the claim.
-func Announce(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, verb string) error {
+// first about another user's claim, and fails if the answer is no. args are as for Find, and verb is what happens to
+// the claim.
+func Announce(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, args []string, verb string) error {
 	me := FindCaller(ctx, c)
 	own := me.Owns(claim)
-	if own && me.SiblingJob(claim) == "" {
+	passedOn := Handle(claim) == os.Getenv(enclosing.ClaimEnv)
+	// The jobs of a matrix look like one caller, so only a Handle shows that the claim is this job's.
+	mayBeSiblings := InPipeline() && !passedOn && !slices.Contains(args, Handle(claim))
+	if own && me.SiblingJob(claim) == "" && !mayBeSiblings {
 		return nil
 	}
 	what := "held"
@@ -228,7 +238,6 @@ func Announce(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, ve
 		what = "requested"
 	}
 	c.Infof("DistLock %q is %s by %s", claim.Spec.LockName, what, Describe(claim))
-	passedOn := Handle(claim) == os.Getenv(enclosing.ClaimEnv)
 	if own || passedOn || c.Confirm("That is not you. "+verb+" it anyway?") {
 		return nil
 	}

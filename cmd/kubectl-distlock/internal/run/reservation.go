@@ -61,7 +61,7 @@ func (o *runOptions) warnIfOwnHold(ctx context.Context, c *cli.Cluster, names st
 	}
 	held := own[0].Spec.LockName
 	c.Infof("you hold %s yourself: %s", lockerr.LockName(held), attribution.Summary(protocol.AttributionOf(own[0]), "you", time.Now()))
-	if o.once == "" && held == names && !acquisition.InPipeline() {
+	if o.once == "" && held == names && !acquisition.InPipeline() && !acquisition.IsRevoked(own[0]) {
 		c.Infof("to run under that hold instead of waiting for it, add --reentrant")
 		return
 	}
@@ -74,6 +74,7 @@ type reservation struct {
 	server  *serverclock.Clock
 	hold    *lock.Hold
 	claim   *types.NamespacedName // nil until it is known
+	locks   string                // that the claim names
 
 	deadline atomic.Pointer[time.Time] // by this machine's clock; nil without an end time
 }
@@ -93,7 +94,7 @@ func followReservation(ctx context.Context, c *cli.Cluster, h *lock.Hold) (until
 	}
 	if left := r.untilEnd(); left > 0 && left < littleTime {
 		c.Infof("warning: the reservation ends in %s, and the command is stopped before then; for more time, run: %s",
-			left.Round(time.Second), c.Suggest("extend", h.Name(), "--for", "1h"))
+			left.Round(time.Second), c.Suggest("extend", r.locks, "--for", "1h"))
 	}
 	go r.follow(ctx)
 	return r.untilEnd, nil
@@ -139,6 +140,7 @@ func (r *reservation) read(ctx context.Context) error {
 	if err := r.cluster.Get(ctx, *r.claim, claim); err != nil {
 		return err
 	}
+	r.locks = claim.Spec.LockName
 	end := protocol.HoldEnd(claim)
 	if end.IsZero() || protocol.ClaimOwner(claim.UID) != r.hold.Owner() {
 		return nil
