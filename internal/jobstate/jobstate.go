@@ -14,7 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// Of returns the verdict on a Job: whether it can still start a pod, and whether its work has succeeded. It relies
+// Of returns the state of a Job: whether it can still start a pod, and whether its work has succeeded. It relies
 // only on what the Job's status records. A pod's phase proves neither, because the Job controller may never count
 // that pod (see docs/development/design.md).
 //
@@ -38,7 +38,7 @@ func Of(job *batchv1.Job, pods ...corev1.Pod) protocol.JobState {
 	if n := uncounted(job, pods); n > 0 && !s.Decided {
 		s.Counting, s.Completing = true, wouldComplete(job, n)
 	}
-	s.Pods = outlook(s)
+	s.Pods = protocol.OutlookOf(s)
 	return withPodCounts(s, job)
 }
 
@@ -55,18 +55,6 @@ func wouldComplete(job *batchv1.Job, uncounted int32) bool {
 		return uncounted >= job.Status.Active
 	}
 	return Successes(job)+uncounted >= *job.Spec.Completions
-}
-
-func outlook(s protocol.JobState) protocol.PodOutlook {
-	switch {
-	case s.Finished, s.Deleted && s.Stopped:
-		return protocol.NoMorePods
-	case s.Deleted, s.Decided:
-		return protocol.MayStartLatePods
-	case s.Stopped:
-		return protocol.StoppedUntilResumed
-	}
-	return protocol.MayStartPods
 }
 
 func withPodCounts(s protocol.JobState, job *batchv1.Job) protocol.JobState {

@@ -47,39 +47,22 @@ func (s State) EvaluateClaimHold(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespa
 	return facts
 }
 
-// PodCheck is the evidence that ends a Job's hold (rule: pods before the next).
-type PodCheck int
-
-const (
-	// NoPodCheck means that the pods don't affect the decision.
-	NoPodCheck PodCheck = iota
-	// EndsWithPods means that the hold has ended if a live list shows no pod that may run.
-	EndsWithPods
-	// EndsWithLatePods is EndsWithPods after a grace period, because a pod may still be created.
-	EndsWithLatePods
-	// EndsWithCountedPods is like EndsWithPods, but also requires that the Job controller has counted every succeeded pod.
-	// Otherwise the Job could complete after its hold has ended, and its work would not be recorded.
-	EndsWithCountedPods
-)
-
-// EvaluateJobHold returns the facts about a Job's hold. Unless it returns NoPodCheck, the caller must perform the check
-// and store the result in Ended. allowed reports whether the lock accepts the Job's request.
-func (s State) EvaluateJobHold(h v1alpha1.Hold, j JobState, allowed bool) (HoldFacts, PodCheck) {
+// EvaluateJobHold returns the facts about a Job's hold. If endsWithPods is true, the caller must set Ended to whether
+// the Job's Verdict is Ended. allowed reports whether the lock accepts the Job's request.
+func (s State) EvaluateJobHold(h v1alpha1.Hold, j JobState, allowed bool) (facts HoldFacts, endsWithPods bool) {
 	holder, resumed := unstartedHolder{Work: j.Once, MultiLock: IsMultiLock(j.Lock), Allowed: allowed, Withdrawn: j.WasRequeuedAfter(h)}, j.WasResumedFor(h)
-	facts := HoldFacts{Idle: (holder.MultiLock && j.Suspended || j.Decided) && !resumed, Done: j.SucceededWork()}
+	facts = HoldFacts{Idle: (holder.MultiLock && j.Suspended || j.Decided) && !resumed, Done: j.SucceededWork()}
 	stopped := j.Pods == StoppedUntilResumed
 	switch {
-	case j.Pods == NoMorePods:
-		return facts, EndsWithPods
-	case j.Pods == MayStartLatePods:
-		return facts, EndsWithLatePods
+	case !stopped && j.Pods != MayStartPods:
+		return facts, true
 	case s.FailReason(h) != "":
-		return facts, NoPodCheck // it is about to fail, and must not queue again
+		return facts, false // it is about to fail, and must not queue again
 	case stopped && h.RevokeTime != nil && holder.Withdrawn:
-		return facts, EndsWithCountedPods
+		return facts, true
 	case stopped && !resumed:
-		return s.evaluateUnstarted(h, holder), NoPodCheck
+		return s.evaluateUnstarted(h, holder), false
 	}
 	facts.MustStop = j.Suspended == resumed // another actor has suspended or resumed it
-	return facts, NoPodCheck
+	return facts, false
 }

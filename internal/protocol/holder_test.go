@@ -2,6 +2,7 @@ package protocol_test
 
 import (
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -31,12 +32,13 @@ func TestEvaluateJobHold_RequiresEvidenceAboutPods(t *testing.T) {
 		j.Lock, j.Once, j.Token, j.RevokedToken = valueIf(multiLock, "a,b"), valueIf(workIsDone, "w"), valueIf(resumed, "1"), valueIf(withdrawn, int64(1))
 		j.Counting = uncounted && !j.Decided
 		h := v1alpha1.Hold{FencingToken: 1, RevokeTime: valueIf(revoked, &metav1.MicroTime{})}
-		facts, check := protocol.State{Status: v1alpha1.DistLockStatus{Done: []string{"w"}}}.EvaluateJobHold(h, j, allowed)
+		facts, endsWithPods := protocol.State{Status: v1alpha1.DistLockStatus{Done: []string{"w"}}}.EvaluateJobHold(h, j, allowed)
 		stopped := suspended && (acknowledged || !hasStartTime)
 		if facts.Ended && (!stopped || resumed || !workIsDone) {
 			t.Fatalf("%+v: the hold ends without a pod check", j)
 		}
-		if (check == protocol.EndsWithPods || check == protocol.EndsWithCountedPods) && !stopped && !final {
+		verdict := protocol.JobRecord{}.Verdict(j, &h, protocol.LivePods{Listed: true, Counted: &j}, time.Now())
+		if endsWithPods && verdict.Answer == protocol.Ended && !stopped && !final {
 			t.Fatalf("%+v: the hold can end while a pod is being created", j)
 		}
 	}

@@ -7,20 +7,6 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// PodOutlook is whether the Job controller can still create a pod for a Job.
-type PodOutlook int
-
-const (
-	// MayStartPods means that the Job can get a pod at any time, whatever its pods have done so far.
-	MayStartPods PodOutlook = iota
-	// StoppedUntilResumed means that the Job gets no pod unless DistLock resumes it.
-	StoppedUntilResumed
-	// MayStartLatePods means that the Job has ended, but a pod creation may still be in flight.
-	MayStartLatePods
-	// NoMorePods means that the Job never gets another pod.
-	NoMorePods
-)
-
 // JobState is what DistLock may conclude about a Job. Package jobstate derives it, and docs/development/design.md
 // has a diagram.
 type JobState struct {
@@ -80,9 +66,8 @@ func (j JobState) CanStart() bool { return !j.Decided && !j.Deleted }
 // MayRun reports whether the Job may have pods now or later.
 func (j JobState) MayRun() bool { return j.IsActive() && (!j.Stopped || j.Draining) }
 
-// DeletedWhileDraining reports whether the Job is being deleted, and still has pods from before its suspension. They
-// block the lock even if the Job has no hold (rule: pods before the next).
-func (j JobState) DeletedWhileDraining() bool { return j.Deleted && j.Draining && !j.Finished }
+// IsAtRest reports whether the Job is stopped, counts no pod, and needs no update.
+func (j JobState) IsAtRest() bool { return j.Stopped && !j.Draining && !j.NeedsStartTime }
 
 // SucceededWork returns the run-once work that the Job has completed under its lock, or "".
 func (j JobState) SucceededWork() string {

@@ -84,8 +84,9 @@ func LocksOf(o client.Object) []types.NamespacedName {
 // EntryOfJob returns a Job's entry for the queue.
 func EntryOfJob(job *batchv1.Job) queue.Entry {
 	r := request.FromJob(job)
+	record := protocol.JobRecord{}.Observe(jobstate.Of(job))
 	return queue.Entry{
-		Kind: queue.Job, UID: job.UID, Name: job.Name, Version: VersionOf(job), Phase: phaseOf(jobstate.Of(job)),
+		Kind: queue.Job, UID: job.UID, Name: job.Name, Version: VersionOf(job), Phase: phaseOf(record), Job: record,
 		Locks: multiLockNames(r.Lock), Namespace: foreignNamespace(job.Namespace, r.Lock),
 		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: r.InheritedOrder,
 		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r), ReservationDelay: protocol.ReservationDelay(r),

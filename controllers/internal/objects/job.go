@@ -23,24 +23,14 @@ func HasCondition(job *batchv1.Job, t batchv1.JobConditionType) bool {
 }
 
 // phaseOf returns the queue phase of a Job.
-func phaseOf(f protocol.JobState) queue.Phase {
+func phaseOf(r protocol.JobRecord) queue.Phase {
 	switch {
-	case f.DeletedWhileDraining():
-		return queue.Deleting
-	case f.Pods == protocol.NoMorePods:
+	case !r.RequestsLock():
 		return queue.Inactive
-	case f.Deleted:
-		return queue.Deleting
-	case !f.Suspended:
-		return queue.Running
-	case !f.Stopped:
-		return queue.Stopping
-	case f.Draining || f.NeedsStartTime:
-		return queue.Draining
-	case f.Decided:
-		return queue.Inactive
+	case r.Seen.IsAtRest():
+		return queue.Waiting
 	}
-	return queue.Waiting
+	return queue.Running
 }
 
 // JobOwner returns the owner name of a Job's hold.

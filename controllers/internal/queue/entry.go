@@ -2,6 +2,7 @@ package queue
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -37,85 +38,49 @@ type Entry struct {
 	Created int64
 	// Leased is true for a claim with a lease, whose client watches the lock.
 	Leased bool
-	// Deleted is true for a deleted Job whose pods may still run.
-	Deleted bool
+	// Released is true for a claim whose hold has ended, although its status may not say so.
+	Released bool
 	// NeedsReport is true until the waiter has been notified of why it waits.
 	NeedsReport bool
-	Finding     Finding
+	// Job is what is known about the pods of a Job.
+	Job protocol.JobRecord
 }
 
-// Phase is the observed lifecycle stage of a Job or claim.
+// Phase is the place of a Job or claim in the queue. It says nothing about pods.
 type Phase int
 
 const (
-	// Inactive does not request the lock, and has no pending pod creation.
+	// Inactive does not request the lock.
 	Inactive Phase = iota
 	// Waiting requests the lock, or has a grant that is not applied yet. A Job in this phase is suspended.
 	Waiting
-	// Draining is a suspended Job that gets no more pods, but either still has terminating pods or needs a start time to
-	// finish.
-	Draining
-	// Stopping is a suspended Job that may still get pods, because the Job controller
-	// hasn't acknowledged the suspension.
-	Stopping
-	// Running is a Job that is not suspended.
+	// Running is a Job that was resumed, and has not come to rest since.
 	Running
-	// Deleting is a Job that is being deleted, and may still have or get pods.
-	Deleting
 	// Granted is a claim whose status says that it holds the lock.
 	Granted
 )
 
-// Finding is the result of a live read that the watch may not reflect yet.
-type Finding int
-
-const (
-	// NoFinding means that the watch is the only source.
-	NoFinding Finding = iota
-	// PodsWithoutLock is a Job that may have pods although it doesn't hold the lock.
-	PodsWithoutLock
-	// HoldEnded is a Job whose hold has ended with no pod creation in flight, and that has not been resumed since.
-	HoldEnded
-	// Finished means that the requester is done with the lock, or that its pods have ended.
-	Finished
-)
-
 // requestsLock reports whether the cached object requests or holds the lock.
-func (e Entry) requestsLock() bool { return !e.Deleted && e.Phase >= Waiting && e.Phase <= Running }
+func (e Entry) requestsLock() bool { return e.Phase == Waiting || e.Phase == Running }
 
-// IsActive reports whether the entry requests or holds the lock, considering its Finding.
-func (e Entry) IsActive() bool { return e.requestsLock() && e.Finding != Finished }
-
-// MayCreatePods reports whether the Job controller may still create pods of the Job.
-func (e Entry) MayCreatePods() bool {
-	return e.Phase == Stopping || e.Phase == Running || e.Phase == Deleting
-}
-
-// MayHavePods reports whether a deleted Job may still have pods.
-func (e Entry) MayHavePods() bool {
-	return e.Finding != Finished && (e.MayCreatePods() || e.Phase == Draining || e.Finding == PodsWithoutLock)
+// IsActive reports whether the entry requests or holds the lock, considering what the watch may not show yet.
+func (e Entry) IsActive() bool {
+	return e.requestsLock() && !e.Released && e.Job.Evidence != protocol.PodsEnded
 }
 
 // needsCheck reports whether every decision must read the entry's object. That applies if it may have pods, appears to
 // hold the lock, needs a report, or is a leftover leased claim.
 func (e Entry) needsCheck() bool {
-	return e.Phase > Waiting || e.NeedsReport || e.Finding == PodsWithoutLock || e.Leased && e.Finding == Finished
+	return e.Phase > Waiting || e.NeedsReport || e.Job.MayHavePods() || e.Leased && e.Released
 }
 
-// currentFinding returns the entry's Finding, unless the Job has been suspended since. A suspended Job requests the
-// lock again, so its pods must be rechecked. The result is the same whichever of the two is observed first.
-func (e Entry) currentFinding() Finding {
-	if e.Kind == Job && e.requestsLock() && e.Phase != Running {
-		switch e.Finding {
-		case Finished:
-			return PodsWithoutLock
-		case HoldEnded:
-			return NoFinding
-		case NoFinding, PodsWithoutLock:
-		}
-	}
-	return e.Finding
+// EntryOf returns an Inactive entry for a Job or claim that the watch has not shown.
+func EntryOf(ref *v1alpha1.ObjectRef) Entry {
+	return Entry{Kind: KindOf(ref), UID: ref.UID, Name: ref.Name, Namespace: protocol.NamespaceOf(ref, ""), FirstVersion: NotYetWatched}
 }
+
+// NotYetWatched is the FirstVersion of a request that is not cached yet.
+const NotYetWatched = math.MaxInt64
 
 // Ref returns a reference to the Job or claim.
 func (e Entry) Ref() *v1alpha1.ObjectRef {

@@ -50,12 +50,12 @@ func (s *Index) ContestedGroups(lock types.NamespacedName) (groups [][]Entry) {
 func (l *lockEntries) supersedeCandidates(members sets.Set[types.UID]) (group []Entry) {
 	var latest int64
 	for uid := range members {
-		if e := l.byUID[uid]; !e.Deleted {
+		if e := l.byUID[uid]; !e.Job.Gone {
 			latest = max(latest, e.Created)
 		}
 	}
 	for uid := range members {
-		if e := l.byUID[uid]; !e.Deleted && (e.IsActive() || e.Created == latest) {
+		if e := l.byUID[uid]; !e.Job.Gone && (e.IsActive() || e.Created == latest) {
 			group = append(group, *e)
 		}
 	}

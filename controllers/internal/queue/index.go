@@ -10,6 +10,9 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // Index holds the Jobs and claims of each lock. Waiters are sorted, so a decision reads only the first few.
@@ -19,6 +22,14 @@ import (
 type Index struct {
 	mu    sync.Mutex
 	locks map[types.NamespacedName]*lockEntries
+	// deleted has the Jobs that were deleted recently, oldest first.
+	deleted []deletion
+}
+
+type deletion struct {
+	lock types.NamespacedName
+	job  types.UID
+	at   time.Time
 }
 
 // lockEntries holds the entries of one lock. Entries are immutable, and replaced on change.
@@ -35,15 +46,11 @@ func NewIndex() *Index {
 	return &Index{locks: map[types.NamespacedName]*lockEntries{}}
 }
 
-// Update stores an entry unless a newer version is known. It preserves the entry's Finding.
+// Update stores an entry from the watch, unless a newer version is known. It preserves what the watch does not show.
 func (s *Index) Update(lock types.NamespacedName, e Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.locks[lock]
-	if l == nil {
-		l = &lockEntries{byUID: map[types.UID]*Entry{}, needCheck: map[types.UID]struct{}{}}
-		s.locks[lock] = l
-	}
+	l := s.entriesOf(lock)
 	e.FirstVersion, e.NeedsReport = e.Version, !e.Leased
 	if previous, known := l.byUID[e.UID]; known {
 		if e.Version < previous.Version {
@@ -51,15 +58,27 @@ func (s *Index) Update(lock types.NamespacedName, e Entry) {
 		}
 		l.dequeue(previous)
 		l.leaveGroup(previous)
-		e.FirstVersion, e.NeedsReport, e.Finding = previous.FirstVersion, previous.NeedsReport, previous.Finding
+		if previous.FirstVersion != NotYetWatched {
+			e.FirstVersion, e.NeedsReport = previous.FirstVersion, previous.NeedsReport
+		}
+		e.Released = previous.Released
+		if e.Kind == Job {
+			e.Job = previous.Job.Observe(e.Job.Seen)
+		}
 	}
 	l.joinGroup(&e)
 	l.store(e)
 }
 
+func (s *Index) entriesOf(lock types.NamespacedName) *lockEntries {
+	if s.locks[lock] == nil {
+		s.locks[lock] = &lockEntries{byUID: map[types.UID]*Entry{}, needCheck: map[types.UID]struct{}{}}
+	}
+	return s.locks[lock]
+}
+
 // store stores an entry, and updates its place in the queue.
 func (l *lockEntries) store(e Entry) {
-	e.Finding = e.currentFinding()
 	waits := e.IsActive()
 	e.NeedsReport = e.NeedsReport && waits
 	l.byUID[e.UID] = &e
@@ -96,40 +115,65 @@ func (l *lockEntries) dequeue(e *Entry) {
 	}
 }
 
-// MarkDeleted records a deletion, and reports whether the entry remains. A Job's entry remains until its pods have
-// ended.
-func (s *Index) MarkDeleted(lock types.NamespacedName, uid types.UID) (stays bool) {
-	if e, _ := s.Find(lock, uid); e.MayHavePods() {
-		s.change(lock, uid, func(e *Entry) { e.Deleted = true })
-		return true
+// UpdateJob changes the record of a Job. It adds an entry if the Job has none and there is something to remember.
+func (s *Index) UpdateJob(lock types.NamespacedName, ref *v1alpha1.ObjectRef, change func(protocol.JobRecord) protocol.JobRecord) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e, known := s.find(lock, ref.UID)
+	if !known {
+		e = EntryOf(ref)
 	}
-	s.Remove(lock, uid)
-	return false
+	if next := change(e.Job); next != e.Job {
+		e.Job = next
+		s.entriesOf(lock).store(e)
+	}
+}
+
+// MarkDeleted records a deletion. A Job's entry remains until its pods have ended. Even without pods, it remains for
+// protocol.PodCreationGrace, because a client or a replica with a stale cache may still grant the Job the lock.
+func (s *Index) MarkDeleted(lock types.NamespacedName, uid types.UID, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(s.deleted) > 0 && now.Sub(s.deleted[0].at) >= protocol.PodCreationGrace {
+		oldest := s.deleted[0]
+		s.deleted = s.deleted[1:]
+		if e, _ := s.find(oldest.lock, oldest.job); e.Job.Gone && !e.Job.MayHavePods() {
+			s.remove(oldest.lock, oldest.job)
+		}
+	}
+	switch e, _ := s.find(lock, uid); {
+	case e.Kind != Job || e.Job.Evidence == protocol.PodsEnded:
+		s.remove(lock, uid)
+	case !e.Job.Gone:
+		e.Phase, e.Job.Gone = Inactive, true
+		e.Job = e.Job.StartGrace(now)
+		s.locks[lock].store(e)
+		s.deleted = append(s.deleted, deletion{lock, uid, now})
+	}
 }
 
 // MarkHoldEnded records the end of a hold. This implies that a claim has finished, and that a deleted Job has no pods.
 func (s *Index) MarkHoldEnded(lock types.NamespacedName, uid types.UID) {
-	if e, _ := s.Find(lock, uid); e.Deleted {
+	if e, _ := s.Find(lock, uid); e.Job.Gone || e.FirstVersion == NotYetWatched {
 		s.Remove(lock, uid)
 	}
 	s.change(lock, uid, func(e *Entry) {
-		switch {
-		case e.Leased && e.Locks == "" || !e.requestsLock():
-			e.Finding = Finished
-		case e.Finding == NoFinding:
-			e.Finding = HoldEnded
+		if e.Kind == Job {
+			e.Job = e.Job.AfterHold()
+		} else if e.Leased && e.Locks == "" || !e.requestsLock() {
+			e.Released = true
 		}
 	})
 }
 
-// Deactivate records that a Job or claim has finished or given up, in case the watch never delivers that.
-func (s *Index) Deactivate(lock types.NamespacedName, uid types.UID) {
-	s.change(lock, uid, func(e *Entry) { e.Phase = Inactive })
+// MarkReleased records that a leased claim no longer requests the lock, which its status never shows.
+func (s *Index) MarkReleased(lock types.NamespacedName, claim types.UID) {
+	s.change(lock, claim, func(e *Entry) { e.Released = true })
 }
 
-// SetFinding sets the Finding of an entry.
-func (s *Index) SetFinding(lock types.NamespacedName, uid types.UID, found Finding) {
-	s.change(lock, uid, func(e *Entry) { e.Finding = found })
+// Deactivate records that a Job or claim has finished or given up, in case the watch never delivers that.
+func (s *Index) Deactivate(lock types.NamespacedName, uid types.UID) {
+	s.change(lock, uid, func(e *Entry) { e.Phase, e.Job.Seen.Finished = Inactive, true })
 }
 
 // SetReported records whether a waiter has been notified of why it waits. Leased claims need no notification, because
@@ -169,6 +213,10 @@ func (l *lockEntries) resetReported() {
 func (s *Index) Remove(lock types.NamespacedName, uid types.UID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.remove(lock, uid)
+}
+
+func (s *Index) remove(lock types.NamespacedName, uid types.UID) {
 	l := s.locks[lock]
 	if l == nil {
 		return
@@ -187,12 +235,9 @@ func (s *Index) Remove(lock types.NamespacedName, uid types.UID) {
 func (s *Index) change(lock types.NamespacedName, uid types.UID, change func(*Entry)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if l := s.locks[lock]; l != nil {
-		if e := l.byUID[uid]; e != nil {
-			next := *e
-			change(&next)
-			l.store(next)
-		}
+	if e, known := s.find(lock, uid); known {
+		change(&e)
+		s.locks[lock].store(e)
 	}
 }
 
@@ -316,6 +361,10 @@ func (s *Index) Locks(namespace string, wanted func(name string) bool) []types.N
 func (s *Index) Find(lock types.NamespacedName, uid types.UID) (Entry, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.find(lock, uid)
+}
+
+func (s *Index) find(lock types.NamespacedName, uid types.UID) (Entry, bool) {
 	if l := s.locks[lock]; l != nil {
 		if e := l.byUID[uid]; e != nil {
 			return *e, true

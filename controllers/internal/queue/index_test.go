@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 var nightly = types.NamespacedName{Namespace: "reports", Name: "nightly"}
@@ -22,6 +24,19 @@ func indexWith(as ...Entry) *Index {
 func waiter(uid types.UID, second, version int64) Entry {
 	return Entry{Kind: Job, UID: uid, Since: time.Unix(second, 0), Version: version, Phase: Running}
 }
+
+func setEvidence(s *Index, uid types.UID, e protocol.PodEvidence) {
+	s.UpdateJob(nightly, protocol.JobRef("job", uid), func(r protocol.JobRecord) protocol.JobRecord { return r.With(e) })
+}
+
+// jobIn returns the entry of a Job that the watch shows in a state.
+func jobIn(uid types.UID, phase Phase, state protocol.JobState) Entry {
+	e := waiter(uid, 1, 1)
+	e.Phase, e.Job = phase, protocol.JobRecord{}.Observe(state)
+	return e
+}
+
+var stopped = protocol.JobState{Pods: protocol.StoppedUntilResumed, Suspended: true, Stopped: true}
 
 func uids(as []Entry) (out []types.UID) {
 	for _, e := range as {
@@ -75,7 +90,7 @@ func TestQueue_FormerWaitersLeave(t *testing.T) {
 	finished.Phase = Inactive
 	s.Update(nightly, finished)
 	expectQueue(t, s, "b")
-	s.SetFinding(nightly, "b", Finished)
+	setEvidence(s, "b", protocol.PodsEnded)
 	expectQueue(t, s)
 	s.Update(nightly, waiter("b", 2, 10)) // the watch still shows it as waiting
 	expectQueue(t, s)
@@ -95,7 +110,7 @@ func TestIndex_NeedingCheckIgnoresPosition(t *testing.T) {
 	if got := uids(s.NeedingCheck(nightly)); !slices.Equal(got, []types.UID{"running"}) {
 		t.Errorf("multiLock: %v, want the running request", got)
 	}
-	s.SetFinding(nightly, "new", PodsWithoutLock)
+	setEvidence(s, "new", protocol.PodsLeft)
 	newest := waiter("newest", 4, 4)
 	newest.Phase = Waiting
 	s.Update(nightly, newest)
@@ -111,7 +126,8 @@ func TestQueue_UnreferencedLockIsForgotten(t *testing.T) {
 	s := indexWith(waiter("a", 1, 1))
 	s.Remove(nightly, "a")
 	s.Remove(nightly, "a")
-	s.SetFinding(nightly, "a", PodsWithoutLock)
+	s.MarkReleased(nightly, "a")
+	setEvidence(s, "a", protocol.NoEvidence)
 	if len(s.locks) != 0 {
 		t.Errorf("left: %v", s.locks)
 	}
@@ -120,33 +136,72 @@ func TestQueue_UnreferencedLockIsForgotten(t *testing.T) {
 // A Job whose hold had ended waits again if it is suspended afterwards.
 func TestIndex_RequeuesJobSuspendedAfterRelease(t *testing.T) {
 	s := indexWith(waiter("a", 1, 1), waiter("b", 2, 2))
-	s.SetFinding(nightly, "a", Finished)
+	setEvidence(s, "a", protocol.PodsEnded)
 	expectQueue(t, s, "b")
 	s.Update(nightly, waiter("a", 1, 3)) // the watch lags
 	expectQueue(t, s, "b")
 	again := waiter("a", 5, 4)
-	again.Phase = Waiting
+	again.Phase, again.Job = Waiting, protocol.JobRecord{}.Observe(stopped)
 	s.Update(nightly, again)
 	expectQueue(t, s, "b", "a")
 }
 
-// The Finding is based on an older version of the Job.
+// The evidence is based on an older version of the Job.
 func TestIndex_RequeuesJobSuspendedBeforeRelease(t *testing.T) {
 	again := waiter("a", 1, 1)
-	again.Phase = Waiting
+	again.Phase, again.Job = Waiting, protocol.JobRecord{}.Observe(stopped)
 	s := indexWith(again)
-	s.SetFinding(nightly, "a", Finished)
+	setEvidence(s, "a", protocol.PodsEnded)
 	expectQueue(t, s, "a")
 }
 
 // Another replica has verified that the Job's pods have ended (rule: pods before the next). A follower sees only that
 // the hold has ended.
 func TestQueue_DeletedJobIsForgotten(t *testing.T) {
-	e := Entry{Kind: Job, UID: "a", Version: 1, Phase: Deleting}
-	s := indexWith(e)
-	s.MarkHoldEnded(nightly, "a")
-	if s.MarkDeleted(nightly, "a") || len(s.locks) != 0 {
-		t.Errorf("left: %v", s.locks)
+	for name, endsFirst := range map[string]bool{"hold ends first": true, "Job is gone first": false} {
+		s := indexWith(jobIn("a", Inactive, protocol.DeletedJob()))
+		if endsFirst {
+			s.MarkHoldEnded(nightly, "a")
+		}
+		s.MarkDeleted(nightly, "a", time.Now())
+		if !endsFirst {
+			s.MarkHoldEnded(nightly, "a")
+		}
+		if len(s.locks) != 0 {
+			t.Errorf("%s: left: %v", name, s.locks)
+		}
+	}
+}
+
+// A deleted waiter is remembered for a while, because it can still be granted the lock from the stored queue. A Job
+// that may have pods stays, and its grace period counts from the first report of its deletion.
+func TestQueue_DeletedJobIsRemembered(t *testing.T) {
+	s := indexWith(jobIn("waiting", Waiting, stopped), jobIn("running", Running, protocol.JobState{Started: true}))
+	deleted := time.Now()
+	s.MarkDeleted(nightly, "waiting", deleted)
+	s.MarkDeleted(nightly, "running", deleted)
+	expectQueue(t, s)
+	if _, known := s.Find(nightly, "waiting"); !known {
+		t.Error("the waiter was forgotten at once")
+	}
+	s.MarkDeleted(nightly, "running", deleted.Add(protocol.PodCreationGrace))
+	if _, known := s.Find(nightly, "waiting"); known {
+		t.Error("the waiter is still remembered")
+	}
+	if left := s.NeedingCheck(nightly); len(left) != 1 || !left[0].Job.EndedAt.Equal(deleted) {
+		t.Errorf("need a check: %+v, want the running Job, deleted at %v", left, deleted)
+	}
+}
+
+// A hand-written hold with a real UID and a wrong name makes the Job appear deleted. That must not affect other locks.
+func TestIndex_ForgedHoldOnAnotherLock(t *testing.T) {
+	s := indexWith(jobIn("job", Running, protocol.JobState{Started: true}))
+	forged := types.NamespacedName{Namespace: "careless", Name: nightly.Name}
+	s.UpdateJob(forged, protocol.JobRef("wrong", "job"), func(r protocol.JobRecord) protocol.JobRecord { return r.StartGrace(time.Now()) })
+	s.MarkDeleted(forged, "job", time.Now())
+	s.MarkHoldEnded(forged, "job")
+	if e, _ := s.Find(nightly, "job"); e.Job.Gone || !e.Job.EndedAt.IsZero() || len(s.locks) != 1 {
+		t.Errorf("the Job's record is %+v, in one of %d locks", e.Job, len(s.locks))
 	}
 }
 
@@ -157,7 +212,7 @@ func TestTimeout_OnlyWithoutPods(t *testing.T) {
 		c.Phase, c.Deadline = phase, time.Unix(second, 0)
 		return c
 	}
-	s := indexWith(impatient("holds", Running, 5), impatient("stops", Stopping, 5), impatient("due", Waiting, 5), impatient("later", Waiting, 20), waiter("patient", 1, 1))
+	s := indexWith(impatient("holds", Running, 5), impatient("stops", Running, 5), impatient("due", Waiting, 5), impatient("later", Waiting, 20), waiter("patient", 1, 1))
 	due, next := s.TimedOut(nightly, time.Unix(10, 0))
 	if got := uids(due); !slices.Equal(got, []types.UID{"due"}) || next.Unix() != 20 {
 		t.Errorf("%v give up, the next one at %d", got, next.Unix())

@@ -83,7 +83,7 @@ func (l *loader) requestOfClaim(ctx context.Context, entry queue.Entry) (*protoc
 	request := objects.Claim{LockClaim: claim}.Request(l.Lock.Spec)
 	_, holds := l.State.Hold(request.Owner)
 	// A multi-lock claim can lose a reservation and keep waiting. Its status shows whether it was granted.
-	if claim.Spec.LeaseDurationSeconds != nil && !request.MultiLock && !holds && (entry.Finding == queue.Finished || l.Lock.Status.LastGranted == request.Owner) {
+	if claim.Spec.LeaseDurationSeconds != nil && !request.MultiLock && !holds && (entry.Released || l.Lock.Status.LastGranted == request.Owner) {
 		l.noteFinishedClaim(claim)
 		return nil, nil
 	}

@@ -46,8 +46,8 @@ func (l *loader) findExpiredClaims() {
 // noteFinishedClaim notes that a leased claim's hold has ended, although its status does not say so. If the client
 // does not delete the claim, the controller does after claimDeletionGrace.
 func (l *loader) noteFinishedClaim(claim *v1alpha1.LockClaim) {
-	l.learned.set(claim.UID, queue.Finished)
-	if left := claimDeletionGrace - l.sinceEnded(claim.Namespace, claim.UID); left > 0 {
+	l.learned.released = append(l.learned.released, claim.UID)
+	if left := claimDeletionGrace - l.tracker.SinceEnded(claim.UID); left > 0 {
 		l.recheckAfter(left)
 	} else {
 		l.ClaimsToDelete = append(l.ClaimsToDelete, claim)
@@ -60,7 +60,7 @@ func (w *claimWriter) deleteEnded(ctx context.Context, d *decision) (errs []erro
 		errs = append(errs, w.deleteAfterHold(ctx, d, h))
 	}
 	for _, req := range d.Effects.Abandoned {
-		w.memory.Index.SetFinding(d.Key, req.Ref.UID, queue.Finished) // the watch may lag
+		w.memory.Index.MarkReleased(d.Key, req.Ref.UID) // the watch may lag
 		errs = append(errs, w.deleteClaim(ctx, d.Claims[req.Ref.UID]))
 	}
 	for _, c := range d.ClaimsToDelete {
@@ -92,8 +92,8 @@ func (w *claimWriter) deleteAfterHold(ctx context.Context, d *decision, h v1alph
 	if err == nil {
 		return nil
 	}
-	w.memory.Tracker.MarkEnded(claim.Namespace, claim.UID)
-	if w.memory.Tracker.SinceEnded(claim.Namespace, claim.UID) < claimDeletionGrace {
+	w.memory.Tracker.MarkEnded(claim.UID)
+	if w.memory.Tracker.SinceEnded(claim.UID) < claimDeletionGrace {
 		return err
 	}
 	next := claim.DeepCopy()

@@ -93,7 +93,7 @@ func locksHeldAt(ctx context.Context, cache client.Reader, name string) (held []
 // have granted them.
 func (l *loader) addHubRequests(ctx context.Context) error {
 	for uid := range queue.ByUID(l.Hub.Claims) {
-		if entry, known := l.index.Find(l.Key, uid); known {
+		if entry, known := l.index.Find(l.Key, uid); known && !entry.Job.Gone {
 			if _, err := l.loadRequest(ctx, entry); err != nil {
 				return err
 			}

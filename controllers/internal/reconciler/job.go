@@ -79,11 +79,13 @@ func (l *loader) loadJobHold(ctx context.Context, h v1alpha1.Hold) (protocol.Hol
 	state, allowed := l.stateOfHolder(h, job)
 	pin, store := l.pinnedRequest(h, state)
 	state.Once = pin.Once
-	facts, check := l.State.EvaluateJobHold(h, state, allowed)
+	facts, endsWithPods := l.State.EvaluateJobHold(h, state, allowed)
 	if facts.Work = pin.Once; store {
 		facts.Pin = pin
 	}
-	facts.Ended, err = l.checkPods(ctx, h, check, facts.Ended)
+	if endsWithPods {
+		facts.Ended, err = l.podsEnded(ctx, h.Ref, state, &h)
+	}
 	return facts, err
 }
 
@@ -120,11 +122,12 @@ func (l *loader) pinnedRequest(h v1alpha1.Hold, holder protocol.JobState) (pin v
 
 // stateOfHolder returns the state of a hold's Job, which may be nil, and whether the lock allows its request.
 func (l *loader) stateOfHolder(h v1alpha1.Hold, job *batchv1.Job) (state protocol.JobState, allowed bool) {
-	if job == nil || job.DeletionTimestamp != nil {
-		return l.stateOfDeletedHolder(h, job), false
-	}
-	if state = jobstate.Of(job); !state.Decided { // otherwise the time since the decision is being measured
-		l.learned.existingJobs = append(l.learned.existingJobs, job.UID)
+	state = stateOf(job)
+	if state.Deleted {
+		if l.tracker.SucceededWork(h.Ref.UID) != "" { // the watch delivered that before the deletion
+			state.Succeeded, state.WasGranted = true, true
+		}
+		return state, false
 	}
 	if !slices.Contains(objects.LocksOf(job), l.Key) { // its changes no longer enqueue this lock
 		l.recheckAfter(PollInterval)
@@ -132,19 +135,12 @@ func (l *loader) stateOfHolder(h v1alpha1.Hold, job *batchv1.Job) (state protoco
 	return state, protocol.Allows(l.Lock.Spec, l.Key.Namespace, job.Namespace) && request.FromJob(job).Invalid == nil
 }
 
-// stateOfDeletedHolder completes a deleted Job's state with what the watch delivered before the deletion.
-func (l *loader) stateOfDeletedHolder(h v1alpha1.Hold, job *batchv1.Job) protocol.JobState {
-	state := protocol.DeletedJob()
-	if job != nil {
-		state = jobstate.Of(job)
+// stateOf returns the state of a Job, which is nil if it is gone.
+func stateOf(job *batchv1.Job) protocol.JobState {
+	if job == nil {
+		return protocol.DeletedJob()
 	}
-	if l.tracker.Job(h.Ref.UID).Pods == protocol.NoMorePods {
-		state.Pods = protocol.NoMorePods
-	}
-	if l.tracker.SucceededWork(h.Ref.UID) != "" {
-		state.Succeeded, state.WasGranted = true, true
-	}
-	return state
+	return jobstate.Of(job)
 }
 
 // jobOfHold returns the Job of a hold, or nil if it is gone. A cached Job that contradicts the hold may date from an
@@ -167,23 +163,21 @@ func (l *loader) requestOfJob(ctx context.Context, entry queue.Entry) (*protocol
 	if err != nil {
 		return nil, err
 	}
-	if job == nil || job.DeletionTimestamp != nil {
-		return l.requestOfDeletedJob(ctx, entry)
+	f := stateOf(job)
+	if f.Deleted {
+		return l.requestOfEndedJob(ctx, entry, f)
 	}
-	f := jobstate.Of(job)
 	if f.Finished {
 		l.learned.finishedJobs = append(l.learned.finishedJobs, entry.UID)
 	}
-	if !f.IsActive() || !slices.Contains(objects.LocksOf(job), l.Key) {
+	if f.Finished || !slices.Contains(objects.LocksOf(job), l.Key) {
 		return nil, nil
 	}
-	_, holds := l.State.Hold(objects.JobOwner(job))
-	mayRun := f.MayRun() || entry.Finding == queue.PodsWithoutLock
-	if f.Decided && (holds || !mayRun || entry.Finding == queue.Finished) {
-		return nil, nil
-	}
-	if !holds && mayRun {
+	if _, holds := l.State.Hold(objects.JobOwner(job)); !holds && entry.Job.NeedsVerdict(f) {
 		return l.requestOfJobWithoutHold(ctx, entry, job)
+	}
+	if f.Decided {
+		return nil, nil
 	}
 	return l.annotatedRequest(job, false), nil
 }

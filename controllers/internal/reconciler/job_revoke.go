@@ -43,7 +43,7 @@ func (w *jobWriter) awaitCounting(ctx context.Context, d *decision, job *batchv1
 	if jobstate.Of(job).Token == "" && jobstate.Of(job).Stopped {
 		return nil // it has never had a pod
 	}
-	live, err := liveJobState(ctx, w.cluster.Live, job)
+	live, err := liveJobState(ctx, w.cluster.Live, protocol.JobRef(job.Name, job.UID), job.Namespace)
 	if err == nil && live.DefersStop(w.tracker.RevokedFor(d.Stored.UID, h.Owner)) {
 		return ErrStale
 	}

@@ -9,6 +9,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -24,6 +25,7 @@ import (
 // An object that is not in the cache counts as deleted only after a live read.
 type loader struct {
 	cache, live client.Reader
+	clock       clock.PassiveClock
 	server      *serverclock.Clock
 	index       indexReader
 	tracker     trackerReader
@@ -129,16 +131,6 @@ func (l *loader) loadWaiters(ctx context.Context) error {
 	l.flush()
 	l.findUnusedGrants(ctx)
 	return l.loadMultiLocks(ctx)
-}
-
-// sinceEnded returns how long ago a Job or a claim's hold was first observed to have ended. The first call returns zero
-// and adds a finding that starts the timer.
-func (l *loader) sinceEnded(namespace string, uid types.UID) time.Duration {
-	since := l.tracker.SinceEnded(namespace, uid)
-	if since == 0 {
-		l.learned.ended = append(l.learned.ended, ending{namespace, uid})
-	}
-	return since
 }
 
 // hasPassed reports whether the API server's clock has reached a deadline, and otherwise schedules a reconcile for it.

@@ -80,7 +80,7 @@ func TestFindings_DeletedClaimIsForgotten(t *testing.T) {
 	a.onRead["next"] = func() { a.watches.OnClaims().Delete(t.Context(), event.DeleteEvent{Object: a.claim}, a.queue) }
 	a.wantGranted(t, "next")
 	a.watches.Cluster.Clock.(*testingclock.FakeClock).Step(time.Hour)
-	if since := a.watches.Memory.Tracker.SinceEnded(a.claim.Namespace, a.claim.UID); since != 0 {
+	if since := a.watches.Memory.Tracker.SinceEnded(a.claim.UID); since != 0 {
 		t.Errorf("the tracker still has the claim %v after its deletion", since)
 	}
 }

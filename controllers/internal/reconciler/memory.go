@@ -6,6 +6,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -25,11 +26,12 @@ type Memory struct {
 	Tracker  *tracker.Tracker
 	Keys     *keys.Index
 	Reported *events.Deduplicator
+	clock    clock.PassiveClock
 }
 
 // NewMemory returns the Memory of a replica that has observed nothing yet.
 func NewMemory(c *Cluster) *Memory {
-	return &Memory{Index: queue.NewIndex(), Tracker: tracker.New(c.Clock), Keys: keys.NewIndex(), Reported: events.NewDeduplicator(c.Leads)}
+	return &Memory{Index: queue.NewIndex(), Tracker: tracker.New(c.Clock), Keys: keys.NewIndex(), Reported: events.NewDeduplicator(c.Leads), clock: c.Clock}
 }
 
 // indexReader is the read-only part of queue.Index that a loader uses.
@@ -51,13 +53,11 @@ type trackerReader interface {
 	CooldownAge(lock types.UID) time.Duration
 	HoldAge(lock types.UID, owner string) (unchanged, held time.Duration)
 	IsOutdated(l *v1alpha1.DistLock) bool
-	Job(uid types.UID) protocol.JobState
 	MemberStatus(namespace string) (lost bool, validFor time.Duration)
 	Pinned(lock types.UID, owner string) v1alpha1.PinnedRequest
 	RenewalAge(c *v1alpha1.LockClaim) time.Duration
 	RevokedFor(lock types.UID, owner string) time.Duration
-	SawAllPods(namespace string, h v1alpha1.Hold) bool
-	SinceEnded(namespace string, job types.UID) time.Duration
+	SinceEnded(claim types.UID) time.Duration
 	SucceededWork(object types.UID) string
 	WaitingCountAge(lock types.UID) time.Duration
 }
@@ -67,27 +67,21 @@ type findings struct {
 	lock         *v1alpha1.DistLock
 	renewable    []*v1alpha1.LockClaim
 	members      []memberStatus
-	entries      []entryFinding
-	ended        []ending
-	existingJobs []types.UID
+	jobs         []jobFinding
+	released     []types.UID // leased claims whose hold has ended
 	finishedJobs []types.UID
-	allPodsSeen  []types.UID // deleted Jobs that can get no further pods
-	drainedJobs  []types.UID // deleted Jobs without a hold whose pods have ended
 	deleted      []types.UID // Jobs and claims that a live read did not find
 }
 
-type entryFinding struct {
-	uid     types.UID
-	finding queue.Finding
+// jobFinding is a change to the record of a Job.
+type jobFinding struct {
+	ref    *v1alpha1.ObjectRef
+	change func(protocol.JobRecord) protocol.JobRecord
 }
 
-type ending struct {
-	namespace string
-	uid       types.UID
-}
-
-func (f *findings) set(uid types.UID, finding queue.Finding) {
-	f.entries = append(f.entries, entryFinding{uid, finding})
+// podsLeft notes that a Job may have pods without a hold.
+func (f *findings) podsLeft(job *v1alpha1.ObjectRef) {
+	f.jobs = append(f.jobs, jobFinding{job, func(r protocol.JobRecord) protocol.JobRecord { return r.With(protocol.PodsLeft) }})
 }
 
 // record stores the findings about a lock. Deletions come last, because a deleted Job stays in the index until its
@@ -102,27 +96,24 @@ func (m *Memory) record(lock types.NamespacedName, f findings) {
 	for _, status := range f.members {
 		m.Tracker.SetMemberStatus(status.namespace, status.lost, status.validFor)
 	}
-	for _, e := range f.entries {
-		m.Index.SetFinding(lock, e.uid, e.finding)
+	for _, job := range f.jobs {
+		m.Index.UpdateJob(lock, job.ref, job.change)
 	}
-	for _, e := range f.ended {
-		m.Tracker.MarkEnded(e.namespace, e.uid)
-	}
-	for _, uid := range f.existingJobs {
-		m.Tracker.MarkExists(uid)
+	for _, uid := range f.released {
+		m.Index.MarkReleased(lock, uid)
+		m.Tracker.MarkEnded(uid)
 	}
 	for _, uid := range f.finishedJobs {
 		m.Index.Deactivate(lock, uid)
 	}
-	for _, uid := range f.allPodsSeen {
-		m.Tracker.MarkAllPodsCreated(lock.Namespace, uid)
-	}
-	for _, uid := range f.drainedJobs {
-		m.Tracker.ForgetJob(uid)
-	}
 	for _, uid := range f.deleted {
-		m.Index.MarkDeleted(lock, uid)
+		m.Index.MarkDeleted(lock, uid, m.clock.Now())
 	}
+}
+
+// startGrace starts the grace period of a deleted Job.
+func (m *Memory) startGrace(lock types.NamespacedName, job *v1alpha1.ObjectRef) {
+	m.Index.UpdateJob(lock, job, func(r protocol.JobRecord) protocol.JobRecord { return r.StartGrace(m.clock.Now()) })
 }
 
 // observeLock records a version of a lock, and the holds that have ended since the previous one.
@@ -177,6 +168,6 @@ func (m *Memory) forgetRequester(o client.Object) {
 	for _, lock := range locks {
 		m.Index.Remove(lock, o.GetUID())
 	}
-	m.Tracker.ForgetJob(o.GetUID())
+	m.Tracker.Forget(o.GetUID())
 	m.Reported.Forget(o.GetUID())
 }

@@ -84,7 +84,7 @@ func New(o Options) *Reconciler {
 		cluster: c, memory: m, metrics: o.Metrics, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
 		newLoader: func(key types.NamespacedName) *loader {
 			return &loader{
-				cache: c.Client, live: c.Live, server: o.Server, index: m.Index, tracker: m.Tracker, scope: o.Scope,
+				cache: c.Client, live: c.Live, clock: c.Clock, server: o.Server, index: m.Index, tracker: m.Tracker, scope: o.Scope,
 				hubs: o.Hubs, podEnded: o.Pods.hasEnded, onFindings: m.record, snapshot: newSnapshot(key), requestSet: newRequestSet(),
 			}
 		},

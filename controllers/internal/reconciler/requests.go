@@ -3,7 +3,6 @@ package reconciler
 import (
 	"cmp"
 	"context"
-	"math"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -25,9 +24,6 @@ type requestSet struct {
 func newRequestSet() requestSet {
 	return requestSet{requests: map[types.UID]*protocol.Request{}, contested: map[types.UID]bool{}}
 }
-
-// notYetWatched is the FirstVersion of a request that is not cached yet.
-const notYetWatched = math.MaxInt64
 
 // loadRequests loads the requests that can affect this decision: the holders, the stored queue, the first waiters, and
 // those that always need a check. The others are only counted.
@@ -65,13 +61,12 @@ func (l *loader) loadRequests(ctx context.Context) error {
 // the lock again.
 func (l *loader) addHoldersAndQueue(ctx context.Context) error {
 	for _, ref := range protocol.RefsIn(l.Lock.Status) {
-		kind := queue.KindOf(ref)
-		if kind == queue.Other {
+		if queue.KindOf(ref) == queue.Other {
 			continue
 		}
 		entry, known := l.index.Find(l.Key, ref.UID)
 		if !known {
-			entry = queue.Entry{Kind: kind, UID: ref.UID, Name: ref.Name, FirstVersion: notYetWatched, Namespace: protocol.NamespaceOf(ref, "")}
+			entry = queue.EntryOf(ref)
 		}
 		if _, err := l.loadRequest(ctx, entry); err != nil {
 			return err
@@ -130,7 +125,7 @@ const maxDisallowedReports = 2
 
 // shouldDefer reports whether to leave a waiter to a later reconcile, which it schedules.
 func (l *loader) shouldDefer(entry queue.Entry) bool {
-	if _, requests := l.requests[entry.UID]; requests || entry.Phase != queue.Waiting || entry.Finding != queue.NoFinding || l.allows(entry) {
+	if _, requests := l.requests[entry.UID]; requests || entry.Phase != queue.Waiting || entry.Released || entry.Job.MayHavePods() || l.allows(entry) {
 		return false
 	}
 	l.disallowed++

@@ -11,6 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -41,7 +42,7 @@ func (l *loader) addGroups(ctx context.Context) error {
 // groups may also be missing from the cache.
 func (s *snapshot) ownersInUnknownGroups() (owners []string) {
 	for _, r := range s.Observed.Requests {
-		if job := s.Jobs[r.Ref.UID]; r.FirstVersion == notYetWatched && job != nil && protocol.JobGroup(job) != "" {
+		if job := s.Jobs[r.Ref.UID]; r.FirstVersion == queue.NotYetWatched && job != nil && protocol.JobGroup(job) != "" {
 			owners = append(owners, r.Owner)
 		}
 	}

@@ -124,7 +124,11 @@ func (w *Watches) OnJobs() handler.EventHandler {
 				enqueueAll(q, objects.LocksOf(before))
 			}
 		}
-		w.Memory.Tracker.ObserveJob(now.UID, f)
+		for _, lock := range objects.LocksOf(now) {
+			if _, indexed := w.Memory.Index.Find(lock, now.UID); indexed && f.Deleted {
+				w.Memory.startGrace(lock, protocol.JobRef(now.Name, now.UID))
+			}
+		}
 		enqueueAll(q, objects.LocksOf(now))
 	}, func(q workQueue, last *batchv1.Job, known bool) {
 		defer enqueueAll(q, objects.LocksOf(last))
@@ -135,15 +139,15 @@ func (w *Watches) OnJobs() handler.EventHandler {
 			w.Memory.forgetRequester(last)
 			return
 		}
-		var f protocol.JobState
-		if known {
-			f = jobstate.Of(last)
-		}
-		podsLeft := false
 		for _, lock := range objects.LocksOf(last) {
-			podsLeft = w.Memory.Index.MarkDeleted(lock, last.UID) || podsLeft
+			if _, indexed := w.Memory.Index.Find(lock, last.UID); indexed && known {
+				w.Memory.Index.UpdateJob(lock, protocol.JobRef(last.Name, last.UID), func(r protocol.JobRecord) protocol.JobRecord {
+					return r.ObserveDeletion(jobstate.Of(last))
+				})
+			}
+			w.Memory.Index.MarkDeleted(lock, last.UID, w.Cluster.Clock.Now())
 		}
-		w.Memory.Tracker.JobDeleted(last.UID, f, podsLeft)
+		w.Memory.Tracker.Forget(last.UID)
 		w.Memory.Reported.Forget(last.UID)
 	})
 }
@@ -182,7 +186,7 @@ func (w *Watches) FindDeletedHolders(ctx context.Context) {
 			}
 			if job, err := liveJob(ctx, w.Cluster.Live, h.Ref, l.Namespace); err == nil && job == nil {
 				w.Memory.observeLock(l)
-				w.Memory.Tracker.MarkEnded(l.Namespace, h.Ref.UID)
+				w.Memory.startGrace(client.ObjectKeyFromObject(l), h.Ref)
 			}
 		}
 	}

@@ -33,6 +33,22 @@ func (t *Tracker) RenewalAge(c *v1alpha1.LockClaim) time.Duration {
 	return 0
 }
 
+// MarkEnded records that a leased claim's hold has ended. Only the first call counts.
+func (t *Tracker) MarkEnded(claim types.UID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.claimEnds[claim].IsZero() {
+		t.claimEnds[claim] = t.clock.Now()
+	}
+}
+
+// SinceEnded returns the time since MarkEnded, or zero if it was not called.
+func (t *Tracker) SinceEnded(claim types.UID) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.since(t.claimEnds[claim])
+}
+
 // ObserveHubClaims records a lock's hub claims, and returns the time since each one's last observed renewal, by its
 // UID at the hub. Unlisted claims are forgotten.
 func (t *Tracker) ObserveHubClaims(lock types.UID, claims map[types.UID]*v1alpha1.LockClaim) map[types.UID]time.Duration {

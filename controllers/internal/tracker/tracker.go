@@ -1,4 +1,4 @@
-// Package tracker records when this process observed changes to locks and Jobs.
+// Package tracker records when this process observed changes to locks and claims.
 package tracker
 
 import (
@@ -19,16 +19,14 @@ import (
 type Tracker struct {
 	clock clock.PassiveClock
 
-	mu              sync.Mutex
-	locks           map[types.UID]lockState
-	jobs            map[types.UID]protocol.JobState
-	renewals        map[types.UID]renewal // of claims
-	finished        finishedWork
-	retried         map[types.UID]time.Time
-	members         map[string]memberStatus // by namespace
-	holdCounts      map[types.UID]int       // of Jobs, claims and sessions
-	endings         map[types.UID]endings
-	recentlyDeleted []types.UID // Jobs that were deleted before they finished, oldest first
+	mu         sync.Mutex
+	locks      map[types.UID]lockState
+	renewals   map[types.UID]renewal // of claims
+	finished   finishedWork
+	retried    map[types.UID]time.Time
+	members    map[string]memberStatus // by namespace
+	holdCounts map[types.UID]int       // of Jobs, claims and sessions
+	claimEnds  map[types.UID]time.Time
 }
 
 type lockState struct {
@@ -63,13 +61,12 @@ func New(c clock.PassiveClock) *Tracker {
 	return &Tracker{
 		clock:      c,
 		locks:      map[types.UID]lockState{},
-		jobs:       map[types.UID]protocol.JobState{},
 		renewals:   map[types.UID]renewal{},
 		finished:   finishedWork{work: map[types.UID]string{}},
 		retried:    map[types.UID]time.Time{},
 		members:    map[string]memberStatus{},
 		holdCounts: map[types.UID]int{},
-		endings:    map[types.UID]endings{},
+		claimEnds:  map[types.UID]time.Time{},
 	}
 }
 
@@ -118,12 +115,21 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 func (t *Tracker) replaceHolds(before, now map[string]holdState) {
 	for owner, was := range before {
 		if fair.Decrement(t.holdCounts, was.object) && now[owner].Token != was.Token {
-			t.forget(was.object)
+			delete(t.claimEnds, was.object)
 		}
 	}
 	for _, h := range now {
 		t.holdCounts[h.object]++
 	}
+}
+
+// Forget removes what was seen of a deleted Job or claim.
+func (t *Tracker) Forget(object types.UID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.expireWork(object)
+	delete(t.claimEnds, object)
+	delete(t.renewals, object)
 }
 
 // ForgetLock removes the observations of a deleted lock.

@@ -105,7 +105,7 @@ var guards = []guard{
 	{
 		"a deleted Job holds its lock until its pods have ended",
 		[]string{"Job deleted"},
-		[]patch{{"controllers/internal/reconciler/job_pods.go", "allPodsSeen bool) (bool, error) {", "allPodsSeen bool) (bool, error) {\n\tif true {\n\t\treturn true, nil\n\t}"}},
+		[]patch{{"internal/protocol/verdict.go", "if j.Pods == MayStartPods {", "if j.Deleted {\n\t\treturn Verdict{Answer: Ended}\n\t}\n\tif j.Pods == MayStartPods {"}},
 		safety,
 	},
 	{
@@ -156,4 +156,4 @@ var guards = []guard{
 }
 
 // ignorePodsPatch makes the controller believe that a Job's pods have always ended.
-var ignorePodsPatch = patch{"controllers/internal/reconciler/job_pods.go", "podsEnded(ctx context.Context, job types.UID) (bool, error) {", "podsEnded(ctx context.Context, job types.UID) (bool, error) {\n\tif true {\n\t\treturn true, nil\n\t}"}
+var ignorePodsPatch = patch{"internal/protocol/verdict.go", "case pods.MayRun > 0:\n\t\treturn Verdict{Answer: Blocks}", "case false:\n\t\treturn Verdict{Answer: Blocks}"}

@@ -1,0 +1,133 @@
+package protocol
+
+import (
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// JobRecord is all that a replica remembers about a Job's pods. Each lock has its own record of the Job, so that a
+// hand-written hold affects no other lock. The zero value means that nothing is known.
+type JobRecord struct {
+	// Seen is the last version that the watch has shown, if Watched is true.
+	Seen    JobState
+	Watched bool
+	// Gone reports whether the Job no longer exists. Seen may then be older than its last version.
+	Gone bool
+	// ListedAllPods reports whether a live list has shown every pod that the deleted Job can get.
+	ListedAllPods bool
+	// Evidence is what is known beyond Seen.
+	Evidence PodEvidence
+	// EndedAt is when the Job was first observed to be deleted, or to be decided while it held the lock. It is zero
+	// before that.
+	EndedAt time.Time
+}
+
+// PodEvidence is the latest conclusion about a Job's pods that its status may not reflect.
+type PodEvidence int
+
+const (
+	// NoEvidence means that the watch is the only source.
+	NoEvidence PodEvidence = iota
+	// PodsLeft means that the Job may have pods, whatever its status says.
+	PodsLeft
+	// HoldEnded means that the Job's hold has ended, and that the Job has not been suspended since.
+	HoldEnded
+	// PodsEnded means that the Job has ended, and so have its pods.
+	PodsEnded
+)
+
+// Observe returns the record after the watch has shown a version of the Job.
+func (r JobRecord) Observe(j JobState) JobRecord {
+	if j.Deleted { // no pod creation starts after a deletion, so the earlier state still applies
+		j.HasAllPods = j.HasAllPods || r.Seen.HasAllPods
+		if r.Seen.Pods == NoMorePods {
+			j.Pods = NoMorePods
+		}
+	}
+	r.Seen, r.Watched, r.Gone = j, true, false
+	return r.With(r.Evidence)
+}
+
+// ObserveDeletion returns the record after the watch has shown that last was the Job's final version.
+func (r JobRecord) ObserveDeletion(last JobState) JobRecord {
+	last.Deleted = true
+	last.Pods = OutlookOf(last)
+	return r.Observe(last)
+}
+
+// With returns the record with new evidence. A suspended Job requests the lock again, which outdates the end of its hold
+// or its pods. The result is the same whichever of the two is observed first.
+func (r JobRecord) With(e PodEvidence) JobRecord {
+	requeued := r.Seen.Suspended && r.RequestsLock()
+	switch {
+	case requeued && e == PodsEnded:
+		r.Evidence = PodsLeft
+	case requeued && e == HoldEnded:
+		r.Evidence = NoEvidence
+	default:
+		r.Evidence = e
+	}
+	return r
+}
+
+// StartGrace starts the grace period for late pods, unless it has started.
+func (r JobRecord) StartGrace(now time.Time) JobRecord {
+	if r.EndedAt.IsZero() {
+		r.EndedAt = now
+	}
+	return r
+}
+
+// AfterHold returns the record after the Job's hold has ended.
+func (r JobRecord) AfterHold() JobRecord {
+	r.EndedAt = time.Time{}
+	switch {
+	case !r.RequestsLock():
+		return r.With(PodsEnded)
+	case r.Evidence == NoEvidence:
+		return r.With(HoldEnded)
+	}
+	return r
+}
+
+// AfterVerdict returns the record after a final answer of Verdict for the same arguments. now must not precede the read
+// of j.
+func (r JobRecord) AfterVerdict(a Answer, j JobState, h *v1alpha1.Hold, pods LivePods, now time.Time) JobRecord {
+	if a == Recheck && !j.CanStart() {
+		r = r.StartGrace(now)
+	}
+	r.ListedAllPods = r.ListedAllPods || j.Deleted && r.isFull(pods)
+	switch {
+	case a != Ended && j.Deleted && !r.MayHavePods():
+		return r.With(PodsLeft)
+	case a != Ended || h != nil:
+		return r
+	case j.Pods == StoppedUntilResumed:
+		return r.With(NoEvidence)
+	case !j.CanStart() && r.MayHavePods():
+		return r.With(PodsEnded)
+	}
+	return r
+}
+
+// RequestsLock reports whether the watch shows a Job that waits for the lock, or has yet to stop.
+func (r JobRecord) RequestsLock() bool {
+	return r.Watched && !r.Gone && r.Seen.IsActive() && (!r.Seen.Decided || !r.Seen.IsAtRest())
+}
+
+// MayHavePods reports whether every decision about the lock must consider the Job, even after its deletion.
+func (r JobRecord) MayHavePods() bool {
+	if r.Evidence == PodsLeft || r.Evidence == PodsEnded {
+		return r.Evidence == PodsLeft
+	}
+	return r.Watched && !r.Seen.Finished && !r.Seen.IsAtRest()
+}
+
+// NeedsVerdict reports whether an existing Job without a hold, whose cached state is j, must be judged from live reads.
+func (r JobRecord) NeedsVerdict(j JobState) bool {
+	if j.Decided && r.Evidence == PodsEnded {
+		return false
+	}
+	return j.MayRun() || r.Evidence == PodsLeft
+}
