@@ -27,13 +27,20 @@ func holderAndWaiter(t *testing.T, change ...func(*batchv1.Job)) (a *batchv1.Job
 	t.Helper()
 	ns := namespace(t)
 	c = startController(t, ns)
+	a, pod = holderAndWaiterIn(t, ns, change...)
+	return a, pod, c
+}
+
+// holderAndWaiterIn is holderAndWaiter for a namespace that has a controller.
+func holderAndWaiterIn(t *testing.T, ns string, change ...func(*batchv1.Job)) (a *batchv1.Job, pod *corev1.Pod) {
+	t.Helper()
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{Remember: 5})
 	jobOn(t, ns, "a", "nightly", change...)
 	a = untilStarted(t, ns, "a")
 	pod = podOf(t, a)
 	jobOn(t, ns, "b", "nightly", change...)
 	untilQueued(t, ns, "nightly", 1)
-	return a, pod, c
+	return a, pod
 }
 
 func expectStillHeld(t *testing.T, job *batchv1.Job) {
@@ -120,7 +127,9 @@ func TestRevoke_AfterTheWorkHasEnded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			a, pod, _ := holderAndWaiter(t, withRunOnce("schema-42"))
+			ns := namespace(t)
+			startController(t, ns, withClock(stoppedClock())) // the time for the sidecar to stop never runs out
+			a, pod := holderAndWaiterIn(t, ns, withRunOnce("schema-42"))
 			allow := rejectUpdates(t, a, batchv1.GroupName, "jobs/status")
 			setStatus(t, pod, c.phase, exited)
 			if c.phase == corev1.PodRunning {
