@@ -48,6 +48,12 @@ const (
 	// SlotCountAnnotation is on a member cluster's claim that is Exclusive only by default. If the
 	// hub's lock has slots, the claim is Shared instead and requests this many.
 	SlotCountAnnotation = "distlock.dev/slot-count"
+	// InitialAheadAnnotation is on a member cluster's claim. It is the priority of its request
+	// when the claim was created, in seconds.
+	InitialAheadAnnotation = "distlock.dev/initial-ahead-seconds"
+	// MovedAheadAnnotation is on a member cluster's claim whose request has changed its priority
+	// since then. The hub adds these seconds, which can be negative, to spec.aheadSeconds.
+	MovedAheadAnnotation = "distlock.dev/moved-ahead-seconds"
 	// HubAnnotation is the member cluster's name for this hub.
 	HubAnnotation = "distlock.dev/hub"
 	// HoldForAnnotation is a whole number of seconds, minutes or hours, such as 2h. The controller

@@ -38,7 +38,9 @@ func ClaimWaiter(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) v1alpha1.Wai
 }
 
 // ClaimAhead returns how far a LockClaim's queue time is moved ahead of its creation.
-func ClaimAhead(c *v1alpha1.LockClaim) time.Duration { return priorityOf(request.FromClaim(c)) }
+func ClaimAhead(c *v1alpha1.LockClaim) time.Duration {
+	return priorityOf(request.FromClaim(c)) + movedAhead(c)
+}
 
 // ClaimOwner returns the owner name of a LockClaim, in a hold and in the queue.
 func ClaimOwner(claim types.UID) string { return "claim/" + string(claim) }

@@ -37,6 +37,7 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 		},
 		Spec: v1alpha1.LockClaimSpec{LockName: lock.Namespace + "/" + lock.Name, Mode: &r.Mode, Once: r.Once},
 	}
+	c.Annotations[v1alpha1.InitialAheadAnnotation] = strconv.Itoa(int(r.Ahead / time.Second))
 	if r.Mode == v1alpha1.Shared {
 		c.Spec.Permits = &r.Permits
 		if spec.Capacity != nil { // without a capacity at the hub, the lock is a mutex
@@ -56,6 +57,34 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 		c.Spec.RenewSeconds = new(int32((lost + Margin(lost) + grace + StopTime) / time.Second)) //nolint:gosec // some days at most
 	}
 	return c
+}
+
+// MoveAtHub returns the value of MovedAheadAnnotation that gives a hub claim the current priority of its request, and
+// whether it must be written. A claim's spec is immutable, and a new claim could not keep a position that is older than
+// request.MaxAhead. A claim that an older replica has created is not moved, because its initial priority is unknown.
+func MoveAtHub(c *v1alpha1.LockClaim, r Request) (seconds string, outdated bool) {
+	initial, known := aheadAnnotation(c, v1alpha1.InitialAheadAnnotation)
+	moved := r.Ahead.Truncate(time.Second) - initial
+	return strconv.Itoa(int(moved / time.Second)), known && ClaimWaits(c) && moved.Abs() <= request.MaxAhead && moved != movedAhead(c)
+}
+
+// movedAhead returns how far a member has moved its claim in the hub's queue.
+func movedAhead(c *v1alpha1.LockClaim) time.Duration {
+	moved, _ := aheadAnnotation(c, v1alpha1.MovedAheadAnnotation)
+	return moved
+}
+
+// aheadAnnotation parses a priority in seconds on a member's claim. It returns zero and false unless that is valid.
+func aheadAnnotation(c *v1alpha1.LockClaim, key string) (time.Duration, bool) {
+	if c.Annotations[key] == "" || !IsFromMember(c) {
+		return 0, false
+	}
+	seconds, err := strconv.ParseInt(c.Annotations[key], 10, 32)
+	ahead := time.Duration(seconds) * time.Second
+	if err != nil || ahead.Abs() > request.MaxAhead {
+		return 0, false
+	}
+	return ahead, true
 }
 
 // AnySemaphore returns a spec for computing Request.OnSemaphore.

@@ -24,6 +24,7 @@ func ClaimRequest(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) Request {
 	parsed := request.FromClaim(c)
 	r := newRequest(spec, parsed, ClaimOwner(c.UID), RefFor(ClaimRef(c.Name, c.UID), parsed.Lock, c.Namespace))
 	r.LeaseDurationSeconds, r.Client = c.Spec.LeaseDurationSeconds, c.Spec.Client
+	r.Ahead += movedAhead(c)
 	return r
 }
 

@@ -151,6 +151,12 @@ func (h *Hub) MarkDone(ctx context.Context, claim string) error {
 	return err
 }
 
+// Move sets how far a waiting claim is moved ahead in the hub's queue.
+func (h *Hub) Move(ctx context.Context, claim, seconds string) error {
+	_, err := h.annotate(ctx, claim, v1alpha1.MovedAheadAnnotation, seconds)
+	return err
+}
+
 func (h *Hub) annotate(ctx context.Context, claim, name, value string) (*v1alpha1.LockClaim, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

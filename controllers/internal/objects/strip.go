@@ -26,7 +26,7 @@ import (
 // whole, so its limit follows from the schema.
 const (
 	MaxCachedObject = 24 << 10 // a Job, pod or claim
-	MaxCachedLock   = 832 << 10
+	MaxCachedLock   = 864 << 10
 )
 
 // PageSize is how many whole objects to read at a time. Each can have more than a megabyte.
@@ -65,7 +65,7 @@ var (
 	podAnnotations      = []string{v1alpha1.LockAnnotation}
 	claimAnnotations    = []string{
 		v1alpha1.RenewedAnnotation, v1alpha1.DoneAnnotation, v1alpha1.ForAnnotation, v1alpha1.SlotCountAnnotation, v1alpha1.PauseAnnotation,
-		v1alpha1.HoldForAnnotation, v1alpha1.UnconfirmedAnnotation, v1alpha1.WaitAnnotation,
+		v1alpha1.HoldForAnnotation, v1alpha1.UnconfirmedAnnotation, v1alpha1.WaitAnnotation, v1alpha1.MovedAheadAnnotation,
 		v1alpha1.UserAnnotation, v1alpha1.DeclaredUserAnnotation, v1alpha1.ReasonAnnotation, v1alpha1.LinkAnnotation,
 	}
 	lockAnnotations = []string{v1alpha1.InheritedHubAnnotation, v1alpha1.AlertAfterAnnotation}

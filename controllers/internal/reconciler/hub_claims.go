@@ -58,6 +58,8 @@ func (w *hubWriter) syncClaims(ctx context.Context, d *decision) []error {
 		}
 		if !waits || tooLow != nil || !d.State.CanServe(c, req) {
 			errs = append(errs, w.release(ctx, d, uid, c))
+		} else if seconds, outdated := protocol.MoveAtHub(c, req); outdated && !req.Running {
+			errs = append(errs, d.Hub.Move(ctx, c.Name, seconds))
 		}
 	}
 	return errs

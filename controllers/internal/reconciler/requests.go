@@ -10,7 +10,6 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // requestSet caches the requests that one reconcile has read.
@@ -178,8 +177,9 @@ func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.
 	return req, err
 }
 
-// confirmStoredOrder rereads the positions of Jobs that contradict the stored queue. A lagging cache can
-// still show a Job's position from before its revocation, and must not reorder the queue (rule: order).
+// confirmStoredOrder rereads the positions of requests that contradict the stored queue. A lagging cache can
+// still show a Job's position from before its revocation or a change of its priority, and must not
+// reorder the queue (rule: order).
 func (l *loader) confirmStoredOrder(ctx context.Context) error {
 	var previous *protocol.Request
 	for _, w := range l.Lock.Status.Queue {
@@ -199,15 +199,15 @@ func (l *loader) confirmStoredOrder(ctx context.Context) error {
 
 func (l *loader) rereadPositions(ctx context.Context, requests ...*protocol.Request) error {
 	for _, req := range requests {
-		if l.Jobs[req.Ref.UID] == nil { // a claim's position is immutable
+		if l.Jobs[req.Ref.UID] == nil && !req.FromMember { // the position of other claims is immutable
 			continue
 		}
-		job, err := liveJob(ctx, l.live, req.Ref, l.Key.Namespace)
+		requester, err := liveRequester(ctx, l.live, req.Ref, l.Key.Namespace)
 		if err != nil {
 			return err
 		}
-		if job != nil {
-			live := request.FromJob(job)
+		if requester != nil {
+			live := requester.Request(l.Lock.Spec)
 			req.Since, req.Ahead = live.Since, live.Ahead
 		}
 	}
