@@ -62,6 +62,23 @@ func TestMaxHold_RevocationSequence(t *testing.T) {
 	}
 }
 
+// A new replica counts a hold from the time that its predecessor has stored.
+func TestMaxHold_ContinuesAfterRestart(t *testing.T) {
+	t.Parallel()
+	ns, clk := namespace(t), &steppedClock{}
+	first := startController(t, ns, withClock(clk))
+	lock := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(7200))})
+	claim := untilClaim(t, claimOn(t, ns, "hung", "nightly", nil), v1alpha1.ReasonGranted)
+	reconcileAndGet(t, ns, "nightly") // the controller has observed the hold
+	clk.step(time.Hour)
+	reconcileAndGet(t, ns, "nightly")
+	untilLock(t, ns, "nightly", "with the time of its hold", func(l *v1alpha1.DistLock) bool { return len(l.Status.TokenTimes) == 1 })
+	first.kill()
+	patchObject(t, lock, `{"spec": {"maxHoldSeconds": 3000}}`)
+	startController(t, ns)
+	untilClaim(t, claim, v1alpha1.ReasonRevoked)
+}
+
 // With minHoldSeconds, a short run is followed by a cooldown.
 func TestCooldown_MinHoldAfterShortRun(t *testing.T) {
 	t.Parallel()

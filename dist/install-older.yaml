@@ -157,8 +157,8 @@ spec:
                 type: string
               maxHoldSeconds:
                 description: |-
-                  The maximum hold time in seconds, from 1 to 2592000 (30 days), measured from when the
-                  controller first observes the hold. A longer hold is revoked. Unlimited by default.
+                  The maximum hold time in seconds, from 1 to 2592000 (30 days), measured from the grant,
+                  also across controller restarts. A longer hold is revoked. Unlimited by default.
                 format: int32
                 maximum: 2592000
                 minimum: 1
@@ -268,7 +268,7 @@ spec:
                 description: |-
                   The length of the current cooldown in seconds, caused by spec.minHoldSeconds or
                   spec.lockDelaySeconds. Each observer measures it from when it first saw this value with this
-                  fencingToken, and can then clear it.
+                  fencingToken, or from tokenTimes, and can then clear it.
                 format: int32
                 maximum: 86400
                 minimum: 0
@@ -598,6 +598,31 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              tokenTimes:
+                description: |-
+                  When the tokens of the holds and of the cooldown were issued, so that time limits continue
+                  after a controller restart. The controller writes an entry only if a limit needs it.
+                items:
+                  description: TokenTime records when a hold or a cooldown began.
+                  properties:
+                    fencingToken:
+                      description: The fencing token of the hold or the cooldown.
+                      format: int64
+                      maximum: 9223372036854775000
+                      minimum: 1
+                      type: integer
+                    time:
+                      description: A time on the API server's clock that is not before
+                        the token was issued.
+                      format: date-time
+                      type: string
+                  required:
+                  - fencingToken
+                  - time
+                  type: object
+                maxItems: 257
+                type: array
+                x-kubernetes-list-type: atomic
               waiting:
                 description: |-
                   The total number of waiters, including those beyond the stored queue. It can lag by a few

@@ -16,8 +16,8 @@ import (
 )
 
 // A schema's date-time and int32 formats accept more than Go's decoders do, and one undecodable object
-// fails the whole list or watch that contains it. So these types normalize such values. No lock
-// decision depends on the value of a time, only on whether it has changed.
+// fails the whole list or watch that contains it. So these types normalize such values. Leases
+// do not depend on the value of a time, only on whether it has changed.
 
 // UnmarshalJSON implements json.Unmarshaler. It sets Malformed if it had to normalize a value.
 func (s *DistLockStatus) UnmarshalJSON(data []byte) (err error) {

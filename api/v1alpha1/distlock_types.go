@@ -86,8 +86,8 @@ type DistLockSpec struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=86400
 	MinHoldSeconds int32 `json:"minHoldSeconds,omitempty"`
-	// The maximum hold time in seconds, from 1 to 2592000 (30 days), measured from when the
-	// controller first observes the hold. A longer hold is revoked. Unlimited by default.
+	// The maximum hold time in seconds, from 1 to 2592000 (30 days), measured from the grant,
+	// also across controller restarts. A longer hold is revoked. Unlimited by default.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2592000
@@ -232,7 +232,7 @@ type DistLockStatus struct {
 	LastClient string `json:"lastClient,omitempty"`
 	// The length of the current cooldown in seconds, caused by spec.minHoldSeconds or
 	// spec.lockDelaySeconds. Each observer measures it from when it first saw this value with this
-	// fencingToken, and can then clear it.
+	// fencingToken, or from tokenTimes, and can then clear it.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=86400
@@ -271,6 +271,12 @@ type DistLockStatus struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=16
 	Attributions []HoldAttribution `json:"attributions,omitempty"`
+	// When the tokens of the holds and of the cooldown were issued, so that time limits continue
+	// after a controller restart. The controller writes an entry only if a limit needs it.
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=257
+	TokenTimes []TokenTime `json:"tokenTimes,omitempty"`
 	// The protocol revision of the last writer. Older clients omit it and would drop fields that
 	// they do not know, so their writes are rejected on locks with spec.remember, slots,
 	// minFencingToken or hub.
@@ -310,6 +316,18 @@ type PinnedRequest struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	Supersede string `json:"supersede,omitempty"`
+}
+
+// TokenTime records when a hold or a cooldown began.
+type TokenTime struct {
+	// The fencing token of the hold or the cooldown.
+	// +required
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=9223372036854774784
+	FencingToken int64 `json:"fencingToken"`
+	// A time on the API server's clock that is not before the token was issued.
+	// +required
+	Time metav1.Time `json:"time"`
 }
 
 // HeldSlot assigns a slot to a hold.

@@ -28,6 +28,8 @@ type Observed struct {
 	Groups [][]GroupMember
 	// CooldownAge is the time since closedSeconds or fencingToken last changed.
 	CooldownAge time.Duration
+	// TokenTimes are the known times of the current tokens, including those that an older version has dropped.
+	TokenTimes []v1alpha1.TokenTime
 	// WaitingCountAge is the time since status.waiting last changed.
 	WaitingCountAge time.Duration
 }
@@ -36,8 +38,10 @@ type Observed struct {
 type HoldFacts struct {
 	// Unchanged is the time since the current renewTime was first observed.
 	Unchanged time.Duration
-	// Held is the time since the hold was first observed.
+	// Held is a lower bound of the time since the grant.
 	Held time.Duration
+	// StartTime is when the hold's Job started, on the control plane's clock, or zero.
+	StartTime time.Time
 	// Ended means that the hold's Job, LockClaim or pod has ended (rules: pods before the next, no orphans). This
 	// requires live reads for a bound hold, and the kubelet's report for a leased one.
 	Ended bool

@@ -7,7 +7,9 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -102,6 +104,19 @@ func deadlineOf(r request.Request) time.Time {
 		return r.Since.Add(r.Timeout + time.Second) // the time of creation is truncated
 	}
 	return time.Time{}
+}
+
+// JobOfPod returns the Job that created a pod under a hold, or nil. The Job may be gone. Call it before Strip.
+//
+// Only the Job controller can create a pod with a token, except for a virtual cluster's copies, which its Service owns.
+func JobOfPod(pod *corev1.Pod) *v1alpha1.ObjectRef {
+	owner := metav1.GetControllerOfNoCopy(pod)
+	name, uid := pod.Labels[batchv1.JobNameLabel], types.UID(pod.Labels[batchv1.ControllerUidLabel])
+	hasToken := pod.Annotations[v1alpha1.TokenAnnotation] != ""
+	if !hasToken || owner != nil && owner.Kind != "Job" || uid == "" || len(validation.IsDNS1123Subdomain(name)) > 0 {
+		return nil
+	}
+	return protocol.RefFor(protocol.JobRef(name, uid), request.LockOf(pod), pod.Namespace)
 }
 
 // IsTerminal reports whether a pod has ended, according to its phase.

@@ -16,8 +16,11 @@ const staleRetryDelay = time.Second
 // returns when to retry those that were stale.
 func (r *Reconciler) apply(ctx context.Context, d *decision) (time.Duration, error) {
 	d, withheld, errs := r.groups.apply(ctx, *d)
+	// A client may have handed the lock over without knowing of pods that are running without it.
+	podsWithoutLock := len(d.Effects.Waiting) > 0 && d.Effects.Waiting[0].Running
 	for _, h := range d.Stored.Status.Holders {
 		switch kind := queue.KindOf(h.Ref); {
+		case podsWithoutLock && h.RevokeTime == nil:
 		case kind == queue.Job && (h.RevokeTime != nil || !withheld.Has(h.Owner)):
 			errs = append(errs, r.jobs.applyHold(ctx, d, h))
 		case kind == queue.Claim:

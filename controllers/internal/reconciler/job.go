@@ -171,6 +171,9 @@ func (l *loader) requestOfJob(ctx context.Context, entry queue.Entry) (*protocol
 		l.learned.finishedJobs = append(l.learned.finishedJobs, entry.UID)
 	}
 	if f.Finished || !slices.Contains(objects.LocksOf(job), l.Key) {
+		if entry.Job.Evidence == protocol.PodsLeft && requestsLock(job, l.Key) {
+			return l.requestOfEndedJob(ctx, entry, f)
+		}
 		return nil, nil
 	}
 	if _, holds := l.State.Hold(objects.JobOwner(job)); !holds && entry.Job.NeedsVerdict(f) {

@@ -3,8 +3,10 @@ package reconciler
 import (
 	"context"
 	"fmt"
+	"maps"
 
 	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -13,6 +15,36 @@ import (
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
+
+// jobsWithoutHold returns the Jobs that do not hold a lock, although the watch shows a pod of theirs that may be running.
+func (l *loader) jobsWithoutHold(lock types.NamespacedName, s protocol.State) map[types.UID]*v1alpha1.ObjectRef {
+	jobs := l.jobsOfPods(lock)
+	maps.DeleteFunc(jobs, func(_ types.UID, job *v1alpha1.ObjectRef) bool {
+		_, holds := s.Hold(protocol.JobOwner(job.Name, job.UID))
+		return holds || !protocol.Allows(s.Spec, lock.Namespace, protocol.NamespaceOf(job, lock.Namespace))
+	})
+	return jobs
+}
+
+// notePodsWithoutHold makes this decision judge the Job of each such pod, even if the replica has never seen the Job.
+func (l *loader) notePodsWithoutHold() {
+	for _, job := range l.jobsWithoutHold(l.Key, l.State) {
+		l.learned.podsLeft(job)
+	}
+	l.flush()
+}
+
+// yieldToPodsWithoutHold keeps multi-lock requests from acquiring another lock that such a pod blocks. That lock's own
+// reconcile may not have stored the fact yet.
+func (l *loader) yieldToPodsWithoutHold() {
+	for _, m := range l.MultiLocks {
+		for i, lock := range m.Locks() {
+			if lock != l.Key && len(l.jobsWithoutHold(lock, m.States[i])) > 0 {
+				m.States[i].UnstoredWaiter = true // Observed.MultiLocks shares the states
+			}
+		}
+	}
+}
 
 // requestOfJobWithoutHold returns the request of a Job that may have pods according to the cache, from a live read. If
 // the Job has been deleted since, its pods still block the lock.
@@ -52,7 +84,8 @@ func (l *loader) confirmHasNoHold(ctx context.Context, job *batchv1.Job) error {
 	return nil
 }
 
-// requestOfEndedJob returns a request that blocks the lock while a deleted Job without a hold can still have pods.
+// requestOfEndedJob returns a request that blocks the lock while a Job without a hold can still have pods,
+// although it is deleted, finished, or no longer names the lock.
 func (l *loader) requestOfEndedJob(ctx context.Context, entry queue.Entry, state protocol.JobState) (*protocol.Request, error) {
 	owner := protocol.JobOwner(entry.Name, entry.UID)
 	if _, holds := l.State.Hold(owner); holds || !isValidRef(entry.Ref(), l.Key.Namespace) {

@@ -28,6 +28,7 @@ type loader struct {
 	clock       clock.PassiveClock
 	server      *serverclock.Clock
 	index       indexReader
+	jobsOfPods  func(lock types.NamespacedName) map[types.UID]*v1alpha1.ObjectRef
 	tracker     trackerReader
 	scope       Scope
 	hubs        *hub.Hubs
@@ -91,7 +92,8 @@ func (l *loader) loadLock(ctx context.Context, source lockSource) error {
 
 // loadHolds loads the facts about each hold.
 func (l *loader) loadHolds(ctx context.Context) error {
-	l.Observed.CooldownAge, l.Observed.WaitingCountAge = l.tracker.CooldownAge(l.Lock.UID), l.tracker.WaitingCountAge(l.Lock.UID)
+	l.loadCooldownAge(ctx)
+	l.Observed.WaitingCountAge = l.tracker.WaitingCountAge(l.Lock.UID)
 	l.Observed.Holds = make(map[string]protocol.HoldFacts, len(l.Lock.Status.Holders))
 	for _, h := range l.Lock.Status.Holders {
 		var facts protocol.HoldFacts
@@ -112,6 +114,10 @@ func (l *loader) loadHolds(ctx context.Context) error {
 			return err
 		}
 		facts.Ended = facts.Ended || l.podEnded(l.Key, h)
+		if l.State.LimitsHolds() {
+			facts.StartTime = l.startTimeOf(h)
+			l.backdate(ctx, h.FencingToken, facts.StartTime)
+		}
 		facts.Unchanged, facts.Held = l.tracker.HoldAge(l.Lock.UID, h.Owner)
 		l.Observed.Holds[h.Owner] = facts
 	}
@@ -120,6 +126,7 @@ func (l *loader) loadHolds(ctx context.Context) error {
 
 // loadWaiters loads the requests, the pause, the claims that have expired, and the multi-lock requests that can advance.
 func (l *loader) loadWaiters(ctx context.Context) error {
+	l.notePodsWithoutHold()
 	for _, step := range []func(context.Context) error{l.loadRequests, l.loadPause, l.findEndedReservations} {
 		if err := step(ctx); err != nil {
 			return err
@@ -130,7 +137,9 @@ func (l *loader) loadWaiters(ctx context.Context) error {
 	l.findExpiredClaims()
 	l.flush()
 	l.findUnusedGrants(ctx)
-	return l.loadMultiLocks(ctx)
+	err := l.loadMultiLocks(ctx)
+	l.yieldToPodsWithoutHold()
+	return err
 }
 
 // hasPassed reports whether the API server's clock has reached a deadline, and otherwise schedules a reconcile for it.

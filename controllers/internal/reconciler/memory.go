@@ -5,6 +5,7 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -23,6 +24,7 @@ import (
 // safe for concurrent use.
 type Memory struct {
 	Index    *queue.Index
+	Pods     *queue.Pods
 	Tracker  *tracker.Tracker
 	Keys     *keys.Index
 	Reported *events.Deduplicator
@@ -31,7 +33,10 @@ type Memory struct {
 
 // NewMemory returns the Memory of a replica that has observed nothing yet.
 func NewMemory(c *Cluster) *Memory {
-	return &Memory{Index: queue.NewIndex(), Tracker: tracker.New(c.Clock), Keys: keys.NewIndex(), Reported: events.NewDeduplicator(c.Leads), clock: c.Clock}
+	return &Memory{
+		Index: queue.NewIndex(), Pods: &queue.Pods{}, Tracker: tracker.New(c.Clock), Keys: keys.NewIndex(),
+		Reported: events.NewDeduplicator(c.Leads), clock: c.Clock,
+	}
 }
 
 // indexReader is the read-only part of queue.Index that a loader uses.
@@ -54,23 +59,31 @@ type trackerReader interface {
 	HoldAge(lock types.UID, owner string) (unchanged, held time.Duration)
 	IsOutdated(l *v1alpha1.DistLock) bool
 	MemberStatus(namespace string) (lost bool, validFor time.Duration)
+	MissedStart(lock types.UID, token int64) bool
 	Pinned(lock types.UID, owner string) v1alpha1.PinnedRequest
 	RenewalAge(c *v1alpha1.LockClaim) time.Duration
 	RevokedFor(lock types.UID, owner string) time.Duration
 	SinceEnded(claim types.UID) time.Duration
 	SucceededWork(object types.UID) string
+	TokenTimes(lock types.UID) []v1alpha1.TokenTime
 	WaitingCountAge(lock types.UID) time.Duration
 }
 
 // findings is what a loader has learned that the watches may not have delivered yet.
 type findings struct {
 	lock         *v1alpha1.DistLock
+	ages         []tokenAge
 	renewable    []*v1alpha1.LockClaim
 	members      []memberStatus
 	jobs         []jobFinding
 	released     []types.UID // leased claims whose hold has ended
 	finishedJobs []types.UID
 	deleted      []types.UID // Jobs and claims that a live read did not find
+}
+
+type tokenAge struct {
+	lock types.UID
+	protocol.TokenAge
 }
 
 // jobFinding is a change to the record of a Job.
@@ -89,6 +102,9 @@ func (f *findings) podsLeft(job *v1alpha1.ObjectRef) {
 func (m *Memory) record(lock types.NamespacedName, f findings) {
 	if f.lock != nil {
 		m.observeLock(f.lock)
+	}
+	for _, a := range f.ages {
+		m.Tracker.Backdate(a.lock, a.Token, a.Age)
 	}
 	for _, c := range f.renewable {
 		m.Tracker.ObserveRenewal(c)
@@ -136,6 +152,9 @@ func (m *Memory) Transform(obj any) (any, error) {
 		m.forgetRequester(o) // not in the handler, which could run after the namespace has returned
 		return obj, nil
 	}
+	if pod, ok := obj.(*corev1.Pod); ok {
+		m.indexPod(pod)
+	}
 	objects.Strip(obj)
 	switch o := obj.(type) {
 	case *batchv1.Job:
@@ -154,7 +173,18 @@ func (m *Memory) Transform(obj any) (any, error) {
 	return obj, nil
 }
 
-// forgetRequester removes a Job or claim without starting a grace period for its pods.
+// indexPod records whether a pod may be running. It changes nothing for a running pod that was already stripped.
+func (m *Memory) indexPod(pod *corev1.Pod) {
+	if objects.IsTerminal(pod) {
+		m.Pods.Remove(objects.LocksOf(pod), pod.UID)
+	} else if job := objects.JobOfPod(pod); job != nil {
+		for _, lock := range objects.LocksOf(pod) {
+			m.Pods.Add(lock, pod.UID, job)
+		}
+	}
+}
+
+// forgetRequester removes a Job, claim or pod without starting a grace period for its pods.
 func (m *Memory) forgetRequester(o client.Object) {
 	var locks []types.NamespacedName
 	switch o := o.(type) {
@@ -162,6 +192,9 @@ func (m *Memory) forgetRequester(o client.Object) {
 		locks = objects.LocksOf(o)
 	case *v1alpha1.LockClaim:
 		locks = objects.LocksOfClaim(o)
+	case *corev1.Pod:
+		m.Pods.Remove(objects.LocksOf(o), o.UID)
+		return
 	default:
 		return
 	}

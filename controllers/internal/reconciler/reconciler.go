@@ -54,6 +54,7 @@ type Reconciler struct {
 	cluster    *Cluster
 	memory     *Memory
 	metrics    *metrics.Collector
+	server     *serverclock.Clock
 	scope      Scope
 	pods       *HolderPodWatcher
 	sleep      func(time.Duration)
@@ -81,10 +82,10 @@ func New(o Options) *Reconciler {
 	claims := &claimWriter{cluster: c, server: o.Server, memory: m, reporter: reporter}
 	requests := &requestWriter{live: c.Live, index: m.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip}
 	return &Reconciler{
-		cluster: c, memory: m, metrics: o.Metrics, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
+		cluster: c, memory: m, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
 		newLoader: func(key types.NamespacedName) *loader {
 			return &loader{
-				cache: c.Client, live: c.Live, clock: c.Clock, server: o.Server, index: m.Index, tracker: m.Tracker, scope: o.Scope,
+				cache: c.Client, live: c.Live, clock: c.Clock, server: o.Server, index: m.Index, jobsOfPods: m.Pods.Jobs, tracker: m.Tracker, scope: o.Scope,
 				hubs: o.Hubs, podEnded: o.Pods.hasEnded, onFindings: m.record, snapshot: newSnapshot(key), requestSet: newRequestSet(),
 			}
 		},
@@ -186,6 +187,8 @@ func (r *Reconciler) decide(ctx context.Context, key types.NamespacedName, sourc
 		next, effects = protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
 	}
 	r.metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)
+	next, untilTimesAreDue := addTokenTimes(ctx, r.server, &s, next)
+	s.recheckAfter(untilTimesAreDue)
 	stored, err := storeStatus(ctx, r.cluster.Client, s.Lock, next.Attribute(s.attributions()))
 	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: stored != s.Lock}, r.metrics.CountConflict(err)
 }

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -20,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // Watches provides the event handlers of a replica, which update its Memory and enqueue the affected locks. Each
@@ -157,10 +159,19 @@ func (w *Watches) OnJobs() handler.EventHandler {
 func (w *Watches) OnPods() handler.EventHandler {
 	return watchOf(func(q workQueue, before, now *corev1.Pod) {
 		before = cmp.Or(before, &corev1.Pod{})
+		if request.LockOf(before) != request.LockOf(now) { // only while the policies are missing
+			dropped := slices.DeleteFunc(objects.LocksOf(before), func(lock types.NamespacedName) bool { return slices.Contains(objects.LocksOf(now), lock) })
+			w.Memory.Pods.Remove(dropped, before.UID)
+		}
 		if objects.IsTerminal(now) && !objects.IsTerminal(before) || now.Status.Reason != before.Status.Reason {
 			enqueueAll(q, objects.LocksOf(now))
 		}
-	}, func(q workQueue, last *corev1.Pod, _ bool) { enqueueAll(q, objects.LocksOf(last)) })
+	}, func(q workQueue, last *corev1.Pod, _ bool) {
+		if !objects.IsOutOfScope(last) {
+			w.Memory.forgetRequester(last)
+		}
+		enqueueAll(q, objects.LocksOf(last))
+	})
 }
 
 // OnElection wakes every requested lock when this replica becomes the leader, which reports to waiters.

@@ -58,6 +58,14 @@ func (c *cluster) revoke(name string) {
 	})
 }
 
+// removeHolds deletes the entries of status.holders, against the documentation's advice.
+func (c *cluster) removeHolds(name string) {
+	c.editStatus(name, func(s protocol.State) protocol.State {
+		s.Status.Holders, s.Status.Pinned = nil, nil
+		return s
+	})
+}
+
 func (c *cluster) failJobs(name string) {
 	c.editStatus(name, func(s protocol.State) protocol.State {
 		for _, h := range s.Status.Holders {

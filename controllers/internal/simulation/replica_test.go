@@ -56,7 +56,7 @@ func (c *cluster) startReplica() *replica {
 	live := &connection{cluster: c, process: r.process}
 	clients := &reconciler.Cluster{
 		Client: &connection{cluster: c, process: r.process, informers: r.informers}, Live: live,
-		Clock: clock.RealClock{}, Events: &clientevents.FakeRecorder{}, Elected: r.elected,
+		Clock: clock.RealClock{}, Events: &clientevents.FakeRecorder{Events: w.events}, Elected: r.elected,
 	}
 	r.options = reconciler.Options{
 		Cluster: clients, Memory: reconciler.NewMemory(clients), Metrics: metrics.New(clients.Clock, clients.Leads), Scope: &scope.Scope{},

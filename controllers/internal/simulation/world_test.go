@@ -54,6 +54,7 @@ type world struct {
 	delayRate, lossRate float64
 	gateOutageRate      float64 // of the webhook calls for a pod's status
 	followerDelay       time.Duration
+	events              chan string // receives the recorded events, unless it is nil
 	// extraDelay, if set, delays chosen requests on their way to the server. written is nil for a read.
 	extraDelay func(c *connection, written client.Object) time.Duration
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Tracker records when this process observed changes, on its monotonic clock. It never uses another machine's
-// timestamps (rule: the holder stops first). Each replica has its own. It is safe for concurrent use.
+// Tracker records when this process observed changes, on its monotonic clock. Leases never depend on another
+// machine's timestamps (rule: the holder stops first). Each replica has its own. It is safe for concurrent use.
 type Tracker struct {
 	clock clock.PassiveClock
 
@@ -37,6 +37,8 @@ type lockState struct {
 	countSince time.Time // when this value was first seen
 	usedAt     time.Time // the last request or change
 	blocker    blockerState
+	tokenTimes []v1alpha1.TokenTime // kept if an older version drops them from the lock
+	missed     []int64              // see MissedStart
 
 	hubRenewals map[types.UID]renewal // of its claims at a hub
 }
@@ -102,6 +104,10 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 	if version := objects.VersionOf(l); !known || version > seen.newest {
 		seen.newest, seen.usedAt = version, now
 	}
+	if !known {
+		seen.missed = protocol.CurrentTokens(l.Status)
+	}
+	seen.tokenTimes = protocol.CurrentTimes(l.Status, seen.tokenTimes, l.Status.TokenTimes)
 	seen.cooldown = seen.cooldown.Observe(l.Status, now)
 	if !known || seen.waiting != l.Status.Waiting {
 		seen.waiting, seen.countSince = l.Status.Waiting, now
@@ -151,7 +157,7 @@ func (t *Tracker) IsOutdated(l *v1alpha1.DistLock) bool {
 	return objects.VersionOf(l) < t.lock(l.UID).newest
 }
 
-// HoldAge returns the time since a hold's last observed renewal, and since it was first observed.
+// HoldAge returns the time since a hold's last observed renewal, and since it was first observed or backdated.
 func (t *Tracker) HoldAge(lock types.UID, owner string) (unchanged, held time.Duration) {
 	seen, ok := t.lock(lock).holds[owner]
 	if !ok {

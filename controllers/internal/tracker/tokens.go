@@ -1,0 +1,44 @@
+package tracker
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// TokenTimes returns the times of a lock's current tokens, including those that an older version has dropped. Don't
+// modify the result.
+func (t *Tracker) TokenTimes(lock types.UID) []v1alpha1.TokenTime { return t.lock(lock).tokenTimes }
+
+// MissedStart reports whether a hold or cooldown began before this process first saw its lock, and has not been
+// backdated.
+func (t *Tracker) MissedStart(lock types.UID, token int64) bool {
+	return slices.Contains(t.lock(lock).missed, token)
+}
+
+// Backdate makes the holds or the cooldown with this token at least age old. It does not affect leases.
+func (t *Tracker) Backdate(lock types.UID, token int64, age time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	seen, known := t.locks[lock]
+	if !known {
+		return
+	}
+	start := t.clock.Now().Add(-age)
+	seen.holds = maps.Clone(seen.holds) // readers don't hold the mutex
+	for owner, h := range seen.holds {
+		if h.Token == token && start.Before(h.First) {
+			h.First = start
+			seen.holds[owner] = h
+		}
+	}
+	if seen.cooldown.Token == token && start.Before(seen.cooldown.First) {
+		seen.cooldown.First = start
+	}
+	seen.missed = slices.DeleteFunc(slices.Clone(seen.missed), func(missed int64) bool { return missed == token })
+	t.locks[lock] = seen
+}
