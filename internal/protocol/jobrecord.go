@@ -45,7 +45,9 @@ func (r JobRecord) Observe(j JobState) JobRecord {
 			j.Pods = NoMorePods
 		}
 	}
-	r.Seen, r.Watched, r.Gone = j, true, false
+	r.Seen = j
+	r.Watched = true
+	r.Gone = false
 	return r.With(r.Evidence)
 }
 
@@ -97,7 +99,9 @@ func (r JobRecord) AfterVerdict(a Answer, j JobState, h *v1alpha1.Hold, pods Liv
 	if a == Recheck && !j.CanStart() {
 		r = r.StartGrace(now)
 	}
-	r.ListedAllPods = r.ListedAllPods || j.Deleted && r.isFull(pods)
+	if j.Deleted && r.isFull(pods) {
+		r.ListedAllPods = true
+	}
 	switch {
 	case a != Ended && j.Deleted && !r.MayHavePods():
 		return r.With(PodsLeft)

@@ -87,7 +87,8 @@ func (s State) TokensWithoutTime(before State, o Observed) (due []TokenAge, next
 		if was, _ := before.Hold(h.Owner); was.FencingToken == h.FencingToken {
 			f = o.Holds[h.Owner]
 		}
-		limited := s.Spec.MaxHoldSeconds != nil && h.RevokeTime == nil || outlastsDelay(s.Spec.MinHoldSeconds)
+		mayExceedMax := s.Spec.MaxHoldSeconds != nil && h.RevokeTime == nil
+		limited := mayExceedMax || outlastsDelay(s.Spec.MinHoldSeconds)
 		if limited && !f.Idle && f.StartTime.IsZero() {
 			add(h.FencingToken, f.Held, storeTimeAfter)
 		}

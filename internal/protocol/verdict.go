@@ -137,12 +137,14 @@ func (r JobRecord) awaitLatePods(j JobState, h *v1alpha1.Hold, pods LivePods, no
 	}
 	v := Verdict{Answer: Recheck, RecheckAfter: min(left, ShortPodCreationGrace)}
 	if j.Deleted {
-		v.RecheckAfter, v.LatePods = Soonest(ShortPodCreationGrace-waited, left), left
+		v.RecheckAfter = Soonest(ShortPodCreationGrace-waited, left)
+		v.LatePods = left
 	}
 	// A list can shorten the grace period of a deleted Job, and explains why another Job does not finish.
 	listHelps := !j.Deleted || r.Seen.MaxPods > 0
 	if listHelps && !pods.Listed && waited >= ShortPodCreationGrace {
-		v.Answer, v.ListLimit = ListPods, max(r.Seen.MaxPods, 1)
+		v.Answer = ListPods
+		v.ListLimit = max(r.Seen.MaxPods, 1)
 	}
 	return v
 }
@@ -172,7 +174,8 @@ func (r JobRecord) wasCreatingPods() bool {
 // seen.
 func (r JobRecord) hasAllPods(h *v1alpha1.Hold, pods LivePods) bool {
 	resumed := h != nil && r.Seen.WasResumedFor(*h)
-	return r.Seen.HasAllPods || r.Seen.Started && !resumed || r.ListedAllPods || r.isFull(pods)
+	ranWithoutHold := r.Seen.Started && !resumed
+	return r.Seen.HasAllPods || ranWithoutHold || r.ListedAllPods || r.isFull(pods)
 }
 
 // isFull reports whether a deleted Job has its maximum number of concurrent pods. Then no creation can be in flight:

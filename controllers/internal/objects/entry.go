@@ -113,7 +113,9 @@ func JobOfPod(pod *corev1.Pod) *v1alpha1.ObjectRef {
 	owner := metav1.GetControllerOfNoCopy(pod)
 	name, uid := pod.Labels[batchv1.JobNameLabel], types.UID(pod.Labels[batchv1.ControllerUidLabel])
 	hasToken := pod.Annotations[v1alpha1.TokenAnnotation] != ""
-	if !hasToken || owner != nil && owner.Kind != "Job" || uid == "" || len(validation.IsDNS1123Subdomain(name)) > 0 {
+	isCopy := owner != nil && owner.Kind != "Job"
+	namesJob := uid != "" && len(validation.IsDNS1123Subdomain(name)) == 0
+	if !hasToken || isCopy || !namesJob {
 		return nil
 	}
 	return protocol.RefFor(protocol.JobRef(name, uid), request.LockOf(pod), pod.Namespace)

@@ -71,7 +71,8 @@ func (e Entry) IsActive() bool {
 // needsCheck reports whether every decision must read the entry's object. That applies if it may have pods, appears to
 // hold the lock, needs a report, or is a leftover leased claim.
 func (e Entry) needsCheck() bool {
-	return e.Phase > Waiting || e.NeedsReport || e.Job.MayHavePods() || e.Leased && e.Released
+	leftover := e.Leased && e.Released
+	return e.Phase > Waiting || e.NeedsReport || e.Job.MayHavePods() || leftover
 }
 
 // EntryOf returns an Inactive entry for a Job or claim that the watch has not shown.

@@ -59,7 +59,8 @@ func (s *Index) Update(lock types.NamespacedName, e Entry) {
 		l.dequeue(previous)
 		l.leaveGroup(previous)
 		if previous.FirstVersion != NotYetWatched {
-			e.FirstVersion, e.NeedsReport = previous.FirstVersion, previous.NeedsReport
+			e.FirstVersion = previous.FirstVersion
+			e.NeedsReport = previous.NeedsReport
 		}
 		e.Released = previous.Released
 		if e.Kind == Job {
@@ -145,7 +146,8 @@ func (s *Index) MarkDeleted(lock types.NamespacedName, uid types.UID, now time.T
 	case e.Kind != Job || e.Job.Evidence == protocol.PodsEnded:
 		s.remove(lock, uid)
 	case !e.Job.Gone:
-		e.Phase, e.Job.Gone = Inactive, true
+		e.Phase = Inactive
+		e.Job.Gone = true
 		e.Job = e.Job.StartGrace(now)
 		s.locks[lock].store(e)
 		s.deleted = append(s.deleted, deletion{lock, uid, now})
@@ -158,9 +160,10 @@ func (s *Index) MarkHoldEnded(lock types.NamespacedName, uid types.UID) {
 		s.Remove(lock, uid)
 	}
 	s.change(lock, uid, func(e *Entry) {
+		statusIsSilent := e.Leased && e.Locks == ""
 		if e.Kind == Job {
 			e.Job = e.Job.AfterHold()
-		} else if e.Leased && e.Locks == "" || !e.requestsLock() {
+		} else if statusIsSilent || !e.requestsLock() {
 			e.Released = true
 		}
 	})
@@ -173,7 +176,10 @@ func (s *Index) MarkReleased(lock types.NamespacedName, claim types.UID) {
 
 // Deactivate records that a Job or claim has finished or given up, in case the watch never delivers that.
 func (s *Index) Deactivate(lock types.NamespacedName, uid types.UID) {
-	s.change(lock, uid, func(e *Entry) { e.Phase, e.Job.Seen.Finished = Inactive, true })
+	s.change(lock, uid, func(e *Entry) {
+		e.Phase = Inactive
+		e.Job.Seen.Finished = true
+	})
 }
 
 // SetReported records whether a waiter has been notified of why it waits. Leased claims need no notification, because

@@ -125,7 +125,8 @@ func (l *loader) stateOfHolder(h v1alpha1.Hold, job *batchv1.Job) (state protoco
 	state = stateOf(job)
 	if state.Deleted {
 		if l.tracker.SucceededWork(h.Ref.UID) != "" { // the watch delivered that before the deletion
-			state.Succeeded, state.WasGranted = true, true
+			state.Succeeded = true
+			state.WasGranted = true
 		}
 		return state, false
 	}

@@ -58,7 +58,8 @@ func (l *loader) requestOfJobWithoutHold(ctx context.Context, entry queue.Entry,
 		return l.requestOfEndedJob(ctx, entry, state)
 	}
 	ended, err := l.podsEnded(ctx, entry.Ref(), state, nil)
-	if err != nil || ended && state.Pods != protocol.StoppedUntilResumed { // it is about to finish
+	aboutToFinish := ended && state.Pods != protocol.StoppedUntilResumed
+	if err != nil || aboutToFinish {
 		return nil, err
 	}
 	if !ended && !state.Stopped {

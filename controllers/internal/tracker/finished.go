@@ -47,7 +47,8 @@ func (t *Tracker) expireWork(object types.UID) {
 	}
 	for len(f.deleted) > 0 && t.clock.Since(f.deleted[0].at) >= keepFinishedWork {
 		oldest := f.deleted[0].object
-		if f.deleted = f.deleted[1:]; t.holdCounts[oldest] > 0 {
+		f.deleted = f.deleted[1:]
+		if t.holdCounts[oldest] > 0 {
 			f.deleted = append(f.deleted, deletion{oldest, t.clock.Now()})
 		} else {
 			delete(f.work, oldest)
