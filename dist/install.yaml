@@ -2100,7 +2100,9 @@ spec:
   - expression: |
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
 
-        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name)))
+        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
+        || 'distlock.dev/slot' in object.metadata.annotations && c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_SLOT'
+          && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']"))
     name: lacks-the-token
   matchConstraints:
     objectSelector:
@@ -2119,7 +2121,11 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []}) + variables.environments.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
+        variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []}) + variables.environments.filter(c, 'distlock.dev/slot' in object.metadata.annotations).map(c,
+
+          lists.range(c.env.size()).filter(i, c.env[i].name == 'DISTLOCK_SLOT').map(i,
+            JSONPatch{op: 'replace', path: c.path + '/' + string(i), value: variables.environment.filter(v, v.name == 'DISTLOCK_SLOT')[0]})).flatten()
+        + variables.environments.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
 
           JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
     patchType: JSONPatch
@@ -3367,6 +3373,11 @@ spec:
         ? ': cannot be changed while the Job is waiting or running; delete and recreate the Job'
         : ': a Job can request a lock only on creation; delete it and recreate it with the annotation distlock.dev/lock')
     reason: Forbidden
+  - expression: |
+      variables.ahead == oldObject.metadata.?annotations[?'distlock.dev/ahead'].orValue('0s') || variables.ahead != '' && !variables.ahead.contains('d') && variables.ahead.matches(variables.durationPattern) && duration(variables.ahead) <= duration('1h')
+    messageExpression: |
+      'metadata.annotations[distlock.dev/ahead]: ' + strings.quote(variables.ahead.size() > 260 ? variables.ahead.substring(0, 260) + '…' : variables.ahead) + ' must be a duration of at most an hour, such as 10m or 90s'
+    reason: Forbidden
   - expression: '!variables.gated || object.spec.?suspend.orValue(false) == oldObject.spec.?suspend.orValue(false)'
     message: 'spec.suspend: is managed by DistLock in a Job with distlock.dev/lock.
       The Job resumes when it acquires the lock; to cancel it, delete it; to stop
@@ -3412,8 +3423,14 @@ spec:
       variables.maps.map(m, (m.old.map(k, k) + m.new.filter(k, !(k in m.old)))
 
         .filter(k, k.startsWith('distlock.dev/') && m.old[?k] != m.new[?k])
+        .filter(k, !(variables.gated && k == 'distlock.dev/ahead' && m.at == 'metadata.annotations'))
         .map(k, m.at + '[' + k + ']'))
     name: changed
+  - expression: |
+      '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
+    name: durationPattern
+  - expression: object.metadata.?annotations[?'distlock.dev/ahead'].orValue('0s')
+    name: ahead
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -3553,7 +3570,9 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in object.spec.jobTemplate.?metadata.?annotations.orValue({})
+      (oldObject == null ? [dyn(object)] : [dyn(object), dyn(oldObject)]).exists(o,
+
+        'distlock.dev/lock' in o.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in o.spec.jobTemplate.?metadata.?annotations.orValue({}))
     name: annotated
   matchConstraints:
     resourceRules:
@@ -3567,6 +3586,10 @@ spec:
       resources:
       - cronjobs
   validations:
+  - expression: |
+      variables.lock != '' || oldObject == null || has(object.metadata.deletionTimestamp) || request.options.?fieldManager.orValue('') in ['kubectl-annotate', 'kubectl-edit', 'kubectl-patch']
+    messageExpression: |
+      'metadata.annotations[distlock.dev/lock]: was removed, so later runs no longer acquire DistLock ' + strings.quote(string(variables.locksBefore.join(','))) + '; to keep the lock, add the annotation to the manifest'
   - expression: variables.conflicts.size() == 0
     messageExpression: |
       'spec.jobTemplate.metadata.annotations[' + variables.conflicts[0] + ']: is ignored, because metadata.annotations has a different value; remove it'
@@ -3574,7 +3597,7 @@ spec:
     messageExpression: |
       'metadata.annotations[' + variables.leftBehind[0] + '] was removed, but spec.jobTemplate.metadata.annotations still has it, so it' + ' applies to later runs; if it should not, remove it there too'
   - expression: |
-      oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
+      variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
     messageExpression: |
       'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock ' + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them'
   - expression: |
@@ -3591,7 +3614,7 @@ spec:
     name: own
   - expression: object.spec.jobTemplate.?metadata.?annotations.orValue({})
     name: jobs
-  - expression: variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']).value()
+  - expression: variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']).orValue('')
     name: lock
   - expression: |
       oldObject.metadata.?annotations[?'distlock.dev/lock'].or(oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'])
@@ -3623,7 +3646,7 @@ spec:
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
-      request.options.?fieldManager.orValue('') == '' || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false) && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
+      request.options.?fieldManager.orValue('') == '' || object.metadata.?annotations[?'distlock.dev/ahead'] != oldObject.metadata.annotations[?'distlock.dev/ahead'] || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false) && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
     name: not-applied-or-marked
   matchConstraints:
     objectSelector:
@@ -3640,6 +3663,10 @@ spec:
       resources:
       - jobs
   validations:
+  - expression: '!variables.newPriority || variables.waits && !(''distlock.dev/queued-at''
+      in oldObject.metadata.annotations)'
+    messageExpression: |
+      'metadata.annotations[distlock.dev/ahead]: the change has no effect, because the Job ' + (variables.waits ? 'was requeued or has the position of a Job that it superseded' : 'has started')
   - expression: |
       !variables.marks && (object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels
 
@@ -3651,7 +3678,10 @@ spec:
     name: lock
   - expression: oldObject.spec.?suspend.orValue(false)
     name: waits
-  - expression: '!variables.waits && ''gate.distlock.dev/suspension-ignored'' in object.metadata.?annotations.orValue({})'
+  - expression: object.metadata.?annotations[?'distlock.dev/ahead'] != oldObject.metadata.annotations[?'distlock.dev/ahead']
+    name: newPriority
+  - expression: '!variables.waits && !variables.newPriority && ''gate.distlock.dev/suspension-ignored''
+      in object.metadata.?annotations.orValue({})'
     name: marks
 ---
 apiVersion: admissionregistration.k8s.io/v1

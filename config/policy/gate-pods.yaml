@@ -17,12 +17,15 @@ spec:
       operations: [CREATE]
       resources: [pods]
   matchConditions:
-  # A Job that an older version stored has the variables in its template, so its pods don't depend on the webhook.
+  # A Job that an older version stored has the variables in its template, so its pods don't depend on the webhook. An assigned
+  # slot replaces a container's own value, with which two holders would use the same device.
   - name: lacks-the-token
     expression: >
       'distlock.dev/lock' in object.metadata.?annotations.orValue({})
       && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
-        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name)))
+        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
+        || 'distlock.dev/slot' in object.metadata.annotations && c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_SLOT'
+          && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']"))
   variables:
   - name: environments
     expression: >
@@ -45,6 +48,9 @@ spec:
     jsonPatch:
       expression: >
         variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []})
+        + variables.environments.filter(c, 'distlock.dev/slot' in object.metadata.annotations).map(c,
+          lists.range(c.env.size()).filter(i, c.env[i].name == 'DISTLOCK_SLOT').map(i,
+            JSONPatch{op: 'replace', path: c.path + '/' + string(i), value: variables.environment.filter(v, v.name == 'DISTLOCK_SLOT')[0]})).flatten()
         + variables.environments.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
           JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
 ---

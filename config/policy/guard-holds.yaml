@@ -125,6 +125,9 @@ spec:
   - expression: "!has(variables.new.pinned) || variables.new.?pinned == variables.old.?pinned"
     message: "status.pinned: only the controller changes it; write it back as it was read"
     reason: Forbidden
+  - expression: "!has(variables.new.tokenTimes) || variables.new.?tokenTimes == variables.old.?tokenTimes"
+    message: "status.tokenTimes: only the controller changes it; write it back as it was read"
+    reason: Forbidden
   - expression: >
       variables.new.?attributions.orValue([]).all(a, a in variables.old.?attributions.orValue([])
         || (a.owner in variables.mine || a.owner in variables.grantedTo && !(a.owner in variables.waited))

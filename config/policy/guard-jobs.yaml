@@ -1,5 +1,5 @@
-# Only the controller can resume a gated Job or change its distlock.dev/ metadata. Otherwise, removing the annotation and then
-# resuming the Job would bypass the lock. distlock-guard-job-status covers status writes.
+# Only the controller can resume a gated Job or change its distlock.dev/ metadata, other than its priority. Otherwise, removing the
+# annotation and then resuming the Job would bypass the lock. distlock-guard-job-status covers status writes.
 #
 # A finished Job is exempt: Complete and Failed are irreversible, and remaining pods keep the lock until they terminate.
 apiVersion: admissionregistration.k8s.io/v1
@@ -47,13 +47,27 @@ spec:
     expression: >
       variables.maps.map(m, (m.old.map(k, k) + m.new.filter(k, !(k in m.old)))
         .filter(k, k.startsWith('distlock.dev/') && m.old[?k] != m.new[?k])
+        .filter(k, !(variables.gated && k == 'distlock.dev/ahead' && m.at == 'metadata.annotations'))
         .map(k, m.at + '[' + k + ']'))
+  - name: durationPattern
+    expression: > # generated: duration-pattern
+      '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
+  - name: ahead
+    expression: object.metadata.?annotations[?'distlock.dev/ahead'].orValue('0s')
   validations:
   - expression: variables.changed.all(c, c.size() == 0)
     messageExpression: >
       variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + (variables.gated
         ? ': cannot be changed while the Job is waiting or running; delete and recreate the Job'
         : ': a Job can request a lock only on creation; delete it and recreate it with the annotation distlock.dev/lock')
+    reason: Forbidden
+  # No gate converts this write, so it must use a spelling that every controller version reads.
+  - expression: >
+      variables.ahead == oldObject.metadata.?annotations[?'distlock.dev/ahead'].orValue('0s')
+      || variables.ahead != '' && !variables.ahead.contains('d') && variables.ahead.matches(variables.durationPattern) && duration(variables.ahead) <= duration('1h')
+    messageExpression: >
+      'metadata.annotations[distlock.dev/ahead]: ' + strings.quote(variables.ahead.size() > 260 ? variables.ahead.substring(0, 260) + '…' : variables.ahead)
+      + ' must be a duration of at most an hour, such as 10m or 90s'
     reason: Forbidden
   - expression: "!variables.gated || object.spec.?suspend.orValue(false) == oldObject.spec.?suspend.orValue(false)"
     message: >-

@@ -14,14 +14,15 @@ spec:
   matchConditions:
   - name: annotated
     expression: >
-      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in object.spec.jobTemplate.?metadata.?annotations.orValue({})
+      (oldObject == null ? [dyn(object)] : [dyn(object), dyn(oldObject)]).exists(o,
+        'distlock.dev/lock' in o.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in o.spec.jobTemplate.?metadata.?annotations.orValue({}))
   variables:
   - name: own
     expression: object.metadata.?annotations.orValue({})
   - name: jobs
     expression: object.spec.jobTemplate.?metadata.?annotations.orValue({})
   - name: lock
-    expression: variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']).value()
+    expression: variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']).orValue('')
   - name: locksBefore
     expression: >
       oldObject.metadata.?annotations[?'distlock.dev/lock'].or(oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'])
@@ -34,6 +35,13 @@ spec:
       oldObject == null ? [] : variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own)
         && oldObject.metadata.?annotations[?k].hasValue() && oldObject.spec.jobTemplate.?metadata.?annotations[?k] == variables.jobs[?k])
   validations:
+  # kubectl replace drops an annotation that the manifest lacks. The listed commands are deliberate.
+  - expression: >
+      variables.lock != '' || oldObject == null || has(object.metadata.deletionTimestamp)
+      || request.options.?fieldManager.orValue('') in ['kubectl-annotate', 'kubectl-edit', 'kubectl-patch']
+    messageExpression: >
+      'metadata.annotations[distlock.dev/lock]: was removed, so later runs no longer acquire DistLock '
+      + strings.quote(string(variables.locksBefore.join(','))) + '; to keep the lock, add the annotation to the manifest'
   - expression: variables.conflicts.size() == 0
     messageExpression: >
       'spec.jobTemplate.metadata.annotations[' + variables.conflicts[0] + ']: is ignored, because metadata.annotations has a different value; remove it'
@@ -42,7 +50,7 @@ spec:
       'metadata.annotations[' + variables.leftBehind[0] + '] was removed, but spec.jobTemplate.metadata.annotations still has it, so it'
       + ' applies to later runs; if it should not, remove it there too'
   - expression: >
-      oldObject == null || oldObject.?status.?active.orValue([]).size() == 0
+      variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0
       || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
     messageExpression: >
       'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock '

@@ -1,5 +1,6 @@
 # Explains why suspending or resuming a gated Job had no effect: distlock-keep-jobs has restored spec.suspend. Tools that apply
-# manifests set a field manager, and are warned only about a running Job that distlock-keep-jobs has marked.
+# manifests set a field manager, and are warned only about a running Job that distlock-keep-jobs has marked. Also warns about a new
+# priority that comes too late.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -26,6 +27,7 @@ spec:
   - name: not-applied-or-marked
     expression: >
       request.options.?fieldManager.orValue('') == ''
+      || object.metadata.?annotations[?'distlock.dev/ahead'] != oldObject.metadata.annotations[?'distlock.dev/ahead']
       || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false)
       && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
   variables:
@@ -33,9 +35,15 @@ spec:
     expression: oldObject.metadata.annotations['distlock.dev/lock']
   - name: waits
     expression: oldObject.spec.?suspend.orValue(false)
+  - name: newPriority
+    expression: object.metadata.?annotations[?'distlock.dev/ahead'] != oldObject.metadata.annotations[?'distlock.dev/ahead']
   - name: marks
-    expression: "!variables.waits && 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({})"
+    expression: "!variables.waits && !variables.newPriority && 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({})"
   validations:
+  - expression: "!variables.newPriority || variables.waits && !('distlock.dev/queued-at' in oldObject.metadata.annotations)"
+    messageExpression: >
+      'metadata.annotations[distlock.dev/ahead]: the change has no effect, because the Job '
+      + (variables.waits ? 'was requeued or has the position of a Job that it superseded' : 'has started')
   - expression: >
       !variables.marks && (object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels
         || object.metadata.?annotations != oldObject.metadata.?annotations)

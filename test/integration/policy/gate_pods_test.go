@@ -107,3 +107,19 @@ func TestPodBinding_WithAnnotationsIsAdmitted(t *testing.T) {
 	}
 	expect(t, author.SubResource("binding").Create(t.Context(), &pod, binding, client.DryRunAll), "")
 }
+
+// An assigned slot replaces a container's own DISTLOCK_SLOT. Without one, the container keeps its default.
+func TestGatePods_AssignedSlotWins(t *testing.T) {
+	own := corev1.EnvVar{Name: v1alpha1.SlotEnv, Value: "pixel"}
+	job := waitingJob(t, newNamespace(t), variables(own), initContainer(own))
+	for slot, want := range map[string]string{"iphone": gatedEnv, "": "DISTLOCK_NAME=nightly DISTLOCK_FENCING_TOKEN=" + tokenPath + " DISTLOCK_SLOT=pixel"} {
+		pod := podOf(job)
+		if slot != "" {
+			pod.Annotations[v1alpha1.SlotAnnotation] = slot
+		}
+		fixture.Must(t, createAsJobController(t, pod))
+		if got := environments(pod.Spec); got != "init: "+want+"; main: "+want {
+			t.Errorf("with the slot %q, got %s\nwant %s", slot, got, want)
+		}
+	}
+}

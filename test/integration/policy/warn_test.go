@@ -115,3 +115,39 @@ func TestWarnJobs_SuspensionWithFieldManager(t *testing.T) {
 		t.Errorf("a repeated attempt changed the Job from version %s to %s, which would make a controller loop", before, after)
 	}
 }
+
+// Replacing a CronJob from a manifest without its lock causes a warning. Removing the annotation deliberately does not.
+func TestWarnCronJobs_LockDropped(t *testing.T) {
+	cron := newCronJob(newNamespace(t))
+	manifest := cron.DeepCopy()
+	cron.Annotations = map[string]string{v1alpha1.LockAnnotation: "nightly"}
+	fixture.Must(t, admin.Create(t.Context(), cron))
+	manifest.Name = cron.Name
+	replace := func(manager string) func(client.Client) error {
+		return func(c client.Client) error {
+			return c.Update(t.Context(), manifest.DeepCopy(), client.FieldOwner(manager))
+		}
+	}
+	expectWarning(t, `later runs no longer acquire DistLock "nightly"; to keep the lock, add the annotation to the manifest`, replace("kubectl-replace"))
+	expectWarning(t, "", replace("kubectl-annotate"))
+	manifest.Annotations = cron.Annotations
+	expectWarning(t, "", replace("kubectl-replace"))
+}
+
+// The priority of a waiting Job can be changed to a valid value. For a running Job, that causes a warning.
+func TestWarnJobs_Priority(t *testing.T) {
+	ns := newNamespace(t)
+	waiting, running := waitingJob(t, ns, annotate(v1alpha1.AheadAnnotation, "5m")), runningJob(t, ns)
+	setTo := func(job client.Object, value string) func(client.Client) error {
+		patch := client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"annotations": {"distlock.dev/ahead": `+value+`}}}`))
+		return func(c client.Client) error {
+			return c.Patch(t.Context(), job.DeepCopyObject().(client.Object), patch, client.FieldOwner("kubectl-annotate"))
+		}
+	}
+	expectWarning(t, "", setTo(waiting, `"1h"`))
+	expectWarning(t, "", setTo(waiting, "null"))
+	expectWarning(t, "the change has no effect, because the Job has started", setTo(running, `"1h"`))
+	for _, invalid := range []string{`"61m"`, `"10"`, `""`, `"-5m"`, `" 5m"`, `"0.01d"`} {
+		expect(t, setTo(waiting, invalid)(author), invalid+" must be a duration of at most an hour")
+	}
+}

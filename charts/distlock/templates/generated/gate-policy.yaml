@@ -430,7 +430,9 @@ spec:
   - expression: |
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
 
-        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name)))
+        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
+        || 'distlock.dev/slot' in object.metadata.annotations && c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_SLOT'
+          && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']"))
     name: lacks-the-token
   matchConstraints:
     objectSelector:
@@ -449,7 +451,11 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []}) + variables.environments.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
+        variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []}) + variables.environments.filter(c, 'distlock.dev/slot' in object.metadata.annotations).map(c,
+
+          lists.range(c.env.size()).filter(i, c.env[i].name == 'DISTLOCK_SLOT').map(i,
+            JSONPatch{op: 'replace', path: c.path + '/' + string(i), value: variables.environment.filter(v, v.name == 'DISTLOCK_SLOT')[0]})).flatten()
+        + variables.environments.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
 
           JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
     patchType: JSONPatch
