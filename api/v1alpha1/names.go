@@ -164,6 +164,10 @@ const (
 	RetryInterruptedAnnotation = "gate.distlock.dev/retry-interrupted"
 	// BypassesKueueAnnotation is "true" on a Job that Kueue has tried to suspend for lack of quota.
 	BypassesKueueAnnotation = "gate.distlock.dev/bypasses-kueue" //nolint:gosec // the name of an annotation
+	// WaitingAnnotation says why a Job is waiting, after its events have expired. No decision depends on it.
+	WaitingAnnotation = "gate.distlock.dev/waiting"
+	// MaxHoldAnnotation is LOCK=SECONDS on a Job that was requeued because it exceeded that lock's maxHoldSeconds.
+	MaxHoldAnnotation = "gate.distlock.dev/max-hold-exceeded"
 	// RevokedTokenAnnotation is the decimal fencing token of the Job's last revoked hold.
 	RevokedTokenAnnotation = "distlock.dev/revoked-token" //nolint:gosec // the name of an annotation
 )

@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
@@ -17,7 +18,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
-	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/timeline"
 )
 
@@ -31,13 +31,16 @@ func describeCommand(p *cli.Plugin) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "describe NAME...",
 		SuggestFor: []string{"show", "info", "inspect", "explain"},
-		Short:      "Show a lock's holders, queue, CronJobs and problems",
-		Long: fmt.Sprintf(`Show a lock's holders, queue, CronJobs and problems.
+		Short:      "Show the state of a lock, or why a Job is not running",
+		Long: fmt.Sprintf(`Show a lock's holders, queue, CronJobs and problems. Given job/NAME or cronjob/NAME, explain why
+it is not running.
 
 The lock stores the first %d waiters. Later positions are computed from creation times and priorities.`, v1alpha1.MaxQueue),
 		Example: cli.Examples(`
 			kubectl distlock describe ledger
 			kubectl distlock describe ledger --show-events=false
+			# Explain why a CronJob is not running
+			kubectl distlock describe cronjob/invoices
 			# Print the lock with all waiters in status.queue
 			kubectl distlock describe ledger -o json`),
 		Args:              cli.CheckArguments,
@@ -50,6 +53,26 @@ The lock stores the first %d waiters. Later positions are computed from creation
 }
 
 func (o *describeOptions) run(ctx context.Context, c *cli.Cluster, names []string) error {
+	if !slices.ContainsFunc(names, workloadArgument.MatchString) {
+		return o.describeLocks(ctx, c, names)
+	}
+	if *o.OutputFormat != "" {
+		return cli.UsageError("-o: %q applies only to locks: omit it, or use kubectl get for a Job or CronJob", *o.OutputFormat)
+	}
+	first := true
+	return cli.ForEach(c.Plugin, names, func(name string) error {
+		if !first {
+			_ = c.Printf("")
+		}
+		first = false
+		if workloadArgument.MatchString(name) {
+			return describeWorkload(ctx, c, name)
+		}
+		return o.describeLocks(ctx, c, []string{name})
+	})
+}
+
+func (o *describeOptions) describeLocks(ctx context.Context, c *cli.Cluster, names []string) error {
 	var printer printers.ResourcePrinter
 	if *o.OutputFormat != "" {
 		var err error
@@ -88,76 +111,89 @@ func (o *describeOptions) run(ctx context.Context, c *cli.Cluster, names []strin
 }
 
 func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagnosis.Usage) error {
-	w, report := printers.GetNewTabWriter(c.Out), c.Inspector().Diagnose(ctx, u)
+	p, report := &page{}, c.Inspector().Diagnose(ctx, u)
 	for _, s := range inspect.Settings(u.Lock) {
-		field(w, s.Name, s.Value)
+		p.field(s.Name, s.Value)
 	}
 	if u.Pause() != nil {
-		field(w, "State", inspect.State(u))
+		p.field("State", inspect.State(u))
 	}
 	for _, h := range u.Lock.Status.Holders {
 		if u.Attribution(h.Owner, h.Ref) != (v1alpha1.Attribution{}) {
-			field(w, "Held By", inspect.Summary(u, h.Owner, h.Ref))
+			p.field("Held By", inspect.Summary(u, h.Owner, h.Ref))
 		}
 	}
-	for _, p := range report.Problems {
-		p.Remedy = c.Qualify(p.Remedy)
-		field(w, "Warning", p.String())
-	}
-	describeHolders(w, u)
+	describeProblems(p, c, slices.Concat(report.Problems, u.Warnings()))
+	describeHolders(p, u)
 	for _, h := range u.Lock.Status.Holders {
 		if text := attribution.Text(u.Attribution(h.Owner, h.Ref)); text != "" {
-			field(w, "Acquired By", u.Name(h.Owner, h.Ref)+": "+text)
+			p.field("Acquired By", u.Name(h.Owner, h.Ref)+": "+text)
 		}
 	}
-	describeOutlook(w, u, report)
-	describeQueue(w, u)
-	rows := make([][]string, 0, len(u.CronJobs))
+	describeOutlook(p, u, report)
+	describeQueue(p, u)
+	rows := make([]row, 0, len(u.CronJobs))
 	for _, cron := range inspect.CronJobs(u) {
-		rows = append(rows, []string{cron.Name, cron.Value})
+		rows = append(rows, row{cells: []string{cron.Name, cron.Value}})
 	}
-	section(w, "CronJobs", "", []string{"Name", "Schedule"}, rows)
+	p.table("CronJobs", "", []string{"Name", "Schedule"}, rows)
 	if o.showEvents {
-		describeEvents(ctx, c, w, u.Lock)
+		describeEvents(ctx, c, p, u.Lock)
 	}
-	return w.Flush()
+	_, err := p.WriteTo(c.Out)
+	return err
 }
 
-func describeHolders(w io.Writer, u *diagnosis.Usage) {
-	l := u.Lock
-	rows := make([][]string, 0, len(l.Status.Holders))
-	for _, h := range l.Status.Holders {
-		rows = append(rows, []string{
-			u.Name(h.Owner, h.Ref), inspect.HoldMode(l, h), acquisition.TokenText(h), inspect.Age(h.AcquireTime.Time), inspect.Expiry(h, u.Attribution(h.Owner, h.Ref)), acquisition.Revoked(h), h.Owner,
-		})
+func describeProblems(p *page, c *cli.Cluster, problems []diagnosis.Problem) {
+	for _, problem := range problems {
+		p.field("Warning", attribution.Localize(problem.Message, time.Now(), time.Now())+".")
+		p.advice(c.Qualify(problem.Remedy))
 	}
-	section(w, "Holders", "", []string{"Holder", "Mode", "Token", "Age", "Expires", "Revoked", "Owner"}, rows)
+}
+
+func describeHolders(p *page, u *diagnosis.Usage) {
+	l := u.Lock
+	rows := make([]row, 0, len(l.Status.Holders))
+	for _, h := range l.Status.Holders {
+		acquired := inspect.Age(h.AcquireTime.Time) + " ago"
+		expires := inspect.Expiry(h, u.Attribution(h.Owner, h.Ref))
+		r := row{cells: []string{u.Name(h.Owner, h.Ref), inspect.HoldMode(l, h), acquisition.TokenText(h), acquired, expires}}
+		if h.RevokeTime != nil {
+			r.note = "revoked " + acquisition.Revoked(h)
+		}
+		rows = append(rows, r)
+	}
+	p.table("Holders", "", []string{"Holder", "Mode", "Token", "Acquired", "Expires"}, rows)
 }
 
 // describeOutlook says what has to happen for each hold to end.
-func describeOutlook(w io.Writer, u *diagnosis.Usage, report inspect.Report) {
+func describeOutlook(p *page, u *diagnosis.Usage, report inspect.Report) {
 	queue, others := u.Queue()
 	for _, h := range u.Lock.Status.Holders {
 		switch {
 		case report.Outlook[h.Owner] == "":
 		case len(queue)+len(others) > 0:
-			field(w, "Waiting For", report.WaitingFor[h.Owner])
+			p.field("Waiting For", report.WaitingFor[h.Owner])
 		default:
-			field(w, "Status", u.Name(h.Owner, h.Ref)+": "+report.Outlook[h.Owner])
+			p.field("Status", u.Name(h.Owner, h.Ref)+": "+report.Outlook[h.Owner])
 		}
 	}
 }
 
-func describeQueue(w io.Writer, u *diagnosis.Usage) {
+func describeQueue(p *page, u *diagnosis.Usage) {
 	queue, others := u.Queue()
-	rows := make([][]string, 0, len(queue)+len(others))
-	add := func(place string, x diagnosis.Waiter) {
-		a, note := u.Attribution(x.Owner, x.Ref), x.Note
-		if attribution.Person(a) != "" {
-			note += " " + u.Name(x.Owner, x.Ref)
+	rows := make([]row, 0, len(queue)+len(others))
+	add := func(position string, x diagnosis.Waiter) {
+		a, name := u.Attribution(x.Owner, x.Ref), u.Name(x.Owner, x.Ref)
+		var notes []string
+		if a != (v1alpha1.Attribution{}) {
+			notes = append(notes, name+": "+attribution.Text(a))
 		}
-		note = strings.TrimSpace(note + attribution.Details(a))
-		rows = append(rows, []string{place, inspect.Summary(u, x.Owner, x.Ref), inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Since), note})
+		if x.Note != "" {
+			notes = append(notes, x.Note)
+		}
+		cells := []string{position, cmp.Or(attribution.Person(a), name), inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Since)}
+		rows = append(rows, row{cells, strings.Join(notes, "; ")})
 	}
 	for i, x := range queue {
 		add(fmt.Sprint(i+1), x)
@@ -165,42 +201,20 @@ func describeQueue(w io.Writer, u *diagnosis.Usage) {
 	for _, x := range others {
 		add("-", x)
 	}
-	section(w, "Queue", fmt.Sprintf("%d waiting", len(queue)+len(others)), []string{"Position", "Waiter", "Mode", "Waiting", ""}, rows)
+	p.table("Queue", fmt.Sprintf("%d waiting", len(rows)), []string{"Position", "Waiter", "Mode", "Waited"}, rows)
 }
 
-func describeEvents(ctx context.Context, c *cli.Cluster, w io.Writer, l *v1alpha1.DistLock) {
+func describeEvents(ctx context.Context, c *cli.Cluster, p *page, l *v1alpha1.DistLock) {
 	events, err := c.Inspector().Events(ctx, l)
 	if err != nil {
-		field(w, "Events", fmt.Sprintf("cannot be read: %v", err))
+		p.field("Events", fmt.Sprintf("cannot be read: %v", err))
 		return
 	}
 	events = events[max(len(events)-inspect.ShownEvents, 0):]
-	rows := make([][]string, 0, len(events))
+	rows := make([]row, 0, len(events))
 	for _, e := range events {
-		rows = append(rows, []string{e.Type, e.Reason, inspect.Age(timeline.LastSeen(e)), e.InvolvedObject.Kind + "/" + e.InvolvedObject.Name, e.Message})
+		object := e.InvolvedObject.Kind + "/" + e.InvolvedObject.Name
+		rows = append(rows, row{[]string{e.Type, e.Reason, inspect.Age(timeline.LastSeen(e)), object}, e.Message})
 	}
-	section(w, "Events", "", []string{"Type", "Reason", "Age", "Object", "Message"}, rows)
-}
-
-func field(w io.Writer, name, value string) {
-	_, _ = fmt.Fprintf(w, "%s:\t%s\n", name, printable.Line(value))
-}
-
-// section writes a table under a title, as kubectl describe does.
-func section(w io.Writer, title, summary string, header []string, rows [][]string) {
-	if len(rows) == 0 {
-		field(w, title, cli.None)
-		return
-	}
-	underlines := make([]string, len(header))
-	for i, h := range header {
-		underlines[i] = strings.Repeat("-", len(h))
-	}
-	_, _ = fmt.Fprintln(w, strings.TrimRight(title+":\t"+summary, "\t"))
-	for _, r := range append([][]string{header, underlines}, rows...) {
-		for i := range r {
-			r[i] = printable.Line(r[i])
-		}
-		_, _ = fmt.Fprintln(w, strings.TrimRight("  "+strings.Join(r, "\t"), "\t"))
-	}
+	p.table("Events", "", []string{"Type", "Reason", "Age", "Object"}, rows)
 }

@@ -46,7 +46,7 @@ func TestDescribe_HoldersQueueAndEvents(t *testing.T) {
 	}
 	for _, want := range []string{
 		"Name: ledger", "Namespace: " + ns, fmt.Sprintf("Fencing Token: %d", held.Status.FencingToken),
-		fmt.Sprintf("Job/first Exclusive %d", held.Status.FencingToken), "with its Job no " + held.Status.Holders[0].Owner,
+		fmt.Sprintf("Job/first Exclusive %d", held.Status.FencingToken), "s ago with its Job",
 		"Queue: 2 waiting", "1 LockClaim/second Exclusive", "2 Job/third Exclusive",
 		"Normal LockGranted", "Job/first Holds DistLock ledger", "Job/third Waiting for DistLock ledger",
 	} {
@@ -91,7 +91,7 @@ func TestDescribe_NoController(t *testing.T) {
 		waits.CreationTimestamp = metav1.NewTime(time.Now().Add(-age))
 		out.Reset()
 		fixture.Must(t, (&describeOptions{}).describe(t.Context(), c, &diagnosis.Usage{Key: client.ObjectKeyFromObject(l), Lock: l, Jobs: []*batchv1.Job{waits}}))
-		if strings.Contains(out.String(), "not serving DistLock billing/ledger: Job/nightly-1 has not been queued") != want {
+		if strings.Contains(unwrap(out.String()), "not serving DistLock billing/ledger: Job/nightly-1 has not been queued") != want {
 			t.Errorf("with a Job that is waiting for %s, the output is\n%s", age, &out)
 		}
 	}
@@ -213,7 +213,7 @@ func untilDescribed(t *testing.T, ns, want string) {
 	var out string
 	err := fixture.Poll(t.Context(), func(context.Context) (bool, error) {
 		out = distlock(t, ns, "describe", "ledger").expectSuccess(t).out //nolint:contextcheck // it has the test's
-		return strings.Contains(out, want), nil
+		return strings.Contains(unwrap(out), want), nil
 	})
 	if err != nil {
 		t.Fatalf("never printed %q; prints\n%s", want, out)

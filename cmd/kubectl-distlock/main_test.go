@@ -106,7 +106,7 @@ func (r result) expectExit(t *testing.T, code int, said ...string) result {
 		t.Fatalf("exit code %d, want %d; output:\n%s\nerror:\n%s", r.code, code, r.out, r.err)
 	}
 	for _, s := range said {
-		if !strings.Contains(r.out+r.err, s) {
+		if !strings.Contains(r.out+r.err, s) && !strings.Contains(unwrap(r.out), s) {
 			t.Fatalf("did not contain %q; output:\n%s\nerror:\n%s", s, r.out, r.err)
 		}
 	}

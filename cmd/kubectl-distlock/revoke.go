@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -28,9 +29,10 @@ import (
 )
 
 type revokeOptions struct {
-	now  bool
-	all  bool
-	fail bool
+	now     bool
+	all     bool
+	fail    bool
+	backlog bool
 }
 
 func revokeCommand(p *cli.Plugin) *cobra.Command {
@@ -46,7 +48,7 @@ func revokeCommand(p *cli.Plugin) *cobra.Command {
                command that frees it. The same applies to any other LockClaim.
   Application  It is notified at its next renewal. The hold ends on release or lease expiry.
 
-OWNER is a user, or the Holder or Owner column of describe, such as Job/nightly. It is optional
+OWNER is a user, or the Holder column of describe, such as Job/nightly. It is optional
 if there is one holder.
 Revoking a hold that has ended or is already revoked succeeds.
 
@@ -58,6 +60,8 @@ docs/operations/troubleshooting.md.`,
 			kubectl distlock revoke builders Job/build-1234
 			# Fail a hung Job instead of requeueing it
 			kubectl distlock revoke ledger --fail
+			# Delete the running and waiting runs of a CronJob
+			kubectl distlock revoke ledger cronjob/invoices --backlog
 
 			# Shorten a long grace period
 			kubectl distlock revoke ledger --now`),
@@ -68,6 +72,7 @@ docs/operations/troubleshooting.md.`,
 	cmd.Flags().BoolVar(&o.now, "now", false, "Reduce the grace period of the Job's pods to one second.")
 	cmd.Flags().BoolVar(&o.all, "all", false, "Revoke all holds.")
 	cmd.Flags().BoolVar(&o.fail, "fail", false, "Fail the Job instead of requeueing it.")
+	cmd.Flags().BoolVar(&o.backlog, "backlog", false, "Instead, delete all unfinished runs of OWNER, a CronJob, that request the lock.")
 	p.AddDryRun(cmd)
 	return cmd
 }
@@ -76,6 +81,9 @@ func (o *revokeOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	l, err := c.Lock(ctx, args[0])
 	if err != nil {
 		return err
+	}
+	if o.backlog {
+		return o.deleteBacklog(ctx, c, l, args[1:])
 	}
 	u, _ := c.QuietInspector().Usage(ctx, l) // only for the names of the holders
 	chosen, err := o.choose(u, args[1:])
@@ -90,6 +98,41 @@ func (o *revokeOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	}
 	for _, h := range chosen {
 		if err := o.revoke(ctx, c, u, h); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteBacklog deletes the unfinished runs of a CronJob. They keep its old template, so fixing it does not help them.
+func (o *revokeOptions) deleteBacklog(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, owner []string) error {
+	parts := workloadArgument.FindStringSubmatch(strings.Join(owner, ""))
+	switch {
+	case parts == nil || parts[1] == "":
+		return cli.UsageError("--backlog: OWNER is %q, but must be a CronJob, such as cronjob/invoices", strings.Join(owner, ""))
+	case o.all || o.fail || o.now:
+		return cli.UsageError("--backlog: cannot be combined with --all, --fail or --now: omit them")
+	}
+	u, err := c.Inspector().Usage(ctx, l)
+	if err != nil {
+		return err
+	}
+	runs := u.Backlog(parts[2])
+	isKnown := slices.ContainsFunc(u.CronJobs, func(cron *batchv1.CronJob) bool { return u.ObjectName("CronJob", cron) == "CronJob/"+parts[2] })
+	switch {
+	case len(runs) == 0 && (!isKnown || u.MissesJobs):
+		return cli.ExitWith(cli.ExitFailed, "OWNER: found no run of %q that requests DistLock %q. For its CronJobs: %s", owner[0], l.Name, c.Suggest("describe", l.Name))
+	case len(runs) == 0:
+		c.Infof("%s has no unfinished run: nothing to delete", owner[0])
+	}
+	for _, job := range runs {
+		if c.DryRun != cli.DryRunClient {
+			err = c.Delete(ctx, job, client.PropagationPolicy(metav1.DeletePropagationBackground), client.Preconditions{UID: &job.UID})
+		}
+		if client.IgnoreNotFound(err) != nil {
+			return err
+		}
+		if err := c.Printf("job.batch/%s: deleted%s", job.Name, c.DryRunNote()); err != nil {
 			return err
 		}
 	}

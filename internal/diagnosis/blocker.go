@@ -11,11 +11,13 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // Reason is what the next waiter is waiting for. It is the reason label of distlock_waiting_for.
@@ -61,6 +63,7 @@ func (b Blocker) Key() string {
 // Holder is what was observed of a hold.
 type Holder struct {
 	v1alpha1.Hold
+	Lock types.NamespacedName
 	// Held is the age of the hold.
 	Held time.Duration
 	// Job and Claim are the object behind the hold, or nil if it is gone.
@@ -88,20 +91,17 @@ func (h Holder) Blocker(now time.Time) Blocker {
 	case h.Claim != nil && h.Claim.DeletionTimestamp != nil && h.LeaseDurationSeconds == nil:
 		b = Blocker{
 			Reason: ForClaim, Lasts: now.Sub(h.Claim.DeletionTimestamp.Time), Detail: "the claim is being deleted and is waiting for its finalizers" + finalizersOf(h.Claim),
-			Remedy: "Check the controller that owns the finalizer, or remove it from the LockClaim.",
+			Remedy: remedy.RemoveClaimFinalizer.Text(),
 		}
 	case h.Claim != nil && !protocol.HoldEnd(h.Claim).IsZero() && now.Sub(protocol.HoldEnd(h.Claim)) > ResponseTime:
 		b = Blocker{
 			Reason: ForClaim, Lasts: now.Sub(protocol.HoldEnd(h.Claim)), Detail: "the claim was not deleted at its end time, " + TimeText(protocol.HoldEnd(h.Claim)),
-			Remedy: "Either a policy rejects its deletion, or the controller is down. Run kubectl distlock doctor, or delete the LockClaim.",
+			Remedy: remedy.DeleteEndedClaim.Text(h.Claim.Namespace, h.Claim.Name),
 		}
 	case h.Ref != nil && h.RevokeTime != nil && h.LeaseDurationSeconds == nil:
 		b = Blocker{
 			Reason: ForClaim, Lasts: now.Sub(h.RevokeTime.Time), Detail: "the hold was revoked and ends when " + ClaimText(h.Ref) + " is deleted",
-			Remedy: "Confirm that its work has stopped, then delete the LockClaim.",
-		}
-		if h.Claim != nil {
-			b.Remedy = fmt.Sprintf("Confirm that its work has stopped, then delete the LockClaim: kubectl delete -n %s lockclaim %s", h.Claim.Namespace, h.Claim.Name)
+			Remedy: remedy.DeleteStoppedClaim.Text(protocol.NamespaceOf(h.Ref, h.Lock.Namespace), h.Ref.Name),
 		}
 	}
 	b.Hold = h.Hold
@@ -154,7 +154,7 @@ func (h Holder) finishing(now time.Time) Blocker {
 	return Blocker{
 		Reason: ForPods, Lasts: lasts,
 		Detail: fmt.Sprintf("the Job cannot finish (%s), because the Job controller cannot remove the finalizer %s from its pods", decision.Reason, batchv1.JobTrackingFinalizer),
-		Remedy: "Check for a policy or webhook that rejects pod updates. The lock is released a minute after the Job's outcome was decided.",
+		Remedy: remedy.AllowPodUpdates.Text(),
 	}
 }
 
@@ -165,7 +165,7 @@ func (h Holder) terminating(state string, now time.Time) Blocker {
 	}
 	b := Blocker{
 		Reason: ForPods, Detail: fmt.Sprintf("the Job %s, and its pod %s has not terminated", state, pod.Name),
-		Remedy: fmt.Sprintf("Check the pod's node and finalizers: kubectl describe -n %s pod %s", pod.Namespace, pod.Name),
+		Remedy: remedy.CheckTerminatingPod.Text(pod.Namespace, pod.Name),
 	}
 	switch {
 	case pod.DeletionTimestamp != nil:
@@ -176,13 +176,16 @@ func (h Holder) terminating(state string, now time.Time) Blocker {
 	case h.RevokeTime != nil:
 		b.Lasts = now.Sub(h.RevokeTime.Time)
 	}
-	b.Remedy = fmt.Sprintf("The pod is not being deleted. To free the lock: kubectl delete -n %s pod %s", pod.Namespace, pod.Name)
+	b.Remedy = remedy.DeletePod.Text(pod.Namespace, pod.Name)
 	return b
 }
 
 // StartRemedy is the remedy for a holder that can't run for a known reason.
-func StartRemedy(j *batchv1.Job) string {
-	return fmt.Sprintf("Fix the cause, or free the lock: kubectl delete -n %s job %s", j.Namespace, j.Name)
+func (h Holder) StartRemedy() string {
+	if cronJob := CronJobName(h.Job, h.Lock.Namespace); cronJob != "" {
+		return remedy.DeleteBacklog.Text(h.Lock.Namespace, h.Lock.Name, cronJob)
+	}
+	return remedy.DeleteJob.Text(h.Job.Namespace, h.Job.Name)
 }
 
 // starting diagnoses a Job that should be running.
@@ -193,7 +196,7 @@ func (h Holder) starting(now time.Time) Blocker {
 			return b
 		}
 	}
-	b := Blocker{Reason: ForStart, Remedy: StartRemedy(j)}
+	b := Blocker{Reason: ForStart, Remedy: h.StartRemedy()}
 	for i := range h.Pods {
 		if pod := &h.Pods[i]; PodProblem(pod) != "" {
 			b.Detail, b.Lasts = fmt.Sprintf("its pod %s is not running: %s", pod.Name, PodProblem(pod)), now.Sub(pod.CreationTimestamp.Time)
@@ -213,7 +216,7 @@ func (h Holder) starting(now time.Time) Blocker {
 		return Blocker{Reason: ForHolder}
 	case IsWaiting(j):
 		b.Detail = "the Job is still suspended"
-		b.Remedy = fmt.Sprintf("Either a policy rejects its update, which kubectl describe -n %s job %s shows, or the controller is down.", j.Namespace, j.Name)
+		b.Remedy = remedy.AllowJobUpdate.Text(j.Namespace, j.Name)
 	case j.Status.Failed > 0:
 		b.Detail = "the Job has no pod: it is backing off after a pod failure"
 	default:
@@ -228,10 +231,10 @@ func (h Holder) starting(now time.Time) Blocker {
 // onLostNode diagnoses a pod whose kubelet seems to be unreachable. Either the pod has outlasted its grace period, or it is
 // not ready although its containers are, which is how the node controller marks the pods of a node that is not ready.
 func onLostNode(pod *corev1.Pod, now time.Time) Blocker {
-	remedy := fmt.Sprintf("Check the node: kubectl describe node %s. If it is lost, follow Lost nodes in docs/operations/troubleshooting.md.", pod.Spec.NodeName)
+	advice := remedy.RecoverLostNode.Text(pod.Spec.NodeName)
 	if end := pod.DeletionTimestamp; end != nil && pod.Spec.NodeName != "" && now.Sub(end.Time) >= Grace {
 		return Blocker{
-			Reason: ForPods, Lasts: now.Sub(end.Time), Remedy: remedy,
+			Reason: ForPods, Lasts: now.Sub(end.Time), Remedy: advice,
 			Detail: fmt.Sprintf("its pod %s on node %s has not terminated within its grace period", pod.Name, pod.Spec.NodeName),
 		}
 	}
@@ -241,7 +244,7 @@ func onLostNode(pod *corev1.Pod, now time.Time) Blocker {
 	}
 	if ready := conditions[corev1.PodReady]; ready.Status == corev1.ConditionFalse && ready.Reason == "" && conditions[corev1.ContainersReady].Status == corev1.ConditionTrue {
 		return Blocker{
-			Reason: ForHolder, Lasts: now.Sub(ready.LastTransitionTime.Time), Remedy: remedy,
+			Reason: ForHolder, Lasts: now.Sub(ready.LastTransitionTime.Time), Remedy: advice,
 			Detail: fmt.Sprintf("its pod %s was marked not ready, which happens when its node %s stops responding", pod.Name, pod.Spec.NodeName),
 		}
 	}
@@ -264,7 +267,7 @@ func stillStarting(pod *corev1.Pod, now time.Time) Blocker {
 		}
 	}
 	b.Detail = fmt.Sprintf("its pod %s is still starting: %s", pod.Name, step)
-	b.Remedy = fmt.Sprintf("Check its events and logs: kubectl describe -n %s pod %s", pod.Namespace, pod.Name)
+	b.Remedy = remedy.CheckStartingPod.Text(pod.Namespace, pod.Name)
 	return b
 }
 
@@ -289,7 +292,7 @@ func partlyExited(pod *corev1.Pod, now time.Time) Blocker {
 	return Blocker{
 		Reason: ForHolder, Lasts: now.Sub(last),
 		Detail: fmt.Sprintf("in its pod %s, container %s has exited, and container %s keeps the lock", pod.Name, Summarize(exited), Summarize(running)),
-		Remedy: "If that is a sidecar, stop it, and make it an init container with restartPolicy: Always, which ends with the other containers.",
+		Remedy: remedy.StopSidecar.Text(),
 	}
 }
 

@@ -7,18 +7,20 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
-// nestedWait is a waiting claim whose creator keeps other holds.
+// nestedWait is a waiter that keeps other holds: those of a claim's creator, or a multi-lock request's reservations.
 type nestedWait struct {
-	claim *v1alpha1.LockClaim
-	wants *Usage
-	keeps []keptHold
+	waiter v1alpha1.Waiter
+	wants  *Usage
+	keeps  []keptHold
 }
 
 type keptHold struct {
@@ -42,7 +44,7 @@ func (s *Snapshot) markCycles(all Usages) {
 			}
 		}
 		waits = slices.DeleteFunc(waits, func(w nestedWait) bool { // it can end, or only waits behind a cycle
-			return !w.isBlockedBy(kept[w.wants]) || !slices.ContainsFunc(w.keeps, func(k keptHold) bool { return wanted[k.lock] })
+			return !w.wants.isBlockedBy(w.waiter, kept[w.wants]) || !slices.ContainsFunc(w.keeps, func(k keptHold) bool { return wanted[k.lock] })
 		})
 	}
 	for len(waits) > 0 {
@@ -67,7 +69,7 @@ func markCycle(waits []nestedWait) []nestedWait {
 					held += " until " + TimeText(end.Time)
 				}
 				steps = append(steps, fmt.Sprintf("%s holds %s and waits for %s as %s",
-					k.lock.Name(k.hold.Owner, k.hold.Ref), held, w.wants.Key.Name, w.wants.ObjectName("LockClaim", w.claim)))
+					k.lock.Name(k.hold.Owner, k.hold.Ref), held, w.wants.Key.Name, w.wants.Name(w.waiter.Owner, w.waiter.Ref)))
 			}
 			return true
 		})
@@ -79,22 +81,42 @@ func markCycle(waits []nestedWait) []nestedWait {
 }
 
 func nestedWaits(all Usages) (waits []nestedWait) {
-	var byName map[string][]*Usage
+	byName := sync.OnceValue(all.byName)
+	reserved := all.reservations()
 	for _, u := range all {
-		for _, c := range u.Claims {
-			if _, holds := u.state().Hold(protocol.ClaimOwner(c.UID)); holds || u.Lock == nil || c.Annotations[v1alpha1.HoldingAnnotation] == "" || !protocol.ClaimWaits(c) {
+		if u.Lock == nil {
+			continue
+		}
+		for _, r := range u.requests() {
+			if _, holds := u.state().Hold(r.Owner); holds {
 				continue
 			}
-			if byName == nil {
-				byName = all.byName()
+			keeps := slices.Clone(reserved[r.Owner])
+			if c := u.claims[r.Ref.UID]; c != nil && c.Annotations[v1alpha1.HoldingAnnotation] != "" {
+				keeps = append(keeps, keptHolds(byName(), enclosing.OfClaim(c))...)
 			}
-			waits = append(waits, nestedWait{c, u, keptHolds(byName, enclosing.OfClaim(c))})
+			if len(keeps) > 0 {
+				waits = append(waits, nestedWait{r.Waiter, u, keeps})
+			}
 		}
 	}
 	slices.SortFunc(waits, func(a, b nestedWait) int {
-		return cmp.Or(cmp.Compare(a.wants.Key.String(), b.wants.Key.String()), cmp.Compare(a.claim.Name, b.claim.Name))
+		return cmp.Or(cmp.Compare(a.wants.Key.String(), b.wants.Key.String()), cmp.Compare(a.waiter.Ref.Name, b.waiter.Ref.Name))
 	})
 	return waits
+}
+
+// reservations returns the holds of multi-lock requests, by owner.
+func (all Usages) reservations() map[string][]keptHold {
+	held := map[string][]keptHold{}
+	for _, u := range all.Sorted() {
+		for _, h := range u.state().Status.Holders {
+			if h.Ref != nil && h.Ref.APIVersion == v1alpha1.SeveralLocks && h.RevokeTime == nil {
+				held[h.Owner] = append(held[h.Owner], keptHold{u, h})
+			}
+		}
+	}
+	return held
 }
 
 // byName returns the existing locks of all namespaces by name.
@@ -121,11 +143,11 @@ func keptHolds(byName map[string][]*Usage, outer enclosing.Holds) (kept []keptHo
 	return kept
 }
 
-// isBlockedBy reports whether the wait continues even if all holds but these end.
-func (w nestedWait) isBlockedBy(holds []v1alpha1.Hold) bool {
-	spec := w.wants.Lock.Spec
+// isBlockedBy reports whether a wait for the lock continues even if all holds but these end.
+func (u *Usage) isBlockedBy(w v1alpha1.Waiter, holds []v1alpha1.Hold) bool {
+	spec := u.Lock.Spec
 	best := protocol.State{Spec: v1alpha1.DistLockSpec{Capacity: spec.Permits()}, Status: v1alpha1.DistLockStatus{Holders: holds}}
-	_, err := best.Grant(protocol.ClaimWaiter(spec, w.claim), time.Time{})
+	_, err := best.Grant(w, time.Time{})
 	return errors.Is(err, protocol.ErrHeld)
 }
 
@@ -141,6 +163,6 @@ func (u *Usage) waitCycle() []Problem {
 	}
 	return []Problem{{
 		WaitCycle, "Deadlock in namespace " + u.Key.Namespace + ": " + steps,
-		"Stop or revoke one of the holders. To prevent this, acquire the locks in one request, as in kubectl distlock run a,b.",
+		remedy.BreakDeadlock.Text(),
 	}}
 }

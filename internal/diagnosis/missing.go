@@ -2,24 +2,31 @@ package diagnosis
 
 import (
 	"cmp"
-	"fmt"
 	"math"
-	"slices"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // MissingLockRemedy says what to do about a lock that does not exist. existing are the locks of its
 // namespace; pass none for a requester in another namespace.
 func MissingLockRemedy(name string, existing []*v1alpha1.DistLock) string {
-	if parent := protocol.ParentOf(name); slices.ContainsFunc(existing, func(l *v1alpha1.DistLock) bool { return l.Name == parent && !l.Spec.PerKey }) {
-		return "For a per-key lock, set spec.perKey of DistLock " + parent
+	for _, l := range existing {
+		switch {
+		case l.Name != protocol.ParentOf(name) || l.Spec.PerKey:
+		case len(l.Spec.Slots) > 0: // each key would get its own copy of the slots
+			return remedy.RequestPool.Text(l.Name)
+		case l.Spec.Hub != nil:
+			return remedy.SetPerKeyAtHub.Text(l.Name)
+		default:
+			return remedy.SetPerKey.Text(l.Name)
+		}
 	}
 	if similar := Suggest(name, existing); similar != "" {
-		return fmt.Sprintf("Did you mean %s? Correct the name; a second lock would not prevent overlap", similar)
+		return remedy.CorrectName.Text(similar)
 	}
-	return "Check the name and namespace, or create the lock"
+	return remedy.CreateLock.Text()
 }
 
 // Suggest returns the existing lock that a name most likely misspells, or "".

@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
 )
 
@@ -44,10 +44,15 @@ const (
 	WriteRejected     = "WriteRejected"
 	WaitCycle         = "WaitCycle"
 	RunsSkipped       = "RunsSkipped"
+	RunsNotCreated    = "RunsNotCreated"
+	RunFailed         = "RunFailed"
+	RunWithoutLock    = "RunWithoutLock"
+	MaxHoldExceeded   = "MaxHoldExceeded"
+	SlotShared        = "SlotShared"
+	TokensExhausted   = "TokensExhausted"
+	HubUnavailable    = EventHubUnavailable
+	HubRejected       = "HubRejected"
 )
-
-// ControllerRemedy is the first step if the controller doesn't act.
-const ControllerRemedy = "Check the controller's pods and log: kubectl get pods -A -l app.kubernetes.io/name=distlock"
 
 // LeaderLease is the name of the controller's leader election Lease.
 const LeaderLease = "distlock-controller-manager.distlock.dev"
@@ -80,7 +85,7 @@ func Distinct(problems []Problem) []Problem {
 // Problems returns what a lock and the objects that name it show to be wrong.
 func (u *Usage) Problems(now time.Time) (found []Problem) {
 	if overdue := u.Overdue(now); overdue != "" {
-		found = append(found, Problem{ControllerStalled, fmt.Sprintf("The controller is not serving DistLock %s: %s", u.Key, overdue), ControllerRemedy})
+		found = append(found, Problem{ControllerStalled, fmt.Sprintf("The controller is not serving DistLock %s: %s", u.Key, overdue), remedy.CheckController.Text()})
 	}
 	var running []string
 	for _, j := range u.Unguarded {
@@ -91,33 +96,53 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 	if len(running) > 0 {
 		found = append(found, Problem{
 			UnguardedJob, fmt.Sprintf("Running without holding DistLock %s: %s", u.Key, Summarize(running)),
-			"The gate was not in effect at creation. Reinstall the admission policies; the controller then suspends and queues such Jobs.",
+			remedy.ReinstallGate.Text(),
 		})
 	}
-	found = slices.Concat(found, u.bypassedQuota(), u.waitCycle())
+	found = slices.Concat(found, u.bypassedQuota(), u.waitCycle(), u.outdatedRuns(), u.ReportedProblems())
 	if u.Lock == nil {
 		return append(found, u.missingLock(now)...)
 	}
-	found = slices.Concat(found, MalformedStatus(u.Lock), u.beingDeleted(now))
-	_, unqueued := u.Queue()
-	rejected := map[string][]string{}
+	return slices.Concat(found, MalformedStatus(u.Lock), u.beingDeleted(now), u.exhaustedTokens(), u.restartedJobs(), u.rejectedRequests())
+}
+
+// rejectedRequests reports the requests that the lock, as configured, never grants.
+func (u *Usage) rejectedRequests() (found []Problem) {
+	var rejections []Problem
+	names := map[Problem][]string{}
+	add := func(r protocol.Request, name string) {
+		why, advice := u.whyRejected(r)
+		if why == "" {
+			return
+		}
+		p := Problem{RequestRejected, why, advice}
+		if names[p] == nil {
+			rejections = append(rejections, p)
+		}
+		names[p] = append(names[p], name)
+	}
 	for _, c := range u.CronJobs {
-		r := protocol.JobRequest(u.Lock.Spec, jobspec.RunOf(c))
-		if why := u.whyRejected(r); why != "" && r.Invalid == nil { // the gate normalizes the spelling of each Job
-			rejected[why] = append(rejected[why], u.ObjectName("CronJob", c))
+		if r := protocol.JobRequest(u.Lock.Spec, jobspec.RunOf(c)); r.Invalid == nil { // the gate normalizes the spelling of each Job
+			add(r, u.ObjectName("CronJob", c))
 		}
 	}
+	_, unqueued := u.Queue()
 	for _, w := range unqueued {
-		if w.Rejected {
-			rejected[w.Note] = append(rejected[w.Note], u.Name(w.Owner, w.Ref))
-		}
+		add(w.Request, u.Name(w.Owner, w.Ref))
 	}
-	for _, why := range slices.Sorted(maps.Keys(rejected)) {
-		found = append(found, Problem{
-			RequestRejected, fmt.Sprintf("%s can't acquire DistLock %s: %s", Summarize(rejected[why]), u.Key, why), "Change the lock's spec, or recreate the request.",
-		})
+	slices.SortStableFunc(rejections, func(a, b Problem) int { return cmp.Compare(a.Message, b.Message) })
+	for _, p := range rejections {
+		p.Message = fmt.Sprintf("%s can't acquire DistLock %s: %s", Summarize(names[p]), u.Key, p.Message)
+		found = append(found, p)
 	}
 	return found
+}
+
+func (u *Usage) exhaustedTokens() []Problem {
+	if !HasNoToken(u.Lock) {
+		return nil
+	}
+	return []Problem{{TokensExhausted, fmt.Sprintf("DistLock %s is not granted again: %v", u.Key, protocol.ErrTokensExhausted), remedy.RecreateLock.Text()}}
 }
 
 // MalformedStatus returns the problem with a lock whose stored status older programs can't decode, if it has one.
@@ -127,13 +152,13 @@ func MalformedStatus(l *v1alpha1.DistLock) []Problem {
 	}
 	return []Problem{{
 		StatusMalformed, fmt.Sprintf("DistLock %s/%s has a value that older versions can't read: %s", l.Namespace, l.Name, l.Status.Malformed),
-		fmt.Sprintf("A running controller repairs it. Otherwise correct it: kubectl edit -n %s distlock %s --subresource=status", l.Namespace, l.Name),
+		remedy.RepairStatus.Text(l.Namespace, l.Name),
 	}}
 }
 
 func (u *Usage) missingLock(now time.Time) []Problem {
 	if u.OnDemand {
-		return u.missingKey(now)
+		return append(u.asCreated().rejectedRequests(), u.missingKey(now)...)
 	}
 	var users []string
 	for _, c := range u.CronJobs {
@@ -145,14 +170,19 @@ func (u *Usage) missingLock(now time.Time) []Problem {
 	if u.Missing == "" || len(users) == 0 {
 		return nil
 	}
-	return []Problem{{LockNotFound, fmt.Sprintf("DistLock %s does not exist, but is requested by %s", u.Key, Summarize(users)), u.Missing + "."}}
+	advice := u.Missing + "."
+	if slices.ContainsFunc(u.Jobs, IsWaiting) {
+		advice += " " + remedy.RecreateJob.Text()
+	}
+	return []Problem{{LockNotFound, fmt.Sprintf("DistLock %s does not exist, but is requested by %s", u.Key, Summarize(users)), advice}}
 }
 
 // missingKey reports a per-key lock that the controller should have created long ago.
 func (u *Usage) missingKey(now time.Time) []Problem {
 	var overdue []string
 	for _, r := range u.requests() {
-		if now.Sub(r.Since) > ResponseTime {
+		rejection, _ := u.asCreated().whyRejected(r)
+		if rejection == "" && now.Sub(r.Since) > ResponseTime {
 			overdue = append(overdue, u.Name(r.Owner, r.Ref))
 		}
 	}
@@ -161,7 +191,7 @@ func (u *Usage) missingKey(now time.Time) []Problem {
 	}
 	return []Problem{{
 		KeyNotCreated, fmt.Sprintf("The controller has not created per-key DistLock %s, which is requested by %s", u.Key, Summarize(overdue)),
-		"The controller is down, has reached --max-keys, or is blocked by a quota or policy. To see which, run kubectl describe on the request.",
+		remedy.AllowKey.Text(),
 	}}
 }
 
@@ -202,7 +232,7 @@ func (u *Usage) beingDeleted(now time.Time) []Problem {
 	}
 	return []Problem{{
 		LockDeleted, fmt.Sprintf("DistLock %s is being deleted and is not granted, because it is waiting for its finalizers%s", u.Key, finalizersOf(u.Lock)),
-		"Remove the finalizers, then create the lock again.",
+		remedy.RemoveLockFinalizers.Text(),
 	}}
 }
 
@@ -225,6 +255,12 @@ func (u *Usage) Overdue(now time.Time) string {
 	}
 	if u.Lock == nil || u.Lock.DeletionTimestamp != nil {
 		return ""
+	}
+	for _, h := range u.Lock.Status.Holders {
+		expired := h.ExpiryTime != nil && late(h.ExpiryTime.Add(protocol.Lease(h)))
+		if expired && slices.ContainsFunc(u.Jobs, IsWaiting) { // a waiting client ends the hold itself
+			return "the lease of " + u.Name(h.Owner, h.Ref) + " has expired, but its hold has not ended"
+		}
 	}
 	for _, j := range u.Jobs {
 		if what := u.overdueFor(j, late); what != "" {
@@ -261,9 +297,6 @@ func (u *Usage) belongsInStoredQueue(r protocol.Request) bool {
 	return position == 0 && len(s.Status.Queue) < protocol.MinStoredQueue() && r.Once == "" && s.CheckEligible(r, u.Key.Namespace) == nil && !s.ExceedsCapacity(r.Waiter)
 }
 
-// QuotaRemedy says how a Job that Kueue can't suspend gets both its lock and quota.
-const QuotaRemedy = "Exclude the namespace from Kueue's manageJobsWithoutQueueName, and give it a LocalQueue named default."
-
 func (u *Usage) bypassedQuota() []Problem {
 	var names []string
 	for _, j := range u.Jobs {
@@ -274,5 +307,5 @@ func (u *Usage) bypassedQuota() []Problem {
 	if len(names) == 0 {
 		return nil
 	}
-	return []Problem{{QuotaBypassed, fmt.Sprintf("Started by DistLock %s without Kueue's quota: %s", u.Key, Summarize(names)), QuotaRemedy}}
+	return []Problem{{QuotaBypassed, fmt.Sprintf("Started by DistLock %s without Kueue's quota: %s", u.Key, Summarize(names)), remedy.UseKueueDefault.Text()}}
 }

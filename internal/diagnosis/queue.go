@@ -1,10 +1,14 @@
 package diagnosis
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // Waiter is a waiting request. Since is zero if its Job or claim was not read.
@@ -25,12 +29,13 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 	}
 	for _, r := range protocol.InOrder(nil, u.requests()) {
 		i, isStored := stored[r.Owner]
+		rejection, _ := u.whyRejected(r)
 		switch _, holds := s.Hold(r.Owner); {
 		case holds:
 		case isStored:
 			queue[i].Since = r.Since
-		case u.whyRejected(r) != "":
-			unqueued = append(unqueued, Waiter{r, u.whyRejected(r), true})
+		case rejection != "":
+			unqueued = append(unqueued, Waiter{r, rejection, true})
 		case r.MultiLock:
 			unqueued = append(unqueued, Waiter{r, "waiting until all its locks are free", false})
 		default:
@@ -40,18 +45,34 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 	return queue, unqueued
 }
 
-// whyRejected returns why the lock, as configured, is never granted to a request, or "".
-func (u *Usage) whyRejected(r protocol.Request) string {
-	s := u.state()
-	switch ineligible := s.CheckEligible(r, u.Key.Namespace); {
+// WhyRejected returns why a lock, as configured, is never granted to a request, and the remedy. Both are empty if it
+// can be granted. namespace is the lock's.
+func WhyRejected(s protocol.State, r protocol.Request, namespace string) (why, advice string) {
+	switch ineligible := s.CheckEligible(r, namespace); {
+	case errors.Is(ineligible, protocol.ErrNamespaceNotAllowed):
+		return ineligible.Error(), remedy.AllowNamespace.Text(protocol.NamespaceOf(r.Ref, namespace))
+	case errors.Is(ineligible, protocol.ErrNoRemember):
+		return ineligible.Error(), remedy.SetRemember.Text()
 	case ineligible != nil:
-		return ineligible.Error()
+		return ineligible.Error(), remedy.RecreateRequest.Text()
 	case s.ExceedsCapacity(r.Waiter):
-		return fmt.Sprintf("requests more permits than the lock has (%d of %d)", r.Permits, *s.Spec.Permits())
+		why = fmt.Sprintf("requests more permits than the lock has (%d of %d)", r.Permits, *s.Spec.Permits())
+		return why, remedy.AddPermits.Text(protocol.CapacityRemedy(s.Spec))
 	case r.MultiLock && s.Spec.Hub != nil:
-		return "a hub lock can't be part of a multi-lock request"
+		return "a hub lock can't be part of a multi-lock request", remedy.RecreateRequest.Text()
 	}
-	return ""
+	return "", ""
+}
+
+func (u *Usage) whyRejected(r protocol.Request) (why, advice string) {
+	return WhyRejected(u.state(), r, u.Key.Namespace)
+}
+
+// asCreated returns the usage of a per-key lock as it will be once the controller has created the lock.
+func (u *Usage) asCreated() *Usage {
+	created := *u
+	created.Lock = cmp.Or(u.future, &v1alpha1.DistLock{})
+	return &created
 }
 
 func (u *Usage) state() protocol.State {

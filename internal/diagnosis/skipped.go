@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // persistentSkips is how many consecutive runs must be skipped before that is a problem.
@@ -43,6 +44,6 @@ func (u *Usage) Skipped(s v1alpha1.SkippedRuns) Problem {
 	}
 	return Problem{
 		RunsSkipped, fmt.Sprintf("%s of CronJob/%s was skipped, starting at %s, because DistLock %s was %s", runs, s.CronJob, TimeText(s.First.Time), u.Key, holder),
-		fmt.Sprintf("See who held it: kubectl distlock timeline -n %s %s. To make runs wait instead, remove %s.", u.Key.Namespace, u.Key.Name, v1alpha1.IfHeldAnnotation),
+		remedy.StopSkipping.Text(u.Key.Namespace, u.Key.Name),
 	}
 }

@@ -23,7 +23,7 @@ const (
 )
 
 // blocksGrants has the reasons of the problems that make a lock Stuck.
-var blocksGrants = []string{HolderStuck, WaitCycle, ControllerStalled, LockDeleted}
+var blocksGrants = []string{HolderStuck, WaitCycle, ControllerStalled, LockDeleted, TokensExhausted, HubUnavailable, HubRejected}
 
 // Summary is the row of an existing lock in an overview.
 type Summary struct {
@@ -78,7 +78,7 @@ func (u *Usage) stuckHolders(now time.Time) (found []Problem) {
 		if h.Ref == nil || protocol.NamespaceOf(h.Ref, "") != "" {
 			continue
 		}
-		holder := Holder{Hold: h, Held: now.Sub(h.AcquireTime.Time), Claim: u.claims[h.Ref.UID], Pods: u.pods[h.Ref.UID]}
+		holder := Holder{Lock: u.Key, Hold: h, Held: now.Sub(h.AcquireTime.Time), Claim: u.claims[h.Ref.UID], Pods: u.pods[h.Ref.UID]}
 		if i := slices.IndexFunc(u.Jobs, func(j *batchv1.Job) bool { return j.UID == h.Ref.UID }); i >= 0 {
 			holder.Job = u.Jobs[i]
 		}

@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
 )
@@ -25,6 +25,8 @@ type Snapshot struct {
 	Jobs     []*batchv1.Job
 	CronJobs []*batchv1.CronJob
 	Claims   []*v1alpha1.LockClaim
+	// Runs are the Jobs that a CronJob controls, including those that name no lock.
+	Runs []*batchv1.Job
 	// Pods are the gated pods of Namespace. HasPods reports whether they were read.
 	Pods    []*corev1.Pod
 	HasPods bool
@@ -51,9 +53,11 @@ type Usage struct {
 	// MissesJobs is as in Snapshot.
 	MissesJobs bool
 
+	future  *v1alpha1.DistLock   // what the controller will create, if OnDemand
 	members map[types.UID]string // MemberName by claim
 	claims  map[types.UID]*v1alpha1.LockClaim
 	pods    map[types.UID][]corev1.Pod // that have not terminated, by Job; nil if they were not read
+	runs    []*batchv1.Job             // as in Snapshot
 	cycle   []string                   // the steps of the wait cycle that includes this lock
 }
 
@@ -86,17 +90,43 @@ func LockNamedBy(o metav1.Object) string {
 	return request.LockOf(o)
 }
 
+// LocksNamedBy returns the locks that a Job or CronJob requests.
+func LocksNamedBy(o metav1.Object) []types.NamespacedName {
+	return lockKeys(LockNamedBy(o), o.GetNamespace())
+}
+
+func lockKeys(locks, from string) (keys []types.NamespacedName) {
+	for _, requested := range protocol.LockNames(locks) {
+		namespace, name := protocol.SplitLock(strings.TrimSpace(requested), from)
+		if name != "" {
+			keys = append(keys, types.NamespacedName{Namespace: namespace, Name: name})
+		}
+	}
+	return keys
+}
+
+// For returns the usage without the requests that can't delay a Job or CronJob. It keeps the workload, its runs, the
+// holders and the pauses.
+func (u *Usage) For(workload metav1.Object) *Usage {
+	isOwn := func(o metav1.Object) bool {
+		return o.GetUID() == workload.GetUID() || metav1.IsControlledBy(o, workload)
+	}
+	isOtherJob := func(j *batchv1.Job) bool { return !isOwn(j) && !u.isHolder(j) }
+	part := *u
+	part.Jobs = slices.DeleteFunc(slices.Clone(u.Jobs), isOtherJob)
+	part.Unguarded = slices.DeleteFunc(slices.Clone(u.Unguarded), isOtherJob)
+	part.CronJobs = slices.DeleteFunc(slices.Clone(u.CronJobs), func(c *batchv1.CronJob) bool { return !isOwn(c) })
+	part.Claims = slices.DeleteFunc(slices.Clone(u.Claims), func(c *v1alpha1.LockClaim) bool { return !protocol.IsPause(c) && protocol.ClaimWaits(c) })
+	return &part
+}
+
 // Usages groups a snapshot by lock.
 func (s *Snapshot) Usages() Usages {
 	all, pods := Usages{}, s.podsByJob()
 	each := func(locks, from string, add func(*Usage)) {
-		for _, name := range protocol.LockNames(locks) {
-			var key types.NamespacedName
-			if key.Namespace, key.Name = protocol.SplitLock(strings.TrimSpace(name), from); key.Name == "" {
-				continue
-			}
+		for _, key := range lockKeys(locks, from) {
 			if all[key] == nil {
-				all[key] = &Usage{Key: key, MissesJobs: s.MissesJobs, pods: pods}
+				all[key] = &Usage{Key: key, MissesJobs: s.MissesJobs, pods: pods, runs: s.Runs}
 			}
 			add(all[key])
 		}
@@ -165,10 +195,14 @@ func (s *Snapshot) markMissing(all Usages) {
 			continue
 		}
 		parent := all[types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}]
-		if u.OnDemand = parent != nil && parent.Lock != nil && protocol.LockForKey(parent.Lock, key.Name) != nil; !u.OnDemand {
+		if parent != nil && parent.Lock != nil {
+			u.future = protocol.LockForKey(parent.Lock, key.Name)
+		}
+		u.OnDemand = u.future != nil
+		if !u.OnDemand {
 			u.Missing = MissingLockRemedy(key.Name, ordinary[key.Namespace])
 			if others := byName[key.Name]; len(others) > 0 {
-				u.Missing += fmt.Sprintf(". If you mean %s, request it by that name and set its spec.allowedNamespaces", Summarize(others))
+				u.Missing += ". " + remedy.UseOtherNamespace.Text(Summarize(others))
 			}
 		}
 	}

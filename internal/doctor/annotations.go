@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // checkAnnotations finds workloads whose author asked for a lock in a way that has no effect.
@@ -41,15 +42,15 @@ func checkWorkload(c *Check, kind string, o metav1.Object) {
 	}
 	for _, key := range sets.List(keys) {
 		if correct, misspelled := grammar.MisspelledAnnotation(key); misspelled {
-			c.problemf("AnnotationMisspelled", "Use the annotation "+correct+".", "%s has %s, which DistLock ignores", name, key)
+			c.problemf("AnnotationMisspelled", remedy.SpellAnnotation.Text(correct), "%s has %s, which DistLock ignores", name, key)
 		}
 	}
 	switch {
 	case !keys.Has(v1alpha1.LockAnnotation):
 	case !lockable:
-		c.problemf("AnnotationMisplaced", "Use a Job or CronJob, or wrap the command in kubectl distlock run.", "%s has %s, which has no effect on a %s", name, v1alpha1.LockAnnotation, kind)
+		c.problemf("AnnotationMisplaced", remedy.UseJob.Text(), "%s has %s, which has no effect on a %s", name, v1alpha1.LockAnnotation, kind)
 	case !inspect.NamesLock(o):
-		c.problemf("AnnotationMisplaced", "Move it to metadata.annotations.", "%s has %s only as a label or on its pod template", name, v1alpha1.LockAnnotation)
+		c.problemf("AnnotationMisplaced", remedy.MoveAnnotation.Text(), "%s has %s only as a label or on its pod template", name, v1alpha1.LockAnnotation)
 	}
 }
 

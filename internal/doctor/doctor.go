@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/printable"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // Options select what to check.
@@ -51,12 +52,12 @@ type Check struct {
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 
-func (c *Check) problemf(reason, remedy, format string, args ...any) {
-	c.Problems = append(c.Problems, diagnosis.Problem{Reason: reason, Message: fmt.Sprintf(format, args...), Remedy: remedy})
+func (c *Check) problemf(reason, advice, format string, args ...any) {
+	c.Problems = append(c.Problems, diagnosis.Problem{Reason: reason, Message: fmt.Sprintf(format, args...), Remedy: advice})
 }
 
-func (c *Check) warnf(reason, remedy, format string, args ...any) {
-	c.Warnings = append(c.Warnings, diagnosis.Problem{Reason: reason, Message: fmt.Sprintf(format, args...), Remedy: remedy})
+func (c *Check) warnf(reason, advice, format string, args ...any) {
+	c.Warnings = append(c.Warnings, diagnosis.Problem{Reason: reason, Message: fmt.Sprintf(format, args...), Remedy: advice})
 }
 
 func (c *Check) skipf(format string, args ...any) {
@@ -71,7 +72,7 @@ func (c *Check) read(what string, err error) bool {
 	case apierrors.IsForbidden(err):
 		c.skipf("%s%s", noPermission, what)
 	case err != nil:
-		c.problemf("RequestFailed", "Check the kubeconfig and the API server, then retry.", "Can't read %s: %v", what, inspect.Explain(err))
+		c.problemf("RequestFailed", remedy.CheckKubeconfig.Text(), "Can't read %s: %v", what, inspect.Explain(err))
 	}
 	return err == nil
 }

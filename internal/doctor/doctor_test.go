@@ -23,6 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -32,6 +33,8 @@ import (
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/remedy/remedytest"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -49,6 +52,8 @@ type brokenCluster struct {
 	config    *rest.Config
 	namespace string
 	all       bool // check all namespaces
+	rollback  bool
+	reinstall func() error // restores the admission policies
 }
 
 func (p brokenCluster) named(name string, annotations ...string) metav1.ObjectMeta {
@@ -64,14 +69,69 @@ func (p brokenCluster) shows(texts ...string) {
 	p.Helper()
 	var report string
 	if err := fixture.Poll(p.Context(), func(ctx context.Context) (bool, error) {
-		config := rest.CopyConfig(p.config)
-		config.WarningHandler = rest.NoWarnings{}
-		c, err := client.New(config, client.Options{Scheme: env.Scheme()})
-		fixture.Must(p, err)
-		report = Run(ctx, c, Options{Namespace: p.namespace, AllNamespaces: p.all, Version: "v1.2.0"}).String()
+		report = p.report(ctx)
 		return !slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(report, s) }), nil
 	}); err != nil {
 		p.Fatalf("want %q in:\n%s", texts, report)
+	}
+}
+
+func (p brokenCluster) report(ctx context.Context) string {
+	config := rest.CopyConfig(p.config)
+	config.WarningHandler = rest.NoWarnings{}
+	c, err := client.New(config, client.Options{Scheme: env.Scheme()})
+	fixture.Must(p, err)
+	return Run(ctx, c, Options{Namespace: p.namespace, AllNamespaces: p.all, Version: "v1.2.0", Rollback: p.rollback}).String()
+}
+
+// follow waits until the report gives a remedy, carries it out, and waits until the report no longer gives it.
+func (p *brokenCluster) follow(r remedy.Remedy, carryOut func() error) {
+	p.Helper()
+	await := func(given bool) {
+		var report string
+		if err := fixture.Poll(p.Context(), func(ctx context.Context) (bool, error) {
+			report = p.report(ctx)
+			_, found := remedytest.Find(r, report)
+			return found == given, nil
+		}); err != nil {
+			p.Fatalf("want the remedy %q: %t, in:\n%s", r, given, report)
+		}
+	}
+	await(true)
+	fixture.Must(p, carryOut())
+	await(false)
+}
+
+func (p brokenCluster) patch(o client.Object, body string) error {
+	return p.Patch(p.Context(), o, client.RawPatch(types.MergePatchType, []byte(body)))
+}
+
+// backUp returns a function that restores objects as they are now, as applying the manifests does.
+func (p brokenCluster) backUp(lists ...client.ObjectList) (restore func() error) {
+	var objects []client.Object
+	for _, list := range lists {
+		if err := p.List(p.Context(), list); !meta.IsNoMatchError(err) {
+			fixture.Must(p, err)
+		}
+		fixture.Must(p, meta.EachListItem(list, func(o runtime.Object) error {
+			objects = append(objects, o.(client.Object))
+			return nil
+		}))
+	}
+	return func() error {
+		var errs []error
+		for _, o := range objects {
+			original, stored := o.DeepCopyObject().(client.Object), o.DeepCopyObject().(client.Object)
+			original.SetUID("")
+			original.SetResourceVersion("")
+			if p.Get(p.Context(), client.ObjectKeyFromObject(o), stored) != nil {
+				errs = append(errs, p.Create(p.Context(), original))
+				continue
+			}
+			original.SetResourceVersion(stored.GetResourceVersion())
+			errs = append(errs, p.Update(p.Context(), original))
+		}
+		return errors.Join(errs...)
 	}
 }
 
@@ -87,13 +147,18 @@ func TestVersions_SourceBuild(t *testing.T) {
 	}
 }
 
-// Each fault is reported with its reason.
+// Each fault is reported with its reason, until its remedy has been carried out.
 func TestDoctor_ReportsEachFault(t *testing.T) {
-	p := brokenCluster{t, cluster.Client(), cluster.Config(), cluster.Namespace(t), false}
+	p := brokenCluster{T: t, Client: cluster.Client(), config: cluster.Config(), namespace: cluster.Namespace(t)}
+	p.reinstall = p.backUp(
+		&admissionregistrationv1.ValidatingAdmissionPolicyList{}, &admissionregistrationv1.ValidatingAdmissionPolicyBindingList{},
+		&admissionregistrationv1.MutatingAdmissionPolicyBindingList{}, &admissionregistrationv1.MutatingWebhookConfigurationList{})
 	p.breakController()
 	p.breakAccess()
 	p.breakWorkloads()
 	p.breakCronJob()
+	p.prepareRollback()
+	p.leaveScope()
 	p.breakOtherNamespace()
 	p.breakMutations()
 	p.breakGate()
@@ -109,7 +174,7 @@ func (p brokenCluster) breakController() {
 	}}
 	d := &appsv1.Deployment{ObjectMeta: p.named("controller"), Spec: appsv1.DeploymentSpec{Replicas: new(int32(2)), Selector: &metav1.LabelSelector{MatchLabels: ControllerLabels}}}
 	d.Labels, d.Spec.Template.Labels, d.Spec.Template.Spec.Containers = ControllerLabels, ControllerLabels, []corev1.Container{{Name: "manager", Image: "example.com/distlock:v1.1.0"}}
-	fixture.Must(p, p.Create(ctx, d))
+	p.follow(remedy.ElectLeader, func() error { return p.Create(ctx, d) })
 	p.shows("ControllerDown", "0 of 2 replicas", "VersionSkew")
 	d.Status = appsv1.DeploymentStatus{Replicas: 2, ReadyReplicas: 1, UpdatedReplicas: 1}
 	fixture.Must(p, errors.Join(p.Status().Update(ctx, d), p.Create(ctx, lease)))
@@ -122,12 +187,24 @@ func (p brokenCluster) breakController() {
 		Subjects: []rbacv1.Subject{{Kind: "ServiceAccount", Namespace: p.namespace, Name: "default"}},
 	}))
 	p.shows("ControllerDegraded", "Problems: 0. Incomplete checks: 0.")
+	p.follow(remedy.UpgradeOlder, func() error {
+		d.Spec.Template.Spec.Containers[0].Image = "example.com/distlock:v1.2.0"
+		return p.Update(ctx, d)
+	})
+	p.follow(remedy.AwaitRollout, func() error {
+		d.Status.UpdatedReplicas = 2
+		return p.Status().Update(ctx, d)
+	})
 }
 
 func (p brokenCluster) breakAccess() {
 	unknown := p
 	unknown.namespace = "no-such-namespace"
 	unknown.shows("NamespaceNotFound")
+	unknown.follow(remedy.SelectNamespace, func() error {
+		unknown.namespace = p.namespace
+		return nil
+	})
 	p.config = rest.CopyConfig(p.config)
 	p.config.Impersonate.UserName, p.all = "nobody", true
 	p.shows("Not checked: no permission to read ", "the controller's Deployment", "Problems: 0. Incomplete checks: 7. Scope: namespace "+p.namespace+" (no permission for all)")
@@ -135,6 +212,10 @@ func (p brokenCluster) breakAccess() {
 	defer broken.Close()
 	p.config = &rest.Config{Host: broken.URL}
 	p.shows("RequestFailed", "Problems: 1.")
+	p.follow(remedy.CheckKubeconfig, func() error {
+		p.config = cluster.Config()
+		return nil
+	})
 }
 
 func (p brokenCluster) breakWorkloads() {
@@ -157,6 +238,16 @@ func (p brokenCluster) breakWorkloads() {
 	ledger.Status.Queue = []v1alpha1.Waiter{protocol.ClaimWaiter(ledger.Spec, pause)} // as the controller would
 	fixture.Must(p, p.Status().Update(p.Context(), ledger))
 	p.shows("MemberLost", "LockPaused (warning)", "The pause began", "AnnotationMisplaced: Pod", "AnnotationMisspelled: Job", "RequestRejected: Job/once")
+	replaceWithJob := func(old client.Object) error {
+		job := &batchv1.Job{ObjectMeta: p.named("corrected-"+old.GetName(), v1alpha1.LockAnnotation, "ledger"), Spec: *spec.DeepCopy()}
+		err := errors.Join(p.Delete(p.Context(), old, client.PropagationPolicy(metav1.DeletePropagationBackground)), p.Create(p.Context(), job))
+		if err == nil && !diagnosis.IsWaiting(job) {
+			return errors.New("the corrected Job does not wait for its lock")
+		}
+		return err
+	}
+	p.follow(remedy.UseJob, func() error { return replaceWithJob(&corev1.Pod{ObjectMeta: p.named("bare")}) })
+	p.follow(remedy.SpellAnnotation, func() error { return replaceWithJob(&batchv1.Job{ObjectMeta: p.named("prefix")}) })
 }
 
 // breakCronJob lets a quota reject the runs of a CronJob.
@@ -174,7 +265,39 @@ func (p brokenCluster) breakCronJob() {
 	fixture.Must(p, p.Status().Patch(p.Context(), cron, client.RawPatch(types.MergePatchType, missed)))
 	fixture.Must(p, p.Patch(p.Context(), cron, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"schedule": "1 * * * *"}}`)))) // a run is now due
 	p.shows("RunsNotCreated: CronJob "+p.namespace+"/nightly", "quota", "QuotaExhausted (warning)")
-	fixture.Must(p, errors.Join(p.Delete(p.Context(), cron), p.Delete(p.Context(), quota)))
+	p.follow(remedy.AllowRuns, func() error {
+		p.follow(remedy.RaiseQuota, func() error { return p.Delete(p.Context(), quota) })
+		return p.patch(cron, `{"spec": {"concurrencyPolicy": "Forbid", "schedule": "2 * * * *"}}`)
+	})
+}
+
+// prepareRollback deletes all Jobs, and suspends the CronJob.
+func (p brokenCluster) prepareRollback() {
+	ctx := p.Context()
+	p.rollback = true
+	reservation := &v1alpha1.LockClaim{ObjectMeta: p.named("reservation", v1alpha1.HoldForAnnotation, "1h"), Spec: v1alpha1.LockClaimSpec{LockName: "ledger"}}
+	fixture.Must(p, p.Create(ctx, reservation))
+	p.follow(remedy.EndReservation, func() error { return p.Delete(ctx, reservation) })
+	p.follow(remedy.SuspendCronJob, func() error {
+		return p.patch(&batchv1.CronJob{ObjectMeta: p.named("nightly")}, `{"spec": {"suspend": true}}`)
+	})
+	p.follow(remedy.FinishJob, func() error {
+		return p.DeleteAllOf(ctx, &batchv1.Job{}, client.InNamespace(p.namespace), client.PropagationPolicy(metav1.DeletePropagationBackground))
+	})
+}
+
+// leaveScope limits the gate to namespaces with a label that this one lacks.
+func (p brokenCluster) leaveScope() {
+	const selector = `"namespaceSelector": {"matchLabels": {"served": "true"}}`
+	binding := func(name string) client.Object {
+		return &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	}
+	fixture.Must(p, p.patch(binding(policy.ScopeBinding), `{"spec": {"matchResources": {`+selector+`}}}`))
+	p.follow(remedy.AddToScope, func() error {
+		return p.patch(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: p.namespace}}, `{"metadata": {"labels": {"served": "true"}}}`)
+	})
+	p.rollback = true
+	p.follow(remedy.RemoveScope, p.reinstall)
 }
 
 // breakOtherNamespace lets a policy reject gated Jobs in a namespace that is not the selected one.
@@ -191,6 +314,7 @@ func (p brokenCluster) breakOtherNamespace() {
 	}
 	p.all = true
 	p.shows("GateRejects: A dry run of an annotated Job was rejected in namespace " + other)
+	p.follow(remedy.RestoreGate, func() error { return p.Delete(p.Context(), binding) })
 }
 
 // breakMutations damages parts of the gate that a dry run of a Job does not use.
@@ -222,6 +346,7 @@ func (p brokenCluster) breakGate() {
 	denial := &admissionregistrationv1.ValidatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: "distlock-check-gated"}}
 	fixture.Must(p, p.Patch(ctx, denial, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"validations": [{"expression": "false"}]}}`))))
 	p.shows("GateRejects", "PolicyModified", "distlock-check-gated (spec.validations)")
+	p.follow(remedy.ReinstallIfSame, p.reinstall)
 	if err := p.DeleteAllOf(ctx, &admissionregistrationv1.MutatingAdmissionPolicyBinding{}); !meta.IsNoMatchError(err) {
 		fixture.Must(p, err)
 	}
@@ -231,13 +356,27 @@ func (p brokenCluster) breakGate() {
 	p.shows("GateOpen", "PoliciesMissing")
 	fixture.Must(p, p.Create(ctx, &batchv1.Job{ObjectMeta: p.named("rogue", v1alpha1.LockAnnotation, "ledger"), Spec: probeJob("").Spec}))
 	p.shows("UnguardedJob", "Job/rogue", "ControllerStalled")
+	misplaced := &batchv1.CronJob{ObjectMeta: p.named("misplaced"), Spec: batchv1.CronJobSpec{Schedule: "0 0 1 1 *"}}
+	misplaced.Spec.JobTemplate.Spec = probeJob("").Spec
+	misplaced.Labels = map[string]string{v1alpha1.LockAnnotation: "ledger"}
+	fixture.Must(p, p.Create(ctx, misplaced))
+	p.follow(remedy.MoveAnnotation, func() error {
+		return p.patch(misplaced, `{"metadata": {"labels": null, "annotations": {"distlock.dev/lock": "ledger"}}}`)
+	})
+	p.follow(remedy.Reinstall, p.reinstall)
 }
 
 func (p brokenCluster) breakCRDs() {
 	crd := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}}
 	crd.SetName("distlocks.distlock.dev")
+	fixture.Must(p, p.Get(p.Context(), client.ObjectKeyFromObject(crd), crd))
+	current := crd.DeepCopy()
 	fixture.Must(p, p.Patch(p.Context(), crd, client.RawPatch(types.JSONPatchType, []byte(`[{"op": "remove", "path": "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/failing"}]`))))
 	p.shows("CRDOutdated", "lacks status.failing")
+	p.follow(remedy.UpgradeCRDs, func() error {
+		crd.Object["spec"] = current.Object["spec"]
+		return p.Update(p.Context(), crd)
+	})
 	fixture.Must(p, p.Delete(p.Context(), crd))
 	p.shows("CRDMissing")
 }

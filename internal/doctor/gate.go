@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 func (d *doctor) checkGate(ctx context.Context, c *Check) {
@@ -63,19 +64,19 @@ func (d *doctor) probeGate(ctx context.Context, c *Check, namespace string) {
 	job.Annotations = map[string]string{v1alpha1.LockAnnotation: "doctor"}
 	switch err := d.Create(ctx, job, client.DryRunAll); {
 	case err == nil && (diagnosis.IsUnguarded(job) || !diagnosis.IsWaiting(job)):
-		c.problemf("GateOpen", reinstall, "A dry run admitted an annotated Job unsuspended in namespace %s, so new Jobs run without their lock", namespace)
+		c.problemf("GateOpen", remedy.Reinstall.Text(), "A dry run admitted an annotated Job unsuspended in namespace %s, so new Jobs run without their lock", namespace)
 	case err == nil:
 	case apierrors.IsNotFound(err):
-		c.problemf("NamespaceNotFound", "Select another with -n.", "Namespace %q does not exist", namespace)
+		c.problemf("NamespaceNotFound", remedy.SelectNamespace.Text(), "Namespace %q does not exist", namespace)
 	case d.Create(ctx, probeJob(namespace), client.DryRunAll) != nil:
 		c.skipf("a dry run of a Job is rejected in namespace %s even without a lock: %v", namespace, err)
 	case d.gateIsMissing(ctx):
-		c.problemf("GateMissing", reinstall, "Annotated Jobs are rejected, because neither MutatingWebhookConfiguration %s nor MutatingAdmissionPolicy %s with its binding is installed", policy.WebhookName, gatePolicy)
+		c.problemf("GateMissing", remedy.Reinstall.Text(), "Annotated Jobs are rejected, because neither MutatingWebhookConfiguration %s nor MutatingAdmissionPolicy %s with its binding is installed", policy.WebhookName, gatePolicy)
 	case strings.Contains(err.Error(), "scope of DistLock"):
-		c.problemf("GateRejects", "Ask a cluster administrator whether this namespace is in the scope of DistLock; see docs/operations/shared-clusters.md.",
+		c.problemf("GateRejects", remedy.AskForScope.Text(),
 			"A dry run of an annotated Job was rejected in namespace %s: %v", namespace, err)
 	default:
-		c.problemf("GateRejects", "With the webhook gate, check that the controller is running and reachable. Otherwise, restore the policy that the message names.", "A dry run of an annotated Job was rejected in namespace %s: %v", namespace, err)
+		c.problemf("GateRejects", remedy.RestoreGate.Text(), "A dry run of an annotated Job was rejected in namespace %s: %v", namespace, err)
 	}
 }
 

@@ -23,15 +23,14 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
-
-const reinstall = "Apply the manifests or the Helm chart again; see docs/getting-started/install.md."
 
 func (d *doctor) checkCRDs(ctx context.Context, c *Check) {
 	for _, kind := range []reflect.Type{reflect.TypeFor[v1alpha1.DistLock](), reflect.TypeFor[v1alpha1.LockClaim](), reflect.TypeFor[v1alpha1.LockHistory]()} {
 		mapping, err := d.RESTMapper().RESTMapping(v1alpha1.GroupVersion.WithKind(kind.Name()).GroupKind(), v1alpha1.GroupVersion.Version)
 		if meta.IsNoMatchError(err) {
-			c.problemf("CRDMissing", reinstall, "The %s CRD is not installed", kind.Name())
+			c.problemf("CRDMissing", remedy.Reinstall.Text(), "The %s CRD is not installed", kind.Name())
 			d.unavailable = d.unavailable || kind.Name() != "LockHistory"
 			continue
 		}
@@ -44,7 +43,7 @@ func (d *doctor) checkCRDs(ctx context.Context, c *Check) {
 			continue
 		}
 		if missing := missingFields(crd, kind); len(missing) > 0 {
-			c.problemf("CRDOutdated", "Upgrade DistLock, or use the plugin of the installed version.", "The %s CRD is older than this plugin: it lacks %s", kind.Name(), diagnosis.Summarize(missing))
+			c.problemf("CRDOutdated", remedy.UpgradeCRDs.Text(), "The %s CRD is older than this plugin: it lacks %s", kind.Name(), diagnosis.Summarize(missing))
 		}
 	}
 }
@@ -82,13 +81,13 @@ func (d *doctor) checkController(ctx context.Context, c *Check) {
 	}
 	switch {
 	case !leads && d.deployment != nil && ready == 0:
-		c.problemf("ControllerDown", diagnosis.ControllerRemedy, "Deployment %s has 0 of %d replicas ready", client.ObjectKeyFromObject(d.deployment), wanted)
+		c.problemf("ControllerDown", remedy.CheckController.Text(), "Deployment %s has 0 of %d replicas ready", client.ObjectKeyFromObject(d.deployment), wanted)
 	case !leads && len(leases.Items) > 0:
-		c.problemf("ControllerDown", diagnosis.ControllerRemedy, "No replica is renewing the leader election Lease; the last renewal was %s", inspect.Relative(renewal(&leases.Items[0])))
+		c.problemf("ControllerDown", remedy.CheckController.Text(), "No replica is renewing the leader election Lease; the last renewal was %s", inspect.Relative(renewal(&leases.Items[0])))
 	case !leads && d.deployment == nil && knowsDeployments && knowsLeases:
-		c.problemf("ControllerMissing", reinstall+" A controller outside the cluster is detected only if it runs with --leader-elect.", "The controller has neither a Deployment nor a leader election Lease")
+		c.problemf("ControllerMissing", remedy.Reinstall.Text()+" "+remedy.ElectLeader.Text(), "The controller has neither a Deployment nor a leader election Lease")
 	case ready < wanted:
-		c.warnf("ControllerDegraded", diagnosis.ControllerRemedy, "Deployment %s has %d of %d replicas ready", client.ObjectKeyFromObject(d.deployment), ready, wanted)
+		c.warnf("ControllerDegraded", remedy.CheckController.Text(), "Deployment %s has %d of %d replicas ready", client.ObjectKeyFromObject(d.deployment), ready, wanted)
 	}
 	if d.deployment != nil {
 		d.checkPermissions(ctx, c, d.deployment.Namespace, cmp.Or(d.deployment.Spec.Template.Spec.ServiceAccountName, "default"))
@@ -112,7 +111,7 @@ func (d *doctor) checkPermissions(ctx context.Context, c *Check, namespace, acco
 			return
 		}
 		if !review.Status.Allowed {
-			c.problemf("ControllerForbidden", reinstall, "RBAC does not allow ServiceAccount %s/%s to %s %s", namespace, account, needed.Verb, path.Join(needed.Resource, needed.Subresource))
+			c.problemf("ControllerForbidden", remedy.Reinstall.Text(), "RBAC does not allow ServiceAccount %s/%s to %s %s", namespace, account, needed.Verb, path.Join(needed.Resource, needed.Subresource))
 			return
 		}
 	}
@@ -144,7 +143,7 @@ func (d *doctor) checkVersions(_ context.Context, c *Check) {
 		return
 	}
 	if s := d.deployment.Status; s.UpdatedReplicas < s.Replicas {
-		c.warnf("RolloutIncomplete", "Wait for the rollout before you use new features.", "%d of %d controller replicas are up to date", s.UpdatedReplicas, s.Replicas)
+		c.warnf("RolloutIncomplete", remedy.AwaitRollout.Text(), "%d of %d controller replicas are up to date", s.UpdatedReplicas, s.Replicas)
 	}
 	image, _, _ := strings.Cut(d.deployment.Spec.Template.Spec.Containers[0].Image, "@")
 	tag, _, _ := strings.Cut(image[strings.LastIndexByte(image, ':')+1:], "-sha-") // make deploy appends a digest
@@ -155,6 +154,6 @@ func (d *doctor) checkVersions(_ context.Context, c *Check) {
 	case imageErr != nil || pluginErr != nil:
 		c.skipf("image %s and plugin version %s can't be compared", image, d.Version)
 	case installed.Major() != plugin.Major() || installed.Minor() != plugin.Minor():
-		c.warnf("VersionSkew", "Upgrade the older one.", "The controller is version %s, and this plugin is version %s", installed, plugin)
+		c.warnf("VersionSkew", remedy.UpgradeOlder.Text(), "The controller is version %s, and this plugin is version %s", installed, plugin)
 	}
 }

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 func (d *doctor) checkLocks(ctx context.Context, c *Check) {
@@ -26,12 +26,15 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 	}
 	d.locks = snapshot.Locks
 	defer func() { c.Problems = diagnosis.Distinct(c.Problems) }()
-	d.checkCronJobs(ctx, c, snapshot.CronJobs)
+	notCreated, err := inspector.RunsNotCreated(ctx, string(d.scope), snapshot.CronJobs)
+	c.read("the events of CronJobs", err)
+	c.Problems = append(c.Problems, notCreated...)
 	d.checkQuotas(ctx, c)
 	for _, u := range snapshot.Usages().Sorted() {
 		if !d.AllNamespaces && u.Key.Namespace != d.Namespace {
 			if u.IsNamedFrom(d.Namespace) {
 				c.skipf("DistLock %s is in another namespace", u.Key)
+				c.Problems = append(c.Problems, u.ReportedProblems()...)
 			}
 			continue
 		}
@@ -43,7 +46,10 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 		if u.Lock != nil {
 			checkDelay(c, u, report)
 			checkClaims(c, u)
-			checkSkippedRuns(ctx, c, inspector, u)
+			skipped, err := inspector.SkippedRuns(ctx, u)
+			c.read("the history of DistLock "+u.Key.String(), err)
+			c.Problems = append(c.Problems, skipped.Problems...)
+			c.Warnings = append(c.Warnings, skipped.Warnings...)
 		}
 	}
 }
@@ -56,7 +62,7 @@ func checkDelay(c *Check, u *diagnosis.Usage, report inspect.Report) {
 	since := u.Summary(time.Now()).WaitingSince
 	cooldown := time.Duration(u.Lock.Status.ClosedSeconds) * time.Second
 	if len(report.Problems)+len(report.Warnings) == 0 && u.Pause() == nil && !since.IsZero() && max(time.Since(since), cooldown) >= longWait {
-		c.warnf("LongWait", fmt.Sprintf("If that is not expected: kubectl distlock describe -n %s %s", u.Key.Namespace, u.Key.Name),
+		c.warnf("LongWait", remedy.DescribeLock.Text(u.Key.Namespace, u.Key.Name),
 			"A request has waited %s for DistLock %s, which is %s", inspect.Age(since), u.Key, inspect.State(u))
 	}
 }
@@ -68,7 +74,7 @@ func (d *doctor) checkQuotas(ctx context.Context, c *Check) {
 	for _, q := range quotas {
 		for _, name := range []corev1.ResourceName{"count/lockclaims.distlock.dev", "count/distlocks.distlock.dev"} {
 			if hard, limited := q.Status.Hard[name]; limited && hard.Cmp(q.Status.Used[name]) <= 0 {
-				c.warnf("QuotaExhausted", "Delete the objects that are no longer needed, or raise the quota.",
+				c.warnf("QuotaExhausted", remedy.RaiseQuota.Text(),
 					"ResourceQuota %s/%s allows no more than %s of %s, so new ones are rejected", q.Namespace, q.Name, hard.String(), name)
 			}
 		}
@@ -83,14 +89,14 @@ func checkClaims(c *Check, u *diagnosis.Usage) {
 	if pause := u.Pause(); pause != nil {
 		queue, unqueued := u.Queue()
 		waiters := slices.DeleteFunc(slices.Concat(queue, unqueued), func(w diagnosis.Waiter) bool { return w.Owner == protocol.ClaimOwner(pause.UID) })
-		c.warnf("LockPaused", fmt.Sprintf("To end the pause: kubectl distlock resume -n %s %s", u.Key.Namespace, u.Key.Name),
+		c.warnf("LockPaused", remedy.Resume.Text(u.Key.Namespace, u.Key.Name),
 			"DistLock %s is %s. The pause began %s; %d waiting", u.Key, inspect.State(u), inspect.Relative(pause.CreationTimestamp.Time), len(waiters))
 	}
 	for _, claim := range u.Claims {
 		h, holds := protocol.State{Status: u.Lock.Status}.Hold(protocol.ClaimOwner(claim.UID))
 		managed := claim.Spec.LeaseDurationSeconds != nil || protocol.RenewalPeriod(claim) > 0 || protocol.HoldFor(claim) > 0 || len(claim.OwnerReferences) > 0 || protocol.IsFromMember(claim)
 		if holds && !managed && !protocol.IsPause(claim) && time.Since(h.AcquireTime.Time) > longClaim {
-			c.warnf("ClaimNeverExpires", fmt.Sprintf("If its work has stopped: kubectl delete -n %s lockclaim %s", claim.Namespace, claim.Name),
+			c.warnf("ClaimNeverExpires", remedy.DeleteStoppedClaim.Text(claim.Namespace, claim.Name),
 				"LockClaim %s acquired DistLock %s %s, and holds it until it is deleted%s",
 				claim.Name, u.Key, inspect.Relative(h.AcquireTime.Time), attribution.Suffix(protocol.AttributionOf(claim)))
 		}
@@ -110,7 +116,7 @@ func (d *doctor) checkHubs(ctx context.Context, c *Check) {
 	c.read("the Leases of member clusters", d.List(ctx, &members, client.MatchingLabels{v1alpha1.MemberLabel: "true"}))
 	for i := range members.Items {
 		if m := &members.Items[i]; inspect.LeaseHasExpired(m.Spec) {
-			c.problemf("MemberLost", "Check its controller and its connection to this hub. kubectl distlock fleet shows what it holds.",
+			c.problemf("MemberLost", remedy.CheckMember.Text(),
 				"Member cluster %s was last seen %s", m.Namespace, inspect.Relative(renewal(m)))
 		}
 	}
@@ -126,7 +132,7 @@ func (d *doctor) checkHub(ctx context.Context, c *Check, l *v1alpha1.DistLock) {
 		case diagnosis.EventHubAvailable:
 			return
 		case diagnosis.EventHubUnavailable:
-			c.problemf(e.Reason, "Check the hub's kubeconfig and the network; see docs/tasks/multi-cluster.md.", "DistLock %s can't be granted: %s", client.ObjectKeyFromObject(l), e.Message)
+			c.problemf(e.Reason, remedy.CheckHub.Text(), "DistLock %s can't be granted: %s", client.ObjectKeyFromObject(l), e.Message)
 			return
 		}
 	}

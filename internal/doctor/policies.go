@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // checkPolicies finds missing or modified policies and webhooks, which a successful dry run would not reveal.
@@ -35,13 +36,13 @@ func (d *doctor) checkPolicies(ctx context.Context, c *Check) {
 	c.read("the admission policies", cmp.Or(
 		compare(&forPolicies, shipped, d.selector, diagnosis.Pointers(policies.Items)), compare(&forBindings, shipped, d.selector, diagnosis.Pointers(bindings.Items))))
 	if missing := slices.Compact(slices.Sorted(slices.Values(append(forPolicies.missing, forBindings.missing...)))); len(missing) > 0 {
-		c.problemf("PoliciesMissing", reinstall, "Admission policies are missing or unbound: %s", diagnosis.Summarize(missing))
+		c.problemf("PoliciesMissing", remedy.Reinstall.Text(), "Admission policies are missing or unbound: %s", diagnosis.Summarize(missing))
 	}
 	if len(forBindings.modified) > 0 {
-		c.problemf("BindingModified", reinstall, "Admission policies may not be enforced, because their bindings were modified: %s", diagnosis.Summarize(forBindings.modified))
+		c.problemf("BindingModified", remedy.Reinstall.Text(), "Admission policies may not be enforced, because their bindings were modified: %s", diagnosis.Summarize(forBindings.modified))
 	}
 	if len(forPolicies.modified) > 0 { // unlike bindings, policies differ between versions
-		c.warnf("PolicyModified", "If this plugin has the installed version, apply the manifests or the Helm chart again.",
+		c.warnf("PolicyModified", remedy.ReinstallIfSame.Text(),
 			"Admission policies were modified, or belong to another version than this plugin: %s", diagnosis.Summarize(forPolicies.modified))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // checkRollback reports what must change before the previous release is installed again.
@@ -26,24 +27,24 @@ func (d *doctor) checkRollback(ctx context.Context, c *Check) {
 	}
 	for _, j := range snapshot.Jobs {
 		if diagnosis.IsActive(j) && !diagnosis.IsUnguarded(j) && !hasTokenInTemplate(j) {
-			c.problemf("JobNeedsPodGate", "Let it finish, or delete it and recreate it after the rollback.",
+			c.problemf("JobNeedsPodGate", remedy.FinishJob.Text(),
 				"Job %s/%s would get no new pods, because the previous release does not add the fencing token to pods", j.Namespace, j.Name)
 		}
 	}
 	for _, claim := range snapshot.Claims {
 		if protocol.HoldFor(claim) > 0 {
-			c.warnf("HoldNeverEnds", "Release it, or delete it at its end time. The pipeline integrations need this version.",
+			c.warnf("HoldNeverEnds", remedy.EndReservation.Text(),
 				"LockClaim %s/%s has an end time, which the previous release ignores", claim.Namespace, claim.Name)
 		}
 	}
 	for _, cron := range snapshot.CronJobs {
 		if !ptr.Deref(cron.Spec.Suspend, false) {
-			c.warnf("CronJobActive", "Suspend it until the rollback has finished, unless no run is due before then.",
+			c.warnf("CronJobActive", remedy.SuspendCronJob.Text(),
 				"CronJob %s/%s can create a Job that would get no pods after the rollback", cron.Namespace, cron.Name)
 		}
 	}
 	if len(d.selector.MatchLabels)+len(d.selector.MatchExpressions) > 0 {
-		c.warnf("ScopeUnsupported", "Remove the selector from your values or kustomization, and the requests for locks from the namespaces outside it.",
+		c.warnf("ScopeUnsupported", remedy.RemoveScope.Text(),
 			"The previous release serves every namespace, not only those that match %s", metav1.FormatLabelSelector(d.selector))
 	}
 }

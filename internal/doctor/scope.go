@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // readScope reads the installation's namespace selector. Without permission, every namespace counts as in scope.
@@ -64,15 +65,15 @@ func (d *doctor) checkScope(ctx context.Context, c *Check, u *diagnosis.Usage) (
 	for _, claim := range u.Claims {
 		add("LockClaim", claim, "")
 	}
-	remedy := "The scope is " + metav1.FormatLabelSelector(d.selector) + ". To add a namespace, see docs/operations/shared-clusters.md."
+	advice := remedy.AddToScope.Text(metav1.FormatLabelSelector(d.selector))
 	if excluded {
 		outside.Insert(u.Key.Namespace)
 	}
 	if len(names) > 0 {
-		c.problemf("OutOfScope", remedy, "DistLock %s is not served for %s, because namespace %s is outside the scope of DistLock",
+		c.problemf("OutOfScope", advice, "DistLock %s is not served for %s, because namespace %s is outside the scope of DistLock",
 			u.Key, diagnosis.Summarize(names), diagnosis.Summarize(sets.List(outside)))
 	} else if excluded && u.Lock != nil {
-		c.warnf("OutOfScope", remedy, "DistLock %s is in a namespace outside the scope of DistLock", u.Key)
+		c.warnf("OutOfScope", advice, "DistLock %s is in a namespace outside the scope of DistLock", u.Key)
 	}
 	return excluded
 }

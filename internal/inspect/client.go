@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -133,17 +134,29 @@ func (c Client) AddKeptLocks(ctx context.Context, s *diagnosis.Snapshot) {
 	for _, l := range s.Locks {
 		known.Insert(l.Name)
 	}
+	add := func(requested string, kept []string) {
+		names := protocol.LockNames(requested)
+		if !known.HasAny(names...) {
+			return
+		}
+		for _, name := range append(names, kept...) { // a multi-lock request can reserve any of its locks
+			l := &v1alpha1.DistLock{}
+			if !known.Has(name) && c.Get(ctx, types.NamespacedName{Namespace: s.Namespace, Name: name}, l) == nil {
+				s.Locks = append(s.Locks, l)
+			}
+			known.Insert(name)
+		}
+	}
 	for before := -1; before != len(known); {
 		before = len(known)
 		for _, claim := range s.Claims {
-			if !protocol.ClaimWaits(claim) || !known.HasAny(protocol.LockNames(claim.Spec.LockName)...) {
-				continue
+			if protocol.ClaimWaits(claim) {
+				add(claim.Spec.LockName, slices.Collect(maps.Keys(enclosing.OfClaim(claim))))
 			}
-			for name := range enclosing.OfClaim(claim) {
-				if l := (&v1alpha1.DistLock{}); !known.Has(name) && c.Get(ctx, types.NamespacedName{Namespace: s.Namespace, Name: name}, l) == nil {
-					s.Locks = append(s.Locks, l)
-				}
-				known.Insert(name)
+		}
+		for _, job := range s.Jobs {
+			if diagnosis.IsWaiting(job) {
+				add(diagnosis.LockNamedBy(job), nil)
 			}
 		}
 	}
@@ -172,13 +185,21 @@ func (c Client) AddGuests(ctx context.Context, s *diagnosis.Snapshot) error {
 
 func (c Client) addNamespace(ctx context.Context, s *diagnosis.Snapshot, namespace string) error {
 	in := client.InNamespace(namespace)
-	jobs, jobsErr := List[*batchv1.Job](ctx, c, &batchv1.JobList{}, NamesLock, in)
+	jobs, jobsErr := List[*batchv1.Job](ctx, c, &batchv1.JobList{}, func(j metav1.Object) bool { return NamesLock(j) || isRun(j) }, in)
+	for _, j := range jobs {
+		if isRun(j) {
+			s.Runs = append(s.Runs, j)
+		}
+	}
+	jobs = slices.DeleteFunc(jobs, func(j *batchv1.Job) bool { return !NamesLock(j) })
 	crons, cronsErr := List[*batchv1.CronJob](ctx, c, &batchv1.CronJobList{}, NamesLock, in)
 	claims, claimsErr := List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, nil, in)
 	s.Jobs, s.CronJobs, s.Claims = append(s.Jobs, jobs...), append(s.CronJobs, crons...), append(s.Claims, claims...)
 	s.MissesJobs = s.MissesJobs || jobsErr != nil
 	return cmp.Or(c.tolerate("Jobs", jobsErr), c.tolerate("CronJobs", cronsErr), c.tolerate("LockClaims", claimsErr))
 }
+
+func isRun(job metav1.Object) bool { return diagnosis.CronJobRef(job) != nil }
 
 // NotFound explains that a lock does not exist.
 func (c Client) NotFound(ctx context.Context, lock types.NamespacedName) error {

@@ -93,7 +93,7 @@ func State(u *diagnosis.Usage) string {
 		return diagnosis.PauseText(u.Pause())
 	case len(l.Status.Holders) > 0:
 		holders := HoldersAs(u, func(h v1alpha1.Hold) string { return Identify(u, h) })
-		return fmt.Sprintf("held by %s for %s%s", holders, Age(l.Status.Holders[0].AcquireTime.Time), attribution.Details(FirstAttribution(u)))
+		return fmt.Sprintf("held by %s, acquired %s ago%s", holders, Age(l.Status.Holders[0].AcquireTime.Time), attribution.Details(FirstAttribution(u)))
 	case l.Spec.Hub != nil:
 		return "not held in this cluster; hub " + l.Spec.Hub.Name + " grants it"
 	case l.Status.ClosedSeconds > 0:

@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/timeline"
 )
 
@@ -30,7 +31,7 @@ type Report struct {
 	// Outlook says the same as a sentence about the hold, for a lock without waiters or next to the holder's name.
 	Outlook  map[string]string
 	Problems []diagnosis.Problem
-	// Warnings are about holders that may still be working.
+	// Warnings are findings that may be intended, such as a holder that may still be working.
 	Warnings []diagnosis.Problem
 }
 
@@ -39,7 +40,7 @@ const explainedHolders = 5
 
 // Diagnose reads the pods and events of a lock's holders, and reports on the lock.
 func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
-	r := Report{WaitingFor: map[string]string{}, Outlook: map[string]string{}, Problems: u.Problems(time.Now())}
+	r := Report{WaitingFor: map[string]string{}, Outlook: map[string]string{}, Problems: u.Problems(time.Now()), Warnings: u.Warnings()}
 	if u.Lock == nil {
 		return r
 	}
@@ -48,7 +49,7 @@ func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
 			continue
 		}
 		name := u.Name(h.Owner, h.Ref)
-		holder, blocker, err := c.Blocker(ctx, u.Key.Namespace, h)
+		holder, blocker, err := c.blocker(ctx, u.Key, h)
 		if err != nil {
 			c.Warn("the state of %s is unknown: %v", name, err)
 			continue
@@ -78,7 +79,7 @@ func (c Client) explainRejection(ctx context.Context, u *diagnosis.Usage, proble
 	last := events[len(events)-1]
 	return append([]diagnosis.Problem{{
 		Reason: diagnosis.WriteRejected, Message: fmt.Sprintf("A write of the controller for DistLock %s was rejected %s: %s", u.Key, Relative(timeline.LastSeen(last)), last.Message),
-		Remedy: "Exempt the controller's service account from that rule, or restore its permissions.",
+		Remedy: remedy.ExemptController.Text(),
 	}}, slices.DeleteFunc(problems, func(p diagnosis.Problem) bool { return p.Reason == diagnosis.ControllerStalled })...)
 }
 
@@ -88,18 +89,25 @@ func looksHealthy(u *diagnosis.Usage, h v1alpha1.Hold) bool {
 	}))
 }
 
-// Blocker observes and diagnoses one hold of a lock in the given namespace.
+// Blocker observes and diagnoses one hold of a lock in the given namespace. It leaves out the remedy.
 func (c Client) Blocker(ctx context.Context, namespace string, h v1alpha1.Hold) (diagnosis.Holder, diagnosis.Blocker, error) {
-	holder, err := c.Observe(ctx, namespace, h)
+	holder, b, err := c.blocker(ctx, types.NamespacedName{Namespace: namespace}, h)
+	b.Remedy = ""
+	return holder, b, err
+}
+
+func (c Client) blocker(ctx context.Context, lock types.NamespacedName, h v1alpha1.Hold) (diagnosis.Holder, diagnosis.Blocker, error) {
+	holder, err := c.Observe(ctx, lock.Namespace, h)
 	if err != nil {
 		return holder, diagnosis.Blocker{}, err
 	}
+	holder.Lock = lock
 	b := holder.Blocker(time.Now())
 	if b.Reason == diagnosis.ForStart && len(holder.Pods) == 0 {
 		events, err := c.events(ctx, holder.Job.Namespace, "involvedObject.uid", string(holder.Job.UID), func(e *corev1.Event) bool { return diagnosis.ExplainsNoPod(e.Reason) })
 		if len(events) > 0 {
 			b.Detail += ": " + events[len(events)-1].Message
-			b.Remedy = diagnosis.StartRemedy(holder.Job)
+			b.Remedy = holder.StartRemedy()
 		}
 		return holder, b, c.tolerate("events", err)
 	}

@@ -20,8 +20,7 @@ const barLength = 40
 // Text prints a timeline as a table with a chart, for a terminal.
 func (t Timeline) Text(w io.Writer) error {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "DistLock %s in namespace %s, from %s to %s\n", printable.Line(t.Lock), printable.Line(t.Namespace),
-		t.From.In(t.To.Location()).Format(time.DateTime), t.To.Format(time.DateTime+" MST"))
+	fmt.Fprintf(&b, "DistLock %s in namespace %s, %s\n", printable.Line(t.Lock), printable.Line(t.Namespace), t.Period())
 	if t.Answer != "" {
 		b.WriteString(t.Answer + "\n")
 	}
@@ -53,24 +52,44 @@ func (t Timeline) Text(w io.Writer) error {
 	return err
 }
 
+// Period returns the start and the end of a timeline, with its time zone.
+func (t Timeline) Period() string {
+	return "from " + t.From.In(t.To.Location()).Format(time.DateTime) + " to " + t.To.Format(time.DateTime+" MST")
+}
+
+// Table returns the entries as a narrow table, without the tokens and the chart.
+func (t Timeline) Table() (header []string, rows [][]string) {
+	for _, e := range t.Entries {
+		waited, held := t.durations(e)
+		rows = append(rows, []string{e.holderName(), t.clockTime(e.startTime()), waited, held, string(e.State)})
+	}
+	return []string{"Name", "From", "Waited", "Held", "State"}, rows
+}
+
+// durations returns how long an entry has waited and held the lock, or "" where that does not apply.
+func (t Timeline) durations(e Entry) (waited, held string) {
+	if !e.WaitingSince.IsZero() && e.State != Deleted && e.State != Skipped {
+		waited = formatDuration(e.Waited(t.To))
+	}
+	if !e.HeldSince.IsZero() && (e.State != Unknown || !e.Until.IsZero()) {
+		held = formatDuration(e.Held(t.To))
+	}
+	switch {
+	case e.State == SummedUp:
+		held = upperBound(e.longest())
+	case e.State == Unknown && held != "":
+		held = upperBound(held)
+	}
+	return waited, held
+}
+
 func (t Timeline) writeTable(w io.Writer) {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(cells ...string) { _, _ = fmt.Fprintln(table, strings.Join(cells, "\t")) } // writing to a buffer can't fail
 	row("NAME", "QUEUED", "WAITED", "ACQUIRED", "HELD", "STATE", "TOKEN", "|"+strings.Repeat("-", barLength)+"|")
 	for _, e := range t.Entries {
-		waited, held, token := "", "", ""
-		if !e.WaitingSince.IsZero() && e.State != Deleted && e.State != Skipped {
-			waited = formatDuration(e.Waited(t.To))
-		}
-		if !e.HeldSince.IsZero() && (e.State != Unknown || !e.Until.IsZero()) {
-			held = formatDuration(e.Held(t.To))
-		}
-		switch {
-		case e.State == SummedUp:
-			held = upperBound(e.longest())
-		case e.State == Unknown && held != "":
-			held = upperBound(held)
-		}
+		waited, held := t.durations(e)
+		token := ""
 		if e.Token > 0 {
 			token = fmt.Sprint(e.Token)
 		}

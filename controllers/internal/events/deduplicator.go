@@ -20,16 +20,25 @@ import (
 // supplementaryReasons are reported in addition to the reason for waiting. Each is deduplicated separately, or it would
 // alternate with that reason.
 var supplementaryReasons = map[string]types.UID{
-	UpdateRejected: "/refused",
-	WriteRejected:  "/rejected",
-	Cooldown:       "/closed",
-	BadRequest:     "/bad",
-	Paused:         "/paused",
-	HubAvailable:   "/hub",
-	HubUnavailable: "/hub",
-	QuotaBypassed:  "/quota",
-	Blocked:        "/heldup",
+	UpdateRejected:   "/refused",
+	WriteRejected:    "/rejected",
+	Cooldown:         "/closed",
+	BadRequest:       "/bad",
+	Paused:           "/paused",
+	HubAvailable:     "/hub",
+	HubUnavailable:   "/hub",
+	QuotaBypassed:    "/quota",
+	Blocked:          "/heldup",
+	SlotShared:       "/slot",
+	WaitReason:       "/reason",
+	WaitReasonPeriod: "/period",
 }
+
+// These are not events. They limit the writes of v1alpha1.WaitingAnnotation to one per version of a Job, and per period.
+const (
+	WaitReason       = "WaitReason"
+	WaitReasonPeriod = "WaitReasonPeriod"
+)
 
 // Deduplicator remembers the last event of each Job, claim or lock, to suppress repeats. A follower reports only its
 // own actions. It is safe for concurrent use.

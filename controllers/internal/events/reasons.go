@@ -18,6 +18,7 @@ const (
 	UpdateRejected     = "JobUpdateRefused"
 	WriteRejected      = "WriteRejected"
 	RunningWithoutLock = "RunningWithoutLock"
+	SlotShared         = "SlotShared"
 	QuotaBypassed      = "QuotaBypassed"
 	Paused             = "LockPaused"
 	Resumed            = "LockResumed"

@@ -59,7 +59,7 @@ func IsOutOfScope(o metav1.Object) bool { return o.GetLabels()[outOfScopeLabel] 
 var (
 	jobAnnotations = append(slices.Clone(v1alpha1.RequestAnnotations),
 		v1alpha1.QueuedAtAnnotation, v1alpha1.QueueOrderAnnotation, v1alpha1.SequenceAnnotation, v1alpha1.RevokedTokenAnnotation,
-		v1alpha1.RejectedAnnotation, v1alpha1.RetryInterruptedAnnotation, v1alpha1.BypassesKueueAnnotation,
+		v1alpha1.RejectedAnnotation, v1alpha1.RetryInterruptedAnnotation, v1alpha1.BypassesKueueAnnotation, v1alpha1.WaitingAnnotation,
 		batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
 	templateAnnotations = []string{v1alpha1.TokenAnnotation, v1alpha1.LockAnnotation}
 	podAnnotations      = []string{v1alpha1.LockAnnotation}

@@ -89,7 +89,7 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 
 // describeHolder describes a hold without sending a request.
 func (t *blockerTracker) describeHolder(ctx context.Context, d *decision, h v1alpha1.Hold) diagnosis.Holder {
-	holder := diagnosis.Holder{Hold: h, Held: d.Observed.Holds[h.Owner].Held}
+	holder := diagnosis.Holder{Lock: d.Key, Hold: h, Held: d.Observed.Holds[h.Owner].Held}
 	if h.Ref == nil {
 		return holder
 	}

@@ -80,8 +80,10 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 	if job == nil && claim == nil {
 		return nil
 	}
-	if err := confirmUnchanged(ctx, w.live, d); err != nil {
-		return err
+	if !d.OutOfScope { // such a lock is never granted, whatever it contains
+		if err := confirmUnchanged(ctx, w.live, d); err != nil {
+			return err
+		}
 	}
 	reason := protocol.State{Status: d.Stored.Status}.GiveUpReason(req)
 	var err error
@@ -95,9 +97,7 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 	}
 	w.recordGiveUp(d, req, reason)
 	if reason == v1alpha1.ReasonLockHeld && job != nil && isUnstartedScheduledRun(job) && !req.Ineligible && !d.State.Missing {
-		if cronJob := diagnosis.CronJobOf(protocol.NameOf(req.Owner, req.Ref)); cronJob != "" {
-			w.onSkip(d.Stored, cronJob, job.CreationTimestamp.Time)
-		}
+		w.onSkip(d.Stored, diagnosis.CronJobName(job, d.Key.Namespace), job.CreationTimestamp.Time)
 	}
 	return nil
 }
@@ -179,6 +179,7 @@ func (w *jobWriter) end(ctx context.Context, job *batchv1.Job, how batchv1.JobCo
 		Type: how, Status: corev1.ConditionTrue, Reason: reason, Message: message, LastProbeTime: now, LastTransitionTime: now,
 	}
 	patch := append(objects.TestUnchanged(job, jobstate.Of(job).Suspended), objects.TestConditions(job), objects.Set("/status/conditions", append(slices.Clone(job.Status.Conditions), ending)))
+	patch = append(patch, clearWaitReason(job)...)
 	if job.Status.StartTime == nil {
 		patch = append(patch, objects.Set("/status/startTime", now))
 	}

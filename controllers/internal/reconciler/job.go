@@ -256,6 +256,6 @@ func (w *jobWriter) resume(ctx context.Context, job *batchv1.Job, h v1alpha1.Hol
 			return err
 		}
 	}
-	return w.patcher.Patch(ctx, job, slices.Concat(objects.TestUnchanged(job, true), objects.SetPodHold(job, protocol.TokenText(h), slots),
+	return w.patcher.Patch(ctx, job, slices.Concat(objects.TestUnchanged(job, true), objects.SetPodHold(job, protocol.TokenText(h), slots), clearWaitReason(job),
 		objects.JobPatch{objects.MarkPodsGated(job), objects.Set("/spec/suspend", false)}))
 }

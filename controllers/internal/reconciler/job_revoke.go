@@ -28,7 +28,7 @@ func (w *jobWriter) requeueRevoked(ctx context.Context, d *decision, job *batchv
 	if err := w.awaitCounting(ctx, d, job, h); err != nil {
 		return err
 	}
-	err := w.patcher.Patch(ctx, job, append(objects.TestUnchanged(job, f.Suspended),
+	err := w.patcher.Patch(ctx, job, append(slices.Concat(objects.TestUnchanged(job, f.Suspended), markMaxHold(d.Stored, h)),
 		objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, w.endOfQueue(d.Key).UTC().Format(metav1.RFC3339Micro)),
 		objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, protocol.TokenText(h)),
 		objects.Set("/spec/suspend", true)))

@@ -3,11 +3,17 @@ package reconciler
 import (
 	"context"
 	"fmt"
+	"math"
+	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -16,6 +22,7 @@ import (
 type missingLockSnapshot struct {
 	KeyToCreate *v1alpha1.DistLock // set if it is a requested per-key lock
 	Remedy      string             // what a user can do about it
+	OutOfScope  bool               // it may exist, but its namespace is not served
 }
 
 // loadMissingLock loads the requests for a lock that does not exist. They wait, and a Job that is running is
@@ -37,6 +44,60 @@ func (l *loader) loadMissingLock(ctx context.Context) error {
 		l.Lock, l.State.Missing = nil, false
 	}
 	return err
+}
+
+// reconcileOutOfScope treats a lock in a namespace that is not served, or does not exist, as missing for its waiters in
+// other namespaces: they are told why they wait, and time out. Its holders are left alone.
+func (r *Reconciler) reconcileOutOfScope(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
+	l := r.newLoader(key)
+	if err := l.loadGuests(ctx); err != nil {
+		return 0, err
+	}
+	_, effects := protocol.Decide(l.State, l.Observed, r.cluster.Clock.Now())
+	d := &decision{snapshot: l.snapshot, Effects: effects, Stored: l.Lock}
+	r.metrics.SetMissingLock(key, d.missingLockWaiters(effects))
+	errs := []error{r.claims.reportWaiting(ctx, d)}
+	for _, leaving := range effects.GaveUp {
+		errs = append(errs, r.requests.giveUp(ctx, d, leaving))
+	}
+	errs = append(errs, r.reporter.Report(ctx, d.view(), effects))
+	afterReasons := r.storeWaitReasons(ctx, d)
+	afterStale, err := splitStale(errs)
+	return protocol.Soonest(d.RecheckAfter, afterStale, afterReasons), err
+}
+
+// loadGuests loads the waiters from served namespaces for a lock outside the scope.
+func (l *loader) loadGuests(ctx context.Context) error {
+	l.Lock = &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: l.Key.Namespace, Name: l.Key.Name}}
+	l.State.Missing = true
+	l.OutOfScope = true
+	for _, entry := range l.index.WaitingAfter(l.Key, queue.Entry{}, math.MaxInt32) {
+		if entry.Namespace == "" || !l.scope.Contains(entry.Namespace) {
+			continue
+		}
+		waiter, object := objects.NewRequester(entry.Kind)
+		err := l.read(ctx, types.NamespacedName{Namespace: entry.Namespace, Name: entry.Name}, object)
+		if client.IgnoreNotFound(err) != nil {
+			return fmt.Errorf("reading the waiter %s/%s: %w", entry.Namespace, entry.Name, err)
+		}
+		if object.GetUID() != entry.UID || !waiter.AwaitsStart() {
+			continue
+		}
+		switch o := object.(type) {
+		case *batchv1.Job:
+			l.Jobs[entry.UID] = o
+		case *v1alpha1.LockClaim:
+			l.Claims[entry.UID] = o
+		}
+		timedOut, err := l.hasPassed(ctx, entry.Deadline)
+		if err != nil {
+			return err
+		}
+		req := waiter.Request(l.Lock.Spec)
+		req.TimedOut = timedOut && l.State.MayTimeOut(req)
+		l.Observed.Requests = append(l.Observed.Requests, req)
+	}
+	return nil
 }
 
 // missingLockWaiters returns the number of waiters if the lock does not exist, and zero otherwise.
@@ -70,4 +131,9 @@ func (l *loader) suggestLock(ctx context.Context) error {
 	}
 	l.Remedy = diagnosis.MissingLockRemedy(l.Key.Name, diagnosis.Pointers(list.Items))
 	return nil
+}
+
+// suggestParent explains a name that looks like a key of a lock that has no keys.
+func (l *loader) suggestParent(parent *v1alpha1.DistLock) {
+	l.Remedy = diagnosis.MissingLockRemedy(l.Key.Name, []*v1alpha1.DistLock{parent})
 }

@@ -46,7 +46,7 @@ func (l *loader) findParent(ctx context.Context) error {
 		return nil
 	}
 	if l.KeyToCreate = protocol.LockForKey(parent, l.Key.Name); l.KeyToCreate == nil {
-		l.Remedy += ", or set spec.perKey of DistLock " + name
+		l.suggestParent(parent)
 	}
 	return nil
 }

@@ -113,9 +113,8 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 		return enteringPollInterval, nil
 	}
 	if !inScope {
-		r.metrics.SetMissingLock(key, 0)
 		r.pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
-		return 0, nil
+		return r.reconcileOutOfScope(ctx, key)
 	}
 	after, err := r.reconcile(ctx, key)
 	r.metrics.SetProblem(key, metrics.ReconcileFailing, err != nil)
@@ -215,7 +214,8 @@ func (r *Reconciler) applyAndReport(ctx context.Context, d *decision) (time.Dura
 		log.FromContext(ctx).Error(err, "can't report to the waiting Jobs; retrying soon")
 		afterReport = PollInterval
 	}
-	return protocol.Soonest(afterMultiLocks, afterDiagnosis, afterHubReport, afterApply, afterReport), errors.Join(err, multiLockErr)
+	afterReasons := r.storeWaitReasons(ctx, d)
+	return protocol.Soonest(afterMultiLocks, afterDiagnosis, afterHubReport, afterApply, afterReport, afterReasons), errors.Join(err, multiLockErr)
 }
 
 // conflictBackoff spaces the retries after a conflict. Most writes to a busy lock conflict, but one must succeed before

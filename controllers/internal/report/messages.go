@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -13,6 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // PermitsUnused explains that requested permits have no effect on a lock without a capacity.
@@ -21,7 +24,7 @@ func PermitsUnused(h v1alpha1.Hold, field string, permits *int32) string {
 	if h.Mode != v1alpha1.Exclusive || permits == nil || *permits == 1 {
 		return ""
 	}
-	return fmt.Sprintf(", exclusively: %s: %d has no effect without spec.capacity; set a capacity, or omit the permits", field, *permits)
+	return fmt.Sprintf(", exclusively: %s: %d has no effect without spec.capacity; %s", field, *permits, remedy.SetCapacity)
 }
 
 // WhyNotGranted explains why a request was not granted the lock.
@@ -110,9 +113,46 @@ func holderName(v View, h v1alpha1.Hold) string {
 // missingLockMessage says that a lock does not exist. Namespaces that the lock does not allow get the same message.
 func missingLockMessage(v View, w protocol.Request) string {
 	if v.IsCrossNamespace(w) {
-		return fmt.Sprintf("Waiting for DistLock %s: %s", v.Key, HiddenLockMessage)
+		return fmt.Sprintf("Waiting for DistLock %s: %s. %s", v.Key, HiddenLockMessage, diagnosis.RemedyFor(diagnosis.CauseMissing))
 	}
-	return fmt.Sprintf("Waiting for DistLock %s, which does not exist in this namespace. %s", v.Key.Name, v.Remedy)
+	return fmt.Sprintf("Waiting for DistLock %s, which does not exist in this namespace. %s", v.Key.Name, missingLockRemedy(v))
+}
+
+// missingLockRemedy returns the remedy for a Job in the namespace of a missing lock.
+func missingLockRemedy(v View) string { return v.Remedy + ". " + remedy.RecreateJob.Text() }
+
+// WaitReason returns why a Job waits for a lock, in words that no handover outdates. It does not cover a hub's response.
+func WaitReason(v View, job *batchv1.Job, req protocol.Request) diagnosis.WaitReason {
+	lock := request.LockOf(job)
+	multiLock := protocol.IsMultiLock(lock) // req.MultiLock is false while it reserves
+	if multiLock {
+		lock = v.Key.Name
+	}
+	because := func(cause diagnosis.Cause, why, advice string) diagnosis.WaitReason {
+		return diagnosis.WaitReason{Cause: cause, Lock: lock, Message: why + ". " + advice}
+	}
+	ineligible := v.State.CheckEligible(req, v.Key.Namespace)
+	rejection, advice := diagnosis.WhyRejected(v.State, req, v.Key.Namespace)
+	switch {
+	case v.IsCrossNamespace(req) && (v.State.Missing || errors.Is(ineligible, protocol.ErrNamespaceNotAllowed)):
+		return because(diagnosis.CauseMissing, HiddenLockMessage, diagnosis.RemedyFor(diagnosis.CauseMissing))
+	case v.State.Missing:
+		return because(diagnosis.CauseMissing, "it does not exist in this namespace", missingLockRemedy(v))
+	case rejection != "":
+		return because(diagnosis.CauseRejected, rejection, advice)
+	case v.State.Deleted:
+		return because(diagnosis.CauseDeleted, "it is being deleted", diagnosis.RemedyFor(diagnosis.CauseDeleted))
+	case diagnosis.HasNoToken(v.Lock) && len(v.Lock.Status.Holders) == 0:
+		return because(diagnosis.CauseNoToken, protocol.ErrTokensExhausted.Error(), diagnosis.RemedyFor(diagnosis.CauseNoToken))
+	case v.Pause != nil:
+		return diagnosis.WaitReason{Cause: diagnosis.CausePaused, Lock: lock, Message: "it is " + diagnosis.PauseText(v.Pause)}
+	}
+	why := "the Job is queued"
+	if multiLock {
+		lock = request.LockOf(job)
+		why = "the Job needs all of them at the same time"
+	}
+	return because(diagnosis.CauseWaiting, why, remedy.DescribeJob.Text(job.Namespace, job.Name))
 }
 
 // HiddenLockMessage is the message for other namespaces. It must not reveal whether the lock exists.

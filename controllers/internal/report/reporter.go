@@ -8,7 +8,6 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clientevents "k8s.io/client-go/tools/events"
 	"k8s.io/utils/clock"
@@ -20,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -52,6 +52,7 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 	}
 	r.reportBlocker(v, e)
 	r.reportBypassedQuota(v)
+	r.reportSharedSlots(v)
 	if len(v.Jobs) == 0 || len(e.Waiting)+len(e.Deferred)+len(e.MultiLockBlocked)+len(e.Ineligible)+len(e.OverCapacity)+len(v.BadRequests) == 0 {
 		return nil
 	}
@@ -72,8 +73,8 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 		r.Index.SetReported(v.Key, w.Ref.UID, true)
 	}
 	for _, w := range e.OverCapacity {
-		if r.warnJob(v, w.Ref, events.TooManyPermits, "Wait", "Requests %d permits of DistLock %s, which has %d: %s, or recreate the Job with a lower %s",
-			w.Permits, v.Key.Name, *v.Lock.Spec.Permits(), protocol.CapacityRemedy(v.Lock.Spec), v1alpha1.PermitsAnnotation) {
+		if r.warnJob(v, w.Ref, events.TooManyPermits, "Wait", "Requests %d permits of DistLock %s, which has %d. %s",
+			w.Permits, v.Key.Name, *v.Lock.Spec.Permits(), remedy.AddPermits.Text(protocol.CapacityRemedy(v.Lock.Spec))) {
 			LogRejected(ctx, v.Key, w.Owner, protocol.ErrTooManyPermits)
 		}
 	}
@@ -131,7 +132,20 @@ func (r *Reporter) reportWaiting(v View, e protocol.Effects) {
 func (r *Reporter) reportBypassedQuota(v View) {
 	for _, h := range v.Lock.Status.Holders {
 		if job := jobOf(v, h.Ref); job != nil && job.Annotations[v1alpha1.BypassesKueueAnnotation] != "" {
-			r.warnJob(v, h.Ref, events.QuotaBypassed, "Grant", "Running without Kueue's quota, because only DistLock can suspend the Job. %s", diagnosis.QuotaRemedy)
+			r.warnJob(v, h.Ref, events.QuotaBypassed, "Grant", "Running without Kueue's quota, because only DistLock can suspend the Job. %s", remedy.UseKueueDefault)
+		}
+	}
+}
+
+// reportSharedSlots warns on the holders whose pods outnumber their slots.
+func (r *Reporter) reportSharedSlots(v View) {
+	for _, h := range v.Lock.Status.Holders {
+		job := jobOf(v, h.Ref)
+		if job == nil {
+			continue
+		}
+		for _, p := range diagnosis.SharedSlots(job, protocol.SlotsOf(v.Lock.Status, h.Owner)) {
+			r.warnJob(v, h.Ref, events.SlotShared, "Grant", "%s", p)
 		}
 	}
 }
@@ -148,7 +162,7 @@ func (r *Reporter) reportDeferred(v View, e protocol.Effects) {
 // warnCronJob reports a Job's missing lock on its CronJob, where the name has to be corrected.
 func (r *Reporter) warnCronJob(v View, w protocol.Request) {
 	job := jobOf(v, w.Ref)
-	if owner := metav1.GetControllerOfNoCopy(job); owner != nil && owner.Kind == "CronJob" {
+	if owner := diagnosis.CronJobRef(job); owner != nil {
 		cron := &corev1.ObjectReference{APIVersion: owner.APIVersion, Kind: owner.Kind, Namespace: job.Namespace, Name: owner.Name, UID: owner.UID}
 		r.Events.Eventf(cron, job, corev1.EventTypeWarning, events.LockNotFound, "Wait", "Job %s: %s", job.Name, missingLockMessage(v, w))
 	}
@@ -165,7 +179,7 @@ func (r *Reporter) reportMultiLock(v View, e protocol.Effects) {
 			r.Events.Eventf(job, v.Lock, corev1.EventTypeWarning, events.LockNotFound, "Wait", "%s", missingLockMessage(v, w))
 			r.warnCronJob(v, w)
 		case !v.State.Missing && v.Lock.Spec.Hub != nil:
-			r.warnJob(v, w.Ref, events.BadRequest, "Wait", "Can't acquire DistLock %s: %s; recreate the Job without this lock", v.Key.Name, WhyNotGranted(v, w))
+			r.warnJob(v, w.Ref, events.BadRequest, "Wait", "Can't acquire DistLock %s: %s. %s", v.Key.Name, WhyNotGranted(v, w), remedy.RecreateRequest)
 		case !v.State.Missing && r.Reported.MarkIfNew(job.UID, events.Waiting):
 			r.Events.Eventf(job, v.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting until DistLocks %s are free at the same time; %s: %s",
 				request.LockOf(job), v.Key.Name, WhyNotGranted(v, w))
@@ -208,6 +222,9 @@ func (r *Reporter) Granted(v View, h v1alpha1.Hold) {
 func (r *Reporter) Revoked(v View, h v1alpha1.Hold) {
 	if queue.KindOf(h.Ref) == queue.Other || r.Reported.MarkIfNew(h.Ref.UID, events.Revoked) {
 		why := v.HubStops[h.Owner]
+		if why == "" && diagnosis.ExceededMaxHold(v.Lock.Spec, h) {
+			why = fmt.Sprintf("it has reached spec.maxHoldSeconds (%d)", *v.Lock.Spec.MaxHoldSeconds)
+		}
 		if (protocol.State{Status: v.Lock.Status}).FailReason(h) == v1alpha1.ReasonSupersededWhileRunning {
 			why = "a newer Job superseded it"
 		}

@@ -1,7 +1,8 @@
-package doctor
+package inspect
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -13,19 +14,19 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/timeline"
 )
 
-// checkCronJobs reports the CronJobs whose last attempt to create a run has failed, according to the events of
+// RunsNotCreated reports the CronJobs whose last attempt to create a run has failed, according to the events of
 // the CronJob controller.
-func (d *doctor) checkCronJobs(ctx context.Context, c *Check, cronJobs []*batchv1.CronJob) {
+func (c Client) RunsNotCreated(ctx context.Context, namespace string, cronJobs []*batchv1.CronJob) (found []diagnosis.Problem, err error) {
 	if len(cronJobs) == 0 {
-		return
+		return nil, nil
 	}
-	events, err := inspect.List[*corev1.Event](ctx, d, &corev1.EventList{}, nil, d.scope, client.MatchingFields{"involvedObject.kind": "CronJob"})
-	if !c.read("the events of CronJobs", err) {
-		return
+	events, err := List[*corev1.Event](ctx, c, &corev1.EventList{}, nil, client.InNamespace(namespace), client.MatchingFields{"involvedObject.kind": "CronJob"})
+	if err != nil {
+		return nil, err
 	}
 	last := map[types.UID]*corev1.Event{}
 	for _, e := range events {
@@ -37,20 +38,21 @@ func (d *doctor) checkCronJobs(ctx context.Context, c *Check, cronJobs []*batchv
 	}
 	for _, cron := range cronJobs {
 		if e := last[cron.UID]; e != nil && e.Reason == "FailedCreate" && !ptr.Deref(cron.Spec.Suspend, false) {
-			c.problemf("RunsNotCreated", "Fix the cause. Waiting Jobs count against a quota: limit them with distlock.dev/wait-timeout or concurrencyPolicy: Forbid.",
-				"CronJob %s/%s can't create its runs: %s", cron.Namespace, cron.Name, e.Message)
+			message := fmt.Sprintf("CronJob %s/%s can't create its runs: %s", cron.Namespace, cron.Name, e.Message)
+			found = append(found, diagnosis.Problem{Reason: diagnosis.RunsNotCreated, Message: message, Remedy: remedy.AllowRuns.Text()})
 		}
 	}
+	return found, nil
 }
 
-// checkSkippedRuns reports the existing CronJobs whose latest runs were skipped.
-func checkSkippedRuns(ctx context.Context, c *Check, inspector inspect.Client, u *diagnosis.Usage) {
-	if len(u.CronJobs) == 0 {
-		return
+// SkippedRuns reports the existing CronJobs whose latest runs were skipped.
+func (c Client) SkippedRuns(ctx context.Context, u *diagnosis.Usage) (r Report, err error) {
+	if len(u.CronJobs) == 0 || u.Lock == nil {
+		return r, nil
 	}
-	history, err := inspector.History(ctx, u.Lock)
-	if !c.read("the history of DistLock "+u.Key.String(), err) || history == nil {
-		return
+	history, err := c.History(ctx, u.Lock)
+	if err != nil || history == nil {
+		return r, err
 	}
 	for _, s := range history.Skipped {
 		scheduled := slices.ContainsFunc(u.CronJobs, func(cron *batchv1.CronJob) bool {
@@ -59,9 +61,10 @@ func checkSkippedRuns(ctx context.Context, c *Check, inspector inspect.Client, u
 		switch {
 		case s.Ended || !scheduled:
 		case time.Now().Before(diagnosis.SkipsAreProblemUntil(s)):
-			c.Problems = append(c.Problems, u.Skipped(s))
+			r.Problems = append(r.Problems, u.Skipped(s))
 		default:
-			c.Warnings = append(c.Warnings, u.Skipped(s))
+			r.Warnings = append(r.Warnings, u.Skipped(s))
 		}
 	}
+	return r, nil
 }

@@ -1,0 +1,167 @@
+package reconciler
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+const (
+	// An ordinary wait is stored after waitReasonDelay, at the latest one waitReasonSweep later. Together they are less
+	// than the hour for which Kubernetes keeps the Job's event. Shorter waits cost no write.
+	waitReasonDelay = 30 * time.Minute
+	waitReasonSweep = 15 * time.Minute
+	// maxWaitReasons limits the writes of one reconcile, because they delay the next handover.
+	maxWaitReasons = 10
+)
+
+// storeWaitReasons stores in each waiting Job why it waits, and returns when to call it again. A Job is written only if
+// its cause has changed, and a handover changes none. A failed write never fails the reconcile.
+func (r *Reconciler) storeWaitReasons(ctx context.Context, d *decision) (recheck time.Duration) {
+	if !r.cluster.Leads() || len(d.Observed.Requests)+d.Observed.MoreWaiting == 0 {
+		return 0
+	}
+	now := r.cluster.Clock.Now()
+	written := 0
+	for _, req := range d.Observed.Requests {
+		job := d.waitingJob(req)
+		if job == nil || isAboutOtherLock(job, d.Key.Name) {
+			continue
+		}
+		reason := d.waitReason(job, req, now)
+		if !isDue(reason, job, req, now) {
+			continue
+		}
+		period := fmt.Sprint(now.Truncate(PollInterval).Unix()) // bounds the writes if two writers disagree
+		if written < maxWaitReasons && r.memory.Reported.MarkIfNew(job.UID, events.WaitReasonPeriod, period) {
+			if !r.memory.Reported.MarkIfNew(job.UID, events.WaitReason, job.ResourceVersion) {
+				continue // this version was written or rejected already
+			}
+			written++
+			if r.storeWaitReason(ctx, job, reason) {
+				continue
+			}
+		}
+		r.memory.Index.SetReported(d.Key, job.UID, false)
+		recheck = time.Second
+	}
+	return protocol.Soonest(recheck, r.sweepWaiters(d, now))
+}
+
+// storeWaitReason reports false if the write should be retried.
+func (r *Reconciler) storeWaitReason(ctx context.Context, job *batchv1.Job, reason diagnosis.WaitReason) (done bool) {
+	patch := append(objects.TestUnchanged(job, true), objects.TestConditions(job), objects.SetAnnotation(v1alpha1.WaitingAnnotation, reason.String()))
+	err := r.cluster.Client.Patch(ctx, job.DeepCopy(), patch, patchOptions(job))
+	if err == nil {
+		return true
+	}
+	log.FromContext(ctx).V(1).Info("can't store why a Job waits", "job", job.Name, "why", err.Error())
+	if IsRejection(err) { // also if the Job has changed
+		return true
+	}
+	r.memory.Reported.Clear(job.UID, events.WaitReason)
+	return false
+}
+
+// sweepWaiters makes the next reconcile read all waiters, periodically and after a change of the spec. Otherwise it
+// reads only the first few. It returns the time until the next sweep.
+func (r *Reconciler) sweepWaiters(d *decision, now time.Time) time.Duration {
+	period := now.Truncate(waitReasonSweep)
+	hasMultiLock := slices.ContainsFunc(d.Observed.Requests, func(req protocol.Request) bool { return req.MultiLock })
+	someUnread := !d.State.Missing && (d.Observed.MoreWaiting > 0 || hasMultiLock)
+	if someUnread && r.memory.Reported.MarkIfNew(d.Stored.UID, events.WaitReason, fmt.Sprint(period.Unix(), d.Stored.Generation)) {
+		r.memory.Index.ResetReported(d.Key)
+		r.wake(d.Key)
+	}
+	return period.Add(waitReasonSweep).Sub(now)
+}
+
+// waitingJob returns the Job of a request that keeps waiting after this decision, or nil.
+func (d *decision) waitingJob(req protocol.Request) *batchv1.Job {
+	job := d.Jobs[req.Ref.UID]
+	_, holds := protocol.State{Status: d.Stored.Status}.Hold(req.Owner)
+	gaveUp := slices.ContainsFunc(d.Effects.GaveUp, func(other protocol.Request) bool { return other.Owner == req.Owner })
+	starts := holds && req.Ref.APIVersion != v1alpha1.SeveralLocks
+	if job == nil || !diagnosis.IsWaiting(job) || req.Running || gaveUp || starts {
+		return nil
+	}
+	return job
+}
+
+// waitReason returns why a Job waits for this lock, or the zero value if that is not known yet.
+func (d *decision) waitReason(job *batchv1.Job, req protocol.Request, now time.Time) diagnosis.WaitReason {
+	reason := report.WaitReason(d.view(), job, req)
+	if d.KeyToCreate != nil && !d.view().IsCrossNamespace(req) {
+		reason.Cause = diagnosis.CauseKeyNotCreated
+		reason.Message = d.Remedy
+	}
+	if d.Stored.Spec.Hub == nil || reason.Cause != diagnosis.CauseWaiting {
+		return reason
+	}
+	why := req.AtHub.Reason
+	switch {
+	case why == "" && diagnosis.WaitReasonOf(job).Cause != "":
+		return diagnosis.WaitReason{} // between two attempts
+	case why == "" || !d.Hub.needsAttention(d.Key, req, now):
+		return reason
+	case d.Hub.Rejects(d.Key, req, now):
+		reason.Cause = diagnosis.CauseHubRejected
+	default:
+		reason.Cause = diagnosis.CauseHubUnavailable
+	}
+	reason.Message = strings.TrimSuffix(why, ".")
+	return reason
+}
+
+// isDue reports whether a reason must replace the one in a Job.
+func isDue(reason diagnosis.WaitReason, job *batchv1.Job, req protocol.Request, now time.Time) bool {
+	stored := diagnosis.WaitReasonOf(job)
+	waited := now.Sub(req.Since)
+	atHub := reason.Cause == diagnosis.CauseHubUnavailable || reason.Cause == diagnosis.CauseHubRejected
+	switch {
+	case reason.Cause == "":
+		return false
+	case stored.Cause == "" && atHub:
+		return waited >= diagnosis.Grace
+	case stored.Cause == "":
+		return reason.Cause.NeedsIntervention() || waited >= waitReasonDelay
+	case stored.Cause == reason.Cause && stored.Lock == reason.Lock && (atHub || reason.Cause == diagnosis.CauseKeyNotCreated):
+		return false // the text of an error can change with each attempt
+	}
+	return reason.String() != job.Annotations[v1alpha1.WaitingAnnotation]
+}
+
+// isAboutOtherLock reports whether a multi-lock Job's reason is about another of its locks, which then updates it.
+func isAboutOtherLock(job *batchv1.Job, lock string) bool {
+	stored, requested := diagnosis.WaitReasonOf(job).Lock, request.LockOf(job)
+	return protocol.IsMultiLock(requested) && stored != lock && slices.Contains(protocol.LockNames(requested), stored)
+}
+
+// clearWaitReason returns the operations that remove a Job's reason.
+func clearWaitReason(job *batchv1.Job) objects.JobPatch {
+	if _, found := job.Annotations[v1alpha1.WaitingAnnotation]; !found {
+		return nil
+	}
+	return objects.JobPatch{objects.Remove(objects.SetAnnotation(v1alpha1.WaitingAnnotation, "").Path)}
+}
+
+// markMaxHold returns the operations that record in a Job that its hold has exceeded the lock's limit, if it has.
+func markMaxHold(lock *v1alpha1.DistLock, h v1alpha1.Hold) objects.JobPatch {
+	if !diagnosis.ExceededMaxHold(lock.Spec, h) {
+		return nil
+	}
+	return objects.JobPatch{objects.SetAnnotation(v1alpha1.MaxHoldAnnotation, diagnosis.MaxHoldMark(lock))}
+}

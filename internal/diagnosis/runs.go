@@ -1,0 +1,185 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+// CronJobRef returns the CronJob that controls a Job, or nil.
+func CronJobRef(j metav1.Object) *metav1.OwnerReference {
+	if owner := metav1.GetControllerOfNoCopy(j); owner != nil && owner.Kind == "CronJob" {
+		return owner
+	}
+	return nil
+}
+
+// RunsOf returns the scheduled and manual runs of a CronJob among some Jobs, oldest first.
+func RunsOf(cron *batchv1.CronJob, jobs []*batchv1.Job) (runs []*batchv1.Job) {
+	for _, j := range jobs {
+		if metav1.IsControlledBy(j, cron) {
+			runs = append(runs, j)
+		}
+	}
+	slices.SortStableFunc(runs, func(a, b *batchv1.Job) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
+	return runs
+}
+
+// CronJobName returns the name of a Job's CronJob as in v1alpha1.SkippedRuns, or "".
+func CronJobName(j *batchv1.Job, lockNamespace string) string {
+	switch owner := CronJobRef(j); {
+	case owner == nil:
+		return ""
+	case j.Namespace != lockNamespace:
+		return j.Namespace + "/" + owner.Name
+	default:
+		return owner.Name
+	}
+}
+
+// Backlog returns the unfinished runs of a CronJob that request the lock. Holders come last, so that deleting the runs
+// in order starts none of them. cronJob is NAME, or NAMESPACE/NAME outside the lock's namespace.
+func (u *Usage) Backlog(cronJob string) []*batchv1.Job {
+	var waiters, holders []*batchv1.Job
+	for _, j := range u.Jobs {
+		switch {
+		case !IsActive(j) || CronJobRef(j) == nil || CronJobName(j, u.Key.Namespace) != cronJob:
+		case u.isHolder(j):
+			holders = append(holders, j)
+		default:
+			waiters = append(waiters, j)
+		}
+	}
+	return append(waiters, holders...)
+}
+
+func (u *Usage) isHolder(j *batchv1.Job) bool {
+	_, holds := u.state().Hold(protocol.JobOwner(j.Name, j.UID))
+	return holds
+}
+
+// outdatedRuns reports the unfinished runs that were created before their CronJob requested the lock.
+func (u *Usage) outdatedRuns() (found []Problem) {
+	for _, cron := range u.CronJobs {
+		for _, j := range RunsOf(cron, u.runs) {
+			choseOtherLock := j.Annotations["gate.distlock.dev/replaced-lock"] != ""
+			if !IsActive(j) || choseOtherLock || slices.Contains(LocksNamedBy(j), u.Key) {
+				continue
+			}
+			message := fmt.Sprintf("%s was created before %s requested DistLock %s, so it can overlap the lock's holders",
+				u.ObjectName("Job", j), u.ObjectName("CronJob", cron), u.Key)
+			found = append(found, Problem{RunWithoutLock, message, remedy.DeleteOutdatedRun.Text(j.Namespace, j.Name)})
+		}
+	}
+	return found
+}
+
+// ExceededMaxHold reports whether a hold was revoked when it had reached spec.maxHoldSeconds. Its two times can come
+// from different clocks, so it is not exact.
+func ExceededMaxHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold) bool {
+	if spec.MaxHoldSeconds == nil || h.RevokeTime == nil || protocol.IsPauseHold(h) {
+		return false
+	}
+	limit := time.Duration(*spec.MaxHoldSeconds) * time.Second
+	tolerance := min(2*time.Second, limit/2)
+	return h.RevokeTime.Sub(h.AcquireTime.Time) >= limit-tolerance
+}
+
+// MaxHoldMark returns the value of v1alpha1.MaxHoldAnnotation for a lock's current limit.
+func MaxHoldMark(l *v1alpha1.DistLock) string {
+	return fmt.Sprintf("%s=%d", l.Name, ptr.Deref(l.Spec.MaxHoldSeconds, 0))
+}
+
+// restartedJobs reports the unfinished Jobs that the lock's current limit has stopped before.
+func (u *Usage) restartedJobs() []Problem {
+	var names []string
+	for _, j := range u.Jobs {
+		restored := request.FromJob(j).RevokedToken == 0
+		if IsActive(j) && !restored && j.Annotations[v1alpha1.MaxHoldAnnotation] == MaxHoldMark(u.Lock) {
+			names = append(names, u.ObjectName("Job", j))
+		}
+	}
+	if len(names) == 0 || u.Lock.Spec.MaxHoldSeconds == nil {
+		return nil
+	}
+	message := fmt.Sprintf("DistLock %s has stopped and requeued %s after spec.maxHoldSeconds (%d), and does so each time",
+		u.Key, Summarize(names), *u.Lock.Spec.MaxHoldSeconds)
+	return []Problem{{MaxHoldExceeded, message, remedy.RaiseMaxHold.Text()}}
+}
+
+// Warnings returns the findings about a lock's requests that may be intended.
+func (u *Usage) Warnings() (found []Problem) {
+	for _, j := range u.Jobs {
+		slots := j.Spec.Template.Annotations[v1alpha1.SlotAnnotation]
+		running := IsActive(j) && !IsWaiting(j)
+		hasSlots := u.Lock != nil && (len(u.Lock.Spec.Slots) > 0 || u.Lock.Spec.Hub != nil)
+		if running && hasSlots {
+			found = append(found, SharedSlots(j, slots)...)
+		}
+	}
+	for _, cron := range u.CronJobs {
+		found = append(found, u.failedRun(cron)...)
+	}
+	return append(found, u.claimsRejectedAtHub()...)
+}
+
+// SharedSlots returns the finding about a Job that runs more pods at once than it has slots, if it does. slots is a
+// comma-separated list.
+func SharedSlots(j *batchv1.Job, slots string) []Problem {
+	pods := ptr.Deref(j.Spec.Parallelism, 1)
+	pods = min(pods, ptr.Deref(j.Spec.Completions, pods))
+	if slots == "" || int(pods) <= strings.Count(slots, ",")+1 {
+		return nil
+	}
+	message := fmt.Sprintf("Job %s/%s runs %d parallel pods, which share DISTLOCK_SLOT=%s, because a lock counts Jobs, not pods", j.Namespace, j.Name, pods, slots)
+	return []Problem{{SlotShared, message, remedy.RequestSlots.Text(pods)}}
+}
+
+// failedRun reports a CronJob whose last finished run was ended by a time limit.
+func (u *Usage) failedRun(cron *batchv1.CronJob) []Problem {
+	finished := slices.DeleteFunc(RunsOf(cron, u.Jobs), func(j *batchv1.Job) bool { return jobstate.Outcome(j) == nil })
+	if len(finished) == 0 || ptr.Deref(cron.Spec.Suspend, false) {
+		return nil
+	}
+	last := finished[len(finished)-1]
+	outcome := jobstate.Outcome(last)
+	limit := map[string]string{
+		v1alpha1.ReasonWaitTimeout:     "the CronJob's " + v1alpha1.WaitTimeoutAnnotation,
+		v1alpha1.ReasonMaxHoldExceeded: "the lock's spec.maxHoldSeconds",
+	}[outcome.Reason]
+	succeededSince := cron.Status.LastSuccessfulTime != nil && cron.Status.LastSuccessfulTime.After(outcome.LastTransitionTime.Time)
+	if limit == "" || succeededSince {
+		return nil
+	}
+	message := fmt.Sprintf("The last run of %s, %s, has failed: %s", u.ObjectName("CronJob", cron), last.Name, cmp.Or(outcome.Message, outcome.Reason))
+	return []Problem{{RunFailed, message, remedy.RaiseLimit.Text(limit)}}
+}
+
+// claimsRejectedAtHub reports the hub's last rejection of a waiting claim. The claim keeps that message until it is
+// granted, so the cause may have been fixed.
+func (u *Usage) claimsRejectedAtHub() []Problem {
+	for _, c := range u.Claims {
+		granted := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
+		if granted == nil || !protocol.ClaimWaits(c) {
+			continue
+		}
+		if strings.Contains(granted.Message, " rejects the request of member ") || strings.Contains(granted.Message, protocol.ErrTokenBehind.Error()) {
+			message := fmt.Sprintf("The last report on %s is: %s", u.ObjectName("LockClaim", c), granted.Message)
+			return []Problem{{HubRejected, message, remedy.FixAtHub.Text()}}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+// Package remedy has the advice that events and diagnoses give. Each Remedy needs a test that carries it out, which
+// TestRemedies_AreFollowed enforces.
+//
+// A command must end its remedy, so that it can be pasted. The arguments are names and numbers, never free text.
+package remedy
+
+import "fmt"
+
+// Remedy is a format for fmt.Sprintf with only %s and %d.
+type Remedy string
+
+// Text returns the advice for the given arguments.
+func (r Remedy) Text(args ...any) string { return fmt.Sprintf(string(r), args...) }
+
+// Remedies for a lock that does not exist. All but the last two lack the final period.
+const (
+	CreateLock        Remedy = "Check the name and namespace, or create the lock"
+	CorrectName       Remedy = "Did you mean %s? Correct the name; a second lock would not prevent overlap"
+	SetPerKey         Remedy = "For a per-key lock, set spec.perKey of DistLock %s"
+	SetPerKeyAtHub    Remedy = "For a per-key lock, set spec.perKey of DistLock %s here and on its hub, unless it has slots there"
+	RequestPool       Remedy = "A slot can't be requested by name: request %s, and use the slot in DISTLOCK_SLOT"
+	UseOtherNamespace Remedy = "If you mean %s, request it by that name and set its spec.allowedNamespaces"
+	CheckHiddenLock   Remedy = "Check the name, the lock's spec.allowedNamespaces, and that its namespace is in the scope of DistLock"
+	RecreateJob       Remedy = "To change the lock of a Job, delete and recreate the Job."
+	AllowKey          Remedy = "The controller is down, has reached --max-keys, or is blocked by a quota or policy. The request's description says which."
+)
+
+// Remedies for a request that its lock never grants, or grants with a surprise.
+const (
+	AddPermits      Remedy = "Either %s, or recreate the request with fewer permits."
+	SetRemember     Remedy = "Set the lock's spec.remember, or recreate the request without its run-once work."
+	AllowNamespace  Remedy = "Add %s to the lock's spec.allowedNamespaces."
+	RecreateRequest Remedy = "Correct the request and recreate it."
+	SetCapacity     Remedy = "set a capacity, or omit the permits"
+	RequestSlots    Remedy = "Recreate the Job with distlock.dev/permits: \"%d\", and let each pod use another slot of DISTLOCK_SLOT, or with parallelism: 1."
+	UseKueueDefault Remedy = "Exclude the namespace from Kueue's manageJobsWithoutQueueName, and give it a LocalQueue named default."
+)
+
+// Remedies for a holder that keeps its lock without working.
+const (
+	DeleteJob            Remedy = "Fix the cause, or free the lock: kubectl delete -n %s job %s"
+	DeleteBacklog        Remedy = "Fix the cause. If it is in the CronJob, its waiting runs are broken too. To delete them and this one: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
+	AllowJobUpdate       Remedy = "Either a policy rejects its update, or the controller is down. To see which: kubectl describe -n %s job %s"
+	AllowPodUpdates      Remedy = "Check for a policy or webhook that rejects pod updates. The lock is released a minute after the Job's outcome was decided."
+	CheckStartingPod     Remedy = "Check its events and logs: kubectl describe -n %s pod %s"
+	CheckTerminatingPod  Remedy = "Check the pod's node and finalizers: kubectl describe -n %s pod %s"
+	DeletePod            Remedy = "The pod is not being deleted. To free the lock: kubectl delete -n %s pod %s"
+	RecoverLostNode      Remedy = "If the node is lost, follow Lost nodes in docs/operations/troubleshooting.md. To check it: kubectl describe node %s"
+	StopSidecar          Remedy = "If that is a sidecar, stop it, and make it an init container with restartPolicy: Always, which ends with the other containers."
+	RemoveClaimFinalizer Remedy = "Check the controller that owns the finalizer, or remove it from the LockClaim."
+	DeleteEndedClaim     Remedy = "Either a policy rejects its deletion, or the controller is down. To free the lock: kubectl delete -n %s lockclaim %s"
+	DeleteStoppedClaim   Remedy = "Confirm that its work has stopped, then delete the LockClaim: kubectl delete -n %s lockclaim %s"
+	BreakDeadlock        Remedy = "Stop or revoke one of the holders. To prevent this, acquire the locks in one request, as in: kubectl distlock run a,b"
+)
+
+// Remedies for a lock that is not granted, and for runs that don't finish.
+const (
+	Resume               Remedy = "To end the pause: kubectl distlock resume -n %s %s"
+	DescribeLock         Remedy = "If that is not expected: kubectl distlock describe -n %s %s"
+	DescribeJob          Remedy = "For the holder and the queue position: kubectl distlock describe -n %s job/%s"
+	RemoveLockFinalizers Remedy = "Remove the finalizers, then create the lock again."
+	RecreateLock         Remedy = "Reset the token in the protected resource, then delete and recreate the lock."
+	RepairStatus         Remedy = "A running controller repairs it. Otherwise correct it: kubectl edit -n %s distlock %s --subresource=status"
+	CheckHub             Remedy = "Check the hub's controller, its kubeconfig and the network; see docs/tasks/multi-cluster.md."
+	FixAtHub             Remedy = "Correct the lock on the hub, or recreate the request."
+	CheckMember          Remedy = "Check its controller and its connection to this hub. To see what it holds: kubectl distlock fleet"
+	RaiseMaxHold         Remedy = "Raise spec.maxHoldSeconds if the Job needs longer. Otherwise set spec.maxHoldPolicy to Fail, or delete the Job."
+	RaiseLimit           Remedy = "If that is not expected, raise %s."
+	StopSkipping         Remedy = "To make runs wait instead, remove distlock.dev/if-held. To see who held the lock: kubectl distlock timeline -n %s %s"
+	DeleteOutdatedRun    Remedy = "Let it finish before the lock is used again, or delete it: kubectl delete -n %s job %s"
+	AllowRuns            Remedy = "Fix the cause. Waiting Jobs count against a quota: limit them with distlock.dev/wait-timeout or concurrencyPolicy: Forbid."
+	RaiseQuota           Remedy = "Delete the objects that are no longer needed, or raise the quota."
+)
+
+// Remedies for annotations that have no effect.
+const (
+	SpellAnnotation Remedy = "Use the annotation %s. A Job has to be recreated for that."
+	MoveAnnotation  Remedy = "Move it to metadata.annotations. A Job has to be recreated for that."
+	UseJob          Remedy = "Use a Job or CronJob, or wrap the command in kubectl distlock run."
+)
+
+// Remedies for the installation.
+const (
+	CheckController  Remedy = "Check the controller's pods and log: kubectl get pods -A -l app.kubernetes.io/name=distlock"
+	ExemptController Remedy = "Exempt the controller's service account from that rule, or restore its permissions."
+	Reinstall        Remedy = "Apply the manifests or the Helm chart again; see docs/getting-started/install.md."
+	ElectLeader      Remedy = "A controller outside the cluster is detected only if it runs with --leader-elect."
+	ReinstallIfSame  Remedy = "If this plugin has the installed version, apply the manifests or the Helm chart again."
+	ReinstallGate    Remedy = "The gate was not in effect at creation. Reinstall the admission policies; the controller then suspends and queues such Jobs."
+	RestoreGate      Remedy = "With the webhook gate, check that the controller is running and reachable. Otherwise, restore the policy that the message names."
+	UpgradeCRDs      Remedy = "Upgrade DistLock, or use the plugin of the installed version."
+	UpgradeOlder     Remedy = "Upgrade the older one."
+	AwaitRollout     Remedy = "Wait for the rollout before you use new features."
+	CheckKubeconfig  Remedy = "Check the kubeconfig and the API server, then retry."
+	SelectNamespace  Remedy = "Select another with -n."
+	AskForScope      Remedy = "Ask a cluster administrator whether this namespace is in the scope of DistLock; see docs/operations/shared-clusters.md."
+	AddToScope       Remedy = "The scope is %s. To add a namespace, see docs/operations/shared-clusters.md."
+	FinishJob        Remedy = "Let it finish, or delete it and recreate it after the rollback."
+	EndReservation   Remedy = "Release it, or delete it at its end time. The pipeline integrations need this version."
+	SuspendCronJob   Remedy = "Suspend it until the rollback has finished, unless no run is due before then."
+	RemoveScope      Remedy = "Remove the selector from your values or kustomization, and the requests for locks from the namespaces outside it."
+)
