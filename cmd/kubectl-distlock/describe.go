@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -144,9 +145,17 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 	return err
 }
 
+// commandForHub matches the end of protocol.ErrTokenBehind's message. That command must not get this cluster's flags.
+var commandForHub = regexp.MustCompile(`; on the hub, run (kubectl distlock raise --to \d+ -n [a-z0-9-]+ [a-z0-9.-]+)$`)
+
 func describeProblems(p *page, c *cli.Cluster, problems []diagnosis.Problem) {
 	for _, problem := range problems {
-		p.field("Warning", attribution.Localize(problem.Message, time.Now(), time.Now())+".")
+		message := attribution.Localize(problem.Message, time.Now(), time.Now())
+		p.field("Warning", commandForHub.ReplaceAllString(message, "")+".")
+		if found := commandForHub.FindStringSubmatch(message); found != nil {
+			p.advice("On the hub, run: " + found[1])
+			continue
+		}
 		p.advice(c.Qualify(problem.Remedy))
 	}
 }

@@ -85,7 +85,7 @@ func describeWait(p *page, c *cli.Cluster, l inspect.LockExplanation) {
 	if l.Cause == diagnosis.CausePaused {
 		text = l.Text
 	}
-	p.field("Lock", name+": "+text)
+	p.field("Lock", name+": "+commandForHub.ReplaceAllString(text, ""))
 	if l.Position > 0 {
 		p.field("  Position", fmt.Sprintf("%d of %d", l.Position, l.Waiters))
 	}

@@ -25,7 +25,7 @@ func untilPrinted(t *testing.T, ns, text string, args ...string) (r result) {
 	t.Helper()
 	if !fixture.Eventually(t, func() bool {
 		r = distlock(t, ns, args...)
-		return strings.Contains(r.out+r.err, text)
+		return strings.Contains(r.out+r.err, text) || strings.Contains(unwrap(r.out), text)
 	}) {
 		t.Fatalf("%q never printed %q:\n%s%s", args, text, r.out, r.err)
 	}

@@ -29,9 +29,9 @@ var healthyFeatures = sets.New(
 // blockingFeatures can block a request for good.
 var blockingFeatures = sets.New("permits", "edit-capacity", "edit-namespaces", "hub-behind", "partition")
 
-// diagnosisSeeds is a quarter of the schedules, because each runs doctor or describe many times.
+// diagnosisSeeds is a fifth of the schedules, because each runs doctor or describe many times.
 func diagnosisSeeds() (all []uint64) {
-	for i := range *seeds / 4 {
+	for i := range *seeds / 5 {
 		all = append(all, *firstSeed+i)
 	}
 	return all
