@@ -17,6 +17,7 @@ import (
 var followedElsewhere = map[string]string{
 	"UseKueueDefault": "TestKueue_JobNeedsBothItsLockAndQuota",
 	"ReinstallGate":   "TestAdoption_PoliciesDeletedAndRestored",
+	"RepairStatus":    "TestMalformedStatus_AlreadyStored_Slow",
 	"AskForScope":     "TestScope_EnterAndLeave",
 }
 

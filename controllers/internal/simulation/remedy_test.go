@@ -749,17 +749,3 @@ func TestDiagnosis_PodUpdatesRejected(t *testing.T) {
 		s.within(time.Minute, "the waiter starts", s.blocked.started)
 	})
 }
-
-// A status that older versions can't read is reported until a controller has repaired it.
-func TestDiagnosis_MalformedStatus(t *testing.T) {
-	withScene(t, func(s *scene) {
-		s.lock(spec{}, "a")
-		s.local.crashControllers()
-		l := clone(s.local.lock("a"))
-		l.Status.Malformed = "status.holders[0].renewTime"
-		s.local.commit("user", change{object: l})
-		s.follow(remedy.RepairStatus, func([]string) { s.local.startControllers() })
-		s.local.complete(request{kind: job, locks: "a"})
-		s.within(0, "doctor is content", func() bool { return !s.user.reports(diagnosis.StatusMalformed) })
-	})
-}
