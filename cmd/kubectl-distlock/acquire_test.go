@@ -66,7 +66,7 @@ func TestAcquire_NoWait(t *testing.T) {
 	lockIn(t, ns, "ledger")
 	claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
-	r := distlock(t, ns, "acquire", "ledger", "--no-wait").expectExit(t, cli.ExitHeld, `DistLock "ledger" is held by LockClaim/first for `)
+	r := distlock(t, ns, "acquire", "ledger", "--no-wait").expectExit(t, cli.ExitHeld, `DistLock "ledger" is held by LockClaim/first, acquired `)
 	if strings.Contains(r.err, "waits") || strings.Contains(r.err, "claim/") {
 		t.Errorf("got %q", r.err)
 	}
@@ -88,7 +88,7 @@ func TestAcquire_Timeout(t *testing.T) {
 	first := claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
 	distlock(t, ns, "acquire", "ledger", "--wait", "-2s").expectExit(t, cli.ExitUsage, "--wait")
-	distlock(t, ns, "acquire", "ledger", "--wait", "5s").expectExit(t, cli.ExitTimedOut, "within 5s: held by LockClaim/first for ")
+	distlock(t, ns, "acquire", "ledger", "--wait", "5s").expectExit(t, cli.ExitTimedOut, "within 5s: held by LockClaim/first, acquired ")
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "free", isFree)
 	expectNoClaims(t, ns)

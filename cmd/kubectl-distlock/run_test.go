@@ -166,9 +166,9 @@ func TestRun_ExitCodesWhenNotStarted(t *testing.T) {
 	}
 	claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
-	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, `DistLock "ledger" is held by LockClaim/first for `)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, `DistLock "ledger" is held by LockClaim/first, acquired `)
 	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").expectExit(t, cli.ExitTimedOut,
-		"waiting for ledger: ", " by LockClaim/first\n", "within 5s: held by LockClaim/first for ")
+		"waiting for ledger: ", " by LockClaim/first\n", "within 5s: held by LockClaim/first, acquired ")
 	if strings.Contains(r.err, "deadline") || strings.Contains(r.err, "claim/") {
 		t.Errorf("got %q", r.err)
 	}

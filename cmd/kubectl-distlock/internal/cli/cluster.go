@@ -135,9 +135,6 @@ func (c *Cluster) LockToAcquire(ctx context.Context, given string) (*v1alpha1.Di
 
 // LockNotFound returns the error for a missing lock, with the code ExitNoLock.
 func (c *Cluster) LockNotFound(ctx context.Context, name string) error {
-	if parent := (&v1alpha1.DistLock{}); protocol.ParentOf(name) != "" && c.Get(ctx, c.Key(protocol.ParentOf(name)), parent) == nil && !parent.Spec.PerKey {
-		return ExitWith(ExitNoLock, "DistLock %q does not exist in namespace %q. If it is a key, set spec.perKey of DistLock %q", name, c.Namespace, parent.Name)
-	}
 	return ExitError{Code: ExitNoLock, Err: c.Inspector().NotFound(ctx, c.Key(name))}
 }
 
