@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -42,6 +44,18 @@ func TestGuardHolds_HandoverAfterCapacityRemoved(t *testing.T) {
 	mark(lock)
 	fixture.Must(t, admin.Status().Update(t.Context(), lock))
 	expect(t, try(t, me, lock, handOver), "")
+}
+
+// A pod can keep the times of tokens or drop them. It can't change one, which would end another's hold early.
+func TestGuardHolds_TokenTimes(t *testing.T) {
+	ns := guardedNamespace(t)
+	me := newCaller(t, ns, "me", holder)
+	lock := stored(t, ns, v1alpha1.DistLockSpec{}, []v1alpha1.Waiter{me.request(v1alpha1.Shared)}, nil)
+	lock.Status.TokenTimes = []v1alpha1.TokenTime{{FencingToken: lock.Status.FencingToken, Time: metav1.Now()}}
+	fixture.Must(t, admin.Status().Update(t.Context(), lock))
+	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) { l.Status.TokenTimes[0].Time = metav1.Unix(1, 0) }), "status.tokenTimes")
+	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) { l.Status.TokenTimes = nil }), "")
+	expect(t, try(t, me, lock, writeOf(t, release(me, lock))), "")
 }
 
 // A pod can keep the pinned requests or, as an older client does, drop them. It can't change them.

@@ -829,6 +829,10 @@ spec:
     message: 'status.pinned: only the controller changes it; write it back as it was
       read'
     reason: Forbidden
+  - expression: '!has(variables.new.tokenTimes) || variables.new.?tokenTimes == variables.old.?tokenTimes'
+    message: 'status.tokenTimes: only the controller changes it; write it back as
+      it was read'
+    reason: Forbidden
   - expression: |
       variables.new.?attributions.orValue([]).all(a, a in variables.old.?attributions.orValue([])
 
