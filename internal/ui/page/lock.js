@@ -39,7 +39,7 @@ async function read() {
   if (!now.lock) return;
   if (!document.hidden) {
     const parts = await ask(`lock?${new URLSearchParams(now)}`).then((answer) => answer.json()).then(draw)
-      .catch((error) => [el("p", { class: "problem" }, error.message)]);
+      .catch((error) => [el("p", { class: "problem sentence" }, error.message)]);
     if (now !== asked) return; // the selection has changed
     fill(byId("details"), heading(), el("p", { role: "status" }, said), parts);
   }
@@ -56,7 +56,7 @@ function draw(d) {
     d.answer ? el("p", { class: "answer" }, d.answer) : undefined,
     d.holders.length === 0 || d.paused ? el("p", { class: d.paused && "answer" }, `The lock is ${d.state}.`) : undefined,
     d.problems.map((p) => el("p", { class: "problem" }, `${p.message}. ${p.remedy}`)),
-    d.missing.map((what) => el("p", { class: "problem" }, what)),
+    d.missing.map((what) => el("p", { class: "problem sentence" }, what)),
     d.holders.length > 0 ? drawHolders(d) : undefined,
     d.waiting > 0 ? drawQueue(d) : el("p", {}, "No waiters."),
     d.holders.length > 0 ? drawAdvice(d) : undefined,
