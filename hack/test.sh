@@ -31,16 +31,17 @@ fi
 not_fast='/distlock/(cmd|hack|internal/(doctor|inspect|testing|ui))(/|$)'
 tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@"; }
 
+# shellcheck disable=SC2086 # one argument per package
 case $tier in
 fast)
   flags=(-skip='_Slow$' "${flags[@]}")
-  # shellcheck disable=SC2046 # one argument per package
-  run . $(tested ./controllers ./lock ./... | grep -Ev "$not_fast") # the slowest packages first
+  packages=$(tested ./controllers ./lock ./... | grep -Ev "$not_fast") # the slowest first
+  run . $packages
   ;;
 integration)
   flags=(-skip='_Slow$' "${flags[@]}")
-  # shellcheck disable=SC2046
-  run . $(tested ./... | grep -E "$not_fast")
+  packages=$(tested ./... | grep -E "$not_fast")
+  run . $packages
   run test ./integration/...
   ;;
 compat)
@@ -58,13 +59,12 @@ all)
   if [[ -n ${RACE:-} ]]; then
     # The simulator runs one goroutine at a time, so the race detector would only slow it down.
     simulator=controllers/internal/simulation
-    # shellcheck disable=SC2046
-    CGO_ENABLED=1 run . -race -p=2 $(tested ./controllers ./lock ./cmd/... ./... | grep -v "/$simulator$")
+    packages=$(tested ./controllers ./lock ./cmd/... ./... | grep -v "/$simulator$")
+    CGO_ENABLED=1 run . -race -p=2 $packages
     run . ./$simulator
   else
     run . ./...
   fi
-  # shellcheck disable=SC2086 # one argument per package
   run test $suites
   run examples ./...
   run hack/deploy ./...
