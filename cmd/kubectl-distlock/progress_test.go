@@ -67,7 +67,7 @@ func TestProgress_MultiLockShowsHeldLock(t *testing.T) {
 	ns, _ := heldLedger(t)
 	lockIn(t, ns, "disk")
 	for _, verb := range [][]string{{"run", "disk,ledger", "--", "true"}, {"acquire", "disk,ledger"}} {
-		runUntilStderr(t, ns, verb, "distlock: waiting for ledger, one of disk,ledger: held for ", " by LockClaim/first\n")
+		runUntilStderr(t, ns, verb, "distlock: waiting for ledger: held for ", " by LockClaim/first, one of disk,ledger\n")
 	}
 }
 

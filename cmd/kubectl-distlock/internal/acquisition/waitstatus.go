@@ -17,6 +17,7 @@ import (
 // WaitStatus describes a waiter's progress.
 type WaitStatus struct {
 	Target            string               // is waited for
+	partOf            string               // the locks of the request, if Target is one of several
 	position, waiting int                  // one-based queue position and number of waiters; 0 if unknown
 	holder            string               // such as Job/nightly +2, or "anna, until 17:00, load test"; empty if the lock is free
 	since             time.Time            // when the first holder was granted the lock
@@ -52,6 +53,9 @@ func (s WaitStatus) String() string {
 	if s.Note != "" && !s.paused {
 		facts = append(facts, s.Note)
 	}
+	if s.partOf != "" {
+		facts = append(facts, "one of "+s.partOf)
+	}
 	return "waiting for " + s.Target + ": " + lead + strings.Join(facts, ", ")
 }
 
@@ -74,7 +78,9 @@ func WaitStatusOf(name string, w lock.Waiting) WaitStatus {
 func waitStatusFor(asked string, locks []*v1alpha1.DistLock, owner string) (s WaitStatus, known bool) {
 	s.Target = asked
 	if i := slices.IndexFunc(locks, isUnavailable); len(locks) > 1 && i >= 0 {
-		s.Target, locks = locks[i].Name+", one of "+asked, locks[i:i+1]
+		s.Target = locks[i].Name
+		s.partOf = asked
+		locks = locks[i : i+1]
 	}
 	switch l := locks[0]; {
 	case slices.Contains(locks, nil):
