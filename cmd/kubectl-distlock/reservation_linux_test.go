@@ -99,6 +99,19 @@ func TestRun_UnderPartOfReservation(t *testing.T) {
 	distlock(t, ns, "run", "ledger", "--reentrant", "--", "true").expectExit(t, 0, "extend ledger,legal --for 1h")
 }
 
+// Revoking one lock of a reservation stops a command that runs under another, and says so to the next one.
+func TestRun_UnderPartOfRevokedReservation(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	lockIn(t, ns, "legal")
+	distlock(t, ns, "acquire", "ledger,legal", "--for", "1h").expectSuccess(t)
+	r := startRun(t, ns, "echo 1; exec sleep 600", "--reentrant")
+	r.until(t, "1")
+	distlock(t, ns, "revoke", "legal").expectSuccess(t)
+	r.awaitExit(t, cli.ExitLost)
+	distlock(t, ns, "run", "ledger", "--reentrant", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "was revoked", "release ledger,legal")
+}
+
 // A command that ignores SIGTERM has ended before the reservation does, but not before an extension has passed.
 func TestRun_StopsBeforeReservationEnds_Slow(t *testing.T) {
 	t.Parallel()

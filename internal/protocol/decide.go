@@ -51,7 +51,8 @@ type HoldFacts struct {
 	SessionLease time.Duration
 	// Revoked is the time since the revocation was first observed.
 	Revoked time.Duration
-	// MustStop means that another actor has suspended or resumed the hold's Job, which must stop and requeue.
+	// MustStop means that another actor has suspended or resumed the hold's Job, which must stop and requeue, or that
+	// another lock of its LockClaim was revoked.
 	MustStop bool
 	// Idle is true for a reservation, a pause, or a hold that was never used. maxHoldSeconds and minHoldSeconds do not
 	// apply to it.

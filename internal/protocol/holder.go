@@ -34,7 +34,8 @@ func (s State) EvaluateClaimHold(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespa
 	case bound && ClaimIsDone(c) && (c.Status.FencingToken != 0 || Allows(s.Spec, namespace, c.Namespace)):
 		return HoldFacts{Ended: true, Done: c.Spec.Once}
 	case c.Status.FencingToken != 0:
-		return HoldFacts{Idle: IsPause(c)}
+		revokedAtOtherLock := IsMultiLock(c.Spec.LockName) && hasReason(c, v1alpha1.ReasonRevoked)
+		return HoldFacts{Idle: IsPause(c), MustStop: revokedAtOtherLock}
 	}
 	allowed := Allows(s.Spec, namespace, c.Namespace)
 	facts := s.evaluateUnstarted(h, unstartedHolder{

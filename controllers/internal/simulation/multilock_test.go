@@ -297,3 +297,17 @@ func TestMultiLock_ServedBesideReservedPermit(t *testing.T) {
 		w.within(50*time.Second, "the waiter acquires both locks", both.started)
 	})
 }
+
+// Revoking one lock of a running request marks its other holds, so that work nested under those stops too.
+func TestMultiLock_RevocationReachesEveryLock(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{}, "a", "b")
+		w.local.start(request{kind: kind, locks: "a,b", duration: time.Minute})
+		w.runFor(time.Second)
+		w.local.revoke("a")
+		w.within(5*time.Second, "b is revoked", func() bool {
+			holders := w.local.lock("b").Status.Holders
+			return len(holders) == 1 && holders[0].RevokeTime != nil
+		})
+	})
+}
