@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -71,7 +72,7 @@ deleted while waiting, %d+N interrupted by signal N.`, cli.ExitNoLock, cli.ExitH
 			kubectl distlock acquire ledger --no-wait -o json
 			# Acquire both locks or neither
 			kubectl distlock acquire disk,network`),
-		Args:              cli.CheckArguments,
+		Args:              checkAcquireArguments,
 		ValidArgsFunction: p.CompleteLocks(1),
 		PreRun:            func(cmd *cobra.Command, _ []string) { o.hasFormat = cmd.Flags().Changed("output") },
 		RunE:              p.RunE(o.run),
@@ -122,6 +123,15 @@ func (o *acquireOptions) run(ctx context.Context, c *cli.Cluster, args []string)
 		printGrant(c, claim)
 	}
 	return nil
+}
+
+// checkAcquireArguments rejects a list of locks that is separated by spaces.
+func checkAcquireArguments(cmd *cobra.Command, args []string) error {
+	err := cli.CheckArguments(cmd, args)
+	if len(args) > 1 && cmd.ArgsLenAtDash() < 0 {
+		return fmt.Errorf("%w; to acquire several locks, separate them with commas: %s", err, cli.ShellWords([]string{strings.Join(args, ",")}))
+	}
+	return err
 }
 
 // printGrant tells a person what they hold, and how to release it.
@@ -265,8 +275,11 @@ func warnIfOwnHold(ctx context.Context, c *cli.Cluster, names string) {
 	}
 	held := own[0].Spec.LockName
 	remedy := "to keep it longer instead, run: " + c.Suggest("extend", held, "--for", "1h")
-	if acquisition.IsRevoked(own[0]) {
+	switch {
+	case acquisition.IsRevoked(own[0]):
 		remedy = "it was revoked, so stop its work and run: " + c.Suggest("release", held)
+	case protocol.HoldFor(own[0]) == 0: // extend would give it an end
+		remedy = "it has no end time, so cancel this request and keep using that hold"
 	}
 	c.Infof("warning: you already hold DistLock %q, and this request waits behind that hold; %s", held, remedy)
 }

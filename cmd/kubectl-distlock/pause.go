@@ -88,9 +88,7 @@ func (o *pauseOptions) run(ctx context.Context, c *cli.Cluster, args []string) e
 // awaitPause waits until the lock's status puts a pause before all waiters, so that no client can pass it.
 func awaitPause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, earlier []*v1alpha1.LockClaim) error {
 	name, owner := claim.Spec.LockName, protocol.ClaimOwner(claim.UID)
-	ctx, cancel := context.WithTimeoutCause(ctx, diagnosis.ResponseTime, cli.ExitWith(cli.ExitFailed,
-		"DistLock %q is not paused yet: LockClaim %s has not reached the head of the queue. To find out why, run %s; to cancel, run %s",
-		name, claim.Name, c.Suggest("doctor"), c.Suggest("resume", name)))
+	ctx, cancel := context.WithTimeoutCause(ctx, diagnosis.ResponseTime, notPausedError(c, claim))
 	defer cancel()
 	pauses := sets.New(owner)
 	for _, old := range earlier {
@@ -110,6 +108,14 @@ func awaitPause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, 
 		_, holds := protocol.State{Status: l.Status}.Hold(owner)
 		return holds || next
 	}, c.NameSelector(name))
+}
+
+// notPausedError reports a pause that is not in effect. Its remedy deletes only that pause, because resume would also end
+// an earlier one.
+func notPausedError(c *cli.Cluster, claim *v1alpha1.LockClaim) error {
+	return cli.ExitWith(cli.ExitFailed,
+		"DistLock %q is not paused yet: LockClaim %s has not reached the head of the queue. To find out why, run %s; to cancel, run %s",
+		claim.Spec.LockName, claim.Name, c.Suggest("doctor"), acquisition.DeleteCommand(c, claim))
 }
 
 func resumeCommand(p *cli.Plugin) *cobra.Command {

@@ -68,6 +68,8 @@ func (c Client) AfterRevocation(ctx context.Context, l *v1alpha1.DistLock, h v1a
 			" exit code of a terminated pod; the hold ends when its pods have terminated"
 	case diagnosis.IsJob(h):
 		return "requested that the controller suspend and requeue " + name + "; the hold ends when its pods have terminated"
+	case holder.Claim != nil && protocol.IsMultiLock(holder.Claim.Spec.LockName) && protocol.ClaimWaits(holder.Claim):
+		return name + " is still waiting for its other locks and keeps waiting; the controller ends its hold on this one"
 	case protocol.IsPause(holder.Claim):
 		return "the lock stays paused until you run kubectl distlock resume -n " + namespace + " " + l.Name
 	case diagnosis.MemberName(holder.Claim) != "":

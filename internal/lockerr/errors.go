@@ -57,9 +57,12 @@ func Unavailable(err error) error {
 // NoLock returns ErrNoLock with its remedy.
 func NoLock(namespace, name string) error {
 	if parent := protocol.ParentOf(name); parent != "" {
-		return fmt.Errorf("%w: DistLock %s in namespace %s; for a per-key lock, check that DistLock %s exists and has spec.perKey; otherwise check the name, or create it", ErrNoLock, LockName(name), namespace, parent)
+		return fmt.Errorf("%w: DistLock %s in namespace %s; if DistLock %s has spec.slots, request that lock, because a slot can't be requested by name; "+
+			"for a per-key lock, check that DistLock %[4]s exists and has spec.perKey; otherwise check the name, or create it",
+			ErrNoLock, LockName(name), namespace, parent)
 	}
-	return fmt.Errorf("%w: DistLock %s in namespace %s; create it with kubectl distlock create", ErrNoLock, name, namespace)
+	return fmt.Errorf("%w: DistLock %s in namespace %s; check the name and namespace, because a second lock would not prevent overlap; "+
+		"if the lock is new, run: kubectl distlock create -n %[3]s %[2]s", ErrNoLock, name, namespace)
 }
 
 // NotMade returns an error that matches ErrNotMade and ErrNoController.

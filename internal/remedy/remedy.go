@@ -31,7 +31,7 @@ const (
 	SetRemember     Remedy = "Set the lock's spec.remember, or recreate the request without its run-once work."
 	AllowNamespace  Remedy = "Add %s to the lock's spec.allowedNamespaces."
 	RecreateRequest Remedy = "Correct the request and recreate it."
-	SetCapacity     Remedy = "set a capacity, or omit the permits"
+	SetCapacity     Remedy = "omit the permits, or set a capacity if the lock's other users may run concurrently too"
 	RequestSlots    Remedy = "Recreate the Job with distlock.dev/permits: \"%d\", and let each pod use another slot of DISTLOCK_SLOT, or with parallelism: 1."
 	UseKueueDefault Remedy = "Exclude the namespace from Kueue's manageJobsWithoutQueueName, and give it a LocalQueue named default."
 )
@@ -67,7 +67,7 @@ const (
 	RaiseMaxHold         Remedy = "Raise spec.maxHoldSeconds if the Job needs longer. Otherwise set spec.maxHoldPolicy to Fail, or delete the Job."
 	RaiseLimit           Remedy = "If that is not expected, raise %s."
 	StopSkipping         Remedy = "To make runs wait instead, remove distlock.dev/if-held. To see who held the lock: kubectl distlock timeline -n %s %s"
-	DeleteOutdatedRun    Remedy = "Let it finish before the lock is used again, or delete it: kubectl delete -n %s job %s"
+	DeleteOutdatedRun    Remedy = "Let it finish before the lock is used again, or delete it and wait for its pods: kubectl delete -n %s job %s --cascade=foreground"
 	AllowRuns            Remedy = "Fix the cause. Waiting Jobs count against a quota: limit them with distlock.dev/wait-timeout or concurrencyPolicy: Forbid."
 	RaiseQuota           Remedy = "Delete the objects that are no longer needed, or raise the quota."
 )
@@ -76,6 +76,7 @@ const (
 const (
 	SpellAnnotation Remedy = "Use the annotation %s. A Job has to be recreated for that."
 	MoveAnnotation  Remedy = "Move it to metadata.annotations. A Job has to be recreated for that."
+	ReplaceJob      Remedy = "Correct its manifest, and recreate the Job after deleting it and its pods: kubectl delete -n %s job %s --cascade=foreground"
 	UseJob          Remedy = "Use a Job or CronJob, or wrap the command in kubectl distlock run."
 )
 

@@ -5,6 +5,8 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,6 +20,7 @@ var followedElsewhere = map[string]string{
 	"UseKueueDefault": "TestKueue_JobNeedsBothItsLockAndQuota",
 	"ReinstallGate":   "TestAdoption_PoliciesDeletedAndRestored",
 	"RepairStatus":    "TestMalformedStatus_AlreadyStored_Slow",
+	"ReplaceJob":      "TestRemedy_RecreateJob",
 	"AskForScope":     "TestScope_EnterAndLeave",
 }
 
@@ -146,4 +149,124 @@ func literalIn(root ast.Node, pattern *regexp.Regexp) string {
 		}
 	}
 	return ""
+}
+
+// carriedOutBy has the remaining advice that changes a lock, a request or the installation. The key is part of its
+// source line, and the value is the test that carries it out.
+var carriedOutBy = map[string]string{
+	`to keep it longer instead`:                  "TestRemedy_PrintedCommands",
+	`it was revoked, so stop its work`:           "TestRemedy_PrintedCommands",
+	`Suggest("release", "lockclaim/"`:            "TestRemedy_PrintedCommands",
+	`to release that hold instead`:               "TestRemedy_PrintedCommands",
+	`Suggest("extend", r.locks`:                  "TestRemedy_PrintedCommands",
+	`Suggest(slices.Insert(`:                     "TestRemedy_PrintedCommands",
+	`To end the pause`:                           "TestRemedy_PrintedCommands",
+	`stays paused until you run`:                 "TestRemedy_PrintedCommands",
+	`Suggest("create", "NAME")`:                  "TestRemedy_PrintedCommands",
+	`if the lock is new`:                         "TestRemedy_PrintedCommands",
+	`to delete a lock`:                           "TestRemedy_PrintedCommands",
+	`to release it: `:                            "TestRemedy_ReleaseAfterGrant",
+	`A running command or Job releases it`:       "TestRemedy_StopHolder",
+	`To stop it, run kubectl distlock revoke`:    "TestRemedy_StopHolder",
+	`first run kubectl distlock pause`:           "TestRemedy_StopHolder",
+	`to stop and requeue a running Job`:          "TestRevoke_JobHandsOver",
+	`to free a lock, run kubectl distlock`:       "TestRevoke_JobHandsOver",
+	`kubectl delete -n %s lockclaim %s`:          "TestRevoke_PrintsCommandThatFreesReservation",
+	`if it is yours and its work has stopped`:    "TestRemedy_ForeignClaim",
+	`before deleting the lock`:                   "TestRemedy_ForeignClaim",
+	`to cancel, run %s`:                          "TestRemedy_CancelPause",
+	`SuggestKubectl("wait"`:                      "TestRemedy_DeletePausedLock",
+	`If the lock is paused`:                      "TestRemedy_DeletePausedLock",
+	`recreate the Job'`:                          "TestRemedy_RecreateJob",
+	`recreate it with the annotation`:            "TestRemedy_RecreateJob",
+	`--cascade=foreground`:                       "TestRemedy_RecreateJob",
+	`kubectl distlock raise '`:                   "TestRemedy_RaiseAfterDeletion",
+	`on the hub, run kubectl distlock raise`:     "TestDiagnosis_EachBlockageAndItsRemedy",
+	`raise spec.capacity or add to spec.slots`:   "TestDiagnosis_EachBlockageAndItsRemedy",
+	`or raise --grace`:                           "TestRunOnce_BackgroundProcess",
+	`stop, then delete this LockClaim`:           "TestRevoke_ClaimHoldsUntilDeleted",
+	`recreate the LockClaim with a unique name`:  "TestWarnWorkloads_OnceSetToTrue",
+	`Suggest("fleet", "join"`:                    "TestHub_JoinLimitsMemberToOwnClaims",
+	`revoke that in hub`:                         "TestHub_RevokeStopsMemberJob",
+	`may start without their lock: apply`:        "TestAdoption_PoliciesDeletedAndRestored",
+	`as kubectl distlock acquire`:                "TestGuardHolds_CallerOutsidePodMustUseClaim",
+	`wrap the command in: kubectl distlock run`:  "TestPlugin_RunAndCompletedByKubectl",
+	`kubectl wait --for=condition=Granted=false`: "TestWarnRunOnce_ClaimDeletedBeforeRecord",
+}
+
+// notCarriedOut has the advice that no test carries out yet. Add nothing to it.
+var notCarriedOut = []string{
+	`the other cluster and its workloads are gone`,
+	`delete keys whose run-once records are obsolete`,
+	`The webhook is unnecessary`,
+	`apply config/older instead`,
+	`apply the CRDs`,
+	`apply config/crd of its version`,
+	`too old to fail a Job`,
+	`After a rollback of DistLock`,
+	`apply the CronJob again`,
+	`apply again when the DistLock installation`,
+	`restore or recreate the Job instead`,
+	`to stop the pod, delete it`,
+	`release it first`,
+}
+
+var (
+	// action matches a printed command, or an imperative that ends or replaces something.
+	action = regexp.MustCompile(`Suggest(Kubectl)?\((?:"|slices|append\(\[]string{"delete)|kubectl [a-z]|to cancel, run|if it is yours|[.;:,] (?:or |then |and )?(?i:apply|delete|raise|recreate|release|revoke) `)
+	// readOnly matches the commands that change nothing.
+	readOnly = regexp.MustCompile(`(?:Suggest\("|kubectl (?:distlock )?)(?:describe|doctor|explain|fleet shows|get|key|timeline|waiting)`)
+	// notAdvice matches comments, help, and the syntax of the command line.
+	notAdvice = regexp.MustCompile(`^\s*(?://|#|- name:|kubectl |trap )|Short:|Example:|Flags\(\)|COMMAND"|COMMAND:|"kubectl distlock ?"`)
+)
+
+// The advice of admission, the controller, the plugin and package lock has a test too.
+func TestRemedies_OutsideThisPackage(t *testing.T) {
+	var tests strings.Builder
+	for _, file := range parse(t, true, "cmd", "controllers", "test") {
+		for _, declaration := range file.Decls {
+			if f, ok := declaration.(*ast.FuncDecl); ok {
+				tests.WriteString(f.Name.Name + "(")
+			}
+		}
+	}
+	lines := adviceLines(t)
+	known := slices.AppendSeq(slices.Clone(notCarriedOut), maps.Keys(carriedOutBy))
+	for _, part := range known {
+		if !strings.Contains(strings.Join(lines, "\n"), part) {
+			t.Errorf("nothing advises %q any more", part)
+		}
+	}
+	for part, test := range carriedOutBy {
+		if !strings.Contains(tests.String(), test+"(") {
+			t.Errorf("%s, the test of %q, does not exist", test, part)
+		}
+	}
+	for _, line := range lines {
+		if !slices.ContainsFunc(known, func(part string) bool { return strings.Contains(line, part) }) {
+			t.Errorf("test this advice, and add it to carriedOutBy: %s", line)
+		}
+	}
+}
+
+// adviceLines returns the source lines that match action, each after the path of its file.
+func adviceLines(t *testing.T) (lines []string) {
+	t.Helper()
+	paths, _ := filepath.Glob("../../config/policy/*.yaml") // the pattern is valid
+	for _, file := range parse(t, false, "cmd/kubectl-distlock", "controllers", "internal/inspect", "internal/lockerr", "internal/protocol", "lock") {
+		paths = append(paths, file.path)
+	}
+	for _, path := range paths {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(content)) {
+			hasText := strings.Contains(line, `"`) || strings.Contains(line, "Suggest(") || strings.HasSuffix(path, ".yaml")
+			if hasText && action.MatchString(readOnly.ReplaceAllString(line, "")) && !notAdvice.MatchString(line) {
+				lines = append(lines, path+": "+strings.TrimSpace(line))
+			}
+		}
+	}
+	return lines
 }

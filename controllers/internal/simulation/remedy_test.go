@@ -739,6 +739,30 @@ func TestDiagnosis_PermitsWithoutCapacity(t *testing.T) {
 	})
 }
 
+// Revoking what a waiting multi-lock claim has reserved frees that lock, so the user is not told to delete the claim.
+func TestRevoke_ReservationNeedsNoRemedy(t *testing.T) {
+	withScene(t, func(s *scene) {
+		s.lock(spec{}, "a", "b")
+		s.local.start(request{kind: job, locks: "a", duration: 10 * time.Minute})
+		s.addClaim("outer", "b", nil)
+		both := s.addClaim("both", "a,b", nil)
+		reserved := func() v1alpha1.Hold {
+			h, _ := protocol.State{Status: s.local.lock("a").Status}.Hold(protocol.ClaimOwner(both.UID))
+			return h
+		}
+		s.within(11*time.Minute, "the claim reserves a", func() bool { return reserved().FencingToken != 0 })
+		revoked := reserved()
+		s.local.revoke("a")
+		if said := s.user.inspector().AfterRevocation(s.ctx, s.local.lock("a"), revoked, false); strings.Contains(said, "kubectl delete") {
+			s.failf("revoke says %q", said)
+		}
+		s.within(time.Minute, "the hold ends", func() bool { return reserved().FencingToken != revoked.FencingToken })
+		s.deleteNamedClaim([]string{lockNamespace, "outer"})
+		s.within(time.Minute, "the claim is granted", func() bool { return latest(s.local, both).Status.FencingToken != 0 })
+		s.deleteNamedClaim([]string{lockNamespace, "both"})
+	})
+}
+
 // A Job that can't finish is reported, and the next one starts once pod updates are allowed.
 func TestDiagnosis_PodUpdatesRejected(t *testing.T) {
 	withScene(t, func(s *scene) {

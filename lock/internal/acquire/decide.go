@@ -40,7 +40,8 @@ func (t *target) decide(lock *v1alpha1.DistLock) decision {
 		}
 		return decision{next: &granted, expired: expired}
 	case errors.Is(denied, protocol.ErrTooManyPermits):
-		denied = lockerr.Invalid("%s: %d: DistLock %s has only %d: request fewer, or raise its capacity", lockerr.Permits, w.Permits, lockerr.LockName(lock.Name), *lock.Spec.Permits())
+		denied = lockerr.Invalid("%s: %d: DistLock %s has only %d: request fewer, or %s",
+			lockerr.Permits, w.Permits, lockerr.LockName(lock.Name), *lock.Spec.Permits(), protocol.CapacityRemedy(lock.Spec))
 	case errors.Is(denied, protocol.ErrAtHub):
 		denied = lockerr.Invalid("DistLock %s is managed by hub %s: connect to that cluster to acquire it", lockerr.LockName(lock.Name), lock.Spec.Hub.Name)
 	case errors.Is(denied, protocol.ErrDeleted):
@@ -57,7 +58,8 @@ func (t *target) decide(lock *v1alpha1.DistLock) decision {
 func (t *target) checkOptions(s protocol.State) error {
 	switch o := t.request.options; {
 	case protocol.PermitsWithoutCapacity(s.Spec, o.Mode, o.Permits):
-		return lockerr.Invalid("%s: %d: DistLock %s has no spec.capacity: set one, or remove %[1]s for an exclusive hold, or add %[4]s for an unlimited shared hold",
+		return lockerr.Invalid("%s: %d: DistLock %s has no spec.capacity: remove %[1]s for an exclusive hold, add %[4]s for an unlimited shared hold, "+
+			"or set a capacity if the lock's other users may run concurrently too",
 			lockerr.Permits, *o.Permits, lockerr.LockName(t.view.Name), lockerr.Shared)
 	case o.Once != "" && s.Spec.Remember == 0 && s.Spec.Hub == nil:
 		return lockerr.Invalid("%s: %s: DistLock %s has no spec.remember: set it to the number of run-once records to keep", lockerr.Once, o.Once, lockerr.LockName(t.view.Name))

@@ -81,7 +81,7 @@ func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 func findOwnClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	found, err := ReadClaim(ctx, c, claim.Name)
 	if err == nil && found.Annotations[AttemptAnnotation] != claim.Annotations[AttemptAnnotation] {
-		err = cli.ExitWith(cli.ExitFailed, "--claim: LockClaim %q already exists: choose another name, or release a leftover claim with %s",
+		err = cli.ExitWith(cli.ExitFailed, "--claim: LockClaim %q already exists: choose another name, or, once the work under that claim has stopped, run %s",
 			claim.Name, c.Suggest("release", "lockclaim/"+claim.Name))
 	}
 	return found, err

@@ -73,7 +73,8 @@ func (f *LockFlags) FindLock(ctx context.Context, c *cli.Cluster, name string) (
 		return nil, err
 	}
 	if protocol.PermitsWithoutCapacity(l.Spec, f.Mode(), f.RequestedPermits()) {
-		return nil, cli.UsageError("--permits: %d: DistLock %q has no spec.capacity, so permits would not limit its holders: set a capacity, remove --permits for an Exclusive hold, or add --shared",
+		return nil, cli.UsageError("--permits: %d: DistLock %q has no spec.capacity, so permits would not limit its holders: "+
+			"remove --permits for an Exclusive hold, add --shared for an unlimited Shared hold, or set a capacity if the lock's other users may run concurrently too",
 			f.Permits, name)
 	}
 	wanted := protocol.NewWaiter(l.Spec, "", f.Mode(), f.RequestedPermits(), nil, nil)

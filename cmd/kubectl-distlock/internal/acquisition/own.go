@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/lockerr"
@@ -129,7 +130,7 @@ func (t Target) findByLockOrClaim(ctx context.Context, c *cli.Cluster, name stri
 
 func checkAcquired(c *cli.Cluster, claim *v1alpha1.LockClaim) error {
 	if claim.Annotations[AttemptAnnotation] == "" {
-		return cli.ExitWith(cli.ExitFailed, "LockClaim %q was not created by kubectl distlock acquire: if it is yours, run %s", claim.Name, DeleteCommand(c, claim))
+		return cli.ExitWith(cli.ExitFailed, "LockClaim %q was not created by kubectl distlock acquire: if it is yours and its work has stopped, run %s", claim.Name, DeleteCommand(c, claim))
 	}
 	return nil
 }
@@ -158,6 +159,8 @@ func (t Target) findOwn(ctx context.Context, c *cli.Cluster, lock string) (*v1al
 		return own[0], nil
 	case len(own) > 1:
 		return nil, cli.UsageError("NAME: you have %d requests for DistLock %q. To select one, run:%s", len(own), lock, t.choices(c, own))
+	case len(related) == 1 && protocol.IsMultiLock(related[0].Spec.LockName):
+		return nil, cli.UsageError("NAME: %q is part of a request of yours for several locks. To select all of them, run:\n  %s", lock, t.command(c, related[0].Spec.LockName))
 	case len(related) > 0:
 		return nil, cli.UsageError("NAME: %q does not identify one hold of yours. If you mean one of these, run:%s", lock, t.choices(c, related))
 	}
@@ -166,7 +169,7 @@ func (t Target) findOwn(ctx context.Context, c *cli.Cluster, lock string) (*v1al
 
 // notHeld returns the error for a lock on which the caller has no claim. others are the claims that hold it.
 func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock string, others []*v1alpha1.LockClaim) error {
-	held := false
+	holder := "" // named in the command, which would otherwise revoke whoever holds the lock by then
 	paused := ""
 	for _, name := range protocol.LockNames(lock) {
 		l, err := c.LockToAcquire(ctx, name)
@@ -174,7 +177,7 @@ func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock str
 			return err
 		}
 		if err == nil && len(l.Status.Holders) > 0 {
-			held = true
+			holder = HolderNames(diagnosis.Usages{}.Of(l))[0]
 			if slices.ContainsFunc(l.Status.Holders, protocol.IsPauseHold) {
 				paused = name
 			}
@@ -183,14 +186,19 @@ func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock str
 	text := "It is " + StateNow(ctx, c, lock)
 	switch {
 	case len(others) > 0:
-		text += ".\nTo act on another's hold, run:" + t.choices(c, others)
+		text += ".\nEnding another's hold does not stop their work, so ask them first. Then run:" + t.choices(c, others)
 	case paused != "":
 		text += ".\nTo end the pause, run:\n  " + c.Suggest("resume", paused)
-	case held && !protocol.IsMultiLock(lock):
-		text += ".\nA running command or Job releases it when it ends. To stop that, run:\n  " + c.Suggest("revoke", lock)
+	case holder != "" && !protocol.IsMultiLock(lock):
+		text += ".\nA running command or Job releases it when it ends. To stop that, run:\n  " + c.Suggest("revoke", lock, holder)
 	}
 	who := attribution.Text(v1alpha1.Attribution{User: me.User, DeclaredUser: me.DeclaredUser})
 	return cli.UsageError("DistLock %q in namespace %q: %w through acquire as %s.\n%s", lock, c.Namespace, ErrNoOwnHold, who, text)
+}
+
+// command returns the command line that repeats the subcommand with another argument.
+func (t Target) command(c *cli.Cluster, argument string) string {
+	return c.Suggest(slices.Insert(slices.Clone(t.Command), 1, argument)...)
 }
 
 // choices returns a line with a command for each of the first few claims. It quotes the comments, because an
@@ -199,7 +207,7 @@ func (t Target) choices(c *cli.Cluster, claims []*v1alpha1.LockClaim) string {
 	const shown = 5
 	var lines strings.Builder
 	for _, claim := range claims[:min(len(claims), shown)] {
-		command := c.Suggest(slices.Insert(slices.Clone(t.Command), 1, "lockclaim/"+claim.Name)...)
+		command := t.command(c, "lockclaim/"+claim.Name)
 		summary := attribution.Summary(protocol.AttributionOf(claim), "unknown user", time.Now())
 		comment := printable.Line(lockerr.LockName(claim.Spec.LockName)) + ": " + summary
 		fmt.Fprintf(&lines, "\n  # %s\n  %s", cli.ShellWords([]string{comment}), command)

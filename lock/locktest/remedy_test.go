@@ -1,0 +1,41 @@
+package locktest_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+// Following the advice in an error lets the request succeed.
+func TestRemedy_RejectedRequest(t *testing.T) {
+	type spec = v1alpha1.DistLockSpec
+	pool := spec{Slots: []string{"a1", "a2"}}
+	for advice, c := range map[string]struct {
+		before, after spec
+		asked, retry  string
+		permits       int
+	}{
+		"has spec.slots, request that lock": {pool, pool, "a.a1", "a", 0},
+		"exists and has spec.perKey":        {spec{}, spec{PerKey: true}, "a.1", "a.1", 0},
+		"add names to spec.slots":           {spec{Slots: []string{"a1"}}, pool, "a", "a", 2},
+		"raise spec.capacity":               {spec{Capacity: new(int32(1))}, spec{Capacity: new(int32(2))}, "a", "a", 2},
+		"set a capacity if":                 {spec{}, spec{Capacity: new(int32(2))}, "a", "a", 2},
+	} {
+		simulate(t, advice, func(t *testing.T, s *locktest.Server) {
+			var options []lock.Option
+			if c.permits > 0 {
+				options = append(options, lock.Permits(c.permits))
+			}
+			s.Apply("a", c.before)
+			if _, err := s.Client().TryAcquire(t.Context(), c.asked, options...); err == nil || !strings.Contains(err.Error(), advice) {
+				t.Fatalf("got %v", err)
+			}
+			s.Apply("a", c.after)
+			fixture.Must(t, s.Client().Do(t.Context(), c.retry, nothing, options...))
+		})
+	}
+}
