@@ -2733,7 +2733,7 @@ spec:
   validations:
   - expression: variables.changed.size() == 0
     messageExpression: |
-      variables.changed.map(c, c.join(', ')).join(', ') + ': cannot be changed while the Job is waiting or running; delete and recreate the Job'
+      variables.changed.map(c, c.join(', ')).join(', ') + ': cannot be changed while the Job is waiting or running; recreate the Job' + ', after deleting it and its pods: kubectl delete -n ' + request.namespace + ' job ' + request.name + ' --cascade=foreground'
     reason: Forbidden
   variables:
   - expression: |
@@ -2782,8 +2782,9 @@ spec:
     messageExpression: |
       variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + (variables.gated
 
-        ? ': cannot be changed while the Job is waiting or running; delete and recreate the Job'
-        : ': a Job can request a lock only on creation; delete it and recreate it with the annotation distlock.dev/lock')
+        ? ': cannot be changed while the Job is waiting or running; recreate the Job'
+        : ': a Job can request a lock only on creation; recreate it with the annotation distlock.dev/lock')
+      + ', after deleting it and its pods: kubectl delete -n ' + request.namespace + ' job ' + request.name + ' --cascade=foreground'
     reason: Forbidden
   - expression: |
       variables.ahead == oldObject.metadata.?annotations[?'distlock.dev/ahead'].orValue('0s') || variables.ahead != '' && !variables.ahead.contains('d') && variables.ahead.matches(variables.durationPattern) && duration(variables.ahead) <= duration('1h')
@@ -2793,7 +2794,7 @@ spec:
   - expression: '!variables.gated || object.spec.?suspend.orValue(false) == oldObject.spec.?suspend.orValue(false)'
     message: 'spec.suspend: is managed by DistLock in a Job with distlock.dev/lock.
       The Job resumes when it acquires the lock; to cancel it, delete it; to stop
-      and requeue a running Job, run kubectl distlock revoke'
+      and requeue a running Job, run kubectl distlock revoke LOCK Job/NAME'
     reason: Forbidden
   - expression: |
       !variables.gated || object.spec.?podReplacementPolicy.orValue('') == oldObject.spec.?podReplacementPolicy.orValue('')
@@ -2902,7 +2903,7 @@ spec:
   validations:
   - expression: variables.holders.size() == 0 || has(namespaceObject.metadata.deletionTimestamp)
     messageExpression: |
-      'status.holders: held by ' + variables.holders[0].owner + (has(variables.holders[0].ref) ? ' (' + variables.holders[0].ref.kind + ' ' + variables.holders[0].ref.name + ')' : '') + (variables.holders.size() > 1 ? ' and ' + string(variables.holders.size() - 1) + ' more' : '') + '; before deleting the lock, wait for the holders, revoke them, or delete their Jobs and LockClaims.' + ' If the lock is paused, run kubectl distlock resume'
+      'status.holders: held by ' + variables.holders[0].owner + (has(variables.holders[0].ref) ? ' (' + variables.holders[0].ref.kind + ' ' + variables.holders[0].ref.name + ')' : '') + (variables.holders.size() > 1 ? ' and ' + string(variables.holders.size() - 1) + ' more' : '') + '; before deleting the lock, wait for the holders, delete their Jobs, or stop their work and then delete their LockClaims.' + ' If the lock is paused, run kubectl distlock resume -n ' + request.namespace + ' ' + oldObject.metadata.name
     reason: Forbidden
   variables:
   - expression: oldObject.?status.?holders.orValue([])
@@ -3011,7 +3012,7 @@ spec:
   - expression: |
       variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
     messageExpression: |
-      'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock ' + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them'
+      'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock ' + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them with --cascade=foreground, which waits for their pods'
   - expression: |
       has(object.metadata.deletionTimestamp) || object.spec.jobTemplate.spec.template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].orValue('') == variables.lock
     message: 'spec.jobTemplate.spec.template: the gate did not update its copy of
@@ -3084,10 +3085,15 @@ spec:
 
         || object.metadata.?annotations != oldObject.metadata.?annotations)
     messageExpression: |
-      (variables.marks ? 'an attempt to set spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds') + ' DistLock ' + variables.lock + ', and only DistLock can resume or suspend it' + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke, or delete it. To keep it from starting again, run kubectl distlock pause first')
+      (variables.marks ? 'an attempt to set spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds') + ' DistLock ' + variables.lock + ', and only DistLock can resume or suspend it' + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke ' + variables.firstLock + ' Job/' + request.namespace + '/' + request.name
+
+        + ', or delete it. To keep it from starting again, first run kubectl distlock pause ' + variables.firstLock + ' --reason REASON')
   variables:
   - expression: oldObject.metadata.annotations['distlock.dev/lock']
     name: lock
+  - expression: |
+      '-n ' + (variables.lock.contains('/') ? '' : request.namespace + ' ') + variables.lock.split(',')[0].trim().replace('/', ' ')
+    name: firstLock
   - expression: oldObject.spec.?suspend.orValue(false)
     name: waits
   - expression: object.metadata.?annotations[?'distlock.dev/ahead'] != oldObject.metadata.annotations[?'distlock.dev/ahead']
@@ -3206,7 +3212,7 @@ spec:
   - expression: |
       request.operation != 'DELETE' || !has(dyn(oldObject).spec.once) || oldObject.metadata.?annotations[?'distlock.dev/done'].orValue('') != 'true' || !dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type == 'Granted' && c.reason in ['Granted', 'Revoked'])
     messageExpression: |
-      'spec.once: ' + string(dyn(oldObject).spec.once) + ' may not be recorded yet, and can run again if no DistLock controller is' + ' running; after setting distlock.dev/done, run kubectl wait --for=condition=Granted=false before deleting a LockClaim'
+      'spec.once: ' + string(dyn(oldObject).spec.once) + ' may not be recorded yet, and can run again if no DistLock controller is' + ' running; after setting distlock.dev/done, run kubectl wait --for=condition=Granted=false lockclaim/NAME before deleting a LockClaim'
   - expression: object == null || object.metadata.?annotations[?'distlock.dev/done'].orValue('true').lowerAscii()
       in ['true', 'false']
     message: 'metadata.annotations[distlock.dev/done]: this value is ignored; set
@@ -3214,7 +3220,7 @@ spec:
   - expression: request.operation != 'CREATE' || !(dyn(object).spec.?once.orValue('').lowerAscii()
       in variables.booleans)
     messageExpression: |
-      'spec.once: ' + strings.quote(string(dyn(object).spec.once)) + ' is the name of the work, not a switch, so all requests with' + ' this value count as the same work; use a unique name, such as schema-42'
+      'spec.once: ' + strings.quote(string(dyn(object).spec.once)) + ' is the name of the work, not a switch, so all requests with' + ' this value count as the same work; recreate the LockClaim with a unique name, such as schema-42'
   variables:
   - expression: |
       ['true', 'false', 'yes', 'no', 'on', 'off']
@@ -3317,29 +3323,27 @@ spec:
         : ', which runs without a lock; use a Job or CronJob, or wrap the command in: kubectl distlock run LOCK -- COMMAND')
   - expression: '!variables.lockable || variables.misspelled.size() == 0'
     messageExpression: |
-      'annotation ' + string(variables.misspelled[0]) + ' is ignored; did you mean ' + variables.known.filter(k, variables.misspelled[0].matches('(?i)' + k.split('/')[1] + 's?$'))[?0].orValue('distlock.dev/lock') + '?'
+      'annotation ' + string(variables.misspelled[0]) + ' is ignored; did you mean ' + variables.known.filter(k, variables.misspelled[0].matches('(?i)' + k.split('/')[1] + 's?$'))[?0].orValue('distlock.dev/lock') + '?' + variables.recreate
   - expression: |
       !variables.lockable || variables.podsLock == '' || variables.annotations[?'distlock.dev/lock'].orValue(variables.podsLock) == variables.podsLock
     messageExpression: |
-      'the pod template names DistLock ' + strings.quote(string(variables.podsLock)) + ', which is ignored: the Job acquires only ' + strings.quote(string(variables.annotations['distlock.dev/lock'])) + '; to acquire both, list them in metadata.annotations[distlock.dev/lock]'
+      'the pod template names DistLock ' + strings.quote(string(variables.podsLock)) + ', which is ignored: the Job acquires only ' + strings.quote(string(variables.annotations['distlock.dev/lock'])) + '; to acquire both, list them in metadata.annotations[distlock.dev/lock].' + variables.recreate
   - expression: '!variables.lockable || !(variables.annotations[?''distlock.dev/once''].orValue('''').lowerAscii()
       in variables.booleans)'
     messageExpression: |
-      'metadata.annotations[distlock.dev/once]: ' + strings.quote(string(variables.annotations['distlock.dev/once'])) + ' is the name of the work,' + ' not a switch, so a different Job with this value completes without running; use a unique name, such as schema-42'
+      'metadata.annotations[distlock.dev/once]: ' + strings.quote(string(variables.annotations['distlock.dev/once'])) + ' is the name of the work,' + ' not a switch, so a different Job with this value completes without running; use a unique name, such as schema-42.' + variables.recreate
   - expression: |
       !variables.lockable || !('distlock.dev/once' in variables.annotations) || has(variables.workload.spec.completions) || variables.workload.spec.?parallelism.orValue(1) <= 1
-    message: 'spec.completions: is not set, so the Job succeeds as soon as one pod
-      has, and distlock.dev/once records the work even if the other pods are interrupted;
-      set spec.completions to the number of pods that must succeed'
+    messageExpression: |
+      'spec.completions: is not set, so the Job succeeds as soon as one pod has, and distlock.dev/once records the work even if' + ' the other pods are interrupted; set spec.completions to the number of pods that must succeed.' + variables.recreate
   - expression: |
       !variables.lockable || !('distlock.dev/lock' in variables.annotations) || [143, 137].all(code,
 
         variables.workload.spec.?podFailurePolicy.?rules.orValue([])
           .filter(r, r.?onExitCodes.optMap(c, (code in c.values) == (c.operator == 'In')).orValue(false))
           [?0].?action.orValue('') != 'FailJob')
-    message: 'spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137,
-      so a revocation of the lock can fail the Job instead of requeueing it; to prevent
-      that, put a rule with the action Ignore or Count for these codes first'
+    messageExpression: |
+      'spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137, so a revocation of the lock can fail the Job instead' + ' of requeueing it; to prevent that, put a rule with the action Ignore or Count for these codes first.' + variables.recreate
   variables:
   - expression: |
       ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
@@ -3379,6 +3383,9 @@ spec:
     name: misspelled
   - expression: request.kind.group == 'batch'
     name: lockable
+  - expression: 'request.kind.kind == ''Job'' ? '' A Job has to be recreated for that.''
+      : '''''
+    name: recreate
   - expression: variables.jobs[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
     name: podsLock
 ---

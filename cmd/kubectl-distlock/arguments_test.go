@@ -69,7 +69,7 @@ func TestArguments_PrintedNamesAccepted(t *testing.T) {
 	distlock(t, ns, "waiting", strings.TrimSpace(distlock(t, ns, "waiting", "-o", "name").expectSuccess(t).out)).expectExit(t, 0, "second")
 	distlock(t, ns, "revoke", "ledger", "job.batch/first", "--dry-run").expectExit(t, 0, "Job/first")
 	for line, expectLine := range map[string]string{
-		"describe job/first":        "DistLock",
+		"describe pod/first":        "DistLock",
 		"run job.batch/first -- ls": "DistLock",
 		"waiting distlock/ledger":   "Job",
 		"release job/first":         "LockClaim",

@@ -31,7 +31,8 @@ spec:
   validations:
   - expression: variables.changed.size() == 0
     messageExpression: >
-      variables.changed.map(c, c.join(', ')).join(', ') + ': cannot be changed while the Job is waiting or running; delete and recreate the Job'
+      variables.changed.map(c, c.join(', ')).join(', ') + ': cannot be changed while the Job is waiting or running; recreate the Job'
+      + ', after deleting it and its pods: kubectl delete -n ' + request.namespace + ' job ' + request.name + ' --cascade=foreground'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -58,8 +58,9 @@ spec:
   - expression: variables.changed.all(c, c.size() == 0)
     messageExpression: >
       variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + (variables.gated
-        ? ': cannot be changed while the Job is waiting or running; delete and recreate the Job'
-        : ': a Job can request a lock only on creation; delete it and recreate it with the annotation distlock.dev/lock')
+        ? ': cannot be changed while the Job is waiting or running; recreate the Job'
+        : ': a Job can request a lock only on creation; recreate it with the annotation distlock.dev/lock')
+      + ', after deleting it and its pods: kubectl delete -n ' + request.namespace + ' job ' + request.name + ' --cascade=foreground'
     reason: Forbidden
   # No gate converts this write, so it must use a spelling that every controller version reads.
   - expression: >
@@ -72,7 +73,7 @@ spec:
   - expression: "!variables.gated || object.spec.?suspend.orValue(false) == oldObject.spec.?suspend.orValue(false)"
     message: >-
       spec.suspend: is managed by DistLock in a Job with distlock.dev/lock. The Job resumes when it acquires the lock; to
-      cancel it, delete it; to stop and requeue a running Job, run kubectl distlock revoke
+      cancel it, delete it; to stop and requeue a running Job, run kubectl distlock revoke LOCK Job/NAME
     reason: Forbidden
   - expression: >
       !variables.gated || object.spec.?podReplacementPolicy.orValue('') == oldObject.spec.?podReplacementPolicy.orValue('')

@@ -21,8 +21,8 @@ spec:
       'status.holders: held by ' + variables.holders[0].owner
       + (has(variables.holders[0].ref) ? ' (' + variables.holders[0].ref.kind + ' ' + variables.holders[0].ref.name + ')' : '')
       + (variables.holders.size() > 1 ? ' and ' + string(variables.holders.size() - 1) + ' more' : '')
-      + '; before deleting the lock, wait for the holders, revoke them, or delete their Jobs and LockClaims.'
-      + ' If the lock is paused, run kubectl distlock resume'
+      + '; before deleting the lock, wait for the holders, delete their Jobs, or stop their work and then delete their LockClaims.'
+      + ' If the lock is paused, run kubectl distlock resume -n ' + request.namespace + ' ' + oldObject.metadata.name
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

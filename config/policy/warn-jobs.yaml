@@ -33,6 +33,9 @@ spec:
   variables:
   - name: lock
     expression: oldObject.metadata.annotations['distlock.dev/lock']
+  - name: firstLock # as arguments of the plugin
+    expression: >
+      '-n ' + (variables.lock.contains('/') ? '' : request.namespace + ' ') + variables.lock.split(',')[0].trim().replace('/', ' ')
   - name: waits
     expression: oldObject.spec.?suspend.orValue(false)
   - name: newPriority
@@ -50,7 +53,8 @@ spec:
     messageExpression: >
       (variables.marks ? 'an attempt to set spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds')
       + ' DistLock ' + variables.lock + ', and only DistLock can resume or suspend it'
-      + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke, or delete it. To keep it from starting again, run kubectl distlock pause first')
+      + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke ' + variables.firstLock + ' Job/' + request.namespace + '/' + request.name
+        + ', or delete it. To keep it from starting again, first run kubectl distlock pause ' + variables.firstLock + ' --reason REASON')
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -36,14 +36,14 @@ spec:
       || !dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type == 'Granted' && c.reason in ['Granted', 'Revoked'])
     messageExpression: >
       'spec.once: ' + string(dyn(oldObject).spec.once) + ' may not be recorded yet, and can run again if no DistLock controller is'
-      + ' running; after setting distlock.dev/done, run kubectl wait --for=condition=Granted=false before deleting a LockClaim'
+      + ' running; after setting distlock.dev/done, run kubectl wait --for=condition=Granted=false lockclaim/NAME before deleting a LockClaim'
   - expression: object == null || object.metadata.?annotations[?'distlock.dev/done'].orValue('true').lowerAscii() in ['true', 'false']
     message: >-
       metadata.annotations[distlock.dev/done]: this value is ignored; set it to "true" to record the work
   - expression: request.operation != 'CREATE' || !(dyn(object).spec.?once.orValue('').lowerAscii() in variables.booleans)
     messageExpression: >
       'spec.once: ' + strings.quote(string(dyn(object).spec.once)) + ' is the name of the work, not a switch, so all requests with'
-      + ' this value count as the same work; use a unique name, such as schema-42'
+      + ' this value count as the same work; recreate the LockClaim with a unique name, such as schema-42'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -85,6 +85,8 @@ spec:
     expression: variables.lookalikes.filter(k, !(k in variables.known))
   - name: lockable
     expression: request.kind.group == 'batch'
+  - name: recreate # the fields that these warnings name are immutable in a Job
+    expression: "request.kind.kind == 'Job' ? ' A Job has to be recreated for that.' : ''"
   - name: podsLock
     expression: variables.jobs[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
   validations:
@@ -97,31 +99,32 @@ spec:
   - expression: "!variables.lockable || variables.misspelled.size() == 0"
     messageExpression: >
       'annotation ' + string(variables.misspelled[0]) + ' is ignored; did you mean '
-      + variables.known.filter(k, variables.misspelled[0].matches('(?i)' + k.split('/')[1] + 's?$'))[?0].orValue('distlock.dev/lock') + '?'
+      + variables.known.filter(k, variables.misspelled[0].matches('(?i)' + k.split('/')[1] + 's?$'))[?0].orValue('distlock.dev/lock') + '?' + variables.recreate
   - expression: >
       !variables.lockable || variables.podsLock == '' || variables.annotations[?'distlock.dev/lock'].orValue(variables.podsLock) == variables.podsLock
     messageExpression: >
       'the pod template names DistLock ' + strings.quote(string(variables.podsLock)) + ', which is ignored: the Job acquires only '
-      + strings.quote(string(variables.annotations['distlock.dev/lock'])) + '; to acquire both, list them in metadata.annotations[distlock.dev/lock]'
+      + strings.quote(string(variables.annotations['distlock.dev/lock'])) + '; to acquire both, list them in metadata.annotations[distlock.dev/lock].'
+      + variables.recreate
   - expression: "!variables.lockable || !(variables.annotations[?'distlock.dev/once'].orValue('').lowerAscii() in variables.booleans)"
     messageExpression: >
       'metadata.annotations[distlock.dev/once]: ' + strings.quote(string(variables.annotations['distlock.dev/once'])) + ' is the name of the work,'
-      + ' not a switch, so a different Job with this value completes without running; use a unique name, such as schema-42'
+      + ' not a switch, so a different Job with this value completes without running; use a unique name, such as schema-42.' + variables.recreate
   - expression: >
       !variables.lockable || !('distlock.dev/once' in variables.annotations)
       || has(variables.workload.spec.completions) || variables.workload.spec.?parallelism.orValue(1) <= 1
-    message: >-
-      spec.completions: is not set, so the Job succeeds as soon as one pod has, and distlock.dev/once records the work even if
-      the other pods are interrupted; set spec.completions to the number of pods that must succeed
+    messageExpression: >
+      'spec.completions: is not set, so the Job succeeds as soon as one pod has, and distlock.dev/once records the work even if'
+      + ' the other pods are interrupted; set spec.completions to the number of pods that must succeed.' + variables.recreate
   # 143 and 137 are the exit codes after SIGTERM and SIGKILL. The first matching rule applies.
   - expression: >
       !variables.lockable || !('distlock.dev/lock' in variables.annotations) || [143, 137].all(code,
         variables.workload.spec.?podFailurePolicy.?rules.orValue([])
           .filter(r, r.?onExitCodes.optMap(c, (code in c.values) == (c.operator == 'In')).orValue(false))
           [?0].?action.orValue('') != 'FailJob')
-    message: >-
-      spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137, so a revocation of the lock can fail the Job instead
-      of requeueing it; to prevent that, put a rule with the action Ignore or Count for these codes first
+    messageExpression: >
+      'spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137, so a revocation of the lock can fail the Job instead'
+      + ' of requeueing it; to prevent that, put a rule with the action Ignore or Count for these codes first.' + variables.recreate
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
 )
@@ -125,7 +126,7 @@ func (s *Scanner) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 			return
 		}
 		if err := cmp.Or(request.ValidateLock(job), jobspec.ValidateControl(job)); err != nil {
-			s.warnNotAdopted(job, fmt.Errorf("%w. The Job runs without the lock", err))
+			s.warnNotAdopted(job, fmt.Errorf("%w. The Job runs without the lock. %s", err, remedy.ReplaceJob.Text(job.Namespace, job.Name)))
 			return
 		}
 		if f.MayRun() {
@@ -172,7 +173,7 @@ func (s *Scanner) adoptJob(ctx context.Context, job *batchv1.Job) (found int, er
 	}
 	s.index(updated)
 	if invalid := request.FromJob(updated).Invalid; invalid != nil {
-		s.warnNotAdopted(job, fmt.Errorf("%w. The Job is suspended and never starts; recreate it", invalid))
+		s.warnNotAdopted(job, fmt.Errorf("%w. The Job is suspended and never starts. %s", invalid, remedy.ReplaceJob.Text(job.Namespace, job.Name)))
 		return 1, nil
 	}
 	s.Cluster.Events.Eventf(job, nil, corev1.EventTypeWarning, events.Adopted, "Gate",

@@ -68,7 +68,7 @@ func (o *runOptions) warnIfOwnHold(ctx context.Context, c *cli.Cluster, names st
 		c.Infof("to run under that hold instead of waiting for it, add --reentrant")
 		return
 	}
-	c.Infof("to release that hold instead of waiting for it, run: %s", c.Suggest("release", held))
+	c.Infof("to release that hold instead of waiting for it, stop its work and run: %s", c.Suggest("release", held))
 }
 
 // reservation follows the end time of the claim that a reentrant command runs under. It is safe for concurrent use.
