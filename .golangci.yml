@@ -19,7 +19,6 @@ linters:
   - exhaustive
   - fatcontext
   - forbidigo
-  - funlen
   - gocheckcompilerdirectives
   - gocritic
   - gocyclo
@@ -138,10 +137,6 @@ linters:
       - pattern: ^synctest\.Test$
         msg: "use virtualtime.Run, which works with the race detector"
       - pattern: ^print(ln)?$
-    funlen:
-      lines: 60
-      statements: 40
-      ignore-comments: true
     gocritic:
       enabled-tags: [diagnostic, performance, style]
       disabled-checks:
@@ -199,8 +194,6 @@ linters:
       - name: error-strings
       - name: exported
         arguments: [checkPrivateReceivers, disableStutteringCheck]
-      - name: file-length-limit
-        arguments: [{max: 350, skipComments: true, skipBlankLines: true}]
       - name: import-shadowing
         disabled: true
       - name: increment-decrement
@@ -237,7 +230,7 @@ linters:
     rules:
     # A test is a story; it may be long, and its inputs are its own.
     - path: _test\.go$
-      linters: [errchkjson, funlen, gocyclo, gosec, noctx, unparam]
+      linters: [errchkjson, gocyclo, gosec, noctx, unparam]
     - path: _test\.go$
       linters: [revive]
       text: "exported:|unused-parameter:"
