@@ -3374,7 +3374,7 @@ spec:
     messageExpression: |
       variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + (variables.gated
 
-        ? ': cannot be changed while the Job is waiting or running; recreate the Job'
+        ? ': cannot be changed while the Job is waiting or running, unlike distlock.dev/ahead; recreate the Job'
         : ': a Job can request a lock only on creation; recreate it with the annotation distlock.dev/lock')
       + ', after deleting it and its pods: kubectl delete -n ' + request.namespace + ' job ' + request.name + ' --cascade=foreground'
     reason: Forbidden

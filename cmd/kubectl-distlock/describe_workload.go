@@ -39,6 +39,17 @@ func readWorkload(ctx context.Context, c *cli.Cluster, argument string) (client.
 	return workload, err
 }
 
+// pointToWorkload prints the right command if one of the missing locks has the name of a Job or CronJob.
+func pointToWorkload(ctx context.Context, c *cli.Cluster, subcommand string, names []string) {
+	for _, name := range names {
+		for _, kind := range []string{"cronjob/", "job/"} {
+			if _, err := readWorkload(ctx, c, kind+name); err == nil {
+				c.Infof("for the workload of that name, run: %s", c.Suggest(subcommand, kind+name))
+			}
+		}
+	}
+}
+
 // Limits of a workload's description.
 const (
 	shownRuns    = 10
@@ -99,6 +110,9 @@ func describeWait(p *page, c *cli.Cluster, l inspect.LockExplanation) {
 	}
 	if more := len(holds) - shownHolders; more > 0 {
 		p.field("  Held By", fmt.Sprintf("%d more", more))
+	}
+	if limit := u.Lock.Spec.MaxHoldSeconds; limit != nil {
+		p.field("  Max Hold", fmt.Sprintf("%ds, after which a hold is revoked", *limit))
 	}
 	if l.Cause == diagnosis.CausePaused {
 		p.advice(c.Qualify(remedy.Resume.Text(u.Key.Namespace, u.Key.Name)))

@@ -59,6 +59,9 @@ func TestDescribe_WaitingJob(t *testing.T) {
 	}
 	distlock(t, ns, "timeline", "cronjob/nightly", "-o", "json").expectExit(t, 0, `"answer"`)
 
+	distlock(t, ns, "describe", "nightly").expectExit(t, cli.ExitNoLock, "describe cronjob/nightly")
+	distlock(t, ns, "describe", "job", "nightly-29000000").expectExit(t, cli.ExitNoLock, "describe job/nightly-29000000")
+	distlock(t, ns, "timeline", "nightly").expectExit(t, cli.ExitNoLock, "timeline cronjob/nightly")
 	distlock(t, ns, "describe", "job/gone").expectExit(t, cli.ExitFailed, `Job "gone" does not exist`)
 	distlock(t, ns, "describe", "job/a/b").expectExit(t, cli.ExitUsage, "not the name of a Job")
 	distlock(t, ns, "describe", "cronjob/nightly", "-o", "json").expectExit(t, cli.ExitUsage, "only to locks")
@@ -108,6 +111,22 @@ func TestRevoke_Backlog(t *testing.T) {
 	}
 }
 
+// The backlog can be deleted even if its lock does not exist, and a slot's name leads to its lock.
+func TestRevoke_BacklogOfMissingLock(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	lockIn(t, ns, "devices", func(l *v1alpha1.DistLock) {
+		l.Spec.Slots = []string{"pixel"}
+		l.Spec.MaxHoldSeconds = new(int32(60))
+	})
+	jobOn(t, ns, "sync-0", "pixel", "true", 0, runOf(cronJobOn(t, ns, "sync", "devices")))
+	untilPageHas(t, ns, "A slot can't be requested by name: request devices", "describe", "job/sync-0")
+	untilPageHas(t, ns, "pixel cronjob/sync --backlog", "describe", "cronjob/sync")
+	distlock(t, ns, "revoke", "pxiel", "cronjob/sync", "--backlog").expectExit(t, cli.ExitNoLock)
+	distlock(t, ns, "revoke", "pixel", "cronjob/sync", "--backlog").expectExit(t, 0, "job.batch/sync-0: deleted")
+	untilPageHas(t, ns, "Max Hold: 60s", "describe", "cronjob/sync")
+}
+
 // A manual run from before its CronJob got a lock is reported.
 func TestDescribe_RunPredatesLock(t *testing.T) {
 	t.Parallel()
@@ -116,7 +135,7 @@ func TestDescribe_RunPredatesLock(t *testing.T) {
 	first.Spec.Suspend = new(true)
 	runOf(cronJobOn(t, ns, "backup", "ledger"))(first)
 	fixture.Must(t, admin.Create(t.Context(), first))
-	const finding = "Job/first was created before CronJob/backup requested DistLock"
+	const finding = "Job/first does not request DistLock"
 	distlock(t, ns, "doctor").expectExit(t, cli.ExitFailed, finding)
 	untilPageHas(t, ns, finding, "describe", "cronjob/backup")
 	untilPageHas(t, ns, "Requests no lock", "describe", "job/first")

@@ -110,6 +110,8 @@ func TestRun_UnderPartOfRevokedReservation(t *testing.T) {
 	distlock(t, ns, "revoke", "legal").expectSuccess(t)
 	r.awaitExit(t, cli.ExitLost)
 	distlock(t, ns, "run", "ledger", "--reentrant", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "was revoked", "release ledger,legal")
+	distlock(t, ns, "release", "ledger,legal").expectSuccess(t)
+	distlock(t, ns, "run", "ledger", "--reentrant", "--", "true").expectSuccess(t)
 }
 
 // A command that ignores SIGTERM has ended before the reservation does, but not before an extension has passed.

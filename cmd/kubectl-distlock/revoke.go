@@ -79,6 +79,12 @@ docs/operations/troubleshooting.md.`,
 
 func (o *revokeOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
 	l, err := c.Lock(ctx, args[0])
+	if o.backlog && cli.ExitCode(err) == cli.ExitNoLock { // the runs may have misspelled it
+		missing := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: args[0]}}
+		if u, _ := c.QuietInspector().Usage(ctx, missing); len(u.Jobs) > 0 {
+			return o.deleteBacklog(ctx, c, missing, args[1:])
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -108,7 +114,7 @@ func (o *revokeOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 func (o *revokeOptions) deleteBacklog(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, owner []string) error {
 	parts := workloadArgument.FindStringSubmatch(strings.Join(owner, ""))
 	switch {
-	case parts == nil || parts[1] == "":
+	case len(parts) < 3 || parts[1] == "":
 		return cli.UsageError("--backlog: OWNER is %q, but must be a CronJob, such as cronjob/invoices", strings.Join(owner, ""))
 	case o.all || o.fail || o.now:
 		return cli.UsageError("--backlog: cannot be combined with --all, --fail or --now: omit them")

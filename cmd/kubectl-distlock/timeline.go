@@ -64,6 +64,9 @@ func (o *timelineOptions) run(ctx context.Context, c *cli.Cluster, names []strin
 		return o.explainWorkload(ctx, c, names)
 	}
 	l, err := c.Lock(ctx, names[0])
+	if cli.ExitCode(err) == cli.ExitNoLock {
+		pointToWorkload(ctx, c, "timeline", names[:1])
+	}
 	if err != nil {
 		return err
 	}
@@ -102,7 +105,7 @@ func (o *timelineOptions) explainWorkload(ctx context.Context, c *cli.Cluster, n
 	locks := diagnosis.LocksNamedBy(workload)
 	switch {
 	case len(locks) == 0:
-		return cli.ExitWith(cli.ExitFailed, "NAME: %s has no timeline, because it requests no lock", names[0])
+		return cli.ExitWith(cli.ExitFailed, "%s has no timeline, because it requests no lock", names[0])
 	case len(locks) > 1 && o.output != "text":
 		return cli.UsageError("-o: %s shows one lock, but %s requests %d. Name one: %s",
 			o.output, names[0], len(locks), c.Suggest("timeline", locks[0].Name, names[0], "-o", o.output))

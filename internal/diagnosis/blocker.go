@@ -50,6 +50,8 @@ type Blocker struct {
 	Remedy string
 	// Lasts is a lower bound of its total duration.
 	Lasts time.Duration
+	// Retrying reports whether the holder's Job is waiting to replace a failed pod. That can succeed, so it has no Lasts.
+	Retrying bool
 }
 
 // Key identifies a blocker across changes of its Detail. It is empty if nothing is unusual.
@@ -219,6 +221,7 @@ func (h Holder) starting(now time.Time) Blocker {
 		b.Remedy = remedy.AllowJobUpdate.Text(j.Namespace, j.Name)
 	case j.Status.Failed > 0:
 		b.Detail = "the Job has no pod: it is backing off after a pod failure"
+		b.Retrying = true
 	default:
 		b.Detail = "the Job has no pod"
 	}

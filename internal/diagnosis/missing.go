@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -14,6 +15,8 @@ import (
 func MissingLockRemedy(name string, existing []*v1alpha1.DistLock) string {
 	for _, l := range existing {
 		switch {
+		case slices.Contains(l.Spec.Slots, name):
+			return remedy.RequestPool.Text(l.Name)
 		case l.Name != protocol.ParentOf(name) || l.Spec.PerKey:
 		case len(l.Spec.Slots) > 0: // each key would get its own copy of the slots
 			return remedy.RequestPool.Text(l.Name)

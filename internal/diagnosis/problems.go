@@ -207,10 +207,14 @@ func (u *Usage) Stuck(b Blocker) []Problem {
 	return u.holderProblem(b)
 }
 
-// MayBeStuck returns what Stuck will return if a holder that may still be working stays as it is.
+// MayBeStuck returns what Stuck will return if a holder that may still be working stays as it is, and the same for
+// one that retries while others wait.
 func (u *Usage) MayBeStuck(b Blocker) []Problem {
 	if len(u.Stuck(b)) > 0 {
 		return nil
+	}
+	if b.Retrying && u.hasWaiters() {
+		b.Lasts = Grace
 	}
 	return u.holderProblem(b)
 }

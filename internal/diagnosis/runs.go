@@ -71,7 +71,8 @@ func (u *Usage) isHolder(j *batchv1.Job) bool {
 	return holds
 }
 
-// outdatedRuns reports the unfinished runs that were created before their CronJob requested the lock.
+// outdatedRuns reports the unfinished runs that do not request the lock, although their CronJob does. The runs that wait
+// for another lock are reported together.
 func (u *Usage) outdatedRuns() (found []Problem) {
 	for _, cron := range u.CronJobs {
 		for _, j := range RunsOf(cron, u.runs) {
@@ -79,12 +80,21 @@ func (u *Usage) outdatedRuns() (found []Problem) {
 			if !IsActive(j) || choseOtherLock || slices.Contains(LocksNamedBy(j), u.Key) {
 				continue
 			}
-			message := fmt.Sprintf("%s was created before %s requested DistLock %s, so it can overlap the lock's holders",
-				u.ObjectName("Job", j), u.ObjectName("CronJob", cron), u.Key)
-			found = append(found, Problem{RunWithoutLock, message, remedy.DeleteOutdatedRun.Text(j.Namespace, j.Name)})
+			found = append(found, u.outdatedRun(cron, j))
 		}
 	}
-	return found
+	return Distinct(found)
+}
+
+func (u *Usage) outdatedRun(cron *batchv1.CronJob, j *batchv1.Job) Problem {
+	if others := LocksNamedBy(j); len(others) > 0 && IsWaiting(j) {
+		other := others[0]
+		message := fmt.Sprintf("%s requests DistLock %s, but some of its runs wait for DistLock %s instead", u.ObjectName("CronJob", cron), u.Key, other)
+		return Problem{RunWithoutLock, message, remedy.DeleteOutdatedBacklog.Text(other.Namespace, other.Name, CronJobName(j, other.Namespace))}
+	}
+	message := fmt.Sprintf("%s does not request DistLock %s as %s does, so it can overlap the lock's holders",
+		u.ObjectName("Job", j), u.Key, u.ObjectName("CronJob", cron))
+	return Problem{RunWithoutLock, message, remedy.DeleteOutdatedRun.Text(j.Namespace, j.Name)}
 }
 
 // ExceededMaxHold reports whether a hold was revoked when it had reached spec.maxHoldSeconds. Its two times can come

@@ -65,3 +65,15 @@ func TestSummary_FinalizersMakeLockStuck(t *testing.T) {
 		}
 	}
 }
+
+// A Job that retries gets a warning if others wait, and never makes the lock stuck.
+func TestSummary_RetryingHolderWarns(t *testing.T) {
+	failing := &batchv1.Job{Status: batchv1.JobStatus{Failed: 2}}
+	b := Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "a")}, Job: failing, Held: time.Hour}.Blocker(time.Now())
+	alone := &Usage{Lock: &v1alpha1.DistLock{}}
+	contended := &Usage{Lock: &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{Waiting: 1}}}
+	got := []int{len(alone.MayBeStuck(b)), len(contended.MayBeStuck(b)), len(contended.Stuck(b))}
+	if !slices.Equal(got, []int{0, 1, 0}) {
+		t.Errorf("got %v problems for %q", got, b.Detail)
+	}
+}

@@ -32,7 +32,7 @@ const (
 	AllowNamespace  Remedy = "Add %s to the lock's spec.allowedNamespaces."
 	RecreateRequest Remedy = "Correct the request and recreate it."
 	SetCapacity     Remedy = "omit the permits, or set a capacity if the lock's other users may run concurrently too"
-	RequestSlots    Remedy = "Recreate the Job with distlock.dev/permits: \"%d\", and let each pod use another slot of DISTLOCK_SLOT, or with parallelism: 1."
+	RequestSlots    Remedy = "Recreate the Job with parallelism: 1. Or, if the lock has enough slots, use distlock.dev/permits: \"%d\", and give each pod another slot of DISTLOCK_SLOT."
 	UseKueueDefault Remedy = "Exclude the namespace from Kueue's manageJobsWithoutQueueName, and give it a LocalQueue named default."
 )
 
@@ -55,21 +55,22 @@ const (
 
 // Remedies for a lock that is not granted, and for runs that don't finish.
 const (
-	Resume               Remedy = "To end the pause: kubectl distlock resume -n %s %s"
-	DescribeLock         Remedy = "If that is not expected: kubectl distlock describe -n %s %s"
-	DescribeJob          Remedy = "For the holder and the queue position: kubectl distlock describe -n %s job/%s"
-	RemoveLockFinalizers Remedy = "Remove the finalizers, then create the lock again."
-	RecreateLock         Remedy = "Reset the token in the protected resource, then delete and recreate the lock."
-	RepairStatus         Remedy = "A running controller repairs it. Otherwise correct it: kubectl edit -n %s distlock %s --subresource=status"
-	CheckHub             Remedy = "Check the hub's controller, its kubeconfig and the network; see docs/tasks/multi-cluster.md."
-	FixAtHub             Remedy = "Correct the lock on the hub, or recreate the request."
-	CheckMember          Remedy = "Check its controller and its connection to this hub. To see what it holds: kubectl distlock fleet"
-	RaiseMaxHold         Remedy = "Raise spec.maxHoldSeconds if the Job needs longer. Otherwise set spec.maxHoldPolicy to Fail, or delete the Job."
-	RaiseLimit           Remedy = "If that is not expected, raise %s."
-	StopSkipping         Remedy = "To make runs wait instead, remove distlock.dev/if-held. To see who held the lock: kubectl distlock timeline -n %s %s"
-	DeleteOutdatedRun    Remedy = "Let it finish before the lock is used again, or delete it and wait for its pods: kubectl delete -n %s job %s --cascade=foreground"
-	AllowRuns            Remedy = "Fix the cause. Waiting Jobs count against a quota: limit them with distlock.dev/wait-timeout or concurrencyPolicy: Forbid."
-	RaiseQuota           Remedy = "Delete the objects that are no longer needed, or raise the quota."
+	Resume                Remedy = "To end the pause: kubectl distlock resume -n %s %s"
+	DescribeLock          Remedy = "If that is not expected: kubectl distlock describe -n %s %s"
+	DescribeJob           Remedy = "For the holder and the queue position: kubectl distlock describe -n %s job/%s"
+	RemoveLockFinalizers  Remedy = "Remove the finalizers, then create the lock again."
+	RecreateLock          Remedy = "Reset the token in the protected resource, then delete and recreate the lock."
+	RepairStatus          Remedy = "A running controller repairs it. Otherwise correct it: kubectl edit -n %s distlock %s --subresource=status"
+	CheckHub              Remedy = "Check the hub's controller, its kubeconfig and the network; see docs/tasks/multi-cluster.md."
+	FixAtHub              Remedy = "Correct the lock on the hub, or recreate the request."
+	CheckMember           Remedy = "Check its controller and its connection to this hub. To see what it holds: kubectl distlock fleet"
+	RaiseMaxHold          Remedy = "Raise spec.maxHoldSeconds if the Job needs longer. Otherwise set spec.maxHoldPolicy to Fail, or delete the Job."
+	RaiseLimit            Remedy = "If that is not expected, raise %s."
+	StopSkipping          Remedy = "To make runs wait instead, remove distlock.dev/if-held. To see who held the lock: kubectl distlock timeline -n %s %s"
+	DeleteOutdatedRun     Remedy = "Let it finish before the lock is used again, or delete it and wait for its pods: kubectl delete -n %s job %s --cascade=foreground"
+	DeleteOutdatedBacklog Remedy = "To delete all its runs that request that lock: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
+	AllowRuns             Remedy = "Fix the cause. Waiting Jobs count against a quota: limit them with distlock.dev/wait-timeout or concurrencyPolicy: Forbid."
+	RaiseQuota            Remedy = "Delete the objects that are no longer needed, or raise the quota."
 )
 
 // Remedies for annotations that have no effect.

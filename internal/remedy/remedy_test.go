@@ -34,7 +34,7 @@ type source struct {
 func parse(t *testing.T, tests bool, dirs ...string) (files []source) {
 	t.Helper()
 	for _, dir := range dirs {
-		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, _ fs.DirEntry, err error) error {
+		err := filepath.WalkDir(filepath.Join("..", "..", dir), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") != tests {
 				return err
 			}

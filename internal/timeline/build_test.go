@@ -265,7 +265,7 @@ func TestExplain_LatestWaitOfJob(t *testing.T) {
 		{Holder: "Job/a", State: Waiting, WaitingSince: at(60).Time},
 	}}
 	part, _ := all.Explain("a")
-	if want := "Job/a has waited since 01:00:00, for 40m. While it waited, the lock was held by Job/a itself for 2m, then Job/b for 38m."; part.Answer != want || len(part.Entries) != 3 {
+	if want := "Job/a has waited since 01:00:00, for 40m. While it waited, the lock was held by Job/a itself for 2m, then Job/b for 38m. Revoked earlier holds: 1."; part.Answer != want || len(part.Entries) != 3 {
 		t.Errorf("%d entries: %s", len(part.Entries), part.Answer)
 	}
 }

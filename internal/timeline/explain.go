@@ -58,10 +58,23 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 	unheld += max(0, until.Sub(seen))
 	part.Notes = slices.DeleteFunc(slices.Clone(t.Notes), func(n Note) bool { return n.Time.Before(from) || n.Time.After(part.To) })
 	part.Answer = t.Sentence(late) + ". " + late.explainDelay(t.To, describeWait(holders, unheld)+t.pausesBetween(from, until))
+	if revoked := t.revocationsBefore(found); revoked > 0 {
+		part.Answer += fmt.Sprintf(" Revoked earlier holds: %d.", revoked)
+	}
 	if called > 1 {
 		part.Answer += fmt.Sprintf(" It waited the longest of %d matches.", called)
 	}
 	return part, true
+}
+
+// revocationsBefore counts the revoked holds that an entry's Job had before it.
+func (t Timeline) revocationsBefore(entry int) (count int) {
+	for _, e := range t.Entries[:entry] {
+		if e.State == Revoked && e.isSameJob(t.Entries[entry]) {
+			count++
+		}
+	}
+	return count
 }
 
 // explainDelay accounts for the time before a request's work began. queued describes its time in the queue.

@@ -708,6 +708,24 @@ func TestDiagnosis_RunPredatesLock(t *testing.T) {
 	})
 }
 
+// The runs that wait for a misspelled lock are reported once after their CronJob is corrected, with one command.
+func TestDiagnosis_BacklogOfCorrectedCronJob(t *testing.T) {
+	withScene(t, func(s *scene) {
+		s.lock(spec{}, "a")
+		s.block(request{locks: "typo", scheduled: true})
+		s.runFor(time.Minute)
+		s.expectInCronJob(s.addCronJob(), diagnosis.RunWithoutLock)
+		s.follow(remedy.DeleteOutdatedBacklog, func(args []string) {
+			missing := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: args[0], Name: args[1]}}
+			for _, run := range must(s.user.inspector().Usage(s.ctx, missing)).Backlog(args[2]) {
+				s.deleteJob(run)
+			}
+		})
+		s.runFor(5 * time.Second)
+		s.within(0, "doctor is content", func() bool { return !s.user.reports(diagnosis.RunWithoutLock) })
+	})
+}
+
 // Parallel pods that share a slot get a warning. With its remedy, there is a slot for each.
 func TestDiagnosis_PodsShareSlot(t *testing.T) {
 	withScene(t, func(s *scene) {

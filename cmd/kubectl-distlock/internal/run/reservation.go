@@ -45,7 +45,7 @@ func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) enclosing.H
 	}
 	for _, claim := range own {
 		if acquisition.IsRevoked(claim) {
-			c.Infof("your hold of DistLock %q was revoked, so stop its work and run: %s", claim.Spec.LockName, c.Suggest("release", claim.Spec.LockName))
+			c.Infof("you hold DistLock %q, but it was revoked, so stop its work and run: %s", claim.Spec.LockName, c.Suggest("release", claim.Spec.LockName))
 		}
 		outer = outer.With(claim.Spec.LockName, claim.Status.FencingToken, enclosing.Owner(protocol.ClaimOwner(claim.UID)))
 	}
