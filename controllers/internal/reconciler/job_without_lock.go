@@ -29,7 +29,7 @@ func (l *loader) jobsWithoutHold(lock types.NamespacedName, s protocol.State) ma
 // notePodsWithoutHold makes this decision judge the Job of each such pod, even if the replica has never seen the Job.
 func (l *loader) notePodsWithoutHold() {
 	for _, job := range l.jobsWithoutHold(l.Key, l.State) {
-		l.learned.podsLeft(job)
+		l.learned.jobs = append(l.learned.jobs, jobFinding{job, protocol.JobRecord.ObservePod})
 	}
 	l.flush()
 }
@@ -47,14 +47,14 @@ func (l *loader) yieldToPodsWithoutHold() {
 }
 
 // requestOfJobWithoutHold returns the request of a Job that may have pods according to the cache, from a live read. If
-// the Job has been deleted since, its pods still block the lock.
+// the Job has finished or was deleted since, its pods still block the lock.
 func (l *loader) requestOfJobWithoutHold(ctx context.Context, entry queue.Entry, job *batchv1.Job) (*protocol.Request, error) {
 	live, err := liveJob(ctx, l.live, protocol.JobRef(job.Name, job.UID), job.Namespace)
-	state := stateOf(live)
-	if err != nil || state.Finished {
+	if err != nil {
 		return nil, err
 	}
-	if state.Deleted {
+	state := stateOf(live)
+	if state.Deleted || state.Finished {
 		return l.requestOfEndedJob(ctx, entry, state)
 	}
 	ended, err := l.podsEnded(ctx, entry.Ref(), state, nil)

@@ -179,7 +179,9 @@ func (m *Memory) indexPod(pod *corev1.Pod) {
 		m.Pods.Remove(objects.LocksOf(pod), pod.UID)
 	} else if job := objects.JobOfPod(pod); job != nil {
 		for _, lock := range objects.LocksOf(pod) {
-			m.Pods.Add(lock, pod.UID, job)
+			if protocol.NamespaceOf(job, lock.Namespace) == pod.Namespace { // a hand-written list can name any namespace
+				m.Pods.Add(lock, pod.UID, job)
+			}
 		}
 	}
 }
