@@ -69,8 +69,11 @@ func (r *Reconciler) storeWaitReason(ctx context.Context, job *batchv1.Job, reas
 		return true
 	}
 	log.FromContext(ctx).V(1).Info("can't store why a Job waits", "job", job.Name, "why", err.Error())
-	if IsRejection(err) { // also if the Job has changed
-		return true
+	if IsRejection(err) { // also if the Job has changed, which does not always trigger a reconcile
+		live, readErr := liveJob(ctx, r.cluster.Live, protocol.JobRef(job.Name, job.UID), job.Namespace)
+		if readErr == nil && (live == nil || live.ResourceVersion == job.ResourceVersion) {
+			return true
+		}
 	}
 	r.memory.Reported.Clear(job.UID, events.WaitReason)
 	return false

@@ -44,6 +44,9 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 		}
 	}
 	for _, h := range e.Revoked {
+		if stored, holds := (protocol.State{Status: v.Lock.Status}).Hold(h.Owner); holds {
+			h = stored // it has the time of the revocation
+		}
 		r.Revoked(v, h)
 	}
 	for _, h := range e.Expired {

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
@@ -201,6 +202,52 @@ func TestWaitReason_OneWritePerWaiter(t *testing.T) {
 			}
 		}
 		w.settle()
+	})
+}
+
+// The Job controller acknowledges a new Job's suspension, which wakes no lock, while the reason is being written. A lock
+// that does not allow the Job's namespace must not differ from a missing one in that.
+func TestWaitReason_JobChangesDuringWrite(t *testing.T) {
+	for _, lock := range []string{"a", "absent"} {
+		simulate(t, 0, func(w *world) {
+			w.withLocks(spec{}, "a")
+			r := w.local.submit(request{kind: job, locks: lock, guest: true})
+			w.extraDelay = func(_ *connection, written client.Object) time.Duration {
+				if _, isJob := written.(*batchv1.Job); isJob {
+					w.extraDelay = nil
+					changed := clone(r.storedJob())
+					changed.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobSuspended, Status: "True", Reason: "Changed"}}
+					w.local.commit("kube", change{object: changed})
+				}
+				return 0
+			}
+			w.within(10*time.Second, "the Job for "+lock+" has a reason", func() bool {
+				return diagnosis.WaitReasonOf(r.storedJob()).Cause == diagnosis.CauseMissing
+			})
+		})
+	}
+}
+
+// Every event about a hold that has reached the maximum names the limit, whatever the kind of its holder.
+func TestMaxHold_EventNamesLimit(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{MaxHoldSeconds: new(int32(20)), MaxHoldPolicy: v1alpha1.MaxHoldFail}, "a")
+		o := w.local.observe()
+		w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
+		w.runFor(30 * time.Second)
+		reported := false
+		for _, e := range o.events {
+			if e.Reason != events.Revoked {
+				continue
+			}
+			reported = true
+			if !strings.Contains(e.Message, "spec.maxHoldSeconds") {
+				w.failf("the event is %q", e.Message)
+			}
+		}
+		if !reported {
+			w.failf("no event reports the revocation")
+		}
 	})
 }
 
