@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -37,8 +38,8 @@ func TestRestart_ChangesNothing(t *testing.T) {
 	}
 }
 
-// restartPlan is a schedule on one mutex. Its durations are far enough from its limits that no outage changes an
-// outcome.
+// restartPlan is a schedule on one mutex, or on a semaphore with one permit or slot. Its durations are far enough from
+// its limits that no outage changes an outcome.
 type restartPlan struct {
 	spec     spec
 	requests []request
@@ -99,6 +100,11 @@ func newRestartPlan(seed uint64) restartPlan {
 		}
 		p.restarts = append(p.restarts, r)
 	}
+	if dice.chance(0.25) {
+		p.spec.Capacity = new(int32(1))
+	} else if dice.chance(0.33) {
+		p.spec.Slots = []string{"a1"}
+	}
 	return p
 }
 
@@ -151,12 +157,26 @@ func (p restartPlan) run(w *world) *observation {
 	for _, r := range w.requests {
 		o.outcomes = append(o.outcomes, r.outcome)
 	}
-	for len(w.events) > 0 {
-		if words := strings.Fields(<-w.events); words[0] == "Warning" {
+	o.countWarnings(w.events)
+	return o
+}
+
+// countWarnings counts two warnings only once, however often they are recorded: each leader reports a lock that is
+// still held up, and each replica that takes part in a revocation reports it.
+func (o *observation) countWarnings(recorded chan string) {
+	revocations := sets.New[string]()
+	for len(recorded) > 0 {
+		text := <-recorded
+		switch words := strings.Fields(text); {
+		case words[0] != corev1.EventTypeWarning:
+		case words[1] == events.Blocked:
+			o.warnings[events.Blocked] = 1
+		case words[1] == events.Revoked:
+			o.warnings[events.Revoked] = revocations.Insert(text).Len()
+		default:
 			o.warnings[words[1]]++
 		}
 	}
-	return o
 }
 
 func (p restartPlan) submit(w *world, i int, o *observation) {
@@ -261,8 +281,8 @@ func (p restartPlan) compare(w *world, with, without *observation) {
 		return
 	}
 	for _, reason := range slices.Sorted(maps.Keys(with.warnings)) {
-		if without.warnings[reason] == 0 {
-			w.failf("restart: an extra warning %s", reason)
+		if with.warnings[reason] > without.warnings[reason] {
+			w.failf("restart: %d warnings %s, instead of %d", with.warnings[reason], reason, without.warnings[reason])
 		}
 	}
 	if extra := with.alerts.Difference(without.alerts); extra.Len() > 0 {
@@ -309,6 +329,46 @@ func (p restartPlan) checkLimit(w *world, what string, from, to time.Duration, s
 	}
 	if to-from > undisturbed+outages+restartMargin {
 		w.failf("%s, but %s without restarts; the outages took %s", lasted, undisturbed, outages)
+	}
+}
+
+// The limits of a hub's lock end in time although the replicas of both clusters are replaced again and again.
+func TestRestart_LimitsAtHub(t *testing.T) {
+	const limit = 200 * time.Second
+	seconds := int32(limit / time.Second)
+	for name, c := range map[string]struct {
+		spec     spec
+		duration time.Duration
+	}{
+		"maximum hold": {spec{MaxHoldSeconds: &seconds}, 2 * limit},
+		"minimum hold": {spec{MinHoldSeconds: seconds}, limit / 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, kind := range boundKinds {
+				simulate(t, 0, func(w *world) {
+					w.withHubLock(c.spec)
+					w.local.editSpec("a", func(s *spec) { s.MaxHoldSeconds = nil })
+					w.local.start(request{kind: kind, locks: "a", duration: c.duration})
+					for at := 20 * time.Second; at < limit; at += 35 * time.Second {
+						w.after(at, nil, func() {
+							w.hub.replaceReplicas(5 * time.Second)
+							w.local.replaceReplicas(5 * time.Second)
+						})
+					}
+					hasEnded := func() bool {
+						status := w.hub.lock("a").Status
+						if len(status.Holders) > 0 {
+							return status.Holders[0].RevokeTime != nil
+						}
+						return status.ClosedSeconds == 0
+					}
+					if w.runUntil(limit-time.Second, hasEnded) {
+						w.failf("restart: the limit of a %s ended early", kind)
+					}
+					w.within(restartMargin, "the limit ends", hasEnded)
+				})
+			}
+		})
 	}
 }
 
