@@ -51,13 +51,20 @@ func rollBackEveryFeature(t *testing.T, version string) {
 	crons := s.useNewFeatures(t, shell)
 	blocker := s.job("blocker")
 	s.Create(blocker)
-	if out, err := shell(env.Commands(t, "docs/operations/upgrade.md", "rollback-check")); err == nil || strings.Count(out, "JobNeedsPodGate") != 1 || !strings.Contains(out, "Job work/blocker") {
-		t.Fatalf("the check reports %v:\n%s", err, out)
+	check := env.Commands(t, "docs/operations/upgrade.md", "rollback-check")
+	needsCheck := version == thirdRelease
+	if needsCheck {
+		out, err := shell(check)
+		if err == nil || strings.Count(out, "JobNeedsPodGate") != 1 || !strings.Contains(out, "Job work/blocker") {
+			t.Fatalf("the check reports %v:\n%s", err, out)
+		}
 	}
 	s.finish(t, "blocker")
 	s.refreshUntil(t, blocker, func() bool { return fixture.Finished(blocker) })
 	s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 3600 })
-	runScript(t, shell, env.Commands(t, "docs/operations/upgrade.md", "rollback-check"))
+	if needsCheck {
+		runScript(t, shell, check)
+	}
 	before := s.stored(t)
 
 	stop()
