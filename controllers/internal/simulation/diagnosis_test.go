@@ -147,6 +147,9 @@ func (g *generator) trueCause(r *request, name string) diagnosis.Cause {
 	case s.Hub != nil && exceeds(cmp.Or(g.hub.lock(name), g.hub.lock(parent)).Spec):
 		return diagnosis.CauseHubRejected
 	case s.Hub != nil && g.hub.lock(name) != nil && g.hub.lock(name).Status.FencingToken < r.cluster.lock(name).Status.FencingToken:
+		if len(g.hub.lock(name).Status.Holders) > 0 {
+			return "" // the low token shows only once the hub grants the claim
+		}
 		return diagnosis.CauseHubRejected
 	case r.cluster.isPaused(name):
 		return diagnosis.CausePaused
