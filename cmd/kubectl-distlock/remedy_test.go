@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"io"
 	"regexp"
 	"strconv"
@@ -10,14 +12,17 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -269,5 +274,112 @@ func TestRemedy_RaiseAfterDeletion(t *testing.T) {
 		if token := untilClaim(t, ns, "second", v1alpha1.ReasonGranted).Status.FencingToken; token <= raised {
 			t.Errorf("%+v: the token is %d", c, token)
 		}
+	}
+}
+
+// wantAdvice fails the test unless a message contains the advice.
+func wantAdvice(t *testing.T, message, advice string) {
+	t.Helper()
+	if !strings.Contains(message, advice) {
+		t.Fatalf("%q is not in %q", advice, message)
+	}
+}
+
+// A gated pod can be neither copied nor detached. Deleting it stops it, and its restored Job gets a new token.
+func TestRemedy_GatedPod(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	noRetries := func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) }
+	jobOn(t, ns, "nightly", "ledger", "exec sleep 3600", 1, noRetries)
+	job := untilRuns(t, ns, "nightly")
+	pod := fixture.AwaitAny(t, admin, ns, "created", func(*corev1.Pod) bool { return true })
+	wantAdvice(t, responseTo(t, func(c client.Client) error {
+		return c.Patch(t.Context(), pod, client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"labels": {"distlock.dev/gated": null}}}`)))
+	}), "to stop the pod, delete it")
+	fixture.Must(t, admin.Delete(t.Context(), pod.DeepCopy()))
+	fixture.AwaitGone(t, admin, pod.DeepCopy())
+	untilJob(t, ns, "nightly", "finished", fixture.Finished)
+	awaitFree(t, ns)
+
+	restored := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: pod.Name, Labels: pod.Labels, Annotations: pod.Annotations}, Spec: pod.Spec}
+	wantAdvice(t, responseTo(t, func(c client.Client) error { return c.Create(t.Context(), restored) }), "restore or recreate the Job instead")
+	fixture.Must(t, admin.Delete(t.Context(), job, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	fixture.AwaitGone(t, admin, job.DeepCopy())
+	jobOn(t, ns, "nightly", "ledger", "exec sleep 3600", 1)
+	if token := fixture.Token(untilRuns(t, ns, "nightly")); token <= fixture.Token(job) {
+		t.Errorf("the token is %d after %d", token, fixture.Token(job))
+	}
+}
+
+// With CRDs that drop status.failing, a revoked Job queues again until it is deleted.
+func TestRemedy_FailWithOlderCRDs(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	jobOn(t, ns, "hung", "ledger", "exec sleep 3600", 1)
+	job := untilRuns(t, ns, "hung")
+	claimOn(t, ns, "next", "ledger")
+	l := untilLock(t, ns, "ledger", "requested by the claim", waiting(1))
+	older := interceptor.NewClient(admin, interceptor.Funcs{
+		SubResourceUpdate: func(ctx context.Context, c client.Client, _ string, o client.Object, _ ...client.SubResourceUpdateOption) error {
+			o.(*v1alpha1.DistLock).Status.Failing = nil
+			return c.Status().Update(ctx, o)
+		},
+	})
+	err := inspect.Client{Client: older}.Revoke(t.Context(), l, l.Status.Holders[0], true)
+	if !errors.Is(err, inspect.ErrFailUnsupported) {
+		t.Fatalf("the error is %v", err)
+	}
+	next := untilClaim(t, ns, "next", v1alpha1.ReasonGranted)
+	untilLock(t, ns, "ledger", "requested by the Job", waiting(1))
+	fixture.Must(t, admin.Delete(t.Context(), job, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	fixture.Must(t, admin.Delete(t.Context(), next))
+	awaitFree(t, ns)
+}
+
+// A claim for too many permits is granted once the lock has them.
+func TestRemedy_TooManyPermits(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		spec          v1alpha1.DistLockSpec
+		advice, patch string
+	}{
+		{v1alpha1.DistLockSpec{Capacity: new(int32(1))}, "raise spec.capacity", `{"spec": {"capacity": 2}}`},
+		{v1alpha1.DistLockSpec{Slots: []string{"a"}}, "add to spec.slots", `{"spec": {"slots": ["a", "b"]}}`},
+	} {
+		ns := testEnv.Namespace(t)
+		l := lockIn(t, ns, "ledger", fixture.Spec(c.spec))
+		claimOn(t, ns, "large", "ledger", func(claim *v1alpha1.LockClaim) { claim.Spec.Permits = new(int32(2)) })
+		claim := untilClaim(t, ns, "large", v1alpha1.ReasonTooManyPermits)
+		wantAdvice(t, claimError(t.Context(), clusterIn(ns, io.Discard), claim, &claim.Status.Conditions[0]).Error(), c.advice)
+		fixture.Must(t, admin.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(c.patch))))
+		untilClaim(t, ns, "large", v1alpha1.ReasonGranted)
+	}
+}
+
+// Work that is named "true" is skipped after any other such work, and runs once it has its own name.
+func TestRemedy_OnceSetToTrue(t *testing.T) {
+	t.Parallel()
+	ns := ledgerWithRemember(t)
+	distlock(t, ns, "run", "ledger", "--once", "true", "--", "true").expectSuccess(t)
+	claim := &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "migration"), Spec: v1alpha1.LockClaimSpec{LockName: "ledger", Once: "true"}}
+	wantAdvice(t, responseTo(t, func(c client.Client) error { return c.Create(t.Context(), claim) }), "recreate the LockClaim with a unique name")
+	fixture.Must(t, admin.Delete(t.Context(), untilClaim(t, ns, "migration", v1alpha1.ReasonAlreadyDone)))
+	fixture.AwaitGone(t, admin, claim)
+	claimOn(t, ns, "migration", "ledger", func(c *v1alpha1.LockClaim) { c.Spec.Once = "schema-42" })
+	untilClaim(t, ns, "migration", v1alpha1.ReasonGranted)
+}
+
+// An existing key keeps its own settings, so the advice to change them names the key and not its parent.
+func TestRemedy_SettingsOfKey(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "orders", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true}))
+	claimOn(t, ns, "charge", "orders.1", func(c *v1alpha1.LockClaim) { c.Spec.Once = "charge" })
+	key := untilLock(t, ns, "orders.1", "created", isFree)
+	fixture.Must(t, admin.Patch(t.Context(), key, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"remember": 1, "capacity": 2}}`))))
+	fixture.Must(t, admin.Delete(t.Context(), untilClaim(t, ns, "charge", v1alpha1.ReasonGranted)))
+	for _, name := range []string{"first", "second"} {
+		claimOn(t, ns, name, "orders.1")
+		untilClaim(t, ns, name, v1alpha1.ReasonGranted)
 	}
 }

@@ -28,6 +28,7 @@ func TestRevoke_JobHandsOver(t *testing.T) {
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 30)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
+	distlock(t, ns, "waiting", "--resume", "second").expectExit(t, cli.ExitFailed, "to free a lock, run kubectl distlock revoke")
 	distlock(t, ns, "revoke", "ledger").expectExit(t, 0, "revoked the hold of Job/first", "its pods have terminated")
 	untilLock(t, ns, "ledger", "held by the second, with the first behind it", func(l *v1alpha1.DistLock) bool {
 		return heldBy("second")(l) && len(l.Status.Queue) == 1 && l.Status.Queue[0].Ref.Name == "first"

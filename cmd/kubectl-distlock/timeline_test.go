@@ -138,4 +138,10 @@ func TestTimeline_WithoutHistoryCRD(t *testing.T) {
 	if n := len(all.Entries); n == 0 || all.Entries[n-1].Holder != "Job/first" || all.Entries[n-1].State != timeline.Holding || !strings.Contains(said.String(), "apply the CRDs") {
 		t.Errorf("got %s, shows %+v", said.String(), all.Entries)
 	}
+	older.Add(v1alpha1.GroupVersion.WithKind("LockHistory"), meta.RESTScopeNamespace) // as applying the CRDs does
+	said.Reset()
+	_, err = (&cli.Cluster{Plugin: newPlugin(genericiooptions.IOStreams{ErrOut: &said}), WithWatch: c, Namespace: ns}).Inspector().History(t.Context(), held)
+	if err != nil || said.Len() > 0 {
+		t.Errorf("with the CRD: %v, %s", err, &said)
+	}
 }

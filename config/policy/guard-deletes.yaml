@@ -71,7 +71,7 @@ spec:
       && variables.new.spec.jobTemplate.spec.template.?metadata.?labels == variables.old.spec.jobTemplate.spec.template.?metadata.?labels
       && variables.known.all(k, variables.new.metadata.?annotations[?k] == variables.annotations[?k])
     message: >-
-      DistLock changes only the annotations in the templates of a CronJob. If another policy or webhook has changed more, apply the CronJob again
+      DistLock changes only the annotations in the templates of a CronJob. If another policy or webhook has changed more, apply the CronJob again with --server-side
     reason: Forbidden
   - expression: >
       request.operation != 'UPDATE' || variables.new.metadata.?ownerReferences == variables.old.metadata.?ownerReferences

@@ -60,7 +60,7 @@ spec:
       || object.spec.jobTemplate.spec.template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].orValue('') == variables.lock
     message: >-
       spec.jobTemplate.spec.template: the gate did not update its copy of the request, so a run triggered from a dashboard
-      can start without its lock; apply again when the DistLock installation or upgrade has finished
+      can start without its lock; apply again with --server-side when the DistLock installation or upgrade has finished
   - expression: >
       object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || ![variables.own, variables.jobs].exists(m, 'distlock.dev/supersede' in m)
     message: >-

@@ -36,7 +36,7 @@ spec:
       || !dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type == 'Granted' && c.reason in ['Granted', 'Revoked'])
     messageExpression: >
       'spec.once: ' + string(dyn(oldObject).spec.once) + ' may not be recorded yet, and can run again if no DistLock controller is'
-      + ' running; after setting distlock.dev/done, run kubectl wait --for=condition=Granted=false lockclaim/NAME before deleting a LockClaim'
+      + " running; after setting distlock.dev/done, run kubectl wait --for=jsonpath='{.status.conditions[0].reason}'=Lost lockclaim/NAME before deleting a LockClaim"
   - expression: object == null || object.metadata.?annotations[?'distlock.dev/done'].orValue('true').lowerAscii() in ['true', 'false']
     message: >-
       metadata.annotations[distlock.dev/done]: this value is ignored; set it to "true" to record the work

@@ -154,61 +154,62 @@ func literalIn(root ast.Node, pattern *regexp.Regexp) string {
 // carriedOutBy has the remaining advice that changes a lock, a request or the installation. The key is part of its
 // source line, and the value is the test that carries it out.
 var carriedOutBy = map[string]string{
-	`to keep it longer instead`:                  "TestRemedy_PrintedCommands",
-	`it was revoked, so stop its work`:           "TestRemedy_PrintedCommands",
-	`Suggest("release", "lockclaim/"`:            "TestRemedy_PrintedCommands",
-	`to release that hold instead`:               "TestRemedy_PrintedCommands",
-	`Suggest("extend", r.locks`:                  "TestRemedy_PrintedCommands",
-	`Suggest(slices.Insert(`:                     "TestRemedy_PrintedCommands",
-	`To end the pause`:                           "TestRemedy_PrintedCommands",
-	`stays paused until you run`:                 "TestRemedy_PrintedCommands",
-	`Suggest("create", "NAME")`:                  "TestRemedy_PrintedCommands",
-	`if the lock is new`:                         "TestRemedy_PrintedCommands",
-	`to delete a lock`:                           "TestRemedy_PrintedCommands",
-	`to release it: `:                            "TestRemedy_ReleaseAfterGrant",
-	`A running command or Job releases it`:       "TestRemedy_StopHolder",
-	`To stop it, run kubectl distlock revoke`:    "TestRemedy_StopHolder",
-	`first run kubectl distlock pause`:           "TestRemedy_StopHolder",
-	`to stop and requeue a running Job`:          "TestRevoke_JobHandsOver",
-	`to free a lock, run kubectl distlock`:       "TestRevoke_JobHandsOver",
-	`kubectl delete -n %s lockclaim %s`:          "TestRevoke_PrintsCommandThatFreesReservation",
-	`if it is yours and its work has stopped`:    "TestRemedy_ForeignClaim",
-	`before deleting the lock`:                   "TestRemedy_ForeignClaim",
-	`to cancel, run %s`:                          "TestRemedy_CancelPause",
-	`SuggestKubectl("wait"`:                      "TestRemedy_DeletePausedLock",
-	`If the lock is paused`:                      "TestRemedy_DeletePausedLock",
-	`recreate the Job'`:                          "TestRemedy_RecreateJob",
-	`recreate it with the annotation`:            "TestRemedy_RecreateJob",
-	`--cascade=foreground`:                       "TestRemedy_RecreateJob",
-	`kubectl distlock raise '`:                   "TestRemedy_RaiseAfterDeletion",
-	`on the hub, run kubectl distlock raise`:     "TestDiagnosis_EachBlockageAndItsRemedy",
-	`raise spec.capacity or add to spec.slots`:   "TestDiagnosis_EachBlockageAndItsRemedy",
-	`or raise --grace`:                           "TestRunOnce_BackgroundProcess",
-	`stop, then delete this LockClaim`:           "TestRevoke_ClaimHoldsUntilDeleted",
-	`recreate the LockClaim with a unique name`:  "TestWarnWorkloads_OnceSetToTrue",
-	`Suggest("fleet", "join"`:                    "TestHub_JoinLimitsMemberToOwnClaims",
-	`revoke that in hub`:                         "TestHub_RevokeStopsMemberJob",
-	`may start without their lock: apply`:        "TestAdoption_PoliciesDeletedAndRestored",
-	`as kubectl distlock acquire`:                "TestGuardHolds_CallerOutsidePodMustUseClaim",
-	`wrap the command in: kubectl distlock run`:  "TestPlugin_RunAndCompletedByKubectl",
-	`kubectl wait --for=condition=Granted=false`: "TestWarnRunOnce_ClaimDeletedBeforeRecord",
-}
-
-// notCarriedOut has the advice that no test carries out yet. Add nothing to it.
-var notCarriedOut = []string{
-	`the other cluster and its workloads are gone`,
-	`delete keys whose run-once records are obsolete`,
-	`The webhook is unnecessary`,
-	`apply config/older instead`,
-	`apply the CRDs`,
-	`apply config/crd of its version`,
-	`too old to fail a Job`,
-	`After a rollback of DistLock`,
-	`apply the CronJob again`,
-	`apply again when the DistLock installation`,
-	`restore or recreate the Job instead`,
-	`to stop the pod, delete it`,
-	`release it first`,
+	`to keep it longer instead`:                 "TestRemedy_PrintedCommands",
+	`was revoked, so stop its work`:             "TestRemedy_PrintedCommands",
+	`Suggest("release", "lockclaim/"`:           "TestRemedy_PrintedCommands",
+	`to release that hold instead`:              "TestRemedy_PrintedCommands",
+	`Suggest("extend", r.locks`:                 "TestRemedy_PrintedCommands",
+	`Suggest(slices.Insert(`:                    "TestRemedy_PrintedCommands",
+	`To end the pause`:                          "TestRemedy_PrintedCommands",
+	`stays paused until you run`:                "TestRemedy_PrintedCommands",
+	`Suggest("create", "NAME")`:                 "TestRemedy_PrintedCommands",
+	`if the lock is new`:                        "TestRemedy_PrintedCommands",
+	`to delete a lock`:                          "TestRemedy_PrintedCommands",
+	`to release it: `:                           "TestRemedy_ReleaseAfterGrant",
+	`A running command or Job releases it`:      "TestRemedy_StopHolder",
+	`To stop it, run kubectl distlock revoke`:   "TestRemedy_StopHolder",
+	`first run kubectl distlock pause`:          "TestRemedy_StopHolder",
+	`to stop and requeue a running Job`:         "TestRemedy_StopHolder",
+	`to free a lock, run kubectl distlock`:      "TestRevoke_JobHandsOver",
+	`kubectl delete -n %s lockclaim %s`:         "TestRevoke_PrintsCommandThatFreesReservation",
+	`if it is yours and its work has stopped`:   "TestRemedy_ForeignClaim",
+	`before deleting the lock`:                  "TestRemedy_ForeignClaim",
+	`to cancel, run %s`:                         "TestRemedy_CancelPause",
+	`SuggestKubectl("wait"`:                     "TestRemedy_DeletePausedLock",
+	`If the lock is paused`:                     "TestRemedy_DeletePausedLock",
+	`recreate the Job'`:                         "TestRemedy_RecreateJob",
+	`recreate it with the annotation`:           "TestRemedy_RecreateJob",
+	`--cascade=foreground`:                      "TestRemedy_RecreateJob",
+	`kubectl distlock raise '`:                  "TestRemedy_RaiseAfterDeletion",
+	`on the hub, run kubectl distlock raise`:    "TestDiagnosis_EachBlockageAndItsRemedy",
+	`raise spec.capacity or add to spec.slots`:  "TestRemedy_TooManyPermits",
+	`or raise --grace`:                          "TestRunOnce_BackgroundProcess",
+	`stop, then delete this LockClaim`:          "TestRevoke_ClaimHoldsUntilDeleted",
+	`recreate the LockClaim with a unique name`: "TestRemedy_OnceSetToTrue",
+	`Suggest("fleet", "join"`:                   "TestHub_JoinLimitsMemberToOwnClaims",
+	`revoke that in hub`:                        "TestHub_RevokeStopsMemberJob",
+	`may start without their lock: apply`:       "TestAdoption_PoliciesDeletedAndRestored",
+	`as kubectl distlock acquire`:               "TestGuardHolds_CallerOutsidePodMustUseClaim",
+	`wrap the command in: kubectl distlock run`: "TestPlugin_RunAndCompletedByKubectl",
+	`kubectl wait --for=jsonpath`:               "TestRemedy_WaitForRecord",
+	`its workloads are gone, delete Lease`:      "TestHub_LeaseOfFormerCluster",
+	`upgrade the hub`:                           "TestHub_OlderVersion",
+	`add the hub's kubeconfig`:                  "TestHub_KubeconfigAddedLater",
+	`delete keys whose run-once records`:        "TestAdmit_FullOfRecords",
+	`run the same upgrade again`:                "TestChart_GateSwitchWithoutGap",
+	`apply config/default, then delete`:         "TestGate_MigrationWithoutGap",
+	`apply config/older instead`:                "TestInstall_WrongGateReported_Slow",
+	`apply the CRDs of this version`:            "TestTimeline_WithoutHistoryCRD",
+	`apply the CRDs and the roles`:              "TestRecorder_ResumesWhenCRDIsApplied",
+	`apply config/crd of its version`:           "TestLargeToken_OlderCRDs_Slow",
+	`too old to fail a Job`:                     "TestRemedy_FailWithOlderCRDs",
+	`After a rollback of DistLock`:              "TestJobs_NoPodStartsWithoutItsToken",
+	`apply the CronJob again`:                   "TestRemedy_CronJobChangedByWebhook",
+	`apply again with --server-side when`:       "TestRemedy_CronJobWithoutCopy",
+	`restore or recreate the Job instead`:       "TestRemedy_GatedPod",
+	`to stop the pod, delete it`:                "TestRemedy_GatedPod",
+	`release it first`:                          "TestNested_FailsOrReenters",
+	`in the session: remove it`:                 "TestSession_ParentWithMaxHold",
 }
 
 var (
@@ -223,17 +224,18 @@ var (
 // The advice of admission, the controller, the plugin and package lock has a test too.
 func TestRemedies_OutsideThisPackage(t *testing.T) {
 	var tests strings.Builder
-	for _, file := range parse(t, true, "cmd", "controllers", "test") {
+	for _, file := range parse(t, true, "cmd", "controllers", "lock", "test") {
 		for _, declaration := range file.Decls {
 			if f, ok := declaration.(*ast.FuncDecl); ok {
 				tests.WriteString(f.Name.Name + "(")
 			}
 		}
 	}
-	lines := adviceLines(t)
-	known := slices.AppendSeq(slices.Clone(notCarriedOut), maps.Keys(carriedOutBy))
+	lines := messageLines(t)
+	all := strings.Join(lines, "\n")
+	known := slices.Collect(maps.Keys(carriedOutBy))
 	for _, part := range known {
-		if !strings.Contains(strings.Join(lines, "\n"), part) {
+		if !strings.Contains(all, part) {
 			t.Errorf("nothing advises %q any more", part)
 		}
 	}
@@ -243,14 +245,15 @@ func TestRemedies_OutsideThisPackage(t *testing.T) {
 		}
 	}
 	for _, line := range lines {
-		if !slices.ContainsFunc(known, func(part string) bool { return strings.Contains(line, part) }) {
+		advises := action.MatchString(readOnly.ReplaceAllString(line, ""))
+		if advises && !slices.ContainsFunc(known, func(part string) bool { return strings.Contains(line, part) }) {
 			t.Errorf("test this advice, and add it to carriedOutBy: %s", line)
 		}
 	}
 }
 
-// adviceLines returns the source lines that match action, each after the path of its file.
-func adviceLines(t *testing.T) (lines []string) {
+// messageLines returns the source lines that may be part of a message, each after the path of its file.
+func messageLines(t *testing.T) (lines []string) {
 	t.Helper()
 	paths, _ := filepath.Glob("../../config/policy/*.yaml") // the pattern is valid
 	for _, file := range parse(t, false, "cmd/kubectl-distlock", "controllers", "internal/inspect", "internal/lockerr", "internal/protocol", "lock") {
@@ -263,7 +266,7 @@ func adviceLines(t *testing.T) (lines []string) {
 		}
 		for line := range strings.Lines(string(content)) {
 			hasText := strings.Contains(line, `"`) || strings.Contains(line, "Suggest(") || strings.HasSuffix(path, ".yaml")
-			if hasText && action.MatchString(readOnly.ReplaceAllString(line, "")) && !notAdvice.MatchString(line) {
+			if hasText && !notAdvice.MatchString(line) {
 				lines = append(lines, path+": "+strings.TrimSpace(line))
 			}
 		}

@@ -91,13 +91,21 @@ func TestRevoke_StopsAllRenewals(t *testing.T) {
 	})
 }
 
-// A hold limit on the session's parent ends no hold.
+// A hold limit on the session's parent ends no hold. The session opens once the limit is removed.
 func TestSession_ParentWithMaxHold(t *testing.T) {
 	simulate(t, "maxHoldSeconds", func(t *testing.T, s *locktest.Server) {
 		s.Apply("sessions", v1alpha1.DistLockSpec{PerKey: true, MaxHoldSeconds: new(int32(30))})
 		var logged bytes.Buffer
 		c := s.Client(lock.Sessions("sessions"), lock.Logger(slog.New(slog.NewTextHandler(&logged, nil))))
 		fixture.Must(t, c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error { advance(5 * time.Minute); return nil }))
+		s.Apply("sessions", v1alpha1.DistLockSpec{PerKey: true})
+		fixture.Must(t, c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error {
+			advance(2 * time.Minute)
+			if !protocol.InSession(s.Status("a").Holders[0]) {
+				t.Error("there is no session after the limit was removed")
+			}
+			return nil
+		}))
 		fixture.Must(t, c.Close(t.Context()))
 		if !strings.Contains(logged.String(), "spec.maxHoldSeconds") {
 			t.Errorf("logged %q", &logged)

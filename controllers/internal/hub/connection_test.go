@@ -3,11 +3,13 @@ package hub
 import (
 	"context"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,4 +50,30 @@ func TestHub_RelativeKubeconfigPaths(t *testing.T) {
 	if err := c.Client.Get(t.Context(), client.ObjectKey{Namespace: "east", Name: "a"}, &v1alpha1.LockClaim{}); !apierrors.IsNotFound(err) {
 		t.Errorf("got %v, want the hub's response", err)
 	}
+}
+
+// A kubeconfig that is added later connects its hub without a restart.
+func TestHub_KubeconfigAddedLater(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.Contains(r.URL.Path, "/leases/") {
+			http.NotFound(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = fmt.Fprint(w, `{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease"}`)
+	}))
+	t.Cleanup(server.Close)
+	dir := t.TempDir()
+	identity := func(context.Context) (string, error) { return "east", nil }
+	held := func(context.Context, string) []client.ObjectKey { return nil }
+	hubs := New(t.Context(), dir, identity, func() bool { return false }, held)
+	if _, err := hubs.Get("main"); !errors.Is(err, ErrUnknown) {
+		t.Fatalf("the error is %v", err)
+	}
+	kubeconfig := fmt.Appendf(nil, `{"current-context": "hub", "clusters": [{"name": "hub", "cluster": {"server": %q}}],
+		"contexts": [{"name": "hub", "context": {"cluster": "hub", "namespace": "east"}}]}`, server.URL)
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "main"), kubeconfig, 0o600))
+	h, err := hubs.Get("main")
+	fixture.Must(t, err)
+	fixture.Until(t, "the hub responds", func() bool { return h.Err() == nil })
 }

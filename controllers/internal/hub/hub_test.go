@@ -2,6 +2,7 @@ package hub
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -48,13 +50,17 @@ func TestHub_LateClaimDeletion(t *testing.T) {
 func TestHub_OlderVersion(t *testing.T) {
 	scheme := runtime.NewScheme()
 	fixture.Must(t, v1alpha1.AddToScheme(scheme))
+	upgraded := false
 	older := interceptor.Funcs{Create: func(ctx context.Context, c client.WithWatch, o client.Object, opts ...client.CreateOption) error {
-		o.(*v1alpha1.LockClaim).Spec.RenewSeconds = nil
+		if !upgraded {
+			o.(*v1alpha1.LockClaim).Spec.RenewSeconds = nil
+		}
 		return c.Create(ctx, o, opts...)
 	}}
 	h := &Hub{Name: "main", Namespace: "east", client: fake.NewClientBuilder().WithScheme(scheme).WithInterceptorFuncs(older).Build()}
 	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Name: "first", UID: "1"}, Spec: v1alpha1.LockClaimSpec{RenewSeconds: ptr.To[int32](30)}}
-	if err := h.Create(t.Context(), claim); err == nil || !strings.Contains(err.Error(), "hub main: its DistLock version does not support") {
+	again := claim.DeepCopy()
+	if err := h.Create(t.Context(), claim); err == nil || !strings.Contains(err.Error(), "hub main: its DistLock version does not support this request: upgrade the hub") {
 		t.Errorf("the error is %v", err)
 	}
 	if err := h.Err(); err != nil {
@@ -62,6 +68,30 @@ func TestHub_OlderVersion(t *testing.T) {
 	}
 	if err := h.client.Get(t.Context(), client.ObjectKeyFromObject(claim), claim); !apierrors.IsNotFound(err) {
 		t.Errorf("the claim that the hub can't keep whole is still there: %v", err)
+	}
+	upgraded = true
+	fixture.Must(t, h.Create(t.Context(), again))
+	fixture.Must(t, h.client.Get(t.Context(), client.ObjectKeyFromObject(again), claim))
+}
+
+// A cluster can use the kubeconfig of a former one once the Lease is deleted. If the former one returns, it is rejected.
+func TestHub_LeaseOfFormerCluster(t *testing.T) {
+	c := fake.NewClientBuilder().Build()
+	connect := func(cluster string) *Hub {
+		identity := func(context.Context) (string, error) { return cluster, nil }
+		return &Hub{Name: "main", Namespace: "east", client: c, member: member{identity: identity, leads: func() bool { return true }}}
+	}
+	former, rebuilt := connect("former"), connect("rebuilt")
+	fixture.Must(t, former.renewLease(t.Context()))
+	err := rebuilt.renewLease(t.Context())
+	if !errors.Is(err, errSharedKubeconfig) {
+		t.Fatalf("the error is %v", err)
+	}
+	_, name, _ := strings.Cut(err.Error(), "delete Lease ")
+	fixture.Must(t, c.Delete(t.Context(), &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: "east", Name: name}}))
+	fixture.Must(t, rebuilt.renewLease(t.Context()))
+	if err := former.renewLease(t.Context()); !errors.Is(err, errSharedKubeconfig) {
+		t.Errorf("the former cluster gets %v", err)
 	}
 }
 

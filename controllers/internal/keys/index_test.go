@@ -3,6 +3,7 @@ package keys
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -139,5 +140,27 @@ func TestAdmit_ManualKeysFillLimit(t *testing.T) {
 	}
 	if own, other := fill(x, "", func(int) string { return "c" }), fill(x, "other", func(int) string { return "c" }); own != 0 || other == 0 {
 		t.Errorf("admitted %d keys in their namespace and %d in another", own, other)
+	}
+}
+
+// Keys with run-once records are never evicted. Deleting one makes room, and so does a higher limit.
+func TestAdmit_FullOfRecords(t *testing.T) {
+	for advice, follow := range map[string]func(*Index){
+		"delete keys whose run-once records are obsolete": func(x *Index) { x.Forget(types.NamespacedName{Name: "a.0"}) },
+		"raise --max-keys": func(x *Index) { x.Max++ },
+	} {
+		x := NewIndex()
+		x.Max = 2
+		for n := range x.Max {
+			x.Observe(key("a", n, "charge"))
+		}
+		next := types.NamespacedName{Name: "a.next"}
+		if err := x.Admit(next); err == nil || !strings.Contains(err.Error(), advice) {
+			t.Fatalf("the error is %v", err)
+		}
+		follow(x)
+		if err := x.Admit(next); err != nil {
+			t.Errorf("%s: %v", advice, err)
+		}
 	}
 }

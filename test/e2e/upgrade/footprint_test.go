@@ -113,13 +113,15 @@ func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
 	}
 	stop()
 
-	s.tokenCheckingJob(t, "rolled-back")
+	stuck := s.tokenCheckingJob(t, "rolled-back")
 	fixture.Must(t, s.Install(t.Context(), s.tree))
 	pruned := &admissionregistrationv1.MutatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: "distlock-gate-pods"}}
 	fixture.Must(t, s.admin.Delete(t.Context(), pruned)) // as helm rollback does
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	defer s.startController(t, "rolled-back", s.manager)()
 	fixture.AwaitEvent(t, s.admin, s.namespace, "FailedCreate", "After a rollback of DistLock, recreate the Job", client.MatchingFields{"regarding.name": "rolled-back"})
-	fresh := s.tokenCheckingJob(t, "fresh")
-	s.refreshUntil(t, fresh, func() bool { return fresh.Status.Succeeded == 1 })
+	fixture.Must(t, s.admin.Delete(t.Context(), stuck, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	fixture.AwaitGone(t, s.admin, stuck)
+	recreated := s.tokenCheckingJob(t, "rolled-back")
+	s.refreshUntil(t, recreated, func() bool { return recreated.Status.Succeeded == 1 })
 }

@@ -342,6 +342,16 @@ func TestGuardHolds_CallerOutsidePodMustUseClaim(t *testing.T) {
 		r := v1alpha1.Waiter{Owner: "client/ada//1", Mode: v1alpha1.Exclusive, Permits: 1, LeaseDurationSeconds: new(int32(15)), Ref: ref}
 		expect(t, try(t, person, lock, writeOf(t, func(s protocol.State) (protocol.State, error) { return s.Grant(r, time.Now()) })), grantRule)
 	}
+	claim := newClaim(ns, "manual", new(int32(15)))
+	claim.Spec.LockName = lock.Name
+	expect(t, person.Create(t.Context(), claim), "omit the field, as kubectl distlock acquire does")
+	claim.Spec.LeaseDurationSeconds = nil
+	fixture.Must(t, person.Create(t.Context(), claim))
+	startController(t, ns)
+	fixture.Until(t, "the claim is granted", func() bool {
+		fixture.Must(t, person.Get(t.Context(), client.ObjectKeyFromObject(claim), claim))
+		return claim.Status.FencingToken != 0
+	})
 }
 
 // The API server rejects a write if the policy exceeds its cost budget, so use the largest possible lock.

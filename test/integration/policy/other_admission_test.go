@@ -145,8 +145,8 @@ func startPolicy(t *testing.T, name, mutation, reinvocation string) {
 }
 
 // startWebhook serves a mutating webhook for objects with sabotageLabel, and returns when
-// it is in effect.
-func startWebhook(t *testing.T) {
+// it is in effect. It is called on creation, and for the given operations.
+func startWebhook(t *testing.T, operations ...admissionregistrationv1.OperationType) {
 	t.Helper()
 	server := httptest.NewTLSServer(&admission.Webhook{Handler: admission.HandlerFunc(sabotage)})
 	t.Cleanup(server.Close)
@@ -159,7 +159,7 @@ func startWebhook(t *testing.T) {
 				CABundle: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
 			},
 			Rules: []admissionregistrationv1.RuleWithOperations{{
-				Operations: []admissionregistrationv1.OperationType{admissionregistrationv1.Create},
+				Operations: append(operations, admissionregistrationv1.Create),
 				Rule:       admissionregistrationv1.Rule{APIGroups: []string{"batch", ""}, APIVersions: []string{"v1"}, Resources: []string{"jobs", "cronjobs", "pods"}},
 			}},
 			ObjectSelector:          &metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: sabotageLabel, Operator: metav1.LabelSelectorOpExists}}},
@@ -231,6 +231,8 @@ func sabotageCronJob(cron *batchv1.CronJob, how string) {
 		cron.Annotations = map[string]string{"distlock.dev/lock": "nightly"}
 	case "ungates":
 		cron.Spec.JobTemplate.Spec.Template.Annotations = nil
+	case "labels-pods":
+		cron.Spec.JobTemplate.Spec.Template.Labels = map[string]string{"example.com/mesh": "true"}
 	}
 }
 

@@ -720,7 +720,8 @@ spec:
         .all(s, s[0].size() == s[1].size() && s[0].all(f, f in ['jobTemplate', 'template'] || s[1][?f] == s[0][?f]))
       && variables.new.spec.jobTemplate.spec.template.spec == variables.old.spec.jobTemplate.spec.template.spec && variables.new.spec.jobTemplate.spec.template.?metadata.?labels == variables.old.spec.jobTemplate.spec.template.?metadata.?labels && variables.known.all(k, variables.new.metadata.?annotations[?k] == variables.annotations[?k])
     message: DistLock changes only the annotations in the templates of a CronJob.
-      If another policy or webhook has changed more, apply the CronJob again
+      If another policy or webhook has changed more, apply the CronJob again with
+      --server-side
     reason: Forbidden
   - expression: |
       request.operation != 'UPDATE' || variables.new.metadata.?ownerReferences == variables.old.metadata.?ownerReferences
@@ -1255,7 +1256,8 @@ spec:
       has(object.metadata.deletionTimestamp) || object.spec.jobTemplate.spec.template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].orValue('') == variables.lock
     message: 'spec.jobTemplate.spec.template: the gate did not update its copy of
       the request, so a run triggered from a dashboard can start without its lock;
-      apply again when the DistLock installation or upgrade has finished'
+      apply again with --server-side when the DistLock installation or upgrade has
+      finished'
   - expression: |
       object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || ![variables.own, variables.jobs].exists(m, 'distlock.dev/supersede' in m)
     message: 'spec.concurrencyPolicy: Forbid creates no run while one is waiting,
@@ -1450,7 +1452,7 @@ spec:
   - expression: |
       request.operation != 'DELETE' || !has(dyn(oldObject).spec.once) || oldObject.metadata.?annotations[?'distlock.dev/done'].orValue('') != 'true' || !dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type == 'Granted' && c.reason in ['Granted', 'Revoked'])
     messageExpression: |
-      'spec.once: ' + string(dyn(oldObject).spec.once) + ' may not be recorded yet, and can run again if no DistLock controller is' + ' running; after setting distlock.dev/done, run kubectl wait --for=condition=Granted=false lockclaim/NAME before deleting a LockClaim'
+      'spec.once: ' + string(dyn(oldObject).spec.once) + ' may not be recorded yet, and can run again if no DistLock controller is' + " running; after setting distlock.dev/done, run kubectl wait --for=jsonpath='{.status.conditions[0].reason}'=Lost lockclaim/NAME before deleting a LockClaim"
   - expression: object == null || object.metadata.?annotations[?'distlock.dev/done'].orValue('true').lowerAscii()
       in ['true', 'false']
     message: 'metadata.annotations[distlock.dev/done]: this value is ignored; set
