@@ -199,7 +199,7 @@ func TestAgent_InvalidRequest(t *testing.T) {
 		{"ledger,other", `{"permits": 2}`, http.StatusBadRequest, "permits is not supported for a multi-lock"},
 		{"ledger,other", `{"waitSeconds": 0}`, http.StatusBadRequest, "waitSeconds: 0: a multi-lock acquisition must wait"},
 		{"Ledger", "", http.StatusBadRequest, `lock name \"Ledger\": `},
-		{"none", "", http.StatusNotFound, "the lock does not exist: DistLock none in namespace " + ns + "; create it"},
+		{"none", "", http.StatusNotFound, "the lock does not exist: DistLock none in namespace " + ns + "; check the name"},
 	} {
 		a.send(t, http.MethodPost, "/v1/locks/"+c.lock, c.body).expectLine(t, c.status, c.says)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -20,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
 // A hold that could not be written is written once the CRD or the role exists, without a restart.
@@ -28,7 +28,7 @@ func TestRecorder_ResumesWhenCRDIsApplied(t *testing.T) {
 	fixture.Must(t, v1alpha1.AddToScheme(scheme))
 	forbidden := apierrors.NewForbidden(v1alpha1.GroupVersion.WithResource("lockhistories").GroupResource(), "ledger", nil)
 	for _, rejection := range []error{&meta.NoKindMatchError{}, forbidden} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Run(t, func(t *testing.T) {
 			lock := newLock(t).lock
 			lock.Status.Holders = []v1alpha1.Hold{{Owner: "a", FencingToken: 99}}
 			stored := fake.NewClientBuilder().WithScheme(scheme).WithObjects(lock).Build()
@@ -47,13 +47,13 @@ func TestRecorder_ResumesWhenCRDIsApplied(t *testing.T) {
 			}
 			go func() { _ = r.Start(t.Context()) }() // it returns no error
 			r.Observe(nil, lock, []metrics.HoldChange{{Owner: "a", Token: 99, Since: time.Now()}})
-			time.Sleep(5 * writeInterval)
+			<-time.After(5 * writeInterval)
 			history, key := &v1alpha1.LockHistory{}, client.ObjectKeyFromObject(lock)
 			if err := stored.Get(t.Context(), key, history); !apierrors.IsNotFound(err) {
 				t.Fatalf("despite %v, reading the history returns %v", rejection, err)
 			}
 			applied.Store(true)
-			time.Sleep(3 * writeInterval)
+			<-time.After(3 * writeInterval)
 			fixture.Must(t, stored.Get(t.Context(), key, history))
 		})
 	}
