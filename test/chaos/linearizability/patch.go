@@ -56,7 +56,7 @@ func overlay(tree, dir string, patches []patch) (flag string, err error) {
 	}
 	replace := map[string]string{}
 	for file, text := range files {
-		copied := filepath.Join(dir, strings.ReplaceAll(file, "/", "_"))
+		copied := filepath.Join(dir, strings.ReplaceAll(file, "/", "_")+".txt") // a .go file in bin/ would break ./...
 		if err := os.WriteFile(copied, []byte(text), 0o600); err != nil {
 			return "", err
 		}
