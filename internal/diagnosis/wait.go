@@ -73,6 +73,11 @@ func (u *Usage) reported(j *batchv1.Job) WaitReason {
 	if !IsWaiting(j) || namespace != u.Key.Namespace || name != u.Key.Name {
 		return WaitReason{}
 	}
+	atHub := reason.Cause == CauseHubUnavailable || reason.Cause == CauseHubRejected
+	isLocal := u.Lock != nil && u.Lock.Spec.Hub == nil
+	if atHub && isLocal { // the reason is outdated, or the Job's author wrote it
+		return WaitReason{}
+	}
 	return reason
 }
 
