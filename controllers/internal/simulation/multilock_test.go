@@ -193,21 +193,26 @@ func TestMultiLock_UnsatisfiableRequestReservesNothing(t *testing.T) {
 	})
 }
 
+// expectServedOnBusyLocks keeps a and b busy, and checks that a request for both starts before its timeout.
+func expectServedOnBusyLocks(w *world, kind requestKind) {
+	w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
+	w.local.start(request{kind: claim, locks: "b", duration: 15 * time.Second})
+	both := w.local.submit(request{kind: kind, locks: "a,b", timeout: 60})
+	w.runFor(2 * time.Second)
+	for range 10 {
+		w.local.submit(request{kind: claim, locks: "a", duration: 10 * time.Second})
+		w.local.submit(request{kind: claim, locks: "b", duration: 11 * time.Second})
+	}
+	w.within(50*time.Second, "the waiter acquires both locks", both.started)
+}
+
 // A request with a timeout is served in time on busy locks, although an older request is reserving other locks.
 func TestMultiLock_ServedWithinTimeout(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "p", "q")
 		w.local.start(request{kind: claim, locks: "p", duration: 3 * time.Minute})
 		w.local.submit(request{kind: claim, locks: "p,q", ahead: 600})
-		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
-		w.local.start(request{kind: claim, locks: "b", duration: 15 * time.Second})
-		both := w.local.submit(request{kind: kind, locks: "a,b", timeout: 60})
-		w.runFor(2 * time.Second)
-		for range 10 {
-			w.local.submit(request{kind: claim, locks: "a", duration: 10 * time.Second})
-			w.local.submit(request{kind: claim, locks: "b", duration: 11 * time.Second})
-		}
-		w.within(50*time.Second, "the waiter acquires both locks", both.started)
+		expectServedOnBusyLocks(w, kind)
 	})
 }
 
@@ -218,15 +223,7 @@ func TestMultiLock_ServedPastStuckRequest(t *testing.T) {
 		w.local.start(request{kind: claim, locks: "p", duration: 3 * time.Minute})
 		w.local.submit(request{kind: claim, locks: "a,p", ahead: 600})
 		w.runFor(2 * time.Second)
-		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
-		w.local.start(request{kind: claim, locks: "b", duration: 15 * time.Second})
-		both := w.local.submit(request{kind: kind, locks: "a,b", timeout: 60})
-		w.runFor(2 * time.Second)
-		for range 10 {
-			w.local.submit(request{kind: claim, locks: "a", duration: 10 * time.Second})
-			w.local.submit(request{kind: claim, locks: "b", duration: 11 * time.Second})
-		}
-		w.within(50*time.Second, "the waiter acquires both locks", both.started)
+		expectServedOnBusyLocks(w, kind)
 	})
 }
 

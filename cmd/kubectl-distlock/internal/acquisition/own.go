@@ -169,7 +169,8 @@ func (t Target) findOwn(ctx context.Context, c *cli.Cluster, lock string) (*v1al
 
 // notHeld returns the error for a lock on which the caller has no claim. others are the claims that hold it.
 func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock string, others []*v1alpha1.LockClaim) error {
-	holder := "" // named in the command, which would otherwise revoke whoever holds the lock by then
+	// The suggested command names the holder, so that it can't end a later hold.
+	holder := ""
 	paused := ""
 	for _, name := range protocol.LockNames(lock) {
 		l, err := c.LockToAcquire(ctx, name)
