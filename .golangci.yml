@@ -89,6 +89,10 @@ linters:
           files: ["${config-path}/lock/**", "!$test"]
           deny:
           - {pkg: github.com/distlock-dev/distlock/controllers, desc: "controllers and lock are two sides of one protocol and share only it"}
+        internal-is-below-lock:
+          files: ["${config-path}/internal/**", "!${config-path}/internal/testing/**", "!$test"]
+          deny:
+          - {pkg: github.com/distlock-dev/distlock/lock, desc: "what builds on lock belongs to the plugin"}
         gate:
           files: ["${config-path}/internal/gate/**"]
           deny:
@@ -109,7 +113,9 @@ linters:
         commands-are-leaves:
           files: ["$all"]
           list-mode: lax
-          allow: [github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal]
+          allow:
+          - github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal
+          - github.com/distlock-dev/distlock/cmd/kubectl-distlock/plugintest
           deny:
           - {pkg: github.com/distlock-dev/distlock/cmd, desc: "nothing imports a command"}
           - {pkg: github.com/distlock-dev/distlock/hack, desc: "nothing imports a tool"}

@@ -28,7 +28,7 @@ if [[ $tier != fast ]]; then # link the controller and the plugin once for all p
 fi
 
 # The packages of the main module that the fast tier leaves to the integration tier: the plugin and the test tools.
-not_fast='/distlock/(cmd|hack|internal/(doctor|inspect|testing|ui))(/|$)'
+not_fast='/distlock/(cmd|hack|internal/testing)(/|$)'
 tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@"; }
 
 # shellcheck disable=SC2086 # one argument per package

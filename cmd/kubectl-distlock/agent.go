@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/agent"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/agent"
-	"github.com/distlock-dev/distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
 	"github.com/distlock-dev/distlock/lock"
 )
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distlock-dev/distlock/internal/agent"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/agent"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 

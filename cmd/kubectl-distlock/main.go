@@ -14,7 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/run"
-	"github.com/distlock-dev/distlock/internal/supervisor"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 )
 
 func main() {

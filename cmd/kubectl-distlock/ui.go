@@ -11,9 +11,9 @@ import (
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/browser"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/loopback"
-	"github.com/distlock-dev/distlock/internal/ui"
-	"github.com/distlock-dev/distlock/internal/ui/backend"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui/backend"
 )
 
 type uiOptions struct {

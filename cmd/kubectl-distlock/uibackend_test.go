@@ -15,10 +15,10 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui/backend"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/internal/ui"
-	"github.com/distlock-dev/distlock/internal/ui/backend"
 )
 
 // awaitResponse waits until the backend's explanation of a Job matches.

@@ -25,7 +25,8 @@ type Waiter struct {
 func (u *Usage) Queue() (queue, unqueued []Waiter) {
 	s, stored := u.state(), map[string]int{}
 	for i, w := range s.Status.Queue {
-		queue, stored[w.Owner] = append(queue, Waiter{Request: protocol.Request{Waiter: w}}), i
+		queue = append(queue, Waiter{Request: protocol.Request{Waiter: w}})
+		stored[w.Owner] = i
 	}
 	for _, r := range protocol.InOrder(nil, u.requests()) {
 		i, isStored := stored[r.Owner]
@@ -57,7 +58,7 @@ func WhyRejected(s protocol.State, r protocol.Request, namespace string) (why, a
 		return ineligible.Error(), remedy.RecreateRequest.Text()
 	case s.ExceedsCapacity(r.Waiter):
 		why = fmt.Sprintf("requests more permits than the lock has (%d of %d)", r.Permits, *s.Spec.Permits())
-		return why, remedy.AddPermits.Text(protocol.CapacityRemedy(s.Spec))
+		return why, remedy.AddPermits.Text(remedy.RaiseCapacity(s.Spec))
 	case r.MultiLock && s.Spec.Hub != nil:
 		return "a hub lock can't be part of a multi-lock request", remedy.RecreateRequest.Text()
 	}

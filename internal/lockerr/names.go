@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -76,7 +77,7 @@ func HolderName(h v1alpha1.Hold) string {
 			return clientName(m[1])
 		}
 	}
-	name := protocol.NameOf(h.Owner, h.Ref)
+	name := attribution.NameOf(h.Owner, h.Ref)
 	if pod, ok := strings.CutPrefix(name, "pod/"); ok {
 		return "Pod/" + pod
 	}

@@ -47,7 +47,8 @@ func (m GroupMember) sequence() (n int64, stored bool) {
 	if m.Request.Sequence != nil {
 		return *m.Request.Sequence, true
 	}
-	inherited := m.Request.InheritedOrder != 0 || m.Request.Repositioned && m.Request.RevokedToken == 0
+	movedUp := m.Request.Repositioned && m.Request.RevokedToken == 0
+	inherited := m.Request.InheritedOrder != 0 || movedUp
 	if m.WasGranted || m.Decided || inherited {
 		return 0, false
 	}
@@ -166,7 +167,7 @@ func (d *supersedePlanner) awaitPredecessors(r Request, holds map[string]HoldFac
 	older := d.state.Status.Holders[i]
 	r.awaitsPredecessor = !r.Running && older.Mode == v1alpha1.Shared && (r.Mode == v1alpha1.Shared || r.modeDependsOnHub())
 	if r.awaitsPredecessor && d.state.Spec.Hub != nil {
-		r.Deferred = NameOf(older.Owner, older.Ref) + ", which it supersedes, has yet to terminate"
+		r.Deferred = "Job/" + older.Ref.Name + ", which it supersedes, has yet to terminate"
 	}
 	return r
 }
@@ -195,7 +196,9 @@ func (d *supersedePlanner) inherit(newest GroupMember, superseded []Request) (st
 	if first.position().Arrival < r.position().Arrival {
 		store = append(store, Annotation{newest, v1alpha1.QueueOrderAnnotation, strconv.FormatInt(first.position().Arrival, 10)})
 	}
-	r.Since, r.Ahead, r.InheritedOrder = first.Since, first.Ahead, first.position().Arrival
+	r.Since = first.Since
+	r.Ahead = first.Ahead
+	r.InheritedOrder = first.position().Arrival
 	d.requests[r.Owner] = r
 	inGroup := func(w v1alpha1.Waiter) bool {
 		return slices.ContainsFunc(group, func(m Request) bool { return m.Owner == w.Owner })

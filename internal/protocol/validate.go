@@ -25,17 +25,6 @@ var (
 // MaxTokenBefore is the greatest fencing token that the CRDs of version 0.1.0 accept.
 const MaxTokenBefore = 1<<53 - 1
 
-// ErrOldSchema means that outdated CRDs have rejected a valid status.
-var ErrOldSchema = errors.New("the CRDs of DistLock on this cluster are older than this program, and allow no fencing token so large: apply config/crd of its version")
-
-// ExplainInvalid adds a remedy, if one is known, to the API server's rejection of a status.
-func ExplainInvalid(refused v1alpha1.DistLockStatus, err error) error {
-	if refused.FencingToken > MaxTokenBefore {
-		return fmt.Errorf("%w: %w", ErrOldSchema, err)
-	}
-	return err
-}
-
 // Validate checks a status transition for exclusion, fencing, and the renewal of a revoked hold. It is for tests, and
 // mirrors the API server's validation.
 func Validate(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus) error {

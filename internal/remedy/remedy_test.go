@@ -86,7 +86,7 @@ func TestRemedies_AreFollowed(t *testing.T) {
 				continue
 			}
 			if name := spec.Names[0].Name; !followed[name] && !tests[followedElsewhere[name]] {
-				t.Errorf("no test carries out remedy.%s: add it to controllers/internal/simulation/remedy_test.go or internal/doctor/doctor_test.go", name)
+				t.Errorf("no test carries out remedy.%s: add it to controllers/internal/simulation/remedy_test.go or the doctor's doctor_test.go", name)
 			}
 		}
 	}
@@ -100,7 +100,7 @@ var (
 
 // Advice can't bypass this package: neither as the remedy of a finding, nor inside the text of an event or diagnosis.
 func TestRemedies_AreDeclaredHere(t *testing.T) {
-	for _, file := range parse(t, false, "controllers/internal/report", "internal/diagnosis", "internal/doctor", "internal/inspect") {
+	for _, file := range parse(t, false, "controllers/internal/report", "internal/diagnosis", "cmd/kubectl-distlock/internal/doctor", "cmd/kubectl-distlock/internal/inspect") {
 		for node := range ast.Preorder(file.File) {
 			if text := literalIn(remedyIn(node), word); text != "" {
 				t.Errorf("%s: declare the remedy %s in package remedy", file.path, text)
@@ -256,7 +256,8 @@ func TestRemedies_OutsideThisPackage(t *testing.T) {
 func messageLines(t *testing.T) (lines []string) {
 	t.Helper()
 	paths, _ := filepath.Glob("../../config/policy/*.yaml") // the pattern is valid
-	for _, file := range parse(t, false, "cmd/kubectl-distlock", "controllers", "internal/inspect", "internal/lockerr", "internal/protocol", "lock") {
+	paths = append(paths, "lock.go")
+	for _, file := range parse(t, false, "cmd/kubectl-distlock", "controllers", "internal/lockerr", "internal/protocol", "lock") {
 		paths = append(paths, file.path)
 	}
 	for _, path := range paths {

@@ -11,6 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -79,7 +80,7 @@ func skippedVersions(before, now *v1alpha1.DistLock) bool {
 
 func entryOf(status v1alpha1.DistLockStatus, h v1alpha1.Hold, c metrics.HoldChange, version int64, skipped bool, at time.Time) entry {
 	t := entry{PastTurn: v1alpha1.PastTurn{
-		Holder: protocol.HistoryNameOf(h.Owner, h.Ref), State: v1alpha1.TurnHolding, HeldSince: metav1.NewTime(c.Since), FencingToken: h.FencingToken,
+		Holder: attribution.HistoryNameOf(h.Owner, h.Ref), State: v1alpha1.TurnHolding, HeldSince: metav1.NewTime(c.Since), FencingToken: h.FencingToken,
 	}}
 	if a := protocol.AttributionIn(status, h.Owner); a != (v1alpha1.Attribution{}) {
 		t.Attribution = &a
@@ -128,7 +129,7 @@ func (b *batch) put(t entry) {
 
 // continues reports whether a hold is the continuation of an open one.
 func (t entry) continues(earlier entry) bool {
-	return earlier.isOpen() && protocol.MatchesName(earlier.Holder, t.Holder) && earlier.FencingToken == t.FencingToken
+	return earlier.isOpen() && attribution.MatchesName(earlier.Holder, t.Holder) && earlier.FencingToken == t.FencingToken
 }
 
 func compareEntries(a, b entry) int {
@@ -208,7 +209,7 @@ func gap(from, to time.Time) entry {
 func (b *batch) closeUnobserved(lock *v1alpha1.DistLock, watchedSince time.Time) {
 	for i, t := range b.entries {
 		held := slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool {
-			return h.FencingToken == t.FencingToken && protocol.MatchesName(t.Holder, protocol.HistoryNameOf(h.Owner, h.Ref))
+			return h.FencingToken == t.FencingToken && attribution.MatchesName(t.Holder, attribution.HistoryNameOf(h.Owner, h.Ref))
 		})
 		if t.isOpen() && !held {
 			b.entries[i].State = v1alpha1.TurnUnknown

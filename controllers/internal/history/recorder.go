@@ -27,6 +27,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/fair"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -129,7 +130,7 @@ func (r *Recorder) batchOf(key types.NamespacedName) *batch {
 func (r *Recorder) recordLateReleases(b *batch, before *v1alpha1.DistLock) {
 	for _, h := range before.Status.Holders {
 		i := slices.IndexFunc(b.entries, func(t entry) bool {
-			return t.Until != nil && t.FencingToken == h.FencingToken && t.Holder == protocol.HistoryNameOf(h.Owner, h.Ref)
+			return t.Until != nil && t.FencingToken == h.FencingToken && t.Holder == attribution.HistoryNameOf(h.Owner, h.Ref)
 		})
 		if i < 0 || !diagnosis.IsJob(h) {
 			continue

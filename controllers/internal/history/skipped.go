@@ -8,8 +8,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // maxSkipped limits the entries of LockHistory.Skipped, and the unwritten skipped runs of a lock.
@@ -20,7 +20,7 @@ func (r *Recorder) ObserveSkip(lock *v1alpha1.DistLock, cronJob string, created 
 	if !r.leads() {
 		return
 	}
-	own := slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool { return diagnosis.CronJobOf(protocol.NameOf(h.Owner, h.Ref)) == cronJob })
+	own := slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool { return diagnosis.CronJobOf(attribution.NameOf(h.Owner, h.Ref)) == cronJob })
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if b := r.batchOf(client.ObjectKeyFromObject(lock)); b != nil && len(b.skipped) < maxSkipped {

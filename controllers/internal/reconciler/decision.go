@@ -10,6 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
@@ -43,7 +44,7 @@ func storeStatus(ctx context.Context, c client.StatusClient, read *v1alpha1.Dist
 	lock.Status = next.Status
 	err := c.Status().Update(ctx, lock)
 	if apierrors.IsInvalid(err) {
-		err = protocol.ExplainInvalid(next.Status, err)
+		err = remedy.ExplainInvalid(next.Status, err)
 	}
 	if err != nil {
 		return read, fmt.Errorf("writing the status of DistLock %s/%s: %w", read.Namespace, read.Name, err)

@@ -77,7 +77,7 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 	}
 	for _, w := range e.OverCapacity {
 		if r.warnJob(v, w.Ref, events.TooManyPermits, "Wait", "Requests %d permits of DistLock %s, which has %d. %s",
-			w.Permits, v.Key.Name, *v.Lock.Spec.Permits(), remedy.AddPermits.Text(protocol.CapacityRemedy(v.Lock.Spec))) {
+			w.Permits, v.Key.Name, *v.Lock.Spec.Permits(), remedy.AddPermits.Text(remedy.RaiseCapacity(v.Lock.Spec))) {
 			LogRejected(ctx, v.Key, w.Owner, protocol.ErrTooManyPermits)
 		}
 	}

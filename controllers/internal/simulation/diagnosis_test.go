@@ -14,10 +14,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/plugintest"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -100,7 +100,7 @@ func (o *observer) misdiagnosis(g *generator, seen sets.Set[diagnosis.Cause]) st
 			continue
 		}
 		locks := o.describe(r).Locks
-		blocks := func(l inspect.LockExplanation) bool {
+		blocks := func(l plugintest.LockExplanation) bool {
 			return l.Cause != diagnosis.CauseFree && l.Cause != diagnosis.CauseGranted
 		}
 		if !slices.ContainsFunc(locks, blocks) {

@@ -19,10 +19,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/plugintest"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/doctor"
-	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
 // eventTTL is how long Kubernetes keeps an event by default.
@@ -130,19 +129,19 @@ func (o *observer) RESTMapper() meta.RESTMapper {
 
 // doctor returns the findings of kubectl distlock doctor -A.
 func (o *observer) doctor() (problems, warnings []diagnosis.Problem) {
-	for _, check := range doctor.Run(o.cluster.world.ctx, o, doctor.Options{Namespace: lockNamespace, AllNamespaces: true}).Checks {
+	for _, check := range plugintest.Doctor(o.cluster.world.ctx, o, plugintest.DoctorOptions{Namespace: lockNamespace, AllNamespaces: true}).Checks {
 		problems = append(problems, check.Problems...)
 		warnings = append(warnings, check.Warnings...)
 	}
 	return problems, warnings
 }
 
-func (o *observer) inspector() inspect.Client {
-	return inspect.Client{Client: o, Warn: o.cluster.world.failf}
+func (o *observer) inspector() plugintest.Inspector {
+	return plugintest.Inspector{Client: o, Warn: o.cluster.world.failf}
 }
 
 // describe returns what kubectl distlock describe shows for a Job.
-func (o *observer) describe(r *request) inspect.Explanation {
+func (o *observer) describe(r *request) plugintest.Explanation {
 	return must(o.inspector().ExplainJob(o.cluster.world.ctx, r.storedJob()))
 }
 

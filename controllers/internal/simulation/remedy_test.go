@@ -16,8 +16,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/plugintest"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/remedy/remedytest"
@@ -650,7 +650,7 @@ func (b blockage) checkDiagnosis(s *scene) {
 	case !isOrdinary && !slices.ContainsFunc(explanation.Problems, namesCause):
 		s.failf("want %s with %q, but describe reports %v", b.finding, b.detail, explanation.Problems)
 	case b.cause == "": // the Job is not waiting
-	case !slices.ContainsFunc(explanation.Locks, func(l inspect.LockExplanation) bool { return l.Cause == b.cause }):
+	case !slices.ContainsFunc(explanation.Locks, func(l plugintest.LockExplanation) bool { return l.Cause == b.cause }):
 		s.failf("want the cause %s, but describe says %+v", b.cause, explanation.Locks)
 	case !b.unwritable && (stored.Cause == "" || stored.Cause.NeedsIntervention() != b.cause.NeedsIntervention()):
 		s.failf("want the cause %s, but the Job has %q", b.cause, stored)

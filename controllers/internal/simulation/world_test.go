@@ -19,6 +19,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
@@ -144,7 +145,7 @@ func describe(c change) string {
 	switch o := c.object.(type) {
 	case *v1alpha1.DistLock:
 		for _, h := range o.Status.Holders {
-			words = append(words, fmt.Sprintf("%s=%d/%.1s", protocol.NameOf(h.Owner, h.Ref), h.FencingToken, h.Mode))
+			words = append(words, fmt.Sprintf("%s=%d/%.1s", attribution.NameOf(h.Owner, h.Ref), h.FencingToken, h.Mode))
 			if h.RevokeTime != nil {
 				words = append(words, "(revoked)")
 			}

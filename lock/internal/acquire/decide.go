@@ -8,6 +8,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // decision is what a request would write in place of one version of a lock.
@@ -41,13 +42,14 @@ func (t *target) decide(lock *v1alpha1.DistLock) decision {
 		return decision{next: &granted, expired: expired}
 	case errors.Is(denied, protocol.ErrTooManyPermits):
 		denied = lockerr.Invalid("%s: %d: DistLock %s has only %d: request fewer, or %s",
-			lockerr.Permits, w.Permits, lockerr.LockName(lock.Name), *lock.Spec.Permits(), protocol.CapacityRemedy(lock.Spec))
+			lockerr.Permits, w.Permits, lockerr.LockName(lock.Name), *lock.Spec.Permits(), remedy.RaiseCapacity(lock.Spec))
 	case errors.Is(denied, protocol.ErrAtHub):
 		denied = lockerr.Invalid("DistLock %s is managed by hub %s: connect to that cluster to acquire it", lockerr.LockName(lock.Name), lock.Spec.Hub.Name)
 	case errors.Is(denied, protocol.ErrDeleted):
 		denied = fmt.Errorf("%w: DistLock %s is being deleted", lockerr.ErrNoLock, lockerr.LockName(lock.Name))
 	case IsContention(denied):
-		if state = state.HandOver(now); state.Differs(before) {
+		state = state.HandOver(now)
+		if state.Differs(before) {
 			return decision{&state, expired, denied}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
@@ -76,7 +77,9 @@ func (t *target) tryFrom(ctx context.Context, lock *v1alpha1.DistLock) (done boo
 	if d.denied != nil {
 		t.wasFree = false
 	}
-	if d.next == nil || d.denied == nil && d.expired == nil && t.defersToController() {
+	plainGrant := d.next != nil && d.denied == nil && d.expired == nil
+	deferred := plainGrant && t.defersToController()
+	if d.next == nil || deferred {
 		return true, t.report(ctx, lock, d.denied)
 	}
 	t.request.backend.Requests.DeleteClaimOf(ctx, d.expired)
@@ -153,7 +156,7 @@ func (t *target) write(ctx context.Context, lock *v1alpha1.DistLock, next protoc
 	case retry.DeniedByPolicy(err) && r.claim != nil: // the controller grants the lock
 		return true, nil
 	case apierrors.IsInvalid(err):
-		err = protocol.ExplainInvalid(next.Status, err)
+		err = remedy.ExplainInvalid(next.Status, err)
 	}
 	if err != nil {
 		return true, fmt.Errorf("writing DistLock %s: %w", lockerr.LockName(lock.Name), err)
@@ -168,7 +171,9 @@ func (t *target) write(ctx context.Context, lock *v1alpha1.DistLock, next protoc
 func (t *target) findGrant(lock *v1alpha1.DistLock) bool {
 	granted := view.HoldOf(lock, t.request.owner)
 	if granted != nil {
-		t.granted, t.slot, t.outcomeUnknown = granted, protocol.SlotsOf(lock.Status, granted.Owner), false
+		t.granted = granted
+		t.slot = protocol.SlotsOf(lock.Status, granted.Owner)
+		t.outcomeUnknown = false
 	}
 	return granted != nil
 }

@@ -21,7 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/doctor"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/plugintest"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
@@ -156,5 +156,5 @@ func (u *tenant) roundTrip() {
 
 func runDoctor(t *testing.T, namespace string) string {
 	t.Helper()
-	return doctor.Run(t.Context(), testEnv.Client(), doctor.Options{Namespace: namespace}).String()
+	return plugintest.Doctor(t.Context(), testEnv.Client(), plugintest.DoctorOptions{Namespace: namespace}).String()
 }

@@ -17,7 +17,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 )
 
 // AttemptAnnotation marks a claim that acquire created. Its value is unique to each run, so that a run can recognize

@@ -12,9 +12,9 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -131,5 +131,5 @@ func MatchesHolder(u *diagnosis.Usage, given string, h v1alpha1.Hold) bool {
 	resource, name, _ := strings.Cut(given, "/")
 	kind, _, _ := strings.Cut(resource, ".")
 	return given == h.Owner || h.Ref != nil && given == h.Ref.Name || strings.EqualFold(given, u.Name(h.Owner, h.Ref)) ||
-		h.Ref != nil && protocol.MatchesName(strings.ToLower(kind+"/"+name), strings.ToLower(qualifiedName(u, h)))
+		h.Ref != nil && attribution.MatchesName(strings.ToLower(kind+"/"+name), strings.ToLower(qualifiedName(u, h)))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // MaxPermits is the largest number of permits that the CRDs accept.
@@ -79,7 +80,7 @@ func (f *LockFlags) FindLock(ctx context.Context, c *cli.Cluster, name string) (
 	}
 	wanted := protocol.NewWaiter(l.Spec, "", f.Mode(), f.RequestedPermits(), nil, nil)
 	if (protocol.State{Spec: l.Spec}).ExceedsCapacity(wanted) {
-		return nil, cli.UsageError("--permits: %d: DistLock %q has a capacity of %d: request fewer, or %s", f.Permits, name, *l.Spec.Permits(), protocol.CapacityRemedy(l.Spec))
+		return nil, cli.UsageError("--permits: %d: DistLock %q has a capacity of %d: request fewer, or %s", f.Permits, name, *l.Spec.Permits(), remedy.RaiseCapacity(l.Spec))
 	}
 	return l, nil
 }
@@ -122,7 +123,8 @@ const CloseTimeout = 10 * time.Second
 func NamesForKey(parents, key string) (string, error) {
 	names := protocol.LockNames(parents)
 	for i, parent := range names {
-		if names[i] = protocol.KeyName(parent, key); len(names[i]) > validation.DNS1123SubdomainMaxLength {
+		names[i] = protocol.KeyName(parent, key)
+		if len(names[i]) > validation.DNS1123SubdomainMaxLength {
 			return "", cli.UsageError("DistLock %q: the name is too long to append this key: use at most 180 characters", parent)
 		}
 	}

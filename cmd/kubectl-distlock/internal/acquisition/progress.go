@@ -7,9 +7,9 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/supervisor"
 )
 
 // The interval between progress lines in a log doubles each time, so that a day's wait prints about thirty lines.

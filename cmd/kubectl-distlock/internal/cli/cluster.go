@@ -21,9 +21,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/kubeconfig"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
@@ -50,7 +51,8 @@ func (p *Plugin) Connect() (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	config.QPS, config.Burst = 50, 100
+	config.QPS = 50
+	config.Burst = 100
 	config.UserAgent = "kubectl-distlock/" + p.version
 	config.WarningHandler = rest.NewWarningWriter(p.Messages, rest.WarningWriterOptions{Deduplicate: true})
 	c, err := client.NewWithWatch(config, client.Options{Scheme: Scheme, DryRun: ptr.To(p.DryRun == dryRunServer)})
@@ -173,7 +175,7 @@ func (c *Cluster) ChangeLock(ctx context.Context, name string, change func(*v1al
 		}
 		err = c.Status().Update(ctx, l)
 		if apierrors.IsInvalid(err) {
-			err = protocol.ExplainInvalid(l.Status, err)
+			err = remedy.ExplainInvalid(l.Status, err)
 		}
 		return err
 	})

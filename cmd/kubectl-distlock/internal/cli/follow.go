@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 )
 
 // pollInterval is how often a lock is polled without permission to watch.

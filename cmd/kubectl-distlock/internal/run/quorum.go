@@ -17,10 +17,10 @@ import (
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/lock"
 )
 

@@ -11,8 +11,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // Sources are the objects that a timeline is built from. Only Lock is required.
@@ -179,13 +179,13 @@ func timeOf(t *metav1.Time) time.Time {
 
 func (b *builder) isHeld(e Entry) bool {
 	return slices.ContainsFunc(b.Lock.Status.Holders, func(h v1alpha1.Hold) bool {
-		return h.FencingToken == e.Token && protocol.MatchesName(e.Holder, protocol.HistoryNameOf(h.Owner, h.Ref))
+		return h.FencingToken == e.Token && attribution.MatchesName(e.Holder, attribution.HistoryNameOf(h.Owner, h.Ref))
 	})
 }
 
 // find returns the entry of a hold, or nil.
 func (b *builder) find(holder string, token int64) *Entry {
-	i := slices.IndexFunc(b.entries, func(e Entry) bool { return e.Token == token && protocol.MatchesName(e.Holder, holder) })
+	i := slices.IndexFunc(b.entries, func(e Entry) bool { return e.Token == token && attribution.MatchesName(e.Holder, holder) })
 	if i < 0 {
 		return nil
 	}
@@ -217,7 +217,7 @@ func (b *builder) narrowGap(gap *Entry) {
 // addHolders adds the current holders, and records the queue positions.
 func (b *builder) addHolders() {
 	for _, h := range b.Lock.Status.Holders {
-		holder := protocol.HistoryNameOf(h.Owner, h.Ref)
+		holder := attribution.HistoryNameOf(h.Owner, h.Ref)
 		if b.find(holder, h.FencingToken) == nil {
 			b.entries = append(b.entries, Entry{Holder: holder, State: Holding, HeldSince: h.AcquireTime.Time, Token: h.FencingToken, Mode: h.Mode})
 		}
@@ -230,14 +230,14 @@ func (b *builder) addHolders() {
 	b.positions = map[string]int{}
 	queue, _ := b.Queue()
 	for i, w := range queue {
-		b.positions[protocol.HistoryNameOf(w.Owner, w.Ref)] = i - len(queue) // before those without a position
+		b.positions[attribution.HistoryNameOf(w.Owner, w.Ref)] = i - len(queue) // before those without a position
 	}
 }
 
 // addQueue adds the stored waiters whose Jobs and claims were not read. Their waiting times are unknown.
 func (b *builder) addQueue() {
 	for _, w := range b.Lock.Status.Queue {
-		holder := protocol.HistoryNameOf(w.Owner, w.Ref)
+		holder := attribution.HistoryNameOf(w.Owner, w.Ref)
 		if !slices.ContainsFunc(b.entries, func(e Entry) bool { return e.Holder == holder && e.State == Waiting }) {
 			b.entries = append(b.entries, Entry{Holder: holder, State: Waiting})
 		}

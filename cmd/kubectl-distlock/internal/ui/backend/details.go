@@ -14,12 +14,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/inspect"
-	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/timeline"
-	"github.com/distlock-dev/distlock/internal/ui"
 )
 
 const (
@@ -120,7 +119,7 @@ func explainTo(d *ui.Details, t timeline.Timeline, requests []ui.Request, owner 
 	i := slices.IndexFunc(requests, func(r ui.Request) bool { return r.Owner == owner })
 	if i < 0 {
 		d.Answer = "It was deleted or no longer requests this lock."
-		part, found := t.Explain(protocol.NameOf(owner, nil))
+		part, found := t.Explain(attribution.NameOf(owner, nil))
 		if found {
 			d.Answer += " " + part.Answer
 		}

@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -53,7 +54,7 @@ func (c Client) Revoke(ctx context.Context, l *v1alpha1.DistLock, h v1alpha1.Hol
 // AfterRevocation says what still has to happen before a revoked hold ends.
 func (c Client) AfterRevocation(ctx context.Context, l *v1alpha1.DistLock, h v1alpha1.Hold, fail bool) string {
 	namespace := l.Namespace
-	name := protocol.NameOf(h.Owner, h.Ref)
+	name := attribution.NameOf(h.Owner, h.Ref)
 	switch holder, err := c.Observe(ctx, namespace, h); {
 	case h.LeaseDurationSeconds != nil || h.Ref == nil:
 		return "the hold ends when " + name + " releases it or its lease expires"

@@ -13,9 +13,9 @@ import (
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/remedy"
-	"github.com/distlock-dev/distlock/internal/timeline"
 )
 
 // RunsNotCreated reports the CronJobs whose last attempt to create a run has failed, according to the events of

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/distlock-dev/distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
 )
 
 const (

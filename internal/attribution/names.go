@@ -1,10 +1,11 @@
-package protocol
+package attribution
 
 import (
 	"regexp"
 	"strings"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // uids matches the UIDs at the end of an owner.
@@ -16,7 +17,7 @@ func NameOf(owner string, ref *v1alpha1.ObjectRef) string {
 	if ref == nil {
 		return strings.TrimPrefix(uids.ReplaceAllString(owner, ""), "client/")
 	}
-	if namespace := NamespaceOf(ref, ""); namespace != "" {
+	if namespace := protocol.NamespaceOf(ref, ""); namespace != "" {
 		return ref.Kind + "/" + namespace + "/" + ref.Name
 	}
 	return ref.Kind + "/" + ref.Name
@@ -26,7 +27,8 @@ func NameOf(owner string, ref *v1alpha1.ObjectRef) string {
 // omitted the namespace.
 func MatchesName(given, name string) bool {
 	parts := strings.Split(name, "/")
-	return given == name || len(parts) == 3 && given == parts[0]+"/"+parts[2]
+	withoutNamespace := len(parts) == 3 && given == parts[0]+"/"+parts[2]
+	return given == name || withoutNamespace
 }
 
 // maxHistoryName is the maximum length of a name in a LockHistory, in characters.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distlock-dev/distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 

@@ -3,7 +3,7 @@ package ui
 import (
 	"net/http"
 
-	"github.com/distlock-dev/distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
 )
 
 // headers prevent the page from running, loading or sending to anything outside its origin.

@@ -15,11 +15,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/browser"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/internal/ui"
 )
 
 // storedLocks are as a watch shows them. A third is held, and some Jobs wait for each tenth.

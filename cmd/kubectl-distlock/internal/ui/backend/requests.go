@@ -11,12 +11,12 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
-	"github.com/distlock-dev/distlock/internal/ui"
 )
 
 // matchingRequests returns the waiters, holders and former holders whose names match a search. They are sorted newest

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
 // PageSize is the maximum number of locks, and of requests, in a View.

@@ -20,7 +20,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/distlock-dev/distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
 )
 
 const (
