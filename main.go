@@ -139,7 +139,9 @@ func run(ctx context.Context, o options) error {
 		return err
 	}
 	r := controllers.New(clock.RealClock{})
-	r.HubsDir, r.MaxKeys, r.KeyRetention = o.hubs, o.maxKeys, o.keyRetention
+	r.HubsDir = o.hubs
+	r.MaxKeys = o.maxKeys
+	r.KeyRetention = o.keyRetention
 	mgr, err := newManager(config, o, self.Namespace, r.CacheOptions())
 	if err != nil {
 		return err
@@ -192,12 +194,15 @@ func identity(ctx context.Context, config *rest.Config) (*corev1.ObjectReference
 		trusted = cmp.Or(policy.Controller(&policies.Items[0]), trusted)
 	}
 	namespace, name, err := serviceaccount.SplitUsername(user.Username)
-	if err != nil || name != v1alpha1.ControllerServiceAccount || len(policies.Items) > 0 && user.Username != trusted {
+	untrusted := len(policies.Items) > 0 && user.Username != trusted
+	if err != nil || name != v1alpha1.ControllerServiceAccount || untrusted {
 		return nil, fmt.Errorf("running as %q, but DistLock's policies in this cluster let only %q start Jobs. Use a kubeconfig of that service account. If this is a second installation, remove one of them: they share the policies and locks", user.Username, trusted)
 	}
 	self := &corev1.ObjectReference{APIVersion: "v1", Kind: "ServiceAccount", Namespace: namespace, Name: name, UID: types.UID(user.UID)}
 	if pod, uid := user.Extra["authentication.kubernetes.io/pod-name"], user.Extra["authentication.kubernetes.io/pod-uid"]; len(pod) == 1 && len(uid) == 1 {
-		self.Kind, self.Name, self.UID = "Pod", pod[0], types.UID(uid[0])
+		self.Kind = "Pod"
+		self.Name = pod[0]
+		self.UID = types.UID(uid[0])
 	}
 	return self, nil
 }

@@ -52,7 +52,9 @@ func (r *Reconciler) initialize() {
 		r.Clock = clock.RealClock{}
 	}
 	r.Cluster = &reconciler.Cluster{Clock: clockField{r}, Live: liveField{r}, Events: eventsField{r}}
-	r.memory, r.metrics, r.scope = reconciler.NewMemory(r.Cluster), metrics.New(r.Cluster.Clock, r.Leads), &scope.Scope{}
+	r.memory = reconciler.NewMemory(r.Cluster)
+	r.metrics = metrics.New(r.Cluster.Clock, r.Leads)
+	r.scope = &scope.Scope{}
 	r.watches = &reconciler.Watches{Cluster: r.Cluster, Memory: r.memory, Scope: r.scope}
 }
 
@@ -95,7 +97,10 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 	if err := errors.Join(mgr.Add(recorder), finish.AddTo(mgr, recorder), mgr.Add(onEveryReplica(r.watches.FindDeletedHolders))); err != nil {
 		return err
 	}
-	r.Client, r.Live, r.Events, r.Elected = mgr.GetClient(), mgr.GetAPIReader(), recorder, mgr.Elected()
+	r.Client = mgr.GetClient()
+	r.Live = mgr.GetAPIReader()
+	r.Events = recorder
+	r.Elected = mgr.Elected()
 	r.Cluster.Client = &clientField{r.Client, r}
 	o, err := r.addComponents(ctx, mgr, api)
 	if err != nil {
@@ -138,8 +143,11 @@ func (r *Reconciler) addComponents(ctx context.Context, mgr ctrl.Manager, api ku
 	if r.histories, err = history.AddTo(mgr, r.Clock, r.Leads); err != nil {
 		return o, err
 	}
-	r.memory.Keys.Max, r.memory.Keys.Retention = r.MaxKeys, r.KeyRetention
-	r.metrics.Keys, r.metrics.OnHolds, r.histories.OnSkips = r.memory.Keys.Usage, r.histories.Observe, r.metrics.SetRunsSkipped
+	r.memory.Keys.Max = r.MaxKeys
+	r.memory.Keys.Retention = r.KeyRetention
+	r.metrics.Keys = r.memory.Keys.Usage
+	r.metrics.OnHolds = r.histories.Observe
+	r.histories.OnSkips = r.metrics.SetRunsSkipped
 	r.metrics.Hubs = func() map[string]bool { return hubs.Reachable(ctx, mgr.GetCache()) }
 	return reconciler.Options{
 		Cluster: r.Cluster, Memory: r.memory, Metrics: r.metrics, Scope: r.scope, Server: server, Hubs: hubs,
@@ -192,6 +200,7 @@ func (r *Reconciler) WatchPolicies(ctx context.Context, mgr ctrl.Manager, about 
 	if err != nil {
 		return nil, err
 	}
-	r.scanner, r.scope.OnEnter = s, s.Rescan
+	r.scanner = s
+	r.scope.OnEnter = s.Rescan
 	return s.Policies, errors.Join(r.scope.Follow(ctx, mgr.GetConfig()), mgr.Add(s))
 }

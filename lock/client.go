@@ -78,7 +78,8 @@ func (c *Client) applyDefaults() (err error) {
 			return fmt.Errorf("not running in a pod with a service account, and %w", kubeconfig.Explain(loader.ConfigAccess(), err, ""))
 		}
 	}
-	if config.Namespace = cmp.Or(config.Namespace, config.Identity.Namespace); config.Namespace == "" {
+	config.Namespace = cmp.Or(config.Namespace, config.Identity.Namespace)
+	if config.Namespace == "" {
 		if config.Namespace, _, err = loader.Namespace(); err != nil {
 			return fmt.Errorf("cannot determine the namespace; set it with lock.Namespace: %w", err)
 		}

@@ -62,7 +62,9 @@ func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Conte
 	for loop := retry.NewLoop(); ; {
 		h, err := c.Acquire(ctx, name, opts...)
 		if err != nil {
-			transient := errors.Is(err, ErrUnavailable) && (led || o.Wait == 0) || led && retry.Rejected(err)
+			outlastsOutage := errors.Is(err, ErrUnavailable) && (led || o.Wait == 0)
+			rejectedAfterLeading := led && retry.Rejected(err)
+			transient := outlastsOutage || rejectedAfterLeading
 			if !transient || ctx.Err() != nil || loop.Permanent(err, c.config.Now().Mono) {
 				return err
 			}

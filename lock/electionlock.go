@@ -65,8 +65,10 @@ func (l *ElectionLock) Get(ctx context.Context) (*resourcelock.LeaderElectionRec
 	record, holders := &resourcelock.LeaderElectionRecord{}, stored.Status.Holders
 	if len(holders) > 0 {
 		h := holders[0]
-		record.HolderIdentity, record.LeaseDurationSeconds = h.Owner, int(protocol.Lease(h)/time.Second)
-		record.AcquireTime.Time, record.RenewTime.Time = h.AcquireTime.Time, h.RenewTime.Time
+		record.HolderIdentity = h.Owner
+		record.LeaseDurationSeconds = int(protocol.Lease(h) / time.Second)
+		record.AcquireTime.Time = h.AcquireTime.Time
+		record.RenewTime.Time = h.RenewTime.Time
 	}
 	raw, err := json.Marshal(holders) // changes with each renewal
 	return record, raw, err

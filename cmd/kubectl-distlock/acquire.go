@@ -119,7 +119,8 @@ func (o *acquireOptions) run(ctx context.Context, c *cli.Cluster, args []string)
 	if err != nil {
 		return errors.Join(err, acquisition.DeleteClaim(ctx, c, claim))
 	}
-	if forPerson || (o.holdFor > 0 && claim.Status.GrantTime == nil) {
+	endTimeUnconfirmed := o.holdFor > 0 && claim.Status.GrantTime == nil
+	if forPerson || endTimeUnconfirmed {
 		printGrant(c, claim)
 	}
 	return nil
@@ -231,8 +232,10 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 			return true
 		}
 		claim = now
-		switch condition := acquisition.GrantedCondition(claim); {
-		case condition == nil || waits && condition.Reason == v1alpha1.ReasonWaiting:
+		condition := acquisition.GrantedCondition(claim)
+		keepsWaiting := waits && condition != nil && condition.Reason == v1alpha1.ReasonWaiting
+		switch {
+		case condition == nil || keepsWaiting:
 			return false
 		case condition.Reason != v1alpha1.ReasonWaiting || o.NoWait: // an old controller does not know spec.ifHeld
 			refusal = claimError(ctx, c, claim, condition)

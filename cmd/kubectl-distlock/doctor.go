@@ -52,7 +52,8 @@ Exit codes: 1 if a problem was found, 0 otherwise.`,
 
 func (o *doctorOptions) run(ctx context.Context, c *cli.Cluster, _ []string) error {
 	config := rest.CopyConfig(c.Config)
-	config.WarningHandler, config.Timeout = rest.NoWarnings{}, cmp.Or(config.Timeout, 20*time.Second) // warnings would be about the dry run
+	config.WarningHandler = rest.NoWarnings{} // they would be about the dry run
+	config.Timeout = cmp.Or(config.Timeout, 20*time.Second)
 	api, err := client.New(config, client.Options{Scheme: cli.Scheme})
 	if err != nil {
 		return err

@@ -32,7 +32,8 @@ func forget(ctx context.Context, c *cli.Cluster, args []string) error {
 	var name string
 	work := args[1]
 	err := c.ChangeLock(ctx, args[0], func(l *v1alpha1.DistLock) (bool, error) {
-		if name = l.Name; l.Spec.Hub != nil {
+		name = l.Name
+		if l.Spec.Hub != nil {
 			c.Infof("hub %s keeps its own records: run this command there too, with --context", l.Spec.Hub.Name)
 		}
 		state := protocol.State{Spec: l.Spec, Status: l.Status}

@@ -135,7 +135,8 @@ func (e hubEndpoint) cluster(user *rest.Config, serverCA []byte) *clientcmdapi.C
 		Server: cmp.Or(e.address, user.Host), CertificateAuthorityData: user.CAData, TLSServerName: user.ServerName, InsecureSkipTLSVerify: user.Insecure,
 	}
 	if c.Server != user.Host && !e.keepTLS && !user.Insecure && len(serverCA) > 0 && !shareCertificate(user.CAData, serverCA) {
-		c.CertificateAuthorityData, c.TLSServerName = slices.Concat(serverCA, []byte("\n"), user.CAData), ""
+		c.CertificateAuthorityData = slices.Concat(serverCA, []byte("\n"), user.CAData)
+		c.TLSServerName = ""
 	}
 	return c
 }

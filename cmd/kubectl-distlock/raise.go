@@ -98,7 +98,8 @@ func (o *raiseOptions) check(names []string) error {
 func raise(ctx context.Context, c *cli.Cluster, name string, token int64) error {
 	var before int64
 	err := c.ChangeLock(ctx, name, func(l *v1alpha1.DistLock) (bool, error) {
-		if before = l.Status.FencingToken; before >= token {
+		before = l.Status.FencingToken
+		if before >= token {
 			return false, cli.ExitWith(cli.ExitFailed, "--to: the fencing token of DistLock %q is already %d and cannot be lowered to %d: pass the greatest token that was issued",
 				name, before, token)
 		}

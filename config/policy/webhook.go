@@ -89,7 +89,8 @@ func CompareWebhooks(want, have *admissionregistrationv1.MutatingWebhookConfigur
 // namespaceSelector. AKS and GKE Autopilot add a selector to every webhook. That is safe, because
 // distlock-check-request rejects annotated Jobs in an excluded namespace.
 func sameWebhook(want, have admissionregistrationv1.MutatingWebhook) (bool, error) {
-	want.ClientConfig, have.ClientConfig = admissionregistrationv1.WebhookClientConfig{}, admissionregistrationv1.WebhookClientConfig{}
+	want.ClientConfig = admissionregistrationv1.WebhookClientConfig{}
+	have.ClientConfig = admissionregistrationv1.WebhookClientConfig{}
 	want.MatchPolicy = ptr.To(admissionregistrationv1.Equivalent)
 	want.NamespaceSelector = have.NamespaceSelector
 	want.ObjectSelector = cmp.Or(want.ObjectSelector, &metav1.LabelSelector{})

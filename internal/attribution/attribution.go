@@ -59,7 +59,8 @@ func Storable(a v1alpha1.Attribution) v1alpha1.Attribution {
 // StorableText replaces invalid UTF-8, and the characters for which kubectl can't print an object as YAML.
 func StorableText(text string) string {
 	return strings.Map(func(r rune) rune {
-		if (r >= 0x7f && r <= 0x9f) || r == 0xfffe || r == 0xffff {
+		isControl := r >= 0x7f && r <= 0x9f
+		if isControl || r == 0xfffe || r == 0xffff {
 			return utf8.RuneError
 		}
 		return r

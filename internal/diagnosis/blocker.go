@@ -122,7 +122,9 @@ func (h Holder) awaitsOtherLocks() bool {
 	if h.Ref == nil || h.Ref.APIVersion != v1alpha1.SeveralLocks || h.RevokeTime != nil {
 		return false
 	}
-	return h.Claim != nil && protocol.ClaimWaits(h.Claim) || h.Job != nil && IsWaiting(h.Job)
+	claimWaits := h.Claim != nil && protocol.ClaimWaits(h.Claim)
+	jobWaits := h.Job != nil && IsWaiting(h.Job)
+	return claimWaits || jobWaits
 }
 
 func (h Holder) jobBlocker(now time.Time) Blocker {
@@ -174,7 +176,8 @@ func (h Holder) terminating(state string, now time.Time) Blocker {
 		b.Lasts = now.Sub(pod.DeletionTimestamp.Time) // the end of its grace period
 		return b
 	case metav1.GetControllerOfNoCopy(pod) == nil: // nothing will ever delete it
-		b.Detail, b.Lasts = fmt.Sprintf("the Job %s and left its pod %s running", state, pod.Name), h.Held
+		b.Detail = fmt.Sprintf("the Job %s and left its pod %s running", state, pod.Name)
+		b.Lasts = h.Held
 	case h.RevokeTime != nil:
 		b.Lasts = now.Sub(h.RevokeTime.Time)
 	}
@@ -201,7 +204,8 @@ func (h Holder) starting(now time.Time) Blocker {
 	b := Blocker{Reason: ForStart, Remedy: h.StartRemedy()}
 	for i := range h.Pods {
 		if pod := &h.Pods[i]; PodProblem(pod) != "" {
-			b.Detail, b.Lasts = fmt.Sprintf("its pod %s is not running: %s", pod.Name, PodProblem(pod)), now.Sub(pod.CreationTimestamp.Time)
+			b.Detail = fmt.Sprintf("its pod %s is not running: %s", pod.Name, PodProblem(pod))
+			b.Lasts = now.Sub(pod.CreationTimestamp.Time)
 			return b
 		}
 	}
@@ -213,7 +217,8 @@ func (h Holder) starting(now time.Time) Blocker {
 	case len(h.Pods) > 0 || j.Status.Active > 0 || ptr.Deref(j.Status.Terminating, 0) > 0:
 		return Blocker{Reason: ForHolder}
 	case ptr.Deref(j.Spec.Parallelism, 1) == 0:
-		b.Detail, b.Lasts = "the Job has no pod because spec.parallelism is 0", h.Held
+		b.Detail = "the Job has no pod because spec.parallelism is 0"
+		b.Lasts = h.Held
 	case h.Held < Grace:
 		return Blocker{Reason: ForHolder}
 	case IsWaiting(j):
@@ -284,7 +289,8 @@ func partlyExited(pod *corev1.Pod, now time.Time) Blocker {
 		case c.State.Running != nil:
 			running = append(running, c.Name)
 		case t != nil && (t.ExitCode == 0 || pod.Spec.RestartPolicy == corev1.RestartPolicyNever):
-			if exited = append(exited, fmt.Sprintf("%s (code %d)", c.Name, t.ExitCode)); t.FinishedAt.After(last) {
+			exited = append(exited, fmt.Sprintf("%s (code %d)", c.Name, t.ExitCode))
+			if t.FinishedAt.After(last) {
 				last = t.FinishedAt.Time
 			}
 		}

@@ -48,7 +48,8 @@ func Suggest(name string, existing []*v1alpha1.DistLock) (best string) {
 			continue
 		}
 		d, candidate := editDistance(typed, l.Name), l.Name+name[len(typed):]
-		if d > 0 && d <= limit && (d < least || d == least && candidate < best) {
+		winsTie := d == least && candidate < best
+		if d > 0 && d <= limit && (d < least || winsTie) {
 			least, best = d, candidate
 		}
 	}

@@ -220,7 +220,8 @@ func (u *Usage) MayBeStuck(b Blocker) []Problem {
 }
 
 func (u *Usage) holderProblem(b Blocker) []Problem {
-	if b.Remedy == "" || b.Lasts < Grace || b.Reason == ForHolder && !u.hasWaiters() {
+	delaysNobody := b.Reason == ForHolder && !u.hasWaiters()
+	if b.Remedy == "" || b.Lasts < Grace || delaysNobody {
 		return nil
 	}
 	holder := cmp.Or(attribution.Person(u.Attribution(b.Hold.Owner, b.Hold.Ref)), u.Name(b.Hold.Owner, b.Hold.Ref))

@@ -76,7 +76,9 @@ func (all Usages) Sorted() []*Usage {
 func (all Usages) Of(l *v1alpha1.DistLock) *Usage {
 	key := types.NamespacedName{Namespace: l.Namespace, Name: l.Name}
 	u := ptr.Deref(all[key], Usage{Key: key})
-	u.Lock, u.Missing, u.OnDemand = l, "", false
+	u.Lock = l
+	u.Missing = ""
+	u.OnDemand = false
 	return &u
 }
 
@@ -171,7 +173,8 @@ func (u *Usage) addJob(j *batchv1.Job) {
 }
 
 func (u *Usage) addClaim(c *v1alpha1.LockClaim) {
-	if u.Claims = append(u.Claims, c); u.claims == nil {
+	u.Claims = append(u.Claims, c)
+	if u.claims == nil {
 		u.claims = map[types.UID]*v1alpha1.LockClaim{}
 	}
 	u.claims[c.UID] = c
@@ -192,7 +195,8 @@ func (s *Snapshot) markMissing(all Usages) {
 		}
 	}
 	for key, u := range all {
-		if u.Lock != nil || !s.HasAllLocks || s.Namespace != "" && s.Namespace != key.Namespace {
+		outsideSnapshot := s.Namespace != "" && s.Namespace != key.Namespace
+		if u.Lock != nil || !s.HasAllLocks || outsideSnapshot {
 			continue
 		}
 		parent := all[types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}]

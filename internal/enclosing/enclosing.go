@@ -84,7 +84,8 @@ func (h Holds) add(pair string, scope, fallback Scope) {
 		default:
 			e.scope = fallback
 		}
-		if name = path.Base(name); !slices.Contains(h[name], e) {
+		name = path.Base(name)
+		if !slices.Contains(h[name], e) {
 			h[name] = append(h[name], e)
 		}
 	}
@@ -166,7 +167,8 @@ func scopedPairs() []string {
 	scoped, claim := strings.Fields(os.Getenv(scopesEnv)), os.Getenv(ClaimEnv)
 	innermost := os.Getenv(v1alpha1.LockNameEnv) + "=" + os.Getenv(v1alpha1.TokenEnv) + "="
 	_, underRun := os.LookupEnv(outerEnv)
-	byRun := underRun && len(scoped) == 0 || slices.ContainsFunc(scoped, func(s string) bool { return strings.HasPrefix(s, innermost) })
+	underOlderRun := underRun && len(scoped) == 0
+	byRun := underOlderRun || slices.ContainsFunc(scoped, func(s string) bool { return strings.HasPrefix(s, innermost) })
 	if strings.Count(claim, "/") == 2 && !byRun {
 		scoped = append(scoped, innermost+string(Owner(claim)))
 	}

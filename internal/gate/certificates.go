@@ -89,7 +89,8 @@ func (cs certificates) data() map[string][]byte {
 	data := map[string][]byte{}
 	for _, c := range cs {
 		id := fmt.Sprintf("%x", c.tls.Leaf.SerialNumber)
-		data[id+".crt"], data[id+".key"] = c.cert, c.key
+		data[id+".crt"] = c.cert
+		data[id+".key"] = c.key
 	}
 	return data
 }

@@ -76,7 +76,8 @@ func (s *Server) renew(ctx context.Context) (certificates, error) {
 	if slices.Equal(slices.Sorted(maps.Keys(data)), slices.Sorted(maps.Keys(secret.Data))) {
 		return renewed, nil
 	}
-	secret.Data, secret.Type = data, corev1.SecretTypeOpaque
+	secret.Data = data
+	secret.Type = corev1.SecretTypeOpaque
 	_, err = secrets.Update(ctx, secret, metav1.UpdateOptions{})
 	return renewed, err // unwrapped, so that a conflict is retried
 }

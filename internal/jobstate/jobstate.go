@@ -27,16 +27,20 @@ func Of(job *batchv1.Job, pods ...corev1.Pod) protocol.JobState {
 		Lock: r.Lock, Once: r.Work, RevokedToken: r.RevokedToken, Token: token, WasGranted: token != "",
 		Deleted: job.DeletionTimestamp != nil, Suspended: ptr.Deref(job.Spec.Suspend, false), StopsWithin: stopsWithin(pods),
 	}
-	s.Stopped, s.Started = s.Suspended && (acknowledged || !hasStartTime), !s.Suspended && hasStartTime && !acknowledged
+	s.Stopped = s.Suspended && (acknowledged || !hasStartTime)
+	s.Started = !s.Suspended && hasStartTime && !acknowledged
 	if c := Decision(job); c != nil {
 		ending := protocol.EndingOf(c.Reason)
-		s.Decided, s.DecidedByKubernetes = true, ending == protocol.Released
-		s.Finished = Outcome(job) != nil || ending.IsWithoutGrant() && s.Suspended
+		s.Decided = true
+		s.DecidedByKubernetes = ending == protocol.Released
+		neverRuns := ending.IsWithoutGrant() && s.Suspended
+		s.Finished = Outcome(job) != nil || neverRuns
 		s.Succeeded = !ending.IsWithoutGrant() && hasCompletedWork(job, c)
 	}
 	s.NeedsStartTime = s.Decided && s.IsActive() && s.Suspended && !hasStartTime
 	if n := uncounted(job, pods); n > 0 && !s.Decided {
-		s.Counting, s.Completing = true, wouldComplete(job, n)
+		s.Counting = true
+		s.Completing = wouldComplete(job, n)
 	}
 	s.Pods = protocol.OutlookOf(s)
 	return withPodCounts(s, job)
@@ -47,7 +51,8 @@ func Of(job *batchv1.Job, pods ...corev1.Pod) protocol.JobState {
 func hasCompletedWork(job *batchv1.Job, decision *batchv1.JobCondition) bool {
 	succeeded, completions := Successes(job), ptr.Deref(job.Spec.Completions, 0)
 	isSuccess := decision.Type == batchv1.JobSuccessCriteriaMet || decision.Type == batchv1.JobComplete
-	return succeeded > 0 && (isSuccess || completions > 0 && succeeded >= completions)
+	reachedCompletions := completions > 0 && succeeded >= completions
+	return succeeded > 0 && (isSuccess || reachedCompletions)
 }
 
 func wouldComplete(job *batchv1.Job, uncounted int32) bool {

@@ -91,9 +91,12 @@ func Held(l *v1alpha1.DistLock, reason error) *HeldError {
 	_, e.Waiting = protocol.PositionIn(l.Status, "")
 	if len(l.Status.Holders) > 0 && (errors.Is(reason, protocol.ErrHeld) || errors.Is(reason, protocol.ErrQueued)) {
 		h := l.Status.Holders[0]
-		e.Holder, e.Token, e.Since = h.Owner, h.FencingToken, h.AcquireTime.Time
+		e.Holder = h.Owner
+		e.Token = h.FencingToken
+		e.Since = h.AcquireTime.Time
 		e.Attribution = protocol.AttributionIn(l.Status, h.Owner)
-		e.HolderName, e.paused = HolderName(h), protocol.IsPauseHold(h)
+		e.HolderName = HolderName(h)
+		e.paused = protocol.IsPauseHold(h)
 	}
 	return e
 }

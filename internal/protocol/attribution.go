@@ -39,7 +39,8 @@ const maxYear = 9999
 // Bounded truncates an attribution to the limits of the schema. It omits an overlong user or link, because a prefix
 // could identify a different one.
 func Bounded(a v1alpha1.Attribution) v1alpha1.Attribution {
-	a.DeclaredUser, a.Reason = cut(a.DeclaredUser, v1alpha1.MaxDeclaredUser), cut(a.Reason, v1alpha1.MaxReason)
+	a.DeclaredUser = cut(a.DeclaredUser, v1alpha1.MaxDeclaredUser)
+	a.Reason = cut(a.Reason, v1alpha1.MaxReason)
 	if cut(a.User, v1alpha1.MaxUser) != a.User {
 		a.User = ""
 	}

@@ -113,31 +113,82 @@ type Effects struct {
 // granted, and what the stored queue contains. If the returned status equals that of s, no write is needed.
 func Decide(s State, o Observed, now time.Time) (State, Effects) {
 	next, e := evaluateHolds(s, o.Holds, now)
-	if next.Status.FencingToken != s.Status.FencingToken { // a new cooldown, which has not been observed yet
-		o.CooldownAge = 0
-	}
-	left := next.CooldownRemaining(o.CooldownAge)
-	if e.RequeueAfter = Soonest(e.RequeueAfter, left); left == 0 && next.Status.ClosedSeconds > 0 {
-		next = next.EndCooldown()
-	}
-	if client := s.lastClientOf(e.Expired); client != "" {
-		abandoned := func(r Request) bool { return r.isAbandonedBy(client) }
-		e.Abandoned = slices.DeleteFunc(slices.Clone(o.Requests), func(r Request) bool { return !abandoned(r) })
-		o.Requests = slices.DeleteFunc(slices.Clone(o.Requests), abandoned)
-	}
+
+	next, cooldownLeft := advanceCooldown(s, next, o.CooldownAge)
+	e.requeueWithin(cooldownLeft)
+
+	o.Requests, e.Abandoned = s.splitAbandoned(o.Requests, e.Expired)
+
 	groups, ordered := supersede(next, o, now)
-	e.Supersessions, e.AwaitingPredecessor, e.Revoked = groups.plans, groups.awaiting, append(e.Revoked, groups.revoked...)
-	q := grantInOrder(groups.state, next.deferDuplicates(ordered, o.Holds), now)
-	e.Granted, e.Waiting, e.OverCapacity, e.GaveUp, e.BlockedBy = q.granted, q.waiting, q.overCapacity, q.gaveUp, q.blockedBy
-	e.MultiLockReady, e.MultiLockBlocked, e.Ineligible, e.Deferred = q.multiLockReady, q.multiLock, q.ineligible, q.deferred
-	for _, h := range e.Granted {
-		_, due := evaluateHold(s.Spec, h, HoldFacts{})
-		e.RequeueAfter = Soonest(e.RequeueAfter, due)
-	}
-	next, due := updateQueue(s, q.state.pinRequests(o, q.granted), q.waiting, o)
-	e.RequeueAfter = Soonest(e.RequeueAfter, due)
+	e.recordSupersessions(groups)
+
+	grants := grantInOrder(groups.state, next.deferDuplicates(ordered, o.Holds), now)
+	e.recordGrants(s.Spec, grants)
+
+	next = grants.state.pinRequests(o, grants.granted)
+	next, countDue := updateQueue(s, next, grants.waiting, o)
+	e.requeueWithin(countDue)
+
 	e.MultiLocks = planMultiLocks(s, next, o.MultiLocks, e.MultiLockReady, now)
 	return next, e
+}
+
+// requeueWithin adds a deadline. Zero adds none.
+func (e *Effects) requeueWithin(d time.Duration) {
+	e.RequeueAfter = Soonest(e.RequeueAfter, d)
+}
+
+func (e *Effects) recordSupersessions(groups supersedePlanner) {
+	e.Supersessions = groups.plans
+	e.AwaitingPredecessor = groups.awaiting
+	e.Revoked = append(e.Revoked, groups.revoked...)
+}
+
+// recordGrants records the outcome of each request, and the deadlines of the new holds.
+func (e *Effects) recordGrants(spec v1alpha1.DistLockSpec, g grantResult) {
+	e.Granted = g.granted
+	e.Waiting = g.waiting
+	e.OverCapacity = g.overCapacity
+	e.GaveUp = g.gaveUp
+	e.BlockedBy = g.blockedBy
+	e.MultiLockReady = g.multiLockReady
+	e.MultiLockBlocked = g.multiLock
+	e.Ineligible = g.ineligible
+	e.Deferred = g.deferred
+	for _, h := range g.granted {
+		_, due := evaluateHold(spec, h, HoldFacts{})
+		e.requeueWithin(due)
+	}
+}
+
+// advanceCooldown ends the cooldown of next if it is over, and returns the time that is left. age is that of the
+// cooldown in before.
+func advanceCooldown(before, next State, age time.Duration) (State, time.Duration) {
+	justStarted := next.Status.FencingToken != before.Status.FencingToken
+	if justStarted {
+		age = 0
+	}
+	left := next.CooldownRemaining(age)
+	if left == 0 && next.Status.ClosedSeconds > 0 {
+		next = next.EndCooldown()
+	}
+	return next, left
+}
+
+// splitAbandoned separates the requests that are abandoned because these holds have expired (see Effects.Abandoned).
+func (s State) splitAbandoned(requests []Request, expired []v1alpha1.Hold) (kept, abandoned []Request) {
+	client := s.lastClientOf(expired)
+	if client == "" {
+		return requests, nil
+	}
+	for _, r := range requests {
+		if r.isAbandonedBy(client) {
+			abandoned = append(abandoned, r)
+		} else {
+			kept = append(kept, r)
+		}
+	}
+	return kept, abandoned
 }
 
 // lastClientOf returns the client of the most recent grant, if it has one of the given holds.
@@ -161,7 +212,7 @@ func evaluateHolds(s State, facts map[string]HoldFacts, now time.Time) (State, E
 			if s.Spec.Hub != nil {
 				next = next.Remember(f.Done) // the hold is kept until the hub has recorded the work
 			}
-			e.RequeueAfter = Soonest(e.RequeueAfter, due)
+			e.requeueWithin(due)
 		case awaitClaimDeletion:
 			e.ClaimsToDelete = append(e.ClaimsToDelete, h)
 		case releaseHold:
@@ -180,7 +231,7 @@ func evaluateHolds(s State, facts map[string]HoldFacts, now time.Time) (State, E
 			if s.Spec.MaxHoldPolicy == v1alpha1.MaxHoldFail && ExceedsMaxHold(s.Spec, f) {
 				next = next.FailJob(h.Owner, v1alpha1.ReasonMaxHoldExceeded)
 			}
-			e.RequeueAfter = Soonest(e.RequeueAfter, due)
+			e.requeueWithin(due)
 			e.Revoked = append(e.Revoked, h)
 		}
 	}
@@ -261,7 +312,8 @@ func updateQueue(before, next State, waiting []Request, o Observed) (State, time
 }
 
 func equalExceptQueue(a, b v1alpha1.DistLockStatus) bool {
-	a.Queue, a.Waiting = b.Queue, b.Waiting
+	a.Queue = b.Queue
+	a.Waiting = b.Waiting
 	return equality.Semantic.DeepEqual(a, b)
 }
 

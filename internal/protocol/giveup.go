@@ -8,7 +8,8 @@ var GiveUpReasons = []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout
 // MayTimeOut reports whether a request may give up after its timeout. A try-lock keeps waiting if the lock is missing
 // or too small, so that the mistake is noticed.
 func (s State) MayTimeOut(r Request) bool {
-	return !r.TryLock || !r.Ineligible && !s.Missing && !s.ExceedsCapacity(r.Waiter)
+	grantable := !r.Ineligible && !s.Missing && !s.ExceedsCapacity(r.Waiter)
+	return !r.TryLock || grantable
 }
 
 // GiveUpReason returns the condition reason for a request in Effects.GaveUp. s is the decided state.
@@ -25,6 +26,7 @@ func (s State) GiveUpReason(r Request) string {
 // TimedOutAtHub returns TimedOut for a hub lock. A try-lock waits for the hub's response to its claim,
 // which may be nil, unless the hub is unavailable.
 func (r Request) TimedOutAtHub(c *v1alpha1.LockClaim, hubUnavailable bool) bool {
-	responded := !r.AtHub.ConfirmedAt.IsZero() || c != nil && hasReason(c, v1alpha1.ReasonLockHeld)
+	heldAtHub := c != nil && hasReason(c, v1alpha1.ReasonLockHeld)
+	responded := !r.AtHub.ConfirmedAt.IsZero() || heldAtHub
 	return r.TimedOut && (!r.TryLock || responded || hubUnavailable)
 }

@@ -25,7 +25,8 @@ func (s State) Grant(r v1alpha1.Waiter, now time.Time) (State, error) {
 	next := s.clone()
 	next.issuedToken = token
 	next.Status.FencingToken = token
-	next.Status.LastGranted, next.Status.LastClient = r.Owner, r.Client
+	next.Status.LastGranted = r.Owner
+	next.Status.LastClient = r.Client
 	next.Status.Holders = append(next.Status.Holders, newHold(r, token, now, len(next.Status.Holders)))
 	return next.assignSlots(r).dequeue(r.Owner), nil
 }

@@ -20,8 +20,14 @@ type unstartedHolder struct {
 // If the work is already done, the hold ends immediately. Otherwise another replica may be about to start the holder,
 // so the hold is revoked, and ends once its token has been withdrawn.
 func (s State) evaluateUnstarted(h v1alpha1.Hold, u unstartedHolder) HoldFacts {
-	ended := s.HasDone(u.Work) || h.RevokeTime != nil && u.Withdrawn
-	return HoldFacts{Ended: ended, MustStop: !u.Allowed || u.Withdrawn && !u.MultiLock, Idle: ended || u.MultiLock || !u.Allowed}
+	revocationDone := h.RevokeTime != nil && u.Withdrawn
+	ended := s.HasDone(u.Work) || revocationDone
+	cannotStart := u.Withdrawn && !u.MultiLock
+	return HoldFacts{
+		Ended:    ended,
+		MustStop: !u.Allowed || cannotStart,
+		Idle:     ended || u.MultiLock || !u.Allowed,
+	}
 }
 
 // EvaluateClaimHold returns the facts about the hold of a LockClaim, which is nil if it is gone. A bound
@@ -38,11 +44,14 @@ func (s State) EvaluateClaimHold(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespa
 		return HoldFacts{Idle: IsPause(c), MustStop: revokedAtOtherLock}
 	}
 	allowed := Allows(s.Spec, namespace, c.Namespace)
+	revokedForNamespace := !allowed && hasReason(c, v1alpha1.ReasonRevoked)
 	facts := s.evaluateUnstarted(h, unstartedHolder{
 		Work: c.Spec.Once, MultiLock: IsMultiLock(c.Spec.LockName), Allowed: allowed,
-		Withdrawn: c.Status.RevokedToken >= h.FencingToken || !allowed && hasReason(c, v1alpha1.ReasonRevoked),
+		Withdrawn: c.Status.RevokedToken >= h.FencingToken || revokedForNamespace,
 	})
-	facts.Ended = facts.Ended || bound && ClaimGaveUp(c)
+	if bound && ClaimGaveUp(c) {
+		facts.Ended = true
+	}
 	facts.Idle = facts.Idle || IsPause(c)
 	facts.Claimed = !facts.Ended && ClaimWaits(c)
 	return facts

@@ -77,8 +77,9 @@ var errNextWrite = fmt.Errorf("%w", ErrQueued)
 // hub's token (rule: fencing). A write can store only one token, so the lowest goes first.
 func (g *grantResult) grantFromHub(r Request, now time.Time) (State, error) {
 	s := g.state
+	behindRunningJob := len(g.waiting) > 0 && g.waiting[0].Running
 	switch {
-	case r.Running || len(g.waiting) > 0 && g.waiting[0].Running:
+	case r.Running || behindRunningJob:
 		return s, ErrHeld // pods are running without the lock
 	case r.AtHub.Token == 0:
 		return s, r.AtHub.notGranted()

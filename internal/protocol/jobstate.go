@@ -102,5 +102,7 @@ const countingGrace = 3 * time.Second
 // delay is limited to countingGrace if the Job has more work, and to StopsWithin if a pod does not terminate.
 func (j JobState) DefersStop(revokedFor time.Duration) bool {
 	inTime := j.StopsWithin == 0 || revokedFor < j.StopsWithin+countingGrace
-	return j.Decided || j.Completing && inTime || j.Counting && revokedFor < countingGrace
+	aboutToComplete := j.Completing && inTime
+	aboutToBeCounted := j.Counting && revokedFor < countingGrace
+	return j.Decided || aboutToComplete || aboutToBeCounted
 }

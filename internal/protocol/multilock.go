@@ -2,7 +2,6 @@ package protocol
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -62,38 +61,50 @@ func GreatestToken(locks []State, owner string) (token int64) {
 // revoked is the request's revoked token. Holds up to that token are granted again, so that a delayed release
 // conflicts.
 func GrantAll(locks []State, requestAt func(v1alpha1.DistLockSpec) v1alpha1.Waiter, revoked int64, now time.Time) ([]State, error) {
-	kept := GreatestToken(locks, requestAt(v1alpha1.DistLockSpec{}).Owner)
 	if revoked >= v1alpha1.MaxToken {
 		return nil, ErrTokensExhausted
 	}
-	next, lowest, allAnew := slices.Clone(locks), max(kept, revoked+1), kept <= revoked
+	kept := GreatestToken(locks, requestAt(v1alpha1.DistLockSpec{}).Owner)
+	lowestNew := max(kept, revoked+1)
+	needsNewToken := kept <= revoked
+
+	// Check that every lock has room, and whether the kept token is high enough for it.
+	next := make([]State, len(locks))
 	for i, s := range locks {
 		w := requestAt(s.Spec)
-		var err error
-		if next[i], err = s.roomFor(w); err != nil {
-			return nil, err
-		}
-		token, err := next[i].nextToken()
+		withRoom, err := s.roomFor(w)
 		if err != nil {
 			return nil, err
 		}
-		lowest = max(lowest, token)
-		allAnew = allAnew || token > kept && !s.holdsWith(w, kept)
+		lowestHere, err := withRoom.nextToken()
+		if err != nil {
+			return nil, err
+		}
+		next[i] = withRoom
+		lowestNew = max(lowestNew, lowestHere)
+		if lowestHere > kept && !s.holdsWith(w, kept) {
+			needsNewToken = true
+		}
 	}
-	if !allAnew {
-		lowest = kept
+
+	token := kept
+	if needsNewToken {
+		token = lowestNew
 	}
+
+	// Grant each lock that is not yet held with that token.
 	for i, s := range locks {
 		w := requestAt(s.Spec)
-		if !allAnew && s.holdsWith(w, kept) {
+		if !needsNewToken && s.holdsWith(w, kept) {
 			next[i] = s
 			continue
 		}
-		next[i].minToken = lowest
-		var err error
-		if next[i], err = next[i].Grant(w, now); err != nil {
+		next[i].minToken = token
+		granted, err := next[i].Grant(w, now)
+		if err != nil {
 			return nil, err
 		}
+		next[i] = granted
 	}
 	return next, nil
 }

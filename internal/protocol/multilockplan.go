@@ -62,7 +62,9 @@ func planMultiLocks(before, decided State, observed []MultiLockFacts, free []Req
 	for _, m := range observed {
 		owner := m.Request(decided.Spec).Owner
 		h, holds := decided.Hold(owner)
-		if holds && h.RevokeTime == nil || !decided.Differs(before) && slices.ContainsFunc(free, func(r Request) bool { return r.Owner == owner }) {
+		reserved := holds && h.RevokeTime == nil
+		ready := slices.ContainsFunc(free, func(r Request) bool { return r.Owner == owner }) && !decided.Differs(before)
+		if reserved || ready {
 			plans = append(plans, m.plan(now))
 		}
 	}

@@ -18,7 +18,8 @@ func (s ObservedHold[T]) Observe(h v1alpha1.Hold, now T) ObservedHold[T] {
 	case s.Token != h.FencingToken:
 		return ObservedHold[T]{Token: h.FencingToken, RenewTime: renewed, First: now, Changed: now}
 	case s.RenewTime != renewed:
-		s.RenewTime, s.Changed = renewed, now
+		s.RenewTime = renewed
+		s.Changed = now
 	}
 	return s
 }

@@ -75,7 +75,8 @@ func (s State) deferDuplicates(ordered []Request, holds map[string]HoldFacts) []
 	}
 	ordered = slices.Clone(ordered)
 	for i, r := range ordered {
-		if !r.sharesWork() || r.Ineligible || r.Deferred != "" || s.ExceedsCapacity(r.Waiter) && !r.Running {
+		neverStarts := s.ExceedsCapacity(r.Waiter) && !r.Running
+		if !r.sharesWork() || r.Ineligible || r.Deferred != "" || neverStarts {
 			continue
 		}
 		if taken[r.Once] && !r.Running {

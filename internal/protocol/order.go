@@ -34,7 +34,8 @@ func grantInOrder(s State, ordered []Request, now time.Time) grantResult {
 		case r.Ineligible:
 			g.ineligible = append(g.ineligible, r)
 		case r.Running:
-			if r.TimedOut = false; s.ExceedsCapacity(r.Waiter) {
+			r.TimedOut = false
+			if s.ExceedsCapacity(r.Waiter) {
 				r.Permits = *s.Spec.Permits() // nothing may run concurrently with it
 			}
 			g.serve(r, now)
@@ -60,13 +61,15 @@ func (g *grantResult) serve(r Request, now time.Time) {
 	case err != nil && r.TimedOut && !errors.Is(err, errNextWrite):
 		g.gaveUp = append(g.gaveUp, r)
 	case err != nil:
-		g.blockedBy, g.waiting = cmp.Or(g.blockedBy, err), append(g.waiting, r)
+		g.blockedBy = cmp.Or(g.blockedBy, err)
+		g.waiting = append(g.waiting, r)
 	default:
 		if r.Running {
 			next, _ = next.Revoke(r.Owner, now)
 		}
 		h, _ := next.Hold(r.Owner)
-		g.state, g.granted = next, append(g.granted, h)
+		g.state = next
+		g.granted = append(g.granted, h)
 	}
 }
 

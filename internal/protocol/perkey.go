@@ -91,7 +91,10 @@ func FollowParent(key, parent *v1alpha1.DistLock) *v1alpha1.DistLock {
 	next, from := key.DeepCopy(), parent.Spec.DeepCopy()
 	next.Spec.AllowedNamespaces = from.AllowedNamespaces
 	if moves {
-		next.Spec.Hub, next.Spec.Slots, next.Spec.Remember, next.Spec.Capacity = from.Hub, from.Slots, from.Remember, from.Capacity
+		next.Spec.Hub = from.Hub
+		next.Spec.Slots = from.Slots
+		next.Spec.Remember = from.Remember
+		next.Spec.Capacity = from.Capacity
 		if fresh := LockForKey(parent, key.Name); fresh != nil {
 			next.Spec.MinFencingToken = max(next.Spec.MinFencingToken, fresh.Spec.MinFencingToken)
 		}

@@ -101,7 +101,8 @@ func InOrder(stored []v1alpha1.Waiter, requests []Request) []Request {
 	ordered := slices.Clone(requests)
 	slices.SortFunc(ordered, func(a, b Request) int {
 		first, second := a.position(), b.position()
-		first.Stored, second.Stored = rank[a.Owner], rank[b.Owner]
+		first.Stored = rank[a.Owner]
+		second.Stored = rank[b.Owner]
 		return cmp.Or(cmp.Compare(boolToInt(b.Running), boolToInt(a.Running)), first.Compare(second), cmp.Compare(a.Owner, b.Owner))
 	})
 	return ordered

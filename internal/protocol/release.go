@@ -37,7 +37,8 @@ func (s State) HandOver(now time.Time) State {
 	for len(s.Status.Queue) > 0 {
 		head := s.Status.Queue[0]
 		if s.queuedModesAreStale() {
-			head.Mode, head.Permits = v1alpha1.Exclusive, 1
+			head.Mode = v1alpha1.Exclusive
+			head.Permits = 1
 		}
 		next, err := s.Grant(head, now)
 		if err != nil && !errors.Is(err, ErrTooManyPermits) {
@@ -91,7 +92,8 @@ func (s State) startCooldown(seconds int32) State {
 	next := s.clone()
 	next.Status.ClosedSeconds = max(s.Status.ClosedSeconds, seconds)
 	if token, err := s.nextToken(); err == nil { // without a token, no grant is possible anyway
-		next.issuedToken, next.Status.FencingToken = token, token
+		next.issuedToken = token
+		next.Status.FencingToken = token
 	}
 	return next
 }

@@ -23,7 +23,8 @@ func JobRequest(spec v1alpha1.DistLockSpec, job metav1.Object) Request {
 func ClaimRequest(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) Request {
 	parsed := request.FromClaim(c)
 	r := newRequest(spec, parsed, ClaimOwner(c.UID), RefFor(ClaimRef(c.Name, c.UID), parsed.Lock, c.Namespace))
-	r.LeaseDurationSeconds, r.Client = c.Spec.LeaseDurationSeconds, c.Spec.Client
+	r.LeaseDurationSeconds = c.Spec.LeaseDurationSeconds
+	r.Client = c.Spec.Client
 	r.Ahead += movedAhead(c)
 	return r
 }
@@ -31,7 +32,8 @@ func ClaimRequest(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) Request {
 // newRequest applies the defaults of a lock with this spec.
 func newRequest(spec v1alpha1.DistLockSpec, r request.Request, owner string, ref *v1alpha1.ObjectRef) Request {
 	if r.SlotCount != nil && len(spec.Slots) > 0 {
-		r.Mode, r.Permits = nil, r.SlotCount
+		r.Mode = nil
+		r.Permits = r.SlotCount
 	}
 	if r.Work != "" && r.Mode == nil && !r.FromMember { // a member has applied this default already
 		r.Mode = new(v1alpha1.Exclusive)

@@ -79,7 +79,8 @@ func (m MultiLockFacts) CanReserve(isOlder func(i int, uid types.UID) bool) bool
 // Queued returns a multi-lock request as a waiter in one lock's queue. It keeps that lock while it waits for the
 // others. The hold has no lease, because nothing renews it.
 func (r Request) Queued() Request {
-	r.MultiLock, r.LeaseDurationSeconds = false, nil
+	r.MultiLock = false
+	r.LeaseDurationSeconds = nil
 	return r
 }
 

@@ -21,7 +21,8 @@ func (s State) BindToSession(owner string, token int64, session v1alpha1.ObjectR
 		return s, err
 	}
 	h := &next.Status.Holders[next.holdIndex(owner)]
-	h.Ref, h.LeaseDurationSeconds = &session, new(int32(BoundLease/time.Second))
+	h.Ref = &session
+	h.LeaseDurationSeconds = new(int32(BoundLease / time.Second))
 	h.ExpiryTime = expiryOf(*h)
 	return next, nil
 }

@@ -32,14 +32,6 @@ func (s State) assignSlots(r v1alpha1.Waiter) State {
 	return s
 }
 
-// CapacityRemedy returns advice on raising a lock's capacity.
-func CapacityRemedy(spec v1alpha1.DistLockSpec) string {
-	if len(spec.Slots) > 0 {
-		return "add names to spec.slots"
-	}
-	return "raise spec.capacity"
-}
-
 // SlotsOf returns the names of the slots that an owner has, separated by commas, or "".
 func SlotsOf(status v1alpha1.DistLockStatus, owner string) string {
 	var names []string

@@ -37,7 +37,8 @@ func FromJob(job metav1.Object) Request {
 		r.Mode = &mode
 	}
 	if !r.IsMultiLock() {
-		r.Group, r.CancelsRunning = a[v1alpha1.SupersedeAnnotation], a.cancels() == "true"
+		r.Group = a[v1alpha1.SupersedeAnnotation]
+		r.CancelsRunning = a.cancels() == "true"
 	}
 	r.Invalid = a.whyUnusable(r)
 	return r.repositioned(a[v1alpha1.QueuedAtAnnotation])
@@ -55,7 +56,8 @@ func (r Request) repositioned(queuedAt string) Request {
 	if at.After(r.Since) {
 		r.Since = at
 	}
-	r.Ahead, r.Repositioned = r.Since.Sub(at), true
+	r.Ahead = r.Since.Sub(at)
+	r.Repositioned = true
 	return r
 }
 
@@ -74,7 +76,9 @@ func workOf(job metav1.Object) string {
 	if at, err := time.Parse(time.RFC3339, a[scheduledAt]); err == nil { // in the time zone of its CronJob
 		return name + "@" + strconv.FormatInt(at.Unix(), 10)
 	}
-	if owner := metav1.GetControllerOfNoCopy(job); owner != nil && owner.Kind == "CronJob" || a[instantiate] == "manual" {
+	owner := metav1.GetControllerOfNoCopy(job)
+	ownedByCronJob := owner != nil && owner.Kind == "CronJob"
+	if ownedByCronJob || a[instantiate] == "manual" {
 		return ""
 	}
 	return name

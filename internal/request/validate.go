@@ -72,10 +72,11 @@ func IsLockSet(names []string) bool {
 func (a annotations) multiLockRules(r Request) []rule {
 	const key = v1alpha1.LockAnnotation
 	single := !r.IsMultiLock()
+	hasSingleLockOption := a.has(v1alpha1.PermitsAnnotation) || a.has(v1alpha1.OnceAnnotation)
 	return []rule{
 		{key, IsLockSet(grammar.SplitList(r.Lock)), fmt.Sprint("must name each lock once, and at most ", MaxLocks)},
 		{
-			key, single || !a.has(v1alpha1.PermitsAnnotation) && !a.has(v1alpha1.OnceAnnotation),
+			key, single || !hasSingleLockOption,
 			"names multiple locks, which distlock.dev/permits and distlock.dev/once do not support; remove them, or name one lock",
 		},
 		{key, single || !strings.Contains(r.Lock, "/"), "names multiple locks, so all must be in this namespace"},

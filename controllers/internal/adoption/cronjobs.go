@@ -27,8 +27,9 @@ func needsReadmission(cron *batchv1.CronJob) bool {
 	hasRequest := func(m metav1.ObjectMeta) bool {
 		return slices.ContainsFunc(v1alpha1.RequestAnnotations, func(key string) bool { return metav1.HasAnnotation(m, key) })
 	}
-	return !hasCurrentCopy(cron) || hasRequest(cron.ObjectMeta) && hasRequest(cron.Spec.JobTemplate.ObjectMeta) ||
-		request.LockOf(jobspec.RunOf(cron)) != "" && cron.Spec.ConcurrencyPolicy == batchv1.ReplaceConcurrent
+	requestsTwice := hasRequest(cron.ObjectMeta) && hasRequest(cron.Spec.JobTemplate.ObjectMeta)
+	replacesLockedRuns := request.LockOf(jobspec.RunOf(cron)) != "" && cron.Spec.ConcurrencyPolicy == batchv1.ReplaceConcurrent
+	return !hasCurrentCopy(cron) || requestsTwice || replacesLockedRuns
 }
 
 // hasCurrentCopy reports whether a CronJob's pod template has an exact copy of its request.

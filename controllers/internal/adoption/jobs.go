@@ -69,7 +69,10 @@ func (s *Scanner) forEachObject(ctx context.Context, empty client.ObjectList, f 
 		page := empty.DeepCopyObject().(client.ObjectList)
 		return page, s.Cluster.Live.List(ctx, page, client.Limit(o.Limit), client.Continue(o.Continue))
 	})
-	pages.PageSize, pages.PageBufferSize, pages.FullListIfExpired = objects.PageSize, 0, false // to save memory
+	// These settings save memory.
+	pages.PageSize = objects.PageSize
+	pages.PageBufferSize = 0
+	pages.FullListIfExpired = false
 	if _, metadata := empty.(*metav1.PartialObjectMetadataList); metadata {
 		pages.PageSize *= 4
 	}
@@ -141,7 +144,8 @@ func (s *Scanner) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 // qualifies, because its request can be in the pod template only.
 func mayBeUngated(job metav1.Object, lockedCronJobs sets.Set[types.UID]) bool {
 	lock, owner := request.LockOf(job), metav1.GetControllerOfNoCopy(job)
-	return (lock != "" || owner != nil && lockedCronJobs.Has(owner.UID)) && job.GetLabels()[v1alpha1.GatedLabel] != v1alpha1.GatedValue(lock)
+	runOfLockedCronJob := owner != nil && lockedCronJobs.Has(owner.UID)
+	return (lock != "" || runOfLockedCronJob) && job.GetLabels()[v1alpha1.GatedLabel] != v1alpha1.GatedValue(lock)
 }
 
 // adoptJob adds the gated label to a Job, so that it is cached and queued. A running Job is suspended later, once it

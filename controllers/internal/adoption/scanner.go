@@ -58,7 +58,8 @@ type Options struct {
 // New returns a Scanner, and adds its watch on the policies to a manager.
 func New(ctx context.Context, mgr ctrl.Manager, o Options) (s *Scanner, err error) {
 	s = &Scanner{Options: o, policiesChanged: policies.NewSignal(), rescan: policies.NewSignal(), untilAllowed: make(chan struct{})}
-	o.Watch.Changed, o.Watch.Failure = s.policiesChanged, s.failure
+	o.Watch.Changed = s.policiesChanged
+	o.Watch.Failure = s.failure
 	s.Policies, err = policies.NewWatch(ctx, mgr, o.Watch)
 	return s, err
 }
@@ -84,10 +85,12 @@ func (s *Scanner) Start(ctx context.Context) error {
 		case <-timer:
 		case <-s.rescan:
 			if s.scans > 0 { // otherwise the first scan is still waiting for the policies to take effect
-				s.due, s.scans = s.Cluster.Clock.Now(), 0
+				s.due = s.Cluster.Clock.Now()
+				s.scans = 0
 			}
 		case <-elected: // scan again, because only the leader adopts
-			elected, s.due = nil, s.Cluster.Clock.Now()
+			elected = nil
+			s.due = s.Cluster.Clock.Now()
 		}
 	}
 }
@@ -102,7 +105,9 @@ func (s *Scanner) step(ctx context.Context) time.Duration {
 	now := s.Cluster.Clock.Now()
 	if len(faults) > 0 {
 		s.setFailure(nil)
-		s.fingerprint, s.checked, s.due = "", true, time.Time{}
+		s.fingerprint = ""
+		s.checked = true
+		s.due = time.Time{}
 		s.setGrantsAllowed(true)
 		scanned()
 		return 0
@@ -113,7 +118,9 @@ func (s *Scanner) step(ctx context.Context) time.Duration {
 		if s.checked {
 			s.due = now.Add(scanDelays[0])
 		}
-		s.fingerprint, s.checked, s.scans = fingerprint, true, 0
+		s.fingerprint = fingerprint
+		s.checked = true
+		s.scans = 0
 		s.setGrantsAllowed(false)
 	}
 	if s.due.IsZero() {

@@ -61,7 +61,9 @@ func (q *Queue[T]) Push(item T) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.queued == nil {
-		q.namespaces, q.queued, q.active = map[string]*namespace{}, map[T]position{}, map[T]*namespace{}
+		q.namespaces = map[string]*namespace{}
+		q.queued = map[T]position{}
+		q.active = map[T]*namespace{}
 	}
 	if p, found := q.queued[item]; found {
 		if class.Priority > p.priority {
@@ -114,7 +116,8 @@ func (q *Queue[T]) Pop() T {
 	}
 	item := ns.items[priority].Remove(ns.items[priority].Front()).(T)
 	delete(q.queued, item)
-	ns.turn, ns.queued = nil, ns.queued-1
+	ns.turn = nil
+	ns.queued = ns.queued - 1
 	if q.MaxActive > 0 {
 		q.active[item] = ns
 		ns.active++

@@ -43,9 +43,12 @@ func (b *batch) observe(before, now *v1alpha1.DistLock, changes []metrics.HoldCh
 		before = &v1alpha1.DistLock{}
 	}
 	if b.lock == nil {
-		b.before, b.token, b.since = versionBefore(before), before.Status.FencingToken, at
+		b.before = versionBefore(before)
+		b.token = before.Status.FencingToken
+		b.since = at
 	}
-	b.lock, b.uid = now, now.UID
+	b.lock = now
+	b.uid = now.UID
 	version, skipped := objects.VersionOf(now), skippedVersions(before, now)
 	for _, c := range changes {
 		from := now
@@ -95,7 +98,9 @@ func entryOf(status v1alpha1.DistLockStatus, h v1alpha1.Hold, c metrics.HoldChan
 		t.startedAt = version
 		return t
 	}
-	t.startedBeforeBatch, t.ended, t.Until = true, version, &metav1.Time{Time: at}
+	t.startedBeforeBatch = true
+	t.ended = version
+	t.Until = &metav1.Time{Time: at}
 	switch {
 	case skipped:
 		t.State = v1alpha1.TurnUnknown
@@ -116,7 +121,8 @@ func reachedEnd(a *v1alpha1.Attribution, at time.Time) bool {
 // put adds a hold, or replaces the record of its start.
 func (b *batch) put(t entry) {
 	if i := slices.IndexFunc(b.entries, t.continues); i >= 0 {
-		t.startedAt, t.startedBeforeBatch = b.entries[i].startedAt, b.entries[i].startedBeforeBatch
+		t.startedAt = b.entries[i].startedAt
+		t.startedBeforeBatch = b.entries[i].startedBeforeBatch
 		t.Attribution = cmp.Or(t.Attribution, b.entries[i].Attribution) // an older version may have dropped it
 		if t.WaitingSince == nil {                                      // the wait is unknown after a restart
 			t.WaitingSince = b.entries[i].WaitingSince
@@ -138,13 +144,16 @@ func compareEntries(a, b entry) int {
 
 // concat returns the concatenation of two batches.
 func (b *batch) concat(later *batch) *batch {
-	b.uid, b.skipped = cmp.Or(later.uid, b.uid), append(b.skipped, later.skipped...)
+	b.uid = cmp.Or(later.uid, b.uid)
+	b.skipped = append(b.skipped, later.skipped...)
 	b.skipped = b.skipped[:min(len(b.skipped), maxSkipped)]
 	if later.lock == nil {
 		return b
 	}
 	if b.lock == nil {
-		b.before, b.token, b.since = later.before, later.token, later.since
+		b.before = later.before
+		b.token = later.token
+		b.since = later.since
 	}
 	b.lock = later.lock
 	for _, t := range later.entries {
@@ -193,7 +202,9 @@ func (b *batch) addTo(h *v1alpha1.LockHistory, watchedSince, now time.Time) bool
 	all.closeUnobserved(b.lock, watchedSince)
 	slices.SortStableFunc(all.entries, compareEntries)
 	h.Turns = trim(h, all.entries, now)
-	h.LockVersion, h.FencingToken, h.RecordedUntil = version, b.lock.Status.FencingToken, metav1.NewTime(now)
+	h.LockVersion = version
+	h.FencingToken = b.lock.Status.FencingToken
+	h.RecordedUntil = metav1.NewTime(now)
 	return true
 }
 

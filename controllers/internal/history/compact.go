@@ -88,10 +88,13 @@ func merge(a, b entry) entry {
 	if isGap(a) {
 		return both
 	}
-	both.State, both.Turns = v1alpha1.TurnsSummedUp, max(a.Turns, 1)+max(b.Turns, 1)
-	both.Holder, both.Longest = a.Holder, &metav1.Duration{Duration: a.longest()}
+	both.State = v1alpha1.TurnsSummedUp
+	both.Turns = max(a.Turns, 1) + max(b.Turns, 1)
+	both.Holder = a.Holder
+	both.Longest = &metav1.Duration{Duration: a.longest()}
 	if b.longest() > a.longest() {
-		both.Holder, both.Longest.Duration = b.Holder, b.longest()
+		both.Holder = b.Holder
+		both.Longest.Duration = b.longest()
 	}
 	both.Longest.Duration = both.Longest.Truncate(time.Millisecond)
 	return both

@@ -210,11 +210,13 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 	ctx, cancel := context.WithTimeout(ctx, writeInterval) // a hung request must not block other histories
 	defer cancel()
 	lock := &v1alpha1.DistLock{}
-	if err := r.locks.Get(ctx, key, lock); apierrors.IsNotFound(err) || err == nil && lock.UID != b.uid {
+	err := r.locks.Get(ctx, key, lock)
+	recreated := err == nil && lock.UID != b.uid
+	if apierrors.IsNotFound(err) || recreated {
 		return nil // the history is deleted with the lock
 	}
 	h := &v1alpha1.LockHistory{}
-	err := r.api.Get(ctx, key, h)
+	err = r.api.Get(ctx, key, h)
 	isNew := apierrors.IsNotFound(err)
 	if err != nil && !isNew {
 		return err
@@ -224,7 +226,9 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 		return errPreviousLock
 	}
 	if isNew {
-		h.RecordedSince, h.RecordedUntil = lock.CreationTimestamp, lock.CreationTimestamp // for a batch without holds
+		// These apply if the batch has no holds.
+		h.RecordedSince = lock.CreationTimestamp
+		h.RecordedUntil = lock.CreationTimestamp
 	}
 	skipsChanged := b.addSkippedTo(h, r.clock.Now())
 	r.OnSkips(key, skipsAreProblemUntil(h))
@@ -233,7 +237,8 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 	}
 	h.OwnerReferences = []metav1.OwnerReference{owner}
 	if isNew {
-		h.Namespace, h.Name = key.Namespace, key.Name
+		h.Namespace = key.Namespace
+		h.Name = key.Name
 		err = r.api.Create(ctx, h)
 	} else {
 		err = r.api.Update(ctx, h)

@@ -25,7 +25,8 @@ func (r *Recorder) ObserveSkip(lock *v1alpha1.DistLock, cronJob string, created 
 	defer r.mu.Unlock()
 	if b := r.batchOf(client.ObjectKeyFromObject(lock)); b != nil && len(b.skipped) < maxSkipped {
 		at := metav1.NewTime(created)
-		b.uid, b.skipped = lock.UID, append(b.skipped, v1alpha1.SkippedRuns{CronJob: cronJob, Runs: 1, First: at, Last: at, BehindOwnRun: own})
+		b.uid = lock.UID
+		b.skipped = append(b.skipped, v1alpha1.SkippedRuns{CronJob: cronJob, Runs: 1, First: at, Last: at, BehindOwnRun: own})
 	}
 }
 
@@ -43,7 +44,8 @@ func (b *batch) addSkippedTo(h *v1alpha1.LockHistory, now time.Time) bool {
 			latest.Ended = true
 			h.Skipped = append(h.Skipped, run)
 		default:
-			latest.Runs, latest.Last = latest.Runs+1, run.Last
+			latest.Runs = latest.Runs + 1
+			latest.Last = run.Last
 		}
 	}
 	for i, s := range h.Skipped {

@@ -143,7 +143,8 @@ func (h *Hubs) connect(ctx context.Context, name string, kubeconfig []byte) (*Hu
 	}
 	ctx, stop := context.WithCancel(ctx)
 	next := h.newHub(name, c, h.wake)
-	next.kubeconfig, next.stop = kubeconfig, stop
+	next.kubeconfig = kubeconfig
+	next.stop = stop
 	if err := next.watch(ctx); err != nil {
 		stop()
 		return nil, err

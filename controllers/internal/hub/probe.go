@@ -108,7 +108,8 @@ func (h *Hub) recordProbe(trouble error) (synced bool, waiting []types.Namespace
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.setErr(trouble)
-	if synced = h.claims.synced(); synced && trouble == nil {
+	synced = h.claims.synced()
+	if synced && trouble == nil {
 		waiting = slices.SortedFunc(maps.Keys(h.pending), queue.CompareLocks)
 		h.pending.Clear()
 	}

@@ -76,7 +76,8 @@ func (x *Index) Observe(l *v1alpha1.DistLock) []types.NamespacedName {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	_, known := x.keys[key]
-	excess := x.excess.Has(key) || !known && !fair.HasShare(x.perNamespace[key.Namespace], x.free())
+	newWithoutRoom := !known && !fair.HasShare(x.perNamespace[key.Namespace], x.free())
+	excess := x.excess.Has(key) || newWithoutRoom
 	known = known && !x.pending.Has(key)
 	x.remove(key)
 	if protocol.ParentRef(l) == nil {

@@ -188,9 +188,12 @@ func (m *Collector) RecordDecision(d Decision) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if f := m.statsOf(d.Lock); f != nil {
-		f.waiting, f.waitingSince, f.waitingFor = 0, time.Time{}, ""
+		f.waiting = 0
+		f.waitingSince = time.Time{}
+		f.waitingFor = ""
 		if len(e.Waiting) > 0 { // otherwise all remaining waiters are from disallowed namespaces
-			f.waiting, f.waitingFor = len(e.Waiting)+d.MoreWaiting, d.WaitingFor
+			f.waiting = len(e.Waiting) + d.MoreWaiting
+			f.waitingFor = d.WaitingFor
 		}
 		if i := slices.IndexFunc(e.Waiting, func(w protocol.Request) bool { return !w.Running }); i >= 0 {
 			f.waitingSince = e.Waiting[i].Since

@@ -55,7 +55,8 @@ func (m *Collector) SetProblem(lock types.NamespacedName, reason Problem, presen
 func (m *Collector) SetRunsSkipped(lock types.NamespacedName, until time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.skippedUntil[lock] = until; until.IsZero() {
+	m.skippedUntil[lock] = until
+	if until.IsZero() {
 		delete(m.skippedUntil, lock)
 	}
 }

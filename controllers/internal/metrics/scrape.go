@@ -103,7 +103,9 @@ func (m *Collector) rows() (rows map[types.NamespacedName]*row, missing int) {
 }
 
 func (r *row) add(f *lockStats) {
-	r.held, r.waiting, r.cooldown = r.held+len(f.holds), r.waiting+f.waiting, max(r.cooldown, f.cooldown)
+	r.held = r.held + len(f.holds)
+	r.waiting = r.waiting + f.waiting
+	r.cooldown = max(r.cooldown, f.cooldown)
 	r.alertAfter = max(r.alertAfter, f.alertAfter)
 	r.waitingSince = earliest(r.waitingSince, f.waitingSince)
 	for _, h := range f.holds {
@@ -116,7 +118,8 @@ func (r *row) add(f *lockStats) {
 
 // earliest ignores zero times.
 func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	bIsEarlier := !b.IsZero() && b.Before(a)
+	if a.IsZero() || bIsEarlier {
 		return b
 	}
 	return a

@@ -53,12 +53,15 @@ func (x *seriesIndex) assign(l *v1alpha1.DistLock) (s *series, namedKey bool) {
 	} else if isKey {
 		label = parent
 	}
-	if s = x.byLabel[label]; s == nil {
+	s = x.byLabel[label]
+	if s == nil {
 		s = &series{label: label}
 		x.byLabel[label] = s
 	}
 	s.locks++
-	s.overflowed = s.overflowed || isKey && !namedKey
+	if isKey && !namedKey {
+		s.overflowed = true
+	}
 	return s, namedKey
 }
 

@@ -130,7 +130,9 @@ func (m *Collector) observeLock(l *v1alpha1.DistLock, atStart bool) (changes []H
 		}
 		holds[h.Owner] = hold
 	}
-	f.holds, f.cooldown, f.alertAfter = holds, l.Status.ClosedSeconds, alertAfter(l)
+	f.holds = holds
+	f.cooldown = l.Status.ClosedSeconds
+	f.alertAfter = alertAfter(l)
 	return changes
 }
 

@@ -117,16 +117,20 @@ func (s *stripper) job(job *batchv1.Job) {
 	} else {
 		status.UncountedTerminatedPods = nil
 	}
-	if status.CompletedIndexes = ""; status.FailedIndexes != nil {
+	status.CompletedIndexes = ""
+	if status.FailedIndexes != nil {
 		status.FailedIndexes = new((&stripper{}).text(*status.FailedIndexes, maxUID)) // it is only ever cleared
 	}
 	if len(status.Conditions) > maxConditions {
-		status.Conditions, s.truncated = decisiveConditions(job), true
+		status.Conditions = decisiveConditions(job)
+		s.truncated = true
 	}
 	for i := range status.Conditions {
 		c := &status.Conditions[i]
-		c.Type, c.Status = shared(batchv1.JobConditionType(s.text(string(c.Type), maxUID))), shared(corev1.ConditionStatus(s.text(string(c.Status), maxUID)))
-		c.Reason, c.Message = shared(s.text(c.Reason, maxUID)), shared(s.text(c.Message, maxText))
+		c.Type = shared(batchv1.JobConditionType(s.text(string(c.Type), maxUID)))
+		c.Status = shared(corev1.ConditionStatus(s.text(string(c.Status), maxUID)))
+		c.Reason = shared(s.text(c.Reason, maxUID))
+		c.Message = shared(s.text(c.Message, maxText))
 	}
 	job.ObjectMeta = s.metadata(job, jobAnnotations)
 }
@@ -160,11 +164,13 @@ func (s *stripper) pod(pod *corev1.Pod) {
 
 func (s *stripper) claim(c *v1alpha1.LockClaim) {
 	if renewed := c.Annotations[v1alpha1.RenewedAnnotation]; len(renewed) > maxText && !s.keepValues {
-		c.Annotations[v1alpha1.RenewedAnnotation], s.truncated = RenewalOf(c), true
+		c.Annotations[v1alpha1.RenewedAnnotation] = RenewalOf(c)
+		s.truncated = true
 	}
 	for i := range c.Status.Conditions { // at most eight
 		condition := &c.Status.Conditions[i]
-		condition.Reason, condition.Message = s.text(condition.Reason, maxUID), s.text(condition.Message, maxText)
+		condition.Reason = s.text(condition.Reason, maxUID)
+		condition.Message = s.text(condition.Message, maxText)
 	}
 	c.Status.Slot = s.text(c.Status.Slot, maxLockList)
 	c.ObjectMeta = s.metadata(c, claimAnnotations)
@@ -215,7 +221,9 @@ func (s *stripper) owners(all []metav1.OwnerReference) (kept []metav1.OwnerRefer
 	pod := slices.IndexFunc(all, isPod)
 	for i, o := range all {
 		if i == controller || i == pod {
-			o.APIVersion, o.Kind, o.Name = shared(s.text(o.APIVersion, maxText)), shared(s.text(o.Kind, maxUID)), s.text(o.Name, maxText)
+			o.APIVersion = shared(s.text(o.APIVersion, maxText))
+			o.Kind = shared(s.text(o.Kind, maxUID))
+			o.Name = s.text(o.Name, maxText)
 			o.UID = types.UID(s.text(string(o.UID), maxUID))
 			kept = append(kept, o)
 		}

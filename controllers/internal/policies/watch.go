@@ -184,7 +184,8 @@ func (p *Watch) report(ctx context.Context, faults []string) {
 	p.mu.Lock()
 	p.hasWebhook = webhook
 	before, first := p.faults, !p.checked
-	p.faults, p.checked = faults, true
+	p.faults = faults
+	p.checked = true
 	warning := "Annotated Jobs may start without their lock: apply config/policy of this version"
 	if !p.served {
 		warning = "Annotated Jobs may start without their lock: apply config/older/policy of this version"

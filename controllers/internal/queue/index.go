@@ -51,7 +51,8 @@ func (s *Index) Update(lock types.NamespacedName, e Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.entriesOf(lock)
-	e.FirstVersion, e.NeedsReport = e.Version, !e.Leased
+	e.FirstVersion = e.Version
+	e.NeedsReport = !e.Leased
 	if previous, known := l.byUID[e.UID]; known {
 		if e.Version < previous.Version {
 			return
@@ -258,7 +259,8 @@ func (s *Index) WaitingAfter(lock types.NamespacedName, position Entry, n int) [
 	i := 0
 	if position != (Entry{}) {
 		var found bool
-		if i, found = slices.BinarySearchFunc(l.waiting, &position, (*Entry).compare); found {
+		i, found = slices.BinarySearchFunc(l.waiting, &position, (*Entry).compare)
+		if found {
 			i++
 		}
 	}

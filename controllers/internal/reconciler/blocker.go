@@ -80,7 +80,9 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 	}
 	for _, h := range d.Stored.Status.Holders {
 		b := t.describeHolder(ctx, d, h).Blocker(t.cluster.Clock.Now())
-		if b.Reason == diagnosis.ForStart || contended && (b.Detail != "" || b.Reason != diagnosis.ForHolder) {
+		notable := b.Detail != "" || b.Reason != diagnosis.ForHolder
+		delaysWaiters := contended && notable
+		if b.Reason == diagnosis.ForStart || delaysWaiters {
 			return b
 		}
 	}
@@ -94,7 +96,10 @@ func (t *blockerTracker) describeHolder(ctx context.Context, d *decision, h v1al
 		return holder
 	}
 	uid := h.Ref.UID
-	holder.Job, holder.Claim, holder.Pods, holder.LatePods = d.Jobs[uid], d.Claims[uid], d.PodsLeft[uid], d.LatePods[uid]
+	holder.Job = d.Jobs[uid]
+	holder.Claim = d.Claims[uid]
+	holder.Pods = d.PodsLeft[uid]
+	holder.LatePods = d.LatePods[uid]
 	if holder.Job == nil || len(holder.Pods) > 0 {
 		return holder
 	}

@@ -69,7 +69,8 @@ func (l *loader) loadClaimHold(ctx context.Context, h v1alpha1.Hold) (protocol.H
 		return protocol.HoldFacts{}, err
 	}
 	facts := l.State.EvaluateClaimHold(h, claim, l.Key.Namespace)
-	if facts.Work = l.requestOf(h.Ref).Once; claim == nil {
+	facts.Work = l.requestOf(h.Ref).Once
+	if claim == nil {
 		facts.Done = l.tracker.SucceededWork(h.Ref.UID)
 	}
 	return facts, nil
@@ -114,7 +115,8 @@ func (w *claimWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hol
 	if claim == nil || h.LeaseDurationSeconds != nil || claim.Spec.LeaseDurationSeconds != nil {
 		return nil
 	}
-	if claim.Status.RevokedToken >= h.FencingToken || h.RevokeTime != nil && objects.ClaimReason(claim) == v1alpha1.ReasonRevoked {
+	showsRevocation := h.RevokeTime != nil && objects.ClaimReason(claim) == v1alpha1.ReasonRevoked
+	if claim.Status.RevokedToken >= h.FencingToken || showsRevocation {
 		return nil
 	}
 	if h.RevokeTime != nil {
@@ -137,7 +139,8 @@ func (w *claimWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hol
 // grant writes a grant to a bound claim. Call confirmHold first.
 func (w *claimWriter) grant(ctx context.Context, c *v1alpha1.LockClaim, h v1alpha1.Hold, slots string) error {
 	next := c.DeepCopy()
-	next.Status.FencingToken, next.Status.Slot = h.FencingToken, slots
+	next.Status.FencingToken = h.FencingToken
+	next.Status.Slot = slots
 	if err := w.setGrantTime(ctx, next); err != nil {
 		return err
 	}
@@ -236,7 +239,9 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 	single := !protocol.IsMultiLock(c.Spec.LockName) // several locks would overwrite each other's messages
 	pauseMatters := single && (w.memory.Reported.Clear(c.UID, events.Paused) || d.Pause != nil)
 	var err error
-	if shown != nil && shown.Message != message && w.cluster.Leads() && (pauseMatters || req.AtHub.Reason != "" && d.Hub.Rejects(d.Key, req, w.cluster.Clock.Now())) {
+	rejectedAtHub := req.AtHub.Reason != "" && d.Hub.Rejects(d.Key, req, w.cluster.Clock.Now())
+	outdated := shown != nil && shown.Message != message
+	if outdated && w.cluster.Leads() && (pauseMatters || rejectedAtHub) {
 		err = w.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 	} else {
 		err = w.setNotGranted(ctx, c, reason, message)

@@ -48,13 +48,15 @@ func (h *hubSnapshot) Available() bool { return h.Hub != nil && h.Err == nil }
 
 // needsAttention reports whether the hub has not responded to a request, or has rejected it.
 func (h *hubSnapshot) needsAttention(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
-	return isUnanswered(h.Claims[r.Ref.UID], now) || h.Err != nil && !errors.Is(h.Err, hub.ErrConnecting) || h.Rejects(lock, r, now)
+	unreachable := h.Err != nil && !errors.Is(h.Err, hub.ErrConnecting)
+	return isUnanswered(h.Claims[r.Ref.UID], now) || unreachable || h.Rejects(lock, r, now)
 }
 
 // Rejects reports whether the hub has rejected a request, or the lock is backing off after a hub error.
 func (h *hubSnapshot) Rejects(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
 	reason := reasonOf(h.Claims[r.Ref.UID])
-	return h.Available() && (h.BackoffReason(lock, now) != nil || reason != "" && reason != v1alpha1.ReasonWaiting && reason != v1alpha1.ReasonGranted)
+	denied := reason != "" && reason != v1alpha1.ReasonWaiting && reason != v1alpha1.ReasonGranted
+	return h.Available() && (h.BackoffReason(lock, now) != nil || denied)
 }
 
 // readHub returns this cluster's claims for a hub lock, from the hub's cache.
@@ -62,7 +64,8 @@ func (l *loader) readHub(ctx context.Context) (h hubSnapshot) {
 	if l.Lock.Spec.Hub == nil {
 		return h
 	}
-	if h.Hub, h.Err = l.hubs.Get(l.Lock.Spec.Hub.Name); h.Hub != nil {
+	h.Hub, h.Err = l.hubs.Get(l.Lock.Spec.Hub.Name)
+	if h.Hub != nil {
 		h.Claims, h.Err = h.Hub.Claims(ctx, l.Key)
 	}
 	return h
@@ -116,7 +119,9 @@ func (w *hubWriter) renewHolds(ctx context.Context, s snapshot) (snapshot, error
 	if s.Lock.Spec.Hub == nil {
 		return s, nil
 	}
-	s.Hub.confirmed, s.Hub.stops, s.Observed.Holds = map[types.UID]*v1alpha1.LockClaim{}, map[string]string{}, maps.Clone(s.Observed.Holds)
+	s.Hub.confirmed = map[types.UID]*v1alpha1.LockClaim{}
+	s.Hub.stops = map[string]string{}
+	s.Observed.Holds = maps.Clone(s.Observed.Holds)
 	if s.Hub.Available() {
 		s.Hub.unrenewed = w.tracker.ObserveHubClaims(s.Lock.UID, s.Hub.Claims)
 	}
@@ -136,7 +141,8 @@ func (w *hubWriter) syncWaiters(ctx context.Context, s snapshot) (snapshot, erro
 	if s.Lock.Spec.Hub == nil {
 		return s, nil
 	}
-	s.Observed.Requests, s.Hub.confirmed = slices.Clone(s.Observed.Requests), maps.Clone(s.Hub.confirmed)
+	s.Observed.Requests = slices.Clone(s.Observed.Requests)
+	s.Hub.confirmed = maps.Clone(s.Hub.confirmed)
 	for i := range s.Observed.Requests {
 		waiter := &s.Observed.Requests[i]
 		if _, holds := s.State.Hold(waiter.Owner); holds || waiter.Running || waiter.Ineligible || s.requester(waiter.Ref) == nil {
@@ -178,7 +184,8 @@ func (w *hubWriter) renewHold(ctx context.Context, s *snapshot, h v1alpha1.Hold,
 		case err != nil:
 			s.Hub.Err = err
 		case renewed != nil && lease.RenewalIsDue(): // storing every confirmation would wake this lock in a loop
-			facts.RenewedAtHub, lease.Age = now, 0
+			facts.RenewedAtHub = now
+			lease.Age = 0
 		case renewed == nil:
 			facts.MustStop = true
 			s.Hub.stops[h.Owner] = fmt.Sprintf("hub %s no longer confirms the hold", s.Hub.Name)
@@ -205,7 +212,9 @@ func renewHubClaim(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, to
 
 // recordWork records successful work at the hub. The local hold is kept until that succeeds.
 func (w *hubWriter) recordWork(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, facts *protocol.HoldFacts) {
-	if c := s.Hub.Claims[ref.UID]; facts.Done == "" || c != nil && protocol.ClaimIsDone(c) {
+	c := s.Hub.Claims[ref.UID]
+	recorded := c != nil && protocol.ClaimIsDone(c)
+	if facts.Done == "" || recorded {
 		return
 	}
 	err := s.Hub.Err
@@ -242,7 +251,9 @@ func (w *hubWriter) addResponse(ctx context.Context, s *snapshot, request *proto
 		}
 		if renewed != nil {
 			s.Hub.confirmed[request.Ref.UID] = renewed
-			response.Token, response.HasSlots, response.ConfirmedAt = renewed.Status.FencingToken, renewed.Status.Slot != "", now
+			response.Token = renewed.Status.FencingToken
+			response.HasSlots = renewed.Status.Slot != ""
+			response.ConfirmedAt = now
 		}
 	default:
 		response.Reason = s.Hub.whyWaiting(s.Key, c, w.cluster.Clock.Now())

@@ -188,7 +188,9 @@ func (w *hubWriter) releaseAtFormerHubs(ctx context.Context, d *decision) (time.
 			continue // the lock is enqueued when the hub recovers
 		}
 		live := &v1alpha1.DistLock{} // the cached lock may predate its move to this hub
-		if err := w.cluster.Live.Get(ctx, d.Key, live); client.IgnoreNotFound(err) != nil || live.Spec.Hub != nil && live.Spec.Hub.Name == other.Name {
+		err = w.cluster.Live.Get(ctx, d.Key, live)
+		movedHere := live.Spec.Hub != nil && live.Spec.Hub.Name == other.Name
+		if client.IgnoreNotFound(err) != nil || movedHere {
 			retryAfter, errs = PollInterval, append(errs, client.IgnoreNotFound(err))
 			continue
 		}
@@ -197,7 +199,8 @@ func (w *hubWriter) releaseAtFormerHubs(ctx context.Context, d *decision) (time.
 				continue
 			}
 			active, err := w.mayBeActive(ctx, c)
-			if retryAfter = PollInterval; !active && err == nil {
+			retryAfter = PollInterval
+			if !active && err == nil {
 				err = deleteAtHub(ctx, d, other, c)
 			}
 			errs = append(errs, err)

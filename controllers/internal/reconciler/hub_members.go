@@ -22,7 +22,8 @@ func (l *loader) isFromLostMember(ctx context.Context, c *v1alpha1.LockClaim) bo
 		return false
 	}
 	status := memberStatus{namespace: c.Namespace}
-	if status.lost, status.validFor = l.tracker.MemberStatus(c.Namespace); status.validFor <= 0 {
+	status.lost, status.validFor = l.tracker.MemberStatus(c.Namespace)
+	if status.validFor <= 0 {
 		status = l.checkMember(ctx, c.Namespace)
 		l.learned.members = append(l.learned.members, status)
 	}

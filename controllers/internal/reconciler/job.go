@@ -73,14 +73,16 @@ func (l *loader) loadJobHold(ctx context.Context, h v1alpha1.Hold) (protocol.Hol
 	if err != nil {
 		return protocol.HoldFacts{}, err
 	}
-	if !isValidRef(h.Ref, l.Key.Namespace) || job != nil && isUnrelated(job, l.Key) {
+	unrelated := job != nil && isUnrelated(job, l.Key)
+	if !isValidRef(h.Ref, l.Key.Namespace) || unrelated {
 		return protocol.HoldFacts{Ended: true, Idle: true}, nil
 	}
 	state, allowed := l.stateOfHolder(h, job)
 	pin, store := l.pinnedRequest(h, state)
 	state.Once = pin.Once
 	facts, endsWithPods := l.State.EvaluateJobHold(h, state, allowed)
-	if facts.Work = pin.Once; store {
+	facts.Work = pin.Once
+	if store {
 		facts.Pin = pin
 	}
 	if endsWithPods {
@@ -111,7 +113,8 @@ func (l *loader) pinnedRequest(h v1alpha1.Hold, holder protocol.JobState) (pin v
 	if stored := protocol.PinnedIn(l.Lock.Status, h.Owner); stored.Owner != "" {
 		return stored, true
 	}
-	if pin = l.tracker.Pinned(l.Lock.UID, h.Owner); pin.Owner == "" {
+	pin = l.tracker.Pinned(l.Lock.UID, h.Owner)
+	if pin.Owner == "" {
 		pin = l.requestOf(h.Ref).Pin()
 	}
 	if pin.Owner == "" && l.tracker.SucceededWork(h.Ref.UID) != "" { // the Job is gone

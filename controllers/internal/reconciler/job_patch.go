@@ -70,7 +70,8 @@ func (p *JobPatcher) handleError(ctx context.Context, job *batchv1.Job, err erro
 // never run.
 func isTemplateStillImmutable(job *batchv1.Job, err error) bool {
 	var refused apierrors.APIStatus
-	if !errors.As(err, &refused) || refused.Status().Details == nil || objects.HasCondition(job, batchv1.JobSuspended) && job.Status.Active == 0 {
+	stopped := objects.HasCondition(job, batchv1.JobSuspended) && job.Status.Active == 0
+	if !errors.As(err, &refused) || refused.Status().Details == nil || stopped {
 		return false
 	}
 	return slices.ContainsFunc(refused.Status().Details.Causes, func(c metav1.StatusCause) bool { return c.Field == "spec.template" })
@@ -90,7 +91,8 @@ func (p *JobPatcher) reportRejection(job *batchv1.Job, err error) {
 // IsRejection reports whether validation, a policy or a webhook has denied a request. A webhook
 // chooses its own status code, which defaults to 400.
 func IsRejection(err error) bool {
-	return apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || err != nil && webhookDenial.MatchString(err.Error())
+	deniedByWebhook := err != nil && webhookDenial.MatchString(err.Error())
+	return apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || deniedByWebhook
 }
 
 var webhookDenial = regexp.MustCompile(`admission webhook ".*" denied the request`)

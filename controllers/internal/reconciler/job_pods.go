@@ -82,7 +82,8 @@ func (l *loader) listRunningPods(ctx context.Context, job types.UID, limit int32
 	}
 	l.PodsLeft[job] = pods[:1]
 	err = l.cache.Get(ctx, client.ObjectKeyFromObject(&pods[0]), &corev1.Pod{})
-	if apierrors.IsNotFound(err) || err == nil && !slices.Contains(objects.LocksOf(&pods[0]), l.Key) {
+	watchedForOtherLocks := err == nil && !slices.Contains(objects.LocksOf(&pods[0]), l.Key)
+	if apierrors.IsNotFound(err) || watchedForOtherLocks {
 		l.recheckAfter(PollInterval)
 		err = nil
 	}
@@ -107,7 +108,8 @@ func listPods(ctx context.Context, live client.Reader, namespace string, job typ
 			return nil, fmt.Errorf("listing the pods of the Job with uid %s: %w", job, err)
 		}
 		found, next = append(found, page.Items...), page.Continue
-		if next == "" || limit > 0 && int64(len(found)) >= limit {
+		enough := limit > 0 && int64(len(found)) >= limit
+		if next == "" || enough {
 			return found, nil
 		}
 	}

@@ -72,7 +72,8 @@ func (l *loader) loadLock(ctx context.Context, source lockSource) error {
 	lock := &v1alpha1.DistLock{}
 	err := source(ctx, l, lock)
 	// A stale cache could return an old version, which would be mistaken for a new change.
-	if apierrors.IsNotFound(err) || (err == nil && l.tracker.IsOutdated(lock)) {
+	outdated := err == nil && l.tracker.IsOutdated(lock)
+	if apierrors.IsNotFound(err) || outdated {
 		err = l.live.Get(ctx, l.Key, lock)
 	}
 	if apierrors.IsNotFound(err) {
@@ -81,7 +82,8 @@ func (l *loader) loadLock(ctx context.Context, source lockSource) error {
 	if err != nil {
 		return fmt.Errorf("reading DistLock %s: %w", l.Key, err)
 	}
-	l.Lock, l.learned.lock = lock, lock
+	l.Lock = lock
+	l.learned.lock = lock
 	l.flush()
 	if l.State, err = protocol.StateOf(lock); err != nil {
 		return err

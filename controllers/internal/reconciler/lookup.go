@@ -53,7 +53,8 @@ func (l *loader) find(ctx context.Context, ref *v1alpha1.ObjectRef, o client.Obj
 		return false, nil
 	}
 	err := l.read(ctx, key, o)
-	if apierrors.IsNotFound(err) || (err == nil && o.GetUID() != ref.UID) {
+	recreated := err == nil && o.GetUID() != ref.UID
+	if apierrors.IsNotFound(err) || recreated {
 		found, err := findLive(ctx, l.live, l.Key.Namespace, ref, o)
 		if found {
 			l.recheckAfter(PollInterval)
@@ -76,7 +77,8 @@ func isValidRef(ref *v1alpha1.ObjectRef, lockNamespace string) bool {
 func findLive(ctx context.Context, live client.Reader, namespace string, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
 	namespace = protocol.NamespaceOf(ref, namespace)
 	err := live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: ref.Name}, o)
-	if apierrors.IsNotFound(err) || (err == nil && o.GetUID() != ref.UID) {
+	recreated := err == nil && o.GetUID() != ref.UID
+	if apierrors.IsNotFound(err) || recreated {
 		return false, nil
 	}
 	if err != nil {

@@ -41,7 +41,8 @@ func (l *loader) loadMissingLock(ctx context.Context) error {
 	}
 	uninstalled, err := isUninstalled(ctx, l.live)
 	if uninstalled {
-		l.Lock, l.State.Missing = nil, false
+		l.Lock = nil
+		l.State.Missing = false
 	}
 	return err
 }

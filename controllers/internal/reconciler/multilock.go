@@ -94,7 +94,8 @@ func (l *loader) loadMultiLock(ctx context.Context, ref *v1alpha1.ObjectRef) (fo
 	if m.lockSet, err = l.readLocksFor(ctx, l.live, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
 		return false, err
 	}
-	l.MultiLocks[ref.UID], l.Observed.MultiLocks = m, append(l.Observed.MultiLocks, facts())
+	l.MultiLocks[ref.UID] = m
+	l.Observed.MultiLocks = append(l.Observed.MultiLocks, facts())
 	return true, nil
 }
 
@@ -134,7 +135,8 @@ func readLocks(ctx context.Context, from client.Reader, names []types.Namespaced
 		if client.IgnoreNotFound(err) != nil {
 			return set, fmt.Errorf("reading DistLock %s: %w", name, err)
 		}
-		set.Objects, set.States = append(set.Objects, lock), append(set.States, state)
+		set.Objects = append(set.Objects, lock)
+		set.States = append(set.States, state)
 	}
 	return set, nil
 }

@@ -45,7 +45,8 @@ func (l *loader) findParent(ctx context.Context) error {
 	if !l.index.AnyFrom(l.Key, allowed) {
 		return nil
 	}
-	if l.KeyToCreate = protocol.LockForKey(parent, l.Key.Name); l.KeyToCreate == nil {
+	l.KeyToCreate = protocol.LockForKey(parent, l.Key.Name)
+	if l.KeyToCreate == nil {
 		l.suggestParent(parent)
 	}
 	return nil
@@ -176,7 +177,8 @@ func (w *keyWriter) update(ctx context.Context, next *v1alpha1.DistLock) error {
 	if err := w.cluster.Live.Get(ctx, client.ObjectKeyFromObject(next), stored); err != nil {
 		return err
 	}
-	stored.ResourceVersion, stored.Spec = next.ResourceVersion, next.Spec
+	stored.ResourceVersion = next.ResourceVersion
+	stored.Spec = next.Spec
 	delete(stored.Annotations, v1alpha1.InheritedHubAnnotation)
 	if hub := next.Annotations[v1alpha1.InheritedHubAnnotation]; hub != "" {
 		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, v1alpha1.InheritedHubAnnotation, hub)

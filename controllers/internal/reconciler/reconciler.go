@@ -130,9 +130,12 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 		r.sleep(retries.Step())
 		d, err = r.decide(ctx, key, fromServer) // after a conflict the cache may lag
 	}
-	// A lock that has just moved to its hub must wait for a hub worker.
-	if err != nil || d.Hub.Hub != nil && !r.hubWorkers.admit(key) {
+	if err != nil {
 		return 0, err
+	}
+	// A lock that has just moved to its hub must wait for a hub worker.
+	if d.Hub.Hub != nil && !r.hubWorkers.admit(key) {
+		return 0, nil
 	}
 	r.metrics.SetMissingLock(key, d.missingLockWaiters(d.Effects))
 	r.metrics.SetProblem(key, metrics.UnknownHub, errors.Is(d.Hub.Err, hub.ErrUnknown))
@@ -195,8 +198,18 @@ func (r *Reconciler) decide(ctx context.Context, key types.NamespacedName, sourc
 // applyAndReport applies a decision and reports it. It returns the delay until the next retry or report.
 func (r *Reconciler) applyAndReport(ctx context.Context, d *decision) (time.Duration, error) {
 	afterMultiLocks, multiLockErr := r.multiLocks.commit(ctx, d)
+	afterLockReport := r.reportLock(ctx, d)
+	r.pods.Follow(d.Key, d.podsToWatch()) //nolint:contextcheck // the watches outlive this reconcile
+	afterApply, applyErr := r.apply(ctx, d)
+	afterWaiterReport := r.reportWaiters(ctx, d)
+	next := protocol.Soonest(afterMultiLocks, afterLockReport, afterApply, afterWaiterReport)
+	return next, errors.Join(applyErr, multiLockErr)
+}
+
+// reportLock logs the decision, diagnoses the lock, and updates its metrics. It returns the delay until the next report.
+func (r *Reconciler) reportLock(ctx context.Context, d *decision) time.Duration {
 	report.LogDecisions(ctx, d.Key, d.Effects)
-	var afterDiagnosis, afterHubReport, afterReport time.Duration
+	var afterDiagnosis, afterHubReport time.Duration
 	if r.cluster.Leads() {
 		d.Blocker, afterDiagnosis = r.blockers.update(ctx, d)
 		afterHubReport = r.reporter.HubState(d.view())
@@ -205,17 +218,24 @@ func (r *Reconciler) applyAndReport(ctx context.Context, d *decision) (time.Dura
 		r.wake(d.Key) // to report it to all waiters
 	}
 	r.metrics.RecordDecision(metrics.Decision{
-		Lock: d.Stored, Effects: d.Effects, MoreWaiting: d.Observed.MoreWaiting, WaitingFor: string(d.Blocker.Reason),
-		JobExists: func(uid types.UID) bool { return d.Jobs[uid] != nil },
+		Lock:        d.Stored,
+		Effects:     d.Effects,
+		MoreWaiting: d.Observed.MoreWaiting,
+		WaitingFor:  string(d.Blocker.Reason),
+		JobExists:   func(uid types.UID) bool { return d.Jobs[uid] != nil },
 	})
-	r.pods.Follow(d.Key, d.podsToWatch()) //nolint:contextcheck // the watches outlive this reconcile
-	afterApply, err := r.apply(ctx, d)
-	if err := r.reporter.Report(ctx, d.view(), d.Effects); err != nil { // this must not delay a deadline
+	return protocol.Soonest(afterDiagnosis, afterHubReport)
+}
+
+// reportWaiters tells the waiting Jobs why they wait. It returns the delay until the next report. A failure is only
+// logged, because the backoff after an error would delay a deadline.
+func (r *Reconciler) reportWaiters(ctx context.Context, d *decision) time.Duration {
+	var retryAfter time.Duration
+	if err := r.reporter.Report(ctx, d.view(), d.Effects); err != nil {
 		log.FromContext(ctx).Error(err, "can't report to the waiting Jobs; retrying soon")
-		afterReport = PollInterval
+		retryAfter = PollInterval
 	}
-	afterReasons := r.storeWaitReasons(ctx, d)
-	return protocol.Soonest(afterMultiLocks, afterDiagnosis, afterHubReport, afterApply, afterReport, afterReasons), errors.Join(err, multiLockErr)
+	return protocol.Soonest(retryAfter, r.storeWaitReasons(ctx, d))
 }
 
 // conflictBackoff spaces the retries after a conflict. Most writes to a busy lock conflict, but one must succeed before

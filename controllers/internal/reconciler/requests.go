@@ -168,7 +168,8 @@ func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.
 		l.recheckAfter(enteringPollInterval)
 	}
 	if req != nil {
-		req.FirstVersion, req.Ineligible = entry.FirstVersion, l.checkEligible(*req) != nil
+		req.FirstVersion = entry.FirstVersion
+		req.Ineligible = l.checkEligible(*req) != nil
 	}
 	l.requests[entry.UID] = req
 	if entry.IsActive() && entry.Locks == "" {
@@ -208,7 +209,8 @@ func (l *loader) rereadPositions(ctx context.Context, requests ...*protocol.Requ
 		}
 		if requester != nil {
 			live := requester.Request(l.Lock.Spec)
-			req.Since, req.Ahead = live.Since, live.Ahead
+			req.Since = live.Since
+			req.Ahead = live.Ahead
 		}
 	}
 	return nil

@@ -49,7 +49,8 @@ func (l *loader) loadSessionHold(ctx context.Context, h v1alpha1.Hold) (facts pr
 		return facts, err
 	}
 	heartbeat := session.Status.Holders[0]
-	facts.SessionLease, facts.Revoked = protocol.Lease(heartbeat), l.tracker.RevokedFor(l.Lock.UID, h.Owner)
+	facts.SessionLease = protocol.Lease(heartbeat)
+	facts.Revoked = l.tracker.RevokedFor(l.Lock.UID, h.Owner)
 	return facts, l.loadSessionPod(ctx, h.Ref.UID, heartbeat)
 }
 

@@ -81,7 +81,8 @@ func (w *groupWriter) supersede(ctx context.Context, d *decision, p protocol.Sup
 		if err := w.patcher.Patch(ctx, job, patch); err != nil {
 			return err
 		}
-		job.Annotations[annotation.Key], d.Jobs[job.UID] = annotation.Value, job // later patches test for this change
+		job.Annotations[annotation.Key] = annotation.Value
+		d.Jobs[job.UID] = job // later patches test for this change
 	}
 	for _, req := range p.Waiters {
 		job := d.Jobs[req.Ref.UID]

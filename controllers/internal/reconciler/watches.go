@@ -72,7 +72,8 @@ func (w *Watches) OnLocks() handler.EventHandler {
 		enqueue(q, client.ObjectKeyFromObject(now))
 		enqueueAll(q, w.Memory.Keys.Observe(now))
 		edited := before != nil && before.Generation != now.Generation && (before.Spec.PerKey || now.Spec.PerKey)
-		if now.Spec.PerKey && before == nil || edited {
+		newParent := now.Spec.PerKey && before == nil
+		if newParent || edited {
 			w.enqueueRequestedKeys(q, now)
 		}
 		if edited {
@@ -163,7 +164,8 @@ func (w *Watches) OnPods() handler.EventHandler {
 			dropped := slices.DeleteFunc(objects.LocksOf(before), func(lock types.NamespacedName) bool { return slices.Contains(objects.LocksOf(now), lock) })
 			w.Memory.Pods.Remove(dropped, before.UID)
 		}
-		if objects.IsTerminal(now) && !objects.IsTerminal(before) || now.Status.Reason != before.Status.Reason {
+		justEnded := objects.IsTerminal(now) && !objects.IsTerminal(before)
+		if justEnded || now.Status.Reason != before.Status.Reason {
 			enqueueAll(q, objects.LocksOf(now))
 		}
 	}, func(q workQueue, last *corev1.Pod, _ bool) {

@@ -34,7 +34,8 @@ func (r *Reporter) reportBlocker(v View, e protocol.Effects) {
 	}
 	var holder runtime.Object
 	if job := jobOf(v, b.Hold.Ref); job != nil {
-		if holder = job; b.Reason == diagnosis.ForStart {
+		holder = job
+		if b.Reason == diagnosis.ForStart {
 			warn(job, v.Lock)
 		}
 	}

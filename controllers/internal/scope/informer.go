@@ -19,7 +19,8 @@ import (
 // enters or leaves appear to be added or deleted. The controller confirms every deletion with a live read.
 func (s *Scope) NewInformer(source toolscache.ListerWatcher, kind runtime.Object, resync time.Duration, indexers toolscache.Indexers) toolscache.SharedIndexInformer {
 	f := &filter{Scope: s, source: toolscache.ToListerWatcherWithContext(source), kind: kind, changed: make(chan struct{}, 1)}
-	f.included, f.incomplete = map[string]bool{}, sets.New[string]()
+	f.included = map[string]bool{}
+	f.incomplete = sets.New[string]()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.filters = append(s.filters, f)
@@ -105,7 +106,8 @@ func (f *filter) reset(ctx context.Context) error {
 
 // each reads small pages, and calls visit with each stripped object. It returns the last page.
 func (f *filter) each(ctx context.Context, o metav1.ListOptions, visit func(runtime.Object)) (runtime.Object, error) {
-	for o.Limit = objects.PageSize; ; o.ResourceVersion, o.ResourceVersionMatch = "", "" {
+	o.Limit = objects.PageSize
+	for {
 		page, err := f.source.ListWithContext(ctx, o)
 		if err != nil {
 			return nil, err
@@ -115,9 +117,12 @@ func (f *filter) each(ctx context.Context, o metav1.ListOptions, visit func(runt
 			visit(item)
 			return nil
 		})
-		if o.Continue = page.(metav1.ListInterface).GetContinue(); o.Continue == "" || err != nil {
+		o.Continue = page.(metav1.ListInterface).GetContinue()
+		if o.Continue == "" || err != nil {
 			return page, err
 		}
+		o.ResourceVersion = ""
+		o.ResourceVersionMatch = ""
 	}
 }
 
@@ -193,7 +198,9 @@ func (s *stream) run(ctx context.Context, source watch.Interface) {
 // forward sends an event if its namespace is in scope. It sends every deletion, because a namespace can leave the
 // scope before its objects are deleted.
 func (s *stream) forward(e watch.Event) {
-	if m, ok := e.Object.(metav1.Object); ok && (s.version != "" || e.Type == watch.Bookmark && m.GetAnnotations()[metav1.InitialEventsAnnotationKey] == "true") {
+	m, ok := e.Object.(metav1.Object)
+	endsInitialEvents := ok && e.Type == watch.Bookmark && m.GetAnnotations()[metav1.InitialEventsAnnotationKey] == "true"
+	if ok && (s.version != "" || endsInitialEvents) {
 		s.version = m.GetResourceVersion()
 	}
 	if e.Type == watch.Deleted || s.includes(e.Object) {

@@ -77,8 +77,11 @@ func (s *Scope) enter(namespace string) {
 }
 
 func (s *Scope) contains(namespace string) bool {
+	if s.selector == nil {
+		return true
+	}
 	set, known := s.namespaces[namespace]
-	return s.selector == nil || known && s.selector.Matches(set)
+	return known && s.selector.Matches(set)
 }
 
 // Follow watches the scope until ctx ends. Call it before the caches start. While the binding is missing, the
@@ -92,7 +95,9 @@ func (s *Scope) Follow(ctx context.Context, config *rest.Config) error {
 	if err != nil {
 		return err
 	}
-	s.ready, s.namespaces, s.unscanned = make(chan struct{}), map[string]labels.Set{}, map[string]int{}
+	s.ready = make(chan struct{})
+	s.namespaces = map[string]labels.Set{}
+	s.unscanned = map[string]int{}
 	watchNamespaces := sync.OnceFunc(func() { s.watchNamespaces(ctx, meta) })
 	update := func(o any) {
 		selector, err := metav1.LabelSelectorAsSelector(policy.ScopeOf(o.(*admissionregistrationv1.ValidatingAdmissionPolicyBinding)))
@@ -127,7 +132,8 @@ func (s *Scope) watchNamespaces(ctx context.Context, api metadata.Interface) {
 	informer := metadatainformer.NewFilteredMetadataInformer(api, corev1.SchemeGroupVersion.WithResource("namespaces"), "", 0, nil, nil).Informer()
 	_ = informer.SetTransform(func(o any) (any, error) { // fails only after the start
 		m := o.(*metav1.PartialObjectMetadata)
-		m.Annotations, m.ManagedFields = nil, nil
+		m.Annotations = nil
+		m.ManagedFields = nil
 		return m, nil
 	})
 	update := func(o any) {
@@ -151,7 +157,8 @@ func (s *Scope) setLabels(name string, set labels.Set) {
 	defer s.mu.Unlock()
 	_, known := s.namespaces[name]
 	before := s.contains(name)
-	if s.namespaces[name] = set; before == s.contains(name) {
+	s.namespaces[name] = set
+	if before == s.contains(name) {
 		return
 	}
 	s.notifyFilters()

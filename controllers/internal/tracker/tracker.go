@@ -90,7 +90,8 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 			hold.object = h.Ref.UID
 		}
 		if h.RevokeTime != nil {
-			if hold.revoked = now; before[h.Owner].Token == h.FencingToken && !before[h.Owner].revoked.IsZero() {
+			hold.revoked = now
+			if before[h.Owner].Token == h.FencingToken && !before[h.Owner].revoked.IsZero() {
 				hold.revoked = before[h.Owner].revoked
 			}
 		}
@@ -102,7 +103,8 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 		}
 	}
 	if version := objects.VersionOf(l); !known || version > seen.newest {
-		seen.newest, seen.usedAt = version, now
+		seen.newest = version
+		seen.usedAt = now
 	}
 	if !known {
 		seen.missed = protocol.CurrentTokens(l.Status)
@@ -110,7 +112,8 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 	seen.tokenTimes = protocol.CurrentTimes(l.Status, seen.tokenTimes, l.Status.TokenTimes)
 	seen.cooldown = seen.cooldown.Observe(l.Status, now)
 	if !known || seen.waiting != l.Status.Waiting {
-		seen.waiting, seen.countSince = l.Status.Waiting, now
+		seen.waiting = l.Status.Waiting
+		seen.countSince = now
 	}
 	t.locks[l.UID] = seen
 	t.replaceHolds(before, seen.holds)
@@ -229,6 +232,7 @@ func (t *Tracker) ExplainBlocker(lock types.UID, why string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	seen := t.locks[lock]
-	seen.blocker.why, seen.blocker.explainedAt = why, t.clock.Now()
+	seen.blocker.why = why
+	seen.blocker.explainedAt = t.clock.Now()
 	t.locks[lock] = seen
 }

@@ -110,7 +110,9 @@ func validateEnv(job *batchv1.Job) error {
 	for _, c := range slices.Concat(pod.Containers, pod.InitContainers) {
 		for _, e := range c.Env {
 			isToken := e.ValueFrom != nil && e.ValueFrom.FieldRef != nil && e.ValueFrom.FieldRef.FieldPath == tokenField
-			if e.Name == v1alpha1.LockNameEnv && e.Value != lock || e.Name == v1alpha1.TokenEnv && !isToken {
+			wrongLock := e.Name == v1alpha1.LockNameEnv && e.Value != lock
+			wrongToken := e.Name == v1alpha1.TokenEnv && !isToken
+			if wrongLock || wrongToken {
 				return fmt.Errorf("spec.template.spec.containers[].env[%s]: set by DistLock in every container; remove it", e.Name)
 			}
 		}

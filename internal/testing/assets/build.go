@@ -111,7 +111,8 @@ func (c *cache) run(ctx context.Context, p *progress, args ...string) ([]byte, e
 	var last []string
 	for lines := bufio.NewScanner(stderr); lines.Scan(); {
 		p.recordLine(lines.Text())
-		if last = append(last, lines.Text()); len(last) > 20 {
+		last = append(last, lines.Text())
+		if len(last) > 20 {
 			last = last[1:]
 		}
 	}

@@ -40,7 +40,8 @@ func openCache(what programs) (*cache, error) {
 	}
 	c := &cache{programs: what, root: root, tree: tree, source: filepath.Join(tree, "hack", "controlplane", what.module)}
 	if what.module == "" {
-		c.version, c.digest = what.conda, "prebuilt"
+		c.version = what.conda
+		c.digest = "prebuilt"
 		return c, nil
 	}
 	digest := sha256.New()

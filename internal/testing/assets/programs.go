@@ -64,13 +64,16 @@ var controlPlanes = map[string]programs{
 
 func installedFromConda(release string) programs {
 	p := controlPlane
-	p.conda, p.module = release, ""
+	p.conda = release
+	p.module = ""
 	return p
 }
 
 func builtFromModule(module string) programs {
 	p := controlPlane
-	p.module, p.borrowed, p.standalone = module, []string{"etcd", "kubectl"}, nil
+	p.module = module
+	p.borrowed = []string{"etcd", "kubectl"}
+	p.standalone = nil
 	return p
 }
 

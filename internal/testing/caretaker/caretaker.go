@@ -29,7 +29,9 @@ var start = sync.OnceValues(func() (*os.File, error) {
 	defer func() { _ = input.Close() }()
 	mark := fmt.Sprintf("/%d-%d/", os.Getpid(), time.Now().UnixNano())
 	cmd := exec.Command("sh", "-c", script, "caretaker", mark)
-	cmd.Dir, cmd.Env, cmd.Stdin = "/", []string{"PATH=" + os.Getenv("PATH")}, input
+	cmd.Dir = "/"
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	cmd.Stdin = input
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // a Ctrl-C must not reach it
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("starting a caretaker: %w", err)

@@ -144,7 +144,9 @@ func (c *Cluster) prepareIn(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	c.etcdPort, c.port, c.gatePort = ports[0], ports[1], ports[2]
+	c.etcdPort = ports[0]
+	c.port = ports[1]
+	c.gatePort = ports[2]
 	if c.pki, err = newPKI(filepath.Join(c.dir, "pki")); err != nil {
 		return err
 	}

@@ -61,7 +61,8 @@ func (c *Component) Start(ctx context.Context) error {
 	}
 	defer func() { _ = log.Close() }()
 	cmd := exec.Command(c.path, c.args...) //nolint:noctx // it lives until Stop; package process ends it
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	if c.child, err = process.Start(cmd); err != nil {
 		return fmt.Errorf("%s: %w", c.Name, err)
 	}

@@ -42,7 +42,8 @@ func (c *Cluster) localizeWebhook(document []byte) ([]byte, error) {
 	for i := range configuration.Webhooks {
 		at := &configuration.Webhooks[i].ClientConfig
 		url := "https://" + net.JoinHostPort(loopback, strconv.Itoa(c.gatePort)) + *at.Service.Path
-		at.Service, at.URL = nil, &url
+		at.Service = nil
+		at.URL = &url
 	}
 	return yaml.Marshal(configuration)
 }

@@ -96,7 +96,8 @@ func (p *pki) sign(template x509.Certificate) (certPEM, keyPEM []byte, err error
 		return nil, nil, err
 	}
 	now := time.Now()
-	template.NotBefore, template.NotAfter = now.Add(-time.Hour), now.Add(validity)
+	template.NotBefore = now.Add(-time.Hour)
+	template.NotAfter = now.Add(validity)
 	template.KeyUsage = x509.KeyUsageDigitalSignature
 	der, err := x509.CreateCertificate(rand.Reader, &template, p.ca, key.Public(), p.key)
 	if err != nil {

@@ -93,7 +93,8 @@ func newPolicyProbe(older bool) policyProbe {
 		}},
 	}
 	if older {
-		probe.mutating, probe.validating.Spec.Validations[0].Expression = nil, "false"
+		probe.mutating = nil
+		probe.validating.Spec.Validations[0].Expression = "false"
 	}
 	return probe
 }

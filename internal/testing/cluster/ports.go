@@ -24,7 +24,8 @@ func FreePorts(ctx context.Context, n int) ([]int, error) {
 		if slices.Contains(ports, port) || !isFree(ctx, port) {
 			continue
 		}
-		if ports = append(ports, port); len(ports) == n {
+		ports = append(ports, port)
+		if len(ports) == n {
 			return ports, nil
 		}
 	}

@@ -20,7 +20,8 @@ type Version struct {
 func Versions() []Version {
 	var all []Version
 	for line := range strings.Lines(file) {
-		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
+		line = strings.TrimSpace(line)
+		if line != "" && !strings.HasPrefix(line, "#") {
 			name, commit, _ := strings.Cut(line, " ")
 			all = append(all, Version{Name: name, Commit: commit})
 		}

@@ -30,7 +30,8 @@ func (e *Env) RunController(t *testing.T) {
 	}
 	template := deployment.Spec.Template
 	pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
-	pod.Namespace, pod.Name = deployment.Namespace, deployment.Name
+	pod.Namespace = deployment.Namespace
+	pod.Name = deployment.Name
 	c := &pod.Spec.Containers[0]
 	c.Command = []string{BuildController(t)}
 	c.Args = []string{"--leader-elect", "--health-probe-bind-address=0"} // other processes on this machine may use the same port

@@ -88,7 +88,8 @@ func (a *Admin) revoke(ctx context.Context) error {
 			if h.hold.RevokeTime != nil {
 				continue
 			}
-			if all = append(all, h); h.hold.Ref != nil && h.hold.Ref.Kind == "Job" {
+			all = append(all, h)
+			if h.hold.Ref != nil && h.hold.Ref.Kind == "Job" {
 				byJobs = append(byJobs, h)
 			}
 		}
@@ -111,7 +112,8 @@ func (a *Admin) deleteJob(ctx context.Context) error {
 	}
 	running := a.Rand.OneIn(2)
 	jobs.Items = slices.DeleteFunc(jobs.Items, func(j batchv1.Job) bool {
-		return fixture.Finished(&j) || running && ptr.Deref(j.Spec.Suspend, false)
+		unwanted := running && ptr.Deref(j.Spec.Suspend, false)
+		return fixture.Finished(&j) || unwanted
 	})
 	if len(jobs.Items) == 0 {
 		return ErrNothing

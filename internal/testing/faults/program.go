@@ -90,14 +90,17 @@ func (p *Program) start() (*process.Process, error) {
 	}
 	defer func() { _ = log.Close() }()
 	cmd := exec.Command(p.Path, p.Args...) //nolint:noctx // it lives until keep stops it
-	cmd.Env, cmd.Stdout, cmd.Stderr = p.Env, log, log
+	cmd.Env = p.Env
+	cmd.Stdout = log
+	cmd.Stderr = log
 	proc, err := process.Start(cmd)
 	if err != nil {
 		return nil, err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.proc, p.starts = proc, p.starts+1
+	p.proc = proc
+	p.starts = p.starts + 1
 	return proc, nil
 }
 

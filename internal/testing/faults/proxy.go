@@ -158,7 +158,10 @@ func (p *Proxy) deferredSend(r *http.Request) func(after time.Duration) error {
 	body, err := io.ReadAll(r.Body)
 	ctx := context.WithoutCancel(r.Context())
 	request := r.Clone(ctx)
-	request.URL.Scheme, request.URL.Host, request.Host, request.RequestURI = p.target.Scheme, p.target.Host, "", ""
+	request.URL.Scheme = p.target.Scheme
+	request.URL.Host = p.target.Host
+	request.Host = ""
+	request.RequestURI = ""
 	request.Body = io.NopCloser(bytes.NewReader(body))
 	return func(after time.Duration) error {
 		if err != nil {

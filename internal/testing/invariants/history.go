@@ -105,7 +105,8 @@ func (w *checker) store(v Version) {
 		if job := metav1.GetControllerOf(o); job != nil && !v.Deleted {
 			w.ran[job.UID] = true
 		}
-		if w.pods[o.UID] = o; v.Deleted || o.Status.Phase == corev1.PodSucceeded || o.Status.Phase == corev1.PodFailed {
+		w.pods[o.UID] = o
+		if v.Deleted || o.Status.Phase == corev1.PodSucceeded || o.Status.Phase == corev1.PodFailed {
 			delete(w.pods, o.UID)
 			delete(w.unlockedPods, o.UID)
 		}
@@ -145,7 +146,8 @@ func (w *checker) storeJob(j *batchv1.Job, deleted bool) {
 	w.checkRunOnce(j)
 	q := queued{Job: j, joined: joined(j), version: w.currentVersion}
 	if before, ok := w.jobs[j.UID]; ok && before.joined.Equal(q.joined) {
-		q.version, q.dropped = before.version, before.dropped
+		q.version = before.version
+		q.dropped = before.dropped
 	}
 	w.jobs[j.UID] = q
 	if j.Annotations[v1alpha1.SupersedeAnnotation] != "" {

@@ -88,7 +88,8 @@ func exceedsCapacity(j *batchv1.Job, l *v1alpha1.DistLock) bool {
 func (w *checker) updateDropped(l *v1alpha1.DistLock) {
 	for uid, j := range w.jobs {
 		if l != nil && j.Annotations[v1alpha1.LockAnnotation] == l.Name {
-			j.dropped = exceedsCapacity(j.Job, l) || j.dropped && positionOf(l.Status.Queue, "job/"+j.Name+"/"+string(uid)) < 0
+			stillDropped := j.dropped && positionOf(l.Status.Queue, "job/"+j.Name+"/"+string(uid)) < 0
+			j.dropped = exceedsCapacity(j.Job, l) || stillDropped
 			w.jobs[uid] = j
 		}
 	}

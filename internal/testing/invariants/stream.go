@@ -42,7 +42,8 @@ func (s *stream) add(v Version) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.latest[v.kind()] = v.number()
-	if s.pending = append(s.pending, v); len(s.pending) >= s.next {
+	s.pending = append(s.pending, v)
+	if len(s.pending) >= s.next {
 		s.checkPending(s.complete())
 	}
 }

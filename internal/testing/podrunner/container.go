@@ -83,7 +83,9 @@ func (c *container) launch(pod *corev1.Pod, dir string) (*process.Process, error
 		return nil, err
 	}
 	cmd := exec.Command(words[0], words[1:]...) //nolint:noctx // running what the pod says is the purpose; package process ends it
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, log, log
+	cmd.Dir = dir
+	cmd.Stdout = log
+	cmd.Stderr = log
 	for name, value := range env {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
@@ -129,10 +131,11 @@ func (c *container) awaitRestart() {
 
 func (c *container) status() corev1.ContainerStatus {
 	started := c.state.Running != nil
+	initSucceeded := c.init && c.ended() && c.exitCode() == 0
 	status := corev1.ContainerStatus{
 		Name: c.spec.Name, Image: c.spec.Image, ImageID: c.spec.Image,
 		State: c.state, LastTerminationState: c.last, RestartCount: c.restarts,
-		Started: &started, Ready: started || (c.init && c.ended() && c.exitCode() == 0),
+		Started: &started, Ready: started || initSucceeded,
 	}
 	if c.child != nil {
 		status.ContainerID = fmt.Sprintf("process://%d", c.child.PID())

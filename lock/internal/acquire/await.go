@@ -34,7 +34,8 @@ func await(ctx context.Context, r *request, w waiter) error {
 	for loop := retry.NewLoop(); ctx.Err() == nil; loop.Sleep(ctx) {
 		var err error
 		r.sub, err = w.subscribe(ctx)
-		if loop.Permanent(err, r.backend.Now().Mono) || !watched && retry.Rejected(err) {
+		rejectedAtOnce := !watched && retry.Rejected(err)
+		if loop.Permanent(err, r.backend.Now().Mono) || rejectedAtOnce {
 			return err
 		}
 		watched = watched || err == nil

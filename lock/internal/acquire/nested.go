@@ -82,8 +82,9 @@ func inheritedHolds(outer enclosing.Holds, lock *v1alpha1.DistLock) (own []v1alp
 	}
 	for _, token := range sets.List(tokens) {
 		matches := slices.DeleteFunc(slices.Clone(lock.Status.Holders), func(h v1alpha1.Hold) bool {
-			return !slices.Contains(outer.Tokens(lock, h), token) ||
-				(h.FencingToken != token && (h.Mode != v1alpha1.Exclusive || lock.Status.FencingToken != token))
+			raisedToToken := h.Mode == v1alpha1.Exclusive && lock.Status.FencingToken == token
+			hasToken := h.FencingToken == token || raisedToToken
+			return !hasToken || !slices.Contains(outer.Tokens(lock, h), token)
 		})
 		if len(matches) > 0 {
 			own = append(own, slices.MinFunc(matches, func(a, b v1alpha1.Hold) int { return cmp.Compare(a.Permits, b.Permits) }))
@@ -151,6 +152,10 @@ func (t *target) reenter(ctx context.Context) (*hold.Hold, error) {
 
 // coveredBy reports whether a stored hold, which may be nil, is at least as strong as the request.
 func (o Options) coveredBy(stored *v1alpha1.Hold, spec v1alpha1.DistLockSpec) bool {
+	if stored == nil || stored.RevokeTime != nil {
+		return false
+	}
 	w := o.waiterOn(spec, "")
-	return stored != nil && stored.RevokeTime == nil && (stored.Mode == v1alpha1.Exclusive || w.Mode == v1alpha1.Shared && w.Permits <= stored.Permits)
+	enoughPermits := w.Mode == v1alpha1.Shared && w.Permits <= stored.Permits
+	return stored.Mode == v1alpha1.Exclusive || enoughPermits
 }

@@ -18,7 +18,8 @@ var errPending = errors.New("the grant is pending")
 
 // mustWait reports whether a request can still be granted by waiting.
 func mustWait(err error) bool {
-	return errors.Is(err, errPending) || errors.Is(err, lockerr.ErrHeld) && !errors.Is(err, lockerr.ErrNested)
+	heldByOther := errors.Is(err, lockerr.ErrHeld) && !errors.Is(err, lockerr.ErrNested)
+	return errors.Is(err, errPending) || heldByOther
 }
 
 // Progress records why a request has not been granted, so that a timeout reports only what was
@@ -44,7 +45,8 @@ func (p *Progress) Queued() {
 func (p *Progress) BlockedBy(blocker error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.blocker, p.failure = blocker, nil
+	p.blocker = blocker
+	p.failure = nil
 }
 
 // Holder returns the name of the holder that the request is waiting for, or "".

@@ -109,7 +109,8 @@ func (r *request) waiter(spec v1alpha1.DistLockSpec) v1alpha1.Waiter {
 		return protocol.ClaimWaiter(spec, r.claim)
 	}
 	w := r.options.waiterOn(spec, r.owner)
-	w.Ref, w.Client = r.backend.Identity.PodIn(r.backend.Namespace), r.backend.ID
+	w.Ref = r.backend.Identity.PodIn(r.backend.Namespace)
+	w.Client = r.backend.ID
 	return w
 }
 
@@ -156,7 +157,8 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 }
 
 func (r *request) adopt(claim *v1alpha1.LockClaim) {
-	r.claim, r.owner = claim, protocol.ClaimOwner(claim.UID)
+	r.claim = claim
+	r.owner = protocol.ClaimOwner(claim.UID)
 }
 
 // refreshClaim rereads the claim. It returns ErrLost if the claim is gone, and ErrTooManyKeys if the
@@ -164,7 +166,8 @@ func (r *request) adopt(claim *v1alpha1.LockClaim) {
 func (r *request) refreshClaim(ctx context.Context) error {
 	claim, err := r.backend.Requests.GetClaim(ctx, r.claimName)
 	r.progress.recordRequest(ctx, err)
-	if apierrors.IsNotFound(err) || err == nil && (claim.UID != r.claim.UID || claim.DeletionTimestamp != nil) {
+	replacedOrDeleted := err == nil && (claim.UID != r.claim.UID || claim.DeletionTimestamp != nil)
+	if apierrors.IsNotFound(err) || replacedOrDeleted {
 		return fmt.Errorf("%w: LockClaim %s was deleted", lockerr.ErrLost, r.claimName)
 	}
 	if err == nil {

@@ -51,7 +51,8 @@ func One(ctx context.Context, b *backend.Backend, name string, o Options, p *Pro
 // returns ErrLost if the caller should fall back to One.
 func Requeue(ctx context.Context, b *backend.Backend, name string, o Options, p *Progress, queued func()) (*lease.Lease, error) {
 	s := newSingle(b, name, o, p)
-	if s.seen = s.view.Latest(); s.seen == nil {
+	s.seen = s.view.Latest()
+	if s.seen == nil {
 		return nil, lockerr.ErrLost
 	}
 	s.onQueued = queued
@@ -80,7 +81,8 @@ func newSingle(b *backend.Backend, name string, o Options, p *Progress) *single 
 func (s *single) obtain(ctx context.Context) error {
 	r := s.request
 	s.awaitRefill(ctx)
-	if s.skipResync = s.followsLocalWaiter(ctx); s.skipResync {
+	s.skipResync = s.followsLocalWaiter(ctx)
+	if s.skipResync {
 		r.progress.Queued()
 		return s.wait(ctx)
 	}
@@ -93,7 +95,8 @@ func (s *single) obtain(ctx context.Context) error {
 	}
 	bounded, cancel := context.WithTimeout(ctx, protocol.Soonest(r.options.Wait, retry.RequestTimeout))
 	defer cancel()
-	if outcome = s.wait(bounded); outcome != nil && ctx.Err() == nil {
+	outcome = s.wait(bounded)
+	if outcome != nil && ctx.Err() == nil {
 		return r.progress.Explain(bounded, r.backend, s.view.Name, outcome)
 	}
 	return outcome
@@ -118,7 +121,8 @@ func (s *single) subscribe(ctx context.Context) (*watches.Subscription, error) {
 func (s *single) resync(ctx context.Context) error {
 	defer s.onQueued()
 	outcome := errPending
-	skip := s.skipResync && s.request.sub.Complete() || s.creation != nil // a key that was just requested does not exist yet
+	viewIsCurrent := s.skipResync && s.request.sub.Complete()
+	skip := viewIsCurrent || s.creation != nil // a key that was just requested does not exist yet
 	if !skip || s.pollAt != 0 {
 		outcome = s.trackCreation(ctx, s.tryLive(ctx, s.now()))
 	}
@@ -142,7 +146,8 @@ func (s *single) observe(_ context.Context, lock *v1alpha1.DistLock) error {
 func (s *single) checkGrant(lock *v1alpha1.DistLock) error {
 	read := s.view.LastRead() // possibly by another request
 	if read != nil && read.Sent.Mono > s.leaseStart.Mono && view.HoldOf(read.Lock, s.request.owner) == nil {
-		s.leaseStart, s.seen = read.Sent, read.Lock
+		s.leaseStart = read.Sent
+		s.seen = read.Lock
 	}
 	if view.IsOlder(lock, s.seen) {
 		return fmt.Errorf("%w: it ended before the client observed it", lockerr.ErrLost)
@@ -218,7 +223,10 @@ func (s *single) checkClaim(ctx context.Context) error {
 // ClaimCheckDue reports whether a request reads its claim after this many polls. It does so rarely if
 // it might be waiting behind a full stored queue, unless the client was disrupted.
 func ClaimCheckDue(polls int, queueComplete, disrupted bool) bool {
-	return polls%16 == 0 || polls%4 == 0 && (queueComplete || disrupted)
+	if queueComplete || disrupted {
+		return polls%4 == 0
+	}
+	return polls%16 == 0
 }
 
 // reportPosition calls OnWait. It returns false if the queue position should be known shortly.

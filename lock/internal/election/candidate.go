@@ -86,7 +86,8 @@ func (c *Candidate) Campaign(ctx context.Context, leaseSeconds int) error {
 func (c *Candidate) recordCampaign(err error, lease, took time.Duration) (late bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if late = err == nil && took > c.lease-lease+protocol.Margin(lease); late {
+	late = err == nil && took > c.lease-lease+protocol.Margin(lease)
+	if late {
 		c.allowance = min(2*took, lease)
 	}
 	c.failing = late || err != nil
@@ -181,9 +182,11 @@ func (c *Candidate) record(stored *v1alpha1.Hold, sent clock.Instant) {
 		return
 	}
 	if stored.FencingToken != c.token {
-		c.token, c.acquired = stored.FencingToken, sent
+		c.token = stored.FencingToken
+		c.acquired = sent
 	}
-	c.lease, c.renewed = protocol.Lease(*stored), sent
+	c.lease = protocol.Lease(*stored)
+	c.renewed = sent
 }
 
 // withinLease bounds a request by the lease, because the elector sends its final release before it

@@ -173,7 +173,8 @@ func (q *queue) serve(l *lease.Lease, w *waiter) *turn {
 		if !q.hasWaiters() || !q.canContinue(l, &sliceStart) {
 			return t
 		}
-		if w = q.pop(); w == nil {
+		w = q.pop()
+		if w == nil {
 			return t
 		}
 		t.handedOff = true

@@ -18,7 +18,8 @@ func Group(ctx context.Context, parts []*Hold) *Hold {
 		}
 	}
 	grant := parts[0].Grant
-	grant.Name, grant.Slot = strings.Join(names, ","), strings.Join(slots, ",")
+	grant.Name = strings.Join(names, ",")
+	grant.Slot = strings.Join(slots, ",")
 	h := New(ctx, grant, group(parts), parts[0].now)
 	for _, part := range parts {
 		part.EndWith(h)

@@ -120,12 +120,14 @@ func (h *Hold) transition(cause error, limit deadline) (dependents []*func(error
 		}
 		return nil
 	}
-	h.state, h.frozen = ended, limit
+	h.state = ended
+	h.frozen = limit
 	h.end(cause)
 	if lockerr.IsLoss(cause) {
 		close(h.lost)
 	}
-	dependents, h.dependents = h.dependents, nil
+	dependents = h.dependents
+	h.dependents = nil
 	return dependents
 }
 

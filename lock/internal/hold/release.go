@@ -51,7 +51,8 @@ func (h *Hold) ReleaseWithin(ctx context.Context) error {
 	if err == nil || errors.Is(err, lockerr.ErrNotHeld) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.state, h.foundGone = released, err
+		h.state = released
+		h.foundGone = err
 	}
 	return err
 }

@@ -30,7 +30,8 @@ func (h *Hold) Run(ctx context.Context, f func(context.Context) error) (o Outcom
 		} else {
 			_ = h.Release(ctx) // the lease expires
 		}
-		if o.Interrupted = h.Loss(); o.Interrupted == nil && errors.Is(context.Cause(h.work), lockerr.ErrClosed) {
+		o.Interrupted = h.Loss()
+		if o.Interrupted == nil && errors.Is(context.Cause(h.work), lockerr.ErrClosed) {
 			o.Interrupted = context.Cause(h.work)
 		}
 	}()

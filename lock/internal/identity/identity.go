@@ -50,7 +50,9 @@ func detect(dir string, getenv func(string) string) Identity {
 		id.Namespace = strings.TrimSpace(string(mounted))
 	}
 	if id.pod == "" || id.uid == "" {
-		id.pod, id.uid, id.name = "", "", "client/"+attribution.UserAndHost()
+		id.pod = ""
+		id.uid = ""
+		id.name = "client/" + attribution.UserAndHost()
 		return id
 	}
 	id.name = fmt.Sprintf("pod/%s/%s", id.pod, id.uid)
@@ -80,7 +82,9 @@ func (id *Identity) readToken(token string) {
 	if json.Unmarshal(payload, &claims) != nil || claims.Kubernetes.Pod.Name == "" {
 		return
 	}
-	id.Namespace, id.pod, id.uid = claims.Kubernetes.Namespace, claims.Kubernetes.Pod.Name, claims.Kubernetes.Pod.UID
+	id.Namespace = claims.Kubernetes.Namespace
+	id.pod = claims.Kubernetes.Pod.Name
+	id.uid = claims.Kubernetes.Pod.UID
 }
 
 // Label returns the pod, or else the user and host, as a DNS label.

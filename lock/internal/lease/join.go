@@ -24,7 +24,8 @@ func (l *Lease) joinSession() Session {
 		return joined
 	}
 	s := sessions.For(l.Duration)
-	if s == nil || l.claim != nil && !l.claimGone.Load() {
+	claimRemains := l.claim != nil && !l.claimGone.Load()
+	if s == nil || claimRemains {
 		return nil
 	}
 	s.Add(l)

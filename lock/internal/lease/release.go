@@ -46,7 +46,10 @@ func (l *Lease) releaseInBackground() {
 	defer cancel()
 	for loop := retry.NewLoop(); ctx.Err() == nil; loop.Sleep(ctx) {
 		err := l.Hold.ReleaseWithin(ctx)
-		if err == nil || errors.Is(err, lockerr.ErrNotHeld) || !inSession && loop.Permanent(err, b.Now().Mono) {
+		if err == nil || errors.Is(err, lockerr.ErrNotHeld) {
+			return
+		}
+		if !inSession && loop.Permanent(err, b.Now().Mono) {
 			return
 		}
 	}

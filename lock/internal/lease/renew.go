@@ -29,7 +29,8 @@ func (l *Lease) keepAlive() {
 			if lockerr.IsLoss(err) {
 				_ = l.Hold.End(err)
 			}
-			if inFlight, prepared = false, false; err == nil {
+			inFlight, prepared = false, false
+			if err == nil {
 				failures, due = 0, l.nextRenewal()
 			} else {
 				failures, due = failures+1, l.nextAttempt(failures, err)
@@ -46,7 +47,8 @@ func (l *Lease) keepAlive() {
 			inFlight = true
 			l.backend.Go(func() { l.renewAndReport(renewed) })
 		default:
-			if next = min(next, due-now.Mono); !prepared && due-now.Mono < l.Duration/6 {
+			next = min(next, due-now.Mono)
+			if !prepared && due-now.Mono < l.Duration/6 {
 				prepared = true
 				l.prepareToJoin()
 			}

@@ -50,7 +50,8 @@ func (l *Lease) hedge(ctx context.Context, delays wait.Backoff, attempt func(con
 		case err := <-results:
 			inFlight--
 			gone := errors.Is(err, protocol.ErrNotHeld) || errors.Is(err, protocol.ErrRevoked)
-			if err == nil || gone || (inFlight == 0 && !apierrors.IsConflict(err)) {
+			lastAttemptFailed := inFlight == 0 && !apierrors.IsConflict(err)
+			if err == nil || gone || lastAttemptFailed {
 				return err
 			}
 			start(max(delays.Step(), retry.After(err)))

@@ -150,10 +150,13 @@ func (c *Cluster) store(name string, status v1alpha1.DistLockStatus) *v1alpha1.D
 
 func (c *Cluster) stamp(kind string, t *metav1.TypeMeta, o *metav1.ObjectMeta) {
 	c.version++
-	t.APIVersion, t.Kind = v1alpha1.GroupVersion.String(), kind
-	o.Namespace, o.ResourceVersion = Namespace, strconv.FormatInt(c.version, 10)
+	t.APIVersion = v1alpha1.GroupVersion.String()
+	t.Kind = kind
+	o.Namespace = Namespace
+	o.ResourceVersion = strconv.FormatInt(c.version, 10)
 	if o.UID == "" {
-		o.UID, o.CreationTimestamp = uuid.NewUUID(), metav1.Now()
+		o.UID = uuid.NewUUID()
+		o.CreationTimestamp = metav1.Now()
 	}
 }
 
@@ -162,7 +165,8 @@ func (c *Cluster) commit(next *v1alpha1.DistLock) {
 	c.stamp("DistLock", &next.TypeMeta, &next.ObjectMeta)
 	e := cmp.Or(c.locks[next.Name], &entry{})
 	c.notifyWatchers(e.lock, next)
-	c.locks[next.Name], e.lock = e, next
+	c.locks[next.Name] = e
+	e.lock = next
 	c.observe(e)
 }
 

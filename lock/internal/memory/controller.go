@@ -17,7 +17,8 @@ func (c *Cluster) observe(e *entry) {
 	for _, h := range status.Holders {
 		holds[h.Owner] = e.holds[h.Owner].Observe(h, now)
 	}
-	e.holds, e.cooldown = holds, e.cooldown.Observe(status, now)
+	e.holds = holds
+	e.cooldown = e.cooldown.Observe(status, now)
 	for _, h := range status.Holders {
 		switch {
 		case protocol.InSession(h):
@@ -118,11 +119,13 @@ func (c *Cluster) gather(e *entry, waiting []*claim) protocol.Observed {
 			facts.Revoked = time.Since(h.RevokeTime.Time)
 		}
 		if protocol.IsPauseHold(h) {
-			facts.Idle, facts.Ended = true, c.claims[h.Ref.Name] == nil
+			facts.Idle = true
+			facts.Ended = c.claims[h.Ref.Name] == nil
 		}
 		if protocol.InSession(h) {
 			heartbeats := c.state(h.Ref.Name).Status.Holders
-			if facts.SessionEnded = len(heartbeats) == 0; !facts.SessionEnded {
+			facts.SessionEnded = len(heartbeats) == 0
+			if !facts.SessionEnded {
 				facts.SessionLease = protocol.Lease(heartbeats[0])
 			}
 		}

@@ -35,7 +35,8 @@ func (c *Cluster) RoundTrip(req *http.Request) (*http.Response, error) {
 	response := &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {"application/json"}}, Request: req}
 	if err != nil {
 		status := statusOf(err)
-		response.StatusCode, result = int(status.Code), status
+		response.StatusCode = int(status.Code)
+		result = status
 	}
 	if w, ok := result.(*watcher); ok {
 		response.Body = w
@@ -53,7 +54,8 @@ func statusOf(err error) metav1.Status {
 	if known, ok := errors.AsType[*apierrors.StatusError](err); ok {
 		status = known.ErrStatus
 	}
-	status.APIVersion, status.Kind = "v1", "Status"
+	status.APIVersion = "v1"
+	status.Kind = "Status"
 	return status
 }
 

@@ -129,7 +129,8 @@ func (m *majority) Verify(ctx context.Context) error {
 			if errors.Is(err, lockerr.ErrRevoked) {
 				return err
 			}
-			if errs = append(errs, err); err == nil {
+			errs = append(errs, err)
+			if err == nil {
 				confirmed++
 			}
 		case <-stragglers:

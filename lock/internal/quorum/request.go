@@ -118,9 +118,11 @@ func (r *request) acquire(ctx context.Context) (*hold.Hold, error) {
 	errs, loop := make([]error, len(r.members)), retry.NewLoop()
 	for at := 0; ; {
 		won := r.waitAt(ctx, at)
-		if errs[at] = won.err; won.err == nil {
+		errs[at] = won.err
+		if won.err == nil {
 			var h *hold.Hold
-			if h, errs = r.tryAll(ctx, won); h != nil {
+			h, errs = r.tryAll(ctx, won)
+			if h != nil {
 				return h, nil
 			}
 			loop.Sleep(ctx) // the jitter breaks ties between clients that each have a minority
@@ -155,7 +157,9 @@ func (r *request) nextMember(ctx context.Context, errs []error) (int, error) {
 		case errors.Is(err, lockerr.ErrNested):
 			return 0, r.members.inCluster(i, err)
 		case errors.Is(err, lockerr.ErrHeld):
-			held, r.held, r.queued = i, r.members.inCluster(i, err), true
+			held = i
+			r.held = r.members.inCluster(i, err)
+			r.queued = true
 		default:
 			failed = append(failed, r.members.inCluster(i, err))
 			if !isTransient(err) {
@@ -167,10 +171,11 @@ func (r *request) nextMember(ctx context.Context, errs []error) (int, error) {
 	if len(failed) > tolerated && held < 0 { // the holder has probably lost its majority too
 		r.held = nil
 	}
+	noMajorityAtStart := !r.queued && len(failed) > tolerated
 	switch {
 	case ctx.Err() != nil:
 		return 0, r.explain(ctx, failed)
-	case permanent > tolerated || !r.queued && len(failed) > tolerated:
+	case permanent > tolerated || noMajorityAtStart:
 		return 0, fmt.Errorf("acquiring DistLock %s failed in %d of %d clusters: %w", lockerr.LockName(r.name), len(failed), len(errs), errors.Join(failed...))
 	case held >= 0:
 		return held, nil
@@ -210,7 +215,8 @@ func (r *request) waitAt(ctx context.Context, at int) result {
 		case <-time.After(next):
 		}
 		responsive, freeElsewhere := r.probe(ctx, at)
-		if ctx.Err() != nil || responsive && !freeElsewhere {
+		worthWaiting := responsive && !freeElsewhere
+		if ctx.Err() != nil || worthWaiting {
 			r.queued = r.queued || responsive
 			continue
 		}

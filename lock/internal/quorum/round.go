@@ -36,7 +36,8 @@ func (r *request) tryAll(ctx context.Context, won result) (*hold.Hold, []error) 
 	}
 	t.collect(ctx, r.members.majority())
 	if len(holdsOf(t.leases)) >= r.members.majority() {
-		r.queued, r.held = true, nil
+		r.queued = true
+		r.held = nil
 		if token, ok := r.agreeOnToken(ctx, t); ok && detach() {
 			h := r.newHold(ctx, t, token)
 			h.OnEnd(func(error) { stop() })
@@ -62,7 +63,8 @@ func (t *round) collect(ctx context.Context, majority int) {
 		select {
 		case res := <-t.results:
 			t.pending--
-			t.leases[res.member], t.errs[res.member] = res.lease, res.err
+			t.leases[res.member] = res.lease
+			t.errs[res.member] = res.err
 		case <-ctx.Done():
 			return
 		case <-timeout:

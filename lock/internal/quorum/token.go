@@ -36,7 +36,8 @@ func (r *request) agreeOnToken(ctx context.Context, t *round) (token int64, ok b
 			t.errs[res.member] = res.err
 			continue
 		}
-		if raised = append(raised, res.lease.Hold); remaining(raised, r.members.majority()) > 0 {
+		raised = append(raised, res.lease.Hold)
+		if remaining(raised, r.members.majority()) > 0 {
 			return token, true
 		}
 	}

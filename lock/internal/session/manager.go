@@ -52,7 +52,8 @@ func (m *Manager) session() *session {
 	if m.current != nil && !m.current.heartbeat.Hold.Active() {
 		m.current = nil
 	}
-	if m.current != nil || m.opening || m.failedAt != nil && b.Now().Observed(*m.failedAt) < retryInterval {
+	backingOff := m.failedAt != nil && b.Now().Observed(*m.failedAt) < retryInterval
+	if m.current != nil || m.opening || backingOff {
 		return m.current
 	}
 	m.opening = true
@@ -63,7 +64,9 @@ func (m *Manager) session() *session {
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.current, m.opening, m.failedAt = s, false, nil
+		m.current = s
+		m.opening = false
+		m.failedAt = nil
 		if err != nil {
 			m.failedAt = new(b.Now())
 		}

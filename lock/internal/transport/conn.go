@@ -112,5 +112,6 @@ func (c *Conn) finish(err error) {
 // served reports whether a result shows a working API server.
 func served(err error) bool {
 	status, ok := errors.AsType[*apierrors.StatusError](err)
-	return err == nil || ok && status.ErrStatus.Code < http.StatusTooManyRequests
+	clientError := ok && status.ErrStatus.Code < http.StatusTooManyRequests
+	return err == nil || clientError
 }

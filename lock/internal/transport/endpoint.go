@@ -34,10 +34,14 @@ func NewEndpoint(config *rest.Config, namespace string) (*Endpoint, error) {
 		return nil, err
 	}
 	config = rest.CopyConfig(config)
-	config.QPS, config.RateLimiter, config.Timeout = -1, nil, 0
-	config.GroupVersion, config.APIPath = &v1alpha1.GroupVersion, "/apis"
+	config.QPS = -1
+	config.RateLimiter = nil
+	config.Timeout = 0
+	config.GroupVersion = &v1alpha1.GroupVersion
+	config.APIPath = "/apis"
 	config.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
-	config.ContentType, config.AcceptContentTypes = runtime.ContentTypeJSON, runtime.ContentTypeJSON
+	config.ContentType = runtime.ContentTypeJSON
+	config.AcceptContentTypes = runtime.ContentTypeJSON
 	config.UserAgent = cmp.Or(config.UserAgent, rest.DefaultKubernetesUserAgent())
 	e := &Endpoint{config: config, namespace: namespace, credentials: credentialsOf(config)}
 	if e.credentials != nil {

@@ -80,7 +80,8 @@ func (q *Queue) beginWait(timeout time.Duration) (stalled <-chan struct{}, done 
 		defer q.mu.Unlock()
 		timer.Stop()
 		q.waiting--
-		q.lastWait, ended = time.Now(), true
+		q.lastWait = time.Now()
+		ended = true
 	}
 }
 

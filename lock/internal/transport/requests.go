@@ -34,7 +34,8 @@ var errNotSent = errors.New("the request was not sent")
 // NotSent reports whether a failed request is certain not to have reached the API server.
 func NotSent(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "dial" || errors.Is(err, errNotSent)
+	dialFailed := ok && op.Op == "dial"
+	return dialFailed || errors.Is(err, errNotSent)
 }
 
 // request disables client-go's retries, which would turn a stored write into a conflict and make

@@ -48,7 +48,8 @@ func (r *Rotating) Reserve() (_ *Conn, done func()) {
 	i := slices.IndexFunc(r.conns, func(c *Conn) bool { return c.reserved < maxStreams })
 	if i < 0 && !r.closed {
 		if next, err := r.connect(); err == nil { // otherwise client-go opens the connection
-			i, r.conns = len(r.conns), append(r.conns, next)
+			i = len(r.conns)
+			r.conns = append(r.conns, next)
 		}
 	}
 	conn := r.conns[max(i, 0)]

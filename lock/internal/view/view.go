@@ -105,7 +105,10 @@ func (v *View) Observe(l *v1alpha1.DistLock) {
 		v.Unattended.Store(false)
 	}
 	v.cooldown = v.cooldown.Observe(l.Status, now)
-	v.lock, v.version, v.holds, v.observed = l, version, holds, now
+	v.lock = l
+	v.version = version
+	v.holds = holds
+	v.observed = now
 }
 
 // ObserveMissing records that the lock does not exist. known is the Version from before the request
@@ -114,7 +117,8 @@ func (v *View) ObserveMissing(known int64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.version == known {
-		v.lock, v.holds = nil, nil
+		v.lock = nil
+		v.holds = nil
 	}
 }
 

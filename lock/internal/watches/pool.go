@@ -131,7 +131,8 @@ func (p *Pool) Pause(v *view.View, timeout time.Duration) (resume func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.streams[topic{v.Name, v1alpha1.Exclusive}]
-	if s == nil || s.pause == nil || seen != nil && len(seen.Status.Queue) > 0 && seen.Status.Queue[0].Client == p.client {
+	ownClientIsNext := seen != nil && len(seen.Status.Queue) > 0 && seen.Status.Queue[0].Client == p.client
+	if s == nil || s.pause == nil || ownClientIsNext {
 		return func() {}
 	}
 	s.pause()

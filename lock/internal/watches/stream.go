@@ -104,7 +104,8 @@ func (s *stream) deliver(lock *v1alpha1.DistLock, gone bool) {
 		s.newest = lock
 	}
 	for sub := range s.subscribers {
-		if sub.closed || sub.lock != lock.Name || (sub.owner != "" && sub.owner != lock.Status.LastGranted) {
+		grantedToOther := sub.owner != "" && sub.owner != lock.Status.LastGranted
+		if sub.closed || sub.lock != lock.Name || grantedToOther {
 			continue
 		}
 		if gone {

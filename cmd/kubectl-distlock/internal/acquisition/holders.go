@@ -130,6 +130,11 @@ func MatchesHolder(u *diagnosis.Usage, given string, h v1alpha1.Hold) bool {
 	}
 	resource, name, _ := strings.Cut(given, "/")
 	kind, _, _ := strings.Cut(resource, ".")
-	return given == h.Owner || h.Ref != nil && given == h.Ref.Name || strings.EqualFold(given, u.Name(h.Owner, h.Ref)) ||
-		h.Ref != nil && attribution.MatchesName(strings.ToLower(kind+"/"+name), strings.ToLower(qualifiedName(u, h)))
+	if given == h.Owner || strings.EqualFold(given, u.Name(h.Owner, h.Ref)) {
+		return true
+	}
+	if h.Ref == nil {
+		return false
+	}
+	return given == h.Ref.Name || attribution.MatchesName(strings.ToLower(kind+"/"+name), strings.ToLower(qualifiedName(u, h)))
 }

@@ -50,7 +50,8 @@ func (t Target) Find(ctx context.Context, c *cli.Cluster, args []string) (*v1alp
 	if len(args) > 0 {
 		given = args[0]
 	}
-	if given == "" || (t.key != nil && len(args) == 0) {
+	keyWithoutName := t.key != nil && len(args) == 0
+	if given == "" || keyWithoutName {
 		return nil, cli.UsageError("NAME: missing: pass the name of the lock, or the value of %s that acquire printed", enclosing.ClaimEnv)
 	}
 	if isHandle(given) && t.key == nil {

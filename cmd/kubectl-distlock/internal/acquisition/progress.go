@@ -100,7 +100,8 @@ func (w *Progress) run() {
 			stopped.Suspend()
 		case next := <-w.statuses:
 			first := now.Target == ""
-			if now = next; !first { // it may last for a moment only
+			now = next
+			if !first { // it may last for a moment only
 				continue
 			}
 		case <-second.C:
@@ -129,10 +130,12 @@ type ProgressLimiter struct {
 // a second. Call it once a second.
 func (p *ProgressLimiter) IsDue(status string, now time.Time) bool {
 	stable := p.Last == "" || p.seen == status
-	if p.seen = status; !stable || status == p.Last || now.Before(p.next) {
+	p.seen = status
+	if !stable || status == p.Last || now.Before(p.next) {
 		return false
 	}
 	p.pause = min(max(2*p.pause, FirstInterval), maxInterval)
-	p.Last, p.next = status, now.Add(p.pause)
+	p.Last = status
+	p.next = now.Add(p.pause)
 	return true
 }

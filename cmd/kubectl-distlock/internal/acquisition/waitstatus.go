@@ -90,7 +90,8 @@ func waitStatusFor(asked string, locks []*v1alpha1.DistLock, owner string) (s Wa
 	case len(l.Status.Holders) == 0:
 		s.Note = lockState(l)
 	default:
-		s.holder, s.since = Holder(l), l.Status.Holders[0].AcquireTime.Time
+		s.holder = Holder(l)
+		s.since = l.Status.Holders[0].AcquireTime.Time
 		s.attribution = protocol.AttributionIn(l.Status, l.Status.Holders[0].Owner)
 		s.paused = protocol.IsPauseHold(l.Status.Holders[0])
 	}

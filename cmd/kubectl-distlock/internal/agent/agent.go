@@ -76,7 +76,8 @@ func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 
 // handler returns the API. It grants no lock after stopping has ended.
 func (a *Agent) handler(stopping context.Context) http.Handler {
-	a.stopping, a.capacity = stopping, semaphore.NewWeighted(maxLocks)
+	a.stopping = stopping
+	a.capacity = semaphore.NewWeighted(maxLocks)
 	mux := http.NewServeMux()
 	mux.Handle("POST /v1/locks/{name}", a.withBody(a.acquire))
 	mux.Handle("GET /v1/holds/{id}", a.withBody(a.check))

@@ -60,7 +60,8 @@ func (c *connections) markBusy(ctx context.Context) {
 func (c *connections) evict() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.evicting = c.open >= maxConnections; !c.evicting {
+	c.evicting = c.open >= maxConnections
+	if !c.evicting {
 		return
 	}
 	for conn, since := range c.idleSince {

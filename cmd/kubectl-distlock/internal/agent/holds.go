@@ -96,7 +96,8 @@ func (a *Agent) finish(ctx context.Context, w http.ResponseWriter, h *held, rele
 	h.releasing <- struct{}{}
 	defer func() { <-h.releasing }()
 	err := release(ctx)
-	if h.unsettled = mayRetry(err); !h.unsettled {
+	h.unsettled = mayRetry(err)
+	if !h.unsettled {
 		a.holds.Delete(h.id)
 	}
 	if err != nil {

@@ -83,7 +83,8 @@ func decodeFields(body []byte, known map[string]any, example string) error {
 		case **bool:
 			rule = "must be true or false, without quotes"
 		}
-		if into == nil || json.Unmarshal(given[name], into) != nil || name == "key" && string(given[name]) == "null" { // that would lock the parent
+		nullKey := name == "key" && string(given[name]) == "null" // that would lock the parent
+		if into == nil || json.Unmarshal(given[name], into) != nil || nullKey {
 			return fmt.Errorf("%.100s: %.100s: %s", name, given[name], rule)
 		}
 	}

@@ -37,7 +37,8 @@ func NameOfKind(kind, argument, given string) (string, error) {
 	name := given
 	if resource, after, found := strings.Cut(given, "/"); found {
 		resource, _, _ = strings.Cut(strings.ToLower(resource), ".")
-		if name = after; !slices.Contains(resources[kind], resource) || strings.Contains(name, "/") {
+		name = after
+		if !slices.Contains(resources[kind], resource) || strings.Contains(name, "/") {
 			name = ""
 		}
 	}

@@ -94,7 +94,8 @@ type doctor struct {
 func Run(ctx context.Context, c client.Client, o Options) *Report {
 	d := &doctor{Client: c, Options: o}
 	narrowed := o.AllNamespaces && apierrors.IsForbidden(c.List(ctx, &v1alpha1.DistLockList{}, client.Limit(1)))
-	if d.AllNamespaces = o.AllNamespaces && !narrowed; !d.AllNamespaces {
+	d.AllNamespaces = o.AllNamespaces && !narrowed
+	if !d.AllNamespaces {
 		d.scope = client.InNamespace(o.Namespace)
 	}
 	report := &Report{Namespace: string(d.scope), narrowed: narrowed}
@@ -107,7 +108,8 @@ func Run(ctx context.Context, c client.Client, o Options) *Report {
 		} else {
 			step.run(ctx, check)
 		}
-		report.Checks, report.Problems = append(report.Checks, check), report.Problems+len(check.Problems)
+		report.Checks = append(report.Checks, check)
+		report.Problems = report.Problems + len(check.Problems)
 	}
 	return report
 }

@@ -21,7 +21,8 @@ import (
 func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 	inspector := inspect.Client{Client: d.Client, Warn: c.skipf}
 	snapshot, omitted, err := d.snapshot()
-	if c.Unchecked = append(c.Unchecked, omitted...); !c.read("the locks", err) {
+	c.Unchecked = append(c.Unchecked, omitted...)
+	if !c.read("the locks", err) {
 		return
 	}
 	d.locks = snapshot.Locks
@@ -42,7 +43,8 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 			continue
 		}
 		report := inspector.Diagnose(ctx, u)
-		c.Problems, c.Warnings = append(c.Problems, report.Problems...), append(c.Warnings, report.Warnings...)
+		c.Problems = append(c.Problems, report.Problems...)
+		c.Warnings = append(c.Warnings, report.Warnings...)
 		if u.Lock != nil {
 			checkDelay(c, u, report)
 			checkClaims(c, u)

@@ -51,7 +51,8 @@ func (d *doctor) checkPolicies(ctx context.Context, c *Check) {
 // both are installed during a migration.
 func (d *doctor) compareGate(ctx context.Context, shipped []runtime.Object, namespace string) (forPolicies, forBindings comparison, err error) {
 	forWebhooks, configured, err := d.compareWebhooks(ctx, namespace)
-	if err != nil || configured && forWebhooks.intact() {
+	gatedByWebhook := configured && forWebhooks.intact()
+	if err != nil || gatedByWebhook {
 		return forPolicies, forBindings, err
 	}
 	var policies admissionregistrationv1.MutatingAdmissionPolicyList

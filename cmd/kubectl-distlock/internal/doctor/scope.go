@@ -20,7 +20,8 @@ import (
 func (d *doctor) readScope(ctx context.Context) {
 	binding := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}
 	_ = d.Get(ctx, client.ObjectKey{Name: policy.ScopeBinding}, binding) // checkPolicies reports a failure
-	d.selector, d.excluded = policy.ScopeOf(binding), map[string]bool{}
+	d.selector = policy.ScopeOf(binding)
+	d.excluded = map[string]bool{}
 }
 
 // isExcluded reports whether a namespace is known to be outside the scope.

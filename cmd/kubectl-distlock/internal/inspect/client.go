@@ -194,7 +194,9 @@ func (c Client) addNamespace(ctx context.Context, s *diagnosis.Snapshot, namespa
 	jobs = slices.DeleteFunc(jobs, func(j *batchv1.Job) bool { return !NamesLock(j) })
 	crons, cronsErr := List[*batchv1.CronJob](ctx, c, &batchv1.CronJobList{}, NamesLock, in)
 	claims, claimsErr := List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, nil, in)
-	s.Jobs, s.CronJobs, s.Claims = append(s.Jobs, jobs...), append(s.CronJobs, crons...), append(s.Claims, claims...)
+	s.Jobs = append(s.Jobs, jobs...)
+	s.CronJobs = append(s.CronJobs, crons...)
+	s.Claims = append(s.Claims, claims...)
 	s.MissesJobs = s.MissesJobs || jobsErr != nil
 	return cmp.Or(c.tolerate("Jobs", jobsErr), c.tolerate("CronJobs", cronsErr), c.tolerate("LockClaims", claimsErr))
 }

@@ -31,8 +31,9 @@ func (c Client) RunsNotCreated(ctx context.Context, namespace string, cronJobs [
 	last := map[types.UID]*corev1.Event{}
 	for _, e := range events {
 		before := last[e.InvolvedObject.UID]
-		if e.Reason == "SuccessfulCreate" && (before == nil || !timeline.LastSeen(*e).Before(timeline.LastSeen(*before))) ||
-			e.Reason == "FailedCreate" && (before == nil || timeline.LastSeen(*e).After(timeline.LastSeen(*before))) {
+		newestSuccess := e.Reason == "SuccessfulCreate" && (before == nil || !timeline.LastSeen(*e).Before(timeline.LastSeen(*before)))
+		newestFailure := e.Reason == "FailedCreate" && (before == nil || timeline.LastSeen(*e).After(timeline.LastSeen(*before)))
+		if newestSuccess || newestFailure {
 			last[e.InvolvedObject.UID] = e
 		}
 	}

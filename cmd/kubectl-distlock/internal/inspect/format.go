@@ -187,7 +187,8 @@ func Settings(l *v1alpha1.DistLock) (all []Setting) {
 func CronJobs(u *diagnosis.Usage) []Setting {
 	all := make([]Setting, len(u.CronJobs))
 	for i, c := range u.CronJobs {
-		if all[i] = (Setting{u.ObjectName("CronJob", c), c.Spec.Schedule}); ptr.Deref(c.Spec.Suspend, false) {
+		all[i] = (Setting{u.ObjectName("CronJob", c), c.Spec.Schedule})
+		if ptr.Deref(c.Spec.Suspend, false) {
 			all[i].Value += " (suspended)"
 		}
 	}

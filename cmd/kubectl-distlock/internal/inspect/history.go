@@ -23,7 +23,8 @@ const ShownEvents = 15
 // Events returns the controller's events about a lock and its Jobs, oldest first.
 func (c Client) Events(ctx context.Context, l *v1alpha1.DistLock) ([]corev1.Event, error) {
 	return c.events(ctx, l.Namespace, "source", v1alpha1.ControllerServiceAccount, func(e *corev1.Event) bool {
-		return e.InvolvedObject.UID == l.UID || e.Related != nil && e.Related.UID == l.UID
+		related := e.Related != nil && e.Related.UID == l.UID
+		return e.InvolvedObject.UID == l.UID || related
 	})
 }
 

@@ -157,8 +157,10 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 	if errors.Is(err, lock.ErrHeld) && !errors.Is(err, lock.ErrNested) {
 		o.warnIfOwnHold(ctx, c, name)
 	}
-	notCreated, outage := errors.Is(err, lock.ErrNotMade), errors.Is(err, lock.ErrUnavailable) && o.Wait > 0
-	if o.NoWait || ctx.Err() != nil || errors.Is(err, lock.ErrNested) || !notCreated && !outage && !errors.Is(err, lock.ErrHeld) {
+	notCreated := errors.Is(err, lock.ErrNotMade)
+	outage := errors.Is(err, lock.ErrUnavailable) && o.Wait > 0
+	temporary := notCreated || outage || errors.Is(err, lock.ErrHeld)
+	if o.NoWait || ctx.Err() != nil || errors.Is(err, lock.ErrNested) || !temporary {
 		return h, err
 	}
 	w := acquisition.NewProgress(ctx, c.Plugin)

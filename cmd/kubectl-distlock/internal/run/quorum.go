@@ -86,7 +86,8 @@ func (o *runOptions) closeClients(ctx context.Context, p *cli.Plugin, clients []
 	var closing sync.WaitGroup
 	for i, c := range clients {
 		closing.Go(func() {
-			if errs[i] = c.Close(ctx); errs[i] == nil && int(closed.Add(1)) == len(clients)/2+1 {
+			errs[i] = c.Close(ctx)
+			if errs[i] == nil && int(closed.Add(1)) == len(clients)/2+1 {
 				time.AfterFunc(minorityTimeout, cancel)
 			}
 		})
@@ -104,8 +105,12 @@ func (o *runOptions) closeClients(ctx context.Context, p *cli.Plugin, clients []
 func clientsOf(ctx context.Context, p *cli.Plugin, contexts []string, lockName string) (clients []*lock.Client, scopes []enclosing.Scope, err error) {
 	for _, name := range contexts {
 		flags, given := genericclioptions.NewConfigFlags(true), p.KubectlFlags
-		flags.Context, flags.KubeConfig, flags.Namespace = &name, given.KubeConfig, given.Namespace
-		flags.Impersonate, flags.ImpersonateUID, flags.ImpersonateGroup = given.Impersonate, given.ImpersonateUID, given.ImpersonateGroup
+		flags.Context = &name
+		flags.KubeConfig = given.KubeConfig
+		flags.Namespace = given.Namespace
+		flags.Impersonate = given.Impersonate
+		flags.ImpersonateUID = given.ImpersonateUID
+		flags.ImpersonateGroup = given.ImpersonateGroup
 		in := *p
 		in.KubectlFlags = flags
 		c, err := in.Connect()

@@ -93,7 +93,8 @@ func Command(p *cli.Plugin) *cobra.Command {
 	cli.DurationFlag(cmd, &o.lease, "lease", 0, "Lease duration in whole seconds, from 3s to 1h. Defaults to the lock's spec.leaseDurationSeconds, or outside a pod to 2m if that is 15.")
 	cli.DurationFlag(cmd, &o.grace, "grace", 30*time.Second, "Maximum time for background processes to finish, and between SIGTERM and SIGKILL. The remaining lease can shorten it. If you set it, it also applies to a forwarded SIGTERM.")
 	cli.Restrict(cmd, "lease", "must be whole seconds with their unit, from 3s to 1h", func() bool {
-		return o.lease == 0 || o.lease >= 3*time.Second && o.lease <= time.Hour && o.lease%time.Second == 0
+		valid := o.lease >= 3*time.Second && o.lease <= time.Hour && o.lease%time.Second == 0
+		return o.lease == 0 || valid
 	})
 	cli.Restrict(cmd, "grace", "must be a duration such as 30s, and must not be negative", func() bool { return o.grace >= 0 })
 	o.AddKey(cmd)

@@ -47,7 +47,8 @@ func (c Command) start(foreground *terminal) (*child, error) {
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 	}
 	if foreground.isOurs() {
-		cmd.SysProcAttr.Foreground, cmd.SysProcAttr.Ctty = true, foreground.fd
+		cmd.SysProcAttr.Foreground = true
+		cmd.SysProcAttr.Ctty = foreground.fd
 	}
 	dieWithParent(cmd.SysProcAttr)
 	if err := cmd.Start(); err != nil {

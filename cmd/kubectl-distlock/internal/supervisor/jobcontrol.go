@@ -53,7 +53,10 @@ func (j *suspension) enter(next phase) {
 	if j.stopConfirming != nil {
 		j.stopConfirming()
 	}
-	j.phase, j.since, j.confirmed, j.stopConfirming = next, time.Now(), nil, nil
+	j.phase = next
+	j.since = time.Now()
+	j.confirmed = nil
+	j.stopConfirming = nil
 }
 
 // frozen reports whether the command must stay stopped until the hold is confirmed.
@@ -74,7 +77,8 @@ func (s *Supervisor) onStopSignal(sig syscall.Signal) {
 		_ = syscall.Kill(0, syscall.SIGCONT)
 	case s.job.phase != stopping && s.job.phase != suspended && canSuspend():
 		s.job.enter(stopping)
-		s.job.by, s.job.byCommand = sig, false
+		s.job.by = sig
+		s.job.byCommand = false
 		s.signalGroup(syscall.SIGTSTP)
 	}
 }
@@ -82,7 +86,10 @@ func (s *Supervisor) onStopSignal(sig syscall.Signal) {
 // onCommandStopped handles a stop of the command. If the terminal is not involved, as with a debugger,
 // renewal continues, and whoever has stopped the command must continue it.
 func (s *Supervisor) onCommandStopped(sig syscall.Signal) {
-	if s.job.phase != running || s.terminal == nil || !isTerminalAccess(sig) && !s.hasTerminal() {
+	if s.job.phase != running || s.terminal == nil {
+		return
+	}
+	if !isTerminalAccess(sig) && !s.hasTerminal() {
 		return
 	}
 	if !isTerminalAccess(sig) {
@@ -90,7 +97,8 @@ func (s *Supervisor) onCommandStopped(sig syscall.Signal) {
 	}
 	s.wantsTerminal = true
 	s.job.enter(stopping)
-	s.job.by, s.job.byCommand = sig, true
+	s.job.by = sig
+	s.job.byCommand = true
 }
 
 // onContinue handles SIGCONT.
@@ -164,7 +172,8 @@ func (s *Supervisor) confirm() {
 	s.job.enter(confirming)
 	ctx, cancel := context.WithCancel(context.Background())
 	confirmed, reserve := make(chan struct{}), s.longest/termReserve
-	s.job.confirmed, s.job.stopConfirming = confirmed, cancel
+	s.job.confirmed = confirmed
+	s.job.stopConfirming = cancel
 	go func() {
 		if awaitConfirmation(ctx, s.hold, reserve) {
 			close(confirmed)

@@ -105,9 +105,11 @@ type Result struct {
 func (s *Supervisor) Run(h Hold, cmd Command) (Result, error) {
 	runtime.LockOSThread() // the command dies with this thread
 	defer runtime.UnlockOSThread()
-	s.hold, s.terminal = h, openTerminal()
+	s.hold = h
+	s.terminal = openTerminal()
 	defer s.terminal.close()
-	s.stops, s.children = make(chan os.Signal, 8), make(chan os.Signal, 1)
+	s.stops = make(chan os.Signal, 8)
+	s.children = make(chan os.Signal, 1)
 	defer catchStops(s.stops, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)()
 	signal.Notify(s.children, syscall.SIGCHLD)
 	defer signal.Stop(s.children)
@@ -118,7 +120,9 @@ func (s *Supervisor) Run(h Hold, cmd Command) (Result, error) {
 	s.job.enter(running)
 	s.restoreTerminal()
 	s.flushOutput()
-	if s.why == nil && s.left() <= 0 || errors.Is(s.why, errLeftOver) && h.Context().Err() != nil {
+	expiredUnnoticed := s.why == nil && s.left() <= 0
+	lostDuringCleanup := errors.Is(s.why, errLeftOver) && h.Context().Err() != nil
+	if expiredUnnoticed || lostDuringCleanup {
 		s.why = s.whyLost()
 	}
 	result := Result{Code: exitCodeOf(*s.status), Interrupted: s.interrupted, Stopped: s.leftovers.stopped}
@@ -141,7 +145,8 @@ func (s *Supervisor) start(cmd Command) (err error) {
 		return fmt.Errorf("the command was not started: %w", ErrEndTime)
 	}
 	var foreground *terminal
-	if s.wantsTerminal = stdinIsTerminal() && !writesToPipe() && !s.ObserveKeyboard; s.wantsTerminal {
+	s.wantsTerminal = stdinIsTerminal() && !writesToPipe() && !s.ObserveKeyboard
+	if s.wantsTerminal {
 		foreground = s.terminal
 	}
 	if s.child, err = cmd.start(foreground); err != nil {
@@ -289,7 +294,8 @@ func (s *Supervisor) enforceDeadlines() {
 	case s.why == nil && s.status != nil:
 		s.awaitLeftovers()
 	}
-	if !s.killAt.IsZero() && (s.killed || s.why != nil && left <= s.longest/killReserve || !time.Now().Before(s.killAt)) {
+	leaseRunsOut := s.why != nil && left <= s.longest/killReserve
+	if !s.killAt.IsZero() && (s.killed || leaseRunsOut || !time.Now().Before(s.killAt)) {
 		s.killed = true // repeated, because new groups can appear
 		s.signalGroup(syscall.SIGKILL)
 		s.signalOtherGroups(syscall.SIGKILL)

@@ -48,7 +48,8 @@ func Build(s Sources, from, now time.Time) Timeline {
 		b.narrowGap(&b.entries[i])
 	}
 	entries := slices.DeleteFunc(b.entries, func(e Entry) bool {
-		return e.end(now).Before(from) || e.State == Gap && e.Held(now) <= precision
+		negligibleGap := e.State == Gap && e.Held(now) <= precision
+		return e.end(now).Before(from) || negligibleGap
 	})
 	slices.SortStableFunc(entries, b.compareEntries)
 	for i := range entries {
@@ -62,7 +63,8 @@ var memberClaim = regexp.MustCompile(`^LockClaim/([^/]+)/(.+)-[0-9a-f]{8}(?:-[0-
 
 // end returns the end of an entry, or now if it is open or unknown.
 func (e Entry) end(now time.Time) time.Time {
-	if e.State == Deleted || e.State == Unknown && e.Until.IsZero() {
+	endUnknown := e.State == Unknown && e.Until.IsZero()
+	if e.State == Deleted || endUnknown {
 		return firstNonZero(e.HeldSince, e.WaitingSince)
 	}
 	return firstNonZero(e.Until, now)
@@ -141,7 +143,9 @@ func (b *builder) addUnwritten(from time.Time) string {
 	}
 	for _, e := range b.entries {
 		changed = laterOf(changed, e.HeldSince)
-		overdue = overdue || e.Token > written && b.now.Sub(e.HeldSince) > writeDelay
+		if e.Token > written && b.now.Sub(e.HeldSince) > writeDelay {
+			overdue = true
+		}
 		if e.Token == last && e.HeldSince.Before(gap.Until) {
 			gap.Until = e.HeldSince
 		}
@@ -205,10 +209,12 @@ func (b *builder) narrowGap(gap *Entry) {
 			}
 			end := e.end(b.now)
 			if end.After(gap.HeldSince) && !e.HeldSince.After(gap.HeldSince.Add(precision)) {
-				gap.HeldSince, again = end, true
+				gap.HeldSince = end
+				again = true
 			}
 			if e.HeldSince.Before(gap.Until) && !end.Before(gap.Until.Add(-precision)) {
-				gap.Until, again = e.HeldSince, true
+				gap.Until = e.HeldSince
+				again = true
 			}
 		}
 	}

@@ -25,14 +25,16 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 		return t, false
 	}
 	late := t.Entries[found]
-	if late.startTime().IsZero() || late.State == Deleted || late.State == Skipped || late.State == Unguarded || late.State == Superseded && late.Waited(t.To) < minExplainedDelay {
+	supersededAtOnce := late.State == Superseded && late.Waited(t.To) < minExplainedDelay
+	if late.startTime().IsZero() || late.State == Deleted || late.State == Skipped || late.State == Unguarded || supersededAtOnce {
 		part = t
 		part.Answer = t.Sentence(late) + "."
 		return part, true
 	}
 	from, until := late.startTime(), firstNonZero(late.HeldSince, late.Until, t.To)
 	part = t
-	part.From, part.To = from, firstNonZero(late.Until, t.To)
+	part.From = from
+	part.To = firstNonZero(late.Until, t.To)
 	part.Entries = nil
 	var holders []string
 	unheld, seen := time.Duration(0), from // the period before seen is accounted for

@@ -31,8 +31,9 @@ func (t Timeline) Text(w io.Writer) error {
 		t.writeTable(&b)
 	}
 	for _, e := range t.Entries {
+		endedWithoutAnswer := (!e.FinishedAt.IsZero() || e.State == Skipped) && t.Answer == ""
 		switch {
-		case e.State == Unguarded || (!e.FinishedAt.IsZero() || e.State == Skipped) && t.Answer == "":
+		case e.State == Unguarded || endedWithoutAnswer:
 			b.WriteString(t.Sentence(e) + ".\n")
 		case e.Attribution != v1alpha1.Attribution{}:
 			began := t.clockTime(firstNonZero(e.HeldSince, e.WaitingSince))

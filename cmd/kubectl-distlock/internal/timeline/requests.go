@@ -44,7 +44,8 @@ func (b *builder) addJob(j *batchv1.Job) {
 		e.WaitingSince = since
 	}
 	if e.State == Unknown && !finished.IsZero() {
-		e.State, e.Until = State(ending), finished
+		e.State = State(ending)
+		e.Until = finished
 	}
 	if started := timeOf(j.Status.StartTime); started.Sub(e.HeldSince) >= minExplainedDelay {
 		e.StartedAt = started

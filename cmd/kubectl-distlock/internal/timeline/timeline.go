@@ -92,7 +92,8 @@ func (e Entry) Waited(now time.Time) time.Duration {
 
 // Held returns an entry's holding time so far. It is zero if the end is unknown, and never negative.
 func (e Entry) Held(now time.Time) time.Duration {
-	if e.HeldSince.IsZero() || e.State == Unknown && e.Until.IsZero() {
+	endUnknown := e.State == Unknown && e.Until.IsZero()
+	if e.HeldSince.IsZero() || endUnknown {
 		return 0
 	}
 	return max(0, firstNonZero(e.Until, now).Sub(e.HeldSince))

@@ -126,7 +126,9 @@ func (b *Backend) trouble() (reading bool, old *ui.Old, missing []string) {
 	missing = []string{}
 	for what, w := range map[string]*watched{"DistLocks": b.locks, "LockClaims": b.claims, "Jobs": b.jobs, "CronJobs": b.cronJobs} {
 		listed, since, err := w.state()
-		reading = reading || w == b.locks && !listed
+		if w == b.locks && !listed {
+			reading = true
+		}
 		switch {
 		case err == nil:
 		case apierrors.IsForbidden(err), meta.IsNoMatchError(err):
@@ -224,7 +226,8 @@ func lockRow(s diagnosis.Summary) ui.Lock {
 		row.Key = strconv.Quote(key)
 	}
 	if len(l.Status.Holders) > 0 {
-		row.Holder, row.Since = inspect.Holders(u), &l.Status.Holders[0].AcquireTime.Time
+		row.Holder = inspect.Holders(u)
+		row.Since = &l.Status.Holders[0].AcquireTime.Time
 	}
 	if end := row.Attribution.EndTime; end != nil {
 		row.Ends = inspect.Relative(end.Time)

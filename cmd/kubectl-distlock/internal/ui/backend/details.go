@@ -38,7 +38,10 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 	if err != nil {
 		return nil, err
 	}
-	d.State, d.Settings, d.CronJobs, d.Paused = inspect.State(u), inspect.Settings(u.Lock), inspect.CronJobs(u), u.Pause() != nil
+	d.State = inspect.State(u)
+	d.Settings = inspect.Settings(u.Lock)
+	d.CronJobs = inspect.CronJobs(u)
+	d.Paused = u.Pause() != nil
 	b.addHolders(ctx, d, u, c.Diagnose(ctx, u))
 	addQueue(d, u, owner)
 	t, events, err := b.inspector(&d.NotRecorded).Timeline(ctx, u, timelineSpan)
@@ -57,7 +60,8 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 func (b *Backend) usage(ctx context.Context, c inspect.Client, key types.NamespacedName) (*diagnosis.Usage, error) {
 	s := b.snapshot()
 	locks := s.Locks
-	s.Locks, s.HasAllLocks = filter(s.Locks, func(l *v1alpha1.DistLock) bool { return client.ObjectKeyFromObject(l) == key }), false
+	s.Locks = filter(s.Locks, func(l *v1alpha1.DistLock) bool { return client.ObjectKeyFromObject(l) == key })
+	s.HasAllLocks = false
 	if len(s.Locks) == 0 {
 		return nil, c.NotFound(ctx, key)
 	}
@@ -69,7 +73,8 @@ func (b *Backend) usage(ctx context.Context, c inspect.Client, key types.Namespa
 }
 
 func (b *Backend) addHolders(ctx context.Context, d *ui.Details, u *diagnosis.Usage, report inspect.Report) {
-	d.Holders, d.Problems = []ui.Holder{}, append([]diagnosis.Problem{}, report.Problems...)
+	d.Holders = []ui.Holder{}
+	d.Problems = append([]diagnosis.Problem{}, report.Problems...)
 	for _, h := range u.Lock.Status.Holders {
 		a := u.Attribution(h.Owner, h.Ref)
 		d.Holders = append(d.Holders, ui.Holder{
@@ -148,10 +153,13 @@ func addTimeline(d *ui.Details, t timeline.Timeline) {
 	if t.Incomplete != "" {
 		d.NotRecorded = append(d.NotRecorded, t.Incomplete)
 	}
-	t.Answer, t.Incomplete = "", "" // the page shows both separately
+	// The page shows both separately.
+	t.Answer = ""
+	t.Incomplete = ""
 	var picture strings.Builder
 	_ = t.SVG(&picture) // writing to a Builder can't fail
-	d.Picture, d.Turns = picture.String(), []string{}
+	d.Picture = picture.String()
+	d.Turns = []string{}
 	for _, e := range t.Entries {
 		d.Turns = append(d.Turns, t.Sentence(e)+".")
 	}

@@ -53,7 +53,10 @@ func (b *Backend) whyNoRevoke(ctx context.Context, lock types.NamespacedName) st
 		needed = append(needed, authorizationv1.ResourceAttributes{Verb: "oversee"}) // with hold ownership, only a holder can end its hold
 	}
 	for _, one := range needed {
-		one.Namespace, one.Group, one.Resource, one.Name = lock.Namespace, v1alpha1.GroupVersion.Group, "distlocks", lock.Name
+		one.Namespace = lock.Namespace
+		one.Group = v1alpha1.GroupVersion.Group
+		one.Resource = "distlocks"
+		one.Name = lock.Name
 		review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &one}}
 		if err := c.Create(ctx, review); err != nil {
 			return fmt.Sprintf("Your permission to revoke could not be checked: %v", err)
