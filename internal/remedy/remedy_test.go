@@ -216,7 +216,7 @@ var (
 	// action matches a printed command, or an imperative that ends or replaces something.
 	action = regexp.MustCompile(`Suggest(Kubectl)?\((?:"|slices|append\(\[]string{"delete)|kubectl [a-z]|to cancel, run|if it is yours|[.;:,] (?:or |then |and )?(?i:apply|delete|raise|recreate|release|revoke) `)
 	// readOnly matches the commands that change nothing.
-	readOnly = regexp.MustCompile(`(?:Suggest\("|kubectl (?:distlock )?)(?:describe|doctor|explain|fleet shows|get|key|timeline|waiting)`)
+	readOnly = regexp.MustCompile(`(?:Suggest\("|kubectl (?:distlock )?)(?:describe|doctor|explain|fleet shows|get|key|timeline|ui|waiting)`)
 	// notAdvice matches comments, help, and the syntax of the command line.
 	notAdvice = regexp.MustCompile(`^\s*(?://|#|- name:|kubectl |trap )|Short:|Example:|Flags\(\)|COMMAND"|COMMAND:|"kubectl distlock ?"`)
 )
