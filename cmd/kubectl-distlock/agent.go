@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/agent"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -30,7 +31,8 @@ func agentCommand(p *cli.Plugin) *cobra.Command {
 		SuggestFor: []string{"serve", "server", "daemon", "sidecar"},
 		Short:      "Serve locks over HTTP",
 		Long: fmt.Sprintf(`Serve locks over HTTP to processes on this machine or in this pod. A client holds a lock for as long
-as its connection stays open. See docs/tasks/agent.md for the API.
+as its connection stays open. For the API, see
+`+remedy.Manual+`tasks/agent.md
 
 Outside a pod, TCP clients must send the secret in %s. A Unix socket needs no secret, because only
 your user can open it.`, agent.SecretEnv),

@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 func fleetCommand(p *cli.Plugin) *cobra.Command {
@@ -25,7 +26,7 @@ func fleetCommand(p *cli.Plugin) *cobra.Command {
 		Use:   "fleet",
 		Short: "List a hub's member clusters",
 		Long: `List the member clusters of this hub, with their connection state, holds and waiters. See
-docs/tasks/multi-cluster.md.`,
+` + remedy.Manual + "tasks/multi-cluster.md",
 		Example: cli.Examples(`
 			kubectl distlock fleet --context main
 			# Connect the cluster east

@@ -12,6 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 type raiseOptions struct {
@@ -28,12 +29,12 @@ func raiseCommand(p *cli.Plugin) *cobra.Command {
 		Short: "Raise fencing tokens after a restore or migration",
 		Long: fmt.Sprintf(`Raise fencing tokens after a restore or a migration to another cluster, so that new tokens exceed
 all earlier ones. Run this before starting the controller or any client. See
-docs/operations/backup.md.
+`+remedy.Manual+`operations/backup.md
 
 By default, the token becomes the current Unix time in milliseconds, so this machine's clock must be
 correct. If existing tokens are larger, microseconds or nanoseconds are used. If the old cluster used
-nanosecond resourceVersions and all locks were recreated, pass --nanoseconds. Check the version skew in
-docs/operations/upgrade.md before you do.
+nanosecond resourceVersions and all locks were recreated, pass --nanoseconds. First, check
+`+remedy.Manual+`operations/upgrade.md#version-skew
 
 Current holders keep their tokens. The maximum token is %d.
 

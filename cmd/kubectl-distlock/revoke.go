@@ -25,6 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -53,7 +54,7 @@ if there is one holder.
 Revoking a hold that has ended or is already revoked succeeds.
 
 --now affects only Jobs and never force-deletes pods. For pods on an unreachable node, see
-docs/operations/troubleshooting.md.`,
+` + remedy.Manual + "operations/troubleshooting.md#lost-nodes",
 		Example: cli.Examples(`
 			kubectl distlock revoke ledger
 			# Revoke one of several Shared holds

@@ -22,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -257,7 +258,7 @@ func checkUninstalled(ctx context.Context, c *cli.Cluster) error {
 }
 
 func stillInstalled(what, name string) error {
-	return cli.ExitWith(cli.ExitFailed, "--resume: DistLock is installed (the %s %s exists) and starts waiting Jobs itself: to free a lock, run kubectl distlock revoke; to uninstall, see docs/getting-started/install.md",
+	return cli.ExitWith(cli.ExitFailed, "--resume: DistLock is installed (the %s %s exists) and starts waiting Jobs itself: to free a lock, run kubectl distlock revoke; to uninstall, see "+remedy.Manual+"getting-started/install.md#uninstall",
 		what, name)
 }
 

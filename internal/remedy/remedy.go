@@ -6,6 +6,9 @@ package remedy
 
 import "fmt"
 
+// Manual is the URL of the directory docs. A message cites a page by its URL, with no period after it.
+const Manual = "https://github.com/distlock-dev/distlock/blob/main/docs/"
+
 // Remedy is a format for fmt.Sprintf with only %s and %d.
 type Remedy string
 
@@ -45,7 +48,7 @@ const (
 	CheckStartingPod     Remedy = "Check its events and logs: kubectl describe -n %s pod %s"
 	CheckTerminatingPod  Remedy = "Check the pod's node and finalizers: kubectl describe -n %s pod %s"
 	DeletePod            Remedy = "The pod is not being deleted. To free the lock: kubectl delete -n %s pod %s"
-	RecoverLostNode      Remedy = "If the node is lost, follow Lost nodes in docs/operations/troubleshooting.md. To check it: kubectl describe node %s"
+	RecoverLostNode      Remedy = "If the node is lost, see " + Manual + "operations/troubleshooting.md#lost-nodes for the recovery. To check it: kubectl describe node %s"
 	StopSidecar          Remedy = "If that is a sidecar, stop it, and make it an init container with restartPolicy: Always, which ends with the other containers."
 	RemoveClaimFinalizer Remedy = "Check the controller that owns the finalizer, or remove it from the LockClaim."
 	DeleteEndedClaim     Remedy = "Either a policy rejects its deletion, or the controller is down. To free the lock: kubectl delete -n %s lockclaim %s"
@@ -61,7 +64,7 @@ const (
 	RemoveLockFinalizers  Remedy = "Remove the finalizers, then create the lock again."
 	RecreateLock          Remedy = "Reset the token in the protected resource, then delete and recreate the lock."
 	RepairStatus          Remedy = "A running controller repairs it. Otherwise correct it: kubectl edit -n %s distlock %s --subresource=status"
-	CheckHub              Remedy = "Check the hub's controller, its kubeconfig and the network; see docs/tasks/multi-cluster.md."
+	CheckHub              Remedy = "Check the hub's controller, its kubeconfig and the network; see " + Manual + "tasks/multi-cluster.md"
 	FixAtHub              Remedy = "Correct the lock on the hub, or recreate the request."
 	CheckMember           Remedy = "Check its controller and its connection to this hub. To see what it holds: kubectl distlock fleet"
 	RaiseMaxHold          Remedy = "Raise spec.maxHoldSeconds if the Job needs longer. Otherwise set spec.maxHoldPolicy to Fail, or delete the Job."
@@ -85,7 +88,7 @@ const (
 const (
 	CheckController  Remedy = "Check the controller's pods and log: kubectl get pods -A -l app.kubernetes.io/name=distlock"
 	ExemptController Remedy = "Exempt the controller's service account from that rule, or restore its permissions."
-	Reinstall        Remedy = "Apply the manifests or the Helm chart again; see docs/getting-started/install.md."
+	Reinstall        Remedy = "Apply the manifests or the Helm chart again; see " + Manual + "getting-started/install.md"
 	ElectLeader      Remedy = "A controller outside the cluster is detected only if it runs with --leader-elect."
 	ReinstallIfSame  Remedy = "If this plugin has the installed version, apply the manifests or the Helm chart again."
 	ReinstallGate    Remedy = "The gate was not in effect at creation. Reinstall the admission policies; the controller then suspends and queues such Jobs."
@@ -95,8 +98,8 @@ const (
 	AwaitRollout     Remedy = "Wait for the rollout before you use new features."
 	CheckKubeconfig  Remedy = "Check the kubeconfig and the API server, then retry."
 	SelectNamespace  Remedy = "Select another with -n."
-	AskForScope      Remedy = "Ask a cluster administrator whether this namespace is in the scope of DistLock; see docs/operations/shared-clusters.md."
-	AddToScope       Remedy = "The scope is %s. To add a namespace, see docs/operations/shared-clusters.md."
+	AskForScope      Remedy = "Ask a cluster administrator whether this namespace is in the scope of DistLock; see " + Manual + "operations/shared-clusters.md"
+	AddToScope       Remedy = "The scope is %s. To add a namespace, see " + Manual + "operations/shared-clusters.md"
 	FinishJob        Remedy = "Let it finish, or delete it and recreate it after the rollback."
 	EndReservation   Remedy = "Release it, or delete it at its end time. The pipeline integrations need this version."
 	SuspendCronJob   Remedy = "Suspend it until the rollback has finished, unless no run is due before then."

@@ -85,7 +85,7 @@ func (d *doctor) checkController(ctx context.Context, c *Check) {
 	case !leads && len(leases.Items) > 0:
 		c.problemf("ControllerDown", remedy.CheckController.Text(), "No replica is renewing the leader election Lease; the last renewal was %s", inspect.Relative(renewal(&leases.Items[0])))
 	case !leads && d.deployment == nil && knowsDeployments && knowsLeases:
-		c.problemf("ControllerMissing", remedy.Reinstall.Text()+" "+remedy.ElectLeader.Text(), "The controller has neither a Deployment nor a leader election Lease")
+		c.problemf("ControllerMissing", remedy.ElectLeader.Text()+" "+remedy.Reinstall.Text(), "The controller has neither a Deployment nor a leader election Lease")
 	case ready < wanted:
 		c.warnf("ControllerDegraded", remedy.CheckController.Text(), "Deployment %s has %d of %d replicas ready", client.ObjectKeyFromObject(d.deployment), ready, wanted)
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // Client inspects a cluster.
@@ -46,7 +47,7 @@ func Explain(err error) error {
 	case meta.IsNoMatchError(err):
 		return fmt.Errorf("DistLock is not installed in this cluster, or its CRDs are outdated: %w", err)
 	case apierrors.IsForbidden(err):
-		return fmt.Errorf("%w (see docs/operations/rbac.md for the required permissions)", err)
+		return fmt.Errorf("%w (see %s for the required permissions)", err, remedy.Manual+"operations/rbac.md")
 	}
 	return err
 }

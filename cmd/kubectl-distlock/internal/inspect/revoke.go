@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // ErrHoldEnded means that there was nothing left to revoke.
@@ -74,7 +75,7 @@ func (c Client) AfterRevocation(ctx context.Context, l *v1alpha1.DistLock, h v1a
 	case protocol.IsPause(holder.Claim):
 		return "the lock stays paused until you run kubectl distlock resume -n " + namespace + " " + l.Name
 	case diagnosis.MemberName(holder.Claim) != "":
-		return "the hold ends when the member cluster has stopped " + diagnosis.MemberName(holder.Claim) + "; if kubectl distlock fleet shows it as lost, see docs/tasks/multi-cluster.md"
+		return "the hold ends when the member cluster has stopped " + diagnosis.MemberName(holder.Claim) + "; if kubectl distlock fleet shows it as lost, see " + remedy.Manual + "tasks/multi-cluster.md"
 	}
 	return fmt.Sprintf("the lock stays held, because its holder might still be working. To free it once that work has stopped, run: kubectl delete -n %s lockclaim %s",
 		protocol.NamespaceOf(h.Ref, namespace), h.Ref.Name)

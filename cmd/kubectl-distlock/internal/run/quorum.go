@@ -21,13 +21,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/lock"
 )
 
 // addContexts adds the flag for quorum locks.
 func (o *runOptions) addContexts(p *cli.Plugin, cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&o.contexts, "contexts", nil,
-		"Hold a quorum lock across 3, 5 or 7 kubeconfig contexts, such as east,west,north. See docs/advanced/quorum.md.")
+		"Hold a quorum lock across 3, 5 or 7 kubeconfig contexts, such as east,west,north. See "+remedy.Manual+"advanced/quorum.md")
 	for _, other := range []string{"once", "permits", "shared", "exclusive", "ahead", "no-wait", "reentrant"} {
 		cmd.MarkFlagsMutuallyExclusive("contexts", other)
 	}
