@@ -71,6 +71,26 @@ func TestScope_EnterAndLeave(t *testing.T) {
 	t.Run("adoption on entry", testAdoptionOnEntry)
 }
 
+// The runbook's repair removes a list item that applying keeps, and leaves the scope in place.
+func TestScope_RunbookRepairsModifiedPolicy(t *testing.T) {
+	const (
+		policy = "validatingadmissionpolicy distlock-check-pods"
+		extra  = `[{"op": "add", "path": "/spec/matchConditions/-", "value": {"name": "extra", "expression": "false"}}]`
+	)
+	kubectl := func(arguments string) string { return testEnv.Shell(t, t.TempDir(), "default", "kubectl "+arguments) }
+	installScope(t)
+	kubectl("patch " + policy + " --type=json -p '" + extra + "'")
+	kubectl("delete " + policy)
+	installScope(t)
+	if conditions := kubectl("get " + policy + " -o jsonpath='{.spec.matchConditions[*].name}'"); strings.Contains(conditions, "extra") {
+		t.Errorf("the policy has the conditions %s", conditions)
+	}
+	scope := kubectl("get validatingadmissionpolicybinding distlock-check-pods -o jsonpath='{.spec.matchResources.namespaceSelector.matchLabels.locks}'")
+	if scope != "enabled" {
+		t.Errorf("the scope is locks=%q", scope)
+	}
+}
+
 func testOutside(t *testing.T, r *faults.Replica, inside *tenant) {
 	u := newTenant(t)
 	job := u.newJob("job", "ledger")
