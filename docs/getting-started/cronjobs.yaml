@@ -9,7 +9,7 @@ kind: CronJob
 metadata:
   name: invoices
   annotations:
-    distlock.dev/lock: ledger
+    distlock.dev/lock: ledger   # each run waits for this lock
 spec:
   schedule: "* * * * *"
   jobTemplate:

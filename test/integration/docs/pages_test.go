@@ -112,6 +112,32 @@ func TestPages_LinksResolve(t *testing.T) {
 	}
 }
 
+// The index lists every page.
+func TestIndex_ListsEveryPage(t *testing.T) {
+	index := read(t, path(t, "docs/README.md"))
+	for _, page := range pages(t) {
+		name, inDocs := strings.CutPrefix(page, path(t, "docs")+"/")
+		if inDocs && name != "README.md" && !strings.Contains(index, "("+name+")") {
+			t.Errorf("docs/README.md has no link to %s", name)
+		}
+	}
+}
+
+// The plugin's help cites pages by their URLs, because its users have no checkout.
+func TestHelp_CitesPagesByURL(t *testing.T) {
+	const repository = "https://github.com/distlock-dev/distlock/blob/main/"
+	cited := matches(read(t, path(t, "docs/reference/cli.md")), `[^\s]*docs/[a-z/-]+\.md`, "$0")
+	if len(cited) == 0 {
+		t.Fatal("the help cites no page")
+	}
+	for _, url := range cited {
+		page, isURL := strings.CutPrefix(url, repository)
+		if _, err := os.Stat(path(t, page)); err != nil || !isURL {
+			t.Errorf("%s is not the URL of a page", url)
+		}
+	}
+}
+
 // anchors returns the anchors of the headings of a page.
 func anchors(t *testing.T, page string) []string {
 	t.Helper()
@@ -132,7 +158,7 @@ func pages(t *testing.T) []string {
 	t.Helper()
 	all, err := filepath.Glob(path(t, "docs/*/*.md"))
 	fixture.Must(t, err)
-	return append(all, path(t, operations), path(t, "README.md"), path(t, "CONTRIBUTING.md"), path(t, "CHANGELOG.md"), path(t, "SECURITY.md"))
+	return append(all, path(t, operations), path(t, "docs/README.md"), path(t, "README.md"), path(t, "CONTRIBUTING.md"), path(t, "CHANGELOG.md"), path(t, "SECURITY.md"))
 }
 
 func path(t *testing.T, file string) string {

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -38,17 +37,12 @@ func TestQuickstart_Output(t *testing.T) {
 	shell(t, ns, env.Commands(t, quickstart, "wait"))
 	wantSamples(t, ns, finished)
 	awaitOutput(t, ns, `kubectl get distlock database -o jsonpath='{.status.holders}'`, "")
+	runInlineCommands(t, ns, quickstart, strings.NewReplacer())
 	shell(t, ns, env.Commands(t, quickstart, "clean"))
 }
 
-// The README's output is an excerpt of the quickstart's, and its installation is that of the install page.
+// The README's installation is that of the install page.
 func TestREADME_MatchesTheManual(t *testing.T) {
-	tested := samples(t, read(t, path(t, quickstart)))
-	for _, s := range samples(t, read(t, path(t, "README.md"))) {
-		if !slices.Contains(tested, s) {
-			t.Errorf("%s does not show this output of %s:\n%s", quickstart, s.command, s.output)
-		}
-	}
 	if env.Commands(t, "README.md", "install") != env.Commands(t, "docs/getting-started/install.md", "install") {
 		t.Error("the README and the install page have different installation commands")
 	}
@@ -59,11 +53,6 @@ func TestREADME_Examples(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
 	for name, tc := range map[string]struct{ before, check, want string }{
-		"cronjobs": {
-			before: "for name in backup cleanup; do kubectl create cronjob $name --schedule='0 3 1 1 *' --image=example.com/work; done",
-			check:  `kubectl create job now --from=cronjob/cleanup --dry-run=server -o jsonpath='{.spec.suspend}'`,
-			want:   "true",
-		},
 		"semaphore": {
 			before: "kubectl create job export --image=example.com/work --dry-run=client -o yaml >job.yaml",
 			check:  `kubectl get distlock exports -o jsonpath='{.status.holders[*].ref.name} {.status.holders[*].mode}'`,

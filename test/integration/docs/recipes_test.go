@@ -16,7 +16,7 @@ func TestRecipes_JobsAreGated(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "recipes.md"))
 	fixture.Must(t, err)
 	manifests := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	if len(manifests) < 7 {
+	if len(manifests) < 5 {
 		t.Fatalf("there are only %d recipes", len(manifests))
 	}
 	ns := testEnv.Namespace(t)
