@@ -80,7 +80,7 @@ func compareQueues(ctx context.Context, all []contender, waiting int) error {
 		for i, c := range all {
 			// This covers every step of a Job once: one is created, one starts, and one completes and is deleted.
 			before, beforeErr := cpuTime(c.APIServer.PID())
-			_, fromComplete, err := c.handOver(ctx)
+			fromPod, fromComplete, err := c.handOver(ctx)
 			err = errors.Join(err, c.awaitQuiet(ctx))
 			after, afterErr := cpuTime(c.APIServer.PID())
 			if err := errors.Join(beforeErr, err, afterErr); err != nil {
@@ -88,7 +88,8 @@ func compareQueues(ctx context.Context, all []contender, waiting int) error {
 			}
 			if job > 0 {
 				cpu[i] += after - before
-				c.record(row(c), "Handover, ms", ms(fromComplete))
+				c.record(row(c), "Handover from the pod's end, ms", ms(fromPod))
+				c.record(row(c), "From Complete, ms", ms(fromComplete))
 			}
 		}
 	}
