@@ -124,7 +124,7 @@ $0
     {{- end }}`)
 	case "ValidatingAdmissionPolicyBinding", "MutatingAdmissionPolicyBinding":
 		if slices.Contains(policy.Scoped, regexp.MustCompile(`(?m)^ {2}policyName: (.*)$`).FindStringSubmatch(t)[1]) {
-			t += "  {{- with .Values.namespaceSelector }}\n  matchResources: {namespaceSelector: {{ toJson . }}}\n  {{- end }}\n"
+			t += "  {{- with .Values.namespaceSelector }}\n  matchResources: {matchPolicy: Equivalent, objectSelector: {}, namespaceSelector: {{ toJson . }}}\n  {{- end }}\n"
 		}
 	case "MutatingWebhookConfiguration":
 		for _, name := range policy.ScopedWebhooks() {
