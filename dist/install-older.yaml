@@ -3689,6 +3689,7 @@ webhooks:
     - UPDATE
     resources:
     - lockclaims
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -3727,6 +3728,7 @@ webhooks:
     - UPDATE
     resources:
     - cronjobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -3756,6 +3758,7 @@ webhooks:
     - UPDATE
     resources:
     - jobs/status
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -3781,6 +3784,7 @@ webhooks:
     - CREATE
     resources:
     - jobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -3805,6 +3809,7 @@ webhooks:
     - CREATE
     resources:
     - jobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -3838,6 +3843,7 @@ webhooks:
     - UPDATE
     resources:
     - pods/status
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -3870,6 +3876,7 @@ webhooks:
     - CREATE
     resources:
     - pods
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -3898,5 +3905,6 @@ webhooks:
     - UPDATE
     resources:
     - jobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5

@@ -1687,6 +1687,9 @@ spec:
       || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true')
     name: not-canonical
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -1697,6 +1700,7 @@ spec:
       - UPDATE
       resources:
       - lockclaims
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -1751,6 +1755,9 @@ spec:
               dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
     name: copies-are-stale
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - batch
@@ -1761,6 +1768,7 @@ spec:
       - UPDATE
       resources:
       - cronjobs
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -1811,6 +1819,8 @@ spec:
       !oldObject.?status.?startTime.hasValue() && object.?status.?conditions.orValue([]).exists(c, c.type == 'Suspended' && c.status == 'False')
     name: resumed
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector:
       matchExpressions:
       - key: distlock.dev/gated
@@ -1824,6 +1834,7 @@ spec:
       - UPDATE
       resources:
       - jobs/status
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -1844,6 +1855,9 @@ spec:
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({})
     name: annotated
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - batch
@@ -1853,6 +1867,7 @@ spec:
       - CREATE
       resources:
       - jobs
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -1945,9 +1960,11 @@ metadata:
 spec:
   failurePolicy: Ignore
   matchConstraints:
+    matchPolicy: Equivalent
     namespaceSelector:
       matchLabels:
         distlock.dev/injected-locks: "true"
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - batch
@@ -1957,6 +1974,7 @@ spec:
       - CREATE
       resources:
       - jobs
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -2061,6 +2079,8 @@ spec:
       || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
     name: interrupted-or-finished
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector:
       matchExpressions:
       - key: distlock.dev/gated
@@ -2074,6 +2094,7 @@ spec:
       - UPDATE
       resources:
       - pods/status
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -2105,6 +2126,8 @@ spec:
           && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']"))
     name: lacks-the-token
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector:
       matchExpressions:
       - key: distlock.dev/gated
@@ -2118,6 +2141,7 @@ spec:
       - CREATE
       resources:
       - pods
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -2166,6 +2190,9 @@ spec:
           dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
     name: may-need-a-patch
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - batch
@@ -2176,6 +2203,7 @@ spec:
       - UPDATE
       resources:
       - jobs
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |

@@ -8,11 +8,15 @@ spec:
   failurePolicy: Fail
   reinvocationPolicy: IfNeeded
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [distlock.dev]
       apiVersions: [v1alpha1]
       operations: [CREATE, UPDATE]
       resources: [lockclaims]
+      scope: "*"
   matchConditions:
   # This runs before schema validation, so a field can have any type.
   - name: not-canonical

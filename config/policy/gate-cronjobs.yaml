@@ -12,11 +12,15 @@ spec:
   failurePolicy: Fail
   reinvocationPolicy: IfNeeded
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
       operations: [CREATE, UPDATE]
       resources: [cronjobs]
+      scope: "*"
   matchConditions:
   - name: not-being-deleted # the garbage collector still has to update it
     expression: "!has(object.metadata.deletionTimestamp)"

@@ -11,6 +11,8 @@ spec:
   failurePolicy: Ignore
   reinvocationPolicy: IfNeeded
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector:
       matchExpressions:
       - {key: distlock.dev/gated, operator: Exists}
@@ -19,6 +21,7 @@ spec:
       apiVersions: [v1]
       operations: [UPDATE]
       resources: [jobs/status]
+      scope: "*"
   matchConditions:
   # The controller clears startTime before it resumes a Job. If it is set, the API server needs the condition to allow a change.
   - name: resumed

@@ -11,11 +11,15 @@ spec:
   failurePolicy: Fail
   reinvocationPolicy: IfNeeded
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
       operations: [CREATE]
       resources: [jobs]
+      scope: "*"
   matchConditions:
   - name: annotated
     expression: >

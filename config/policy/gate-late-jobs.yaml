@@ -11,13 +11,16 @@ spec:
   failurePolicy: Ignore
   reinvocationPolicy: IfNeeded
   matchConstraints:
+    matchPolicy: Equivalent
     namespaceSelector:
       matchLabels: {distlock.dev/injected-locks: "true"}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
       operations: [CREATE]
       resources: [jobs]
+      scope: "*"
   variables:
   - name: annotated
     expression: >

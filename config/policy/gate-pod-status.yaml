@@ -16,6 +16,8 @@ spec:
   failurePolicy: Ignore
   reinvocationPolicy: IfNeeded
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector:
       matchExpressions:
       - {key: distlock.dev/gated, operator: Exists}
@@ -24,6 +26,7 @@ spec:
       apiVersions: [v1]
       operations: [UPDATE]
       resources: [pods/status]
+      scope: "*"
   matchConditions:
   - name: interrupted-or-finished
     expression: > # generated: interrupted-or-finished

@@ -8,6 +8,8 @@ spec:
   failurePolicy: Fail
   reinvocationPolicy: IfNeeded
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector:
       matchExpressions:
       - {key: distlock.dev/gated, operator: Exists}
@@ -16,6 +18,7 @@ spec:
       apiVersions: [v1]
       operations: [CREATE]
       resources: [pods]
+      scope: "*"
   matchConditions:
   # A Job that an older version stored has the variables in its template, so its pods don't depend on the webhook. An assigned
   # slot replaces a container's own value, with which two holders would use the same device.

@@ -12,11 +12,15 @@ spec:
   failurePolicy: Ignore
   reinvocationPolicy: IfNeeded
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
       operations: [CREATE, UPDATE]
       resources: [jobs]
+      scope: "*"
   matchConditions:
   # Even an empty patch reencodes the Job. A creation or a write by the controller needs one only to fix managedFields.
   - name: may-need-a-patch

@@ -1,6 +1,8 @@
 # Edit these policies manually, except for gate-late-jobs.yaml, the expressions marked "# generated" and the
 # controller's username. make manifests writes those from hack/policies.
 #
+# The mutating policies spell out the defaults of matchConstraints. The field is atomic, so Argo CD would report them as drift.
+#
 # No namePrefix and no namespace here or above: the policies are cluster-wide, the controller looks for them by
 # name, and they know the controller by its service account's full name.
 apiVersion: kustomize.config.k8s.io/v1beta1

@@ -46,8 +46,8 @@ func webhookOf(p *admissionregistrationv1.MutatingAdmissionPolicy, namespace str
 		}},
 		FailurePolicy:           p.Spec.FailurePolicy,
 		ReinvocationPolicy:      ptr.To(p.Spec.ReinvocationPolicy),
-		NamespaceSelector:       p.Spec.MatchConstraints.NamespaceSelector,
-		ObjectSelector:          p.Spec.MatchConstraints.ObjectSelector,
+		NamespaceSelector:       unlessEmpty(p.Spec.MatchConstraints.NamespaceSelector),
+		ObjectSelector:          unlessEmpty(p.Spec.MatchConstraints.ObjectSelector),
 		MatchConditions:         p.Spec.MatchConditions,
 		SideEffects:             ptr.To(admissionregistrationv1.SideEffectClassNone),
 		TimeoutSeconds:          ptr.To[int32](WebhookTimeoutSeconds),
@@ -57,6 +57,14 @@ func webhookOf(p *admissionregistrationv1.MutatingAdmissionPolicy, namespace str
 		w.Rules = append(w.Rules, rule.RuleWithOperations)
 	}
 	return w
+}
+
+// unlessEmpty omits an empty selector. The chart adds its own, and so do some managed clusters.
+func unlessEmpty(s *metav1.LabelSelector) *metav1.LabelSelector {
+	if s == nil || len(s.MatchLabels)+len(s.MatchExpressions) == 0 {
+		return nil
+	}
+	return s
 }
 
 func webhookName(policy string) string {

@@ -48,3 +48,14 @@ replacements:
   - select: {kind: MutatingWebhookConfiguration, name: distlock-gate}
     fieldPaths: ["webhooks.[name=keep-jobs.distlock.dev].namespaceSelector"]
     options: {create: true}
+patches: # matchResources is atomic, so Argo CD would report its defaults as drift
+- target: {kind: MutatingAdmissionPolicyBinding, name: distlock-gate-jobs}
+  patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
+- target: {kind: MutatingAdmissionPolicyBinding, name: distlock-gate-late-jobs}
+  patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
+- target: {kind: MutatingAdmissionPolicyBinding, name: distlock-gate-cronjobs}
+  patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
+- target: {kind: MutatingAdmissionPolicyBinding, name: distlock-gate-claims}
+  patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
+- target: {kind: MutatingAdmissionPolicyBinding, name: distlock-keep-jobs}
+  patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'

@@ -14,8 +14,7 @@ const lateHeader = `# Generated from gate-jobs.yaml by make manifests.
 # distlock-check-request then rejects an annotated one.
 `
 
-const lateSelector = `  matchConstraints:
-    namespaceSelector:
+const lateSelector = `    namespaceSelector:
       matchLabels: {distlock.dev/injected-locks: "true"}
 `
 
@@ -29,7 +28,7 @@ func writeLateGate() error {
 	for _, edit := range [][2]string{
 		{"distlock-gate-jobs", "distlock-gate-late-jobs"},
 		{"failurePolicy: Fail", "failurePolicy: Ignore"},
-		{"  matchConstraints:\n", lateSelector},
+		{"    namespaceSelector: {}\n", lateSelector},
 		{"  variables:\n", ""},
 		{"  matchConditions:\n", "  variables:\n"},
 		{"    jsonPatch:\n      expression: >\n", "    jsonPatch:\n      expression: >\n        !variables.annotated ? [] :\n"},

@@ -17,6 +17,8 @@ replacements:
   targets:
 `
 
+const bindingDefaults = `[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]`
+
 // writeScopeComponent generates the Kustomize component that limits an installation to some namespaces. It names
 // each target, because older versions of Kustomize silently match nothing with a regular expression.
 func writeScopeComponent() error {
@@ -33,6 +35,12 @@ func writeScopeComponent() error {
 	}
 	for _, name := range policy.ScopedWebhooks() {
 		target("MutatingWebhookConfiguration", policy.WebhookName, "webhooks.[name="+name+"].namespaceSelector")
+	}
+	text += "patches: # matchResources is atomic, so Argo CD would report its defaults as drift\n"
+	for _, name := range policy.Scoped {
+		if policy.IsMutating(name) {
+			text += fmt.Sprintf("- target: {kind: MutatingAdmissionPolicyBinding, name: %s}\n  patch: '%s'\n", name, bindingDefaults)
+		}
 	}
 	return os.WriteFile("config/scope/kustomization.yaml", []byte(text), 0o644)
 }

@@ -30,6 +30,7 @@ webhooks:
     - UPDATE
     resources:
     - lockclaims
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -68,6 +69,7 @@ webhooks:
     - UPDATE
     resources:
     - cronjobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -97,6 +99,7 @@ webhooks:
     - UPDATE
     resources:
     - jobs/status
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -122,6 +125,7 @@ webhooks:
     - CREATE
     resources:
     - jobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -146,6 +150,7 @@ webhooks:
     - CREATE
     resources:
     - jobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -179,6 +184,7 @@ webhooks:
     - UPDATE
     resources:
     - pods/status
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -211,6 +217,7 @@ webhooks:
     - CREATE
     resources:
     - pods
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -239,5 +246,6 @@ webhooks:
     - UPDATE
     resources:
     - jobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5

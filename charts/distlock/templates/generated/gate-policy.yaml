@@ -17,6 +17,9 @@ spec:
       || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true')
     name: not-canonical
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -27,6 +30,7 @@ spec:
       - UPDATE
       resources:
       - lockclaims
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -81,6 +85,9 @@ spec:
               dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
     name: copies-are-stale
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - batch
@@ -91,6 +98,7 @@ spec:
       - UPDATE
       resources:
       - cronjobs
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -141,6 +149,8 @@ spec:
       !oldObject.?status.?startTime.hasValue() && object.?status.?conditions.orValue([]).exists(c, c.type == 'Suspended' && c.status == 'False')
     name: resumed
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector:
       matchExpressions:
       - key: distlock.dev/gated
@@ -154,6 +164,7 @@ spec:
       - UPDATE
       resources:
       - jobs/status
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -174,6 +185,9 @@ spec:
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({})
     name: annotated
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - batch
@@ -183,6 +197,7 @@ spec:
       - CREATE
       resources:
       - jobs
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -275,9 +290,11 @@ metadata:
 spec:
   failurePolicy: Ignore
   matchConstraints:
+    matchPolicy: Equivalent
     namespaceSelector:
       matchLabels:
         distlock.dev/injected-locks: "true"
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - batch
@@ -287,6 +304,7 @@ spec:
       - CREATE
       resources:
       - jobs
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -391,6 +409,8 @@ spec:
       || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
     name: interrupted-or-finished
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector:
       matchExpressions:
       - key: distlock.dev/gated
@@ -404,6 +424,7 @@ spec:
       - UPDATE
       resources:
       - pods/status
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -435,6 +456,8 @@ spec:
           && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']"))
     name: lacks-the-token
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     objectSelector:
       matchExpressions:
       - key: distlock.dev/gated
@@ -448,6 +471,7 @@ spec:
       - CREATE
       resources:
       - pods
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -496,6 +520,9 @@ spec:
           dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
     name: may-need-a-patch
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - batch
@@ -506,6 +533,7 @@ spec:
       - UPDATE
       resources:
       - jobs
+      scope: '*'
   mutations:
   - jsonPatch:
       expression: |
@@ -621,7 +649,7 @@ metadata:
 spec:
   policyName: distlock-gate-claims
   {{- with .Values.namespaceSelector }}
-  matchResources: {namespaceSelector: {{ toJson . }}}
+  matchResources: {matchPolicy: Equivalent, objectSelector: {}, namespaceSelector: {{ toJson . }}}
   {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -633,7 +661,7 @@ metadata:
 spec:
   policyName: distlock-gate-cronjobs
   {{- with .Values.namespaceSelector }}
-  matchResources: {namespaceSelector: {{ toJson . }}}
+  matchResources: {matchPolicy: Equivalent, objectSelector: {}, namespaceSelector: {{ toJson . }}}
   {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -654,7 +682,7 @@ metadata:
 spec:
   policyName: distlock-gate-jobs
   {{- with .Values.namespaceSelector }}
-  matchResources: {namespaceSelector: {{ toJson . }}}
+  matchResources: {matchPolicy: Equivalent, objectSelector: {}, namespaceSelector: {{ toJson . }}}
   {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -666,7 +694,7 @@ metadata:
 spec:
   policyName: distlock-gate-late-jobs
   {{- with .Values.namespaceSelector }}
-  matchResources: {namespaceSelector: {{ toJson . }}}
+  matchResources: {matchPolicy: Equivalent, objectSelector: {}, namespaceSelector: {{ toJson . }}}
   {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -696,6 +724,6 @@ metadata:
 spec:
   policyName: distlock-keep-jobs
   {{- with .Values.namespaceSelector }}
-  matchResources: {namespaceSelector: {{ toJson . }}}
+  matchResources: {matchPolicy: Equivalent, objectSelector: {}, namespaceSelector: {{ toJson . }}}
   {{- end }}
 {{- end }}

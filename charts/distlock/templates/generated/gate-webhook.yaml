@@ -128,6 +128,7 @@ webhooks:
     - UPDATE
     resources:
     - lockclaims
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -169,6 +170,7 @@ webhooks:
     - UPDATE
     resources:
     - cronjobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -198,6 +200,7 @@ webhooks:
     - UPDATE
     resources:
     - jobs/status
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -226,6 +229,7 @@ webhooks:
     - CREATE
     resources:
     - jobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -250,6 +254,7 @@ webhooks:
     - CREATE
     resources:
     - jobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -283,6 +288,7 @@ webhooks:
     - UPDATE
     resources:
     - pods/status
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -315,6 +321,7 @@ webhooks:
     - CREATE
     resources:
     - pods
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:
@@ -346,6 +353,7 @@ webhooks:
     - UPDATE
     resources:
     - jobs
+    scope: '*'
   sideEffects: None
   timeoutSeconds: 5
 {{- end }}

@@ -1673,7 +1673,7 @@ spec:
   validationActions:
   - Deny
   {{- with .Values.namespaceSelector }}
-  matchResources: {namespaceSelector: {{ toJson . }}}
+  matchResources: {matchPolicy: Equivalent, objectSelector: {}, namespaceSelector: {{ toJson . }}}
   {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1735,7 +1735,7 @@ spec:
   validationActions:
   - Deny
   {{- with .Values.namespaceSelector }}
-  matchResources: {namespaceSelector: {{ toJson . }}}
+  matchResources: {matchPolicy: Equivalent, objectSelector: {}, namespaceSelector: {{ toJson . }}}
   {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1826,7 +1826,7 @@ spec:
   validationActions:
   - Warn
   {{- with .Values.namespaceSelector }}
-  matchResources: {namespaceSelector: {{ toJson . }}}
+  matchResources: {matchPolicy: Equivalent, objectSelector: {}, namespaceSelector: {{ toJson . }}}
   {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1862,7 +1862,7 @@ spec:
   validationActions:
   - Warn
   {{- with .Values.namespaceSelector }}
-  matchResources: {namespaceSelector: {{ toJson . }}}
+  matchResources: {matchPolicy: Equivalent, objectSelector: {}, namespaceSelector: {{ toJson . }}}
   {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1876,5 +1876,5 @@ spec:
   validationActions:
   - Warn
   {{- with .Values.namespaceSelector }}
-  matchResources: {namespaceSelector: {{ toJson . }}}
+  matchResources: {matchPolicy: Equivalent, objectSelector: {}, namespaceSelector: {{ toJson . }}}
   {{- end }}
