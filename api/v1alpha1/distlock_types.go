@@ -41,7 +41,7 @@ const (
 // +kubebuilder:validation:XValidation:rule="!self.?status.?holders.hasValue() || [self.?status.?fencingToken.orValue(0)].all(token, [oldSelf.?status.?fencingToken.orValue(0)].all(last, token > last && self.status.holders.all(h, h.fencingToken == token) || self.status.holders.all(h, h.fencingToken <= last || h.fencingToken == token) && (oldSelf.?status.?holders.hasValue() ? sets.contains(oldSelf.status.holders.map(o, [string(o.fencingToken), o.owner]), self.status.holders.map(h, h.fencingToken <= last, [string(h.fencingToken), h.owner])) : self.status.holders.all(h, h.fencingToken > last))))",message="status.holders: a new hold must carry status.fencingToken, which must increase in the same write"
 // +kubebuilder:validation:XValidation:rule="self.?status.?holders.orValue([]).size() <= 1 || self.status.holders.all(h, h.mode == 'Shared')",message="status.holders: an Exclusive hold must be the only hold"
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.capacity) || !self.?status.?holders.hasValue() || [oldSelf.?status.?fencingToken.orValue(0)].all(last, self.status.holders.all(h, h.fencingToken <= last || h.mode == 'Exclusive')) || self.status.holders.map(h, h.permits).sum() <= self.spec.capacity",message="status.holders: a grant must not raise the total permits above spec.capacity"
-// +kubebuilder:validation:XValidation:rule="(![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || self.?status.?rules.hasValue() || self.?status.?holders.orValue([]).size() == 0 && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec || oldSelf.?status.?holders.orValue([]).size() == 0 || has(self.spec.slots) == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))",message="spec.remember and spec.slots can be set or removed only while the lock is free; if they are unchanged, this client is too old for the lock: upgrade it"
+// +kubebuilder:validation:XValidation:rule="(![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || self.?status.?rules.hasValue() || [self.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && h[0].?ref.?kind.orValue('') == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec || [oldSelf.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && h[0].?ref.?kind.orValue('') == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) || has(self.spec.slots) == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))",message="spec.remember and spec.slots can be set or removed only while the lock is free or held by a pause: run kubectl distlock pause, and wait for the holders to finish; if they are unchanged, this client is too old for the lock: upgrade it"
 // +kubebuilder:validation:XValidation:rule="self.spec == oldSelf.spec || (has(self.spec.hub) ? [self.spec.hub] : []) == (has(oldSelf.spec.hub) ? [oldSelf.spec.hub] : []) || oldSelf.?status.?holders.orValue([]).size() == 0",message="spec.hub can be set, changed or removed only while the lock is free"
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.slots) || !self.?status.?holders.hasValue() || self.status.holders.exists(h, h.mode == 'Exclusive') || self.status.holders.map(h, h.permits).sum() == (has(self.status.slots) ? self.status.slots.size() : 0)",message="status.slots: each Shared hold must have one slot per permit"
 type DistLock struct {
@@ -78,6 +78,7 @@ type DistLockSpec struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000000
+	// +kubebuilder:validation:XValidation:rule="self != 0",message="to stop granting the lock, keep its capacity and run kubectl distlock pause"
 	Capacity *int32 `json:"capacity,omitempty"`
 	// The minimum hold time in seconds, from 0 to 86400 (one day). If a hold ends sooner, the lock
 	// is in cooldown for the remaining time. Use it to limit how often work runs, or to absorb
@@ -104,7 +105,7 @@ type DistLockSpec struct {
 	LockDelaySeconds int32 `json:"lockDelaySeconds,omitempty"`
 	// The number of run-once records to keep, from 1 to 100. Required for distlock.dev/once. The
 	// oldest record is evicted first, and the limit applies separately to named work and CronJob
-	// ticks. Set or remove it while the lock is free.
+	// ticks. Set or remove it while the lock is free or held by a pause.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100
@@ -112,7 +113,7 @@ type DistLockSpec struct {
 	// The names of 1 to 256 interchangeable resources, such as test devices. The number of slots
 	// is the capacity. A Shared hold is assigned one slot per permit, and an Exclusive hold all
 	// slots. A name has up to 63 letters, digits and the characters -._:@+/. A removed slot stays
-	// with its current holder. Set or remove the field while the lock is free.
+	// with its current holder. Set or remove the field while the lock is free or held by a pause.
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MinItems=1

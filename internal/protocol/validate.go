@@ -17,7 +17,7 @@ var (
 	ErrOverCapacity    = errors.New("status.holders: a grant must not raise the total permits above spec.capacity")
 	ErrTooManyHolders  = errors.New("status.holders: at most 256")
 	ErrHoldChanged     = errors.New("the mode and permits of a hold are immutable")
-	ErrOldWriter       = errors.New("spec.remember and spec.slots can be set or removed only while the lock is free; if they are unchanged, this client is too old for the lock: upgrade it")
+	ErrOldWriter       = errors.New("spec.remember and spec.slots can be set or removed only while the lock is free or held by a pause: run kubectl distlock pause, and wait for the holders to finish; if they are unchanged, this client is too old for the lock: upgrade it")
 	ErrSlots           = errors.New("status.slots: each Shared hold must have one slot per permit")
 	ErrRevokedRenewed  = errors.New("a revoked hold cannot be renewed, and its revokeTime cannot be removed")
 )
@@ -37,7 +37,10 @@ func Validate(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus)
 	if len(after.Holders) > v1alpha1.MaxHolders {
 		return ErrTooManyHolders
 	}
-	if excludesOlderWriters(spec) && after.Rules == 0 && (len(after.Holders) > 0 || before.Rules > 0) {
+	paused := len(after.Holders) == 1 && after.Holders[0].Mode == v1alpha1.Exclusive && IsPauseHold(after.Holders[0])
+	inUse := len(after.Holders) > 0 && !paused
+	needsRules := inUse || before.Rules > 0
+	if excludesOlderWriters(spec) && after.Rules == 0 && needsRules {
 		return ErrOldWriter
 	}
 	s := State{Spec: spec, Status: after}

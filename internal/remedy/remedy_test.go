@@ -177,6 +177,7 @@ var carriedOutBy = map[string]string{
 	`to cancel, run %s`:                         "TestRemedy_CancelPause",
 	`SuggestKubectl("wait"`:                     "TestRemedy_DeletePausedLock",
 	`If the lock is paused`:                     "TestRemedy_DeletePausedLock",
+	`held by a pause: run kubectl distlock`:     "TestTransitions_PauseCountsAsFree",
 	`recreate the Job'`:                         "TestRemedy_RecreateJob",
 	`recreate it with the annotation`:           "TestRemedy_RecreateJob",
 	`--cascade=foreground`:                      "TestRemedy_RecreateJob",

@@ -55,6 +55,8 @@ func TestSchema_InvalidSpec(t *testing.T) {
 		{"DistLock", spec{"lockDelaySeconds": int64(3600)}, ""},
 		{"DistLock", spec{"lockDelaySeconds": int64(3601)}, "spec.lockDelaySeconds: Invalid value: 3601"},
 
+		{"DistLock", spec{"capacity": int64(0)}, "run kubectl distlock pause"},
+
 		{"DistLock", spec{"slots": []any{"phone-a", "Phone_B.2"}}, ""},
 		{"DistLock", spec{"slots": []any{}}, "spec.slots: Invalid value"},
 		{"DistLock", spec{"slots": []any{"a", "a"}}, `spec.slots[1]: Duplicate value: "a"`},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
@@ -102,6 +103,7 @@ func TestSchema_HasOnlyProtocolRules(t *testing.T) {
 	want = append(want, // no status breaks these
 		"spec.capacity cannot be combined with spec.slots, whose length is the capacity: remove spec.capacity",
 		"spec.hub can be set, changed or removed only while the lock is free",
+		"to stop granting the lock, keep its capacity and run kubectl distlock pause",
 		"spec.slots and spec.remember cannot be combined with spec.hub: set them on the hub's lock instead")
 	slices.Sort(got)
 	slices.Sort(want)
@@ -183,6 +185,31 @@ func TestTransitions_RenewalCostWith256Holds_Slow(t *testing.T) {
 		rules = slices.Compact(rules)
 		if c.want == nil && rules != nil || c.want != nil && !slices.Equal(rules, []string{c.want.Error()}) {
 			t.Errorf("write %d breaks %q, want %v", i+1, rules, c.want)
+		}
+	}
+}
+
+// A pause runs nothing, so it does not prevent the changes that need a free lock.
+func TestTransitions_PauseCountsAsFree(t *testing.T) {
+	for claim, allowed := range map[string]bool{protocol.PausePrefix + "x": true, "deploy": false} {
+		l, err := newLock(t.Context(), specOf(0, 0))
+		fixture.Must(t, err)
+		hold := exclusiveHold("a", 7)
+		hold.Ref = &v1alpha1.ObjectRef{APIVersion: v1alpha1.GroupVersion.String(), Kind: "LockClaim", Name: claim, UID: "1"}
+		if rules, err := write(t.Context(), l, status(7, hold)); err != nil || rules != nil {
+			t.Fatalf("%v %q", err, rules)
+		}
+		for _, next := range []v1alpha1.DistLockSpec{{Remember: 10}, {}, {Slots: []string{"a"}}, {}} {
+			unchanged := l.Spec.Remember == next.Remember && slices.Equal(l.Spec.Slots, next.Slots)
+			edited := l.DeepCopy()
+			edited.Spec = next
+			err := admin.Update(t.Context(), edited)
+			if err == nil {
+				l = edited
+			}
+			if want := allowed || unchanged; want != (err == nil) || err != nil && !strings.Contains(err.Error(), "kubectl distlock pause") {
+				t.Errorf("held by %s, with %+v: %v", claim, next, err)
+			}
 		}
 	}
 }

@@ -95,6 +95,10 @@ spec:
                 maximum: 1000000
                 minimum: 1
                 type: integer
+                x-kubernetes-validations:
+                - message: to stop granting the lock, keep its capacity and run kubectl
+                    distlock pause
+                  rule: self != 0
               hub:
                 description: |-
                   Delegates grants to the lock with the same namespace and name in a hub cluster. Jobs, and
@@ -184,7 +188,7 @@ spec:
                 description: |-
                   The number of run-once records to keep, from 1 to 100. Required for distlock.dev/once. The
                   oldest record is evicted first, and the limit applies separately to named work and CronJob
-                  ticks. Set or remove it while the lock is free.
+                  ticks. Set or remove it while the lock is free or held by a pause.
                 format: int32
                 maximum: 100
                 minimum: 1
@@ -194,7 +198,7 @@ spec:
                   The names of 1 to 256 interchangeable resources, such as test devices. The number of slots
                   is the capacity. A Shared hold is assigned one slot per permit, and an Exclusive hold all
                   slots. A name has up to 63 letters, digits and the characters -._:@+/. A removed slot stays
-                  with its current holder. Set or remove the field while the lock is free.
+                  with its current holder. Set or remove the field while the lock is free or held by a pause.
                 items:
                   maxLength: 63
                   pattern: ^[A-Za-z0-9/]([-A-Za-z0-9._:@+/]*[A-Za-z0-9])?$
@@ -650,12 +654,16 @@ spec:
             h.fencingToken <= last || h.mode == ''Exclusive'')) || self.status.holders.map(h,
             h.permits).sum() <= self.spec.capacity'
         - message: 'spec.remember and spec.slots can be set or removed only while
-            the lock is free; if they are unchanged, this client is too old for the
-            lock: upgrade it'
+            the lock is free or held by a pause: run kubectl distlock pause, and wait
+            for the holders to finish; if they are unchanged, this client is too old
+            for the lock: upgrade it'
           rule: (![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken)
-            || has(s.hub)) || self.?status.?rules.hasValue() || self.?status.?holders.orValue([]).size()
-            == 0 && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec
-            || oldSelf.?status.?holders.orValue([]).size() == 0 || has(self.spec.slots)
+            || has(s.hub)) || self.?status.?rules.hasValue() || [self.?status.?holders.orValue([])].all(h,
+            h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && h[0].?ref.?kind.orValue('')
+            == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) && !oldSelf.?status.?rules.hasValue())
+            && (self.spec == oldSelf.spec || [oldSelf.?status.?holders.orValue([])].all(h,
+            h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && h[0].?ref.?kind.orValue('')
+            == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) || has(self.spec.slots)
             == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) ||
             has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s,
             has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))
