@@ -85,7 +85,7 @@ func (s inputValue) checkAnnotation(t *testing.T, ns string) {
 	cron := &batchv1.CronJob{ObjectMeta: job.ObjectMeta, Spec: batchv1.CronJobSpec{Schedule: "@daily", JobTemplate: batchv1.JobTemplateSpec{Spec: job.Spec}}}
 	s.expect(t, "CronJob and Go", grammar.CanonicalAnnotation(key, s.typed), admin.Create(t.Context(), cron.DeepCopy(), client.DryRunAll))
 	err := admin.Create(t.Context(), job, client.DryRunAll)
-	s.expect(t, "Job", job.Annotations[key], err)
+	s.expect(t, "Job", grammar.CanonicalAnnotation(key, job.Annotations[key]), err)
 }
 
 func (s inputValue) checkClaim(t *testing.T, ns string) {

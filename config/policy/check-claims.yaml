@@ -43,12 +43,15 @@ spec:
     messageExpression: >
       'metadata.annotations[' + variables.tooLong[0] + ']: has ' + string(size(variables.new[variables.tooLong[0]]))
       + ' characters; shorten it to ' + string(variables.limits[variables.tooLong[0]])
+    reason: Forbidden
   - expression: variables.keepsHoldFor || variables.holdFor.matches('^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$')
     messageExpression: >
       'metadata.annotations[distlock.dev/hold-for]: ' + strings.quote(size(variables.holdFor) > 40 ? variables.holdFor.substring(0, 40) : variables.holdFor)
       + ': must be a whole number of seconds, minutes or hours, such as 90s, 30m or 48h'
+    reason: Forbidden
   - expression: variables.keepsHoldFor || !has(object.spec.leaseDurationSeconds)
     message: "metadata.annotations[distlock.dev/hold-for]: cannot be combined with spec.leaseDurationSeconds; remove one of them"
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

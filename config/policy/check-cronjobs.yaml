@@ -28,6 +28,7 @@ spec:
       spec.concurrencyPolicy: Replace would delete a waiting Job whenever the next run is due; with distlock.dev/lock, use
       Forbid (skip runs while a Job is waiting or running) or Allow (queue every run). To replace older runs without losing
       their queue position, use Allow with distlock.dev/supersede: GROUP, and optionally distlock.dev/supersede-running: "true"
+    reason: Forbidden
   # A later mutation can undo the gate's copy.
   - expression: >
       variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k] == object.metadata.annotations[?k]
@@ -36,6 +37,7 @@ spec:
       spec.jobTemplate.spec.template.metadata.annotations: must have the gate's copy of the distlock.dev/ annotations in
       metadata.annotations. Check that this namespace is in the scope of DistLock and that no other webhook or policy removes the copy. If
       DistLock was just installed, retry
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

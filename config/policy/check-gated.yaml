@@ -32,17 +32,22 @@ spec:
   validations:
   - expression: object.spec.?suspend.orValue(false) == true
     messageExpression: "'spec.suspend: must be true in a new Job with distlock.dev/lock, and DistLock sets it' + variables.remedy"
+    reason: Forbidden
   - expression: object.spec.?podReplacementPolicy.orValue('') == 'Failed'
     messageExpression: >
       'spec.podReplacementPolicy: must be Failed in a Job with distlock.dev/lock, and DistLock sets it' + variables.remedy
+    reason: Forbidden
   - expression: object.metadata.?labels['distlock.dev/gated'].orValue('') == variables.gated
     messageExpression: "'metadata.labels[distlock.dev/gated]: must be ' + variables.gated + ', and DistLock sets it' + variables.remedy"
+    reason: Forbidden
   - expression: variables.template.?metadata.?labels['distlock.dev/gated'].orValue('') == variables.gated
     messageExpression: "'spec.template.metadata.labels[distlock.dev/gated]: must be ' + variables.gated + ', and DistLock sets it' + variables.remedy"
+    reason: Forbidden
   - expression: variables.template.?metadata.?annotations['distlock.dev/lock'].orValue('') == variables.lock
     messageExpression: >
       'spec.template.metadata.annotations[distlock.dev/lock]: must match metadata.annotations, and DistLock sets it'
       + variables.remedy
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,6 +1,9 @@
 # Validates the request of a Job or CronJob. Unknown or misplaced distlock.dev/ keys are rejected, because ignoring one could
 # let a Job run unlocked. A CronJob is validated up front, since its author would not see its Jobs being rejected.
 #
+# Flux's force and kubectl apply --force delete an object whose update is Invalid. So a mistake is Forbidden, and only a valid
+# correction of a waiting Job is Invalid. One policy decides both, because the API server reports any one of several rejections.
+#
 # A CronJob that is being deleted is exempt, because the garbage collector has to update it.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -12,15 +15,22 @@ spec:
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
-      operations: [CREATE]
-      resources: [jobs]
-    - apiGroups: [batch]
-      apiVersions: [v1]
       operations: [CREATE, UPDATE]
-      resources: [cronjobs]
+      resources: [jobs, cronjobs]
   matchConditions:
   - name: not-being-deleted
-    expression: "!has(object.metadata.deletionTimestamp)"
+    expression: "!has(object.metadata.deletionTimestamp) || request.kind.kind == 'Job'"
+  - name: new-cronjob-or-corrected
+    expression: > # generated: new-cronjob-or-corrected
+      oldObject == null || request.kind.kind == 'CronJob' || size(
+      oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? []
+      : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
+        !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
+          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
+        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']].map(known,
+          known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
+          + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]) > 0
   # A loop in CEL takes quadratic time, so a large map is searched only for the lock itself.
   - name: marked
     expression: >
@@ -41,9 +51,23 @@ spec:
     expression: "variables.isCronJob ? 'spec.jobTemplate.' : ''"
   - name: jobs
     expression: variables.job.?metadata.?annotations.orValue({})
-  # A CronJob's own annotations, which take precedence.
+  - name: corrections
+    expression: > # generated: corrections
+      oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? []
+      : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
+        !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
+          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
+        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']].map(known,
+          known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
+          + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]
+  - name: promoted
+    expression: dyn(object).spec.?template.?metadata.?annotations[?'gate.distlock.dev/promoted'].hasValue()
+  # What takes precedence: a CronJob's own annotations, or the corrected pod template from which a Job has its request.
   - name: own
-    expression: "variables.isCronJob ? object.metadata.?annotations.orValue({}) : {}"
+    expression: >
+      variables.isCronJob ? object.metadata.?annotations.orValue({})
+      : variables.promoted && variables.corrections.exists(path, path.startsWith('spec.')) ? dyn(object).spec.template.metadata.annotations : {}
   - name: annotations
     expression: > # generated: merged-request
       {?'distlock.dev/lock': variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']),
@@ -75,10 +99,12 @@ spec:
       'must be 1 to 100 letters, digits, -, _, + and dots, and begin and end with a letter or digit'
   - name: pods
     expression: variables.template.?metadata.?annotations.orValue({})
+  # The request, followed by the values that the pod template repeats.
   - name: typed
     expression: >
       variables.known.filter(k, k in variables.annotations).map(k, {'key': string(k), 'value': string(variables.annotations[k]),
-        'path': (k in variables.own ? '' : variables.at) + 'metadata.annotations[' + k + ']'})
+        'path': (variables.promoted && k in variables.pods ? 'spec.template.' : k in variables.own ? '' : variables.at) + 'metadata.annotations[' + k + ']'})
+      + variables.known.filter(k, k in variables.annotations && k in variables.pods).map(k, {'key': string(k), 'value': string(variables.pods[k]), 'path': ''})
   - name: canonical
     expression: > # generated: canonical
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
@@ -98,15 +124,17 @@ spec:
     expression: variables.typed.map(t, t.key.split('/')[1])
   - name: unknownAnnotations
     expression: >
-      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']')
+      variables.own.filter(k, variables.isCronJob && k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']')
       + variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
+        .filter(k, variables.corrections.size() == 0 || !k.matches('/(queued-at|queue-order|revoked-token|sequence|rejected)$'))
         .map(k, variables.at + 'metadata.annotations[' + k + ']')
       + variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
         .map(k, variables.at + 'spec.template.metadata.annotations[' + k + ']')
   # The pod template can repeat the request. The gate replaces a different lock there, with a warning.
   - name: misplaced
     expression: >
-      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && variables.pods[?k] != variables.annotations[?k])
+      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && (k == 'distlock.dev/once' && variables.promoted
+        ? variables.pods[?k] != variables.jobs[?k] : [variables.canonical.filter(c, c.key == k)].all(c, c.size() < 2 || c[0].value != c[1].value)))
   - name: unknownLabels
     expression: >
       (variables.isCronJob ? object.metadata.?labels.orValue({})
@@ -152,17 +180,24 @@ spec:
         .map(m, m.filter(k, m[k] == '' && !k.contains('/') && k != 'description'
           && !variables.stored.exists(s, s[?k].orValue('x') == '')))
         .filter(keys, keys.size() > 0).map(keys, (keys[0] in variables.own ? '' : variables.at) + 'metadata.annotations[' + keys[0] + ']')
+  - name: unconverted
+    expression: >
+      variables.canonical.filter(c, c.path != '' && !(c in variables.typed)
+        && (c.key == 'distlock.dev/lock' || c.key == 'distlock.dev/mode' && c.value == 'Exclusive'))
   validations:
   - expression: variables.unknownAnnotations.size() == 0
     messageExpression: >
       variables.unknownAnnotations.join(', ') + ': unknown or reserved annotation; the supported ones are ' + variables.known.join(', ')
+    reason: Forbidden
   - expression: variables.unknownLabels.size() == 0
     messageExpression: >
       variables.unknownLabels.join(', ') + ': unknown label; request a lock in metadata.annotations instead'
+    reason: Forbidden
   - expression: "'distlock.dev/lock' in variables.annotations"
     message: >-
       metadata.annotations[distlock.dev/lock]: missing, but the object or its pod template has other DistLock annotations or
       labels; name the lock in metadata.annotations, or remove them
+    reason: Forbidden
   - expression: >
       !('distlock.dev/lock' in variables.annotations)
       || variables.locks.all(l, l.split('/').size() <= 2 && l.split('/').all(part, !format.dns1123Subdomain().validate(part).hasValue())
@@ -171,132 +206,168 @@ spec:
       variables.shown[variables.keys.indexOf('lock')]
       + ' must be the name of a DistLock (lowercase letters, digits, - and dots), a comma-separated list of names,'
       + ' or NAMESPACE/NAME, where NAMESPACE has no dots. To derive a name from any string, run: kubectl distlock key PARENT KEY'
+    reason: Forbidden
   - expression: variables.misplaced.size() == 0
     messageExpression: >
       variables.at + 'spec.template.metadata.annotations[' + variables.misplaced[0] + ']: has no effect on the pod template;'
       + ' set the same value in metadata.annotations, or remove it'
+      + (variables.misplaced[0] == 'distlock.dev/once' ? '. Jobs that share pod annotations would count as the same work' : '')
+    reason: Forbidden
   - expression: variables.cutOff.size() == 0
     messageExpression: >
       variables.cutOff[0] + ': has no value, so it may be part of an unquoted list of locks; quote the list,'
       + ' as in distlock.dev/lock: "a,b", or give the annotation a value or a prefix'
+    reason: Forbidden
   - expression: variables.locks.size() <= 8 && variables.locks.all(l, variables.locks.exists_one(m, m == l))
     messageExpression: >
       variables.shown[variables.keys.indexOf('lock')]
       + ' must name each lock once, and at most 8'
+    reason: Forbidden
   - expression: >
       variables.locks.size() == 1 || !('distlock.dev/permits' in variables.annotations) && !('distlock.dev/once' in variables.annotations)
     messageExpression: >
       variables.shown[variables.keys.indexOf('lock')]
       + ' names multiple locks, which distlock.dev/permits and distlock.dev/once do not support; remove them, or name one lock'
+    reason: Forbidden
   - expression: variables.locks.size() == 1 || !variables.locks.exists(l, l.contains('/'))
     messageExpression: >
       variables.shown[variables.keys.indexOf('lock')]
       + ' names multiple locks, so all must be in this namespace'
+    reason: Forbidden
   - expression: variables.mode in ['Exclusive', 'Shared']
     messageExpression: >
       variables.shown[variables.keys.indexOf('mode')]
       + ' must be Exclusive or Shared'
+    reason: Forbidden
   - expression: variables.permits.matches('^[1-9][0-9]{0,6}$') && int(variables.permits) <= 1000000
     messageExpression: >
       variables.shown[variables.keys.indexOf('permits')]
       + ' must be a whole number from 1 to 1000000'
+    reason: Forbidden
   - expression: variables.permits == '1' || variables.mode == 'Shared'
     messageExpression: >
       variables.shown[variables.keys.indexOf('permits')]
       + ' requires mode Shared; remove it, or set distlock.dev/mode to Shared'
+    reason: Forbidden
   - expression: >
       !('ahead' in variables.keys) || variables.ahead != '' && variables.ahead.matches(variables.durationPattern) && duration(variables.ahead) <= duration('1h')
     messageExpression: >
       variables.shown[variables.keys.indexOf('ahead')]
       + ' must be a duration of at most an hour, such as 10m or 90s'
+    reason: Forbidden
   - expression: >
       !('wait-timeout' in variables.keys) || variables.timeout != '' && variables.timeout.matches(variables.durationPattern) && duration(variables.timeout) > duration('0s')
     messageExpression: >
       variables.shown[variables.keys.indexOf('wait-timeout')]
       + ' must be a positive duration, such as 30m, 1.5h or 1d; to disable waiting, set distlock.dev/if-held to Skip'
+    reason: Forbidden
   - expression: variables.ifHeld in ['Wait', 'Skip']
     messageExpression: >
       variables.shown[variables.keys.indexOf('if-held')]
       + ' must be Wait or Skip'
+    reason: Forbidden
   - expression: >
       !('distlock.dev/wait-timeout' in variables.annotations) || variables.ifHeld != 'Skip'
     messageExpression: >
       variables.shown[variables.keys.indexOf('wait-timeout')]
       + ' cannot be combined with distlock.dev/if-held Skip; remove one of them'
+    reason: Forbidden
   - expression: variables.annotations[?'distlock.dev/once'].optMap(name, name.matches(variables.workNamePattern)).orValue(true)
     messageExpression: >
       variables.shown[variables.keys.indexOf('once')]
       + ' ' + variables.workNameRule
+    reason: Forbidden
   - expression: >
       !('distlock.dev/once' in variables.annotations) || variables.ifHeld != 'Skip'
       && (!('distlock.dev/mode' in variables.annotations) || variables.mode == 'Exclusive') && variables.permits == '1'
     messageExpression: >
       variables.shown[variables.keys.indexOf('once')]
       + ' requires an Exclusive request that waits; remove distlock.dev/if-held, distlock.dev/mode and distlock.dev/permits'
+    reason: Forbidden
   - expression: >
       variables.annotations[?'distlock.dev/supersede'].optMap(group, group.matches(variables.workNamePattern)).orValue(true)
     messageExpression: variables.shown[variables.keys.indexOf('supersede')] + ' ' + variables.workNameRule
+    reason: Forbidden
   # Unrelated Jobs would end up in one group.
   - expression: "variables.annotations[?'distlock.dev/supersede'].optMap(group, !(group.lowerAscii() in variables.booleans)).orValue(true)"
     messageExpression: >
       variables.shown[variables.keys.indexOf('supersede')] + ' is not a switch; name the group of Jobs that replace each other, such as deploy'
+    reason: Forbidden
   - expression: "!('distlock.dev/supersede' in variables.annotations) || variables.locks.size() == 1 && variables.ifHeld != 'Skip'"
     messageExpression: >
       variables.shown[variables.keys.indexOf('supersede')] + (variables.locks.size() > 1 ? ' does not support multiple locks; remove it, or name one lock'
         : ' cannot be combined with distlock.dev/if-held Skip, which never waits; remove one of them')
+    reason: Forbidden
   - expression: variables.cancels in ['true', 'false']
     messageExpression: variables.shown[variables.keys.indexOf('supersede-running')] + ' must be "true" or "false"'
+    reason: Forbidden
   - expression: "variables.cancels != 'true' || 'distlock.dev/supersede' in variables.annotations && !('distlock.dev/once' in variables.annotations)"
     messageExpression: >
       variables.shown[variables.keys.indexOf('supersede-running')] + ('distlock.dev/once' in variables.annotations
         ? ' cannot be combined with distlock.dev/once, because work that is canceled as it succeeds would run again; remove one of them'
         : ' requires a group; set distlock.dev/supersede')
+    reason: Forbidden
   # The Job has to outlast a controller outage.
   - expression: "!('distlock.dev/once' in variables.annotations) || variables.job.spec.?ttlSecondsAfterFinished.orValue(300) >= 300"
     messageExpression: >
       variables.at + 'spec.ttlSecondsAfterFinished: ' + string(variables.job.spec.ttlSecondsAfterFinished)
       + ' is too short with distlock.dev/once, because the Job could be deleted before its work is recorded; use 300 or more'
+    reason: Forbidden
   - expression: >
       !variables.isCronJob || !('distlock.dev/once' in variables.annotations) || !dyn(object).spec.schedule.startsWith('@every')
     message: >-
       spec.schedule: @every yields different times for each CronJob, so distlock.dev/once would have no effect; use a cron
       expression
+    reason: Forbidden
   - expression: "!variables.job.spec.?manualSelector.orValue(false)"
     messageExpression: >
       variables.at + 'spec.manualSelector: not supported with distlock.dev/lock, which tracks pods by the generated selector;'
       + ' remove manualSelector and selector'
+    reason: Forbidden
   - expression: variables.job.spec.?managedBy.orValue('kubernetes.io/job-controller') == 'kubernetes.io/job-controller'
     messageExpression: >
       variables.at + 'spec.managedBy: not supported with distlock.dev/lock, which relies on the built-in Job controller; remove it'
+    reason: Forbidden
   - expression: "!('jobset.sigs.k8s.io/jobset-name' in variables.labels)"
     messageExpression: >
       variables.at + 'metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock, because two'
       + ' controllers would manage spec.suspend; remove the label or the annotation'
+    reason: Forbidden
   - expression: >
       variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
         || e.?value.orValue('') == variables.annotations[?'distlock.dev/lock'].orValue('')))
     messageExpression: >
       variables.at + 'spec.template.spec.containers[].env[DISTLOCK_NAME]: set by DistLock in every container; remove it'
+    reason: Forbidden
   - expression: >
       variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_FENCING_TOKEN'
         || e.?valueFrom.?fieldRef.?fieldPath.orValue('') == "metadata.annotations['distlock.dev/fencing-token']"))
     messageExpression: >
       variables.at + 'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock in every container; remove it'
+    reason: Forbidden
   # distlock-check-gated verifies the gate's other changes, on Jobs that have this label.
   - expression: variables.isCronJob || 'distlock.dev/gated' in variables.labels
     message: >-
       metadata.labels[distlock.dev/gated]: must be set by the DistLock gate. Check that the gate is installed and this namespace is in
       the scope of DistLock, and that no other webhook or policy removes the label. If one adds distlock.dev/lock, label the namespace
       with distlock.dev/injected-locks=true. If DistLock was just installed, retry
+    reason: Forbidden
   - expression: variables.isCronJob || !('kueue.x-k8s.io/queue-name' in variables.labels)
     message: >-
       metadata.labels[kueue.x-k8s.io/queue-name]: the gate did not move this label to the pod template, so two controllers would
       manage spec.suspend; move it there, or retry when the DistLock upgrade has finished
-  # During an upgrade, an older replica can serve the webhook. It neither converts nor understands the other spellings.
-  - expression: variables.isCronJob || variables.canonical == variables.typed
+    reason: Forbidden
+  # During an upgrade, an older replica can serve the webhook. It neither converts nor understands these spellings.
+  - expression: variables.isCronJob || oldObject != null || variables.unconverted.size() == 0
     messageExpression: >
-      variables.canonical.filter(c, !(c in variables.typed)).map(c, c.path + ': the gate did not convert this value to ' + strings.quote(c.value))[0]
+      variables.unconverted[0].path + ': the gate did not convert this value to ' + strings.quote(variables.unconverted[0].value)
       + '; use that spelling, or retry when the DistLock upgrade has finished'
+    reason: Forbidden
+  - expression: variables.corrections.size() == 0
+    messageExpression: >
+      variables.corrections.join(', ') + ': cannot be changed while the Job is waiting or running, unlike distlock.dev/ahead; recreate the Job'
+      + ', after deleting it and its pods: kubectl delete -n ' + request.namespace + ' job ' + request.name + ' --cascade=foreground'
+    reason: Invalid
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -35,10 +35,12 @@ spec:
     message: >-
       spec.containers[].env[DISTLOCK_FENCING_TOKEN]: was not set by the DistLock gate. Check that the gate covers this namespace.
       After a rollback of DistLock, recreate the Job. After an uninstall, delete the ValidatingAdmissionPolicy distlock-check-skew
+    reason: Forbidden
   - expression: variables.overridden.size() == 0 || object.metadata.?annotations[?'gate.distlock.dev/overridden'].hasValue()
     messageExpression: >
       'metadata.annotations[distlock.dev/' + variables.overridden[0].split('overrides.')[1] + ']: the gate did not apply the value in the'
       + ' metadata of the CronJob; retry when the upgrade or rollback of DistLock has finished'
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,5 +1,5 @@
-# Suspends a new Job that requests a lock, so that it has no pods until the controller resumes it. Also stores the request in
-# canonical form, which every controller version reads alike, and removes the state of an earlier hold from a restored Job.
+# Suspends a new Job that requests a lock, so that it has no pods until the controller resumes it. Also removes the state of an
+# earlier hold from a restored Job.
 #
 # Other Jobs stop at the match condition, so a failure of the gate never affects them. Only a policy that has matched is
 # reinvoked, so a Job that another policy or webhook annotates later needs distlock-gate-late-jobs, which is generated from this file.
@@ -21,10 +21,11 @@ spec:
       resources: [jobs]
       scope: "*"
   matchConditions:
-  - name: annotated
+  - name: annotated # a pod template with the label is a copy, which has only part of its Job's request
     expression: >
       'distlock.dev/lock' in object.metadata.?annotations.orValue({})
       || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({})
+      || object.spec.template.?metadata.?annotations[?'distlock.dev/lock'].hasValue() && !object.spec.template.metadata.?labels[?'distlock.dev/gated'].hasValue()
   variables:
   - name: own
     expression: object.metadata.?annotations.orValue({})
@@ -53,36 +54,29 @@ spec:
     expression: >
       !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
         || 'distlock.dev/once' in variables.own && variables.own[?'distlock.dev/once'] == variables.pods[?'cronjob.distlock.dev/once'])
-  - name: typed
+  # Many charts can annotate only pods. All their hooks share those annotations, so with once, only the first hook would run.
+  - name: promoted
     expression: >
-      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k,
-        {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.own[k])})
-      + variables.inherited.map(k, {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.pods['cronjob.' + k])})
-      + variables.pods.filter(k, k.startsWith('distlock.dev/')).map(k,
-        {'path': '/spec/template/metadata/annotations/', 'key': string(k), 'value': string(variables.pods[k])})
-  - name: canonical
-    expression: > # generated: canonical
-      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
-        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
-          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
-        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
-        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
-          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
-            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
-        : v)[0]})
-  # The Job's lock, followed by the one in its pod template, if any.
-  - name: locks
-    expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock').map(c, c.value)
+      'distlock.dev/lock' in variables.own || 'cronjob.distlock.dev/lock' in variables.pods ? []
+      : variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !k.matches('/(once|fencing-token|slot)$'))
+  - name: written # pairs of key and value
+    expression: >
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k, [string(k), string(variables.own[k])])
+      + (variables.inherited + variables.promoted).map(k, [string(k), string(variables.pods[k in variables.promoted ? k : 'cronjob.' + k])])
+  # Only two spellings change: 0.4.0 would stop a Job with spaces in its locks, and 0.3.0 would let an "exclusive" one share a semaphore.
+  - name: stored
+    expression: >
+      variables.written.map(w, [w[0], w[0] == 'distlock.dev/lock' ? w[1].split(',').map(name, name.trim()).join(',')
+        : w[0] == 'distlock.dev/mode' && w[1].trim().lowerAscii() == 'exclusive' ? 'Exclusive' : w[1]])
   - name: lock
-    expression: variables.locks[0]
+    expression: variables.stored.filter(s, s[0] == 'distlock.dev/lock')[0][1]
   # Controllers that predate multi-lock and cross-namespace requests ignore the value v2.
   - name: gated
     expression: "variables.lock.matches('[,/]') ? 'v2' : 'true'"
   # See gate-pod-status.yaml. A Job that already has podReplacementPolicy Failed keeps its semantics, unless it is run-once.
   - name: retry
     expression: >
-      variables.typed.exists(t, t.key == 'distlock.dev/once') ? 'Always'
+      variables.written.exists(w, w[0] == 'distlock.dev/once') ? 'Always'
       : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
   # Kueue would manage spec.suspend, so it gets the pods instead. It can add the queue "default" after this policy has moved another.
   - name: forKueue
@@ -97,7 +91,7 @@ spec:
       + (has(object.spec.template.metadata) ? [] : ['/spec/template/metadata'])
       + (object.spec.template.?metadata.?labels.hasValue() ? [] : ['/spec/template/metadata/labels'])
       + (object.spec.template.?metadata.?annotations.hasValue() ? [] : ['/spec/template/metadata/annotations'])
-  # Pairs of path and value. The labels select what the controller caches. distlock-warn-workloads reports replaced-lock.
+  # Pairs of path and value. The labels select what the controller caches. distlock-warn-workloads reports replaced-lock and respelled.
   - name: marks
     expression: >
       [['/metadata/labels/distlock.dev~1gated', variables.gated],
@@ -110,7 +104,9 @@ spec:
         ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
       + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]])
       + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]])
-      + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + [variables.pods[?'distlock.dev/lock'].orValue(variables.lock)].filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + (variables.promoted.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1promoted', 'true']])
+      + (variables.stored == variables.written || variables.scheduled ? [] : [['/metadata/annotations/gate.distlock.dev~1respelled', 'true']])
   # The state of an earlier hold, and what this policy has moved.
   - name: obsolete
     expression: >
@@ -118,16 +114,14 @@ spec:
       + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k)
       + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1'))
   mutations:
-  # The webhook evaluates only JSON patches.
-  #
   # With the default podReplacementPolicy, a replacement would overlap the terminating pod.
-  - patchType: JSONPatch
+  - patchType: JSONPatch # the only type that the webhook evaluates
     jsonPatch:
       expression: >
         [JSONPatch{op: 'add', path: '/spec/suspend', value: true},
          JSONPatch{op: 'add', path: '/spec/podReplacementPolicy', value: 'Failed'}]
         + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {}})
-        + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value})
+        + variables.stored.map(s, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(s[0]), value: s[1]})
         + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]})
         + variables.obsolete.map(path, JSONPatch{op: 'remove', path: path})
 ---

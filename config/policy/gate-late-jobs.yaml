@@ -26,6 +26,7 @@ spec:
     expression: >
       'distlock.dev/lock' in object.metadata.?annotations.orValue({})
       || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({})
+      || object.spec.template.?metadata.?annotations[?'distlock.dev/lock'].hasValue() && !object.spec.template.metadata.?labels[?'distlock.dev/gated'].hasValue()
   - name: own
     expression: object.metadata.?annotations.orValue({})
   - name: pods
@@ -49,33 +50,25 @@ spec:
     expression: >
       !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
         || 'distlock.dev/once' in variables.own && variables.own[?'distlock.dev/once'] == variables.pods[?'cronjob.distlock.dev/once'])
-  - name: typed
+  - name: promoted
     expression: >
-      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k,
-        {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.own[k])})
-      + variables.inherited.map(k, {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.pods['cronjob.' + k])})
-      + variables.pods.filter(k, k.startsWith('distlock.dev/')).map(k,
-        {'path': '/spec/template/metadata/annotations/', 'key': string(k), 'value': string(variables.pods[k])})
-  - name: canonical
+      'distlock.dev/lock' in variables.own || 'cronjob.distlock.dev/lock' in variables.pods ? []
+      : variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !k.matches('/(once|fencing-token|slot)$'))
+  - name: written
     expression: >
-      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
-        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
-          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
-        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
-        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
-          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
-            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
-        : v)[0]})
-  - name: locks
-    expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock').map(c, c.value)
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k, [string(k), string(variables.own[k])])
+      + (variables.inherited + variables.promoted).map(k, [string(k), string(variables.pods[k in variables.promoted ? k : 'cronjob.' + k])])
+  - name: stored
+    expression: >
+      variables.written.map(w, [w[0], w[0] == 'distlock.dev/lock' ? w[1].split(',').map(name, name.trim()).join(',')
+        : w[0] == 'distlock.dev/mode' && w[1].trim().lowerAscii() == 'exclusive' ? 'Exclusive' : w[1]])
   - name: lock
-    expression: variables.locks[0]
+    expression: variables.stored.filter(s, s[0] == 'distlock.dev/lock')[0][1]
   - name: gated
     expression: "variables.lock.matches('[,/]') ? 'v2' : 'true'"
   - name: retry
     expression: >
-      variables.typed.exists(t, t.key == 'distlock.dev/once') ? 'Always'
+      variables.written.exists(w, w[0] == 'distlock.dev/once') ? 'Always'
       : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
   - name: forKueue
     expression: >
@@ -101,7 +94,9 @@ spec:
         ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
       + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]])
       + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]])
-      + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + [variables.pods[?'distlock.dev/lock'].orValue(variables.lock)].filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + (variables.promoted.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1promoted', 'true']])
+      + (variables.stored == variables.written || variables.scheduled ? [] : [['/metadata/annotations/gate.distlock.dev~1respelled', 'true']])
   - name: obsolete
     expression: >
       ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k)
@@ -115,7 +110,7 @@ spec:
         [JSONPatch{op: 'add', path: '/spec/suspend', value: true},
          JSONPatch{op: 'add', path: '/spec/podReplacementPolicy', value: 'Failed'}]
         + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {}})
-        + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value})
+        + variables.stored.map(s, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(s[0]), value: s[1]})
         + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]})
         + variables.obsolete.map(path, JSONPatch{op: 'remove', path: path})
 ---

@@ -38,7 +38,7 @@ spec:
       ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
   validations:
   - expression: >
-      variables.write != 'DELETE Job' || (variables.annotations[?'distlock.dev/if-held'].orValue('') == 'Skip'
+      variables.write != 'DELETE Job' || (variables.annotations[?'distlock.dev/if-held'].orValue('').trim().lowerAscii() == 'skip'
         || ['distlock.dev/once', 'distlock.dev/supersede'].exists(k, k in variables.annotations))
       && variables.old.spec.?suspend.orValue(false) && !has(variables.old.status.startTime)
       && !variables.old.spec.template.?metadata.?annotations[?'distlock.dev/fencing-token'].hasValue()

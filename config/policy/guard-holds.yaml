@@ -88,7 +88,7 @@ spec:
       variables.kept.filter(h, h.owner in variables.mine)
         .all(h, [dyn(h.owner), dyn(h.?ref.orValue(dyn('')))] in variables.refs)
     message: >-
-      status.holders: the ref of a hold is immutable; write it back as it was read
+      status.holders: the ref of a hold cannot be changed; write it back as it was read
     reason: Forbidden
   # A pod cannot impersonate a Job or claim. Their holds must come from the queue, which the controller writes.
   - expression: >

@@ -43,17 +43,41 @@ spec:
        {'at': dyn('spec.template.metadata.labels'),
         'old': dyn(oldObject.spec.template.?metadata.?labels.orValue({})),
         'new': dyn(object.spec.template.?metadata.?labels.orValue({}))}]
+  # distlock-check-request rejects these changes, with a status that depends on whether the new request is valid.
+  - name: corrections
+    expression: > # generated: corrections
+      oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? []
+      : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
+        !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
+          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
+        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']].map(known,
+          known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
+          + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]
   - name: changed
     expression: >
       variables.maps.map(m, (m.old.map(k, k) + m.new.filter(k, !(k in m.old)))
         .filter(k, k.startsWith('distlock.dev/') && m.old[?k] != m.new[?k])
         .filter(k, !(variables.gated && k == 'distlock.dev/ahead' && m.at == 'metadata.annotations'))
-        .map(k, m.at + '[' + k + ']'))
+        .map(k, m.at + '[' + k + ']').filter(path, !(path in variables.corrections)))
   - name: durationPattern
     expression: > # generated: duration-pattern
       '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
   - name: ahead
     expression: object.metadata.?annotations[?'distlock.dev/ahead'].orValue('0s')
+  - name: typed
+    expression: "[{'path': '', 'key': 'distlock.dev/ahead', 'value': string(variables.ahead)}]"
+  - name: canonical
+    expression: > # generated: canonical
+      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
+        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
+          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
+            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
+        : v)[0]})
   validations:
   - expression: variables.changed.all(c, c.size() == 0)
     messageExpression: >
@@ -62,10 +86,9 @@ spec:
         : ': a Job can request a lock only on creation; recreate it with the annotation distlock.dev/lock')
       + ', after deleting it and its pods: kubectl delete -n ' + request.namespace + ' job ' + request.name + ' --cascade=foreground'
     reason: Forbidden
-  # No gate converts this write, so it must use a spelling that every controller version reads.
   - expression: >
       variables.ahead == oldObject.metadata.?annotations[?'distlock.dev/ahead'].orValue('0s')
-      || variables.ahead != '' && !variables.ahead.contains('d') && variables.ahead.matches(variables.durationPattern) && duration(variables.ahead) <= duration('1h')
+      || variables.canonical.all(c, c.value != '' && c.value.matches(variables.durationPattern) && duration(c.value) <= duration('1h'))
     messageExpression: >
       'metadata.annotations[distlock.dev/ahead]: ' + strings.quote(variables.ahead.size() > 260 ? variables.ahead.substring(0, 260) + '…' : variables.ahead)
       + ' must be a duration of at most an hour, such as 10m or 90s'
@@ -85,7 +108,7 @@ spec:
       !variables.gated || ['batch.kubernetes.io/controller-uid', 'controller-uid'].all(k,
         object.spec.template.?metadata.?labels[?k] == oldObject.spec.template.?metadata.?labels[?k])
     message: >-
-      spec.template.metadata.labels[controller-uid]: is immutable in a Job with distlock.dev/lock, because DistLock uses it to
+      spec.template.metadata.labels[controller-uid]: cannot be changed in a Job with distlock.dev/lock, because DistLock uses it to
       track pods
     reason: Forbidden
   - expression: >

@@ -51,7 +51,7 @@ spec:
   - expression: variables.changed.all(c, c.size() == 0)
     messageExpression: >
       variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ')
-      + ': is immutable, because DistLock uses it to track gated pods; to stop the pod, delete it'
+      + ': cannot be changed, because DistLock uses it to track gated pods; to stop the pod, delete it'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,6 +1,6 @@
 # Lets a gated Job's manifest be reapplied. It restores spec.suspend and spec.podReplacementPolicy, and removes them from
 # managedFields to prevent server-side apply conflicts. It also restores each label, annotation and variable that DistLock
-# added, and converts the request to its stored, canonical form.
+# added, and the stored spelling of a value that has not changed otherwise.
 #
 # kubectl patch, edit, label and annotate are deliberate, so distlock-guard-jobs rejects them with an explanation instead. That
 # policy also rejects whatever this one fails to restore.
@@ -61,6 +61,7 @@ spec:
         .map(m, [m[0][?field].orValue({}), m[1][?field].orValue({})]).map(m, {
           'path': dyn(at + field), 'old': dyn(m[0]), 'absent': dyn(m[1].size() == 0), 'keys': dyn(m[0].filter(k, !(k in m[1]) && (
             at + field == '/metadata/annotations' && k in variables.known ? ('cronjob.' + k) in variables.podsBefore
+              || k in variables.podsBefore && 'gate.distlock.dev/promoted' in variables.podsBefore
             : k.matches('^(gate[.]|cronjob[.])?distlock[.]dev/')
               || k == 'cronjob.kubernetes.io/instantiate' && 'cronjob.distlock.dev/lock' in variables.podsBefore
               || k in ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'] && at != '/metadata/' && 'gate.distlock.dev/queue' in variables.podsBefore)))}))
@@ -102,14 +103,19 @@ spec:
         'owns': dyn(dyn(object.metadata.managedFields[i]).?fieldsV1[?'f:spec'].orValue(dyn({})))})
   - name: fields
     expression: "['f:suspend', 'f:podReplacementPolicy']"
+  # The manifest of a new Job sets these fields. distlock-warn-workloads can't see that once their owner is removed.
+  - name: applied
+    expression: >
+      oldObject != null ? [] : variables.fields.filter(f, object.metadata.?managedFields.orValue([]).exists(m,
+        m.?operation.orValue('') == 'Apply' && dyn(m).?fieldsV1[?'f:spec'][?f].hasValue()))
+  # The old and the new value of each changed annotation, in turn.
   - name: typed
     expression: >
       oldObject == null ? []
       : [{'path': dyn('/metadata/annotations/'), 'old': dyn(oldObject), 'new': dyn(object)},
          {'path': dyn('/spec/template/metadata/annotations/'), 'old': dyn(oldObject.spec.template), 'new': dyn(object.spec.template)}]
-        .map(m, m.new.?metadata.?annotations.orValue({})
-          .filter(k, k.startsWith('distlock.dev/') && m.new.metadata.annotations[?k] != m.old.?metadata.?annotations[?k])
-          .map(k, {'path': string(m.path), 'key': string(k), 'value': string(m.new.metadata.annotations[k])})).flatten()
+        .map(m, variables.known.filter(k, [m.old, m.new].all(o, o.?metadata.?annotations[?k].hasValue()) && m.new.metadata.annotations[k] != m.old.metadata.annotations[k])
+          .map(k, [m.old, m.new].map(o, {'path': string(m.path), 'key': string(k), 'value': string(o.metadata.annotations[k])})).flatten()).flatten()
   - name: canonical
     expression: > # generated: canonical
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
@@ -121,6 +127,9 @@ spec:
           ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
             .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
         : v)[0]})
+  - name: respelled
+    expression: >
+      lists.range(variables.typed.size() / 2).filter(i, variables.canonical[2 * i] == variables.canonical[2 * i + 1]).map(i, variables.typed[2 * i])
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -134,7 +143,8 @@ spec:
           + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
         + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : [])
         + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : [])
-        + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value})
+        + (variables.applied.size() == 0 ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1applied', value: variables.applied.join(',')}])
+        + variables.respelled.map(t, JSONPatch{op: 'add', path: t.path + jsonpatch.escapeKey(t.key), value: t.value})
         + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]})
         + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
           m.owns.all(f, f in variables.fields)

@@ -38,16 +38,17 @@ spec:
       resources: [lockclaims]
   matchConditions:
   # A cheap superset of lookalikePattern. Warnings about a controller's pods would reach only that controller's log. A Job
-  # that only names a lock needs no warning, unless it has a podFailurePolicy. A loop in CEL takes quadratic time, so large maps are
-  # left to kubectl distlock doctor.
+  # that only names a lock needs no warning, unless it has a podFailurePolicy or a manifest that can drift. A loop in CEL takes quadratic
+  # time, so large maps are left to kubectl distlock doctor.
   - name: may-refer-to-distlock
     expression: >
       (request.kind.kind == 'LockClaim' ? has(object.metadata.annotations)
         : !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']))
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
         dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.hasValue() && m.value().size() <= 256 && m.value().exists(k, k.matches('(?i)^d[ist]{2}')
-          && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy))
-          || k == 'gate.distlock.dev/replaced-lock'))
+          && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy)
+            || 'kubectl.kubernetes.io/last-applied-configuration' in m.value() || dyn(object).metadata.?managedFields.orValue([]).exists(f, f.?operation.orValue('') == 'Apply'))
+          || k in ['gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled']))
   variables:
   - name: known
     expression: > # generated: request-annotations
@@ -89,6 +90,22 @@ spec:
     expression: "request.kind.kind == 'Job' ? ' A Job has to be recreated for that.' : ''"
   - name: podsLock
     expression: variables.jobs[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
+  - name: otherLock
+    expression: >
+      [[string(variables.podsLock), string(variables.annotations[?'distlock.dev/lock'].orValue(''))].map(l, l.split(',').map(name, name.trim()).join(','))]
+        .all(l, !('' in l) && l[0] != l[1])
+  - name: gatedJob
+    expression: request.kind.kind == 'Job' && 'distlock.dev/lock' in variables.own
+  # The fields of a Job's manifest: as JSON from a client-side apply, or as the field names that a server-side apply owns.
+  - name: lastApplied
+    expression: variables.own[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('')
+  - name: applied
+    expression: >
+      ['f:suspend', 'f:podReplacementPolicy', 'f:kueue.x-k8s.io/queue-name'].filter(f, f in variables.own[?'gate.distlock.dev/applied'].orValue('').split(',')
+        || dyn(object).metadata.?managedFields.orValue([]).exists(m, m.?operation.orValue('') == 'Apply'
+          && (m.?fieldsV1[?'f:spec'][?f].hasValue() || m.?fieldsV1[?'f:metadata'][?'f:labels'][?f].hasValue())))
+  - name: drift
+    expression: "', so Argo CD reports the Job as changed, and can rerun it; '"
   validations:
   # A pod with a fencing token is the orphaned pod of a gated Job.
   - expression: variables.lockable || variables.lookalikes.size() == 0 || 'distlock.dev/fencing-token' in variables.jobs
@@ -96,12 +113,13 @@ spec:
       'annotation ' + string(variables.lookalikes[0]) + ' has no effect on a ' + request.kind.kind
       + (request.kind.kind == 'LockClaim' ? '; for its options, run: kubectl explain lockclaim.spec'
         : ', which runs without a lock; use a Job or CronJob, or wrap the command in: kubectl distlock run LOCK -- COMMAND')
+      + (request.kind.kind in ['Deployment', 'StatefulSet', 'DaemonSet'] ? '. To lock only the startup of each pod, run'
+        + ' kubectl-distlock acquire NAME --until-ready in an init container: https://github.com/distlock-dev/distlock/blob/main/docs/tasks/startup.md' : '')
   - expression: "!variables.lockable || variables.misspelled.size() == 0"
     messageExpression: >
       'annotation ' + string(variables.misspelled[0]) + ' is ignored; did you mean '
       + variables.known.filter(k, variables.misspelled[0].matches('(?i)' + k.split('/')[1] + 's?$'))[?0].orValue('distlock.dev/lock') + '?' + variables.recreate
-  - expression: >
-      !variables.lockable || variables.podsLock == '' || variables.annotations[?'distlock.dev/lock'].orValue(variables.podsLock) == variables.podsLock
+  - expression: "!variables.lockable || !variables.otherLock"
     messageExpression: >
       'the pod template names DistLock ' + strings.quote(string(variables.podsLock)) + ', which is ignored: the Job acquires only '
       + strings.quote(string(variables.annotations['distlock.dev/lock'])) + '; to acquire both, list them in metadata.annotations[distlock.dev/lock].'
@@ -116,6 +134,22 @@ spec:
     messageExpression: >
       'spec.completions: is not set, so the Job succeeds as soon as one pod has, and distlock.dev/once records the work even if'
       + ' the other pods are interrupted; set spec.completions to the number of pods that must succeed.' + variables.recreate
+  - expression: >
+      !variables.gatedJob || has(dyn(object).metadata.ownerReferences)
+      || !('gate.distlock.dev/respelled' in variables.own) && (variables.otherLock || !('gate.distlock.dev/replaced-lock' in variables.own))
+    messageExpression: >
+      'annotations: the request is stored in another spelling' + variables.drift + 'write distlock.dev/lock: ' + strings.quote(string(variables.own['distlock.dev/lock']))
+      + (variables.own[?'distlock.dev/mode'].orValue('') == 'Exclusive' ? ' and distlock.dev/mode: Exclusive' : '')
+  - expression: "!variables.gatedJob || !('f:suspend' in variables.applied) && !variables.lastApplied.contains('\"suspend\":')"
+    messageExpression: "'spec.suspend: is managed by DistLock' + variables.drift + 'remove it from the manifest'"
+  - expression: >
+      !variables.gatedJob || !variables.lastApplied.contains('"podReplacementPolicy":"TerminatingOrFailed"')
+      && !('f:podReplacementPolicy' in variables.applied && 'gate.distlock.dev/retry-interrupted' in variables.pods)
+    messageExpression: "'spec.podReplacementPolicy: is always Failed with a lock' + variables.drift + 'remove it from the manifest'"
+  - expression: >
+      !variables.gatedJob || !('f:kueue.x-k8s.io/queue-name' in variables.applied)
+      && !variables.lastApplied.split('"spec":{')[0].contains('"kueue.x-k8s.io/queue-name":')
+    messageExpression: "'metadata.labels[kueue.x-k8s.io/queue-name]: moves to the pod template' + variables.drift + 'put the Kueue labels there'"
   # 143 and 137 are the exit codes after SIGTERM and SIGKILL. The first matching rule applies.
   - expression: >
       !variables.lockable || !('distlock.dev/lock' in variables.annotations) || [143, 137].all(code,

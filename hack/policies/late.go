@@ -24,7 +24,7 @@ func writeLateGate() error {
 	if err != nil {
 		return err
 	}
-	text := regexp.MustCompile(`(?m)^ *#.*\n| # generated.*`).ReplaceAllString(string(source), "")
+	text := regexp.MustCompile(`(?m)^ *#.*\n| # .*`).ReplaceAllString(string(source), "")
 	for _, edit := range [][2]string{
 		{"distlock-gate-jobs", "distlock-gate-late-jobs"},
 		{"failurePolicy: Fail", "failurePolicy: Ignore"},

@@ -21,6 +21,12 @@ import (
 //go:embed canonical.cel
 var canonical string
 
+// corrections lists the paths of the request annotations that an update changes in a Job that has never started. It is empty
+// for the controller, and if the update removes the lock.
+//
+//go:embed corrections.cel
+var corrections string
+
 // interrupted is true for a write that reports the success of a pod that was being terminated.
 //
 //go:embed interrupted.cel
@@ -56,20 +62,24 @@ func main() {
 
 func expressions() map[string]string {
 	quote := func(text string) string { return "'" + text + "'" }
+	known := "[" + quote(strings.Join(v1alpha1.RequestAnnotations, "', '")) + "]"
+	corrected := strings.ReplaceAll(strings.TrimSpace(corrections), "KNOWN", known)
 	return map[string]string{
-		"the-controller":          "request.userInfo.username == " + quote(controller),
-		"not-the-controller":      "request.userInfo.username != " + quote(controller),
-		"request-annotations":     "[" + quote(strings.Join(v1alpha1.RequestAnnotations, "', '")) + "]",
-		"canonical":               strings.ReplaceAll(strings.TrimSpace(canonical), "DURATION", quote(grammar.DurationPattern)),
-		"interrupted":             strings.TrimSpace(interrupted),
-		"interrupted-or-finished": strings.TrimSpace(interrupted) + "\n|| " + strings.TrimSpace(finished),
-		"environment":             strings.TrimSpace(environment),
-		"merged-request":          mergedRequest(),
-		"booleans":                "[" + quote(strings.Join(grammar.Booleans, "', '")) + "]",
-		"duration-pattern":        quote(grammar.DurationPattern),
-		"work-name-pattern":       quote(grammar.WorkNamePattern),
-		"work-name-rule":          quote(grammar.WorkNameRule),
-		"lookalike-pattern":       quote(grammar.LookalikePattern()),
+		"corrections":              corrected,
+		"new-cronjob-or-corrected": "oldObject == null || request.kind.kind == 'CronJob' || size(\n" + corrected + ") > 0",
+		"the-controller":           "request.userInfo.username == " + quote(controller),
+		"not-the-controller":       "request.userInfo.username != " + quote(controller),
+		"request-annotations":      known,
+		"canonical":                strings.ReplaceAll(strings.TrimSpace(canonical), "DURATION", quote(grammar.DurationPattern)),
+		"interrupted":              strings.TrimSpace(interrupted),
+		"interrupted-or-finished":  strings.TrimSpace(interrupted) + "\n|| " + strings.TrimSpace(finished),
+		"environment":              strings.TrimSpace(environment),
+		"merged-request":           mergedRequest(),
+		"booleans":                 "[" + quote(strings.Join(grammar.Booleans, "', '")) + "]",
+		"duration-pattern":         quote(grammar.DurationPattern),
+		"work-name-pattern":        quote(grammar.WorkNamePattern),
+		"work-name-rule":           quote(grammar.WorkNameRule),
+		"lookalike-pattern":        quote(grammar.LookalikePattern()),
 	}
 }
 

@@ -1,8 +1,7 @@
 // Package grammar defines the spellings that annotations, LockClaims, the CLI and the agent accept.
 //
-// Values are converted to a canonical form where they enter the system: here for the CLI and the
-// agent, and in the admission policies for Jobs and LockClaims. Only canonical values are stored in
-// a request, so that every controller version reads them the same way.
+// A Job stores its request as it was written, so its readers parse every spelling. The CLI, the agent and the gate convert
+// the values of a LockClaim to the canonical form, which is all that its schema accepts.
 package grammar
 
 import (
@@ -50,7 +49,12 @@ func SplitList(list string) []string {
 }
 
 // CanonicalList removes the white space around the items of a comma-separated list.
-func CanonicalList(list string) string { return strings.Join(SplitList(list), ",") }
+func CanonicalList(list string) string {
+	if !strings.Contains(list, ",") { // the common case, which needs no allocation
+		return strings.TrimSpace(list)
+	}
+	return strings.Join(SplitList(list), ",")
+}
 
 // ParseMode parses Exclusive or Shared, ignoring case and surrounding white space.
 func ParseMode(text string) (v1alpha1.Mode, error) {
@@ -78,7 +82,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	return days + d, nil
 }
 
-// CanonicalAnnotation returns the value that the gate stores for an annotation of a Job. Invalid
+// CanonicalAnnotation returns one spelling for all that an annotation of a Job accepts. Invalid
 // values stay invalid. hack/policies/canonical.cel is the same function in CEL.
 func CanonicalAnnotation(key, value string) string {
 	trimmed := strings.TrimSpace(value)
@@ -97,7 +101,7 @@ func CanonicalAnnotation(key, value string) string {
 	return value
 }
 
-// withoutDays rewrites a duration for time.ParseDuration, which controllers use.
+// withoutDays rewrites a duration for CEL, which has no unit for days.
 func withoutDays(text string) string {
 	d, err := ParseDuration(text)
 	switch {

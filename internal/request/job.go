@@ -27,7 +27,7 @@ const (
 func FromJob(job metav1.Object) Request {
 	a := annotations(job.GetAnnotations())
 	r := Request{
-		Lock: a[v1alpha1.LockAnnotation], Permits: count(a[v1alpha1.PermitsAnnotation]), Work: workOf(job),
+		Lock: LockOf(job), Permits: count(a[v1alpha1.PermitsAnnotation]), Work: workOf(job),
 		Skip: a.canonical(v1alpha1.IfHeldAnnotation) == v1alpha1.SkipIfHeld, Timeout: a.duration(v1alpha1.WaitTimeoutAnnotation),
 		Since: job.GetCreationTimestamp().Time, Ahead: min(a.duration(v1alpha1.AheadAnnotation), MaxAhead),
 		InheritedOrder: valueOf(integer(a[v1alpha1.QueueOrderAnnotation])), Sequence: integer(a[v1alpha1.SequenceAnnotation]),

@@ -63,8 +63,10 @@ type Request struct {
 // IsMultiLock reports whether the request names several locks.
 func (r Request) IsMultiLock() bool { return strings.Contains(r.Lock, ",") }
 
-// LockOf returns the lock annotation of a Job, CronJob or pod, or "".
-func LockOf(o metav1.Object) string { return o.GetAnnotations()[v1alpha1.LockAnnotation] }
+// LockOf returns the lock annotation of a Job, CronJob or pod without white space, or "".
+func LockOf(o metav1.Object) string {
+	return annotations(o.GetAnnotations()).canonical(v1alpha1.LockAnnotation)
+}
 
 // count parses a positive 32-bit number. It returns nil for any other text.
 func count(text string) *int32 {

@@ -112,7 +112,7 @@ webhooks:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({})
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({}) || object.spec.template.?metadata.?annotations[?'distlock.dev/lock'].hasValue() && !object.spec.template.metadata.?labels[?'distlock.dev/gated'].hasValue()
     name: annotated
   name: gate-jobs.distlock.dev
   reinvocationPolicy: IfNeeded

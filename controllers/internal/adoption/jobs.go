@@ -1,10 +1,12 @@
 package adoption
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -22,7 +24,6 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -88,12 +89,14 @@ func (s *Scanner) forEachObject(ctx context.Context, empty client.ObjectList, f 
 	return nil
 }
 
-// adopted returns a copy of a Job with its request in canonical form and, if that is invalid, the reason.
+// adopted returns a copy of a Job with its request as the gate stores it and, if that is invalid, the reason.
 func adopted(job *batchv1.Job) *batchv1.Job {
 	job = jobspec.WithInheritedRequest(job).DeepCopy()
 	invalid := jobspec.Validate(job)
-	for key, value := range job.Annotations {
-		job.Annotations[key] = grammar.CanonicalAnnotation(key, value)
+	// Older controllers misread other spellings of these two; see gate-jobs.yaml.
+	job.Annotations[v1alpha1.LockAnnotation] = request.LockOf(job)
+	if ptr.Deref(request.FromJob(job).Mode, "") == v1alpha1.Exclusive {
+		job.Annotations[v1alpha1.ModeAnnotation] = string(v1alpha1.Exclusive)
 	}
 	if invalid != nil && job.Annotations[v1alpha1.RejectedAnnotation] == "" {
 		job.Annotations[v1alpha1.RejectedAnnotation] = invalid.Error()
@@ -145,7 +148,17 @@ func (s *Scanner) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 func mayBeUngated(job metav1.Object, lockedCronJobs sets.Set[types.UID]) bool {
 	lock, owner := request.LockOf(job), metav1.GetControllerOfNoCopy(job)
 	runOfLockedCronJob := owner != nil && lockedCronJobs.Has(owner.UID)
-	return (lock != "" || runOfLockedCronJob) && job.GetLabels()[v1alpha1.GatedLabel] != v1alpha1.GatedValue(lock)
+	if lock != "" {
+		return job.GetLabels()[v1alpha1.GatedLabel] != v1alpha1.GatedValue(lock)
+	}
+	mayInherit := runOfLockedCronJob || slices.ContainsFunc(job.GetManagedFields(), namesLock)
+	return mayInherit && job.GetLabels()[v1alpha1.GatedLabel] == ""
+}
+
+// namesLock reports whether a field manager has set a lock annotation. That is all that a Job's metadata shows of a request
+// in its pod template.
+func namesLock(m metav1.ManagedFieldsEntry) bool {
+	return m.FieldsV1 != nil && bytes.Contains(m.FieldsV1.GetRawBytes(), []byte(`"f:`+v1alpha1.LockAnnotation+`"`))
 }
 
 // adoptJob adds the gated label to a Job, so that it is cached and queued. A running Job is suspended later, once it

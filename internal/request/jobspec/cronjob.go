@@ -2,8 +2,10 @@ package jobspec
 
 import (
 	"maps"
+	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -36,19 +38,34 @@ func CopiedRequest(spec *batchv1.JobSpec) map[string]string {
 	return copied
 }
 
+// requestOfPods returns the request that the gate promotes from a pod template to its Job.
+func requestOfPods(pods *corev1.PodTemplateSpec) map[string]string {
+	if request.LockOf(pods) == "" || pods.Labels[v1alpha1.GatedLabel] != "" {
+		return nil
+	}
+	promoted := maps.Clone(pods.Annotations)
+	maps.DeleteFunc(promoted, func(key, _ string) bool {
+		return key == v1alpha1.OnceAnnotation || !slices.Contains(v1alpha1.RequestAnnotations, key)
+	})
+	return promoted
+}
+
 // WithInheritedRequest returns a Job that the gate missed with the annotations that it would have
-// inherited from its CronJob, as in config/policy/gate-jobs.yaml. It returns any other Job as it is.
+// inherited from its CronJob or its pod template, as in config/policy/gate-jobs.yaml. It returns any other Job as it is.
 // A Job's own lock always counts, because the copy can be stale while the gate is missing. The result shares memory with job.
 func WithInheritedRequest(job *batchv1.Job) *batchv1.Job {
 	if job.Labels[v1alpha1.GatedLabel] != "" {
 		return job
 	}
 	copied := CopiedRequest(&job.Spec)
+	if len(copied) == 0 && request.LockOf(job) == "" {
+		copied = requestOfPods(&job.Spec.Template)
+	}
 	isOverridden := func(key string) bool {
 		value, found := job.Spec.Template.Annotations[v1alpha1.CronJobCopyPrefix+prefix+"overrides."+key[len(prefix):]]
 		return found && value == job.Annotations[key]
 	}
-	if own := grammar.CanonicalList(request.LockOf(job)); own != "" && own != grammar.CanonicalList(copied[v1alpha1.LockAnnotation]) && !isOverridden(v1alpha1.LockAnnotation) {
+	if own := request.LockOf(job); own != "" && own != grammar.CanonicalList(copied[v1alpha1.LockAnnotation]) && !isOverridden(v1alpha1.LockAnnotation) {
 		return job
 	}
 	heir := *job

@@ -100,3 +100,19 @@ func TestAdoption_RunOfACronJob_Slow(t *testing.T) {
 		t.Errorf("the run has %v and %+v", run.Annotations, run.Status)
 	}
 }
+
+// A Job that requests its lock only in the pod template is adopted too.
+func TestAdoption_RequestInPodTemplate_Slow(t *testing.T) {
+	ns := withLedger(t)
+	job := newJob(ns, "hook", "sh", "-c", `[ -n "$DISTLOCK_FENCING_TOKEN" ] || sleep 1000`)
+	job.Annotations = nil
+	job.Spec.Template.Annotations = map[string]string{v1alpha1.LockAnnotation: "ledger", v1alpha1.ModeAnnotation: "exclusive", v1alpha1.WaitTimeoutAnnotation: "1d"}
+	withoutGate(t, func() {
+		fixture.Must(t, admin.Create(t.Context(), job))
+		untilJob(t, ns, "hook", runs)
+	})
+	job = untilJob(t, ns, "hook", settled)
+	if job.Status.Succeeded != 1 || job.Annotations[v1alpha1.ModeAnnotation] != "Exclusive" || job.Annotations[v1alpha1.WaitTimeoutAnnotation] != "1d" {
+		t.Errorf("the Job has %v and %+v", job.Annotations, job.Status)
+	}
+}

@@ -105,7 +105,7 @@ var requests = []struct {
 	{"a timeout without waiting is rejected", []edit{locked, annotate("distlock.dev/if-held", "Skip"), annotate("distlock.dev/wait-timeout", "5m")}, rejectionOf("wait-timeout", "5m", "cannot be combined with distlock.dev/if-held Skip")},
 	{"a mode on the pod template is rejected", []edit{locked, annotatePods("distlock.dev/mode", "Shared")}, "spec.template.metadata.annotations[distlock.dev/mode]: has no effect on the pod template"},
 	{"an unknown label on the pod template is rejected", []edit{locked, labelPods("distlock.dev/lock", "nightly")}, "spec.template.metadata.labels[distlock.dev/lock]: unknown label"},
-	{"a lock on the pod template alone is rejected", []edit{annotatePods("distlock.dev/lock", "nightly")}, "metadata.annotations[distlock.dev/lock]: missing"},
+	{"the pod template may spell the request differently", []edit{locked, mode("shared"), annotatePods("distlock.dev/mode", "Shared ")}, ""},
 	{"the gated label alone is rejected", []edit{label("distlock.dev/gated", "true")}, "metadata.annotations[distlock.dev/lock]: missing"},
 	{"the gated label on the pod template alone is rejected", []edit{labelPods("distlock.dev/gated", "true")}, "metadata.annotations[distlock.dev/lock]: missing"},
 	{"another controller of the Job is rejected", []edit{locked, managedBy("example.com/other")}, "spec.managedBy: not supported with distlock.dev/lock"},

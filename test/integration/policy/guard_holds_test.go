@@ -159,7 +159,7 @@ const (
 	doneRule          = "status.done: work can be recorded only"
 	slotsRule         = "status.slots: other holders' slots must not change"
 	clientRule        = "status.lastClient: must be"
-	refRule           = "status.holders: the ref of a hold is immutable"
+	refRule           = "status.holders: the ref of a hold cannot be changed"
 )
 
 func release(c *caller, l *v1alpha1.DistLock) func(protocol.State) (protocol.State, error) {

@@ -14,7 +14,7 @@ import (
 func TestGuardPods_RejectsChangesToLockMetadata(t *testing.T) {
 	job := runningJob(t, newNamespace(t))
 	pod := podsOf(t, job)[0]
-	const known = ": is immutable, because DistLock uses it to track gated pods"
+	const known = ": cannot be changed, because DistLock uses it to track gated pods"
 	for _, c := range []change{
 		{"its controller-uid is taken off", false, `{"metadata": {"labels": {"batch.kubernetes.io/controller-uid": null}}}`, "metadata.labels[batch.kubernetes.io/controller-uid]" + known},
 		{"its controller-uid is taken off through its status", true, `{"metadata": {"labels": {"batch.kubernetes.io/controller-uid": null}}}`, "metadata.labels[batch.kubernetes.io/controller-uid]" + known},

@@ -94,8 +94,13 @@ func newApplier(t *testing.T, manifest string) applier {
 	dir, err := assets.Find(t.Context())
 	fixture.Must(t, err)
 	a := applier{namespace: newNamespace(t), file: filepath.Join(t.TempDir(), "job.yaml"), binary: filepath.Join(dir, "kubectl")}
-	fixture.Must(t, os.WriteFile(a.file, []byte(manifest), 0o600))
+	a.write(t, manifest)
 	return a
+}
+
+func (a applier) write(t *testing.T, manifest string) {
+	t.Helper()
+	fixture.Must(t, os.WriteFile(a.file, []byte(manifest), 0o600))
 }
 
 func (a applier) run(ctx context.Context, args ...string) (string, error) {

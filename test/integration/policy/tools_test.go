@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -43,7 +44,7 @@ func TestGateJobs_TriggeredFromDashboard(t *testing.T) {
 				return trigger(t, cron)
 			}
 			job := requesting(map[string]string{v1alpha1.LockAnnotation: "nightly", v1alpha1.WaitTimeoutAnnotation: "1d", v1alpha1.OnceAnnotation: "report"})
-			if gateMissing(job) != nil || job.Annotations[v1alpha1.WaitTimeoutAnnotation] != "24h" || request.FromJob(job).Work != "" {
+			if gateMissing(job) != nil || job.Annotations[v1alpha1.WaitTimeoutAnnotation] != "1d" || request.FromJob(job).Work != "" {
 				t.Errorf("the manual run lacks %v and has %v", gateMissing(job), job.Annotations)
 			}
 			job = requesting(map[string]string{v1alpha1.LockAnnotation: "a, b"})
@@ -94,7 +95,7 @@ func TestReapply_RequestOnJobAndPodTemplate(t *testing.T) {
 		ns := newNamespace(t)
 		for range 2 {
 			out, err := controlPlane.Kubectl(t.Context(), "apply", side, "-n", ns, "-f", file, "-o", `jsonpath={.metadata.generation} {..annotations.distlock\.dev/wait-timeout}`)
-			if err != nil || string(out) != "1 24h 24h" {
+			if err != nil || !strings.HasPrefix(string(out), "1 1d 1d") && !strings.HasSuffix(string(out), "\n1 1d 1d") {
 				t.Errorf("%s: got %q (%v)", side, out, err)
 			}
 		}

@@ -42,6 +42,16 @@ func TestWarnWorkloads_UnsupportedKind(t *testing.T) {
 	}
 }
 
+// A lock on a workload with replicas points to the startup lock.
+func TestWarnWorkloads_PointsToStartupLock(t *testing.T) {
+	pods := newTemplate(labelPods("app", "x"), annotatePods(v1alpha1.LockAnnotation, "nightly")).Spec.Template
+	pods.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	expectWarningOnCreate(t, "--until-ready in an init container: https://github.com/distlock-dev/distlock/blob/main/docs/tasks/startup.md", &appsv1.Deployment{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "app"},
+		Spec:       appsv1.DeploymentSpec{Selector: &metav1.LabelSelector{MatchLabels: pods.Labels}, Template: pods},
+	})
+}
+
 // Admission and the Go code agree on which annotations are misspelled.
 func TestWarnWorkloads_MisspellingsAgreeWithGo(t *testing.T) {
 	for correct, keys := range map[string][]string{

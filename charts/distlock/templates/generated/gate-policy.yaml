@@ -182,7 +182,7 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({})
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({}) || object.spec.template.?metadata.?annotations[?'distlock.dev/lock'].hasValue() && !object.spec.template.metadata.?labels[?'distlock.dev/gated'].hasValue()
     name: annotated
   matchConstraints:
     matchPolicy: Equivalent
@@ -204,7 +204,7 @@ spec:
         [JSONPatch{op: 'add', path: '/spec/suspend', value: true},
 
          JSONPatch{op: 'add', path: '/spec/podReplacementPolicy', value: 'Failed'}]
-        + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {{ `{}}` }}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]}) + variables.obsolete.map(path, JSONPatch{op: 'remove', path: path})
+        + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {{ `{}}` }}) + variables.stored.map(s, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(s[0]), value: s[1]}) + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]}) + variables.obsolete.map(path, JSONPatch{op: 'remove', path: path})
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
   variables:
@@ -230,34 +230,22 @@ spec:
         || 'distlock.dev/once' in variables.own && variables.own[?'distlock.dev/once'] == variables.pods[?'cronjob.distlock.dev/once'])
     name: manual
   - expression: |
-      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k,
-
-        {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.own[k])})
-      + variables.inherited.map(k, {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.pods['cronjob.' + k])}) + variables.pods.filter(k, k.startsWith('distlock.dev/')).map(k,
-
-        {'path': '/spec/template/metadata/annotations/', 'key': string(k), 'value': string(variables.pods[k])})
-    name: typed
+      'distlock.dev/lock' in variables.own || 'cronjob.distlock.dev/lock' in variables.pods ? [] : variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !k.matches('/(once|fencing-token|slot)$'))
+    name: promoted
   - expression: |
-      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k, [string(k), string(variables.own[k])]) + (variables.inherited + variables.promoted).map(k, [string(k), string(variables.pods[k in variables.promoted ? k : 'cronjob.' + k])])
+    name: written
+  - expression: |
+      variables.written.map(w, [w[0], w[0] == 'distlock.dev/lock' ? w[1].split(',').map(name, name.trim()).join(',')
 
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
-        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
-          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
-        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
-        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
-          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
-            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
-        : v)[0]})
-    name: canonical
-  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock').map(c,
-      c.value)
-    name: locks
-  - expression: variables.locks[0]
+        : w[0] == 'distlock.dev/mode' && w[1].trim().lowerAscii() == 'exclusive' ? 'Exclusive' : w[1]])
+    name: stored
+  - expression: variables.stored.filter(s, s[0] == 'distlock.dev/lock')[0][1]
     name: lock
   - expression: 'variables.lock.matches(''[,/]'') ? ''v2'' : ''true'''
     name: gated
   - expression: |
-      variables.typed.exists(t, t.key == 'distlock.dev/once') ? 'Always' : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
+      variables.written.exists(w, w[0] == 'distlock.dev/once') ? 'Always' : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
     name: retry
   - expression: |
       !object.metadata.?labels[?'kueue.x-k8s.io/queue-name'].hasValue() ? [] : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k, k in object.metadata.labels).map(k, [k,
@@ -275,7 +263,7 @@ spec:
       + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + (variables.pods.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : []) + (variables.otherLock && !variables.scheduled
 
         ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
-      + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + [variables.pods[?'distlock.dev/lock'].orValue(variables.lock)].filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)]) + (variables.promoted.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1promoted', 'true']]) + (variables.stored == variables.written || variables.scheduled ? [] : [['/metadata/annotations/gate.distlock.dev~1respelled', 'true']])
     name: marks
   - expression: |
       ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1'))
@@ -311,12 +299,12 @@ spec:
         !variables.annotated ? [] : [JSONPatch{op: 'add', path: '/spec/suspend', value: true},
 
          JSONPatch{op: 'add', path: '/spec/podReplacementPolicy', value: 'Failed'}]
-        + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {{ `{}}` }}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]}) + variables.obsolete.map(path, JSONPatch{op: 'remove', path: path})
+        + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {{ `{}}` }}) + variables.stored.map(s, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(s[0]), value: s[1]}) + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]}) + variables.obsolete.map(path, JSONPatch{op: 'remove', path: path})
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
   variables:
   - expression: |
-      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({})
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({}) || object.spec.template.?metadata.?annotations[?'distlock.dev/lock'].hasValue() && !object.spec.template.metadata.?labels[?'distlock.dev/gated'].hasValue()
     name: annotated
   - expression: object.metadata.?annotations.orValue({})
     name: own
@@ -340,34 +328,22 @@ spec:
         || 'distlock.dev/once' in variables.own && variables.own[?'distlock.dev/once'] == variables.pods[?'cronjob.distlock.dev/once'])
     name: manual
   - expression: |
-      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k,
-
-        {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.own[k])})
-      + variables.inherited.map(k, {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.pods['cronjob.' + k])}) + variables.pods.filter(k, k.startsWith('distlock.dev/')).map(k,
-
-        {'path': '/spec/template/metadata/annotations/', 'key': string(k), 'value': string(variables.pods[k])})
-    name: typed
+      'distlock.dev/lock' in variables.own || 'cronjob.distlock.dev/lock' in variables.pods ? [] : variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !k.matches('/(once|fencing-token|slot)$'))
+    name: promoted
   - expression: |
-      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k, [string(k), string(variables.own[k])]) + (variables.inherited + variables.promoted).map(k, [string(k), string(variables.pods[k in variables.promoted ? k : 'cronjob.' + k])])
+    name: written
+  - expression: |
+      variables.written.map(w, [w[0], w[0] == 'distlock.dev/lock' ? w[1].split(',').map(name, name.trim()).join(',')
 
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
-        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
-          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
-        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
-        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
-          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
-            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
-        : v)[0]})
-    name: canonical
-  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock').map(c,
-      c.value)
-    name: locks
-  - expression: variables.locks[0]
+        : w[0] == 'distlock.dev/mode' && w[1].trim().lowerAscii() == 'exclusive' ? 'Exclusive' : w[1]])
+    name: stored
+  - expression: variables.stored.filter(s, s[0] == 'distlock.dev/lock')[0][1]
     name: lock
   - expression: 'variables.lock.matches(''[,/]'') ? ''v2'' : ''true'''
     name: gated
   - expression: |
-      variables.typed.exists(t, t.key == 'distlock.dev/once') ? 'Always' : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
+      variables.written.exists(w, w[0] == 'distlock.dev/once') ? 'Always' : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
     name: retry
   - expression: |
       !object.metadata.?labels[?'kueue.x-k8s.io/queue-name'].hasValue() ? [] : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k, k in object.metadata.labels).map(k, [k,
@@ -385,7 +361,7 @@ spec:
       + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + (variables.pods.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : []) + (variables.otherLock && !variables.scheduled
 
         ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
-      + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + [variables.pods[?'distlock.dev/lock'].orValue(variables.lock)].filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)]) + (variables.promoted.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1promoted', 'true']]) + (variables.stored == variables.written || variables.scheduled ? [] : [['/metadata/annotations/gate.distlock.dev~1respelled', 'true']])
     name: marks
   - expression: |
       ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1'))
@@ -543,7 +519,7 @@ spec:
         + variables.forKueue.map(k, JSONPatch{op: 'remove', path: '/metadata/labels/' + jsonpatch.escapeKey(k)}) + variables.environments.map(c, (c.absent ? [JSONPatch{op: 'add', path: c.path, value: []}] : [])
 
           + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
-        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
+        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : []) + (variables.applied.size() == 0 ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1applied', value: variables.applied.join(',')}]) + variables.respelled.map(t, JSONPatch{op: 'add', path: t.path + jsonpatch.escapeKey(t.key), value: t.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
 
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]
@@ -579,6 +555,7 @@ spec:
         .map(m, [m[0][?field].orValue({}), m[1][?field].orValue({})]).map(m, {
           'path': dyn(at + field), 'old': dyn(m[0]), 'absent': dyn(m[1].size() == 0), 'keys': dyn(m[0].filter(k, !(k in m[1]) && (
             at + field == '/metadata/annotations' && k in variables.known ? ('cronjob.' + k) in variables.podsBefore
+              || k in variables.podsBefore && 'gate.distlock.dev/promoted' in variables.podsBefore
             : k.matches('^(gate[.]|cronjob[.])?distlock[.]dev/')
               || k == 'cronjob.kubernetes.io/instantiate' && 'cronjob.distlock.dev/lock' in variables.podsBefore
               || k in ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'] && at != '/metadata/' && 'gate.distlock.dev/queue' in variables.podsBefore)))}))
@@ -620,12 +597,16 @@ spec:
   - expression: '[''f:suspend'', ''f:podReplacementPolicy'']'
     name: fields
   - expression: |
+      oldObject != null ? [] : variables.fields.filter(f, object.metadata.?managedFields.orValue([]).exists(m,
+
+        m.?operation.orValue('') == 'Apply' && dyn(m).?fieldsV1[?'f:spec'][?f].hasValue()))
+    name: applied
+  - expression: |
       oldObject == null ? [] : [{'path': dyn('/metadata/annotations/'), 'old': dyn(oldObject), 'new': dyn(object)},
 
          {'path': dyn('/spec/template/metadata/annotations/'), 'old': dyn(oldObject.spec.template), 'new': dyn(object.spec.template)}]
-        .map(m, m.new.?metadata.?annotations.orValue({})
-          .filter(k, k.startsWith('distlock.dev/') && m.new.metadata.annotations[?k] != m.old.?metadata.?annotations[?k])
-          .map(k, {'path': string(m.path), 'key': string(k), 'value': string(m.new.metadata.annotations[k])})).flatten()
+        .map(m, variables.known.filter(k, [m.old, m.new].all(o, o.?metadata.?annotations[?k].hasValue()) && m.new.metadata.annotations[k] != m.old.metadata.annotations[k])
+          .map(k, [m.old, m.new].map(o, {'path': string(m.path), 'key': string(k), 'value': string(o.metadata.annotations[k])})).flatten()).flatten()
     name: typed
   - expression: |
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
@@ -639,6 +620,9 @@ spec:
             .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
         : v)[0]})
     name: canonical
+  - expression: |
+      lists.range(variables.typed.size() / 2).filter(i, variables.canonical[2 * i] == variables.canonical[2 * i + 1]).map(i, variables.typed[2 * i])
+    name: respelled
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

@@ -32,12 +32,15 @@ spec:
   - expression: variables.tooLong.size() == 0
     messageExpression: |
       'metadata.annotations[' + variables.tooLong[0] + ']: has ' + string(size(variables.new[variables.tooLong[0]])) + ' characters; shorten it to ' + string(variables.limits[variables.tooLong[0]])
+    reason: Forbidden
   - expression: variables.keepsHoldFor || variables.holdFor.matches('^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$')
     messageExpression: |
       'metadata.annotations[distlock.dev/hold-for]: ' + strings.quote(size(variables.holdFor) > 40 ? variables.holdFor.substring(0, 40) : variables.holdFor) + ': must be a whole number of seconds, minutes or hours, such as 90s, 30m or 48h'
+    reason: Forbidden
   - expression: variables.keepsHoldFor || !has(object.spec.leaseDurationSeconds)
     message: 'metadata.annotations[distlock.dev/hold-for]: cannot be combined with
       spec.leaseDurationSeconds; remove one of them'
+    reason: Forbidden
   variables:
   - expression: object.metadata.annotations
     name: new
@@ -90,6 +93,7 @@ spec:
       is waiting or running) or Allow (queue every run). To replace older runs without
       losing their queue position, use Allow with distlock.dev/supersede: GROUP, and
       optionally distlock.dev/supersede-running: "true"'
+    reason: Forbidden
   - expression: |
       variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k] == object.metadata.annotations[?k]
 
@@ -98,6 +102,7 @@ spec:
       copy of the distlock.dev/ annotations in metadata.annotations. Check that this
       namespace is in the scope of DistLock and that no other webhook or policy removes
       the copy. If DistLock was just installed, retry'
+    reason: Forbidden
   variables:
   - expression: object.metadata.?annotations.orValue({}).filter(k, k.startsWith('distlock.dev/'))
     name: copied
@@ -131,20 +136,25 @@ spec:
   - expression: object.spec.?suspend.orValue(false) == true
     messageExpression: '''spec.suspend: must be true in a new Job with distlock.dev/lock,
       and DistLock sets it'' + variables.remedy'
+    reason: Forbidden
   - expression: object.spec.?podReplacementPolicy.orValue('') == 'Failed'
     messageExpression: |
       'spec.podReplacementPolicy: must be Failed in a Job with distlock.dev/lock, and DistLock sets it' + variables.remedy
+    reason: Forbidden
   - expression: object.metadata.?labels['distlock.dev/gated'].orValue('') == variables.gated
     messageExpression: '''metadata.labels[distlock.dev/gated]: must be '' + variables.gated
       + '', and DistLock sets it'' + variables.remedy'
+    reason: Forbidden
   - expression: variables.template.?metadata.?labels['distlock.dev/gated'].orValue('')
       == variables.gated
     messageExpression: '''spec.template.metadata.labels[distlock.dev/gated]: must
       be '' + variables.gated + '', and DistLock sets it'' + variables.remedy'
+    reason: Forbidden
   - expression: variables.template.?metadata.?annotations['distlock.dev/lock'].orValue('')
       == variables.lock
     messageExpression: |
       'spec.template.metadata.annotations[distlock.dev/lock]: must match metadata.annotations, and DistLock sets it' + variables.remedy
+    reason: Forbidden
   variables:
   - expression: object.metadata.annotations['distlock.dev/lock']
     name: lock
@@ -204,8 +214,18 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: '!has(object.metadata.deletionTimestamp)'
+  - expression: '!has(object.metadata.deletionTimestamp) || request.kind.kind == ''Job'''
     name: not-being-deleted
+  - expression: |
+      oldObject == null || request.kind.kind == 'CronJob' || size( oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? [] : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
+
+        !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
+          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
+        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']].map(known,
+          known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
+          + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]) > 0
+    name: new-cronjob-or-corrected
   - expression: |
       [object.metadata.?annotations, object.metadata.?labels,
 
@@ -225,100 +245,115 @@ spec:
       - v1
       operations:
       - CREATE
-      resources:
-      - jobs
-    - apiGroups:
-      - batch
-      apiVersions:
-      - v1
-      operations:
-      - CREATE
       - UPDATE
       resources:
+      - jobs
       - cronjobs
   validations:
   - expression: variables.unknownAnnotations.size() == 0
     messageExpression: |
       variables.unknownAnnotations.join(', ') + ': unknown or reserved annotation; the supported ones are ' + variables.known.join(', ')
+    reason: Forbidden
   - expression: variables.unknownLabels.size() == 0
     messageExpression: |
       variables.unknownLabels.join(', ') + ': unknown label; request a lock in metadata.annotations instead'
+    reason: Forbidden
   - expression: '''distlock.dev/lock'' in variables.annotations'
     message: 'metadata.annotations[distlock.dev/lock]: missing, but the object or
       its pod template has other DistLock annotations or labels; name the lock in
       metadata.annotations, or remove them'
+    reason: Forbidden
   - expression: |
       !('distlock.dev/lock' in variables.annotations) || variables.locks.all(l, l.split('/').size() <= 2 && l.split('/').all(part, !format.dns1123Subdomain().validate(part).hasValue())
 
         && !(l.contains('/') && format.dns1123Label().validate(l.split('/')[0]).hasValue()))
     messageExpression: |
       variables.shown[variables.keys.indexOf('lock')] + ' must be the name of a DistLock (lowercase letters, digits, - and dots), a comma-separated list of names,' + ' or NAMESPACE/NAME, where NAMESPACE has no dots. To derive a name from any string, run: kubectl distlock key PARENT KEY'
+    reason: Forbidden
   - expression: variables.misplaced.size() == 0
     messageExpression: |
-      variables.at + 'spec.template.metadata.annotations[' + variables.misplaced[0] + ']: has no effect on the pod template;' + ' set the same value in metadata.annotations, or remove it'
+      variables.at + 'spec.template.metadata.annotations[' + variables.misplaced[0] + ']: has no effect on the pod template;' + ' set the same value in metadata.annotations, or remove it' + (variables.misplaced[0] == 'distlock.dev/once' ? '. Jobs that share pod annotations would count as the same work' : '')
+    reason: Forbidden
   - expression: variables.cutOff.size() == 0
     messageExpression: |
       variables.cutOff[0] + ': has no value, so it may be part of an unquoted list of locks; quote the list,' + ' as in distlock.dev/lock: "a,b", or give the annotation a value or a prefix'
+    reason: Forbidden
   - expression: variables.locks.size() <= 8 && variables.locks.all(l, variables.locks.exists_one(m,
       m == l))
     messageExpression: |
       variables.shown[variables.keys.indexOf('lock')] + ' must name each lock once, and at most 8'
+    reason: Forbidden
   - expression: |
       variables.locks.size() == 1 || !('distlock.dev/permits' in variables.annotations) && !('distlock.dev/once' in variables.annotations)
     messageExpression: |
       variables.shown[variables.keys.indexOf('lock')] + ' names multiple locks, which distlock.dev/permits and distlock.dev/once do not support; remove them, or name one lock'
+    reason: Forbidden
   - expression: variables.locks.size() == 1 || !variables.locks.exists(l, l.contains('/'))
     messageExpression: |
       variables.shown[variables.keys.indexOf('lock')] + ' names multiple locks, so all must be in this namespace'
+    reason: Forbidden
   - expression: variables.mode in ['Exclusive', 'Shared']
     messageExpression: |
       variables.shown[variables.keys.indexOf('mode')] + ' must be Exclusive or Shared'
+    reason: Forbidden
   - expression: variables.permits.matches('^[1-9][0-9]{0,6}$') && int(variables.permits)
       <= 1000000
     messageExpression: |
       variables.shown[variables.keys.indexOf('permits')] + ' must be a whole number from 1 to 1000000'
+    reason: Forbidden
   - expression: variables.permits == '1' || variables.mode == 'Shared'
     messageExpression: |
       variables.shown[variables.keys.indexOf('permits')] + ' requires mode Shared; remove it, or set distlock.dev/mode to Shared'
+    reason: Forbidden
   - expression: |
       !('ahead' in variables.keys) || variables.ahead != '' && variables.ahead.matches(variables.durationPattern) && duration(variables.ahead) <= duration('1h')
     messageExpression: |
       variables.shown[variables.keys.indexOf('ahead')] + ' must be a duration of at most an hour, such as 10m or 90s'
+    reason: Forbidden
   - expression: |
       !('wait-timeout' in variables.keys) || variables.timeout != '' && variables.timeout.matches(variables.durationPattern) && duration(variables.timeout) > duration('0s')
     messageExpression: |
       variables.shown[variables.keys.indexOf('wait-timeout')] + ' must be a positive duration, such as 30m, 1.5h or 1d; to disable waiting, set distlock.dev/if-held to Skip'
+    reason: Forbidden
   - expression: variables.ifHeld in ['Wait', 'Skip']
     messageExpression: |
       variables.shown[variables.keys.indexOf('if-held')] + ' must be Wait or Skip'
+    reason: Forbidden
   - expression: |
       !('distlock.dev/wait-timeout' in variables.annotations) || variables.ifHeld != 'Skip'
     messageExpression: |
       variables.shown[variables.keys.indexOf('wait-timeout')] + ' cannot be combined with distlock.dev/if-held Skip; remove one of them'
+    reason: Forbidden
   - expression: variables.annotations[?'distlock.dev/once'].optMap(name, name.matches(variables.workNamePattern)).orValue(true)
     messageExpression: |
       variables.shown[variables.keys.indexOf('once')] + ' ' + variables.workNameRule
+    reason: Forbidden
   - expression: |
       !('distlock.dev/once' in variables.annotations) || variables.ifHeld != 'Skip' && (!('distlock.dev/mode' in variables.annotations) || variables.mode == 'Exclusive') && variables.permits == '1'
     messageExpression: |
       variables.shown[variables.keys.indexOf('once')] + ' requires an Exclusive request that waits; remove distlock.dev/if-held, distlock.dev/mode and distlock.dev/permits'
+    reason: Forbidden
   - expression: |
       variables.annotations[?'distlock.dev/supersede'].optMap(group, group.matches(variables.workNamePattern)).orValue(true)
     messageExpression: variables.shown[variables.keys.indexOf('supersede')] + ' '
       + variables.workNameRule
+    reason: Forbidden
   - expression: variables.annotations[?'distlock.dev/supersede'].optMap(group, !(group.lowerAscii()
       in variables.booleans)).orValue(true)
     messageExpression: |
       variables.shown[variables.keys.indexOf('supersede')] + ' is not a switch; name the group of Jobs that replace each other, such as deploy'
+    reason: Forbidden
   - expression: '!(''distlock.dev/supersede'' in variables.annotations) || variables.locks.size()
       == 1 && variables.ifHeld != ''Skip'''
     messageExpression: |
       variables.shown[variables.keys.indexOf('supersede')] + (variables.locks.size() > 1 ? ' does not support multiple locks; remove it, or name one lock'
 
         : ' cannot be combined with distlock.dev/if-held Skip, which never waits; remove one of them')
+    reason: Forbidden
   - expression: variables.cancels in ['true', 'false']
     messageExpression: variables.shown[variables.keys.indexOf('supersede-running')]
       + ' must be "true" or "false"'
+    reason: Forbidden
   - expression: variables.cancels != 'true' || 'distlock.dev/supersede' in variables.annotations
       && !('distlock.dev/once' in variables.annotations)
     messageExpression: |
@@ -326,49 +361,65 @@ spec:
 
         ? ' cannot be combined with distlock.dev/once, because work that is canceled as it succeeds would run again; remove one of them'
         : ' requires a group; set distlock.dev/supersede')
+    reason: Forbidden
   - expression: '!(''distlock.dev/once'' in variables.annotations) || variables.job.spec.?ttlSecondsAfterFinished.orValue(300)
       >= 300'
     messageExpression: |
       variables.at + 'spec.ttlSecondsAfterFinished: ' + string(variables.job.spec.ttlSecondsAfterFinished) + ' is too short with distlock.dev/once, because the Job could be deleted before its work is recorded; use 300 or more'
+    reason: Forbidden
   - expression: |
       !variables.isCronJob || !('distlock.dev/once' in variables.annotations) || !dyn(object).spec.schedule.startsWith('@every')
     message: 'spec.schedule: @every yields different times for each CronJob, so distlock.dev/once
       would have no effect; use a cron expression'
+    reason: Forbidden
   - expression: '!variables.job.spec.?manualSelector.orValue(false)'
     messageExpression: |
       variables.at + 'spec.manualSelector: not supported with distlock.dev/lock, which tracks pods by the generated selector;' + ' remove manualSelector and selector'
+    reason: Forbidden
   - expression: variables.job.spec.?managedBy.orValue('kubernetes.io/job-controller')
       == 'kubernetes.io/job-controller'
     messageExpression: |
       variables.at + 'spec.managedBy: not supported with distlock.dev/lock, which relies on the built-in Job controller; remove it'
+    reason: Forbidden
   - expression: '!(''jobset.sigs.k8s.io/jobset-name'' in variables.labels)'
     messageExpression: |
       variables.at + 'metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock, because two' + ' controllers would manage spec.suspend; remove the label or the annotation'
+    reason: Forbidden
   - expression: |
       variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
 
         || e.?value.orValue('') == variables.annotations[?'distlock.dev/lock'].orValue('')))
     messageExpression: |
       variables.at + 'spec.template.spec.containers[].env[DISTLOCK_NAME]: set by DistLock in every container; remove it'
+    reason: Forbidden
   - expression: |
       variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_FENCING_TOKEN'
 
         || e.?valueFrom.?fieldRef.?fieldPath.orValue('') == "metadata.annotations['distlock.dev/fencing-token']"))
     messageExpression: |
       variables.at + 'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock in every container; remove it'
+    reason: Forbidden
   - expression: variables.isCronJob || 'distlock.dev/gated' in variables.labels
     message: 'metadata.labels[distlock.dev/gated]: must be set by the DistLock gate.
       Check that the gate is installed and this namespace is in the scope of DistLock,
       and that no other webhook or policy removes the label. If one adds distlock.dev/lock,
       label the namespace with distlock.dev/injected-locks=true. If DistLock was just
       installed, retry'
+    reason: Forbidden
   - expression: variables.isCronJob || !('kueue.x-k8s.io/queue-name' in variables.labels)
     message: 'metadata.labels[kueue.x-k8s.io/queue-name]: the gate did not move this
       label to the pod template, so two controllers would manage spec.suspend; move
       it there, or retry when the DistLock upgrade has finished'
-  - expression: variables.isCronJob || variables.canonical == variables.typed
+    reason: Forbidden
+  - expression: variables.isCronJob || oldObject != null || variables.unconverted.size()
+      == 0
     messageExpression: |
-      variables.canonical.filter(c, !(c in variables.typed)).map(c, c.path + ': the gate did not convert this value to ' + strings.quote(c.value))[0] + '; use that spelling, or retry when the DistLock upgrade has finished'
+      variables.unconverted[0].path + ': the gate did not convert this value to ' + strings.quote(variables.unconverted[0].value) + '; use that spelling, or retry when the DistLock upgrade has finished'
+    reason: Forbidden
+  - expression: variables.corrections.size() == 0
+    messageExpression: |
+      variables.corrections.join(', ') + ': cannot be changed while the Job is waiting or running, unlike distlock.dev/ahead; recreate the Job' + ', after deleting it and its pods: kubectl delete -n ' + request.namespace + ' job ' + request.name + ' --cascade=foreground'
+    reason: Invalid
   variables:
   - expression: has(dyn(object).spec.jobTemplate)
     name: isCronJob
@@ -378,8 +429,20 @@ spec:
     name: at
   - expression: variables.job.?metadata.?annotations.orValue({})
     name: jobs
-  - expression: 'variables.isCronJob ? object.metadata.?annotations.orValue({}) :
-      {}'
+  - expression: |
+      oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? [] : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
+
+        !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
+          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
+        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']].map(known,
+          known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
+          + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]
+    name: corrections
+  - expression: dyn(object).spec.?template.?metadata.?annotations[?'gate.distlock.dev/promoted'].hasValue()
+    name: promoted
+  - expression: |
+      variables.isCronJob ? object.metadata.?annotations.orValue({}) : variables.promoted && variables.corrections.exists(path, path.startsWith('spec.')) ? dyn(object).spec.template.metadata.annotations : {}
     name: own
   - expression: |
       {?'distlock.dev/lock': variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']),
@@ -416,7 +479,8 @@ spec:
   - expression: |
       variables.known.filter(k, k in variables.annotations).map(k, {'key': string(k), 'value': string(variables.annotations[k]),
 
-        'path': (k in variables.own ? '' : variables.at) + 'metadata.annotations[' + k + ']'})
+        'path': (variables.promoted && k in variables.pods ? 'spec.template.' : k in variables.own ? '' : variables.at) + 'metadata.annotations[' + k + ']'})
+      + variables.known.filter(k, k in variables.annotations && k in variables.pods).map(k, {'key': string(k), 'value': string(variables.pods[k]), 'path': ''})
     name: typed
   - expression: |
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
@@ -436,15 +500,18 @@ spec:
   - expression: variables.typed.map(t, t.key.split('/')[1])
     name: keys
   - expression: |
-      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']') + variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
+      variables.own.filter(k, variables.isCronJob && k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']') + variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
 
+        .filter(k, variables.corrections.size() == 0 || !k.matches('/(queued-at|queue-order|revoked-token|sequence|rejected)$'))
         .map(k, variables.at + 'metadata.annotations[' + k + ']')
       + variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
 
         .map(k, variables.at + 'spec.template.metadata.annotations[' + k + ']')
     name: unknownAnnotations
   - expression: |
-      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && variables.pods[?k] != variables.annotations[?k])
+      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && (k == 'distlock.dev/once' && variables.promoted
+
+        ? variables.pods[?k] != variables.jobs[?k] : [variables.canonical.filter(c, c.key == k)].all(c, c.size() < 2 || c[0].value != c[1].value)))
     name: misplaced
   - expression: |
       (variables.isCronJob ? object.metadata.?labels.orValue({})
@@ -491,6 +558,11 @@ spec:
           && !variables.stored.exists(s, s[?k].orValue('x') == '')))
         .filter(keys, keys.size() > 0).map(keys, (keys[0] in variables.own ? '' : variables.at) + 'metadata.annotations[' + keys[0] + ']')
     name: cutOff
+  - expression: |
+      variables.canonical.filter(c, c.path != '' && !(c in variables.typed)
+
+        && (c.key == 'distlock.dev/lock' || c.key == 'distlock.dev/mode' && c.value == 'Exclusive'))
+    name: unconverted
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -532,9 +604,11 @@ spec:
     message: 'spec.containers[].env[DISTLOCK_FENCING_TOKEN]: was not set by the DistLock
       gate. Check that the gate covers this namespace. After a rollback of DistLock,
       recreate the Job. After an uninstall, delete the ValidatingAdmissionPolicy distlock-check-skew'
+    reason: Forbidden
   - expression: variables.overridden.size() == 0 || object.metadata.?annotations[?'gate.distlock.dev/overridden'].hasValue()
     messageExpression: |
       'metadata.annotations[distlock.dev/' + variables.overridden[0].split('overrides.')[1] + ']: the gate did not apply the value in the' + ' metadata of the CronJob; retry when the upgrade or rollback of DistLock has finished'
+    reason: Forbidden
   variables:
   - expression: |
       dyn(object).spec.?template.?metadata.?annotations.orValue({}).filter(k, k.startsWith('cronjob.distlock.dev/overrides.'))
@@ -685,7 +759,7 @@ spec:
       - mutatingwebhookconfigurations
   validations:
   - expression: |
-      variables.write != 'DELETE Job' || (variables.annotations[?'distlock.dev/if-held'].orValue('') == 'Skip'
+      variables.write != 'DELETE Job' || (variables.annotations[?'distlock.dev/if-held'].orValue('').trim().lowerAscii() == 'skip'
 
         || ['distlock.dev/once', 'distlock.dev/supersede'].exists(k, k in variables.annotations))
       && variables.old.spec.?suspend.orValue(false) && !has(variables.old.status.startTime) && !variables.old.spec.template.?metadata.?annotations[?'distlock.dev/fencing-token'].hasValue()
@@ -790,8 +864,8 @@ spec:
       variables.kept.filter(h, h.owner in variables.mine)
 
         .all(h, [dyn(h.owner), dyn(h.?ref.orValue(dyn('')))] in variables.refs)
-    message: 'status.holders: the ref of a hold is immutable; write it back as it
-      was read'
+    message: 'status.holders: the ref of a hold cannot be changed; write it back as
+      it was read'
     reason: Forbidden
   - expression: |
       variables.granted.all(h,
@@ -1026,7 +1100,7 @@ spec:
       + ', after deleting it and its pods: kubectl delete -n ' + request.namespace + ' job ' + request.name + ' --cascade=foreground'
     reason: Forbidden
   - expression: |
-      variables.ahead == oldObject.metadata.?annotations[?'distlock.dev/ahead'].orValue('0s') || variables.ahead != '' && !variables.ahead.contains('d') && variables.ahead.matches(variables.durationPattern) && duration(variables.ahead) <= duration('1h')
+      variables.ahead == oldObject.metadata.?annotations[?'distlock.dev/ahead'].orValue('0s') || variables.canonical.all(c, c.value != '' && c.value.matches(variables.durationPattern) && duration(c.value) <= duration('1h'))
     messageExpression: |
       'metadata.annotations[distlock.dev/ahead]: ' + strings.quote(variables.ahead.size() > 260 ? variables.ahead.substring(0, 260) + '…' : variables.ahead) + ' must be a duration of at most an hour, such as 10m or 90s'
     reason: Forbidden
@@ -1044,8 +1118,8 @@ spec:
       !variables.gated || ['batch.kubernetes.io/controller-uid', 'controller-uid'].all(k,
 
         object.spec.template.?metadata.?labels[?k] == oldObject.spec.template.?metadata.?labels[?k])
-    message: 'spec.template.metadata.labels[controller-uid]: is immutable in a Job
-      with distlock.dev/lock, because DistLock uses it to track pods'
+    message: 'spec.template.metadata.labels[controller-uid]: cannot be changed in
+      a Job with distlock.dev/lock, because DistLock uses it to track pods'
     reason: Forbidden
   - expression: |
       !variables.gated || ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name'].all(k,
@@ -1072,17 +1146,41 @@ spec:
         'new': dyn(object.spec.template.?metadata.?labels.orValue({}))}]
     name: maps
   - expression: |
+      oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? [] : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
+
+        !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
+          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
+        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']].map(known,
+          known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
+          + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]
+    name: corrections
+  - expression: |
       variables.maps.map(m, (m.old.map(k, k) + m.new.filter(k, !(k in m.old)))
 
         .filter(k, k.startsWith('distlock.dev/') && m.old[?k] != m.new[?k])
         .filter(k, !(variables.gated && k == 'distlock.dev/ahead' && m.at == 'metadata.annotations'))
-        .map(k, m.at + '[' + k + ']'))
+        .map(k, m.at + '[' + k + ']').filter(path, !(path in variables.corrections)))
     name: changed
   - expression: |
       '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
     name: durationPattern
   - expression: object.metadata.?annotations[?'distlock.dev/ahead'].orValue('0s')
     name: ahead
+  - expression: '[{''path'': '''', ''key'': ''distlock.dev/ahead'', ''value'': string(variables.ahead)}]'
+    name: typed
+  - expression: |
+      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+
+        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
+        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
+          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
+            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
+        : v)[0]})
+    name: canonical
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -1187,7 +1285,7 @@ spec:
     reason: Forbidden
   - expression: variables.changed.all(c, c.size() == 0)
     messageExpression: |
-      variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + ': is immutable, because DistLock uses it to track gated pods; to stop the pod, delete it'
+      variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + ': cannot be changed, because DistLock uses it to track gated pods; to stop the pod, delete it'
     reason: Forbidden
   variables:
   - expression: |
@@ -1482,8 +1580,9 @@ spec:
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
 
         dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.hasValue() && m.value().size() <= 256 && m.value().exists(k, k.matches('(?i)^d[ist]{2}')
-          && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy))
-          || k == 'gate.distlock.dev/replaced-lock'))
+          && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy)
+            || 'kubectl.kubernetes.io/last-applied-configuration' in m.value() || dyn(object).metadata.?managedFields.orValue([]).exists(f, f.?operation.orValue('') == 'Apply'))
+          || k in ['gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled']))
     name: may-refer-to-distlock
   matchConstraints:
     resourceRules:
@@ -1561,11 +1660,13 @@ spec:
       'annotation ' + string(variables.lookalikes[0]) + ' has no effect on a ' + request.kind.kind + (request.kind.kind == 'LockClaim' ? '; for its options, run: kubectl explain lockclaim.spec'
 
         : ', which runs without a lock; use a Job or CronJob, or wrap the command in: kubectl distlock run LOCK -- COMMAND')
+      + (request.kind.kind in ['Deployment', 'StatefulSet', 'DaemonSet'] ? '. To lock only the startup of each pod, run'
+
+        + ' kubectl-distlock acquire NAME --until-ready in an init container: https://github.com/distlock-dev/distlock/blob/main/docs/tasks/startup.md' : '')
   - expression: '!variables.lockable || variables.misspelled.size() == 0'
     messageExpression: |
       'annotation ' + string(variables.misspelled[0]) + ' is ignored; did you mean ' + variables.known.filter(k, variables.misspelled[0].matches('(?i)' + k.split('/')[1] + 's?$'))[?0].orValue('distlock.dev/lock') + '?' + variables.recreate
-  - expression: |
-      !variables.lockable || variables.podsLock == '' || variables.annotations[?'distlock.dev/lock'].orValue(variables.podsLock) == variables.podsLock
+  - expression: '!variables.lockable || !variables.otherLock'
     messageExpression: |
       'the pod template names DistLock ' + strings.quote(string(variables.podsLock)) + ', which is ignored: the Job acquires only ' + strings.quote(string(variables.annotations['distlock.dev/lock'])) + '; to acquire both, list them in metadata.annotations[distlock.dev/lock].' + variables.recreate
   - expression: '!variables.lockable || !(variables.annotations[?''distlock.dev/once''].orValue('''').lowerAscii()
@@ -1576,6 +1677,21 @@ spec:
       !variables.lockable || !('distlock.dev/once' in variables.annotations) || has(variables.workload.spec.completions) || variables.workload.spec.?parallelism.orValue(1) <= 1
     messageExpression: |
       'spec.completions: is not set, so the Job succeeds as soon as one pod has, and distlock.dev/once records the work even if' + ' the other pods are interrupted; set spec.completions to the number of pods that must succeed.' + variables.recreate
+  - expression: |
+      !variables.gatedJob || has(dyn(object).metadata.ownerReferences) || !('gate.distlock.dev/respelled' in variables.own) && (variables.otherLock || !('gate.distlock.dev/replaced-lock' in variables.own))
+    messageExpression: |
+      'annotations: the request is stored in another spelling' + variables.drift + 'write distlock.dev/lock: ' + strings.quote(string(variables.own['distlock.dev/lock'])) + (variables.own[?'distlock.dev/mode'].orValue('') == 'Exclusive' ? ' and distlock.dev/mode: Exclusive' : '')
+  - expression: '!variables.gatedJob || !(''f:suspend'' in variables.applied) && !variables.lastApplied.contains(''"suspend":'')'
+    messageExpression: '''spec.suspend: is managed by DistLock'' + variables.drift
+      + ''remove it from the manifest'''
+  - expression: |
+      !variables.gatedJob || !variables.lastApplied.contains('"podReplacementPolicy":"TerminatingOrFailed"') && !('f:podReplacementPolicy' in variables.applied && 'gate.distlock.dev/retry-interrupted' in variables.pods)
+    messageExpression: '''spec.podReplacementPolicy: is always Failed with a lock''
+      + variables.drift + ''remove it from the manifest'''
+  - expression: |
+      !variables.gatedJob || !('f:kueue.x-k8s.io/queue-name' in variables.applied) && !variables.lastApplied.split('"spec":{')[0].contains('"kueue.x-k8s.io/queue-name":')
+    messageExpression: '''metadata.labels[kueue.x-k8s.io/queue-name]: moves to the
+      pod template'' + variables.drift + ''put the Kueue labels there'''
   - expression: |
       !variables.lockable || !('distlock.dev/lock' in variables.annotations) || [143, 137].all(code,
 
@@ -1628,6 +1744,23 @@ spec:
     name: recreate
   - expression: variables.jobs[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
     name: podsLock
+  - expression: |
+      [[string(variables.podsLock), string(variables.annotations[?'distlock.dev/lock'].orValue(''))].map(l, l.split(',').map(name, name.trim()).join(','))]
+
+        .all(l, !('' in l) && l[0] != l[1])
+    name: otherLock
+  - expression: request.kind.kind == 'Job' && 'distlock.dev/lock' in variables.own
+    name: gatedJob
+  - expression: variables.own[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('')
+    name: lastApplied
+  - expression: |
+      ['f:suspend', 'f:podReplacementPolicy', 'f:kueue.x-k8s.io/queue-name'].filter(f, f in variables.own[?'gate.distlock.dev/applied'].orValue('').split(',')
+
+        || dyn(object).metadata.?managedFields.orValue([]).exists(m, m.?operation.orValue('') == 'Apply'
+          && (m.?fieldsV1[?'f:spec'][?f].hasValue() || m.?fieldsV1[?'f:metadata'][?'f:labels'][?f].hasValue())))
+    name: applied
+  - expression: ''', so Argo CD reports the Job as changed, and can rerun it; '''
+    name: drift
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
