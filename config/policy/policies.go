@@ -61,6 +61,15 @@ func Mutating(namespace string) ([]*admissionregistrationv1.MutatingAdmissionPol
 	return mutating, nil
 }
 
+// CheckRequest returns the policy distlock-check-request.
+func CheckRequest() (*admissionregistrationv1.ValidatingAdmissionPolicy, error) {
+	objects, err := in("check-request.yaml", v1alpha1.ControllerNamespace)
+	if err != nil {
+		return nil, err
+	}
+	return objects[0].(*admissionregistrationv1.ValidatingAdmissionPolicy), nil
+}
+
 var user = regexp.MustCompile("system:serviceaccount:[a-z0-9-]+:" + v1alpha1.ControllerServiceAccount)
 
 // Controller returns the username by which a policy identifies the controller, or "" if it names none.

@@ -21,7 +21,7 @@ const (
 
 // FromJob returns the request of a stored Job.
 //
-// The gate or adoption has validated the request (see Validate), possibly by the rules of another
+// The gate or adoption has validated the request, possibly by the rules of another
 // version, and that decision stands. The request is therefore Invalid only if adoption rejected it,
 // or if its mode or permits are unreadable. Any other unreadable value counts as absent.
 func FromJob(job metav1.Object) Request {
@@ -87,11 +87,6 @@ func workOf(job metav1.Object) string {
 // annotations are those of a Job.
 type annotations map[string]string
 
-func (a annotations) has(key string) bool {
-	_, found := a[key]
-	return found
-}
-
 func (a annotations) canonical(key string) string {
 	if a[key] == "" {
 		return ""
@@ -117,9 +112,9 @@ func (a annotations) whyUnusable(parsed Request) error {
 	case a[v1alpha1.RejectedAnnotation] != "":
 		return errors.New(a[v1alpha1.RejectedAnnotation])
 	case parsed.Mode == nil && a[v1alpha1.ModeAnnotation] != "":
-		return a.invalid(v1alpha1.ModeAnnotation, modeRule)
+		return a.invalid(v1alpha1.ModeAnnotation, "must be Exclusive or Shared")
 	case parsed.Permits == nil && a[v1alpha1.PermitsAnnotation] != "":
-		return a.invalid(v1alpha1.PermitsAnnotation, permitsRule)
+		return a.invalid(v1alpha1.PermitsAnnotation, "must be a whole number from 1 to 1000000")
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/gate"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -90,20 +91,32 @@ func (s *Scanner) forEachObject(ctx context.Context, empty client.ObjectList, f 
 }
 
 // adopted returns a copy of a Job with its request as the gate stores it and, if that is invalid, the reason.
-func adopted(job *batchv1.Job) *batchv1.Job {
+func adopted(ctx context.Context, job *batchv1.Job) *batchv1.Job {
 	job = jobspec.WithInheritedRequest(job).DeepCopy()
-	invalid := jobspec.Validate(job)
 	// Older controllers misread other spellings of these two; see gate-jobs.yaml.
 	job.Annotations[v1alpha1.LockAnnotation] = request.LockOf(job)
 	if ptr.Deref(request.FromJob(job).Mode, "") == v1alpha1.Exclusive {
 		job.Annotations[v1alpha1.ModeAnnotation] = string(v1alpha1.Exclusive)
 	}
+	invalid := gate.CheckRequest(ctx, asNewJob(job))
 	if invalid != nil && job.Annotations[v1alpha1.RejectedAnnotation] == "" {
 		job.Annotations[v1alpha1.RejectedAnnotation] = invalid.Error()
 	}
 	if ptr.Deref(job.Spec.PodReplacementPolicy, "") != batchv1.Failed { // see gate-pod-status.yaml
 		job.Annotations[v1alpha1.RetryInterruptedAnnotation] = "BestEffort"
 	}
+	return job
+}
+
+// asNewJob returns a copy of a Job as the gate would pass it to validation: labeled, and without the state of an earlier hold.
+func asNewJob(job *batchv1.Job) *batchv1.Job {
+	job = job.DeepCopy()
+	metav1.SetMetaDataLabel(&job.ObjectMeta, v1alpha1.GatedLabel, v1alpha1.GatedValue(request.LockOf(job)))
+	for _, key := range []string{v1alpha1.QueuedAtAnnotation, v1alpha1.QueueOrderAnnotation, v1alpha1.SequenceAnnotation, v1alpha1.RevokedTokenAnnotation} {
+		delete(job.Annotations, key)
+	}
+	delete(job.Spec.Template.Annotations, v1alpha1.TokenAnnotation)
+	delete(job.Spec.Template.Annotations, v1alpha1.SlotAnnotation)
 	return job
 }
 
@@ -136,7 +149,7 @@ func (s *Scanner) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 			return
 		}
 		if f.MayRun() {
-			s.index(adopted(job))
+			s.index(adopted(ctx, job))
 		}
 		jobs = append(jobs, stored)
 	})
@@ -170,7 +183,7 @@ func (s *Scanner) adoptJob(ctx context.Context, job *batchv1.Job) (found int, er
 		objects.Test("/metadata/annotations", job.Annotations),
 		objects.Set("/spec/podReplacementPolicy", batchv1.Failed),
 	}
-	updated := adopted(job)
+	updated := adopted(ctx, job)
 	ops = append(ops, objects.Set("/metadata/annotations", updated.Annotations))
 	if updated.Labels == nil {
 		updated.Labels = map[string]string{}

@@ -11,17 +11,21 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/gate"
 	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/request"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// Adoption validates a Job in Go. It must reject what the policy rejects, for the same reason.
-func TestRequests_GoAgreesWithThePolicy(t *testing.T) {
+// Adoption evaluates the embedded policy. It must reject what the API server rejects, for the same reason.
+func TestRequests_AdoptionAgreesWithThePolicy(t *testing.T) {
 	for _, r := range requests {
 		t.Run(r.name, func(t *testing.T) {
-			expect(t, jobspec.Validate(newJob("default", r.edits...)), r.want)
+			job := newJob("default", append(r.edits, label(v1alpha1.GatedLabel, "true"))...)
+			if lock, named := job.Annotations[v1alpha1.LockAnnotation]; named {
+				job.Annotations[v1alpha1.LockAnnotation] = grammar.CanonicalList(lock)
+			}
+			expect(t, gate.CheckRequest(t.Context(), job), r.want)
 		})
 	}
 }
@@ -61,7 +65,7 @@ func TestRequests_TheCRDAgreesWithThePolicy(t *testing.T) {
 	for _, r := range requests {
 		job := newJob("default", r.edits...)
 		claim := claimFor(job)
-		if claim == nil || r.want != "" && request.Validate(job) == nil {
+		if claim == nil || r.want != "" && !strings.Contains(r.want, `]: "`) { // the rejection of a value
 			continue
 		}
 		compared++
