@@ -33,13 +33,14 @@ var phases = map[string]func(context.Context, *testbed) error{
 	"rounds":   measureRounds,
 	"kueue":    measureKueue,
 	"gate":     measureGate,
+	"policies": measurePolicies,
 	"size":     measureSize,
 	"scale":    measureScale,
 	"kills":    measureKills,
 }
 
 var (
-	only    = flag.String("only", "client,handover,hot,rounds,gate,size,scale,kills", "phases to run, separated by commas; there is also kueue, which builds Kueue")
+	only    = flag.String("only", "client,handover,hot,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there is also kueue, which builds Kueue")
 	samples = flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
 )
 
@@ -78,7 +79,7 @@ func run(chosen []string) (err error) {
 }
 
 func measure(ctx context.Context, phase string, r *results) (err error) {
-	s, err := newTestbed(ctx, r)
+	s, err := newTestbed(ctx, r, phase != "policies")
 	if err != nil {
 		return err
 	}

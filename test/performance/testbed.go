@@ -26,8 +26,13 @@ type testbed struct {
 	cleanups   []func() error // what stop calls, in reverse order
 }
 
-func newTestbed(ctx context.Context, r *results) (*testbed, error) {
-	e, err := env.Start(ctx, func(o *cluster.Options) { o.APIServerArgs = []string{"--vmodule=httplog=3"} }) // for awaitQuiet
+// newTestbed starts a testbed. awaitQuiet needs the request log, which would distort a profile.
+func newTestbed(ctx context.Context, r *results, logRequests bool) (*testbed, error) {
+	e, err := env.Start(ctx, func(o *cluster.Options) {
+		if logRequests {
+			o.APIServerArgs = []string{"--vmodule=httplog=3"}
+		}
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +69,7 @@ func (s *testbed) startReplica(ctx context.Context) (*faults.Replica, error) {
 
 // withoutDistLock starts another testbed, which has neither the policies nor the controller, and stops with s.
 func (s *testbed) withoutDistLock(ctx context.Context) (*testbed, error) {
-	other, err := newTestbed(ctx, s.results)
+	other, err := newTestbed(ctx, s.results, true)
 	if err != nil {
 		return nil, err
 	}
