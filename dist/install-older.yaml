@@ -1783,6 +1783,7 @@ spec:
       has(object.metadata.annotations) && ['user', 'declared-user', 'reason', 'link', 'hold-for'].exists(k, 'distlock.dev/' + k in object.metadata.annotations)
     name: described-or-limited
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -1846,6 +1847,7 @@ spec:
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in object.spec.jobTemplate.?metadata.?annotations.orValue({})
     name: annotated
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -1886,13 +1888,13 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
+  - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
   - expression: '''distlock.dev/lock'' in object.metadata.?annotations.orValue({})'
     name: annotated
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -1952,6 +1954,7 @@ spec:
       ''Service'' && o.?controller.orValue(false))'
     name: not-of-a-virtual-cluster
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -2346,11 +2349,12 @@ metadata:
   name: distlock-check-skew
 spec:
   failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -2393,6 +2397,7 @@ metadata:
 spec:
   failurePolicy: Ignore
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - retired.distlock.dev
@@ -2423,6 +2428,7 @@ spec:
         .name((oldObject == null ? object : oldObject).spec.lockName).check('oversee').allowed()
     name: not-an-overseer
   matchConstraints:
+    matchPolicy: Exact
     namespaceSelector:
       matchLabels:
         distlock.dev/guard-holds: "true"
@@ -2470,6 +2476,7 @@ spec:
   - expression: object.metadata.?annotations != oldObject.metadata.?annotations
     name: annotations-change
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -2507,6 +2514,7 @@ spec:
       request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: the-controller
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -2612,6 +2620,7 @@ spec:
         .check('oversee').allowed()
     name: not-an-overseer
   matchConstraints:
+    matchPolicy: Exact
     namespaceSelector:
       matchLabels:
         distlock.dev/guard-holds: "true"
@@ -2797,13 +2806,13 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       (object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
     name: unfinished-and-metadata-changes
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -2965,6 +2974,7 @@ spec:
       request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: the-controller
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -2998,6 +3008,7 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -3026,16 +3037,16 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('BestEffort') != 'BestEffort'
     name: may-be-rejected
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -3095,6 +3106,7 @@ spec:
         'distlock.dev/lock' in o.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in o.spec.jobTemplate.?metadata.?annotations.orValue({}))
     name: annotated
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -3161,6 +3173,9 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({}) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
     name: unfinished
   - expression: |
@@ -3170,10 +3185,7 @@ spec:
       request.options.?fieldManager.orValue('') == '' || object.metadata.?annotations[?'distlock.dev/ahead'] != oldObject.metadata.annotations[?'distlock.dev/ahead'] || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false) && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
     name: not-applied-or-marked
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -3223,6 +3235,7 @@ spec:
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -3291,6 +3304,7 @@ spec:
         && [o.metadata.?annotations, o.spec.jobTemplate.?metadata.?annotations].exists(m, 'distlock.dev/once' in m.orValue({})))
     name: run-once
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -3355,6 +3369,7 @@ spec:
           || k in ['gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled']))
     name: may-refer-to-distlock
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -3561,6 +3576,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-check-gated
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-check-gated
   validationActions:
   - Deny
@@ -3598,6 +3620,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-check-skew
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-check-skew
   validationActions:
   - Deny
@@ -3664,6 +3693,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-guard-job-status
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-guard-job-status
   validationActions:
   - Deny
@@ -3708,6 +3744,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-guard-pods
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-guard-pods
   validationActions:
   - Deny
@@ -3730,6 +3773,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-warn-jobs
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-warn-jobs
   validationActions:
   - Warn
@@ -3882,6 +3932,9 @@ webhooks:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       !oldObject.?status.?startTime.hasValue() && object.?status.?conditions.orValue([]).exists(c, c.type == 'Suspended' && c.status == 'False')
     name: resumed
   name: gate-job-status.distlock.dev
@@ -3963,6 +4016,9 @@ webhooks:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
         retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
         || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
@@ -3996,6 +4052,9 @@ webhooks:
       path: /distlock-gate-pods
   failurePolicy: Fail
   matchConditions:
+  - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
   - expression: |
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
         !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))

@@ -1695,7 +1695,7 @@ spec:
       || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true')
     name: not-canonical
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
     objectSelector: {}
     resourceRules:
@@ -1763,7 +1763,7 @@ spec:
               dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
     name: copies-are-stale
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
     objectSelector: {}
     resourceRules:
@@ -1824,15 +1824,15 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       !oldObject.?status.?startTime.hasValue() && object.?status.?conditions.orValue([]).exists(c, c.type == 'Suspended' && c.status == 'False')
     name: resumed
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - batch
@@ -1863,7 +1863,7 @@ spec:
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({}) || object.spec.template.?metadata.?annotations[?'distlock.dev/lock'].hasValue() && !object.spec.template.metadata.?labels[?'distlock.dev/gated'].hasValue()
     name: annotated
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
     objectSelector: {}
     resourceRules:
@@ -1956,7 +1956,7 @@ metadata:
 spec:
   failurePolicy: Ignore
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector:
       matchLabels:
         distlock.dev/injected-locks: "true"
@@ -2055,6 +2055,9 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
 
         retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
@@ -2063,12 +2066,9 @@ spec:
       || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
     name: interrupted-or-finished
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - ""
@@ -2103,6 +2103,9 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
 
         !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
@@ -2110,12 +2113,9 @@ spec:
           && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']"))
     name: lacks-the-token
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - ""
@@ -2174,7 +2174,7 @@ spec:
           dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
     name: may-need-a-patch
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
     objectSelector: {}
     resourceRules:
@@ -2327,6 +2327,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-gate-job-status
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-gate-job-status
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -2354,6 +2361,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-gate-pod-status
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-gate-pod-status
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -2363,6 +2377,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-gate-pods
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-gate-pods
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -2387,6 +2408,7 @@ spec:
       has(object.metadata.annotations) && ['user', 'declared-user', 'reason', 'link', 'hold-for'].exists(k, 'distlock.dev/' + k in object.metadata.annotations)
     name: described-or-limited
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -2450,6 +2472,7 @@ spec:
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in object.spec.jobTemplate.?metadata.?annotations.orValue({})
     name: annotated
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -2490,13 +2513,13 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
+  - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
   - expression: '''distlock.dev/lock'' in object.metadata.?annotations.orValue({})'
     name: annotated
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -2556,6 +2579,7 @@ spec:
       ''Service'' && o.?controller.orValue(false))'
     name: not-of-a-virtual-cluster
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -2950,11 +2974,12 @@ metadata:
   name: distlock-check-skew
 spec:
   failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -2997,6 +3022,7 @@ metadata:
 spec:
   failurePolicy: Ignore
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - retired.distlock.dev
@@ -3027,6 +3053,7 @@ spec:
         .name((oldObject == null ? object : oldObject).spec.lockName).check('oversee').allowed()
     name: not-an-overseer
   matchConstraints:
+    matchPolicy: Exact
     namespaceSelector:
       matchLabels:
         distlock.dev/guard-holds: "true"
@@ -3074,6 +3101,7 @@ spec:
   - expression: object.metadata.?annotations != oldObject.metadata.?annotations
     name: annotations-change
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -3111,6 +3139,7 @@ spec:
       request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: the-controller
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -3216,6 +3245,7 @@ spec:
         .check('oversee').allowed()
     name: not-an-overseer
   matchConstraints:
+    matchPolicy: Exact
     namespaceSelector:
       matchLabels:
         distlock.dev/guard-holds: "true"
@@ -3401,13 +3431,13 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       (object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
     name: unfinished-and-metadata-changes
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -3569,6 +3599,7 @@ spec:
       request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: the-controller
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -3602,6 +3633,7 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -3630,16 +3662,16 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('BestEffort') != 'BestEffort'
     name: may-be-rejected
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -3699,6 +3731,7 @@ spec:
         'distlock.dev/lock' in o.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in o.spec.jobTemplate.?metadata.?annotations.orValue({}))
     name: annotated
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -3765,6 +3798,9 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({}) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
     name: unfinished
   - expression: |
@@ -3774,10 +3810,7 @@ spec:
       request.options.?fieldManager.orValue('') == '' || object.metadata.?annotations[?'distlock.dev/ahead'] != oldObject.metadata.annotations[?'distlock.dev/ahead'] || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false) && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
     name: not-applied-or-marked
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -3827,6 +3860,7 @@ spec:
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -3895,6 +3929,7 @@ spec:
         && [o.metadata.?annotations, o.spec.jobTemplate.?metadata.?annotations].exists(m, 'distlock.dev/once' in m.orValue({})))
     name: run-once
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -3959,6 +3994,7 @@ spec:
           || k in ['gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled']))
     name: may-refer-to-distlock
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -4165,6 +4201,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-check-gated
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-check-gated
   validationActions:
   - Deny
@@ -4202,6 +4245,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-check-skew
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-check-skew
   validationActions:
   - Deny
@@ -4268,6 +4318,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-guard-job-status
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-guard-job-status
   validationActions:
   - Deny
@@ -4312,6 +4369,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-guard-pods
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-guard-pods
   validationActions:
   - Deny
@@ -4334,6 +4398,13 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-warn-jobs
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-warn-jobs
   validationActions:
   - Warn

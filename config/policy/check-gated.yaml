@@ -7,15 +7,16 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - {key: distlock.dev/gated, operator: Exists}
+    matchPolicy: Exact
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
       operations: [CREATE]
       resources: [jobs]
   matchConditions:
+  - name: gated
+    expression: > # generated: gated
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
   - name: annotated
     expression: "'distlock.dev/lock' in object.metadata.?annotations.orValue({})"
   variables:
@@ -56,3 +57,9 @@ metadata:
 spec:
   policyName: distlock-check-gated
   validationActions: [Deny]
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}

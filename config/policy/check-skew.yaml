@@ -11,9 +11,7 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - {key: distlock.dev/gated, operator: Exists}
+    matchPolicy: Exact
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]
@@ -23,6 +21,10 @@ spec:
       apiVersions: [v1]
       operations: [CREATE]
       resources: [jobs]
+  matchConditions:
+  - name: gated
+    expression: > # generated: gated
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
   variables:
   - name: overridden
     expression: >
@@ -53,3 +55,9 @@ metadata:
 spec:
   policyName: distlock-check-skew
   validationActions: [Deny]
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}

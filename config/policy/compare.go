@@ -14,11 +14,11 @@ import (
 // Differences returns the spec fields in which an installed policy or binding differs from the shipped one.
 // Labels and annotations don't count: they belong to the installation. Neither does its scope.
 func Differences(want, have runtime.Object, scope *metav1.LabelSelector) ([]string, error) {
-	a, err := specOf(want)
+	a, err := specOf(withoutAllowedSelectors(want, want, scope))
 	if err != nil {
 		return nil, err
 	}
-	b, err := specOf(withoutScope(have, scope))
+	b, err := specOf(withoutAllowedSelectors(have, want, scope))
 	if err != nil {
 		return nil, err
 	}

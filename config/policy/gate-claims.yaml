@@ -8,7 +8,7 @@ spec:
   failurePolicy: Fail
   reinvocationPolicy: IfNeeded
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
     objectSelector: {}
     resourceRules:

@@ -12,7 +12,7 @@ spec:
   failurePolicy: Fail
   reinvocationPolicy: IfNeeded
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
     objectSelector: {}
     resourceRules:

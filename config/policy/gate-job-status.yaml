@@ -11,11 +11,9 @@ spec:
   failurePolicy: Ignore
   reinvocationPolicy: IfNeeded
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - {key: distlock.dev/gated, operator: Exists}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
@@ -23,6 +21,9 @@ spec:
       resources: [jobs/status]
       scope: "*"
   matchConditions:
+  - name: gated
+    expression: > # generated: gated
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
   # The controller clears startTime before it resumes a Job. If it is set, the API server needs the condition to allow a change.
   - name: resumed
     expression: >
@@ -40,3 +41,9 @@ metadata:
   name: distlock-gate-job-status
 spec:
   policyName: distlock-gate-job-status
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}

@@ -11,7 +11,7 @@ spec:
   failurePolicy: Ignore
   reinvocationPolicy: IfNeeded
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector:
       matchLabels: {distlock.dev/injected-locks: "true"}
     objectSelector: {}

@@ -16,11 +16,9 @@ spec:
   failurePolicy: Ignore
   reinvocationPolicy: IfNeeded
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - {key: distlock.dev/gated, operator: Exists}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]
@@ -28,6 +26,9 @@ spec:
       resources: [pods/status]
       scope: "*"
   matchConditions:
+  - name: gated
+    expression: > # generated: gated
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
   - name: interrupted-or-finished
     expression: > # generated: interrupted-or-finished
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded'
@@ -56,3 +57,9 @@ metadata:
   name: distlock-gate-pod-status
 spec:
   policyName: distlock-gate-pod-status
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}

@@ -8,11 +8,9 @@ spec:
   failurePolicy: Fail
   reinvocationPolicy: IfNeeded
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - {key: distlock.dev/gated, operator: Exists}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]
@@ -20,6 +18,9 @@ spec:
       resources: [pods]
       scope: "*"
   matchConditions:
+  - name: gated
+    expression: > # generated: gated
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
   # A Job that an older version stored has the variables in its template, so its pods don't depend on the webhook. An assigned
   # slot replaces a container's own value, with which two holders would use the same device.
   - name: lacks-the-token
@@ -63,3 +64,9 @@ metadata:
   name: distlock-gate-pods
 spec:
   policyName: distlock-gate-pods
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}

@@ -7,6 +7,7 @@ metadata:
 spec:
   failurePolicy: Ignore
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups: [retired.distlock.dev]
       apiVersions: [v1]

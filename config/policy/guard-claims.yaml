@@ -7,6 +7,7 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Exact
     namespaceSelector:
       matchLabels: {distlock.dev/guard-holds: "true"}
     resourceRules:

@@ -9,6 +9,7 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]

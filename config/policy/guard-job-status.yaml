@@ -7,15 +7,16 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
       operations: [UPDATE]
       resources: [jobs/status]
-    objectSelector: # matches when the Job has the label before or after the write
-      matchExpressions:
-      - {key: distlock.dev/gated, operator: Exists}
   matchConditions:
+  - name: gated
+    expression: > # generated: gated
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
   - name: unfinished-and-metadata-changes
     expression: >
       (object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels)
@@ -42,3 +43,9 @@ metadata:
 spec:
   policyName: distlock-guard-job-status
   validationActions: [Deny]
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}

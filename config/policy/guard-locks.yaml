@@ -7,6 +7,7 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups: [distlock.dev]
       apiVersions: ["*"]

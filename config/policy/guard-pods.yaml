@@ -6,15 +6,16 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
-    objectSelector: # matches when the pod before or after the write has it
-      matchExpressions:
-      - {key: distlock.dev/gated, operator: Exists}
+    matchPolicy: Exact
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]
       operations: [UPDATE]
       resources: [pods, pods/status]
   matchConditions:
+  - name: gated
+    expression: > # generated: gated
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
   - name: not-the-controller
     expression: > # generated: not-the-controller
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
@@ -61,3 +62,9 @@ metadata:
 spec:
   policyName: distlock-guard-pods
   validationActions: [Deny]
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}

@@ -12,7 +12,7 @@ spec:
   failurePolicy: Ignore
   reinvocationPolicy: IfNeeded
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
     objectSelector: {}
     resourceRules:

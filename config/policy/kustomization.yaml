@@ -3,6 +3,11 @@
 #
 # The mutating policies spell out the defaults of matchConstraints. The field is atomic, so Argo CD would report them as drift.
 #
+# The API server matches every write against every policy. To keep that cheap:
+# - matchPolicy is Exact. check-request and guard-jobs keep Equivalent, so no future API version lets a Job bypass its lock.
+# - The selector for gated objects is on the binding, where it is parsed only for the policy's resources. The policy repeats it
+#   as a match condition, because an upgrade or rollback replaces the two objects one at a time.
+#
 # No namePrefix and no namespace here or above: the policies are cluster-wide, the controller looks for them by
 # name, and they know the controller by its service account's full name.
 apiVersion: kustomize.config.k8s.io/v1beta1

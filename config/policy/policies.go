@@ -25,7 +25,7 @@ import (
 //go:embed *.yaml
 var Manifests embed.FS
 
-// All returns the policies and bindings, in no particular order, for a controller that
+// All returns the policies, each followed by its binding, for a controller that
 // runs in the given namespace.
 func All(namespace string) ([]runtime.Object, error) {
 	files, err := fs.Glob(Manifests, "*.yaml")

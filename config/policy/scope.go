@@ -46,30 +46,40 @@ func ScopeOf(binding *admissionregistrationv1.ValidatingAdmissionPolicyBinding) 
 	return &metav1.LabelSelector{}
 }
 
-// withoutScope returns a binding without a namespace selector that is allowed: the scope on a scoped binding, or
-// any selector on one that only warns.
-func withoutScope(o runtime.Object, scope *metav1.LabelSelector) runtime.Object {
-	var match **admissionregistrationv1.MatchResources
+// withoutAllowedSelectors returns a binding without the selectors that are no modification: the scope on a scoped binding, any
+// namespace selector on one that only warns, and the shipped object selector, which its policy repeats.
+func withoutAllowedSelectors(o, shipped runtime.Object, scope *metav1.LabelSelector) runtime.Object {
 	o = o.DeepCopyObject()
-	switch binding := o.(type) {
-	case *admissionregistrationv1.ValidatingAdmissionPolicyBinding:
-		match = &binding.Spec.MatchResources
-	case *admissionregistrationv1.MutatingAdmissionPolicyBinding:
-		match = &binding.Spec.MatchResources
-	}
-	if match == nil || *match == nil {
+	field := matchResourcesOf(o)
+	if field == nil || *field == nil {
 		return o
 	}
+	allowed := &admissionregistrationv1.MatchResources{
+		NamespaceSelector: &metav1.LabelSelector{}, ObjectSelector: &metav1.LabelSelector{}, MatchPolicy: new(admissionregistrationv1.Equivalent),
+	}
+	match := *field
 	switch name := o.(metav1.Object).GetName(); {
 	case strings.HasPrefix(name, "distlock-warn-"):
-		scope = (*match).NamespaceSelector
-	case !slices.Contains(Scoped, name):
-		return o
+		allowed.NamespaceSelector = match.NamespaceSelector
+	case slices.Contains(Scoped, name):
+		allowed.NamespaceSelector = scope
 	}
-	if equality.Semantic.DeepEqual(*match, &admissionregistrationv1.MatchResources{
-		NamespaceSelector: scope, ObjectSelector: &metav1.LabelSelector{}, MatchPolicy: new(admissionregistrationv1.Equivalent),
-	}) {
-		*match = nil
+	if own := *matchResourcesOf(shipped); own != nil && unlessEmpty(match.ObjectSelector) != nil {
+		allowed.ObjectSelector = own.ObjectSelector
+	}
+	if equality.Semantic.DeepEqual(match, allowed) {
+		*field = nil
 	}
 	return o
+}
+
+// matchResourcesOf returns the address of a binding's matchResources, or nil for a policy.
+func matchResourcesOf(o runtime.Object) **admissionregistrationv1.MatchResources {
+	switch binding := o.(type) {
+	case *admissionregistrationv1.ValidatingAdmissionPolicyBinding:
+		return &binding.Spec.MatchResources
+	case *admissionregistrationv1.MutatingAdmissionPolicyBinding:
+		return &binding.Spec.MatchResources
+	}
+	return nil
 }

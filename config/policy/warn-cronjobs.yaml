@@ -6,6 +6,7 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]

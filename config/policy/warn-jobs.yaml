@@ -8,15 +8,16 @@ metadata:
 spec:
   failurePolicy: Ignore
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - {key: distlock.dev/gated, operator: Exists}
+    matchPolicy: Exact
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
       operations: [UPDATE]
       resources: [jobs]
   matchConditions:
+  - name: gated
+    expression: > # generated: gated
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
   - name: unfinished
     expression: >
       'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({})
@@ -63,3 +64,9 @@ metadata:
 spec:
   policyName: distlock-warn-jobs
   validationActions: [Warn]
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}

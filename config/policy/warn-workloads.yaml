@@ -7,6 +7,7 @@ metadata:
 spec:
   failurePolicy: Ignore
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]

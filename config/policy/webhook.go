@@ -24,7 +24,7 @@ const WebhookTimeoutSeconds = 5
 // Webhooks returns one webhook for each mutating policy, for a controller that runs in the given
 // namespace. The controller adds the CA bundle.
 func Webhooks(namespace string) (*admissionregistrationv1.MutatingWebhookConfiguration, error) {
-	policies, err := Mutating(namespace)
+	all, err := All(namespace)
 	if err != nil {
 		return nil, err
 	}
@@ -32,8 +32,15 @@ func Webhooks(namespace string) (*admissionregistrationv1.MutatingWebhookConfigu
 		TypeMeta:   metav1.TypeMeta{APIVersion: admissionregistrationv1.SchemeGroupVersion.String(), Kind: "MutatingWebhookConfiguration"},
 		ObjectMeta: metav1.ObjectMeta{Name: WebhookName},
 	}
-	for _, p := range policies {
-		c.Webhooks = append(c.Webhooks, webhookOf(p, namespace))
+	for _, o := range all {
+		switch o := o.(type) {
+		case *admissionregistrationv1.MutatingAdmissionPolicy:
+			c.Webhooks = append(c.Webhooks, webhookOf(o, namespace))
+		case *admissionregistrationv1.MutatingAdmissionPolicyBinding:
+			if match := o.Spec.MatchResources; match != nil {
+				c.Webhooks[len(c.Webhooks)-1].ObjectSelector = match.ObjectSelector
+			}
+		}
 	}
 	return c, nil
 }
@@ -47,7 +54,6 @@ func webhookOf(p *admissionregistrationv1.MutatingAdmissionPolicy, namespace str
 		FailurePolicy:           p.Spec.FailurePolicy,
 		ReinvocationPolicy:      ptr.To(p.Spec.ReinvocationPolicy),
 		NamespaceSelector:       unlessEmpty(p.Spec.MatchConstraints.NamespaceSelector),
-		ObjectSelector:          unlessEmpty(p.Spec.MatchConstraints.ObjectSelector),
 		MatchConditions:         p.Spec.MatchConditions,
 		SideEffects:             ptr.To(admissionregistrationv1.SideEffectClassNone),
 		TimeoutSeconds:          ptr.To[int32](WebhookTimeoutSeconds),

@@ -67,6 +67,7 @@ func expressions() map[string]string {
 	return map[string]string{
 		"corrections":              corrected,
 		"new-cronjob-or-corrected": "oldObject == null || request.kind.kind == 'CronJob' || size(\n" + corrected + ") > 0",
+		"gated":                    "[dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?" + quote(v1alpha1.GatedLabel) + "].hasValue())",
 		"the-controller":           "request.userInfo.username == " + quote(controller),
 		"not-the-controller":       "request.userInfo.username != " + quote(controller),
 		"request-annotations":      known,

@@ -17,7 +17,7 @@ spec:
       || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true')
     name: not-canonical
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
     objectSelector: {}
     resourceRules:
@@ -85,7 +85,7 @@ spec:
               dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
     name: copies-are-stale
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
     objectSelector: {}
     resourceRules:
@@ -146,15 +146,15 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       !oldObject.?status.?startTime.hasValue() && object.?status.?conditions.orValue([]).exists(c, c.type == 'Suspended' && c.status == 'False')
     name: resumed
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - batch
@@ -185,7 +185,7 @@ spec:
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({}) || object.spec.template.?metadata.?annotations[?'distlock.dev/lock'].hasValue() && !object.spec.template.metadata.?labels[?'distlock.dev/gated'].hasValue()
     name: annotated
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
     objectSelector: {}
     resourceRules:
@@ -278,7 +278,7 @@ metadata:
 spec:
   failurePolicy: Ignore
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector:
       matchLabels:
         distlock.dev/injected-locks: "true"
@@ -377,6 +377,9 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
 
         retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
@@ -385,12 +388,9 @@ spec:
       || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
     name: interrupted-or-finished
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - ""
@@ -425,6 +425,9 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
 
         !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
@@ -432,12 +435,9 @@ spec:
           && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']"))
     name: lacks-the-token
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - ""
@@ -496,7 +496,7 @@ spec:
           dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
     name: may-need-a-patch
   matchConstraints:
-    matchPolicy: Equivalent
+    matchPolicy: Exact
     namespaceSelector: {}
     objectSelector: {}
     resourceRules:
@@ -655,6 +655,13 @@ metadata:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-gate-job-status
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-gate-job-status
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -688,6 +695,13 @@ metadata:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-gate-pod-status
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-gate-pod-status
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -697,6 +711,13 @@ metadata:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-gate-pods
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-gate-pods
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -183,6 +183,9 @@ webhooks:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       !oldObject.?status.?startTime.hasValue() && object.?status.?conditions.orValue([]).exists(c, c.type == 'Suspended' && c.status == 'False')
     name: resumed
   name: gate-job-status.distlock.dev
@@ -267,6 +270,9 @@ webhooks:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
         retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
         || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
@@ -300,6 +306,9 @@ webhooks:
       path: /distlock-gate-pods
   failurePolicy: Fail
   matchConditions:
+  - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
   - expression: |
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
         !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))

@@ -13,6 +13,7 @@ spec:
       has(object.metadata.annotations) && ['user', 'declared-user', 'reason', 'link', 'hold-for'].exists(k, 'distlock.dev/' + k in object.metadata.annotations)
     name: described-or-limited
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -76,6 +77,7 @@ spec:
       'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in object.spec.jobTemplate.?metadata.?annotations.orValue({})
     name: annotated
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -116,13 +118,13 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
+  - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
   - expression: '''distlock.dev/lock'' in object.metadata.?annotations.orValue({})'
     name: annotated
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -182,6 +184,7 @@ spec:
       ''Service'' && o.?controller.orValue(false))'
     name: not-of-a-virtual-cluster
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -576,11 +579,12 @@ metadata:
   name: distlock-check-skew
 spec:
   failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -623,6 +627,7 @@ metadata:
 spec:
   failurePolicy: Ignore
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - retired.distlock.dev
@@ -653,6 +658,7 @@ spec:
         .name((oldObject == null ? object : oldObject).spec.lockName).check('oversee').allowed()
     name: not-an-overseer
   matchConstraints:
+    matchPolicy: Exact
     namespaceSelector:
       matchLabels:
         distlock.dev/guard-holds: "true"
@@ -700,6 +706,7 @@ spec:
   - expression: object.metadata.?annotations != oldObject.metadata.?annotations
     name: annotations-change
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -737,6 +744,7 @@ spec:
       request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: the-controller
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -842,6 +850,7 @@ spec:
         .check('oversee').allowed()
     name: not-an-overseer
   matchConstraints:
+    matchPolicy: Exact
     namespaceSelector:
       matchLabels:
         distlock.dev/guard-holds: "true"
@@ -1027,13 +1036,13 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       (object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
     name: unfinished-and-metadata-changes
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -1195,6 +1204,7 @@ spec:
       request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: the-controller
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -1228,6 +1238,7 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -1256,16 +1267,16 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('BestEffort') != 'BestEffort'
     name: may-be-rejected
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -1325,6 +1336,7 @@ spec:
         'distlock.dev/lock' in o.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in o.spec.jobTemplate.?metadata.?annotations.orValue({}))
     name: annotated
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -1391,6 +1403,9 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    name: gated
+  - expression: |
       'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({}) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
     name: unfinished
   - expression: |
@@ -1400,10 +1415,7 @@ spec:
       request.options.?fieldManager.orValue('') == '' || object.metadata.?annotations[?'distlock.dev/ahead'] != oldObject.metadata.annotations[?'distlock.dev/ahead'] || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false) && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
     name: not-applied-or-marked
   matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: distlock.dev/gated
-        operator: Exists
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -1453,6 +1465,7 @@ spec:
       request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - distlock.dev
@@ -1521,6 +1534,7 @@ spec:
         && [o.metadata.?annotations, o.spec.jobTemplate.?metadata.?annotations].exists(m, 'distlock.dev/once' in m.orValue({})))
     name: run-once
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - batch
@@ -1585,6 +1599,7 @@ spec:
           || k in ['gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled']))
     name: may-refer-to-distlock
   matchConstraints:
+    matchPolicy: Exact
     resourceRules:
     - apiGroups:
       - ""
@@ -1791,6 +1806,13 @@ metadata:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-check-gated
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-check-gated
   validationActions:
   - Deny
@@ -1831,6 +1853,13 @@ metadata:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-check-skew
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-check-skew
   validationActions:
   - Deny
@@ -1900,6 +1929,13 @@ metadata:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-guard-job-status
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-guard-job-status
   validationActions:
   - Deny
@@ -1944,6 +1980,13 @@ metadata:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-guard-pods
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-guard-pods
   validationActions:
   - Deny
@@ -1969,6 +2012,13 @@ metadata:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-warn-jobs
 spec:
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
   policyName: distlock-warn-jobs
   validationActions:
   - Warn
