@@ -34,7 +34,9 @@ func rollBackEveryFeature(t *testing.T, version string) {
 	s.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team"}})
 	specs := maps.Clone(lockSpecs)
 	specs["jobs"] = v1alpha1.DistLockSpec{MinHoldSeconds: 7200, MaxHoldSeconds: new(int32(9000)), MaxHoldPolicy: v1alpha1.MaxHoldFail, LockDelaySeconds: 5}
-	specs["paused"] = v1alpha1.DistLockSpec{}
+	for _, name := range []string{"paused", "left", "right"} {
+		specs[name] = v1alpha1.DistLockSpec{}
+	}
 	for name, spec := range specs {
 		s.Create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: annotations{v1alpha1.AlertAfterAnnotation: "never"}}, Spec: spec})
 	}
@@ -65,6 +67,11 @@ func rollBackEveryFeature(t *testing.T, version string) {
 	if needsCheck {
 		runScript(t, shell, check)
 	}
+	spelled := map[string]*batchv1.Job{}
+	if !needsCheck { // the check would report it
+		spelled["left"] = s.createSpelledJob()
+		s.awaitStart(t, spelled, nil)
+	}
 	before := s.stored(t)
 
 	stop()
@@ -89,9 +96,22 @@ func rollBackEveryFeature(t *testing.T, version string) {
 	s.handOver(t, "old", old, waitingSinceBefore)
 	s.handOver(t, "mixed", waitingSinceBefore, s.createJobs(t, "new"))
 	s.finish(t, "new")
+	s.handOver(t, "spelled", spelled, nil)
 	if s.runsOnce(t, "during") {
 		t.Error("the run-once work that began before the rollback ran again")
 	}
+}
+
+// createSpelledJob creates a Job whose request is only in its pod template, with no value in canonical form.
+func (s *releasedCluster) createSpelledJob() *batchv1.Job {
+	job := s.job("spelled")
+	job.Annotations = nil
+	job.Spec.Template.Annotations = annotations{
+		v1alpha1.LockAnnotation: "left, right", v1alpha1.ModeAnnotation: " shared", v1alpha1.IfHeldAnnotation: "WAIT",
+		v1alpha1.WaitTimeoutAnnotation: "1d", v1alpha1.AheadAnnotation: "0.01d",
+	}
+	s.Create(job)
+	return job
 }
 
 // useNewFeatures pauses a lock, and creates CronJobs in the current layout.
