@@ -41,5 +41,5 @@ func TestLargeObjects_AnnotatedJobIsStillGated(t *testing.T) {
 	if cron.Spec.JobTemplate.Spec.Template.Annotations[v1alpha1.CronJobCopyPrefix+v1alpha1.LockAnnotation] == "" {
 		t.Error("the CronJob has no copy of its request")
 	}
-	expect(t, author.Create(t.Context(), newJob("default", manyAnnotations(300), annotatePods(v1alpha1.LockAnnotation, "nightly")), client.DryRunAll), "missing")
+	expect(t, author.Create(t.Context(), newCronJob("default", manyAnnotations(300), lockedPods), client.DryRunAll), "missing")
 }

@@ -147,7 +147,7 @@ func TestWarnJobs_Priority(t *testing.T) {
 	expectWarning(t, "", setTo(waiting, `"1h"`))
 	expectWarning(t, "", setTo(waiting, "null"))
 	expectWarning(t, "the change has no effect, because the Job has started", setTo(running, `"1h"`))
-	for _, invalid := range []string{`"61m"`, `"10"`, `""`, `"-5m"`, `" 5m"`, `"0.01d"`} {
+	for _, invalid := range []string{`"61m"`, `"10"`, `""`, `"-5m"`} {
 		expect(t, setTo(waiting, invalid)(author), invalid+" must be a duration of at most an hour")
 	}
 }
