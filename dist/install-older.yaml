@@ -1122,6 +1122,11 @@ spec:
                       maxLength: 253
                       type: string
                   type: object
+                endReason:
+                  description: 'Why the controller released a startup lock: PodReady,
+                    PodTerminated or PodDeleted.'
+                  maxLength: 63
+                  type: string
                 fencingToken:
                   description: The fencing token.
                   format: int64

@@ -74,6 +74,10 @@ type PastTurn struct {
 	// +required
 	// +kubebuilder:validation:MaxLength=63
 	State string `json:"state"`
+	// Why the controller released a startup lock: PodReady, PodTerminated or PodDeleted.
+	// +optional
+	// +kubebuilder:validation:MaxLength=63
+	EndReason string `json:"endReason,omitempty"`
 	// The time at which the request was queued, if it waited.
 	// +optional
 	WaitingSince *metav1.Time `json:"waitingSince,omitempty"`

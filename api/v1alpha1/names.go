@@ -62,6 +62,10 @@ const (
 	// UnconfirmedAnnotation is "true" until the claim's creator has seen the grant. Until then, the
 	// controller deletes the claim if RenewedAnnotation does not change for a minute.
 	UnconfirmedAnnotation = "distlock.dev/unconfirmed"
+	// UntilReadyAnnotation is NAME/UID/RUN on a startup claim: a pod in the claim's namespace, and a
+	// random value for each run of its init container. The controller deletes the claim when that pod
+	// has stopped, or is Ready and has RUN in the termination message of an init container.
+	UntilReadyAnnotation = "distlock.dev/until-ready"
 )
 
 // Annotations of any LockClaim that describe its creator. No lock decision depends on them.
