@@ -151,7 +151,7 @@ func (r *Reconciler) addComponents(ctx context.Context, mgr ctrl.Manager, api ku
 	r.metrics.Hubs = func() map[string]bool { return hubs.Reachable(ctx, mgr.GetCache()) }
 	return reconciler.Options{
 		Cluster: r.Cluster, Memory: r.memory, Metrics: r.metrics, Scope: r.scope, Server: server, Hubs: hubs,
-		Pods: reconciler.NewHolderPodWatcher(ctx, api), OnSkip: r.histories.ObserveSkip, Wake: r.wake,
+		Pods: reconciler.NewHolderPodWatcher(ctx, api, r.Cluster.Clock), OnSkip: r.histories.ObserveSkip, Wake: r.wake,
 		Sleep: func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
 	}, r.metrics.Watch(ctx, mgr)
 }

@@ -41,6 +41,10 @@ type acquireOptions struct {
 	tokenFile string
 	format    string
 	hasFormat bool // --output was given
+
+	untilReady     bool
+	terminationLog string
+	pod            *acquisition.StartingPod // nil without --until-ready
 }
 
 func acquireCommand(p *cli.Plugin) *cobra.Command {
@@ -71,7 +75,9 @@ deleted while waiting, %d+N interrupted by signal N.`, cli.ExitNoLock, cli.ExitH
 			# Fail if the lock is held
 			kubectl distlock acquire ledger --no-wait -o json
 			# Acquire both locks or neither
-			kubectl distlock acquire disk,network`),
+			kubectl distlock acquire disk,network
+			# In an init container, hold the lock until the pod is Ready
+			kubectl distlock acquire migrations --until-ready --for 10m`),
 		Args:              checkAcquireArguments,
 		ValidArgsFunction: p.CompleteLocks(1),
 		PreRun:            func(cmd *cobra.Command, _ []string) { o.hasFormat = cmd.Flags().Changed("output") },
@@ -85,12 +91,20 @@ deleted while waiting, %d+N interrupted by signal N.`, cli.ExitNoLock, cli.ExitH
 	cmd.Flags().StringVar(&o.claim, "claim", "", "Name of the LockClaim. Defaults to the lock name plus a random suffix.")
 	cli.Restrict(cmd, "claim", "must be lowercase letters, digits, - and .", func() bool { return o.claim == "" || len(validation.IsDNS1123Subdomain(o.claim)) == 0 })
 	cmd.Flags().StringVarP(&o.format, "output", "o", formatShell, "Output format: sh (for eval), json, yaml or name.")
+	o.addStartupFlags(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{formatShell, "json", "yaml", "name"}, cli.NoFiles))
 	return cmd
 }
 
-// run acquires the lock and prints the claim. If either step fails, it deletes the claim.
 func (o *acquireOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
+	if o.untilReady {
+		return o.runInPod(ctx, c, args)
+	}
+	return o.acquireAndPrint(ctx, c, args)
+}
+
+// acquireAndPrint acquires the lock and prints the claim. If either step fails, it deletes the claim.
+func (o *acquireOptions) acquireAndPrint(ctx context.Context, c *cli.Cluster, args []string) error {
 	printer, err := o.printer()
 	if err != nil {
 		return err
@@ -149,16 +163,18 @@ var errLapsed = errors.New("the claim was not renewed in time")
 
 // acquire returns the granted claim. On an error, it returns the claim that the caller must delete, if any.
 func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names string) (*v1alpha1.LockClaim, error) {
-	template := o.newClaim(c, names)
-	o.Caller(ctx, c).Annotate(template)
-	protocol.AnnotateWait(template, o.Wait)
-	enclosing.FromEnv("").Annotate(template)
 	for _, name := range protocol.LockNames(names) {
 		if l, err := c.LockToAcquire(ctx, name); err == nil {
 			warnIfRevokedEarlier(c, l, o.holdFor)
 			acquisition.WarnIfParent(c, l)
 		}
 	}
+	if o.pod != nil {
+		return o.acquireForPod(ctx, c, names)
+	}
+	template := o.newClaim(c, names)
+	o.Caller(ctx, c).Annotate(template)
+	enclosing.FromEnv("").Annotate(template)
 	inTime, cancel := o.withTimeout(ctx, c, names)
 	defer cancel()
 	for {
@@ -202,6 +218,7 @@ func (o *acquireOptions) newClaim(c *cli.Cluster, lock string) *v1alpha1.LockCla
 	if o.holdFor > 0 {
 		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, v1alpha1.HoldForAnnotation, protocol.HoldForValue(o.holdFor))
 	}
+	protocol.AnnotateWait(claim, o.Wait)
 	if o.Ahead > 0 {
 		claim.Spec.AheadSeconds = ptr.To(int32(o.Ahead / time.Second)) //nolint:gosec // at most an hour
 	}
@@ -243,6 +260,10 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 		default:
 			late.Stop()
 			waits = true
+			if o.pod != nil {
+				c.Infof("%s", condition.Message)
+				return false
+			}
 			warnIfOwnHold(inTime, c, name)
 			acquisition.ReportLocks(c, w, name, protocol.ClaimOwner(claim.UID))
 			return false

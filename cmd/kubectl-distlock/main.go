@@ -44,6 +44,7 @@ func execute(ctx context.Context, args []string, streams genericiooptions.IOStre
 	p.Report(err)
 	if cmd.Name() == "acquire" {
 		printFailingCommand(p, cmd, cli.ExitCode(err))
+		reportTermination(cmd, err)
 	}
 	return cli.ExitCode(err)
 }
@@ -75,7 +76,7 @@ func rootCommand(p *cli.Plugin) *cobra.Command {
 	addGroup(root, "See who holds it:", listCommand(p), describeCommand(p), timelineCommand(p), waitingCommand(p), uiCommand(p))
 	addGroup(root, "Manage locks:", createCommand(p), pauseCommand(p), resumeCommand(p), revokeCommand(p), forgetCommand(p), deleteHint(p))
 	const other = "Integrate and operate:"
-	addGroup(root, other, agentCommand(p), keyCommand(p), doctorCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p))
+	addGroup(root, other, agentCommand(p), copyCommand(p), keyCommand(p), doctorCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p))
 	root.SetHelpCommandGroupID(other)
 	root.SetCompletionCommandGroupID(other)
 	return root

@@ -62,6 +62,7 @@ func runController(ctx context.Context, e *env.Env) error {
 	if err != nil {
 		return err
 	}
+	config.Wrap(controllerRequests.wrap)
 	mgr, err := inprocess.NewManager(ctx, config, inprocess.Options{})
 	if err != nil {
 		return err

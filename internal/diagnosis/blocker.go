@@ -71,7 +71,8 @@ type Holder struct {
 	// Job and Claim are the object behind the hold, or nil if it is gone.
 	Job   *batchv1.Job
 	Claim *v1alpha1.LockClaim
-	// Pods are pods of the Job that have not terminated. Healthy ones may be left out.
+	// Pods are pods of the Job that have not terminated. Healthy ones may be left out. For a startup claim, it is
+	// the pod, if that was read.
 	Pods []corev1.Pod
 	// LatePods is how much longer a deleted Job might get a pod, if that is known.
 	LatePods time.Duration
@@ -100,6 +101,8 @@ func (h Holder) Blocker(now time.Time) Blocker {
 			Reason: ForClaim, Lasts: now.Sub(protocol.HoldEnd(h.Claim)), Detail: "the claim was not deleted at its end time, " + TimeText(protocol.HoldEnd(h.Claim)),
 			Remedy: remedy.DeleteEndedClaim.Text(h.Claim.Namespace, h.Claim.Name),
 		}
+	case h.Claim != nil && len(h.Pods) > 0:
+		b = h.awaitingReady()
 	case h.Ref != nil && h.RevokeTime != nil && h.LeaseDurationSeconds == nil:
 		b = Blocker{
 			Reason: ForClaim, Lasts: now.Sub(h.RevokeTime.Time), Detail: "the hold was revoked and ends when " + ClaimText(h.Ref) + " is deleted",

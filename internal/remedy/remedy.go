@@ -30,13 +30,15 @@ const (
 
 // Remedies for a request that its lock never grants, or grants with a surprise.
 const (
-	AddPermits      Remedy = "Either %s, or recreate the request with fewer permits."
-	SetRemember     Remedy = "Set the lock's spec.remember, or recreate the request without its run-once work."
-	AllowNamespace  Remedy = "Add %s to the lock's spec.allowedNamespaces."
-	RecreateRequest Remedy = "Correct the request and recreate it."
-	SetCapacity     Remedy = "omit the permits, or set a capacity if the lock's other users may run concurrently too"
-	RequestSlots    Remedy = "Recreate the Job with parallelism: 1. Or, if the lock has enough slots, use distlock.dev/permits: \"%d\", and give each pod another slot of DISTLOCK_SLOT."
-	UseKueueDefault Remedy = "Exclude the namespace from Kueue's manageJobsWithoutQueueName, and give it a LocalQueue named default."
+	AddPermits        Remedy = "Either %s, or recreate the request with fewer permits."
+	SetRemember       Remedy = "Set the lock's spec.remember, or recreate the request without its run-once work."
+	AllowNamespace    Remedy = "Add %s to the lock's spec.allowedNamespaces."
+	RecreateRequest   Remedy = "Correct the request and recreate it."
+	SetCapacity       Remedy = "omit the permits, or set a capacity if the lock's other users may run concurrently too"
+	RequestSlots      Remedy = "Recreate the Job with parallelism: 1. Or, if the lock has enough slots, use distlock.dev/permits: \"%d\", and give each pod another slot of DISTLOCK_SLOT."
+	AddReadinessProbe Remedy = "To hold the lock until the application has started, add a readinessProbe to its container."
+	BindHolderRole    Remedy = "To let the pod acquire locks: kubectl create rolebinding -n %s %s-holds-locks --clusterrole=distlock-holder-role --serviceaccount=%s:%s"
+	UseKueueDefault   Remedy = "Exclude the namespace from Kueue's manageJobsWithoutQueueName, and give it a LocalQueue named default."
 )
 
 // Remedies for a holder that keeps its lock without working.

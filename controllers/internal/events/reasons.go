@@ -1,7 +1,7 @@
 package events
 
 // Event reasons. Each has a section in docs/operations.md. The last two apply to the controller's pod, and the others
-// to Jobs, CronJobs and DistLocks.
+// to Jobs, CronJobs, DistLocks and starting pods.
 const (
 	Granted            = "LockGranted"
 	Waiting            = "WaitingForLock"
@@ -20,6 +20,7 @@ const (
 	RunningWithoutLock = "RunningWithoutLock"
 	SlotShared         = "SlotShared"
 	QuotaBypassed      = "QuotaBypassed"
+	NoReadinessProbe   = "NoReadinessProbe"
 	Paused             = "LockPaused"
 	Resumed            = "LockResumed"
 	HubUnavailable     = "HubUnavailable"

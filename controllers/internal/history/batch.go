@@ -104,10 +104,11 @@ func entryOf(status v1alpha1.DistLockStatus, h v1alpha1.Hold, c metrics.HoldChan
 	switch {
 	case skipped:
 		t.State = v1alpha1.TurnUnknown
-	case c.Ending == protocol.Released && reachedEnd(t.Attribution, at):
+	case c.Ending == protocol.Released && c.Why == "" && reachedEnd(t.Attribution, at):
 		t.State = v1alpha1.TurnExpired
 	default:
 		t.State = string(c.Ending)
+		t.EndReason = string(c.Why)
 	}
 	return t
 }

@@ -170,6 +170,17 @@ func (m *Collector) RecordRevocations(lock *v1alpha1.DistLock, revoked []v1alpha
 	}
 }
 
+// RecordEndReason records why the controller is about to delete a startup claim, for OnHolds.
+func (m *Collector) RecordEndReason(locks []types.NamespacedName, owner string, why protocol.StartupEnd) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, lock := range locks {
+		if f := m.locks[lock]; f != nil && f.holds[owner] != nil {
+			f.holds[owner].why = why
+		}
+	}
+}
+
 // Decision is a decision about a lock, after it was stored.
 type Decision struct {
 	Lock    *v1alpha1.DistLock

@@ -36,6 +36,7 @@ type holdStats struct {
 	lease    time.Duration
 	revoked  bool
 	cause    revocationCause
+	why      protocol.StartupEnd
 }
 
 // revocationCause identifies who revoked a hold.
@@ -82,9 +83,10 @@ func (m *Collector) statsOf(l *v1alpha1.DistLock) *lockStats {
 type HoldChange struct {
 	Owner  string
 	Token  int64
-	Waited time.Time       // when the wait started; zero if unknown
-	Since  time.Time       // when it began
-	Ending protocol.Ending // empty for a hold that has started
+	Waited time.Time           // when the wait started; zero if unknown
+	Since  time.Time           // when it began
+	Ending protocol.Ending     // empty for a hold that has started
+	Why    protocol.StartupEnd // empty unless this process has decided to end a startup claim
 }
 
 // lockChanged records a lock update, and calls OnHolds.
@@ -112,6 +114,7 @@ func (m *Collector) observeLock(l *v1alpha1.DistLock, atStart bool) (changes []H
 			m.holdEnded(f, l.Namespace, previous, now)
 			changes = append(changes, HoldChange{
 				Owner: owner, Token: previous.Token, Waited: previous.waited, Since: previous.First, Ending: protocol.EndingOfHold(previous.revoked, previous.lease, now.Sub(previous.Changed)),
+				Why: previous.why,
 			})
 		}
 	}

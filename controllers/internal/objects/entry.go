@@ -63,6 +63,7 @@ func EntryOfClaim(c *v1alpha1.LockClaim) queue.Entry {
 		Kind: queue.Claim, UID: c.UID, Name: c.Name, Since: c.CreationTimestamp.Add(-protocol.ClaimAhead(c)), Version: VersionOf(c),
 		Phase: phase, Leased: c.Spec.LeaseDurationSeconds != nil, Locks: multiLockNames(c.Spec.LockName), Namespace: foreignNamespace(c.Namespace, c.Spec.LockName),
 		Deadline: deadlineOf(r), ReservationDelay: protocol.ReservationDelay(r),
+		Interrupted: protocol.IsInterrupted(c) && foreignNamespace(c.Namespace, c.Spec.LockName) == "",
 	}
 }
 

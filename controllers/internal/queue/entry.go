@@ -40,6 +40,8 @@ type Entry struct {
 	Leased bool
 	// Released is true for a claim whose hold has ended, although its status may not say so.
 	Released bool
+	// Interrupted is protocol.IsInterrupted for a claim in the lock's namespace. Others could delay the lock with it.
+	Interrupted bool
 	// NeedsReport is true until the waiter has been notified of why it waits.
 	NeedsReport bool
 	// Job is what is known about the pods of a Job.
@@ -69,10 +71,10 @@ func (e Entry) IsActive() bool {
 }
 
 // needsCheck reports whether every decision must read the entry's object. That applies if it may have pods, appears to
-// hold the lock, needs a report, or is a leftover leased claim.
+// hold the lock, needs a report, was interrupted, or is a leftover leased claim.
 func (e Entry) needsCheck() bool {
 	leftover := e.Leased && e.Released
-	return e.Phase > Waiting || e.NeedsReport || e.Job.MayHavePods() || leftover
+	return e.Phase > Waiting || e.NeedsReport || e.Interrupted || e.Job.MayHavePods() || leftover
 }
 
 // EntryOf returns an Inactive entry for a Job or claim that the watch has not shown.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
@@ -25,8 +26,9 @@ import (
 // claimsSnapshot holds the LockClaims of a lock.
 type claimsSnapshot struct {
 	Claims         map[types.UID]*v1alpha1.LockClaim
-	ClaimsToDelete []*v1alpha1.LockClaim             // their holders should have deleted them
-	ClaimsExpired  []expiredClaim                    // they were not renewed
+	ClaimsToDelete []*v1alpha1.LockClaim // their holders should have deleted them
+	ClaimsExpired  []expiredClaim        // they were not renewed
+	StartupsEnded  []endedStartup
 	sessionPods    map[types.UID]*v1alpha1.ObjectRef // by session: the pod that owns the claim of its heartbeat
 }
 
@@ -99,6 +101,7 @@ type claimWriter struct {
 	cluster  *Cluster
 	server   *serverclock.Clock
 	memory   *Memory
+	metrics  *metrics.Collector
 	reporter *report.Reporter
 }
 

@@ -54,7 +54,7 @@ func (l *loader) noteFinishedClaim(claim *v1alpha1.LockClaim) {
 	}
 }
 
-// deleteEnded deletes the claims of ended holds and of dead clients, and expired claims.
+// deleteEnded deletes the claims of ended holds and of dead clients, expired claims and ended startup claims.
 func (w *claimWriter) deleteEnded(ctx context.Context, d *decision) (errs []error) {
 	for _, h := range d.Effects.ClaimsToDelete {
 		errs = append(errs, w.deleteAfterHold(ctx, d, h))
@@ -65,6 +65,9 @@ func (w *claimWriter) deleteEnded(ctx context.Context, d *decision) (errs []erro
 	}
 	for _, c := range d.ClaimsToDelete {
 		errs = append(errs, w.deleteClaim(ctx, c))
+	}
+	for _, c := range d.StartupsEnded {
+		errs = append(errs, w.endStartup(ctx, d, c))
 	}
 	for _, c := range d.ClaimsExpired {
 		errs = append(errs, w.expire(ctx, d, c))
@@ -114,14 +117,22 @@ func (w *claimWriter) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) er
 	return nil
 }
 
-// expire deletes an expired claim. A concurrent renewal or extension makes the deletion conflict.
-func (w *claimWriter) expire(ctx context.Context, d *decision, c expiredClaim) error {
+// deleteIfUnchanged deletes a claim, or returns ErrStale if it has changed, for example by a renewal or extension.
+func (w *claimWriter) deleteIfUnchanged(ctx context.Context, c *v1alpha1.LockClaim, why string) error {
 	err := w.cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion}, client.DisableReadYourWritesConsistency)
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return ErrStale
 	}
 	if err != nil {
-		return fmt.Errorf("deleting LockClaim %s/%s, which %s: %w", c.Namespace, c.Name, c.Why, err)
+		return fmt.Errorf("deleting LockClaim %s/%s, which %s: %w", c.Namespace, c.Name, why, err)
+	}
+	return nil
+}
+
+// expire deletes an expired claim.
+func (w *claimWriter) expire(ctx context.Context, d *decision, c expiredClaim) error {
+	if err := w.deleteIfUnchanged(ctx, c.LockClaim, c.Why); err != nil {
+		return err
 	}
 	lead := ""
 	if c.Namespace == d.Key.Namespace { // other namespaces' users are not disclosed

@@ -32,7 +32,7 @@ type loader struct {
 	tracker     trackerReader
 	scope       Scope
 	hubs        *hub.Hubs
-	podEnded    func(lock types.NamespacedName, h v1alpha1.Hold) bool
+	podState    func(lock types.NamespacedName, hold holdKey) podState
 	onFindings  func(lock types.NamespacedName, f findings)
 
 	snapshot
@@ -115,7 +115,7 @@ func (l *loader) loadHolds(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		facts.Ended = facts.Ended || l.podEnded(l.Key, h)
+		facts.Ended = facts.Ended || l.podState(l.Key, keyOf(h)).ended
 		if l.State.LimitsHolds() {
 			facts.StartTime = l.startTimeOf(h)
 			l.backdate(ctx, h.FencingToken, facts.StartTime)
@@ -137,6 +137,7 @@ func (l *loader) loadWaiters(ctx context.Context) error {
 	// A lock's status can name any Job. Ignore those that do not request the lock.
 	maps.DeleteFunc(l.Jobs, func(_ types.UID, job *batchv1.Job) bool { return !requestsLock(job, l.Key) })
 	l.findExpiredClaims()
+	l.findEndedStartups()
 	l.flush()
 	l.findUnusedGrants(ctx)
 	err := l.loadMultiLocks(ctx)

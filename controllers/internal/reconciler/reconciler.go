@@ -79,14 +79,14 @@ func New(o Options) *Reconciler {
 	reporter := &report.Reporter{Events: c.Events, Live: c.Live, Clock: c.Clock, Index: m.Index, Reported: m.Reported}
 	patcher := &JobPatcher{Cluster: c, Metrics: o.Metrics, Reported: m.Reported}
 	jobs := &jobWriter{cluster: c, server: o.Server, index: m.Index, tracker: m.Tracker, patcher: patcher, reporter: reporter}
-	claims := &claimWriter{cluster: c, server: o.Server, memory: m, reporter: reporter}
+	claims := &claimWriter{cluster: c, server: o.Server, memory: m, metrics: o.Metrics, reporter: reporter}
 	requests := &requestWriter{live: c.Live, index: m.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip}
 	return &Reconciler{
 		cluster: c, memory: m, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
 		newLoader: func(key types.NamespacedName) *loader {
 			return &loader{
 				cache: c.Client, live: c.Live, clock: c.Clock, server: o.Server, index: m.Index, jobsOfPods: m.Pods.Jobs, tracker: m.Tracker, scope: o.Scope,
-				hubs: o.Hubs, podEnded: o.Pods.hasEnded, onFindings: m.record, snapshot: newSnapshot(key), requestSet: newRequestSet(),
+				hubs: o.Hubs, podState: o.Pods.state, onFindings: m.record, snapshot: newSnapshot(key), requestSet: newRequestSet(),
 			}
 		},
 		hubWorkers: newHubWorkers(), jobs: jobs, claims: claims, requests: requests, reporter: reporter,

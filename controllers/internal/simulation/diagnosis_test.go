@@ -25,6 +25,7 @@ import (
 var healthyFeatures = sets.New(
 	"capacity", "slots", "minHold", "lockDelay", "perKey", "hub", "lostAfter", "multi-lock", "mode", "once", "tick", "ahead", "skip", "timeout",
 	"guest", "long-queue", "long-work", "small-limits", "supersede", "cancel", "minToken", "lease", "renew", "before-1.36", "raise", "maintenance",
+	"startup",
 )
 
 // blockingFeatures can block a request for good.
@@ -62,6 +63,7 @@ func TestDiagnosis_HealthyRun(t *testing.T) {
 			observedSchedule(w, g, func(o *observer) {
 				for at := time.Second; at < 5*time.Minute; at += at/4 + time.Second {
 					w.after(at, nil, func() {
+						o.checkStartupsAreNamed()
 						if problems, _ := o.doctor(); len(problems) > 0 {
 							w.failf("doctor reports in %s: %v", o.cluster.name, problems)
 						}

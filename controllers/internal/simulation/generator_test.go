@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -15,7 +16,7 @@ import (
 var features = append([]string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
 	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work", "small-limits",
-	"supersede", "cancel", "minToken", "lease", "renew", "eviction", "before-1.36",
+	"supersede", "cancel", "minToken", "lease", "renew", "eviction", "before-1.36", "startup", "disturb-pod",
 	"raise", "revoke", "fail", "maintenance", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
 	"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
 }, jobFeatures...)
@@ -219,11 +220,25 @@ func (g *generator) submitRequest() {
 	r.evicted = r.kind == job && g.use("eviction", 0.4)
 	g.addOptions(&r)
 	if r.kind != job {
-		c.submit(r)
+		g.submitClaimOrProgram(c, r)
 		return
 	}
 	r.jobShape = g.randomShape()
 	g.scheduleUserEdits(c.submit(r))
+}
+
+func (g *generator) submitClaimOrProgram(c *cluster, r request) {
+	w := g.world
+	fitsStartup := r.kind == claim && r.once == "" && r.renewSeconds == 0 && r.duration < time.Minute
+	if fitsStartup && g.use("startup", 0.6) {
+		r.podName = fmt.Sprint("pod-", len(w.requests))
+	}
+	submitted := c.submit(r)
+	for range 2 {
+		if r.podName != "" && !r.skip && r.timeout == 0 && g.use("disturb-pod", 0.5) {
+			w.after(w.randomDuration(pick(w, time.Second, 10*time.Second)), nil, func() { g.disturb(submitted.starting) })
+		}
+	}
 }
 
 // addOptions adds only the combinations that admission and package lock accept.

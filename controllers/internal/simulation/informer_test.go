@@ -16,7 +16,9 @@ type informer struct {
 	world     *world
 	process   *process
 	kind      string
-	namespace string // empty for all namespaces
+	namespace string      // empty for all namespaces
+	name      string      // empty for all names
+	stopped   func() bool // nil if it never stops
 	transform func(client.Object)
 	handle    func(before client.Object, c change)
 
@@ -32,7 +34,9 @@ type informer struct {
 func (c *cluster) watch(i *informer) *informer {
 	i.world, i.cache, i.ownWrites = c.world, store{}, map[types.NamespacedName]int64{}
 	for _, o := range c.list(i.kind, client.InNamespace(i.namespace)) {
-		i.receive(change{object: o})
+		if i.name == "" || i.name == o.GetName() {
+			i.receive(change{object: o})
+		}
 	}
 	i.version = c.version
 	c.informers = append(c.informers, i)
@@ -41,6 +45,9 @@ func (c *cluster) watch(i *informer) *informer {
 
 func (i *informer) send(c change) {
 	if i.process.crashed || kindOf(c.object) != i.kind || i.namespace != "" && i.namespace != c.object.GetNamespace() {
+		return
+	}
+	if i.name != "" && i.name != c.object.GetName() {
 		return
 	}
 	w := i.world

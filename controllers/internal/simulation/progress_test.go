@@ -14,7 +14,7 @@ import (
 // monitorProgress fails the simulation if a lock stalls for longer than any injected pause or outage.
 func (w *world) monitorProgress() {
 	const limit = 4 * time.Minute
-	for _, findStall := range []func() string{w.missingReservation, w.unusedHubGrant, w.decidedHolder} {
+	for _, findStall := range []func() string{w.missingReservation, w.unusedHubGrant, w.decidedHolder, w.readyHolder} {
 		w.monitor(findStall, 10*time.Second, limit)
 	}
 	if w.strictOrder { // other events usually end this stall within seconds

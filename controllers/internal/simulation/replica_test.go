@@ -60,11 +60,12 @@ func (c *cluster) startReplica() *replica {
 	}
 	r.options = reconciler.Options{
 		Cluster: clients, Memory: reconciler.NewMemory(clients), Metrics: metrics.New(clients.Clock, clients.Leads), Scope: &scope.Scope{},
-		Pods: reconciler.NewHolderPodWatcher(w.ctx, nil), Hubs: reconciler.NewHubs(w.ctx, clients, ""), Sleep: w.sleep,
+		Pods: reconciler.NewHolderPodWatcher(w.ctx, nil, clients.Clock), Hubs: reconciler.NewHubs(w.ctx, clients, ""), Sleep: w.sleep,
 		Server: must(serverclock.New(clients.Clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: live})),
 		OnSkip: func(*v1alpha1.DistLock, string, time.Time) {},
 		Wake:   func(key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) },
 	}
+	r.options.Pods.Start = r.watchPod(c)
 	r.reconciler, r.watches = reconciler.New(r.options), &reconciler.Watches{Cluster: clients, Memory: r.options.Memory, Scope: r.options.Scope}
 	r.watch(c, "DistLock", r.watches.OnLocks())
 	r.watch(c, "LockClaim", r.watches.OnClaims())

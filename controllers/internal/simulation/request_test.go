@@ -50,6 +50,10 @@ type request struct {
 	evicted      bool  // its first pod is evicted just before it would succeed
 	lostPod      bool  // the eviction has begun
 
+	podName  string // makes a claim the startup claim of a new pod
+	unprobed bool   // that pod has no readiness probe
+	starting *startingPod
+
 	jobShape
 	editsWhenFinished, edited bool
 	controller                *jobController
@@ -85,6 +89,10 @@ func (c *cluster) submit(r request) *request {
 		r.controller = &jobController{cluster: c, job: r.object.(*batchv1.Job), run: r.runPod}
 		w.spawn(nil, r.runJob)
 	case claim:
+		if r.podName != "" {
+			r.createPod()
+			break
+		}
 		r.object = must(c.create(r.name, r.asClaim()))
 		w.spawn(r.process, r.runScript)
 		r.keepRenewing()
@@ -154,9 +162,7 @@ func (r *request) runScript() {
 	c, w := r.cluster, r.cluster.world
 	current := func() *v1alpha1.LockClaim { return latest(c, r.object.(*v1alpha1.LockClaim)) }
 	reason := func() string { return objects.ClaimReason(current()) }
-	w.await(&c.changed, func() bool {
-		return !slices.Contains([]string{"", v1alpha1.ReasonWaiting, v1alpha1.ReasonLockNotFound, v1alpha1.ReasonTooManyPermits}, reason())
-	})
+	w.await(&c.changed, func() bool { return !keepsWaiting(reason()) })
 	outcome := reason()
 	if outcome == v1alpha1.ReasonGranted {
 		work := w.begin(r, current().Status.FencingToken, current().Status.Slot)
@@ -175,6 +181,10 @@ func (r *request) runScript() {
 	}
 	must(c.delete(r.name, r.object))
 	w.finish(r, outcome)
+}
+
+func keepsWaiting(reason string) bool {
+	return slices.Contains([]string{"", v1alpha1.ReasonWaiting, v1alpha1.ReasonLockNotFound, v1alpha1.ReasonTooManyPermits}, reason)
 }
 
 // keepRenewing renews a claim with spec.renewSeconds in time, so it must never expire.

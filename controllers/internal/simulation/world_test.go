@@ -69,6 +69,8 @@ type cluster struct {
 	changed   signal
 	previous  map[types.UID]*v1alpha1.DistLock
 	history   []invariants.Version
+
+	podWatches int // that the replicas have started
 }
 
 // simulate runs a scenario in a new world that has one cluster and no controller yet.

@@ -63,6 +63,7 @@ type checker struct {
 	ran            map[types.UID]bool           // Jobs that have had a pod
 	done           map[string]map[string]string // by lock: the work that has succeeded, and the Job
 	grouped        map[types.UID]bool           // Jobs with distlock.dev/supersede, even if they are gone
+	readyAfter     map[types.UID]string         // by pod: see noteReady
 	violations     []string
 }
 
@@ -84,6 +85,7 @@ func newChecker() *checker {
 		tokens:       map[string]int64{},
 		unlockedPods: map[types.UID]bool{},
 		grouped:      map[types.UID]bool{},
+		readyAfter:   map[types.UID]string{},
 		ran:          map[types.UID]bool{},
 		done:         map[string]map[string]string{},
 	}
@@ -106,9 +108,11 @@ func (w *checker) store(v Version) {
 			w.ran[job.UID] = true
 		}
 		w.pods[o.UID] = o
+		w.noteReady(o)
 		if v.Deleted || o.Status.Phase == corev1.PodSucceeded || o.Status.Phase == corev1.PodFailed {
 			delete(w.pods, o.UID)
 			delete(w.unlockedPods, o.UID)
+			delete(w.readyAfter, o.UID)
 		}
 		w.checkPodsHold()
 	}
@@ -124,6 +128,7 @@ func (w *checker) storeLock(l *v1alpha1.DistLock, deleted bool) {
 	w.forget(l, before)
 	w.updateDropped(before)
 	w.checkExclusion(l, before)
+	w.checkStartupsHold(l, before)
 	for _, h := range l.Status.Holders {
 		if before == nil || !holds(before, h.Owner, h.FencingToken) {
 			w.checkFencing(l, h)

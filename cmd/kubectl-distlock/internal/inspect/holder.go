@@ -54,6 +54,7 @@ func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
 			c.Warn("the state of %s is unknown: %v", name, err)
 			continue
 		}
+		blocker = u.WithWaitingPods(blocker)
 		awaited, outlook := explainHold(holder, blocker)
 		r.WaitingFor[h.Owner] = cmp.Or(attribution.Person(u.Attribution(h.Owner, h.Ref)), name) + awaited
 		r.Outlook[h.Owner] = outlook
@@ -84,7 +85,7 @@ func (c Client) explainRejection(ctx context.Context, u *diagnosis.Usage, proble
 }
 
 func looksHealthy(u *diagnosis.Usage, h v1alpha1.Hold) bool {
-	return h.RevokeTime == nil && (!diagnosis.IsJob(h) || slices.ContainsFunc(u.Jobs, func(j *batchv1.Job) bool {
+	return h.RevokeTime == nil && !u.IsStartup(h) && (!diagnosis.IsJob(h) || slices.ContainsFunc(u.Jobs, func(j *batchv1.Job) bool {
 		return j.UID == h.Ref.UID && j.Status.Active > 0 && ptr.Deref(j.Status.Ready, 0) == j.Status.Active
 	}))
 }
@@ -111,7 +112,8 @@ func (c Client) blocker(ctx context.Context, lock types.NamespacedName, h v1alph
 		}
 		return holder, b, c.tolerate("events", err)
 	}
-	if b.Reason == diagnosis.ForHolder && b.Detail != "" && len(holder.Pods) > 0 && holder.Pods[0].Status.Phase == corev1.PodPending {
+	starting := len(holder.Pods) > 0 && (holder.Claim != nil || holder.Pods[0].Status.Phase == corev1.PodPending)
+	if b.Reason == diagnosis.ForHolder && b.Detail != "" && starting {
 		pod := &holder.Pods[0]
 		events, err := c.events(ctx, pod.Namespace, "involvedObject.uid", string(pod.UID), func(e *corev1.Event) bool { return e.Type == corev1.EventTypeWarning })
 		if len(events) > 0 {
@@ -125,7 +127,7 @@ func (c Client) blocker(ctx context.Context, lock types.NamespacedName, h v1alph
 // NotTerminated selects the pods that may still run.
 var NotTerminated = client.MatchingFieldsSelector{Selector: fields.ParseSelectorOrDie("status.phase!=Succeeded,status.phase!=Failed")}
 
-// Observe reads the Job and pods, or the claim, behind a hold of a lock in the given namespace.
+// Observe reads the Job or claim, and its pods, behind a hold of a lock in the given namespace.
 func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) (diagnosis.Holder, error) {
 	holder := diagnosis.Holder{Hold: h, Held: time.Since(h.AcquireTime.Time)}
 	if h.Ref == nil || h.LeaseDurationSeconds != nil {
@@ -135,10 +137,12 @@ func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) 
 	if !diagnosis.IsJob(h) {
 		claim := &v1alpha1.LockClaim{}
 		err := c.Get(ctx, key, claim)
-		if claim.UID == h.Ref.UID {
-			holder.Claim = claim
+		if claim.UID != h.Ref.UID {
+			return holder, client.IgnoreNotFound(err)
 		}
-		return holder, client.IgnoreNotFound(err)
+		holder.Claim = claim
+		holder.Pods, err = c.startupPod(ctx, claim)
+		return holder, err
 	}
 	job, pods := &batchv1.Job{}, &corev1.PodList{}
 	if err := c.Get(ctx, key, job); client.IgnoreNotFound(err) != nil {
@@ -152,14 +156,31 @@ func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) 
 	return holder, err
 }
 
+// startupPod returns the pod of a startup claim, if it has one that the user may read.
+func (c Client) startupPod(ctx context.Context, claim *v1alpha1.LockClaim) ([]corev1.Pod, error) {
+	startup, isStartup := protocol.StartupOf(claim)
+	if !isStartup {
+		return nil, nil
+	}
+	var pod corev1.Pod
+	err := c.Get(ctx, types.NamespacedName{Namespace: claim.Namespace, Name: startup.Pod}, &pod)
+	if pod.UID != startup.UID {
+		return nil, c.tolerate("pods", client.IgnoreNotFound(err))
+	}
+	return []corev1.Pod{pod}, nil
+}
+
 // explainHold says what has to happen for a hold to end. awaited continues "waiting for NAME", and outlook stands alone.
 func explainHold(h diagnosis.Holder, b diagnosis.Blocker) (awaited, outlook string) {
+	startup, isStartup := protocol.StartupOf(h.Claim)
 	switch {
 	case b.Reason == diagnosis.ForPause:
 		return " to resume the lock", "the hold ends when the lock is resumed"
 	case b.Detail != "":
 		detail := strings.TrimSuffix(b.Detail, ".") + podStates(h.Pods)
 		return ": " + detail, detail
+	case isStartup:
+		return " to become Ready or stop", "the hold ends when pod " + startup.Pod + " is Ready or has stopped, or at the end time"
 	case h.LeaseDurationSeconds != nil:
 		return " to release the lock, or for its lease to expire", "the hold ends on release or lease expiry"
 	case h.Job != nil && jobstate.Outcome(h.Job) != nil:

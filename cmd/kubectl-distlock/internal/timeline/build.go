@@ -106,6 +106,7 @@ func (b *builder) addHistory(from time.Time) {
 		e := Entry{
 			Holder: t.Holder, State: State(t.State), WaitingSince: timeOf(t.WaitingSince), HeldSince: t.HeldSince.Time, Until: timeOf(t.Until),
 			Token: t.FencingToken, Mode: t.Mode, Turns: t.Turns, FinishedAt: timeOf(t.FinishedAt), Attribution: ptr.Deref(t.Attribution, v1alpha1.Attribution{}),
+			EndReason: t.EndReason,
 		}
 		if e.Token > 0 {
 			e.Mode = cmp.Or(e.Mode, v1alpha1.Exclusive)

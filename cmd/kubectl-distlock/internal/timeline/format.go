@@ -134,7 +134,17 @@ func (t Timeline) describe(e Entry) string {
 	case e.State == Unknown:
 		return s + fmt.Sprintf(" held the lock from %s, at most until %s; its end has not been recorded", at(e.HeldSince), at(e.Until))
 	}
-	return s + fmt.Sprintf(" held the lock from %s to %s, for %s (%s)", at(e.HeldSince), at(e.Until), held, strings.ToLower(string(e.State))) + e.lateRelease()
+	return s + fmt.Sprintf(" held the lock from %s to %s, for %s (%s)", at(e.HeldSince), at(e.Until), held, strings.ToLower(string(e.State))+e.endReason()) + e.lateRelease()
+}
+
+// outcome returns the state, and the reason for it if there is one.
+func (e Entry) outcome() string { return string(e.State) + e.endReason() }
+
+func (e Entry) endReason() string {
+	if e.EndReason == "" {
+		return ""
+	}
+	return ": " + printable.Line(e.EndReason)
 }
 
 // lateRelease explains that a Job had finished before its hold ended.

@@ -62,7 +62,7 @@ func (t Timeline) Period() string {
 func (t Timeline) Table() (header []string, rows [][]string) {
 	for _, e := range t.Entries {
 		waited, held := t.durations(e)
-		rows = append(rows, []string{e.holderName(), t.clockTime(e.startTime()), waited, held, string(e.State)})
+		rows = append(rows, []string{e.holderName(), t.clockTime(e.startTime()), waited, held, e.outcome()})
 	}
 	return []string{"Name", "From", "Waited", "Held", "State"}, rows
 }
@@ -94,7 +94,7 @@ func (t Timeline) writeTable(w io.Writer) {
 		if e.Token > 0 {
 			token = fmt.Sprint(e.Token)
 		}
-		row(t.tableName(e), t.clockTime(e.WaitingSince), waited, t.clockTime(e.HeldSince), held, string(e.State), token, "|"+t.bar(e)+"|")
+		row(t.tableName(e), t.clockTime(e.WaitingSince), waited, t.clockTime(e.HeldSince), held, e.outcome(), token, "|"+t.bar(e)+"|")
 	}
 	_ = table.Flush()
 }

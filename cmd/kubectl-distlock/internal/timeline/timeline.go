@@ -30,6 +30,8 @@ type Entry struct {
 	// longest holder, and for a gap it is empty.
 	Holder string `json:"who,omitempty"`
 	State  State  `json:"state"`
+	// EndReason is why the controller released a startup lock, such as PodReady.
+	EndReason string `json:"endReason,omitempty"`
 	// WaitingSince is the start of the wait, or zero if there was none or it is unknown.
 	WaitingSince time.Time `json:"waitingSince,omitzero"`
 	// HeldSince is the start of the hold or gap, or zero if the lock was never granted.

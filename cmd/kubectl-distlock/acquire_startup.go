@@ -1,0 +1,77 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+)
+
+func (o *acquireOptions) addStartupFlags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&o.untilReady, "until-ready", false, "In an init container: hold the lock until the pod is Ready or has stopped. Requires --for.")
+	cmd.Flags().StringVar(&o.terminationLog, "termination-log", corev1.TerminationMessagePathDefault, "With --until-ready, the `file` in the container's terminationMessagePath.")
+	cmd.MarkFlagsMutuallyExclusive("until-ready", "claim")
+}
+
+// runInPod acquires the lock for the start of the current pod.
+func (o *acquireOptions) runInPod(ctx context.Context, c *cli.Cluster, args []string) (err error) {
+	if o.holdFor == 0 {
+		return cli.UsageError("--for: missing: --until-ready needs an end time for a pod that never becomes Ready, such as --for=10m")
+	}
+	if o.pod, err = acquisition.FindStartingPod(ctx, c); err != nil {
+		return err
+	}
+	if err := appendTo(o.terminationLog, ""); err != nil {
+		return cli.UsageError("--termination-log: %w: set it to the container's terminationMessagePath", err)
+	}
+	return o.pod.Explain(c.Namespace, o.acquireAndPrint(ctx, c, args))
+}
+
+// acquireForPod is like acquire. It neither renews its claim nor watches the lock, so a handover costs the API server
+// nothing for the other waiting pods.
+func (o *acquireOptions) acquireForPod(ctx context.Context, c *cli.Cluster, names string) (*v1alpha1.LockClaim, error) {
+	inTime, cancel := o.withTimeout(ctx, c, names)
+	defer cancel()
+	claim, err := o.pod.Claim(ctx, c, o.newClaim(c, names), o.Declared())
+	if err != nil {
+		return nil, err
+	}
+	granted, err := o.waitForGrant(ctx, inTime, c, claim)
+	if ctx.Err() != nil && acquisition.MarkInterrupted(ctx, c, claim) == nil {
+		return nil, context.Cause(ctx)
+	}
+	if err == nil {
+		granted, err = acquisition.Confirm(ctx, c, granted)
+	}
+	if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+		return claim, err
+	}
+	message := fmt.Sprintf("run %s acquired DistLock %s with fencing token %d until the pod is Ready\n", o.pod.Run, names, granted.Status.FencingToken)
+	return granted, appendTo(o.terminationLog, message)
+}
+
+// reportTermination makes the error of acquire --until-ready the container's termination message.
+func reportTermination(cmd *cobra.Command, err error) {
+	if cmd.Flag("until-ready").Value.String() == "true" {
+		_ = appendTo(cmd.Flag("termination-log").Value.String(), inspect.Explain(err).Error()+"\n") // the log has it too
+	}
+}
+
+// appendTo appends to an existing file.
+func appendTo(path, text string) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteString(text)
+	return errors.Join(err, file.Close())
+}

@@ -1,0 +1,75 @@
+package reconciler
+
+import (
+	"context"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
+)
+
+// endedStartup is a startup claim to delete unless it has changed.
+type endedStartup struct {
+	*v1alpha1.LockClaim
+	why         protocol.StartupEnd
+	readyAtOnce bool
+}
+
+// startupKey identifies the watch on the pod of a startup claim. Each run of the init container gets a new one.
+func startupKey(c *v1alpha1.LockClaim) holdKey {
+	return holdKey{owner: protocol.ClaimOwner(c.UID), startup: c.Annotations[v1alpha1.UntilReadyAnnotation]}
+}
+
+// findEndedStartups finds the startup claims whose pods no longer need them.
+func (l *loader) findEndedStartups() {
+	for _, c := range queue.ByUID(l.Claims) {
+		pod := l.podState(l.Key, startupKey(c))
+		why, left := protocol.EndOfStartup(c, pod.StartupPod)
+		l.recheckAfter(left)
+		if why != "" {
+			l.StartupsEnded = append(l.StartupsEnded, endedStartup{c, why, pod.readyAtOnce})
+		}
+	}
+}
+
+// startupPods returns the pods of the startup claims that hold the lock, are in the stored queue or were interrupted.
+// So the number of watches does not grow with the queue.
+func (d *decision) startupPods() map[holdKey]*watchedPod {
+	pods := map[holdKey]*watchedPod{}
+	stored := protocol.RefsIn(d.Stored.Status)
+	for _, c := range d.Claims {
+		startup, isStartup := protocol.StartupOf(c)
+		if !isStartup {
+			continue
+		}
+		isStored := slices.ContainsFunc(stored, func(ref *v1alpha1.ObjectRef) bool { return ref.UID == c.UID })
+		if isStored || objects.EntryOfClaim(c).Interrupted {
+			pods[startupKey(c)] = &watchedPod{types.NamespacedName{Namespace: c.Namespace, Name: startup.Pod}, startup.UID, startup.Run}
+		}
+	}
+	return pods
+}
+
+// endStartup deletes a startup claim, and warns if its hold covered nothing but the init containers.
+func (w *claimWriter) endStartup(ctx context.Context, d *decision, c endedStartup) error {
+	w.metrics.RecordEndReason(objects.LocksOfClaim(c.LockClaim), protocol.ClaimOwner(c.UID), c.why)
+	if err := w.deleteIfUnchanged(ctx, c.LockClaim, "has ended"); err != nil || c.why != protocol.PodReady || !c.readyAtOnce {
+		return err
+	}
+	startup, _ := protocol.StartupOf(c.LockClaim)
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: startup.Pod, UID: startup.UID}}
+	const note = "Pod %s has no readiness probe, so it released DistLock %s as soon as its containers had started. %s"
+	w.cluster.Events.Eventf(pod, nil, corev1.EventTypeWarning, events.NoReadinessProbe, "Release", note, pod.Name, c.Spec.LockName, remedy.AddReadinessProbe.Text())
+	if c.Namespace == d.Key.Namespace { // other namespaces' pods are not disclosed
+		w.cluster.Events.Eventf(d.Stored, pod, corev1.EventTypeWarning, events.NoReadinessProbe, "Release", note, pod.Name, c.Spec.LockName, remedy.AddReadinessProbe.Text())
+	}
+	return nil
+}

@@ -1,0 +1,99 @@
+package protocol
+
+import (
+	"regexp"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// Startup identifies the start of a pod that a startup claim covers. The pod is in the claim's namespace.
+//
+// The pod does not own the claim, because a foreground deletion would collect the claim while the containers run.
+type Startup struct {
+	Pod string
+	UID types.UID
+	// Run is unique to each run of the init container, which repeats it in its termination message. A pod status
+	// without it may describe an earlier start, as after a reboot.
+	Run string
+}
+
+// String returns the value of UntilReadyAnnotation.
+func (s Startup) String() string { return s.Pod + "/" + string(s.UID) + "/" + s.Run }
+
+var untilReady = regexp.MustCompile(`^([-.a-z0-9]{1,253})/([-\w]{1,128})/(\w{8,64})$`)
+
+// StartupOf returns the start that a claim covers. It reports false for nil, and for a claim with a lease or without a
+// valid UntilReadyAnnotation.
+func StartupOf(c *v1alpha1.LockClaim) (Startup, bool) {
+	if c == nil || c.Spec.LeaseDurationSeconds != nil {
+		return Startup{}, false
+	}
+	parts := untilReady.FindStringSubmatch(c.Annotations[v1alpha1.UntilReadyAnnotation])
+	if parts == nil {
+		return Startup{}, false
+	}
+	return Startup{Pod: parts[1], UID: types.UID(parts[2]), Run: parts[3]}, true
+}
+
+// IsInterrupted reports whether the init container of a startup claim has exited on a signal, without the lock. Its
+// pod is being deleted, or else its next run confirms the claim.
+func IsInterrupted(c *v1alpha1.LockClaim) bool {
+	_, isStartup := StartupOf(c)
+	return isStartup && c.Annotations[v1alpha1.UnconfirmedAnnotation] == "true"
+}
+
+// StartupPod is an observer's knowledge of the pod of a startup claim. With the zero value, the claim continues.
+type StartupPod struct {
+	// Ready means that one status shows both that the pod is Ready and that Startup.Run has succeeded.
+	Ready bool
+	// Stopped means that the pod has terminated, and that none of its containers is running.
+	Stopped bool
+	// Deleted means that its deletion has begun. Gone means that it has left the API, GoneFor ago.
+	Deleted, Gone bool
+	GoneFor       time.Duration
+	// GracePeriod is its termination grace period, or zero if the pod was never observed.
+	GracePeriod time.Duration
+}
+
+// StartupEnd is why a startup claim ends before its end time.
+type StartupEnd string
+
+// The values of StartupEnd, which the history stores.
+const (
+	PodReady      StartupEnd = "PodReady"
+	PodTerminated StartupEnd = "PodTerminated"
+	PodDeleted    StartupEnd = "PodDeleted"
+)
+
+const (
+	// defaultGracePeriod is the default of a pod's terminationGracePeriodSeconds.
+	defaultGracePeriod = 30 * time.Second
+	// killTime is how long a kubelet may take to notice a deletion, and to kill a container after its grace period.
+	killTime = 5 * time.Second
+)
+
+// EndOfStartup decides whether a startup claim ends. If it continues, the result includes the time until its next
+// deadline, or zero. Delete the claim only if it is unchanged: a grant or a new run invalidates the decision.
+//
+// No kubelet reports on a pod that was deleted by force, so its containers get their grace period to stop.
+func EndOfStartup(c *v1alpha1.LockClaim, pod StartupPod) (StartupEnd, time.Duration) {
+	mayHaveStarted := c.Status.FencingToken != 0 && !IsInterrupted(c)
+	nothingRuns := pod.Stopped || !mayHaveStarted
+	switch {
+	case pod.Ready:
+		return PodReady, 0
+	case pod.Deleted && nothingRuns:
+		return PodDeleted, 0
+	case pod.Stopped:
+		return PodTerminated, 0
+	case !pod.Gone:
+		return "", 0
+	}
+	if left := max(pod.GracePeriod, defaultGracePeriod) + killTime - pod.GoneFor; left > 0 {
+		return "", left
+	}
+	return PodDeleted, 0
+}

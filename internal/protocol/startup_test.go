@@ -1,0 +1,50 @@
+package protocol
+
+import (
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+func TestEndOfStartup_Table(t *testing.T) {
+	waiting := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{v1alpha1.UntilReadyAnnotation: "web-0/uid/12345678"}}}
+	granted := waiting.DeepCopy()
+	granted.Status.FencingToken = 7
+	interrupted := granted.DeepCopy()
+	interrupted.Annotations[v1alpha1.UnconfirmedAnnotation] = "true"
+	for name, c := range map[string]struct {
+		claim *v1alpha1.LockClaim
+		pod   StartupPod
+		want  StartupEnd
+		left  time.Duration
+	}{
+		"not observed":                   {granted, StartupPod{}, "", 0},
+		"ready":                          {granted, StartupPod{Ready: true}, PodReady, 0},
+		"failed":                         {granted, StartupPod{Stopped: true}, PodTerminated, 0},
+		"deleted while waiting":          {waiting, StartupPod{Deleted: true}, PodDeleted, 0},
+		"deleted before it saw a grant":  {interrupted, StartupPod{Deleted: true}, PodDeleted, 0},
+		"interrupted but not deleted":    {interrupted, StartupPod{}, "", 0},
+		"terminating":                    {granted, StartupPod{Deleted: true}, "", 0},
+		"deleted and stopped":            {granted, StartupPod{Deleted: true, Gone: true, Stopped: true}, PodDeleted, 0},
+		"gone before it was observed":    {granted, StartupPod{Deleted: true, Gone: true}, "", 35 * time.Second},
+		"gone within its grace period":   {granted, StartupPod{Deleted: true, Gone: true, GoneFor: time.Minute, GracePeriod: time.Minute}, "", 5 * time.Second},
+		"gone for more than that period": {granted, StartupPod{Deleted: true, Gone: true, GoneFor: 35 * time.Second}, PodDeleted, 0},
+	} {
+		if got, left := EndOfStartup(c.claim, c.pod); got != c.want || left != c.left {
+			t.Errorf("%s: %q in %s, want %q in %s", name, got, left, c.want, c.left)
+		}
+	}
+}
+
+// The annotation can't name a namespace, and needs a run that an unrelated termination message does not contain.
+func TestStartupOf_Values(t *testing.T) {
+	for value, want := range map[string]bool{"web-0/uid/12345678": true, "other/web-0/uid/12345678": false, "web-0/uid/": false, "true": false, "": false} {
+		c := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{v1alpha1.UntilReadyAnnotation: value}}}
+		if startup, valid := StartupOf(c); valid != want || valid && startup.String() != value {
+			t.Errorf("%q: %+v, %t", value, startup, valid)
+		}
+	}
+}
