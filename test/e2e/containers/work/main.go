@@ -2,6 +2,7 @@
 // detect overlaps (package guard).
 //
 //	work guard        the work of a gated Job, under the lock and token of its environment
+//	work start        the same work as the startup of a server, which then answers on port 8080
 //	work hold LOCK    a program that takes the lock itself, with package lock
 package main
 
@@ -10,6 +11,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net/http"
 	"os"
 	"os/signal"
 	"strconv"
@@ -22,7 +24,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		fail(errors.New("usage: work guard|hold [FLAG...] [LOCK]"))
+		fail(errors.New("usage: work guard|start|hold [FLAG...] [LOCK]"))
 	}
 	var (
 		s     workload
@@ -48,6 +50,9 @@ func main() {
 	} else {
 		err = gated(ctx, s)
 	}
+	if err == nil && os.Args[1] == "start" {
+		err = serve(ctx)
+	}
 	switch {
 	case err != nil:
 		fail(err)
@@ -72,6 +77,16 @@ func gated(ctx context.Context, s workload) error {
 		}
 	}
 	return s.work(ctx, os.Getenv(v1alpha1.LockNameEnv), token)
+}
+
+// serve answers every request until ctx ends.
+func serve(ctx context.Context) error {
+	server := &http.Server{Addr: ":8080", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), ReadHeaderTimeout: time.Second}
+	context.AfterFunc(ctx, func() { _ = server.Close() })
+	if err := server.ListenAndServe(); ctx.Err() == nil {
+		return err
+	}
+	return nil
 }
 
 // hold works while it holds a lock.
