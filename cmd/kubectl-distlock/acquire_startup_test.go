@@ -231,6 +231,11 @@ func TestUntilReady_RequestCount(t *testing.T) {
 	fixture.Until(t, "all watch their claims", func() bool { return len(s.requests.with("/lockclaims?", "web-", "watch=true")) == waiters })
 
 	inNamespace := "/namespaces/" + s.ns + "/"
+	for i := range v1alpha1.MaxQueue {
+		fixture.Until(t, "the controller watches the stored queue's pods", func() bool {
+			return len(controllerRequests.with(inNamespace+"pods", fmt.Sprintf("web-%d&", i), "watch=true")) > 0
+		})
+	}
 	byController, byPods := len(controllerRequests.with(inNamespace)), len(s.requests.with())
 	holder.report(granted, corev1.ConditionTrue)
 	(<-exits[0]).expectSuccess(t)
