@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
@@ -94,7 +93,7 @@ func parseRegistry(image string) (registry, error) {
 }
 
 func (r registry) check([]string) error {
-	if err := remote.CheckPushPermission(r.Context().Tag("check"), authn.DefaultKeychain, http.DefaultTransport); err != nil {
+	if err := remote.CheckPushPermission(r.Context().Tag("check"), logins, http.DefaultTransport); err != nil {
 		return fmt.Errorf("IMAGE is %q, to which you cannot push: check the name, and log in with docker login or podman login: %w", r.Context(), err)
 	}
 	return nil
@@ -114,7 +113,7 @@ func (r registry) publish(ctx context.Context, _, version string, images []v1.Im
 		return tag, err
 	}
 	fmt.Printf("Pushing %s.\n", tag)
-	with := []remote.Option{remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain)}
+	with := []remote.Option{remote.WithContext(ctx), remote.WithAuthFromKeychain(logins)}
 	if err = remote.WriteIndex(tag, index, with...); err == nil && r.TagStr() != "" {
 		err = remote.Tag(r.Tag, index, with...)
 	}
