@@ -40,6 +40,9 @@ type node struct {
 	}
 }
 
+// resource is the part of a discovered API resource that this program reads.
+type resource struct{ Kind string }
+
 // currentCluster reads the kubeconfig and sends no request. It fails without a current context, in which case kubectl
 // would try a default address.
 func currentCluster(ctx context.Context) (*cluster, error) {
@@ -64,13 +67,17 @@ func (c *cluster) checkServer(ctx context.Context) error {
 	return err
 }
 
-// inspect reads the server's version and the nodes.
+// inspect reads the server's version, its gate and the nodes.
 func (c *cluster) inspect(ctx context.Context) (err error) {
 	var version struct{ GitVersion string }
 	if err := c.decode(ctx, &version, "get", "--raw=/version", "--request-timeout=30s"); err != nil {
 		return fmt.Errorf("cannot reach the cluster of context %q: start it, or select another context: %w", c.context, err)
 	}
-	if c.gate, err = gateFor(version.GitVersion); err != nil {
+	var admission struct{ Resources []resource }
+	if err := c.decode(ctx, &admission, "get", "--raw=/apis/admissionregistration.k8s.io/v1"); err != nil {
+		return err
+	}
+	if c.gate, err = gateFor(version.GitVersion, admission.Resources); err != nil {
 		return err
 	}
 	fmt.Printf("Kubernetes %s uses %s.\n", version.GitVersion, c.gate.description)

@@ -91,14 +91,19 @@ func TestConfirm_RequiredUnlessClusterIsLocal(t *testing.T) {
 	}
 }
 
-// The gate changes at 1.36, whatever suffix a distribution adds.
-func TestGate_SelectedByServerVersion(t *testing.T) {
-	for version, want := range map[string]string{
-		"v1.31.9": `the server's version is "v1.31.9"`, "": `the server's version is ""`,
-		"v1.32.0": "config/older", "v1.35.4-gke.100": "config/older", "v1.36.0-rc.1": "config/default", "v1.100.2+k3s1": "config/default",
+// The gate is the one that the server serves, which may emulate an earlier version.
+func TestGate_SelectedByServedKinds(t *testing.T) {
+	const webhooks, policies = "MutatingWebhookConfiguration", "MutatingAdmissionPolicy"
+	for _, tc := range []struct{ version, kind, want string }{
+		{"v1.31.9", webhooks, `the server's version is "v1.31.9"`},
+		{"", webhooks, `the server's version is ""`},
+		{"v1.32.0", webhooks, "config/older"},
+		{"v1.36.4-gke.100", webhooks, "config/older"},
+		{"v1.36.0-rc.1", policies, "config/default"},
+		{"v1.100.2+k3s1", policies, "config/default"},
 	} {
-		g, err := gateFor(version)
-		wantResult(t, version, g.kustomization, err, want)
+		g, err := gateFor(tc.version, []resource{{tc.kind}})
+		wantResult(t, tc.version, g.kustomization, err, tc.want)
 	}
 }
 

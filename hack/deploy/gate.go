@@ -1,6 +1,9 @@
 package main
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // gate is one of the two variants of the manifests.
 type gate struct {
@@ -24,15 +27,16 @@ var (
 	}
 )
 
-// gateFor returns the gate for a server version, such as v1.34.2+k3s1.
-func gateFor(version string) (gate, error) {
+// gateFor returns the gate for a server, given its version, such as v1.34.2+k3s1, and the admission kinds that it serves.
+// The version alone does not tell: during a two-step upgrade, a server emulates the previous one.
+func gateFor(version string, served []resource) (gate, error) {
 	var minor int
 	switch _, err := fmt.Sscanf(version, "v1.%d", &minor); {
 	case err != nil || minor < 32:
 		return gate{}, fmt.Errorf("the server's version is %q: use a cluster with Kubernetes 1.32 or later", version)
-	case minor < 36:
-		return webhookGate, nil
-	default:
+	case slices.Contains(served, resource{Kind: "MutatingAdmissionPolicy"}):
 		return policyGate, nil
+	default:
+		return webhookGate, nil
 	}
 }

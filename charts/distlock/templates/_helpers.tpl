@@ -37,9 +37,14 @@ assumes patch 0 of the Kubernetes release that it was built with: 1.34 for Helm 
 {{- end }}
 {{- end }}
 
-{{- /* True if Kubernetes is known to have MutatingAdmissionPolicy. The webhook works on every version. */ -}}
+{{- /*
+True if Kubernetes is known to have MutatingAdmissionPolicy. The webhook works on every version. The version decides only
+if the kinds are not listed, because a server emulates the previous version during a two-step upgrade.
+*/ -}}
 {{- define "distlock.hasPolicies" -}}
-{{- if and (semverCompare ">=1.36.0-0" .Capabilities.KubeVersion.Version) (not (include "distlock.versionIsUnknown" .)) }}true{{ end }}
+{{- if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy" }}
+{{- if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy" }}true{{ end }}
+{{- else if and (semverCompare ">=1.36.0-0" .Capabilities.KubeVersion.Version) (not (include "distlock.versionIsUnknown" .)) }}true{{ end }}
 {{- end }}
 
 {{- /* Which gate is wanted: policy or webhook. */ -}}

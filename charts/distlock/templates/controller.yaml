@@ -1,6 +1,6 @@
 {{- include "distlock.onlyOne" . }}
 {{- if and (eq .Values.gate "policy") (not (include "distlock.hasPolicies" .)) (not (include "distlock.versionIsUnknown" .)) }}
-{{- fail "\n\ngate: policy needs Kubernetes 1.36 or newer. Use auto or webhook" }}
+{{- fail "\n\ngate: policy needs Kubernetes 1.36 or newer, not emulating an earlier version. Use auto or webhook" }}
 {{- end }}
 {{- if eq (toString .Values.enabled) "false" }}
 {{- fail "\n\nenabled: false has no effect by itself: add `condition: distlock.enabled` to the dependency in the parent's Chart.yaml" }}

@@ -23,12 +23,14 @@ func withEachHelm(t *testing.T, test func(t *testing.T, render func(args ...stri
 	t.Run("Helm 4", func(t *testing.T) { run(t, env.Helm4(t, nil)) })
 }
 
-// Helm's default Kubernetes version does not select the gate.
+// Neither Helm's default Kubernetes version selects the gate, nor that of a server which emulates 1.35.
 func TestChart_DefaultKubeVersionDoesNotSelectGate(t *testing.T) {
+	const emulating = "--kube-version=1.36.2 --api-versions=admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy"
 	withEachHelm(t, func(t *testing.T, render func(...string) (string, error)) {
 		for flags, webhook := range map[string]bool{
 			"": true, "--set=gate=null": true, "--set=gate=policy": false, "--kube-version=1.36.2": false, "--kube-version=1.35.2": true,
 			"--kube-version=1.36.0 --api-versions=batch/v1/Job": false, "--kube-version=1.37.0 --api-versions=batch/v1/Job": false,
+			emulating: true, emulating + " --api-versions=admissionregistration.k8s.io/v1/MutatingAdmissionPolicy": false,
 		} {
 			out, err := render(append(strings.Fields(flags), env.Chart(t))...)
 			if strings.Contains(out, "Kubernetes v1.20.0") { // built from source: pass the default of a Helm 3.22 release
