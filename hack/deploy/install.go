@@ -82,7 +82,8 @@ func rollOut(ctx context.Context, c *cluster, dir string, image name.Tag, o opti
 		return err
 	}
 	fmt.Printf("Applying %s.\n", c.gate.kustomization)
-	applied, err := c.kubectl(ctx, "apply", "--server-side", "--kustomize="+dir, "--output=name")
+	// Another manager may own a field of the manifests, as AKS does once it has edited the webhook.
+	applied, err := c.kubectl(ctx, "apply", "--server-side", "--force-conflicts", "--kustomize="+dir, "--output=name")
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,8 @@ import (
 func main() {
 	configuration, err := policy.Webhooks(v1alpha1.ControllerNamespace)
 	if err == nil {
+		// Otherwise AKS edits the namespace selectors, and every later server-side apply conflicts with that.
+		configuration.Annotations = map[string]string{"admissions.enforcer/disabled": "true"}
 		var text []byte
 		if text, err = yaml.Marshal(configuration); err == nil {
 			_, err = fmt.Printf("# Generated from config/policy by make manifests.\n%s", text)

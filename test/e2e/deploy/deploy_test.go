@@ -118,13 +118,24 @@ func TestDeploy_RolloutTimeout_Slow(t *testing.T) {
 	dir := t.TempDir()
 	fixture.Must(t, os.WriteFile(filepath.Join(dir, "minikube"), []byte("#!/bin/sh\ntest -s \"$5\"\n"), 0o700))
 	shell(t, "default", "make undeploy RESUME=true"+confirmed+"; kubectl label nodes --all minikube.k8s.io/name=test")
-	out := wantFailure(t, "PATH="+dir+":$PATH make --no-print-directory deploy ARCH=$(go env GOARCH) TIMEOUT=1s", "the controller is not ready after 1s")
+	deploy := "PATH=" + dir + ":$PATH make --no-print-directory deploy ARCH=$(go env GOARCH) TIMEOUT=1s"
+	out := wantFailure(t, deploy, "the controller is not ready after 1s")
 	if !strings.HasPrefix(out, "Context: ") {
 		t.Errorf("the output does not start with the context:\n%s", out)
 	}
 	want, err := testEnv.NeedsWebhook()
 	fixture.Must(t, err)
 	if got := shell(t, "default", "kubectl get mutatingwebhookconfigurations -o name") != ""; got != want {
-		t.Errorf("the webhook is installed: %t, want %t", got, want)
+		t.Fatalf("the webhook is installed: %t, want %t", got, want)
 	}
+	if !want {
+		return
+	}
+
+	// AKS leaves an annotated webhook alone, but may have edited that of an earlier version.
+	shell(t, "default", `webhook=mutatingwebhookconfiguration/distlock-gate
+		kubectl get $webhook -o jsonpath='{.metadata.annotations.admissions\.enforcer/disabled}' | grep -x true
+		kubectl patch $webhook --field-manager=admissionsenforcer -p '{"webhooks": [{"name": "gate-late-jobs.distlock.dev",
+			"namespaceSelector": {"matchExpressions": [{"key": "kubernetes.azure.com/managedby", "operator": "NotIn", "values": ["aks"]}]}}]}'`)
+	wantFailure(t, deploy, "the controller is not ready after 1s")
 }

@@ -95,6 +95,8 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
+  annotations:
+    admissions.enforcer/disabled: "true"
   labels:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-gate
