@@ -86,6 +86,12 @@ const (
 	UseJob          Remedy = "Use a Job or CronJob, or wrap the command in kubectl distlock run."
 )
 
+// Remedies for a Flux object that does not wait for a gated Job.
+const (
+	AddFluxHealthCheck Remedy = "Add the healthCheckExprs for Jobs: https://github.com/distlock-dev/distlock/blob/main/docs/tasks/integrations.md#flux"
+	SetFluxAccount     Remedy = "Set spec.serviceAccountName, without which Flux ignores healthCheckExprs for Jobs, unless it runs with --default-service-account."
+)
+
 // Remedies for the installation.
 const (
 	CheckController  Remedy = "Check the controller's pods and log: kubectl get pods -A -l app.kubernetes.io/name=distlock"

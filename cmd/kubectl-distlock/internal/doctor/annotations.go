@@ -33,6 +33,7 @@ func (d *doctor) checkAnnotations(ctx context.Context, c *Check) {
 		}, d.scope)
 		c.read(kind+"s", err)
 	}
+	d.checkFlux(ctx, c)
 }
 
 func checkWorkload(c *Check, kind string, o metav1.Object) {
