@@ -18,13 +18,16 @@ ACTIONLINT     := bin/actionlint
 APIDIFF        := bin/apidiff
 GOTESTSUM      := bin/gotestsum
 GORELEASER     := bin/goreleaser
-GITOPS         := bin/gitops
 HELM           := bin/helm
 HELM4          := bin/helm4
 KUEUE          := bin/kueue
 KINE           := bin/kine
 ACT            := bin/act
 TEKTON         := bin/tekton/controller
+FLUX           := bin/flux/kustomize-controller
+ARGOCD         := bin/argocd
+KUSTOMIZE      := bin/kustomize
+REDIS          := bin/redis-server
 DEPLOY         := bin/hack-deploy
 
 # generated is what `generate` and `manifests` write, and `verify` compares.
@@ -141,7 +144,7 @@ test-all: $(GOTESTSUM) $(DEPLOY) test-tools ## Run both, and the slow, chaos, up
 	@$(call run_tests,all)
 
 .PHONY: test-ecosystem
-test-ecosystem: $(KUEUE) $(KINE) $(ACT) $(TEKTON) ## Test with real Terraform, Kueue, kine and pipeline runners, on Linux. TEST_ARGS are flags for go test.
+test-ecosystem: $(KUEUE) $(KINE) $(ACT) $(TEKTON) test-gitops ## Test with real Argo CD, Flux, Terraform, Kueue, kine and pipeline runners, on Linux. TEST_ARGS are flags for go test.
 	@hack/terraform.sh
 	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql
 	@$(with_control_plane) && CI=true go test -C test ./ecosystem -count 1 -timeout 30m -v $(TEST_ARGS)
@@ -149,11 +152,19 @@ test-ecosystem: $(KUEUE) $(KINE) $(ACT) $(TEKTON) ## Test with real Terraform, K
 	@go mod download && go mod download -C hack/tools/tekton github.com/tektoncd/pipeline # the tests below have no network
 	@$(with_control_plane) && CI=true go test -C test ./ecosystem/pipelines -exec $(CURDIR)/hack/loopback.sh -count 1 -parallel 5 -timeout 30m -v $(TEST_ARGS)
 
+.PHONY: test-gitops
+test-gitops: $(addprefix test-gitops-,$(or $(KUBERNETES),1.34 newest)) ## Test only with Argo CD and Flux, on both gates or on the versions in KUBERNETES.
+
+test-gitops-%: override KUBERNETES = $*
+test-gitops-%: $(FLUX) $(ARGOCD) $(KUSTOMIZE) $(REDIS) $(HELM) $(HELM4)
+	@go mod download && go mod download -C hack/tools/flux github.com/fluxcd/kustomize-controller github.com/fluxcd/helm-controller # the tests have no network
+	@$(with_control_plane) && CI=true go test -C test ./ecosystem/gitops -exec $(CURDIR)/hack/loopback.sh -count 1 -timeout 30m -v $(TEST_ARGS)
+
 .PHONY: compat
 compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 1.36 newest)) ## Run the version-dependent tests on every version, or on those in KUBERNETES.
 
 compat-%: override KUBERNETES = $*
-compat-%: $(GOTESTSUM) $(HELM) $(HELM4) $(GITOPS)
+compat-%: $(GOTESTSUM) $(HELM) $(HELM4)
 	@$(call run_tests,compat)
 
 .PHONY: simulate
@@ -209,7 +220,7 @@ apidiff: $(APIDIFF) ## Check that the Go API is compatible with the earlier vers
 	@hack/apidiff.sh
 
 .PHONY: test-tools
-test-tools: $(HELM) $(HELM4) $(GITOPS) ## Install the programs that test-all needs into bin/.
+test-tools: $(HELM) $(HELM4) ## Install the programs that test-all needs into bin/.
 	@hack/test-tools.sh
 
 # .ci/run calls this while other tests are running, so it writes nothing that they use, except the build cache.
@@ -263,6 +274,18 @@ $(KUEUE): hack/tools/kueue/go.mod hack/tools/kueue/go.sum
 $(TEKTON): hack/tools/tekton/go.mod hack/tools/tekton/go.sum
 	go build -C hack/tools/tekton -ldflags '-s -w' -o $(CURDIR)/$(@D)/ tool && touch $@
 
+$(FLUX): hack/tools/flux/go.mod hack/tools/flux/go.sum
+	go build -C hack/tools/flux -ldflags '-s -w' -o $(CURDIR)/$(@D)/ tool && touch $@
+
+# go install rejects Argo CD's module, so the alternative is its release.
+$(ARGOCD):
+	hack/tool.sh argocd argocd-cli=3.4.3 sh -c 'curl -fsSLo $@ --remove-on-error \
+		https://github.com/argoproj/argo-cd/releases/download/v3.4.3/argocd-linux-$$(go env GOARCH) && chmod +x $@'
+
+$(REDIS):
+	hack/tool.sh redis-server redis-server=8.8.0 sh -c 'program=$$(command -v redis-server) && ln -s "$$program" $@ || \
+		{ echo "Argo CD needs redis-server on the PATH" >&2; exit 1; }'
+
 $(ACT):
 	hack/tool.sh act act=0.2.87 env GOBIN=$(CURDIR)/bin go install github.com/nektos/act@v0.2.87
 
@@ -271,9 +294,6 @@ $(KINE): $(wildcard hack/tools/kine/*)
 
 $(DEPLOY): $(wildcard hack/deploy/*)
 	@go build -C hack/deploy -ldflags '-s -w' -o $(CURDIR)/$@ . && touch $@
-
-$(GITOPS): $(wildcard hack/tools/gitops/*)
-	go build -C hack/tools/gitops -ldflags '-s -w' -o $(CURDIR)/$@ .
 
 $(GORELEASER): hack/tools/goreleaser/go.mod hack/tools/goreleaser/go.sum
 	go build -modfile=hack/tools/goreleaser/go.mod -trimpath -ldflags '-s -w' -o $@ github.com/goreleaser/goreleaser/v2

@@ -1,0 +1,157 @@
+package gitops
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// spellings are requests that are valid but not canonical, and that the gate stores as they are written.
+var spellings = []string{
+	`@lock: spelled, @wait-timeout: 1d`,
+	`@lock: spelled, @wait-timeout: 1d12h, @ahead: 0.5h`,
+	`@lock: spelled, @mode: shared, @if-held: WAIT`,
+	`@lock: spelled, @mode: SHARED, @if-held: skip`,
+	`@lock: spelled, @supersede: deploy, @supersede-running: "False"`,
+}
+
+// rewritten are the valid requests that the gate still rewrites in a Job, because earlier controllers misread them.
+var rewritten = []string{`@lock: "spelled, storage"`, `@lock: spelled, @mode: exclusive`}
+
+// everything returns every sample and recipe, and a Job and a CronJob for each request. The Jobs also get the annotation force.
+func everything(t *testing.T, force string, requests []string) []*unstructured.Unstructured {
+	t.Helper()
+	samples, err := filepath.Glob(filepath.Join(env.Root(t), "config", "samples", "*.yaml"))
+	fixture.Must(t, err)
+	var files []string
+	for _, path := range samples {
+		if filepath.Base(path) != "kustomization.yaml" {
+			files = append(files, readFile(t, path))
+		}
+	}
+	for _, recipe := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(source(t, "docs/tasks/recipes.md"), -1) {
+		files = append(files, recipe[1])
+	}
+	objects := []*unstructured.Unstructured{lock(t, "spelled", "")}
+	for document := range strings.SplitSeq(strings.Join(files, "---\n"), "\n---\n") {
+		objects = append(objects, object(t, "%s", document))
+	}
+	for i, request := range requests {
+		name := fmt.Sprint("spelling-", i)
+		objects = append(objects, job(t, name, request, 0), cronJob(t, name, request))
+	}
+	for _, o := range objects {
+		if o.GetKind() != "Job" {
+			continue
+		}
+		if o.GetName() == "" { // a tool needs the name to find its Job again
+			o.SetName(o.GetGenerateName() + "1")
+			o.SetGenerateName("")
+		}
+		containers, _, _ := unstructured.NestedFieldNoCopy(o.Object, "spec", "template", "spec", "containers")
+		containers.([]any)[0].(map[string]any)["command"] = []any{"true"}
+		merge(o.Object, fields(t, "metadata: {annotations: {"+force+"}}"))
+	}
+	return objects
+}
+
+// converges checks that the objects are synced, and that three further syncs start no Job.
+func converges(a *app, objects []*unstructured.Unstructured) {
+	a.t.Helper()
+	a.commit(objects...)
+	a.await(synced)
+	a.AwaitJob("migrate-1", "complete", fixture.Complete)
+	a.AwaitJob("runner-1", "labeled", func(j *batchv1.Job) bool { return j.Labels[v1alpha1.GatedLabel] != "" })
+	first := a.jobs()
+	for range 3 {
+		a.commit(objects...)
+		a.await(synced)
+		if now := a.jobs(); !maps.Equal(now, first) {
+			a.t.Fatalf("commit %d changed the Jobs from %v to %v", a.commits, first, now)
+		}
+	}
+}
+
+// waitsForMigration checks that a rollout follows only a migration that has run. migrate commits a Job in such a way that the
+// rollout of the returned app depends on it. The first migration times out in the queue, which gives the tool time to be wrong.
+func waitsForMigration(a *app, migrate func(name, request string) (dependent *app)) {
+	a.t.Helper()
+	a.CreateLock("database")
+	release := a.hold("database")
+	dependent := migrate("late", "@lock: database, @wait-timeout: 15s")
+	a.await(failed)
+	a.AwaitJob("late", "timed out", fixture.Finished)
+	if dependent.rolledOut() {
+		a.t.Fatal("the rollout did not wait for a migration that never ran")
+	}
+
+	dependent = migrate("queued", "@lock: database")
+	a.AwaitJob("queued", "waiting", fixture.Suspended)
+	release()
+	fixture.Until(a.t, "the rollout has started", dependent.rolledOut)
+	a.AwaitJob("queued", "found", func(j *batchv1.Job) bool {
+		if !fixture.Complete(j) {
+			a.t.Errorf("the rollout started before the migration had finished: %+v", j.Status)
+		}
+		return true
+	})
+	a.await(synced)
+}
+
+// mistakesDeleteNothing commits invalid edits of a CronJob with a run, and of a running Job. The app must be set to force.
+func mistakesDeleteNothing(a *app) {
+	a.t.Helper()
+	const valid = "@lock: ledger, @mode: Shared"
+	commit := func(cronRequest, jobRequest string) {
+		a.commit(lock(a.t, "ledger", ""), cronJob(a.t, "nightly", cronRequest), job(a.t, "import", jobRequest, 3600))
+	}
+	commit(valid, valid)
+	a.await(synced)
+	a.shell(a.t, a.dir, a.namespace, "kubectl create job run --from=cronjob/nightly")
+	a.AwaitJob("run", "running", fixture.Running)
+	a.AwaitJob("import", "running", fixture.Running)
+	identities := func() string {
+		return fmt.Sprint([]string{a.uid("cronjob/nightly"), a.uid("job/run"), a.uid("job/import")})
+	}
+	before := identities()
+	for _, edit := range [][2]string{
+		{valid + ", @wait-timeout: 30min", valid},
+		{valid + ", @lokc: ledger", valid},
+		{"@lock: Ledger", valid},
+		{valid + ", @once: report", valid},
+		{valid, "@lock: ledger, @mode: Sharde"},
+		{valid, "@lock: other, @mode: Shared"},
+	} {
+		commit(edit[0], edit[1])
+		if status := a.await(failed); !strings.Contains(status, "distlock.dev/") {
+			a.t.Errorf("%q: the status does not name the annotation: %s", edit, status)
+		}
+		if after := identities(); after != before {
+			a.t.Fatalf("%q changed the CronJob, its run and the Job from %s to %s", edit, before, after)
+		}
+	}
+	commit(valid, valid)
+	a.await(synced)
+}
+
+// parallel runs scenarios concurrently, and returns when all have ended.
+func parallel(t *testing.T, scenarios map[string]func(*testing.T)) {
+	t.Run("scenario", func(t *testing.T) {
+		for name, scenario := range scenarios {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				scenario(t)
+			})
+		}
+	})
+}
