@@ -121,6 +121,7 @@ func (w *checker) store(v Version) {
 func (w *checker) storeLock(l *v1alpha1.DistLock, deleted bool) {
 	before := w.locks[l.Name]
 	if deleted {
+		w.excusePods(l)
 		delete(w.locks, l.Name)
 		delete(w.done, l.Name)
 		return
@@ -140,6 +141,16 @@ func (w *checker) storeLock(l *v1alpha1.DistLock, deleted bool) {
 	w.tokens[l.Name] = max(w.tokens[l.Name], l.Status.FencingToken)
 	w.locks[l.Name] = l
 	w.checkPodsHold()
+}
+
+// excusePods lets the holders' pods outlive a deleted lock. A held lock is deleted only with its namespace, which
+// Kubernetes 1.32 empties in any order. A new grant while they run is still a violation.
+func (w *checker) excusePods(deleted *v1alpha1.DistLock) {
+	for _, p := range w.pods {
+		if job := metav1.GetControllerOf(p); job != nil && holdsFor(deleted, job.UID) {
+			w.unlockedPods[p.UID] = true
+		}
+	}
 }
 
 func (w *checker) storeJob(j *batchv1.Job, deleted bool) {

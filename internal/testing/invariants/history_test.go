@@ -65,11 +65,17 @@ func gated(v Version) Version {
 	return v
 }
 
+// labeled adds the label by which the Job controller finds a pod.
+func labeled(v Version) Version {
+	p := v.Object.(*corev1.Pod)
+	p.Labels = map[string]string{batchv1.ControllerUidLabel: p.OwnerReferences[0].Name}
+	return v
+}
+
 // ungatedPod returns a pod of a Job that the gate missed.
 func ungatedPod(v Version) Version {
-	p := v.Object.(*corev1.Pod)
-	p.Annotations, p.Labels = nil, map[string]string{batchv1.ControllerUidLabel: p.OwnerReferences[0].Name}
-	return v
+	v.Object.SetAnnotations(nil)
+	return labeled(v)
 }
 
 // The checker finds each violation of the invariants.
@@ -77,6 +83,8 @@ func TestChecker_FindsEachViolation(t *testing.T) {
 	exclusive, shared := v1alpha1.Exclusive, v1alpha1.Shared
 	gone := podAt(14, "a", corev1.PodRunning)
 	gone.Deleted = true
+	deletedLock := lockAt(12, 5, holdBy("a", 5, exclusive))
+	deletedLock.Deleted = true
 	reserved := func(token int64) v1alpha1.Hold {
 		h := holdBy("a", token, exclusive)
 		h.Ref.APIVersion = v1alpha1.SeveralLocks
@@ -93,6 +101,13 @@ func TestChecker_FindsEachViolation(t *testing.T) {
 		"a pod that was deleted runs no more": {[]Version{
 			lockAt(10, 5, holdBy("a", 5, exclusive)), podAt(11, "a", corev1.PodRunning), gone, lockAt(15, 5),
 		}, ""},
+		"a held lock is deleted with its namespace, before the pod": {[]Version{
+			lockAt(10, 5, holdBy("a", 5, exclusive)), podAt(11, "a", corev1.PodRunning), deletedLock, podAt(13, "a", corev1.PodRunning),
+		}, ""},
+		"a recreated lock is granted while the pod runs": {[]Version{
+			gated(jobAt(1, "a", 0)), lockAt(10, 5, holdBy("a", 5, exclusive)), labeled(podAt(11, "a", corev1.PodRunning)), deletedLock,
+			lockAt(14, 13, holdBy("b", 13, exclusive)),
+		}, "pods before the next"},
 		"two holds, one of them exclusive": {[]Version{lockAt(10, 5, holdBy("a", 5, exclusive), holdBy("b", 5, shared))}, "exclusion"},
 		"the same token for a second hold": {[]Version{lockAt(10, 5, holdBy("a", 5, exclusive)), lockAt(11, 5, holdBy("b", 5, exclusive))}, "fencing"},
 		"a token greater than its version": {[]Version{lockAt(10, 11, holdBy("a", 11, exclusive))}, "fencing"},
