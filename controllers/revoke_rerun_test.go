@@ -92,3 +92,37 @@ func succeedWhenRevoked(t *testing.T, j *batchv1.Job, pod *corev1.Pod) {
 
 // canSucceedWhileTerminating stops the gate from marking an interrupted pod as Failed.
 func canSucceedWhileTerminating(j *batchv1.Job) { j.Spec.PodReplacementPolicy = new(batchv1.Failed) }
+
+// A replica stalls while it removes a revoked Job's start time to resume it. Meanwhile, the Job is told to fail, which
+// it can't do without that time.
+func TestResume_LateWriteKeepsStartTimeOfDecidedJob(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	stalled := startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly")
+	podOf(t, a)
+	b := jobOn(t, ns, "b", "nightly")
+	revoke(t, ns, "nightly", ownerOf(a))
+	stop(t, ns, "a")
+	next := podOf(t, b)
+	a = untilJob(t, ns, "a", "suspended", fixture.Suspended)
+	if a.Status.StartTime == nil {
+		t.Skip("since Kubernetes 1.36, a suspended Job has no start time to remove")
+	}
+
+	removesStartTime := writes(http.MethodPatch, "/jobs/a/status")
+	reached, unblock := stalled.block(removesStartTime)
+	defer unblock()
+	setPhase(t, next, corev1.PodSucceeded)
+	await(t, reached, "the removal of the start time")
+	before := a.DeepCopy()
+	a.Status.Conditions = append(a.Status.Conditions, batchv1.JobCondition{Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue})
+	fixture.Must(t, admin.Status().Patch(t.Context(), a, client.MergeFrom(before)))
+
+	answer := stalled.responseCodes(removesStartTime)
+	unblock()
+	if code := await(t, answer, "the late write"); code != http.StatusUnprocessableEntity {
+		t.Errorf("the late write got status %d", code)
+	}
+}

@@ -252,10 +252,12 @@ func (w *jobWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hold)
 // revocation annotates the Job first, so a delayed resume is rejected.
 //
 // Before Kubernetes 1.36, the pod template is immutable while the Job has a start time, so resume removes it. Removing
-// it earlier would make a Job that still has pods look as if it had never started.
+// it earlier would make a Job that still has pods look as if it had never started. Removing it after the Job's outcome
+// was decided would keep the Job from finishing.
 func (w *jobWriter) resume(ctx context.Context, job *batchv1.Job, h v1alpha1.Hold, slots string) error {
 	if job.Status.StartTime != nil {
-		if err := w.patcher.patchStatus(ctx, job, append(objects.TestUnchanged(job, true), objects.Remove("/status/startTime"))); err != nil {
+		patch := append(objects.TestUnchanged(job, true), objects.TestConditions(job), objects.Remove("/status/startTime"))
+		if err := w.patcher.patchStatus(ctx, job, patch); err != nil {
 			return err
 		}
 	}
