@@ -665,11 +665,12 @@ spec:
             for the lock: upgrade it'
           rule: (![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken)
             || has(s.hub)) || self.?status.?rules.hasValue() || [self.?status.?holders.orValue([])].all(h,
-            h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && h[0].?ref.?kind.orValue('')
-            == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) && !oldSelf.?status.?rules.hasValue())
-            && (self.spec == oldSelf.spec || [oldSelf.?status.?holders.orValue([])].all(h,
-            h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && h[0].?ref.?kind.orValue('')
-            == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) || has(self.spec.slots)
+            h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref)
+            && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-'))
+            && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec ||
+            [oldSelf.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size()
+            == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind ==
+            'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) || has(self.spec.slots)
             == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) ||
             has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s,
             has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))

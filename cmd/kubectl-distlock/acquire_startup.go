@@ -52,7 +52,7 @@ func (o *acquireOptions) acquireForPod(ctx context.Context, c *cli.Cluster, name
 	if err == nil {
 		granted, err = acquisition.Confirm(ctx, c, granted)
 	}
-	if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+	if err := cmp.Or(err, context.Cause(ctx)); err != nil {
 		return claim, err
 	}
 	message := fmt.Sprintf("run %s acquired DistLock %s with fencing token %d until the pod is Ready\n", o.pod.Run, names, granted.Status.FencingToken)

@@ -36,11 +36,11 @@ func writeScopeComponent() error {
 	for _, name := range policy.ScopedWebhooks() {
 		target("MutatingWebhookConfiguration", policy.WebhookName, "webhooks.[name="+name+"].namespaceSelector")
 	}
-	text += "patches: # matchResources is atomic, so Argo CD would report its defaults as drift\n"
+	patches := []byte("patches: # matchResources is atomic, so Argo CD would report its defaults as drift\n")
 	for _, name := range policy.Scoped {
 		if policy.IsMutating(name) {
-			text += fmt.Sprintf("- target: {kind: MutatingAdmissionPolicyBinding, name: %s}\n  patch: '%s'\n", name, bindingDefaults)
+			patches = fmt.Appendf(patches, "- target: {kind: MutatingAdmissionPolicyBinding, name: %s}\n  patch: '%s'\n", name, bindingDefaults)
 		}
 	}
-	return os.WriteFile("config/scope/kustomization.yaml", []byte(text), 0o644)
+	return os.WriteFile("config/scope/kustomization.yaml", append([]byte(text), patches...), 0o644)
 }

@@ -117,7 +117,7 @@ func (q *Queue[T]) Pop() T {
 	item := ns.items[priority].Remove(ns.items[priority].Front()).(T)
 	delete(q.queued, item)
 	ns.turn = nil
-	ns.queued = ns.queued - 1
+	ns.queued--
 	if q.MaxActive > 0 {
 		q.active[item] = ns
 		ns.active++

@@ -44,7 +44,7 @@ func (b *batch) addSkippedTo(h *v1alpha1.LockHistory, now time.Time) bool {
 			latest.Ended = true
 			h.Skipped = append(h.Skipped, run)
 		default:
-			latest.Runs = latest.Runs + 1
+			latest.Runs++
 			latest.Last = run.Last
 		}
 	}

@@ -103,8 +103,8 @@ func (m *Collector) rows() (rows map[types.NamespacedName]*row, missing int) {
 }
 
 func (r *row) add(f *lockStats) {
-	r.held = r.held + len(f.holds)
-	r.waiting = r.waiting + f.waiting
+	r.held += len(f.holds)
+	r.waiting += f.waiting
 	r.cooldown = max(r.cooldown, f.cooldown)
 	r.alertAfter = max(r.alertAfter, f.alertAfter)
 	r.waitingSince = earliest(r.waitingSince, f.waitingSince)

@@ -220,13 +220,14 @@ func (s *stripper) owners(all []metav1.OwnerReference) (kept []metav1.OwnerRefer
 	controller := slices.IndexFunc(all, func(o metav1.OwnerReference) bool { return o.Controller != nil && *o.Controller })
 	pod := slices.IndexFunc(all, isPod)
 	for i, o := range all {
-		if i == controller || i == pod {
-			o.APIVersion = shared(s.text(o.APIVersion, maxText))
-			o.Kind = shared(s.text(o.Kind, maxUID))
-			o.Name = s.text(o.Name, maxText)
-			o.UID = types.UID(s.text(string(o.UID), maxUID))
-			kept = append(kept, o)
+		if i != controller && i != pod {
+			continue
 		}
+		o.APIVersion = shared(s.text(o.APIVersion, maxText))
+		o.Kind = shared(s.text(o.Kind, maxUID))
+		o.Name = s.text(o.Name, maxText)
+		o.UID = types.UID(s.text(string(o.UID), maxUID))
+		kept = append(kept, o)
 	}
 	return kept
 }

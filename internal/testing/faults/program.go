@@ -100,7 +100,7 @@ func (p *Program) start() (*process.Process, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.proc = proc
-	p.starts = p.starts + 1
+	p.starts++
 	return proc, nil
 }
 

@@ -109,7 +109,7 @@ func Run(ctx context.Context, c client.Client, o Options) *Report {
 			step.run(ctx, check)
 		}
 		report.Checks = append(report.Checks, check)
-		report.Problems = report.Problems + len(check.Problems)
+		report.Problems += len(check.Problems)
 	}
 	return report
 }
