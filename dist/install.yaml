@@ -2203,7 +2203,11 @@ spec:
         + variables.forKueue.map(k, JSONPatch{op: 'remove', path: '/metadata/labels/' + jsonpatch.escapeKey(k)}) + variables.environments.map(c, (c.absent ? [JSONPatch{op: 'add', path: c.path, value: []}] : [])
 
           + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
-        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : []) + (variables.applied.size() == 0 ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1applied', value: variables.applied.join(',')}]) + variables.respelled.map(t, JSONPatch{op: 'add', path: t.path + jsonpatch.escapeKey(t.key), value: t.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
+        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : []) + (variables.applied.size() == 0 ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1applied', value: variables.applied.join(',')}]) + variables.respelled.map(t, JSONPatch{op: 'add', path: t.path + jsonpatch.escapeKey(t.key), value: t.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.moved.map(k, [JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: variables.pods[k]},
+
+          k in variables.podsBefore ? JSONPatch{op: 'add', path: '/spec/template/metadata/annotations/' + jsonpatch.escapeKey(k), value: variables.podsBefore[k]}
+          : JSONPatch{op: 'remove', path: '/spec/template/metadata/annotations/' + jsonpatch.escapeKey(k)}]).flatten()
+        + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
 
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]
@@ -2232,6 +2236,14 @@ spec:
     name: known
   - expression: oldObject.spec.template.?metadata.?annotations.orValue({})
     name: podsBefore
+  - expression: object.spec.template.?metadata.?annotations.orValue({})
+    name: pods
+  - expression: '!oldObject.spec.?suspend.orValue(false) || oldObject.?status.?startTime.hasValue()
+      || ''distlock.dev/fencing-token'' in variables.podsBefore'
+    name: started
+  - expression: '!variables.started && ''gate.distlock.dev/promoted'' in variables.podsBefore
+      && ''distlock.dev/lock'' in variables.pods ? variables.known : []'
+    name: removable
   - expression: |
       oldObject == null || request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager' ? [] : ['/metadata/', '/spec/template/metadata/'].map(at, ['labels', 'annotations'].map(field, [at == '/metadata/'
 
@@ -2240,7 +2252,7 @@ spec:
           'path': dyn(at + field), 'old': dyn(m[0]), 'absent': dyn(m[1].size() == 0), 'keys': dyn(m[0].filter(k, !(k in m[1]) && (
             at + field == '/metadata/annotations' && k in variables.known ? ('cronjob.' + k) in variables.podsBefore
               || k in variables.podsBefore && 'gate.distlock.dev/promoted' in variables.podsBefore
-            : k.matches('^(gate[.]|cronjob[.])?distlock[.]dev/')
+            : k.matches('^(gate[.]|cronjob[.])?distlock[.]dev/') && !(k in variables.removable)
               || k == 'cronjob.kubernetes.io/instantiate' && 'cronjob.distlock.dev/lock' in variables.podsBefore
               || k in ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'] && at != '/metadata/' && 'gate.distlock.dev/queue' in variables.podsBefore)))}))
         .flatten()).flatten().filter(m, m.keys.size() > 0)
@@ -2307,6 +2319,11 @@ spec:
   - expression: |
       lists.range(variables.typed.size() / 2).filter(i, variables.canonical[2 * i] == variables.canonical[2 * i + 1]).map(i, variables.typed[2 * i])
     name: respelled
+  - expression: |
+      oldObject == null || !variables.started || request.userInfo.username.endsWith(':distlock-controller-manager') || oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True') ? [] : variables.pods.filter(k, k.startsWith('distlock.dev/') && !k.matches('/(fencing-token|slot)$') && variables.pods[?k] != variables.podsBefore[?k]
+
+        && !variables.respelled.exists(t, t.key == k && t.path.startsWith('/spec/')))
+    name: moved
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

@@ -52,6 +52,13 @@ spec:
       ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
   - name: podsBefore
     expression: oldObject.spec.template.?metadata.?annotations.orValue({})
+  - name: pods
+    expression: object.spec.template.?metadata.?annotations.orValue({})
+  - name: started
+    expression: "!oldObject.spec.?suspend.orValue(false) || oldObject.?status.?startTime.hasValue() || 'distlock.dev/fencing-token' in variables.podsBefore"
+  # A request in the pod template of a waiting Job can be corrected by removing an option.
+  - name: removable
+    expression: "!variables.started && 'gate.distlock.dev/promoted' in variables.podsBefore && 'distlock.dev/lock' in variables.pods ? variables.known : []"
   # The keys that the update lacks. Kustomizations replace the namespace in this variable and in "changed" by name.
   - name: emptied
     expression: >
@@ -62,7 +69,7 @@ spec:
           'path': dyn(at + field), 'old': dyn(m[0]), 'absent': dyn(m[1].size() == 0), 'keys': dyn(m[0].filter(k, !(k in m[1]) && (
             at + field == '/metadata/annotations' && k in variables.known ? ('cronjob.' + k) in variables.podsBefore
               || k in variables.podsBefore && 'gate.distlock.dev/promoted' in variables.podsBefore
-            : k.matches('^(gate[.]|cronjob[.])?distlock[.]dev/')
+            : k.matches('^(gate[.]|cronjob[.])?distlock[.]dev/') && !(k in variables.removable)
               || k == 'cronjob.kubernetes.io/instantiate' && 'cronjob.distlock.dev/lock' in variables.podsBefore
               || k in ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'] && at != '/metadata/' && 'gate.distlock.dev/queue' in variables.podsBefore)))}))
         .flatten()).flatten().filter(m, m.keys.size() > 0)
@@ -130,6 +137,14 @@ spec:
   - name: respelled
     expression: >
       lists.range(variables.typed.size() / 2).filter(i, variables.canonical[2 * i] == variables.canonical[2 * i + 1]).map(i, variables.typed[2 * i])
+  # The API server rejects a changed pod template as Invalid before any policy validates it, and a forced apply then deletes
+  # the running Job. So a changed request moves to the Job's metadata, where distlock-guard-jobs rejects it as Forbidden.
+  - name: moved
+    expression: >
+      oldObject == null || !variables.started || request.userInfo.username.endsWith(':distlock-controller-manager')
+      || oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True') ? []
+      : variables.pods.filter(k, k.startsWith('distlock.dev/') && !k.matches('/(fencing-token|slot)$') && variables.pods[?k] != variables.podsBefore[?k]
+        && !variables.respelled.exists(t, t.key == k && t.path.startsWith('/spec/')))
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -146,6 +161,9 @@ spec:
         + (variables.applied.size() == 0 ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1applied', value: variables.applied.join(',')}])
         + variables.respelled.map(t, JSONPatch{op: 'add', path: t.path + jsonpatch.escapeKey(t.key), value: t.value})
         + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]})
+        + variables.moved.map(k, [JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: variables.pods[k]},
+          k in variables.podsBefore ? JSONPatch{op: 'add', path: '/spec/template/metadata/annotations/' + jsonpatch.escapeKey(k), value: variables.podsBefore[k]}
+          : JSONPatch{op: 'remove', path: '/spec/template/metadata/annotations/' + jsonpatch.escapeKey(k)}]).flatten()
         + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]

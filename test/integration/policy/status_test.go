@@ -112,3 +112,51 @@ func TestForce_KubectlApply(t *testing.T) {
 		}
 	}
 }
+
+// podRequest returns the manifest of a Job whose pod template requests a lock, followed by options.
+func podRequest(options string) string {
+	return "---\n{apiVersion: batch/v1, kind: Job, metadata: {name: again}, spec: {template: {metadata: {annotations: {distlock.dev/lock: " + options +
+		"}}, spec: {restartPolicy: Never, containers: [{name: main, image: example.com/main, command: [sleep, '1000']}]}}}}"
+}
+
+// The API server rejects a changed pod template as Invalid before any policy sees it, but a changed request there must
+// not delete a running Job.
+func TestForce_PodAnnotationsKeepRunningJob(t *testing.T) {
+	t.Parallel()
+	a := newApplier(t, podRequest("nightly, distlock.dev/mode: Shared"))
+	a.kubectl(t, "apply")
+	job := a.job(t)
+	resume(t, job)
+	awaitJob(t, job, "has a pod", func() bool { return job.Status.Active == 1 })
+	for options, want := range map[string]string{
+		"nightly, distlock.dev/mode: shared": "",
+		"Nightly, distlock.dev/mode: Shared": "[distlock.dev/lock]: " + immutableMessage,
+		"nightly, distlock.dev/mode: Shard":  "[distlock.dev/mode]: " + immutableMessage,
+		"nightly, distlock.dev/mod: Shared":  "[distlock.dev/mod]: " + immutableMessage,
+	} {
+		a.write(t, podRequest(options))
+		for _, way := range [][]string{{"apply"}, {"apply", "--server-side", "--force-conflicts"}} {
+			said, err := a.run(t.Context(), append(way, "--dry-run=server")...)
+			rejected := strings.Contains(said, "(Forbidden)") && strings.Contains(said, want)
+			if want == "" && err != nil || want != "" && !rejected {
+				t.Errorf("%s, %v: kubectl printed %.300q", options, way, said)
+			}
+		}
+	}
+	a.write(t, podRequest("Nightly"))
+	if _, err := a.run(t.Context(), "apply", "--force"); err == nil || a.job(t).UID != job.UID {
+		t.Errorf("a forced apply replaced the Job, or was accepted: %v", err)
+	}
+}
+
+// Removing an option from the pod template corrects the request too. Otherwise, the Job would still share its lock.
+func TestForce_OptionRemovedFromPodAnnotations(t *testing.T) {
+	t.Parallel()
+	a := newApplier(t, podRequest("nightly, distlock.dev/mode: Shared"))
+	a.kubectl(t, "apply")
+	a.write(t, podRequest("nightly"))
+	a.kubectl(t, "apply", "--force")
+	if mode := a.job(t).Annotations[v1alpha1.ModeAnnotation]; mode != "" {
+		t.Errorf("the Job still requests the mode %s", mode)
+	}
+}
