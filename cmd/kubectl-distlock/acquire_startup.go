@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 func (o *acquireOptions) addStartupFlags(cmd *cobra.Command) {
@@ -52,11 +53,28 @@ func (o *acquireOptions) acquireForPod(ctx context.Context, c *cli.Cluster, name
 	if err == nil {
 		granted, err = acquisition.Confirm(ctx, c, granted)
 	}
+	if err == nil && claim.Status.GrantTime != nil {
+		granted, err = o.extendEarlierHold(ctx, c, granted)
+	}
 	if err := cmp.Or(err, context.Cause(ctx)); err != nil {
 		return claim, err
 	}
 	message := fmt.Sprintf("run %s acquired DistLock %s with fencing token %d until the pod is Ready\n", o.pod.Run, names, granted.Status.FencingToken)
 	return granted, appendTo(o.terminationLog, message)
+}
+
+// extendEarlierHold gives this start all of --for, although an earlier run was granted the lock. It fails after the
+// original end time, so that a pod that keeps restarting does not keep the lock.
+func (o *acquireOptions) extendEarlierHold(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
+	server, err := c.ServerClock()
+	if err != nil {
+		return nil, err
+	}
+	claim, err = (&extendOptions{duration: o.holdFor}).extend(ctx, c, server, claim)
+	if err == nil && protocol.HoldFor(claim) > 2*o.holdFor {
+		return nil, cli.ExitWith(cli.ExitLost, "the pod has held the lock for more than %s, so its next run queues again", o.holdFor)
+	}
+	return claim, err
 }
 
 // reportTermination makes the error of acquire --until-ready the container's termination message.

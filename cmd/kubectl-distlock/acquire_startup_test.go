@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -272,4 +273,27 @@ func TestCopyPlugin(t *testing.T) {
 		t.Errorf("the copy printed %q: %v", out, err)
 	}
 	distlock(t, "default", "copy", filepath.Join(dir, "absent")).expectExit(t, cli.ExitFailed, "name a writable directory")
+}
+
+// A pod that starts again late in its hold gets all of --for, but it can't keep the lock by restarting forever.
+func TestUntilReady_RestartLateInHold(t *testing.T) {
+	t.Parallel()
+	s := newStartupSite(t)
+	ctx := t.Context()
+	lockIn(t, s.ns, "ledger")
+	p := s.pod("web-0")
+	s.follow(remedy.BindHolderRole, (<-p.init(ctx)).out)
+	fixture.Until(t, "the pod holds the lock", func() bool { return (<-p.init(ctx)).code == 0 })
+	restartAfter := func(held time.Duration) result {
+		claim := p.untilClaim("granted", hasStatus)
+		patch := client.MergeFrom(claim.DeepCopy())
+		claim.Status.GrantTime = &metav1.Time{Time: time.Now().Add(-held)}
+		fixture.Must(t, admin.Status().Patch(ctx, claim, patch))
+		return <-p.init(ctx)
+	}
+	restartAfter(9 * time.Minute).expectSuccess(t)
+	if left := time.Until(protocol.HoldEnd(p.untilClaim("granted", hasStatus))); left < 9*time.Minute {
+		t.Fatalf("the second start has %s of 10m", left)
+	}
+	restartAfter(11*time.Minute).expectExit(t, cli.ExitLost, "queues again")
 }
