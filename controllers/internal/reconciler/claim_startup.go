@@ -40,20 +40,25 @@ func (l *loader) findEndedStartups() {
 	}
 }
 
-// startupPods returns the pods of the startup claims that hold the lock, are in the stored queue or were interrupted.
-// So the number of watches does not grow with the queue.
+// startupPods returns the pods of the startup claims that hold the lock or are in the stored queue, and of a limited
+// number of interrupted ones. So the number of watches does not grow with the queue.
 func (d *decision) startupPods() map[holdKey]*watchedPod {
 	pods := map[holdKey]*watchedPod{}
 	stored := protocol.RefsIn(d.Stored.Status)
-	for _, c := range d.Claims {
+	interrupted := 0
+	for _, c := range queue.ByUID(d.Claims) {
 		startup, isStartup := protocol.StartupOf(c)
 		if !isStartup {
 			continue
 		}
 		isStored := slices.ContainsFunc(stored, func(ref *v1alpha1.ObjectRef) bool { return ref.UID == c.UID })
-		if isStored || objects.EntryOfClaim(c).Interrupted {
-			pods[startupKey(c)] = &watchedPod{types.NamespacedName{Namespace: c.Namespace, Name: startup.Pod}, startup.UID, startup.Run}
+		if !isStored {
+			if interrupted == v1alpha1.MaxQueue || !objects.EntryOfClaim(c).Interrupted {
+				continue
+			}
+			interrupted++
 		}
+		pods[startupKey(c)] = &watchedPod{types.NamespacedName{Namespace: c.Namespace, Name: startup.Pod}, startup.UID, startup.Run}
 	}
 	return pods
 }

@@ -239,3 +239,29 @@ func TestStartup_RequestCount(t *testing.T) {
 		})
 	}
 }
+
+// Interrupting all waiting pods at once does not start a watch for each. Once deleted, they all leave the queue.
+func TestStartup_ManyInterrupted(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(startup("holder", time.Hour))
+		var waiters []*request
+		for i := range 200 {
+			waiters = append(waiters, w.local.submit(startup(fmt.Sprint("web-", i), time.Hour)))
+		}
+		w.runFor(time.Minute)
+		for _, r := range waiters {
+			r.starting.kill()
+			r.starting.signal()
+		}
+		w.runFor(5 * time.Second)
+		open := slices.DeleteFunc(slices.Clone(w.local.informers), func(i *informer) bool { return i.stopped == nil || i.stopped() })
+		if len(open) > 2*(1+2*v1alpha1.MaxQueue) {
+			w.failf("two replicas have %d watches", len(open))
+		}
+		for _, r := range waiters {
+			r.starting.remove(time.Minute, false)
+		}
+		w.within(2*time.Second, "all leave the queue", func() bool { return len(w.local.list("LockClaim")) == 1 })
+	})
+}
