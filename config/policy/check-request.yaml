@@ -130,10 +130,12 @@ spec:
         .map(k, variables.at + 'metadata.annotations[' + k + ']')
       + variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
         .map(k, variables.at + 'spec.template.metadata.annotations[' + k + ']')
-  # The pod template can repeat the request. The gate replaces a different lock there, with a warning.
+  # The pod template can repeat the request. The gate replaces a different lock there, with a warning. It never promotes
+  # once, or an option that the Job has set itself.
   - name: misplaced
     expression: >
-      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && (k == 'distlock.dev/once' && variables.promoted
+      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && (variables.promoted
+        && (k == 'distlock.dev/once' || k in variables.jobs && oldObject != null && !(k in dyn(oldObject).spec.template.metadata.annotations))
         ? variables.pods[?k] != variables.jobs[?k] : [variables.canonical.filter(c, c.key == k)].all(c, c.size() < 2 || c[0].value != c[1].value)))
   - name: unknownLabels
     expression: >

@@ -160,3 +160,14 @@ func TestForce_OptionRemovedFromPodAnnotations(t *testing.T) {
 		t.Errorf("the Job still requests the mode %s", mode)
 	}
 }
+
+// An option in the pod template that contradicts the Job's own is a mistake, because the Job could not be created again.
+func TestForce_ContradictionKeepsWaitingJob(t *testing.T) {
+	job := newJob(newNamespace(t), lockedPods, annotate(v1alpha1.ModeAnnotation, "Shared"))
+	fixture.Must(t, author.Create(t.Context(), job))
+	job.ResourceVersion = ""
+	job.Spec.Template.Annotations[v1alpha1.ModeAnnotation] = "Exclusive"
+	if err := author.Update(t.Context(), job); !apierrors.IsForbidden(err) {
+		t.Errorf("the update returned %v", err)
+	}
+}

@@ -512,8 +512,9 @@ spec:
         .map(k, variables.at + 'spec.template.metadata.annotations[' + k + ']')
     name: unknownAnnotations
   - expression: |
-      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && (k == 'distlock.dev/once' && variables.promoted
+      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && (variables.promoted
 
+        && (k == 'distlock.dev/once' || k in variables.jobs && oldObject != null && !(k in dyn(oldObject).spec.template.metadata.annotations))
         ? variables.pods[?k] != variables.jobs[?k] : [variables.canonical.filter(c, c.key == k)].all(c, c.size() < 2 || c[0].value != c[1].value)))
     name: misplaced
   - expression: |
