@@ -158,7 +158,7 @@ test-gitops: $(addprefix test-gitops-,$(or $(KUBERNETES),1.34 newest)) ## Test o
 test-gitops-%: override KUBERNETES = $*
 test-gitops-%: $(FLUX) $(ARGOCD) $(KUSTOMIZE) $(REDIS) $(HELM) $(HELM4)
 	@go mod download && go mod download -C hack/tools/flux github.com/fluxcd/kustomize-controller github.com/fluxcd/helm-controller # the tests have no network
-	@$(with_control_plane) && CI=true go test -C test ./ecosystem/gitops -exec $(CURDIR)/hack/loopback.sh -count 1 -timeout 30m -v $(TEST_ARGS)
+	@$(with_control_plane) && CI=true go test -C test ./ecosystem/gitops -exec $(CURDIR)/hack/loopback.sh -count 1 -parallel 8 -timeout 30m -v $(TEST_ARGS)
 
 .PHONY: compat
 compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 1.36 newest)) ## Run the version-dependent tests on every version, or on those in KUBERNETES.

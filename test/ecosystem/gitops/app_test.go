@@ -52,10 +52,10 @@ type app struct {
 	revision string
 }
 
-// newApp returns an app in a new namespace.
+// newApp returns an app in a new namespace, which is inside the documented scope.
 func (s *site) newApp(t *testing.T, tool tool, settings ...string) *app {
 	t.Helper()
-	namespace := s.createNamespace(t, metav1.ObjectMeta{GenerateName: "app-"})
+	namespace := s.createNamespace(t, metav1.ObjectMeta{GenerateName: "app-", Labels: map[string]string{"locks": "enabled"}})
 	return s.appIn(t, namespace, namespace, tool, settings...)
 }
 

@@ -67,24 +67,24 @@ func TestArgoCD(t *testing.T) {
 	s := newSite(t)
 	argo := startArgoCD(t, s)
 	installer := s.installer(t, argo)
-	for _, from := range []string{
-		"path: chart, helm: {values: 'namespaceSelector: {matchLabels: {locks: enabled}}'}", "path: chart", "path: scoped", "path: config/" + s.base,
-	} {
-		installer.settings = []string{"spec: {source: {" + from + "}, syncPolicy: {syncOptions: [ServerSideApply=true]}}"}
+	from := func(source string) string {
+		return "spec: {source: {" + source + "}, syncPolicy: {syncOptions: [ServerSideApply=true]}}"
+	}
+	for _, chart := range []string{"path: chart, helm: {values: 'namespaceSelector: {matchLabels: {locks: enabled}}'}", "path: chart"} {
+		installer.settings = []string{from(chart)}
 		installer.push()
 		installer.await(synced)
 	}
-	s.startController(t)
 
 	// With these options, a Job that differs from its manifest is deleted and runs again.
 	const (
 		replace       = `argocd.argoproj.io/sync-options: "Force=true,Replace=true"`
 		onlyOutOfSync = "spec: {syncPolicy: {syncOptions: [ApplyOutOfSyncOnly=true]}}"
 	)
+	installs(installer, from("path: scoped"), from("path: config/"+s.base), func(t *testing.T) {
+		converges(s.newApp(t, argo, onlyOutOfSync), everything(t, replace, spellings))
+	})
 	parallel(t, map[string]func(*testing.T){
-		"converges": func(t *testing.T) {
-			converges(s.newApp(t, argo, onlyOutOfSync), everything(t, replace, spellings))
-		},
 		"ignoreDifferences covers what the gate changes": func(t *testing.T) {
 			a := s.newApp(t, argo, example(t, "ignore"))
 			own := job(t, "own", "@lock: spelled", 0)

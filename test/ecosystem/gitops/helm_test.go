@@ -46,23 +46,27 @@ func (helmController) outcome(status map[string]any, version string) outcome {
 // reconcile makes helm-controller compare an unchanged release with the cluster.
 func (a *app) reconcile() {
 	a.t.Helper()
-	a.shell(a.t, a.dir, a.namespace, "kubectl annotate helmrelease "+a.name+" reconcile.fluxcd.io/requestedAt=now")
-	a.awaitStatus("reconciled", func(status map[string]any) bool { return text(status, "lastHandledReconcileAt") == "now" })
+	request := fmt.Sprint("commit-", a.commits)
+	a.shell(a.t, a.dir, a.namespace, "kubectl annotate --overwrite helmrelease "+a.name+" reconcile.fluxcd.io/requestedAt="+request)
+	a.awaitStatus("reconciled", func(status map[string]any) bool { return text(status, "lastHandledReconcileAt") == request })
 }
 
 func TestHelmController(t *testing.T) {
 	const (
-		noWait = "spec: {install: {disableWait: true}, upgrade: {disableWait: true}}"
+		noWait = "spec:\n  install: {disableWait: true}\n  upgrade: {disableWait: true}"
 		hook   = `, helm.sh/hook: "pre-install,pre-upgrade"`
 	)
 	s := newSite(t)
 	flux := helmController{startFlux(t, s, "helm-controller")}
 	installer := s.installer(t, flux)
-	installer.settings = []string{noWait} // nothing runs the Deployment
-	installer.push()
-	installer.await(synced)
-	s.startController(t)
-	installer.reconcile()
+	// Nothing runs the Deployment, so the installer does not wait.
+	installs(installer, noWait+"\n  values: {namespaceSelector: {matchLabels: {locks: enabled}}}", noWait, func(t *testing.T) {
+		a := s.newApp(t, flux, noWait)
+		converges(a, everything(t, "", slices.Concat(spellings, rewritten)))
+		a.reconcile()
+		a.wantNoEvent("Drift")
+		installer.reconcile()
+	})
 	installer.wantNoEvent("Drift")
 
 	waitsForHook := func(settings string) func(*testing.T) {
@@ -75,12 +79,6 @@ func TestHelmController(t *testing.T) {
 		}
 	}
 	parallel(t, map[string]func(*testing.T){
-		"converges": func(t *testing.T) {
-			a := s.newApp(t, flux, noWait)
-			converges(a, everything(t, "", slices.Concat(spellings, rewritten)))
-			a.reconcile()
-			a.wantNoEvent("Drift")
-		},
 		"a rollout waits for a hook":                      waitsForHook(fluxHealth(t)),
 		"a rollout waits for a hook with the legacy wait": waitsForHook("spec: {waitStrategy: {name: legacy}}"),
 		"doctor reports a release that does not wait": func(t *testing.T) {

@@ -31,14 +31,13 @@ func (kustomizeController) outcome(status map[string]any, revision string) outco
 func TestKustomizeController(t *testing.T) {
 	s := newSite(t)
 	flux := kustomizeController{startFlux(t, s, "kustomize-controller")}
-	installer := s.installer(t, flux)
-	installer.settings = []string{"spec: {targetNamespace: null, path: config/" + s.base + "}"}
-	installer.push()
-	installer.await(synced)
-	s.startController(t)
-	installer.push()
-	installer.await(synced)
-	installer.wantNoEvent("MutatingWebhookConfiguration/distlock-gate configured")
+	const force = "kustomize.toolkit.fluxcd.io/force: enabled"
+	from := func(path string) string { return "spec: {targetNamespace: null, path: " + path + "}" }
+	installs(s.installer(t, flux), from("scoped"), from("config/"+s.base), func(t *testing.T) {
+		a := s.newApp(t, flux)
+		converges(a, everything(t, force, slices.Concat(spellings, rewritten)))
+		a.wantNoEvent(" configured")
+	})
 
 	// waiting returns an app that waits for its objects, in a namespace with the account that Flux has in flux-system.
 	waiting := func(t *testing.T, settings ...string) *app {
@@ -46,13 +45,7 @@ func TestKustomizeController(t *testing.T) {
 		s.shell(t, a.dir, a.namespace, "kubectl create rolebinding flux --clusterrole=cluster-admin --serviceaccount="+a.namespace+":kustomize-controller")
 		return a
 	}
-	const force = "kustomize.toolkit.fluxcd.io/force: enabled"
 	parallel(t, map[string]func(*testing.T){
-		"converges": func(t *testing.T) {
-			a := s.newApp(t, flux)
-			converges(a, everything(t, force, slices.Concat(spellings, rewritten)))
-			a.wantNoEvent(" configured")
-		},
 		"a dependent Kustomization waits": func(t *testing.T) {
 			a := waiting(t, source(t, "config/flux/health.yaml"))
 			dependent := s.appIn(t, a.namespace, "dependent", flux, "spec: {dependsOn: [{name: "+a.name+"}]}")

@@ -148,14 +148,17 @@ func fields(t *testing.T, text string) (parsed map[string]any) {
 	return parsed
 }
 
-// merge copies the fields of a patch into an object, recursively.
+// merge copies the fields of a patch into an object, recursively. null removes a field.
 func merge(into, patch map[string]any) {
 	for key, value := range patch {
 		old, hasMap := into[key].(map[string]any)
 		added, isMap := value.(map[string]any)
-		if hasMap && isMap {
+		switch {
+		case value == nil:
+			delete(into, key)
+		case hasMap && isMap:
 			merge(old, added)
-		} else {
+		default:
 			into[key] = value
 		}
 	}

@@ -9,7 +9,9 @@ import (
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
@@ -65,12 +67,48 @@ func everything(t *testing.T, force string, requests []string) []*unstructured.U
 	return objects
 }
 
+// installs checks that the installer converges with the settings for a scope, and then with those for none. It starts the
+// controller, and runs the scenario in each installation.
+func installs(installer *app, scoped, unscoped string, scenario func(*testing.T)) {
+	t := installer.t
+	t.Helper()
+	shell := func(script string) string { return installer.shell(t, installer.dir, "default", script) }
+	shell("kubectl label namespace default locks=enabled")
+	outside := installer.createNamespace(t, metav1.ObjectMeta{Name: "outside"})
+	generations := func() string {
+		return shell(`kubectl get crd,$(kubectl api-resources --api-group=admissionregistration.k8s.io -o name | paste -sd,) \
+			-o custom-columns=:.kind,:.metadata.name,:.metadata.generation`)
+	}
+	for _, settings := range []string{scoped, unscoped} {
+		isScoped := settings == scoped
+		installer.settings = []string{settings}
+		installer.push()
+		installer.await(synced)
+		if isScoped {
+			installer.startController(t)
+		}
+		probe := job(t, "probe", "@lock: a", 0)
+		probe.SetNamespace(outside)
+		fixture.Until(t, fmt.Sprint("a Job outside the scope is rejected: ", isScoped), func() bool {
+			err := installer.admin.Create(t.Context(), probe.DeepCopy(), client.DryRunAll)
+			return (err != nil) == isScoped
+		})
+		before := generations()
+		t.Run(fmt.Sprint("converges with scope=", isScoped), scenario)
+		installer.push()
+		installer.await(synced)
+		if after := generations(); after != before {
+			t.Errorf("a further sync changed the installation from\n%s\nto\n%s", before, after)
+		}
+	}
+}
+
 // converges checks that the objects are synced, and that three further syncs start no Job.
 func converges(a *app, objects []*unstructured.Unstructured) {
 	a.t.Helper()
 	a.commit(objects...)
 	a.await(synced)
-	a.AwaitJob("migrate-1", "complete", fixture.Complete)
+	a.AwaitJob("summary-1", "complete", fixture.Complete)
 	a.AwaitJob("runner-1", "labeled", func(j *batchv1.Job) bool { return j.Labels[v1alpha1.GatedLabel] != "" })
 	first := a.jobs()
 	for range 3 {
