@@ -97,9 +97,23 @@ func rollBackEveryFeature(t *testing.T, version string) {
 	s.handOver(t, "mixed", waitingSinceBefore, s.createJobs(t, "new"))
 	s.finish(t, "new")
 	s.handOver(t, "spelled", spelled, nil)
+	if version == fourthRelease {
+		s.awaitEndOfStartupClaim()
+	}
 	if s.runsOnce(t, "during") {
 		t.Error("the run-once work that began before the rollback ran again")
 	}
+}
+
+// awaitEndOfStartupClaim checks that a controller without startup locks ends one at its end time.
+func (s *releasedCluster) awaitEndOfStartupClaim() {
+	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Name: "starting"}, Spec: v1alpha1.LockClaimSpec{LockName: "left"}}
+	claim.Annotations = annotations{v1alpha1.UntilReadyAnnotation: "web-0/uid/12345678", v1alpha1.HoldForAnnotation: "2s"}
+	s.Create(claim)
+	s.AwaitLock("left", "held by the claim", func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.UID == claim.UID
+	})
+	s.AwaitLock("left", "free", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 }
 
 // createSpelledJob creates a Job whose request is only in its pod template, with no value in canonical form.
