@@ -13,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -44,7 +43,7 @@ func everything(t *testing.T, force string, requests []string) []*unstructured.U
 	for _, recipe := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(source(t, "docs/tasks/recipes.md"), -1) {
 		files = append(files, recipe[1])
 	}
-	objects := []*unstructured.Unstructured{lock(t, "spelled", "")}
+	objects := []*unstructured.Unstructured{lock(t, "spelled", ""), lock(t, "storage", "")}
 	for document := range strings.SplitSeq(strings.Join(files, "---\n"), "\n---\n") {
 		objects = append(objects, object(t, "%s", document))
 	}
@@ -108,9 +107,16 @@ func converges(a *app, objects []*unstructured.Unstructured) {
 	a.t.Helper()
 	a.commit(objects...)
 	a.await(synced)
-	a.AwaitJob("summary-1", "complete", fixture.Complete)
-	a.AwaitJob("runner-1", "labeled", func(j *batchv1.Job) bool { return j.Labels[v1alpha1.GatedLabel] != "" })
 	first := a.jobs()
+	// Flux takes a write between its read and its dry run for drift, so the Jobs must be at rest.
+	const waitsForever = "runner-1"
+	a.AwaitJob(waitsForever, "waiting", fixture.Suspended)
+	a.AwaitJob("summary-1", "complete", fixture.Complete)
+	for name := range first {
+		if name != waitsForever {
+			a.AwaitJob(name, "finished", fixture.Finished)
+		}
+	}
 	for range 3 {
 		a.commit(objects...)
 		a.await(synced)
