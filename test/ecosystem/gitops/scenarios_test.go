@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -109,11 +110,14 @@ func converges(a *app, objects []*unstructured.Unstructured) {
 	a.await(synced)
 	first := a.jobs()
 	// Flux takes a write between its read and its dry run for drift, so the Jobs must be at rest.
-	const waitsForever = "runner-1"
-	a.AwaitJob(waitsForever, "waiting", fixture.Suspended)
+	// One recipe's claim is a barrier. Its Job has then finished or waits forever, depending on which was applied first.
+	const behindBarrier = "runner-1"
+	a.AwaitLock("start", "held by the barrier", func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Kind == "LockClaim"
+	})
 	a.AwaitJob("summary-1", "complete", fixture.Complete)
 	for name := range first {
-		if name != waitsForever {
+		if name != behindBarrier {
 			a.AwaitJob(name, "finished", fixture.Finished)
 		}
 	}
