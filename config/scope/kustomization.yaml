@@ -59,3 +59,13 @@ patches: # matchResources is atomic, so Argo CD would report its defaults as dri
   patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
 - target: {kind: MutatingAdmissionPolicyBinding, name: distlock-keep-jobs}
   patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
+- target: {kind: ValidatingAdmissionPolicyBinding, name: distlock-check-pods}
+  patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
+- target: {kind: ValidatingAdmissionPolicyBinding, name: distlock-guard-cronjobs}
+  patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
+- target: {kind: ValidatingAdmissionPolicyBinding, name: distlock-warn-cronjobs}
+  patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
+- target: {kind: ValidatingAdmissionPolicyBinding, name: distlock-warn-once}
+  patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
+- target: {kind: ValidatingAdmissionPolicyBinding, name: distlock-warn-workloads}
+  patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'

@@ -27,20 +27,21 @@ func writeScopeComponent() error {
 		text += fmt.Sprintf("  - select: {kind: %s, name: %s}\n    fieldPaths: [%q]\n    options: {create: true}\n", kind, name, path)
 	}
 	for _, name := range policy.Scoped {
-		kind := "ValidatingAdmissionPolicyBinding"
-		if policy.IsMutating(name) {
-			kind = "MutatingAdmissionPolicyBinding"
-		}
-		target(kind, name, "spec.matchResources.namespaceSelector")
+		target(bindingKind(name), name, "spec.matchResources.namespaceSelector")
 	}
 	for _, name := range policy.ScopedWebhooks() {
 		target("MutatingWebhookConfiguration", policy.WebhookName, "webhooks.[name="+name+"].namespaceSelector")
 	}
 	patches := []byte("patches: # matchResources is atomic, so Argo CD would report its defaults as drift\n")
 	for _, name := range policy.Scoped {
-		if policy.IsMutating(name) {
-			patches = fmt.Appendf(patches, "- target: {kind: MutatingAdmissionPolicyBinding, name: %s}\n  patch: '%s'\n", name, bindingDefaults)
-		}
+		patches = fmt.Appendf(patches, "- target: {kind: %s, name: %s}\n  patch: '%s'\n", bindingKind(name), name, bindingDefaults)
 	}
 	return os.WriteFile("config/scope/kustomization.yaml", append([]byte(text), patches...), 0o644)
+}
+
+func bindingKind(policyName string) string {
+	if policy.IsMutating(policyName) {
+		return "MutatingAdmissionPolicyBinding"
+	}
+	return "ValidatingAdmissionPolicyBinding"
 }
