@@ -279,17 +279,16 @@ func TestCopyPlugin(t *testing.T) {
 func TestUntilReady_RestartLateInHold(t *testing.T) {
 	t.Parallel()
 	s := newStartupSite(t)
-	ctx := t.Context()
 	lockIn(t, s.ns, "ledger")
 	p := s.pod("web-0")
-	s.follow(remedy.BindHolderRole, (<-p.init(ctx)).out)
-	fixture.Until(t, "the pod holds the lock", func() bool { return (<-p.init(ctx)).code == 0 })
+	s.follow(remedy.BindHolderRole, (<-p.init(t.Context())).out)
+	fixture.Until(t, "the pod holds the lock", func() bool { return (<-p.init(t.Context())).code == 0 })
 	restartAfter := func(held time.Duration) result {
 		claim := p.untilClaim("granted", hasStatus)
 		patch := client.MergeFrom(claim.DeepCopy())
 		claim.Status.GrantTime = &metav1.Time{Time: time.Now().Add(-held)}
-		fixture.Must(t, admin.Status().Patch(ctx, claim, patch))
-		return <-p.init(ctx)
+		fixture.Must(t, admin.Status().Patch(t.Context(), claim, patch))
+		return <-p.init(t.Context())
 	}
 	restartAfter(9 * time.Minute).expectSuccess(t)
 	if left := time.Until(protocol.HoldEnd(p.untilClaim("granted", hasStatus))); left < 9*time.Minute {
