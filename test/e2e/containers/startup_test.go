@@ -75,7 +75,7 @@ func TestStartup_OneAtATime(t *testing.T) {
 			s.expectPromptHandover(started[i-1].Pod, e.Pod)
 		}
 	}
-	if got, want := strings.Join(workloads, " "), "shop shop shop shop shop backup database database database reindex"; got != want {
+	if got, want := strings.Join(workloads, " "), "shop shop shop shop shop backup database database database reindex"; got != want { //nolint:dupword // one name per pod
 		t.Errorf("the order was %s, want %s", got, want)
 	}
 }
