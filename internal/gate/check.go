@@ -1,10 +1,13 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -26,6 +29,10 @@ func CheckRequest(ctx context.Context, job *batchv1.Job) error {
 		return err
 	}
 	typed := *job
+	for _, meta := range []*metav1.ObjectMeta{&typed.ObjectMeta, &typed.Spec.Template.ObjectMeta} {
+		meta.Annotations = mostRelevant(meta.Annotations)
+		meta.Labels = mostRelevant(meta.Labels)
+	}
 	typed.SetGroupVersionKind(batchv1.SchemeGroupVersion.WithKind("Job"))
 	request := &admissionv1.AdmissionRequest{Operation: admissionv1.Create, Kind: metav1.GroupVersionKind(typed.GroupVersionKind())}
 	request.Object.Raw, err = json.Marshal(&typed)
@@ -44,6 +51,35 @@ func CheckRequest(ctx context.Context, job *batchv1.Job) error {
 		return errors.New(rejection)
 	}
 	return nil
+}
+
+// maxChecked is how many annotations or labels of one map are checked. A loop in CEL takes quadratic time, and no lock is
+// granted while adoption checks a Job.
+const maxChecked = 256
+
+// mostRelevant returns at most maxChecked entries of a map: first the request, and then those that can be mistakes.
+func mostRelevant(all map[string]string) map[string]string {
+	if len(all) <= maxChecked {
+		return all
+	}
+	rank := func(key string) int {
+		isRequest := slices.Contains(v1alpha1.RequestAnnotations, strings.TrimPrefix(key, v1alpha1.CronJobCopyPrefix))
+		switch {
+		case isRequest, key == v1alpha1.GatedLabel:
+			return 0
+		case strings.HasPrefix(key, v1alpha1.GroupVersion.Group+"/"):
+			return 1
+		case all[key] == "": // as left by an unquoted list of locks
+			return 2
+		}
+		return 3
+	}
+	keys := slices.SortedFunc(maps.Keys(all), func(a, b string) int { return cmp.Or(rank(a)-rank(b), strings.Compare(a, b)) })
+	kept := map[string]string{}
+	for _, key := range keys[:maxChecked] {
+		kept[key] = all[key]
+	}
+	return kept
 }
 
 // requestCheck compiles distlock-check-request on first use, as a mutation that stores the message of the first broken rule.
