@@ -128,6 +128,12 @@ func TestDeploy_RolloutTimeout_Slow(t *testing.T) {
 	if got := shell(t, "default", "kubectl get mutatingwebhookconfigurations -o name") != ""; got != want {
 		t.Fatalf("the webhook is installed: %t, want %t", got, want)
 	}
+
+	// A field that an administrator has changed is not overwritten.
+	const replicas = "kubectl -n distlock-system patch deployment distlock-controller-manager -p "
+	shell(t, "default", replicas+`'{"spec": {"replicas": 3}}'`)
+	wantFailure(t, deploy, `conflict with "kubectl-patch"`)
+	shell(t, "default", replicas+`'{"spec": {"replicas": 2}}'`)
 	if !want {
 		return
 	}
