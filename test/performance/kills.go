@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
@@ -21,21 +20,22 @@ func measureKills(ctx context.Context, s *testbed) error {
 	if err != nil {
 		return err
 	}
-	for i := range max(*samples/samplesPerKill, 1) {
+	for range max(*samples/samplesPerKill, 1) {
 		leader, err := faults.AwaitLeader(ctx, []*faults.Replica{s.controller, second})
 		if err := errors.Join(err, q.fill(ctx, 1)); err != nil {
 			return err
 		}
 		q.onComplete = func() error {
-			faults.Pause(ctx, time.Duration(i%10)*time.Millisecond) // the leader's handover takes a few milliseconds
-			leader.Kill()
+			leader.Kill() // at once, because its handover takes only a few milliseconds
 			return nil
 		}
-		_, fromComplete, err := q.handOver(ctx)
+		fromPod, fromComplete, err := q.handOver(ctx)
 		if err != nil {
 			return err
 		}
-		s.record("The leader is killed during a Job handover", "Handover, ms", ms(fromComplete))
+		const row = "The leader is killed during a Job handover"
+		s.record(row, "Handover from the pod's end, ms", ms(fromPod))
+		s.record(row, "From Complete, ms", ms(fromComplete))
 	}
 	return nil
 }

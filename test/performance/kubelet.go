@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,7 +23,8 @@ import (
 type kubelet struct {
 	*testbed
 	mu       sync.Mutex
-	versions []version // of Jobs and pods, in arrival order
+	versions []version     // of Jobs and pods, in arrival order
+	arrived  chan struct{} // closed when the next version arrives
 }
 
 // version is one stored version of an object, and the time when its event arrived here.
@@ -33,7 +35,7 @@ type version struct {
 
 // newKubelet watches until ctx ends.
 func newKubelet(ctx context.Context, s *testbed) (*kubelet, error) {
-	k := &kubelet{testbed: s}
+	k := &kubelet{testbed: s, arrived: make(chan struct{})}
 	for _, list := range []client.ObjectList{&batchv1.JobList{}, &corev1.PodList{}} {
 		fromCache := &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: "0", TimeoutSeconds: new(int64(24 * 3600))}}
 		w, err := s.Client().Watch(ctx, list, client.InNamespace(s.namespace), fromCache)
@@ -42,33 +44,41 @@ func newKubelet(ctx context.Context, s *testbed) (*kubelet, error) {
 		}
 		go func() {
 			for e := range w.ResultChan() {
-				k.mu.Lock()
-				k.versions = append(k.versions, version{e, time.Now()})
-				k.mu.Unlock()
+				k.add(e)
 			}
 		}()
 	}
 	return k, nil
 }
 
-// first waits for the first matching version, and returns it.
-func (k *kubelet) first(ctx context.Context, what string, match func(version) bool) (found version, err error) {
-	next := 0
-	err = fixture.Poll(ctx, func(context.Context) (bool, error) {
+func (k *kubelet) add(e watch.Event) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.versions = append(k.versions, version{e, time.Now()})
+	close(k.arrived)
+	k.arrived = make(chan struct{})
+}
+
+// first returns the first matching version as soon as it arrives. The pauses of fixture.Poll are longer than a handover,
+// so they would distort every figure for which the caller acts on a version.
+func (k *kubelet) first(ctx context.Context, what string, match func(version) bool) (version, error) {
+	ctx, cancel := context.WithTimeout(ctx, fixture.Timeout)
+	defer cancel()
+	for seen := 0; ; {
 		k.mu.Lock()
-		defer k.mu.Unlock()
-		for ; next < len(k.versions); next++ {
-			found = k.versions[next]
-			if match(found) {
-				return true, nil
-			}
+		unseen := k.versions[seen:]
+		arrived := k.arrived
+		k.mu.Unlock()
+		if i := slices.IndexFunc(unseen, match); i >= 0 {
+			return unseen[i], nil
 		}
-		return false, nil
-	})
-	if err != nil {
-		return found, fmt.Errorf("waiting for %s: %w", what, err)
+		seen += len(unseen)
+		select {
+		case <-arrived:
+		case <-ctx.Done():
+			return version{}, fmt.Errorf("waiting for %s: %w", what, ctx.Err())
+		}
 	}
-	return found, nil
 }
 
 // awaitJob returns when a Job first matched.
