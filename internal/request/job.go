@@ -64,6 +64,13 @@ func (r Request) repositioned(queuedAt string) Request {
 // IsRunOnce reports whether a Job has the run-once annotation. A manual run of a CronJob has it, but no Work.
 func IsRunOnce(job metav1.Object) bool { return job.GetAnnotations()[v1alpha1.OnceAnnotation] != "" }
 
+// MarkIfManual marks a run of a CronJob as manual unless it was scheduled, as the gate does.
+func MarkIfManual(run *metav1.ObjectMeta) {
+	if !metav1.HasAnnotation(*run, scheduledAt) {
+		metav1.SetMetaDataAnnotation(run, instantiate, "manual")
+	}
+}
+
 // workOf returns the name of a Job's run-once work, or "". A CronJob's Job does the work of its
 // scheduled time, and a manual run always runs. Annotations identify both, because an orphaned or
 // restored Job has no owner.

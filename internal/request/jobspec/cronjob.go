@@ -58,6 +58,7 @@ func WithInheritedRequest(job *batchv1.Job) *batchv1.Job {
 		return job
 	}
 	copied := CopiedRequest(&job.Spec)
+	workOfCronJob := copied[v1alpha1.OnceAnnotation]
 	if len(copied) == 0 && request.LockOf(job) == "" {
 		copied = requestOfPods(&job.Spec.Template)
 	}
@@ -66,7 +67,7 @@ func WithInheritedRequest(job *batchv1.Job) *batchv1.Job {
 		return found && value == job.Annotations[key]
 	}
 	if own := request.LockOf(job); own != "" && own != grammar.CanonicalList(copied[v1alpha1.LockAnnotation]) && !isOverridden(v1alpha1.LockAnnotation) {
-		return job
+		copied = nil
 	}
 	heir := *job
 	heir.Annotations = maps.Clone(job.Annotations)
@@ -74,6 +75,9 @@ func WithInheritedRequest(job *batchv1.Job) *batchv1.Job {
 		if !metav1.HasAnnotation(job.ObjectMeta, key) || isOverridden(key) {
 			metav1.SetMetaDataAnnotation(&heir.ObjectMeta, key, value)
 		}
+	}
+	if workOfCronJob != "" && heir.Annotations[v1alpha1.OnceAnnotation] == workOfCronJob {
+		request.MarkIfManual(&heir.ObjectMeta)
 	}
 	return &heir
 }

@@ -105,6 +105,9 @@ func TestGateJobs_ManualRunIsNotRunOnce(t *testing.T) {
 	fixture.Must(t, author.Create(t.Context(), cron))
 	job := &batchv1.Job{ObjectMeta: cron.Spec.JobTemplate.ObjectMeta, Spec: cron.Spec.JobTemplate.Spec}
 	job.Namespace, job.Name = cron.Namespace, "monday"
+	if work := request.FromJob(jobspec.WithInheritedRequest(job)).Work; work != "" {
+		t.Errorf("if the gate missed it, the run would be recorded as %q", work)
+	}
 	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	if work := request.FromJob(job).Work; work != "" {
 		t.Errorf("the run would be recorded as %q", work)
