@@ -57,6 +57,9 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 	if inSessions == 0 {
 		found.incomplete = append(found.incomplete, noSessions)
 	}
+	if len(injected) == 0 {
+		found.incomplete = append(found.incomplete, "no fault was injected: check -faults.only and -faults.time")
+	}
 	requests, kinds := faults.Injected(s.proxies...)
 	t.Logf("%d processes were granted %d of %d requests, including %d multi-lock and %d local turns; %d versions were stored",
 		len(processes), granted, len(turns), several, local, len(versions))
@@ -75,6 +78,7 @@ func (s *testbed) checkTiming(t *testing.T, l *timeline, turns []*history.Turn, 
 		return
 	}
 	found.idle = l.checkProgress(turns, s.faultFree.from)
+	found.incomplete = append(found.incomplete, l.checkJudgedTime(s.faultFree)...)
 	found.timing = append(found.timing, l.checkOrder(turnsByLock(turns, nil), s.faultFree.from)...)
 	var slowest, idle time.Duration
 	for _, write := range s.ticks {
@@ -89,15 +93,7 @@ func (s *testbed) checkTiming(t *testing.T, l *timeline, turns []*history.Turn, 
 		}
 	}
 	t.Logf("in the fault-free phase, a write took at most %s, and a lock with waiters stayed free for at most %s", slowest, idle)
-	var stalled time.Duration
-	for _, stall := range l.stalls {
-		if stall.overlaps(s.faultFree) {
-			stalled += stall.length()
-		}
-	}
-	if stalled > 0 {
-		t.Logf("NOT checked: waiting times and order during %s of the fault-free phase, because the machine was too busy", stalled)
-	}
+	t.Logf("waiting times were checked during %s of its %s", l.judgedTime(s.faultFree), s.faultFree.length())
 }
 
 // order searches for a linearization of the processes' observations.

@@ -45,9 +45,10 @@ type storedHold struct {
 // timeline tells when locks were held, according to their stored versions. The workers' histories can't tell that: a
 // claim can be withdrawn before its worker sees the grant, and a Job holds its lock before and after its process runs.
 type timeline struct {
-	holds    map[string][]storedHold // by lock
-	stalls   []period                // writes were slow or failed
-	expiries []period                // a hold may have expired
+	holds      map[string][]storedHold // by lock
+	responsive []period                // writes were fast
+	stalls     []period                // writes were slow or failed
+	expiries   []period                // a hold may have expired
 }
 
 // newTimeline dates the versions of locks. Versions and ticks must be in the order in which they were stored.
@@ -57,6 +58,8 @@ func newTimeline(versions []invariants.Version, ticks []tick) *timeline {
 		gap := period{ticks[i-1].to, ticks[i].to}
 		if gap.length() > tickInterval+maxWriteLatency {
 			l.stalls = append(l.stalls, gap)
+		} else {
+			l.responsive = append(l.responsive, gap)
 		}
 	}
 	byLock := map[string][]*v1alpha1.DistLock{}
@@ -102,6 +105,15 @@ func storedWithin(lock *v1alpha1.DistLock, ticks []tick) period {
 		within.to = ticks[next].to
 	}
 	return within
+}
+
+// judgedTime returns for how much of a window a free lock would count as idle. That excludes the stalls, and the time
+// that no two ticks enclose.
+func (l *timeline) judgedTime(window period) (total time.Duration) {
+	for _, p := range l.responsive {
+		total += max(0, period{max(p.from, window.from), min(p.to, window.to)}.length())
+	}
+	return total
 }
 
 // idle returns how long a turn waited for no reason within a window: in total, and at most without interruption.

@@ -42,6 +42,15 @@ func (l *timeline) checkProgress(turns []*history.Turn, since int64) (broken []s
 	return broken
 }
 
+// checkJudgedTime checks that checkProgress could have failed in a fault-free phase that is long enough for that.
+func (l *timeline) checkJudgedTime(phase period) (undecided []string) {
+	judged := l.judgedTime(phase)
+	if phase.length() <= maxIdleTime || judged > maxIdleTime {
+		return nil
+	}
+	return []string{fmt.Sprintf("writes were fast for only %s of the fault-free phase, and a lost wakeup shows only after %s", judged, maxIdleTime)}
+}
+
 // checkOrder checks that the requests since a given time are granted in arrival order. Multi-lock requests yield unless
 // they are moved ahead, and local turns have no queue position. A client's waiters lose theirs if its hold expires.
 func (l *timeline) checkOrder(turns []*history.Turn, since int64) (broken []string) {

@@ -80,6 +80,24 @@ func TestProgress_JudgedByStoredVersions(t *testing.T) {
 	}
 }
 
+// A phase in which stalls would excuse every wait does not pass as checked.
+func TestProgress_TooLittleTimeIsJudged(t *testing.T) {
+	for name, c := range map[string]struct {
+		timeline *timeline
+		want     int
+	}{
+		"a short stall":           {recorded(nil, period{20, 30}), 0},
+		"stalled for most of it":  {recorded(nil, period{12, 35}), 1},
+		"stalled throughout":      {recorded(nil, period{5, 50}), 1},
+		"writes never recover":    {recorded(nil, period{12, 60}), 1},
+		"no write ever succeeded": {newTimeline(nil, nil), 1},
+	} {
+		if undecided := c.timeline.checkJudgedTime(period{10 * second, 40 * second}); len(undecided) != c.want {
+			t.Errorf("%s: found %q, want %d", name, undecided, c.want)
+		}
+	}
+}
+
 // A much later request may go first only for a documented reason.
 func TestOrder_LaterRequestGoesFirst(t *testing.T) {
 	early, overtaking := granted("early", "x", 10, 25, 2), granted("late", "x", 21, 22, 1)
