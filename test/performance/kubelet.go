@@ -13,6 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/cache"
+	watchtools "k8s.io/client-go/tools/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -37,8 +39,7 @@ type version struct {
 func newKubelet(ctx context.Context, s *testbed) (*kubelet, error) {
 	k := &kubelet{testbed: s, arrived: make(chan struct{})}
 	for _, list := range []client.ObjectList{&batchv1.JobList{}, &corev1.PodList{}} {
-		fromCache := &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: "0", TimeoutSeconds: new(int64(24 * 3600))}}
-		w, err := s.Client().Watch(ctx, list, client.InNamespace(s.namespace), fromCache)
+		w, err := s.watch(ctx, list)
 		if err != nil {
 			return nil, err
 		}
@@ -49,6 +50,19 @@ func newKubelet(ctx context.Context, s *testbed) (*kubelet, error) {
 		}()
 	}
 	return k, nil
+}
+
+// watch follows the namespace's objects from now on. It resumes if the API server closes the watch, as that does when a
+// burst of writes overruns it.
+func (s *testbed) watch(ctx context.Context, list client.ObjectList) (watch.Interface, error) {
+	if err := s.Client().List(ctx, list, client.InNamespace(s.namespace), client.Limit(1)); err != nil {
+		return nil, err
+	}
+	return watchtools.NewRetryWatcherWithContext(ctx, list.GetResourceVersion(), &cache.ListWatch{
+		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
+			return s.Client().Watch(ctx, list, &client.ListOptions{Namespace: s.namespace, Raw: &o})
+		},
+	})
 }
 
 func (k *kubelet) add(e watch.Event) {
