@@ -33,8 +33,8 @@ import (
 // capacity and slots configure each lock. The other two variables list the multi-lock requests and all the workers'
 // requests.
 var (
-	capacity = map[string]int{"pool": 3, "pair": 2, "many": 8, "devices": 3, history.RunOnceLock: 0, history.LocalTurnsLock: 0}
-	slots    = map[string][]string{"devices": {"red", "green", "blue"}}
+	capacity = map[string]int{"pool": 3, "pair": 2, "many": 8, history.SlotsLock: 3, history.RunOnceLock: 0, history.LocalTurnsLock: 0}
+	slots    = map[string][]string{history.SlotsLock: {"red", "green", "blue"}}
 	several  = []string{"disk,network", "tape,disk", "lock0,network,devices", "lock1,lock2"}
 	asked    []string
 )

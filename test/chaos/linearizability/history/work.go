@@ -9,6 +9,9 @@ import (
 // LocalTurnsLock is the lock that is used with local turns.
 const LocalTurnsLock = "desk"
 
+// SlotsLock is the lock that has slots.
+const SlotsLock = "devices"
+
 // WorkerLabel marks each LockClaim that a worker creates itself with the name of that worker.
 const WorkerLabel = "worker"
 

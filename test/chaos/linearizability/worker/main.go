@@ -14,11 +14,12 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
 const (
 	// concurrentTurns is the number of concurrent turns per worker, which share a lock.Client.
-	concurrentTurns = 5
+	concurrentTurns = 6
 	// shutdownTimeout is how long the worker has to shut down.
 	shutdownTimeout = 8 * time.Second
 )
@@ -82,8 +83,11 @@ func run(o options) error {
 			return err
 		}
 		locks := strings.Fields(o.locks)
-		if i == 0 {
+		switch i {
+		case 0:
 			locks = []string{o.quiet}
+		case 1: // by chance alone, a small workload rarely has two slot holders at once
+			locks = []string{history.SlotsLock}
 		}
 		turns.Go(func() {
 			for ctx.Err() == nil {

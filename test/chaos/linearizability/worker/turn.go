@@ -88,6 +88,9 @@ func (w *worker) runTurn(ctx context.Context, clientAPIs *clientAPIs, lock strin
 	if history.HasLongHolds(lock) {
 		r.permits = 0
 	}
+	if lock == history.SlotsLock && !w.rand.OneIn(3) {
+		r.permits = 1
+	}
 	if history.IsMultiLock(lock) {
 		r.permits = min(r.permits, 1) // of each
 	}
