@@ -117,7 +117,7 @@ func (t Timeline) describe(e Entry) string {
 	case Superseded:
 		return fmt.Sprintf("%s was superseded by a newer Job at %s", e.holderName(), at(e.Until))
 	case Deleted:
-		return fmt.Sprintf("%s was waiting at %s, and was deleted without acquiring the lock", e.holderName(), at(e.WaitingSince))
+		return fmt.Sprintf("%s was waiting at %s, and was deleted before its turn", e.holderName(), at(e.WaitingSince))
 	case Unguarded:
 		return fmt.Sprintf("%s ran without the lock from %s, for %s", e.holderName(), at(e.HeldSince), held)
 	case Holding, Released, Expired, Revoked, Unknown:
