@@ -41,10 +41,14 @@ func TestQuickstart_Output(t *testing.T) {
 	shell(t, ns, env.Commands(t, quickstart, "clean"))
 }
 
-// The README's installation is that of the install page.
+// The README's installation and init container are those of the manual, which test/e2e/containers runs.
 func TestREADME_MatchesTheManual(t *testing.T) {
 	if env.Commands(t, "README.md", "install") != env.Commands(t, "docs/getting-started/install.md", "install") {
 		t.Error("the README and the install page have different installation commands")
+	}
+	command := regexp.MustCompile(`command: \[kubectl-distlock.*`).FindString(read(t, path(t, "README.md")))
+	if command == "" || !strings.Contains(read(t, path(t, "docs/tasks/startup.md")), command) {
+		t.Errorf("the page on startup locks lacks the README's init container command %q", command)
 	}
 }
 
