@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
@@ -52,8 +52,8 @@ func newKubelet(ctx context.Context, s *testbed) (*kubelet, error) {
 	return k, nil
 }
 
-// watch follows the namespace's objects from now on. It resumes if the API server closes the watch, as that does when a
-// burst of writes overruns it.
+// watch follows the namespace's objects from now on. It resumes the watch, because the API server closes one that
+// falls behind a burst of writes.
 func (s *testbed) watch(ctx context.Context, list client.ObjectList) (watch.Interface, error) {
 	if err := s.Client().List(ctx, list, client.InNamespace(s.namespace), client.Limit(1)); err != nil {
 		return nil, err
@@ -83,8 +83,13 @@ func (k *kubelet) first(ctx context.Context, what string, match func(version) bo
 		unseen := k.versions[seen:]
 		arrived := k.arrived
 		k.mu.Unlock()
-		if i := slices.IndexFunc(unseen, match); i >= 0 {
-			return unseen[i], nil
+		for _, v := range unseen {
+			if v.Type == watch.Error {
+				return version{}, fmt.Errorf("waiting for %s: %w", what, apierrors.FromObject(v.Object))
+			}
+			if match(v) {
+				return v, nil
+			}
 		}
 		seen += len(unseen)
 		select {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -20,6 +21,18 @@ func TestKubelet_NoDelayAfterLongWait(t *testing.T) {
 		fixture.Must(t, err)
 		if late := time.Since(v.at); late != 0 {
 			t.Errorf("returned %s after the version had arrived", late)
+		}
+	})
+}
+
+// A watch that can't be resumed fails the wait with its reason, instead of leaving it to time out.
+func TestKubelet_WatchExpired(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		k := &kubelet{arrived: make(chan struct{})}
+		k.add(watch.Event{Type: watch.Error, Object: &apierrors.NewResourceExpired("too old").ErrStatus})
+		_, err := k.first(t.Context(), "a change", func(v version) bool { return v.Type == watch.Modified })
+		if !apierrors.IsResourceExpired(err) {
+			t.Errorf("got %v, want the error of the watch", err)
 		}
 	})
 }
