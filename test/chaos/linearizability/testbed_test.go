@@ -35,7 +35,7 @@ import (
 var (
 	capacity = map[string]int{"pool": 3, "pair": 2, "many": 8, history.SlotsLock: 3, history.RunOnceLock: 0, history.LocalTurnsLock: 0}
 	slots    = map[string][]string{history.SlotsLock: {"red", "green", "blue"}}
-	several  = []string{"disk,network", "tape,disk", "lock0,network,devices", "lock1,lock2"}
+	several  = []string{"disk,network", "tape,disk", "lock0,network," + history.SlotsLock, "lock1,lock2"}
 	asked    []string
 )
 

@@ -83,7 +83,9 @@ func (w *worker) runTurn(ctx context.Context, clientAPIs *clientAPIs, lock strin
 	case n < 4:
 		acquire = clientAPIs.try
 	case lock == history.LocalTurnsLock:
-		r.permits, r.local, acquire = 0, os.Getpid(), clientAPIs.localTurns
+		r.permits = 0
+		r.local = os.Getpid()
+		acquire = clientAPIs.localTurns
 	}
 	if history.HasLongHolds(lock) {
 		r.permits = 0
@@ -95,7 +97,8 @@ func (w *worker) runTurn(ctx context.Context, clientAPIs *clientAPIs, lock strin
 		r.permits = min(r.permits, 1) // of each
 	}
 	if r.work != "" {
-		r.permits, acquire = 0, clientAPIs.wait
+		r.permits = 0
+		acquire = clientAPIs.wait
 	}
 	w.record(history.Event{Type: history.Requested, Lock: lock, Permits: r.permits, Local: r.local, Work: r.work})
 	h, err := acquire(ctx, r)
