@@ -5,6 +5,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -142,7 +143,7 @@ func (h Holder) jobBlocker(now time.Time) Blocker {
 	case len(h.Pods) == 0 && jobstate.Of(h.Job).Decided:
 		return h.finishing(now)
 	case h.RevokeTime != nil && len(h.Pods) == 0:
-		return Blocker{Reason: ForPods, Detail: "the hold was revoked and ends when the Job has stopped"}
+		return h.stopping(now)
 	case h.RevokeTime != nil:
 		return h.terminating("was revoked", now)
 	case jobstate.Of(h.Job).Decided:
@@ -162,6 +163,19 @@ func (h Holder) finishing(now time.Time) Blocker {
 		Reason: ForPods, Lasts: lasts,
 		Detail: fmt.Sprintf("the Job cannot finish (%s), because the Job controller cannot remove the finalizer %s from its pods", decision.Reason, batchv1.JobTrackingFinalizer),
 		Remedy: remedy.AllowPodUpdates.Text(),
+	}
+}
+
+// stopping diagnoses the Job of a revoked hold. The Job controller acknowledges a suspension at once, unless it is down or
+// has missed a pod's creation (see docs/concepts/limitations.md).
+func (h Holder) stopping(now time.Time) Blocker {
+	state := jobstate.Of(h.Job)
+	if !state.Suspended || state.Stopped || state.Draining {
+		return Blocker{Reason: ForPods, Detail: "the hold was revoked and ends when the Job has stopped"}
+	}
+	return Blocker{
+		Reason: ForPods, Lasts: now.Sub(h.RevokeTime.Time), Detail: "the hold was revoked, and the Job controller has not suspended the Job",
+		Remedy: remedy.DeleteJob.Text(h.Job.Namespace, h.Job.Name),
 	}
 }
 
@@ -227,6 +241,10 @@ func (h Holder) starting(now time.Time) Blocker {
 	case IsWaiting(j):
 		b.Detail = "the Job is still suspended"
 		b.Remedy = remedy.AllowJobUpdate.Text(j.Namespace, j.Name)
+	case j.Status.Failed > ptr.Deref(j.Spec.BackoffLimit, math.MaxInt32): // for the same reasons as in stopping
+		b.Detail = "the Job has exceeded its backoff limit, and the Job controller has not failed it"
+		b.Lasts = h.Held
+		b.Remedy = remedy.DeleteJob.Text(j.Namespace, j.Name)
 	case j.Status.Failed > 0:
 		b.Detail = "the Job has no pod: it is backing off after a pod failure"
 		b.Retrying = true

@@ -105,7 +105,8 @@ func IsTruncated(o metav1.Object) bool { return o.GetLabels()[truncatedLabel] !=
 func (s *stripper) job(job *batchv1.Job) {
 	job.Spec = batchv1.JobSpec{
 		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions, CompletionMode: job.Spec.CompletionMode,
-		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations)}},
+		BackoffLimit: job.Spec.BackoffLimit,
+		Template:     corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations)}},
 	}
 	if s.keepValues {
 		job.ObjectMeta = s.metadata(job, jobAnnotations)

@@ -36,6 +36,10 @@ func (s *jobSync) sync() bool {
 	if status.StartTime == nil && !*s.job.Spec.Suspend {
 		status.StartTime = new(metav1.Now().Rfc3339Copy())
 	}
+	if s.missedPod {
+		status.Active, status.Terminating = int32(len(s.active)), new(s.terminating)
+		return s.record()
+	}
 	if s.decision = s.decide(); s.decision != nil {
 		for _, p := range s.active {
 			s.podOf(p).delete("kube")

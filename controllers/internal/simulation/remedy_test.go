@@ -63,6 +63,14 @@ func (s *scene) behind(holder request) {
 	s.block(request{locks: "a"})
 }
 
+// behindMissedPod blocks a Job behind a holder whose deleted pod the Job controller still expects.
+func (s *scene) behindMissedPod(backoffLimit int32) {
+	s.behind(request{kind: job, jobShape: jobShape{backoffLimit: backoffLimit}})
+	s.holder.controller.missedPod = true
+	s.holderPod().delete("user")
+	s.runFor(time.Minute)
+}
+
 // recreate replaces the blocked Job.
 func (s *scene) recreate(r request) {
 	s.blocked.deleteJob(false)
@@ -562,6 +570,17 @@ var stuckHolders = []blockage{{
 		s.within(time.Minute, "the waiter starts", s.blocked.started)
 		s.holder.deleteJob(false)
 	},
+}, {
+	name: "failure is not recorded", detail: "has not failed it", remedy: remedy.DeleteJob,
+	arrange:  func(s *scene) { s.behindMissedPod(0) },
+	carryOut: func(s *scene, args []string) { s.deleteJob(s.named("Job", args)) },
+}, {
+	name: "suspension is not recorded", detail: "has not suspended the Job", remedy: remedy.DeleteJob,
+	arrange: func(s *scene) {
+		s.behindMissedPod(6)
+		s.local.revoke("a")
+	},
+	carryOut: func(s *scene, args []string) { s.deleteJob(s.named("Job", args)) },
 }, {
 	name: "revoked claim", detail: "was revoked", remedy: remedy.DeleteStoppedClaim, carryOut: (*scene).deleteNamedClaim,
 	arrange: func(s *scene) {

@@ -42,6 +42,7 @@ type Proxy struct {
 	target         *url.URL
 	leasesBlocked  atomic.Bool
 	faultsDisabled atomic.Bool
+	podsShown      atomic.Pointer[chan struct{}] // not nil while pods are hidden
 
 	rand            *Rand
 	delayedRequests sync.WaitGroup
@@ -78,6 +79,18 @@ func NewProxy(config *rest.Config, d *Rand) (*Proxy, error) {
 // BlockLeaderElection prevents the proxy's clients from becoming the leader.
 func (p *Proxy) BlockLeaderElection() { p.leasesBlocked.Store(true) }
 
+// HidePods cuts all connections, and keeps the clients' pod informers from reconnecting until show is called. They then
+// have to list again, and so miss every version in between, as after a restart of the API server.
+func (p *Proxy) HidePods() (show func()) {
+	shown := make(chan struct{})
+	p.podsShown.Store(&shown)
+	p.CutAll()
+	return func() {
+		p.podsShown.Store(nil)
+		close(shown)
+	}
+}
+
 // SetFaultsDisabled disables or enables the faults. Delayed requests may still arrive.
 func (p *Proxy) SetFaultsDisabled(calm bool) { p.faultsDisabled.Store(calm) }
 
@@ -109,7 +122,13 @@ func (p *Proxy) Kubeconfig(direct, copied, address string) error {
 
 // ServeHTTP forwards a request, or lets it fail.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch {
+	switch shown := p.podsShown.Load(); {
+	case shown != nil && r.URL.Path == "/api/v1/pods":
+		select {
+		case <-*shown:
+		case <-r.Context().Done():
+		}
+		writeError(w, apierrors.NewResourceExpired("injected"))
 	case p.leasesBlocked.Load() && r.Method != http.MethodGet && strings.Contains(r.URL.Path, "/leases"):
 		writeError(w, apierrors.NewConflict(schema.GroupResource{Resource: "leases"}, "leader", fmt.Errorf("this replica stays a standby")))
 	case isWatch(r) || p.faultsDisabled.Load() || !p.rand.OneIn(requestsPerFault):
