@@ -33,7 +33,7 @@ DEPLOY         := bin/hack-deploy
 # generated is what `generate` and `manifests` write, and `verify` compares.
 generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/scope config/rbac/role.yaml config/older/policy/webhook.yaml docs/reference/api.md docs/reference/cli.md dist charts/distlock/files charts/distlock/templates/generated
 
-# with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.36, or newest. The default is the newest prebuilt version.
+# with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.37, or newest. The default is the newest cached or prebuilt version.
 with_control_plane = KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes '$(KUBERNETES)') && export KUBEBUILDER_ASSETS
 
 # run_tests runs a tier of hack/test.sh.
@@ -185,12 +185,12 @@ bench: ## Benchmark DistLock and its alternatives. BENCH_ARGS='-n 20 -only clien
 
 .PHONY: soak
 soak: ## Run 200 CronJobs for 30 minutes under faults. SOAK_ARGS=-soak.time=2m shortens it.
-	@go test -C test ./chaos/soak -count 1 -timeout 0 -v -soak.time=30m -soak.kill=1m -soak.calm=6m -soak.locks=20 -soak.cronjobs=200 $(SOAK_ARGS)
+	@$(with_control_plane) && go test -C test ./chaos/soak -count 1 -timeout 0 -v -soak.time=30m -soak.kill=1m -soak.calm=6m -soak.locks=20 -soak.cronjobs=200 $(SOAK_ARGS)
 
 .PHONY: faults
 faults: ## Check linearizability under random faults. Example: FAULTS_ARGS='-faults.time=10m -faults.seed=7'.
 	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql || echo "faults: without PostgreSQL, so NOTHING is checked" >&2
-	@hack/faults.sh $(FAULTS_ARGS)
+	@$(with_control_plane) && hack/faults.sh $(FAULTS_ARGS)
 
 # The linter's cache stores absolute paths, but with -trimpath its keys do not. If two clones shared it, one would get
 # the other's findings, without its exclusions.
