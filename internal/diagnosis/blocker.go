@@ -167,15 +167,15 @@ func (h Holder) finishing(now time.Time) Blocker {
 }
 
 // stopping diagnoses the Job of a revoked hold. The Job controller acknowledges a suspension at once, unless it is down or
-// has missed a pod's creation (see docs/concepts/limitations.md).
+// has missed a pod's creation (see docs/operations/troubleshooting.md).
 func (h Holder) stopping(now time.Time) Blocker {
 	state := jobstate.Of(h.Job)
 	if !state.Suspended || state.Stopped || state.Draining {
 		return Blocker{Reason: ForPods, Detail: "the hold was revoked and ends when the Job has stopped"}
 	}
 	return Blocker{
-		Reason: ForPods, Lasts: now.Sub(h.RevokeTime.Time), Detail: "the hold was revoked, and the Job controller has not suspended the Job",
-		Remedy: remedy.DeleteJob.Text(h.Job.Namespace, h.Job.Name),
+		Reason: ForPods, Lasts: now.Sub(h.RevokeTime.Time), Detail: "the hold was revoked, and the Job controller has not acknowledged the Job's suspension",
+		Remedy: remedy.DeleteStalledJob.Text(h.Job.Namespace, h.Job.Name),
 	}
 }
 
@@ -244,9 +244,9 @@ func (h Holder) starting(now time.Time) Blocker {
 	case j.Status.Failed > ptr.Deref(j.Spec.BackoffLimit, math.MaxInt32): // for the same reasons as in stopping
 		b.Detail = "the Job has exceeded its backoff limit, and the Job controller has not failed it"
 		b.Lasts = h.Held
-		b.Remedy = remedy.DeleteJob.Text(j.Namespace, j.Name)
+		b.Remedy = remedy.DeleteStalledJob.Text(j.Namespace, j.Name)
 	case j.Status.Failed > 0:
-		b.Detail = "the Job has no pod: it is backing off after a pod failure"
+		b.Detail = "the Job has no pod: the Job controller has not replaced its failed pod, which can take a backoff of up to ten minutes"
 		b.Retrying = true
 	default:
 		b.Detail = "the Job has no pod"

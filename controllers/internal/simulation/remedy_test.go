@@ -571,11 +571,11 @@ var stuckHolders = []blockage{{
 		s.holder.deleteJob(false)
 	},
 }, {
-	name: "failure is not recorded", detail: "has not failed it", remedy: remedy.DeleteJob,
+	name: "failure is not recorded", detail: "has not failed it", remedy: remedy.DeleteStalledJob,
 	arrange:  func(s *scene) { s.behindMissedPod(0) },
 	carryOut: func(s *scene, args []string) { s.deleteJob(s.named("Job", args)) },
 }, {
-	name: "suspension is not recorded", detail: "has not suspended the Job", remedy: remedy.DeleteJob,
+	name: "suspension is not recorded", detail: "has not acknowledged", remedy: remedy.DeleteStalledJob,
 	arrange: func(s *scene) {
 		s.behindMissedPod(6)
 		s.local.revoke("a")

@@ -28,7 +28,7 @@ func TestOutage_JobControllerMissesPod(t *testing.T) {
 		report       string
 	}{
 		{"exhausted", 0, "the Job controller has not failed it"},
-		{"revoked", 6, "the Job controller has not suspended the Job"},
+		{"revoked", 6, "the Job controller has not acknowledged"},
 	}
 
 	showPods := proxy.HidePods()
