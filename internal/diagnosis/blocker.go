@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // Reason is what the next waiter is waiting for. It is the reason label of distlock_waiting_for.
@@ -53,6 +54,8 @@ type Blocker struct {
 	Lasts time.Duration
 	// Retrying reports whether the holder's Job is waiting to replace a failed pod. That can succeed, so it has no Lasts.
 	Retrying bool
+	// Stalled reports whether the Job controller has yet to record the failure or suspension of the holder's Job.
+	Stalled bool
 }
 
 // Key identifies a blocker across changes of its Detail. It is empty if nothing is unusual.
@@ -60,7 +63,7 @@ func (b Blocker) Key() string {
 	if b.Detail == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s %d %s", b.Reason, b.Hold.FencingToken, b.Hold.Owner)
+	return fmt.Sprintf("%s %d %s %t", b.Reason, b.Hold.FencingToken, b.Hold.Owner, b.Stalled)
 }
 
 // Holder is what was observed of a hold.
@@ -173,8 +176,10 @@ func (h Holder) stopping(now time.Time) Blocker {
 	if !state.Suspended || state.Stopped || state.Draining {
 		return Blocker{Reason: ForPods, Detail: "the hold was revoked and ends when the Job has stopped"}
 	}
+	requeued := request.FromJob(h.Job).Since // set by the suspension, which can be much later than the revocation
+	lasts := min(now.Sub(h.RevokeTime.Time), now.Sub(requeued))
 	return Blocker{
-		Reason: ForPods, Lasts: now.Sub(h.RevokeTime.Time), Detail: "the hold was revoked, and the Job controller has not acknowledged the Job's suspension",
+		Reason: ForPods, Lasts: lasts, Stalled: true, Detail: "the hold was revoked, and the Job controller has not acknowledged the Job's suspension",
 		Remedy: remedy.DeleteStalledJob.Text(h.Job.Namespace, h.Job.Name),
 	}
 }
@@ -244,6 +249,7 @@ func (h Holder) starting(now time.Time) Blocker {
 	case j.Status.Failed > ptr.Deref(j.Spec.BackoffLimit, math.MaxInt32): // for the same reasons as in stopping
 		b.Detail = "the Job has exceeded its backoff limit, and the Job controller has not failed it"
 		b.Lasts = h.Held
+		b.Stalled = true
 		b.Remedy = remedy.DeleteStalledJob.Text(j.Namespace, j.Name)
 	case j.Status.Failed > 0:
 		b.Detail = "the Job has no pod: the Job controller has not replaced its failed pod, which can take a backoff of up to ten minutes"

@@ -284,7 +284,7 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 		return "has finished but still holds the lock"
 	case h.RevokeTime != nil && late(h.RevokeTime.Add(jobstate.TimeToStop(&j.Spec.Template.Spec))) && IsActive(j) && !IsWaiting(j) && !jobstate.Of(j).Decided:
 		return "was revoked but has not been stopped"
-	case !IsWaiting(j) || r.MultiLock:
+	case !IsWaiting(j) || r.MultiLock || jobstate.Of(j).Decided:
 		return ""
 	case !holds && late(r.Since) && u.belongsInStoredQueue(r):
 		return "has not been queued"

@@ -28,7 +28,8 @@ type jobController struct {
 	run func(*pod)
 	// blockedUntil is when a policy stops rejecting the removal of finalizers.
 	blockedUntil time.Duration
-	// missedPod is set if it still expects a pod that it first saw terminating. It then only counts pods.
+	// missedPod is set if it still expects a pod that it first saw terminating. It then only counts pods. Unlike
+	// the real expectation, this does not expire after five minutes.
 	missedPod bool
 	// retryAt is the end of the backoff after a pod failure, and dueAt the time of a sync without an event.
 	retryAt, dueAt time.Duration

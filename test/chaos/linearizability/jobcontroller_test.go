@@ -13,8 +13,8 @@ import (
 )
 
 // restartStalledJobController restarts kube-controller-manager if it stalls before ctx ends. A fault can make it miss a
-// pod's creation, after which it never finishes that Job (TestOutage_JobControllerMissesPod). The restart does not
-// affect other Jobs, so a lock or Job that DistLock has left behind still fails the run.
+// pod's creation, after which it never finishes that Job (TestOutage_JobControllerMissesPod). The restart only
+// syncs the Jobs again, so a lock or Job that DistLock has left behind still fails the run.
 func (s *testbed) restartStalledJobController(ctx context.Context, t *testing.T) error {
 	t.Helper()
 	dueSince := map[string]time.Time{}

@@ -1,0 +1,59 @@
+package simulation
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// A revocation that is carried out late is not blamed on the Job controller.
+func TestStalledJob_LateSuspensionIsNotReported(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		s := &scene{world: w}
+		s.lock(spec{}, "a")
+		s.local.start(request{kind: job, locks: "a", duration: time.Second, jobShape: jobShape{backoffLimit: 6, failures: 5}})
+		s.block(request{locks: "a"})
+		s.runFor(3 * time.Second)
+		s.local.crashControllers()
+		s.local.revoke("a")
+		s.runFor(17 * time.Second)
+		s.local.startControllers()
+		s.user = s.local.observe()
+		s.runFor(3 * time.Second)
+		if said := s.user.said(); strings.Contains(said, "has not acknowledged") {
+			s.failf("a healthy Job was reported:\n%s", said)
+		}
+	})
+}
+
+// A stall gets its own event, although the same hold has had one for a backoff.
+func TestStalledJob_ReportedAfterBackoff(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		s := &scene{world: w}
+		s.behind(request{kind: job, duration: time.Minute, jobShape: jobShape{backoffLimit: 1, failures: 1}})
+		s.within(3*time.Minute, "the pod is replaced", func() bool { return len(s.holder.controller.pods) == 2 })
+		s.runFor(3 * time.Second)
+		s.holder.controller.missedPod = true
+		s.holder.controller.pods[1].delete("user")
+		s.within(3*time.Minute, "an event reports the stall", func() bool {
+			events := s.user.events
+			return strings.Contains(events[len(events)-1].Message, "has not failed it")
+		})
+	})
+}
+
+// Failing a revoked Job frees the lock, and doctor does not expect that Job in the queue.
+func TestStalledJob_FailedAfterRevocation(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		s := &scene{world: w}
+		s.behindMissedPod(6)
+		s.local.revoke("a")
+		s.runFor(time.Minute)
+		s.local.failJobs("a")
+		s.within(2*time.Minute, "the waiter starts", s.blocked.started)
+		s.runFor(time.Minute)
+		if problems, _ := s.user.doctor(); len(problems) > 0 {
+			s.failf("doctor reports %v", problems)
+		}
+	})
+}
