@@ -113,7 +113,7 @@ func run(t *testing.T, sc scenario) findings {
 	} else if err != nil {
 		found.incomplete = append(found.incomplete, err.Error()) // the history so far must still be safe
 	}
-	if err := s.awaitCleanup(t, sc.cleanupTimeout); err != nil {
+	if err := s.awaitCleanup(t.Context(), t, sc.cleanupTimeout); err != nil {
 		found.progress = append(found.progress, err.Error())
 	}
 	return s.checkHistory(t, into.all, found)
@@ -206,12 +206,12 @@ func (s *testbed) awaitController(ctx context.Context, timeout time.Duration) er
 }
 
 // awaitCleanup waits until no hold, waiter, claim or unfinished Job is left, and a replica leads.
-func (s *testbed) awaitCleanup(t *testing.T, timeout time.Duration) error {
+func (s *testbed) awaitCleanup(ctx context.Context, t *testing.T, timeout time.Duration) error {
 	t.Helper()
-	waiting, cancel := context.WithTimeout(t.Context(), timeout)
+	waiting, cancel := context.WithTimeout(ctx, timeout)
 	restarted := make(chan error)
 	go func() { restarted <- s.restartStalledJobController(waiting, t) }()
-	err := fixture.Retry(waiting, func(context.Context) error { return s.findLeftovers(t.Context()) })
+	err := fixture.Retry(waiting, func(context.Context) error { return s.findLeftovers(ctx) })
 	cancel()
 	return errors.Join(err, <-restarted)
 }
