@@ -252,7 +252,7 @@ func (h Holder) starting(now time.Time) Blocker {
 		b.Stalled = true
 		b.Remedy = remedy.DeleteStalledJob.Text(j.Namespace, j.Name)
 	case j.Status.Failed > 0:
-		b.Detail = "the Job has no pod: the Job controller has not replaced its failed pod, which can take a backoff of up to ten minutes"
+		b.Detail = "the Job has no pod: a failed pod has not been replaced yet (the backoff is at most ten minutes)"
 		b.Retrying = true
 	default:
 		b.Detail = "the Job has no pod"

@@ -44,7 +44,7 @@ const (
 // Remedies for a holder that keeps its lock without working.
 const (
 	DeleteJob            Remedy = "Fix the cause, or free the lock: kubectl delete -n %s job %s"
-	DeleteStalledJob     Remedy = "See " + Manual + "operations/troubleshooting.md#stalled-job-controller to keep the Job. To free the lock in a minute: kubectl delete -n %s job %s"
+	DeleteStalledJob     Remedy = "See " + Manual + "operations/troubleshooting.md#stalled-job-controller to keep the Job. To free the lock in about a minute: kubectl delete -n %s job %s"
 	DeleteBacklog        Remedy = "Fix the cause. If it is in the CronJob, its waiting runs are broken too. To delete them and this one: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
 	AllowJobUpdate       Remedy = "Either a policy rejects its update, or the controller is down. To see which: kubectl describe -n %s job %s"
 	AllowPodUpdates      Remedy = "Check for a policy or webhook that rejects pod updates. The lock is released a minute after the Job's outcome was decided."

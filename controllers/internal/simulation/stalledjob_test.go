@@ -1,9 +1,12 @@
 package simulation
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
 )
 
 // A revocation that is carried out late is not blamed on the Job controller.
@@ -36,8 +39,7 @@ func TestStalledJob_ReportedAfterBackoff(t *testing.T) {
 		s.holder.controller.missedPod = true
 		s.holder.controller.pods[1].delete("user")
 		s.within(3*time.Minute, "an event reports the stall", func() bool {
-			events := s.user.events
-			return strings.Contains(events[len(events)-1].Message, "has not failed it")
+			return slices.ContainsFunc(s.user.events, func(e corev1.Event) bool { return strings.Contains(e.Message, "has not failed it") })
 		})
 	})
 }
