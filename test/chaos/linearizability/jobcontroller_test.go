@@ -27,7 +27,7 @@ func (s *testbed) restartStalledJobController(ctx context.Context, t *testing.T)
 			case !seen:
 				dueSince[j.Name] = time.Now()
 			case time.Since(since) > maxIdleTime:
-				t.Logf("restarting the Job controller, which has counted the pod of %s but not finished that Job", j.Name)
+				t.Logf("restarting the Job controller, which has counted the pod of %s but not finished that Job: %v", j.Name, &j.Status)
 				s.ControllerManager.Kill()
 				return restart(ctx, s.ControllerManager)
 			}
