@@ -69,7 +69,7 @@ func TestFind_InvalidEnvironment(t *testing.T) {
 
 // The error for an unavailable version lists the available ones.
 func TestFind_UnknownVersion(t *testing.T) {
-	if _, err := Ensure(t.Context(), Options{Kubernetes: "1.31"}); err == nil || !strings.Contains(err.Error(), `"1.31": set KUBERNETES to one of 1.32, 1.33, 1.34, 1.35, 1.36, newest`) {
+	if _, err := Ensure(t.Context(), Options{Kubernetes: "1.31"}); err == nil || !strings.Contains(err.Error(), `"1.31": set KUBERNETES to one of 1.32, 1.33, 1.34, 1.35, 1.36, 1.37, newest`) {
 		t.Errorf("got error %v", err)
 	}
 }

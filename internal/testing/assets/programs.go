@@ -3,7 +3,6 @@ package assets
 import (
 	"context"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -82,18 +81,22 @@ func candidates(kubernetes string) ([]programs, error) {
 	if kubernetes == "" {
 		return []programs{controlPlane, controlPlanes[newestOnConda]}, nil
 	}
+	var versions []string
 	for name, p := range controlPlanes {
 		c, err := openCache(p)
 		if err != nil {
 			return nil, err
 		}
 		typed := "v" + strings.TrimPrefix(kubernetes, "v")
-		if kubernetes == name || typed == c.version || typed == c.version[:strings.LastIndex(c.version, ".")] {
+		minor := c.version[:strings.LastIndex(c.version, ".")]
+		if kubernetes == name || typed == c.version || typed == minor {
 			return []programs{p}, nil
 		}
+		versions = append(versions, strings.TrimPrefix(minor, "v"))
 	}
+	slices.Sort(versions)
 	return nil, fmt.Errorf("no pinned binaries for Kubernetes %q: set KUBERNETES to one of %s, or unset it and point KUBEBUILDER_ASSETS at your own binaries",
-		kubernetes, strings.Join(slices.Sorted(maps.Keys(controlPlanes)), ", "))
+		kubernetes, strings.Join(append(versions, Newest), ", "))
 }
 
 // Missing returns the Names that are not executable files in the directory.
