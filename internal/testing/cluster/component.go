@@ -13,8 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
-
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
@@ -23,8 +22,6 @@ const (
 	startTimeout = 2 * time.Minute
 	// stopTimeout is how long a component has to exit before it is killed.
 	stopTimeout = 15 * time.Second
-	// pollInterval is the interval of readiness checks.
-	pollInterval = 50 * time.Millisecond
 	// probeTimeout limits each readiness check, because a starting API server can leave a request unanswered for a
 	// minute.
 	probeTimeout = 5 * time.Second
@@ -71,7 +68,7 @@ func (c *Component) Start(ctx context.Context) error {
 
 func (c *Component) waitReady(ctx context.Context) error {
 	var last error
-	err := wait.PollUntilContextTimeout(ctx, pollInterval, startTimeout, true, func(ctx context.Context) (bool, error) {
+	err := fixture.PollWithin(ctx, startTimeout, func(ctx context.Context) (bool, error) {
 		if c.child.Exited() {
 			return false, fmt.Errorf("exit code %d", c.child.ExitCode())
 		}
@@ -106,7 +103,7 @@ func (c *Component) Pause() error {
 		return err
 	}
 	ctx := context.Background() // it does not block
-	return wait.PollUntilContextTimeout(ctx, pollInterval, startTimeout, true, func(ctx context.Context) (bool, error) {
+	return fixture.PollWithin(ctx, startTimeout, func(ctx context.Context) (bool, error) {
 		state, err := exec.CommandContext(ctx, "ps", "-o", "stat=", "-p", strconv.Itoa(c.PID())).Output()
 		return bytes.HasPrefix(state, []byte("T")), err
 	})

@@ -10,13 +10,10 @@ import (
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // NeedsWebhook reports whether this Kubernetes needs the webhook as the gate, because it
@@ -51,17 +48,12 @@ func (c *Cluster) localizeWebhook(document []byte) ([]byte, error) {
 // AwaitGate returns when a Job that names a lock is gated. If the gate is a webhook, a
 // controller must serve it.
 func (c *Cluster) AwaitGate(ctx context.Context) error {
-	job := &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Name: "gated", Annotations: map[string]string{v1alpha1.LockAnnotation: "lock"}},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{Name: "main", Image: "example.com/work"}},
-		}}},
-	}
+	job := fixture.Job(metav1.NamespaceDefault, "gated", "lock")
 	var last error
-	err := wait.PollUntilContextTimeout(ctx, pollInterval, startTimeout, true, func(ctx context.Context) (bool, error) {
+	err := fixture.PollWithin(ctx, startTimeout, func(ctx context.Context) (bool, error) {
 		var got *batchv1.Job
-		got, last = c.client.BatchV1().Jobs(metav1.NamespaceDefault).Create(ctx, job, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
-		return last == nil && ptr.Deref(got.Spec.Suspend, false), nil
+		got, last = c.client.BatchV1().Jobs(job.Namespace).Create(ctx, job, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+		return last == nil && fixture.Suspended(got), nil
 	})
 	if err != nil {
 		return fmt.Errorf("waiting for the gate: %w: %w", err, last)

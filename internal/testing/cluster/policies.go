@@ -12,8 +12,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/rand"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // AwaitPolicies returns when every change of an admission policy that was stored before the
@@ -34,7 +35,7 @@ func (c *Cluster) AwaitPolicies(ctx context.Context) error {
 	probe := newPolicyProbe(older)
 	err = c.createProbe(ctx, probe)
 	if err == nil {
-		err = wait.PollUntilContextTimeout(ctx, pollInterval, startTimeout, true, func(ctx context.Context) (bool, error) {
+		err = fixture.PollWithin(ctx, startTimeout, func(ctx context.Context) (bool, error) {
 			return c.isProbeEnforced(ctx, probe.name)
 		})
 	}
@@ -48,7 +49,7 @@ func (c *Cluster) AwaitPolicies(ctx context.Context) error {
 // Each write makes the API server recompile the policy, and older API servers can crash if they
 // evaluate a policy at the same time (kubernetes/kubernetes#135757).
 func (c *Cluster) awaitTypeChecks(ctx context.Context) error {
-	return wait.PollUntilContextTimeout(ctx, 4*pollInterval, startTimeout, true, func(ctx context.Context) (bool, error) {
+	return fixture.PollWithin(ctx, startTimeout, func(ctx context.Context) (bool, error) {
 		policies, err := c.client.AdmissionregistrationV1().ValidatingAdmissionPolicies().List(ctx, metav1.ListOptions{})
 		return err == nil && !slices.ContainsFunc(policies.Items, func(p admissionregistrationv1.ValidatingAdmissionPolicy) bool {
 			return p.Status.ObservedGeneration != p.Generation

@@ -6,9 +6,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
-	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/cert"
 
@@ -45,10 +43,11 @@ func TestConn_ClosedOrReplaced(t *testing.T) {
 		closed.Close()
 	}
 	end() // instead of waiting for the replaced connections' requests to time out
-	if wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, time.Minute, false, func(context.Context) (bool, error) {
+	released := fixture.Eventually(t, func() bool {
 		runtime.GC()
-		return runtime.NumGoroutine()-before < connections/2, nil
-	}) != nil {
+		return runtime.NumGoroutine()-before < connections/2
+	})
+	if !released {
 		t.Errorf("%d goroutines are left", runtime.NumGoroutine()-before)
 	}
 	runtime.KeepAlive(r)

@@ -2,15 +2,12 @@ package kueue
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
-
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Quota is the CPU quota of each queue. Jobs that request all of it run one at a time.
@@ -34,12 +31,11 @@ func CreateQueue(ctx context.Context, e *env.Env, namespace, name, strategy stri
 	if err := os.WriteFile(file, fmt.Appendf(nil, queues, namespace, name, strategy), 0o600); err != nil {
 		return err
 	}
-	var last error
-	err := wait.PollUntilContextTimeout(ctx, 200*time.Millisecond, 3*time.Minute, true, func(ctx context.Context) (bool, error) {
-		if _, last = e.Kubectl(ctx, "apply", "--filename", file); last == nil {
-			_, last = e.Kubectl(ctx, "wait", "--for=condition=Active", "localqueue/"+name, "--namespace", namespace)
+	return fixture.Retry(ctx, func(ctx context.Context) error {
+		if _, err := e.Kubectl(ctx, "apply", "--filename", file); err != nil {
+			return err
 		}
-		return last == nil, nil
+		_, err := e.Kubectl(ctx, "wait", "--for=condition=Active", "localqueue/"+name, "--namespace", namespace)
+		return err
 	})
-	return errors.Join(err, last)
 }

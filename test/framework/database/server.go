@@ -12,9 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
-
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
@@ -145,7 +144,7 @@ func (s *Server) Start(t *testing.T, db *sql.DB, program string, args ...string)
 			t.Logf("output of %s (error %v):\n%s", program, err, said)
 		}
 	})
-	err = wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, startTimeout, true, func(ctx context.Context) (bool, error) {
+	err = fixture.PollWithin(t.Context(), startTimeout, func(ctx context.Context) (bool, error) {
 		return daemon.Exited() || db.PingContext(ctx) == nil, nil
 	})
 	if err != nil || daemon.Exited() {

@@ -9,9 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const cgroups = "/sys/fs/cgroup"
@@ -50,17 +49,9 @@ func delegate(dir string) {
 	}
 }
 
-// killTimeout is how long the kernel may take to end the processes of a sandbox.
-const killTimeout = time.Minute
-
 // removeCgroup removes a cgroup, with those in it, when its processes have ended.
 func removeCgroup(ctx context.Context, name string) error {
-	var last error
-	err := wait.PollUntilContextTimeout(ctx, 10*time.Millisecond, killTimeout, true, func(context.Context) (bool, error) {
-		last = removeEmptyCgroup(name)
-		return last == nil, nil
-	})
-	return errors.Join(err, last)
+	return fixture.Retry(ctx, func(context.Context) error { return removeEmptyCgroup(name) })
 }
 
 func removeEmptyCgroup(name string) error {

@@ -8,7 +8,6 @@ package node
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -16,18 +15,15 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // SandboxImage is the image with package pause, as /pause. Load it before a node runs a
 // pod.
 const SandboxImage = "distlock.dev/pause:local"
-
-// readyTimeout is long, because the machine may be busy.
-const readyTimeout = 2 * time.Minute
 
 // Node is a kubelet and a containerd.
 type Node struct {
@@ -111,13 +107,9 @@ func (n *Node) Reconnect(ctx context.Context) error {
 	}
 	n.started = time.Now().Truncate(time.Second) // the API has whole seconds
 	// A kubelet exits if containerd has not loaded its state yet, so restart it as systemd would.
-	var last error
-	err := wait.PollUntilContextTimeout(ctx, time.Second, readyTimeout, true, func(ctx context.Context) (bool, error) {
-		last = n.kubelet.Start(ctx)
-		return last == nil, nil
-	})
+	err := fixture.Retry(ctx, n.kubelet.Start)
 	n.lost = err != nil
-	return errors.Join(err, last)
+	return err
 }
 
 // isReady checks that the current kubelet has reported the node as Ready.
