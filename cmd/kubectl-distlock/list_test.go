@@ -59,6 +59,22 @@ func TestList_HoldersAndWaiterCount(t *testing.T) {
 	distlock(t, ns, "list", "-o", "jsonpath={.items[*].metadata.name}").expectExit(t, 0, "ledger unused")
 }
 
+// A multi-lock request has no queue position, but it counts as a waiter of each of its locks.
+func TestList_CountsMultiLockWaiter(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	lockIn(t, ns, "tape")
+	claimOn(t, ns, "first", "ledger")
+	untilLock(t, ns, "ledger", "held", heldBy("first"))
+	jobOn(t, ns, "both", "ledger,tape", "true", 0)
+
+	distlock(t, ns, "describe", "tape").expectExit(t, 0, "1 waiting")
+	out := distlock(t, ns, "list", "tape", "--no-headers").expectSuccess(t).out
+	if row := strings.Join(strings.Fields(out), " "); !strings.HasPrefix(row, "tape Free <none> 0 <none> <none> <none> 1 ") {
+		t.Errorf("got %q, want one waiter", row)
+	}
+}
+
 // A large token is printed without rounding.
 func TestList_LargeToken(t *testing.T) {
 	ns := testEnv.Namespace(t)

@@ -77,7 +77,7 @@ type Lock struct {
 	Since     *time.Time `json:"since"`  // when the first hold was granted
 	Ends      string     `json:"ends"`   // such as "in 2h"; empty if the first hold has no end time
 	Token     string     `json:"token"`  // JavaScript would round a number
-	Waiting   int32      `json:"waiting"`
+	Waiting   int        `json:"waiting"`
 
 	State        diagnosis.State `json:"state"`
 	HasProblem   bool            `json:"hasProblem"`

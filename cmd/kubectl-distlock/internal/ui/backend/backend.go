@@ -87,14 +87,18 @@ func (b *Backend) View(q ui.Query) ui.View {
 		return strings.Contains(l.Namespace+"/"+l.Name, search) || matchesKey(l, q.Search)
 	})
 	held := filter(found, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) > 0 })
-	waited := filter(found, func(l *v1alpha1.DistLock) bool { return l.Status.Waiting > 0 || len(l.Status.Queue) > 0 })
+	hasWaiters := map[*v1alpha1.DistLock]bool{}
+	for _, l := range found {
+		hasWaiters[l] = usages.Of(l).Waiting() > 0
+	}
+	waited := filter(found, func(l *v1alpha1.DistLock) bool { return hasWaiters[l] })
 	v := ui.View{Server: b.server, Namespace: b.namespace, All: len(found), Held: len(held), Waited: len(waited), Locks: []ui.Lock{}, Requests: []ui.Request{}}
 	v.Reading, v.Old, v.Missing = b.trouble()
 	if !v.Reading && v.Old == nil {
 		v.Problems, v.MoreProblems = problems(usages)
 	}
 	v.Zone = time.Now().Format("MST")
-	shown := busiestFirst(found)
+	shown := busiestFirst(found, hasWaiters)
 	switch q.Show {
 	case "held":
 		shown = longestHeldFirst(held)
@@ -178,10 +182,10 @@ func filter[T any](all []T, matches func(T) bool) []T {
 }
 
 // busiestFirst puts the locks with waiters first and the free ones last, and otherwise keeps the order.
-func busiestFirst(locks []*v1alpha1.DistLock) []*v1alpha1.DistLock {
+func busiestFirst(locks []*v1alpha1.DistLock, hasWaiters map[*v1alpha1.DistLock]bool) []*v1alpha1.DistLock {
 	rank := func(l *v1alpha1.DistLock) int {
 		switch {
-		case l.Status.Waiting > 0 || len(l.Status.Queue) > 0:
+		case hasWaiters[l]:
 			return 0
 		case len(l.Status.Holders) > 0:
 			return 1
@@ -212,9 +216,8 @@ func attributionOf(a v1alpha1.Attribution) ui.Attribution {
 func lockRow(s diagnosis.Summary) ui.Lock {
 	u, l := s.Usage, s.Lock
 	row := ui.Lock{
-		Namespace: l.Namespace, Name: l.Name, Token: strconv.FormatInt(l.Status.FencingToken, 10),
-		Waiting: max(l.Status.Waiting, int32(len(l.Status.Queue))), //nolint:gosec // at most 32
-		State:   s.State, HasProblem: len(s.Problems) > 0, Attribution: attributionOf(inspect.FirstAttribution(u)),
+		Namespace: l.Namespace, Name: l.Name, Token: strconv.FormatInt(l.Status.FencingToken, 10), Waiting: u.Waiting(),
+		State: s.State, HasProblem: len(s.Problems) > 0, Attribution: attributionOf(inspect.FirstAttribution(u)),
 	}
 	if l.Spec.Permits() != nil {
 		row.Permits = inspect.Permits(l)

@@ -108,6 +108,28 @@ func TestBackend_PerKeyWaiterGetsNoCreateHint(t *testing.T) {
 	}
 }
 
+// A lock that only a multi-lock Job waits for is counted, filtered and sorted like any lock with a waiter.
+func TestBackend_MultiLockWaiter(t *testing.T) {
+	t.Parallel()
+	b := storedBoard()
+	j := gated("billing", "nightly")
+	j.UID, j.Spec.Suspend, j.Annotations[v1alpha1.LockAnnotation] = "x", new(true), "ledger,tape"
+	fixture.Must(t, b.jobs.Add(j))
+	for _, name := range []string{"idle", "ledger", "tape"} {
+		fixture.Must(t, b.locks.Add(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: name}}))
+	}
+	for show, want := range map[string]string{"": "ledger:1 tape:1 idle:0", "waited": "ledger:1 tape:1"} {
+		v := b.View(ui.Query{Show: show})
+		var rows []string
+		for _, l := range v.Locks {
+			rows = append(rows, fmt.Sprintf("%s:%d", l.Name, l.Waiting))
+		}
+		if got := strings.Join(rows, " "); got != want || v.Waited != 2 {
+			t.Errorf("show %q: got %s and %d locks with waiters, want %s and 2", show, got, v.Waited, want)
+		}
+	}
+}
+
 // The backend flags a misspelled lock, and a Job that is running without its lock.
 func TestBackend_MissingLockAndRunningWithoutLock(t *testing.T) {
 	b, typo, rogue := storedBoard(), gated("billing", "typo"), gated("billing", "rogue")
