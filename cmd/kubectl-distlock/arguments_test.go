@@ -69,9 +69,9 @@ func TestArguments_PrintedNamesAccepted(t *testing.T) {
 	distlock(t, ns, "waiting", strings.TrimSpace(distlock(t, ns, "waiting", "-o", "name").expectSuccess(t).out)).expectExit(t, 0, "second")
 	distlock(t, ns, "revoke", "ledger", "job.batch/first", "--dry-run").expectExit(t, 0, "Job/first")
 	for line, expectLine := range map[string]string{
-		"describe pod/first":        "DistLock",
+		"describe pod/first":        "kubectl get distlocks",
 		"run job.batch/first -- ls": "DistLock",
-		"waiting distlock/ledger":   "Job",
+		"waiting distlock/ledger":   "kubectl get jobs",
 		"release job/first":         "LockClaim",
 		"describe a/b/c":            "DistLock",
 		"describe distlock/":        "DistLock",

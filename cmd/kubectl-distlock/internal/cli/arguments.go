@@ -43,7 +43,8 @@ func NameOfKind(kind, argument, given string) (string, error) {
 		}
 	}
 	if name == "" {
-		return "", UsageError("%s: %q is not the name of a %s; use -n to select a namespace", argument, given, kind)
+		return "", UsageError("%s: %q is not the name of a %s. To find one, run kubectl get %ss; to select a namespace, use -n",
+			argument, given, kind, strings.ToLower(kind))
 	}
 	for one := range strings.SplitSeq(name, ",") { // possibly a list of locks
 		if len(validation.IsDNS1123Subdomain(strings.TrimSpace(one))) == 0 {
