@@ -74,7 +74,18 @@ func install(ctx context.Context) error {
 	if err := controlPlane.AwaitPolicies(ctx); err != nil {
 		return err
 	}
-	return fixture.Retry(ctx, func(ctx context.Context) error { return admin.List(ctx, &v1alpha1.DistLockList{}) })
+	if err := fixture.Retry(ctx, func(ctx context.Context) error { return admin.List(ctx, &v1alpha1.DistLockList{}) }); err != nil {
+		return err
+	}
+	return awaitClaimGate(ctx)
+}
+
+// awaitClaimGate returns once a claim can be mutated. The API server loads the schemas for mutating policies periodically,
+// and until then rejects a request for a new kind that such a policy matches.
+func awaitClaimGate(ctx context.Context) error {
+	claim := newClaim("default", "probe", nil)
+	claim.Spec.Mode = new(v1alpha1.Mode("shared"))
+	return fixture.Retry(ctx, func(ctx context.Context) error { return admin.Create(ctx, claim, client.DryRunAll) })
 }
 
 // policyFiles returns the files that config/policy/kustomization.yaml names.
