@@ -196,9 +196,13 @@ spec:
       variables.unknownLabels.join(', ') + ': unknown label; request a lock in metadata.annotations instead'
     reason: Forbidden
   - expression: "'distlock.dev/lock' in variables.annotations"
-    message: >-
-      metadata.annotations[distlock.dev/lock]: missing, but the object or its pod template has other DistLock annotations or
-      labels; name the lock in metadata.annotations, or remove them
+    messageExpression: >
+      !('distlock.dev/lock' in variables.pods)
+      ? 'metadata.annotations[distlock.dev/lock]: missing, but the object or its pod template has other DistLock annotations or'
+        + ' labels; name the lock in metadata.annotations, or remove them'
+      : 'metadata.annotations[distlock.dev/lock]: missing; '
+        + [string(variables.pods['distlock.dev/lock'])].map(v, strings.quote(v.size() > 260 ? v.substring(0, 260) + '…' : v))[0]
+        + ' is only in the pod template, where it locks nothing; move the annotation to metadata.annotations'
     reason: Forbidden
   - expression: >
       !('distlock.dev/lock' in variables.annotations)

@@ -1,5 +1,6 @@
 # A new lock derives its tokens from its resourceVersion. Warns when a deleted lock's token is above that: it was raised,
 # inherited from a raised parent, or shared with a raised lock in a multi-lock acquisition.
+# The API server also sends a warning when it rejects the deletion, so no message reports a loss as a fact.
 # Also warns about changes to a perKey lock that can be unsafe for its keys.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -35,7 +36,7 @@ spec:
   # A policy can't read the keys, and the warnings about them go to the garbage collector.
   - expression: "!variables.losesTokens || !variables.hasKeys"
     messageExpression: >
-      'spec.perKey: the keys of this lock are deleted too; if one was raised, or acquired together with a raised lock, recreate'
+      'spec.perKey: deleting this lock also deletes its keys; if one was raised, or acquired together with a raised lock, recreate'
       + ' this lock and run kubectl distlock raise ' + oldObject.metadata.name + ' -n ' + request.namespace + ' before a key is used again'
   - expression: request.operation != 'UPDATE' || !variables.hasKeys || dyn(object).?spec.?hub.?name == dyn(oldObject).?spec.?hub.?name
     messageExpression: >
@@ -43,14 +44,14 @@ spec:
       + ' check with kubectl get distlocks -n ' + request.namespace + ' that no key is held before you use the keys there'
   - expression: "!variables.losesTokens || variables.token <= int(dyn(oldObject).metadata.resourceVersion)"
     messageExpression: >
-      'status.fencingToken: ' + string(variables.token) + ' is lost with this lock, and a new lock with the same name can issue'
-      + ' lower tokens; before it is used again, '
+      'status.fencingToken: deleting this lock discards its token ' + string(variables.token) + ', and a new lock with the same'
+      + ' name can issue lower tokens; before it is used again, '
       + (variables.parents.size() > 0 ? 'run: kubectl distlock raise ' + string(variables.parents[0].name)
         : 'recreate it and run: kubectl distlock raise ' + oldObject.metadata.name)
       + ' -n ' + request.namespace + ' --to ' + string(variables.token)
   - expression: "!variables.losesTokens || dyn(oldObject).?status.?done.orValue([]).size() == 0"
     messageExpression: >
-      'status.done: the run-once records of this lock are lost, so work such as '
+      'status.done: deleting this lock discards its run-once records, so work such as '
       + strings.quote(string(dyn(oldObject).status.done[dyn(oldObject).status.done.size() - 1]))
       + ' can run again; if a deployment tool recreates the lock, configure it to keep the lock'
   - expression: request.operation == 'DELETE' || !dyn(object).?spec.?maxHoldPolicy.hasValue() || dyn(object).?spec.?maxHoldSeconds.hasValue()

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"maps"
+	"strings"
 	"testing"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -30,7 +31,7 @@ func TestGateJobs_RequestInPodTemplate(t *testing.T) {
 
 // A request in the pod template is validated where it was written, and can't name run-once work.
 func TestCheckRequest_RequestInPodTemplate(t *testing.T) {
-	const missing = "metadata.annotations[distlock.dev/lock]: missing"
+	const missing = `metadata.annotations[distlock.dev/lock]: missing; "nightly" is only in the pod template`
 	once := annotatePods(v1alpha1.OnceAnnotation, "v1")
 	for _, c := range []struct {
 		object client.Object
@@ -42,6 +43,7 @@ func TestCheckRequest_RequestInPodTemplate(t *testing.T) {
 		{newJob("default", lockedPods, annotate(v1alpha1.OnceAnnotation, "v1")), ""},
 		{newJob("default", lockedPods, labelPods(v1alpha1.GatedLabel, "true")), missing},
 		{newCronJob("default", lockedPods), missing},
+		{newCronJob("default", annotatePods(v1alpha1.LockAnnotation, strings.Repeat("é", 10_000))), `é…" is only in the pod template`},
 	} {
 		expect(t, author.Create(t.Context(), c.object, client.DryRunAll), c.want)
 	}

@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -149,5 +150,32 @@ func TestWarnJobs_Priority(t *testing.T) {
 	expectWarning(t, "the change has no effect, because the Job has started", setTo(running, `"1h"`))
 	for _, invalid := range []string{`"61m"`, `"10"`, `""`, `"-5m"`} {
 		expect(t, setTo(waiting, invalid)(author), invalid+" must be a duration of at most an hour")
+	}
+}
+
+// The API server also sends the warnings when it rejects the deletion, so none of them reports a loss as a fact.
+func TestWarnLocks_RejectedDeletion(t *testing.T) {
+	l := newLock(newNamespace(t), "db")
+	l.Spec.PerKey = true
+	fixture.Must(t, admin.Create(t.Context(), l))
+	l.Status.Done = []string{"schema-42"}
+	l.Status.FencingToken = v1alpha1.MaxToken
+	l.Status.Holders = []v1alpha1.Hold{{
+		Owner: protocol.ClaimOwner("x"), Ref: protocol.ClaimRef("db", "x"), Mode: v1alpha1.Exclusive, Permits: 1,
+		FencingToken: v1alpha1.MaxToken, AcquireTime: metav1.NowMicro(), RenewTime: metav1.NowMicro(),
+	}}
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
+	messages := &warnings{}
+	c, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, messages)
+	fixture.Must(t, err)
+	expect(t, c.Delete(t.Context(), l), "status.holders: held by")
+	got := messages.all()
+	if len(got) != 3 {
+		t.Fatalf("got the warnings %q, want one each for the keys, the token and the records", got)
+	}
+	for _, warning := range got {
+		if !strings.Contains(warning, "deleting this lock") {
+			t.Errorf("the lock still exists, but the warning is %q", warning)
+		}
 	}
 }

@@ -262,9 +262,14 @@ spec:
       variables.unknownLabels.join(', ') + ': unknown label; request a lock in metadata.annotations instead'
     reason: Forbidden
   - expression: '''distlock.dev/lock'' in variables.annotations'
-    message: 'metadata.annotations[distlock.dev/lock]: missing, but the object or
-      its pod template has other DistLock annotations or labels; name the lock in
-      metadata.annotations, or remove them'
+    messageExpression: |
+      !('distlock.dev/lock' in variables.pods) ? 'metadata.annotations[distlock.dev/lock]: missing, but the object or its pod template has other DistLock annotations or'
+
+        + ' labels; name the lock in metadata.annotations, or remove them'
+      : 'metadata.annotations[distlock.dev/lock]: missing; '
+
+        + [string(variables.pods['distlock.dev/lock'])].map(v, strings.quote(v.size() > 260 ? v.substring(0, 260) + '…' : v))[0]
+        + ' is only in the pod template, where it locks nothing; move the annotation to metadata.annotations'
     reason: Forbidden
   - expression: |
       !('distlock.dev/lock' in variables.annotations) || variables.locks.all(l, l.split('/').size() <= 2 && l.split('/').all(part, !format.dns1123Subdomain().validate(part).hasValue())
@@ -1481,21 +1486,21 @@ spec:
   validations:
   - expression: '!variables.losesTokens || !variables.hasKeys'
     messageExpression: |
-      'spec.perKey: the keys of this lock are deleted too; if one was raised, or acquired together with a raised lock, recreate' + ' this lock and run kubectl distlock raise ' + oldObject.metadata.name + ' -n ' + request.namespace + ' before a key is used again'
+      'spec.perKey: deleting this lock also deletes its keys; if one was raised, or acquired together with a raised lock, recreate' + ' this lock and run kubectl distlock raise ' + oldObject.metadata.name + ' -n ' + request.namespace + ' before a key is used again'
   - expression: request.operation != 'UPDATE' || !variables.hasKeys || dyn(object).?spec.?hub.?name
       == dyn(oldObject).?spec.?hub.?name
     messageExpression: |
       'spec.hub: a key of this lock moves only when it is free, and until then it does not exclude holders in the destination;' + ' check with kubectl get distlocks -n ' + request.namespace + ' that no key is held before you use the keys there'
   - expression: '!variables.losesTokens || variables.token <= int(dyn(oldObject).metadata.resourceVersion)'
     messageExpression: |
-      'status.fencingToken: ' + string(variables.token) + ' is lost with this lock, and a new lock with the same name can issue' + ' lower tokens; before it is used again, ' + (variables.parents.size() > 0 ? 'run: kubectl distlock raise ' + string(variables.parents[0].name)
+      'status.fencingToken: deleting this lock discards its token ' + string(variables.token) + ', and a new lock with the same' + ' name can issue lower tokens; before it is used again, ' + (variables.parents.size() > 0 ? 'run: kubectl distlock raise ' + string(variables.parents[0].name)
 
         : 'recreate it and run: kubectl distlock raise ' + oldObject.metadata.name)
       + ' -n ' + request.namespace + ' --to ' + string(variables.token)
   - expression: '!variables.losesTokens || dyn(oldObject).?status.?done.orValue([]).size()
       == 0'
     messageExpression: |
-      'status.done: the run-once records of this lock are lost, so work such as ' + strings.quote(string(dyn(oldObject).status.done[dyn(oldObject).status.done.size() - 1])) + ' can run again; if a deployment tool recreates the lock, configure it to keep the lock'
+      'status.done: deleting this lock discards its run-once records, so work such as ' + strings.quote(string(dyn(oldObject).status.done[dyn(oldObject).status.done.size() - 1])) + ' can run again; if a deployment tool recreates the lock, configure it to keep the lock'
   - expression: request.operation == 'DELETE' || !dyn(object).?spec.?maxHoldPolicy.hasValue()
       || dyn(object).?spec.?maxHoldSeconds.hasValue()
     message: 'spec.maxHoldPolicy: has no effect without spec.maxHoldSeconds; set a
