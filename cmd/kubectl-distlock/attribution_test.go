@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -22,9 +23,11 @@ const (
 // expectShownEverywhere checks each place that describes the holder of the lock ledger.
 func expectShownEverywhere(t *testing.T, ns string, texts ...string) {
 	t.Helper()
-	texts = append(texts, "(authenticated)", "(self-declared)", shownReason, ticketURL)
+	texts = append(texts, "(authenticated)", "(self-declared)", ticketURL)
+	// The chart shortens the summary if its end time includes a date, so only the details below it always have the reason.
+	distlock(t, ns, "timeline", "ledger").expectExit(t, 0, append(texts, "reason "+strconv.Quote(hostileReason))...)
+	texts = append(texts, shownReason)
 	distlock(t, ns, "describe", "ledger").expectExit(t, 0, texts...)
-	distlock(t, ns, "timeline", "ledger").expectExit(t, 0, texts...)
 	distlock(t, ns, "list").expectExit(t, 0, "(authenticated)", shownReason, ticketURL)
 	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, texts...)
 	locks, err := lock.NewClient(testEnv.Config(), lock.Namespace(ns))
