@@ -36,6 +36,9 @@ func TestArguments_InvalidValue(t *testing.T) {
 		"timeline Ledger":                        `NAME: "Ledger" cannot be the name of a DistLock`,
 		"run disk,Ledger -- true":                `NAME: "Ledger" cannot be the name of a DistLock`,
 		"describe orders.pi_3MtwBw":              "run kubectl distlock key PARENT KEY",
+		"describe pod/first":                     "describe also accepts job/NAME and cronjob/NAME",
+		"timeline pod/first":                     "timeline also accepts job/NAME and cronjob/NAME",
+		"run disk ledger -- true":                "to hold several locks, separate them with commas",
 		"acquire ledger --claim Bad_Name":        `"Bad_Name" for "--claim" flag: must be lowercase letters`,
 		"run ledger --wait 5m --no-wait -- true": "--no-wait and --wait: mutually exclusive",
 		"run ledger --wait soon -- true":         `"soon" for "--wait" flag: must be a duration such as 30s`,
@@ -79,6 +82,14 @@ func TestArguments_PrintedNamesAccepted(t *testing.T) {
 		"run  -- ls":                "DistLock",
 	} {
 		distlock(t, ns, strings.Split(line, " ")...).expectExit(t, cli.ExitUsage, expectLine, strings.Split(line, " ")[1])
+	}
+}
+
+// Only an acquisition takes a list of locks. No other subcommand advises creating a lock with that name.
+func TestArguments_ListOfLocks(t *testing.T) {
+	t.Parallel()
+	for _, verb := range []string{"describe", "list", "timeline", "revoke"} {
+		distlock(t, "default", verb, "disk,ledger").expectExit(t, cli.ExitNoLock, `"disk,ledger" is a list of locks`)
 	}
 }
 

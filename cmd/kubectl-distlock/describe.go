@@ -83,9 +83,7 @@ func (o *describeOptions) describeLocks(ctx context.Context, c *cli.Cluster, nam
 	}
 	locks, failed := c.Locks(ctx, names)
 	if len(locks.Items) == 0 {
-		if cli.ExitCode(failed) == cli.ExitNoLock {
-			pointToWorkload(ctx, c, "describe", names)
-		}
+		pointToWorkload(ctx, c, "describe", names, failed)
 		return failed
 	}
 	snapshot := &diagnosis.Snapshot{Locks: diagnosis.Pointers(locks.Items), Namespace: c.Namespace}

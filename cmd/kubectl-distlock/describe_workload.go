@@ -39,8 +39,15 @@ func readWorkload(ctx context.Context, c *cli.Cluster, argument string) (client.
 	return workload, err
 }
 
-// pointToWorkload prints the right command if one of the missing locks has the name of a Job or CronJob.
-func pointToWorkload(ctx context.Context, c *cli.Cluster, subcommand string, names []string) {
+// pointToWorkload follows the failure to read some locks with a hint on Jobs and CronJobs: their notation after an invalid
+// name, or the right command if one has the name of a missing lock.
+func pointToWorkload(ctx context.Context, c *cli.Cluster, subcommand string, names []string, failed error) {
+	if cli.ExitCode(failed) == cli.ExitUsage {
+		c.Infof("%s also accepts job/NAME and cronjob/NAME", subcommand)
+	}
+	if cli.ExitCode(failed) != cli.ExitNoLock {
+		return
+	}
 	for _, name := range names {
 		for _, kind := range []string{"cronjob/", "job/"} {
 			if _, err := readWorkload(ctx, c, kind+name); err == nil {

@@ -64,10 +64,8 @@ func (o *timelineOptions) run(ctx context.Context, c *cli.Cluster, names []strin
 		return o.explainWorkload(ctx, c, names)
 	}
 	l, err := c.Lock(ctx, names[0])
-	if cli.ExitCode(err) == cli.ExitNoLock {
-		pointToWorkload(ctx, c, "timeline", names[:1])
-	}
 	if err != nil {
+		pointToWorkload(ctx, c, "timeline", names[:1], err)
 		return err
 	}
 	t, err := o.read(ctx, c, l)

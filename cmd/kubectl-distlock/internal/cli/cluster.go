@@ -108,6 +108,9 @@ func (c *Cluster) Lock(ctx context.Context, given string) (*v1alpha1.DistLock, e
 	if err != nil {
 		return nil, err
 	}
+	if protocol.IsMultiLock(name) {
+		return nil, ExitWith(ExitNoLock, "NAME: %q is a list of locks, which this subcommand does not accept: name each lock separately", name)
+	}
 	l := &v1alpha1.DistLock{}
 	err = c.Get(ctx, c.Key(name), l)
 	if apierrors.IsNotFound(err) {

@@ -149,7 +149,7 @@ func checkRunArguments(cmd *cobra.Command, args []string) error {
 	case at < 0:
 		return fmt.Errorf("COMMAND: put it after --: kubectl distlock run %s -- %s", args[0], strings.Join(args[1:], " "))
 	case at > 1:
-		return fmt.Errorf("NAME: give one lock before --, not %q", args[:at])
+		return fmt.Errorf("NAME: %q: put one argument before --; to hold several locks, separate them with commas", args[:at])
 	}
 	return nil
 }
