@@ -2330,18 +2330,21 @@ spec:
   - expression: variables.annotations[?'distlock.dev/permits'].orValue('1')
     name: permits
   - expression: |
-      oldObject == null ? [] : [oldObject.metadata.?annotations.orValue({}), dyn(oldObject).spec.?jobTemplate.?metadata.?annotations.orValue({})]
+      oldObject == null ? [] : [dyn(oldObject).metadata.?annotations, dyn(oldObject).spec.?jobTemplate.?metadata.?annotations,
+
+        dyn(oldObject).spec.?template.?metadata.?annotations].map(m, m.orValue({}))
     name: stored
   - expression: |
       object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false)) || !variables.isCronJob && 'cronjob.distlock.dev/lock' in variables.pods
     name: fromTemplate
   - expression: |
-      variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.jobs), dyn(variables.own)]
+      variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.jobs), dyn(variables.promoted ? variables.pods : variables.own)]
 
         .filter(m, 'distlock.dev/lock' in m)
         .map(m, m.filter(k, m[k] == '' && !k.contains('/') && k != 'description'
           && !variables.stored.exists(s, s[?k].orValue('x') == '')))
-        .filter(keys, keys.size() > 0).map(keys, (keys[0] in variables.own ? '' : variables.at) + 'metadata.annotations[' + keys[0] + ']')
+        .filter(keys, keys.size() > 0).map(keys, keys[0])
+        .map(k, (variables.promoted && k in variables.pods ? 'spec.template.' : k in variables.own ? '' : variables.at) + 'metadata.annotations[' + k + ']')
     name: cutOff
   - expression: |
       variables.canonical.filter(c, c.path != '' && !(c in variables.typed)
@@ -3489,6 +3492,12 @@ spec:
       !variables.gatedJob || !('f:kueue.x-k8s.io/queue-name' in variables.applied) && !variables.lastApplied.split('"spec":{')[0].contains('"kueue.x-k8s.io/queue-name":')
     messageExpression: '''metadata.labels[kueue.x-k8s.io/queue-name]: moves to the
       pod template'' + variables.drift + ''put the Kueue labels there'''
+  - expression: |
+      !variables.lockable || !variables.lastApplied.findAll('"annotations":[{][^{}]*[}]')
+
+        .exists(m, m.matches('"distlock[.]dev/lock":"[^",]*"') && m.matches('[{,]"[^"/]+":null'))
+    messageExpression: |
+      'annotations: a template has an annotation without a value, which may be part of an unquoted list of locks and is ignored;' + ' quote the list, as in distlock.dev/lock: "a,b".' + variables.recreate
   - expression: |
       !variables.lockable || !('distlock.dev/lock' in variables.annotations) || [143, 137].all(code,
 

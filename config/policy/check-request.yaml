@@ -170,18 +170,21 @@ spec:
   # comes from a template that is already stored.
   - name: stored
     expression: >
-      oldObject == null ? [] : [oldObject.metadata.?annotations.orValue({}), dyn(oldObject).spec.?jobTemplate.?metadata.?annotations.orValue({})]
+      oldObject == null ? [] : [dyn(oldObject).metadata.?annotations, dyn(oldObject).spec.?jobTemplate.?metadata.?annotations,
+        dyn(oldObject).spec.?template.?metadata.?annotations].map(m, m.orValue({}))
   - name: fromTemplate
     expression: >
       object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false))
       || !variables.isCronJob && 'cronjob.distlock.dev/lock' in variables.pods
   - name: cutOff
     expression: >
-      variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.jobs), dyn(variables.own)]
+      variables.fromTemplate || variables.locks.size() > 1 ? []
+      : [dyn(variables.jobs), dyn(variables.promoted ? variables.pods : variables.own)]
         .filter(m, 'distlock.dev/lock' in m)
         .map(m, m.filter(k, m[k] == '' && !k.contains('/') && k != 'description'
           && !variables.stored.exists(s, s[?k].orValue('x') == '')))
-        .filter(keys, keys.size() > 0).map(keys, (keys[0] in variables.own ? '' : variables.at) + 'metadata.annotations[' + keys[0] + ']')
+        .filter(keys, keys.size() > 0).map(keys, keys[0])
+        .map(k, (variables.promoted && k in variables.pods ? 'spec.template.' : k in variables.own ? '' : variables.at) + 'metadata.annotations[' + k + ']')
   - name: unconverted
     expression: >
       variables.canonical.filter(c, c.path != '' && !(c in variables.typed)

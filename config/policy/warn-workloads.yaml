@@ -151,6 +151,13 @@ spec:
       !variables.gatedJob || !('f:kueue.x-k8s.io/queue-name' in variables.applied)
       && !variables.lastApplied.split('"spec":{')[0].contains('"kueue.x-k8s.io/queue-name":')
     messageExpression: "'metadata.labels[kueue.x-k8s.io/queue-name]: moves to the pod template' + variables.drift + 'put the Kueue labels there'"
+  # distlock-check-request rejects the rest of an unquoted list of locks. In a template, a client-side apply does not send it.
+  - expression: >
+      !variables.lockable || !variables.lastApplied.findAll('"annotations":[{][^{}]*[}]')
+        .exists(m, m.matches('"distlock[.]dev/lock":"[^",]*"') && m.matches('[{,]"[^"/]+":null'))
+    messageExpression: >
+      'annotations: a template has an annotation without a value, which may be part of an unquoted list of locks and is ignored;'
+      + ' quote the list, as in distlock.dev/lock: "a,b".' + variables.recreate
   # 143 and 137 are the exit codes after SIGTERM and SIGKILL. The first matching rule applies.
   - expression: >
       !variables.lockable || !('distlock.dev/lock' in variables.annotations) || [143, 137].all(code,

@@ -3,6 +3,7 @@ package policy
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -107,6 +108,8 @@ func TestCheckRequest_EmptyAnnotation(t *testing.T) {
 	expect(t, author.Create(t.Context(), newJob("default", locked, annotate("description", "")), client.DryRunAll), "")
 	expect(t, author.Create(t.Context(), newJob("default", lock("a,b"), annotate("ticket", "")), client.DryRunAll), "")
 	expect(t, author.Create(t.Context(), newJob("default", lock("a"), annotate("description", ""), annotate("b", "")), client.DryRunAll), "[b]: has no value")
+	expect(t, author.Create(t.Context(), newJob("default", locked, annotatePods("b", "")), client.DryRunAll), "")
+	expect(t, author.Create(t.Context(), newJob("default", lockedPods, annotatePods("b", "")), client.DryRunAll), "spec.template.metadata.annotations[b]: has no value")
 }
 
 // Only an interrupted pod is marked as failed.
@@ -160,4 +163,37 @@ func TestGatePodStatus_OnlyInterruptedPodFails(t *testing.T) {
 // An invalid key is rejected with the command that maps it to a lock name.
 func TestCheckRequest_InvalidPerKeyName(t *testing.T) {
 	expect(t, author.Create(t.Context(), newJob("default", lock("orders.pi_3Mtw")), client.DryRunAll), "kubectl distlock key PARENT KEY")
+}
+
+// YAML splits an unquoted list of locks in a flow mapping. Wherever a request can stand and however kubectl sends it, that
+// is rejected or gets a warning. A quoted list gets neither.
+func TestKubectl_UnquotedListOfLocks(t *testing.T) {
+	const (
+		job     = "{apiVersion: batch/v1, kind: Job, metadata: {name: x, annotations: {%s}}, spec: {template: {metadata: {annotations: {%s}}, spec: %s}}}"
+		cronJob = "{apiVersion: batch/v1, kind: CronJob, metadata: {name: x, annotations: {%s}}, spec: {schedule: '@daily', " +
+			"jobTemplate: {metadata: {annotations: {%s}}, spec: {template: {spec: %s}}}}}"
+		pod = "{restartPolicy: Never, containers: [{name: main, image: busybox}]}"
+	)
+	for request, want := range map[string]string{"distlock.dev/lock: a,b": "unquoted list of locks", `distlock.dev/lock: "a,b"`: ""} {
+		for place, manifest := range map[string]string{
+			"Job":          fmt.Sprintf(job, request, "", pod),
+			"pod template": fmt.Sprintf(job, "", request, pod),
+			"CronJob":      fmt.Sprintf(cronJob, request, "", pod),
+			"job template": fmt.Sprintf(cronJob, "", request, pod),
+		} {
+			file := filepath.Join(t.TempDir(), "manifest.yaml")
+			fixture.Must(t, os.WriteFile(file, []byte("---\n"+manifest), 0o600))
+			for _, verb := range [][]string{{"create"}, {"apply"}, {"apply", "--server-side"}} {
+				t.Run(fmt.Sprint(request, " in ", place, verb), func(t *testing.T) {
+					stored, err := controlPlane.Kubectl(t.Context(), append(verb, "-f", file, "--dry-run=server", "--warnings-as-errors", "-o", "json")...)
+					if want != "" && err == nil && !strings.Contains(string(stored), v1alpha1.LockAnnotation) {
+						t.Skip("this kubectl sent no annotations, as 1.32 does if one has no value")
+					}
+					if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+						t.Errorf("got %v, want %q", err, want)
+					}
+				})
+			}
+		}
+	}
 }
