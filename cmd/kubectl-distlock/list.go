@@ -193,7 +193,7 @@ func locksTable(usages diagnosis.Usages, locks ...v1alpha1.DistLock) *metav1.Tab
 			details = s.Name(l.Status.Holders[0].Owner, l.Status.Holders[0].Ref) + ": " + attribution.Text(by)
 		}
 		t.Rows = append(t.Rows, cli.Row(l, l.Name, string(s.State), holders, l.Status.FencingToken, held, expires, inspect.Permits(l),
-			s.Waiting(), inspect.Age(s.WaitingSince), inspect.Age(l.CreationTimestamp.Time), details, acquisition.Owners(l)))
+			s.Waiting, inspect.Age(s.WaitingSince), inspect.Age(l.CreationTimestamp.Time), details, acquisition.Owners(l)))
 	}
 	return t
 }

@@ -46,13 +46,6 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 	return queue, unqueued
 }
 
-// Waiting returns the number of requests that wait for an existing lock. Unlike status.waiting, it includes those
-// without a queue position. If the requests were not read, it is what the lock stores.
-func (u *Usage) Waiting() int {
-	queue, unqueued := u.Queue()
-	return max(len(queue)+len(unqueued), int(u.Lock.Status.Waiting))
-}
-
 // WhyRejected returns why a lock, as configured, is never granted to a request, and the remedy. Both are empty if it
 // can be granted. namespace is the lock's.
 func WhyRejected(s protocol.State, r protocol.Request, namespace string) (why, advice string) {

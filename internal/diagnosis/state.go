@@ -30,6 +30,8 @@ type Summary struct {
 	*Usage
 	State    State
 	Problems []Problem
+	// Waiting is the number of waiters. Unlike status.waiting, it includes those without a queue position that were read.
+	Waiting int
 	// WaitingSince is when the longest wait began, or zero if no waiter was read.
 	WaitingSince time.Time
 }
@@ -48,6 +50,7 @@ func (u *Usage) Summary(now time.Time) Summary {
 		s.State = Cooldown
 	}
 	queue, unqueued := u.Queue()
+	s.Waiting = max(len(queue)+len(unqueued), int(u.Lock.Status.Waiting))
 	for _, w := range slices.Concat(queue, unqueued) {
 		if !w.Since.IsZero() && (s.WaitingSince.IsZero() || w.Since.Before(s.WaitingSince)) {
 			s.WaitingSince = w.Since

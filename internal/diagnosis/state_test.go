@@ -77,3 +77,19 @@ func TestSummary_RetryingHolderWarns(t *testing.T) {
 		t.Errorf("got %v problems for %q", got, b.Detail)
 	}
 }
+
+// A request that the lock cannot grant still waits, so it is counted. Waiters that were not read are counted too.
+func TestSummary_CountsWaitersWithoutPosition(t *testing.T) {
+	greedy := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{
+		Name: "greedy", UID: "greedy", Labels: map[string]string{v1alpha1.GatedLabel: "true"},
+		Annotations: map[string]string{v1alpha1.LockAnnotation: "db", v1alpha1.PermitsAnnotation: "5"},
+	}, Spec: batchv1.JobSpec{Suspend: new(true)}}
+	for stored, want := range map[int32]int{0: 1, 40: 40} {
+		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "db"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}}
+		l.Status.Waiting = stored
+		s := (&Snapshot{Locks: []*v1alpha1.DistLock{l}, Jobs: []*batchv1.Job{greedy}}).Usages().Of(l).Summary(time.Now())
+		if s.Waiting != want {
+			t.Errorf("with status.waiting %d: got %d waiters, want %d", stored, s.Waiting, want)
+		}
+	}
+}

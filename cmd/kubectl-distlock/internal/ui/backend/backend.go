@@ -86,27 +86,27 @@ func (b *Backend) View(q ui.Query) ui.View {
 	found := filter(snapshot.Locks, func(l *v1alpha1.DistLock) bool {
 		return strings.Contains(l.Namespace+"/"+l.Name, search) || matchesKey(l, q.Search)
 	})
-	held := filter(found, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) > 0 })
-	hasWaiters := map[*v1alpha1.DistLock]bool{}
-	for _, l := range found {
-		hasWaiters[l] = usages.Of(l).Waiting() > 0
-	}
-	waited := filter(found, func(l *v1alpha1.DistLock) bool { return hasWaiters[l] })
+	all := usages.Overview(found, time.Now())
+	held := filter(all, isHeld)
+	waited := filter(all, func(s diagnosis.Summary) bool { return s.Waiting > 0 })
 	v := ui.View{Server: b.server, Namespace: b.namespace, All: len(found), Held: len(held), Waited: len(waited), Locks: []ui.Lock{}, Requests: []ui.Request{}}
 	v.Reading, v.Old, v.Missing = b.trouble()
 	if !v.Reading && v.Old == nil {
 		v.Problems, v.MoreProblems = problems(usages)
 	}
 	v.Zone = time.Now().Format("MST")
-	shown := busiestFirst(found, hasWaiters)
+	shown, order := all, busiestFirst
 	switch q.Show {
 	case "held":
-		shown = longestHeldFirst(held)
+		shown, order = held, longestHeldFirst
 	case "waited":
-		shown = longestHeldFirst(waited)
+		shown, order = waited, longestHeldFirst
 	}
+	slices.SortStableFunc(shown, func(a, b diagnosis.Summary) int {
+		return cmp.Or(trueFirst(len(a.Problems) > 0, len(b.Problems) > 0), order(a, b))
+	})
 	v.From = min(q.From, max(len(shown)-1, 0)/ui.PageSize*ui.PageSize)
-	for _, s := range usages.Overview(shown, time.Now())[v.From:min(v.From+ui.PageSize, len(shown))] {
+	for _, s := range shown[v.From:min(v.From+ui.PageSize, len(shown))] {
 		v.Locks = append(v.Locks, lockRow(s))
 	}
 	if search != "" {
@@ -181,32 +181,33 @@ func filter[T any](all []T, matches func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(all), func(one T) bool { return !matches(one) })
 }
 
-// busiestFirst puts the locks with waiters first and the free ones last, and otherwise keeps the order.
-func busiestFirst(locks []*v1alpha1.DistLock, hasWaiters map[*v1alpha1.DistLock]bool) []*v1alpha1.DistLock {
-	rank := func(l *v1alpha1.DistLock) int {
-		switch {
-		case hasWaiters[l]:
-			return 0
-		case len(l.Status.Holders) > 0:
-			return 1
-		}
-		return 2
+func isHeld(s diagnosis.Summary) bool { return len(s.Lock.Status.Holders) > 0 }
+
+// trueFirst orders true before false.
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
 	}
-	slices.SortStableFunc(locks, func(a, b *v1alpha1.DistLock) int { return cmp.Compare(rank(a), rank(b)) })
-	return locks
+	return 1
 }
 
-// longestHeldFirst sorts locks by the age of their first hold, oldest first.
-func longestHeldFirst(locks []*v1alpha1.DistLock) []*v1alpha1.DistLock {
-	slices.SortStableFunc(locks, func(a, b *v1alpha1.DistLock) int {
-		switch {
-		case len(a.Status.Holders) == 0 || len(b.Status.Holders) == 0:
-			return cmp.Compare(len(b.Status.Holders), len(a.Status.Holders))
-		default:
-			return a.Status.Holders[0].AcquireTime.Compare(b.Status.Holders[0].AcquireTime.Time)
-		}
-	})
-	return locks
+// busiestFirst orders the locks with waiters first and the free ones last.
+func busiestFirst(a, b diagnosis.Summary) int {
+	if a.Waiting > 0 || b.Waiting > 0 {
+		return trueFirst(a.Waiting > 0, b.Waiting > 0)
+	}
+	return trueFirst(isHeld(a), isHeld(b))
+}
+
+// longestHeldFirst orders locks by the age of their first hold, oldest first.
+func longestHeldFirst(a, b diagnosis.Summary) int {
+	if !isHeld(a) || !isHeld(b) {
+		return trueFirst(isHeld(a), isHeld(b))
+	}
+	return a.Lock.Status.Holders[0].AcquireTime.Compare(b.Lock.Status.Holders[0].AcquireTime.Time)
 }
 
 func attributionOf(a v1alpha1.Attribution) ui.Attribution {
@@ -216,7 +217,7 @@ func attributionOf(a v1alpha1.Attribution) ui.Attribution {
 func lockRow(s diagnosis.Summary) ui.Lock {
 	u, l := s.Usage, s.Lock
 	row := ui.Lock{
-		Namespace: l.Namespace, Name: l.Name, Token: strconv.FormatInt(l.Status.FencingToken, 10), Waiting: u.Waiting(),
+		Namespace: l.Namespace, Name: l.Name, Token: strconv.FormatInt(l.Status.FencingToken, 10), Waiting: s.Waiting,
 		State: s.State, HasProblem: len(s.Problems) > 0, Attribution: attributionOf(inspect.FirstAttribution(u)),
 	}
 	if l.Spec.Permits() != nil {
