@@ -2681,13 +2681,13 @@ spec:
     reason: Forbidden
   - expression: '''distlock.dev/lock'' in variables.annotations'
     messageExpression: |
-      !('distlock.dev/lock' in variables.pods) ? 'metadata.annotations[distlock.dev/lock]: missing, but the object or its pod template has other DistLock annotations or'
+      !variables.isCronJob || !('distlock.dev/lock' in variables.pods) ? 'metadata.annotations[distlock.dev/lock]: missing, but the object or its pod template has other DistLock annotations or'
 
         + ' labels; name the lock in metadata.annotations, or remove them'
       : 'metadata.annotations[distlock.dev/lock]: missing; '
 
         + [string(variables.pods['distlock.dev/lock'])].map(v, strings.quote(v.size() > 260 ? v.substring(0, 260) + '…' : v))[0]
-        + ' is only in the pod template, where it locks nothing; move the annotation to metadata.annotations'
+        + ' is only in the pod template, where it locks nothing; move the DistLock annotations to metadata.annotations'
     reason: Forbidden
   - expression: |
       !('distlock.dev/lock' in variables.annotations) || variables.locks.all(l, l.split('/').size() <= 2 && l.split('/').all(part, !format.dns1123Subdomain().validate(part).hasValue())

@@ -31,7 +31,7 @@ func TestGateJobs_RequestInPodTemplate(t *testing.T) {
 
 // A request in the pod template is validated where it was written, and can't name run-once work.
 func TestCheckRequest_RequestInPodTemplate(t *testing.T) {
-	const missing = `metadata.annotations[distlock.dev/lock]: missing; "nightly" is only in the pod template`
+	const missing = "metadata.annotations[distlock.dev/lock]: missing"
 	once := annotatePods(v1alpha1.OnceAnnotation, "v1")
 	for _, c := range []struct {
 		object client.Object
@@ -41,8 +41,8 @@ func TestCheckRequest_RequestInPodTemplate(t *testing.T) {
 		{newJob("default", lockedPods, annotatePods("distlock.dev/lease", "1")), "spec.template.metadata.annotations[distlock.dev/lease]: unknown"},
 		{newJob("default", lockedPods, once), "would count as the same work"},
 		{newJob("default", lockedPods, annotate(v1alpha1.OnceAnnotation, "v1")), ""},
-		{newJob("default", lockedPods, labelPods(v1alpha1.GatedLabel, "true")), missing},
-		{newCronJob("default", lockedPods), missing},
+		{newJob("default", lockedPods, labelPods(v1alpha1.GatedLabel, "true")), missing + ", but the object or its pod template has other DistLock annotations or labels"},
+		{newCronJob("default", lockedPods), missing + `; "nightly" is only in the pod template`},
 		{newCronJob("default", annotatePods(v1alpha1.LockAnnotation, strings.Repeat("é", 10_000))), `é…" is only in the pod template`},
 	} {
 		expect(t, author.Create(t.Context(), c.object, client.DryRunAll), c.want)
