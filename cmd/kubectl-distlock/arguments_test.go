@@ -88,7 +88,7 @@ func TestArguments_PrintedNamesAccepted(t *testing.T) {
 // Only an acquisition takes a list of locks. No other subcommand advises creating a lock with that name.
 func TestArguments_ListOfLocks(t *testing.T) {
 	t.Parallel()
-	for _, verb := range []string{"describe", "list", "timeline", "revoke"} {
+	for _, verb := range []string{"describe", "list", "timeline", "revoke", "resume"} {
 		distlock(t, "default", verb, "disk,ledger").expectExit(t, cli.ExitNoLock, `"disk,ledger" is a list of locks`)
 	}
 }

@@ -102,14 +102,20 @@ func (c *Cluster) NameSelector(name string) client.ListOption {
 	return &client.ListOptions{Namespace: c.Namespace, FieldSelector: fields.OneTermEqualSelector("metadata.name", name)}
 }
 
+// nameOfOneLock returns the name in an argument. No lock is named like a list, so the error for one has the code ExitNoLock.
+func nameOfOneLock(given string) (string, error) {
+	name, err := NameOfKind("DistLock", "NAME", given)
+	if err == nil && protocol.IsMultiLock(name) {
+		return "", ExitWith(ExitNoLock, "NAME: %q is a list of locks, which this subcommand does not accept: name each lock separately", name)
+	}
+	return name, err
+}
+
 // Lock reads the DistLock that an argument names. The error for a missing lock has the code ExitNoLock.
 func (c *Cluster) Lock(ctx context.Context, given string) (*v1alpha1.DistLock, error) {
-	name, err := NameOfKind("DistLock", "NAME", given)
+	name, err := nameOfOneLock(given)
 	if err != nil {
 		return nil, err
-	}
-	if protocol.IsMultiLock(name) {
-		return nil, ExitWith(ExitNoLock, "NAME: %q is a list of locks, which this subcommand does not accept: name each lock separately", name)
 	}
 	l := &v1alpha1.DistLock{}
 	err = c.Get(ctx, c.Key(name), l)
@@ -122,7 +128,7 @@ func (c *Cluster) Lock(ctx context.Context, given string) (*v1alpha1.DistLock, e
 // LockToAcquire is like Lock. For a per-key lock that doesn't exist yet, it returns the lock that the controller will
 // create.
 func (c *Cluster) LockToAcquire(ctx context.Context, given string) (*v1alpha1.DistLock, error) {
-	name, err := NameOfKind("DistLock", "NAME", given)
+	name, err := nameOfOneLock(given)
 	if err != nil {
 		return nil, err
 	}
