@@ -167,11 +167,11 @@ spec:
     expression: variables.annotations[?'distlock.dev/permits'].orValue('1')
   # YAML parses {distlock.dev/lock: a,b} as the lock a and an annotation b, which admission cannot tell from b: "". So a new,
   # empty, unprefixed annotation is rejected, unless it is a common descriptive key, the list was evidently quoted, or the Job
-  # comes from a template that is already stored.
+  # comes from a template that is already stored. A corrected Job has to be recreated, so it is checked like a new one.
   - name: stored
     expression: >
-      oldObject == null ? [] : [dyn(oldObject).metadata.?annotations, dyn(oldObject).spec.?jobTemplate.?metadata.?annotations,
-        dyn(oldObject).spec.?template.?metadata.?annotations].map(m, m.orValue({}))
+      oldObject == null || !variables.isCronJob ? []
+      : [oldObject.metadata.?annotations.orValue({}), dyn(oldObject).spec.?jobTemplate.?metadata.?annotations.orValue({})]
   - name: fromTemplate
     expression: >
       object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false))

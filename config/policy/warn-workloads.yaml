@@ -100,6 +100,10 @@ spec:
   # The fields of a Job's manifest: as JSON from a client-side apply, or as the field names that a server-side apply owns.
   - name: lastApplied
     expression: variables.own[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('')
+  - name: requestInTemplate
+    expression: >
+      request.kind.kind == 'CronJob' ? !('distlock.dev/lock' in variables.own)
+      : request.kind.kind == 'Job' && 'gate.distlock.dev/promoted' in variables.pods
   - name: applied
     expression: >
       ['f:suspend', 'f:podReplacementPolicy', 'f:kueue.x-k8s.io/queue-name'].filter(f, f in variables.own[?'gate.distlock.dev/applied'].orValue('').split(',')
@@ -153,8 +157,8 @@ spec:
     messageExpression: "'metadata.labels[kueue.x-k8s.io/queue-name]: moves to the pod template' + variables.drift + 'put the Kueue labels there'"
   # distlock-check-request rejects the rest of an unquoted list of locks. In a template, a client-side apply does not send it.
   - expression: >
-      !variables.lockable || !variables.lastApplied.findAll('"annotations":[{][^{}]*[}]')
-        .exists(m, m.matches('"distlock[.]dev/lock":"[^",]*"') && m.matches('[{,]"[^"/]+":null'))
+      !variables.requestInTemplate || !variables.lastApplied.findAll(r'"annotations":[{](?:"(?:[^"\\]|\\.)*"|[^"}])*')
+        .exists(m, m.matches('"distlock[.]dev/lock":"[^",]*"') && m.replace('"description":null', '').matches('[{,]"[^"/]+":null'))
     messageExpression: >
       'annotations: a template has an annotation without a value, which may be part of an unquoted list of locks and is ignored;'
       + ' quote the list, as in distlock.dev/lock: "a,b".' + variables.recreate

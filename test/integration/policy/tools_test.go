@@ -165,28 +165,41 @@ func TestCheckRequest_InvalidPerKeyName(t *testing.T) {
 	expect(t, author.Create(t.Context(), newJob("default", lock("orders.pi_3Mtw")), client.DryRunAll), "kubectl distlock key PARENT KEY")
 }
 
+// Manifests in YAML's flow style. A workload takes its own annotations, those of its template, and flowPod.
+const (
+	flowJob     = "{apiVersion: batch/v1, kind: Job, metadata: {name: x, annotations: {%s}}, spec: {template: {metadata: {annotations: {%s}}, spec: %s}}}"
+	flowCronJob = "{apiVersion: batch/v1, kind: CronJob, metadata: {name: x, annotations: {%s}}, spec: {schedule: '@daily', " +
+		"jobTemplate: {metadata: {annotations: {%s}}, spec: {template: {spec: %s}}}}}"
+	flowPod = "{restartPolicy: Never, containers: [{name: main, image: busybox}]}"
+)
+
+// writeManifest writes YAML to a file, and returns its path. kubectl would read a leading brace as JSON.
+func writeManifest(t *testing.T, manifest string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "manifest.yaml")
+	fixture.Must(t, os.WriteFile(file, []byte("---\n"+manifest), 0o600))
+	return file
+}
+
 // YAML splits an unquoted list of locks in a flow mapping. Wherever a request can stand and however kubectl sends it, that
-// is rejected or gets a warning. A quoted list gets neither.
+// is rejected or gets a warning. A quoted list or an empty description gets neither.
 func TestKubectl_UnquotedListOfLocks(t *testing.T) {
-	const (
-		job     = "{apiVersion: batch/v1, kind: Job, metadata: {name: x, annotations: {%s}}, spec: {template: {metadata: {annotations: {%s}}, spec: %s}}}"
-		cronJob = "{apiVersion: batch/v1, kind: CronJob, metadata: {name: x, annotations: {%s}}, spec: {schedule: '@daily', " +
-			"jobTemplate: {metadata: {annotations: {%s}}, spec: {template: {spec: %s}}}}}"
-		pod = "{restartPolicy: Never, containers: [{name: main, image: busybox}]}"
-	)
-	for request, want := range map[string]string{"distlock.dev/lock: a,b": "unquoted list of locks", `distlock.dev/lock: "a,b"`: ""} {
+	for request, want := range map[string]string{
+		`distlock.dev/lock: a,b, example.com/logs: '[{"to": "\"}"}]'`: "unquoted list of locks",
+		`distlock.dev/lock: "a,b"`:                                    "",
+		`distlock.dev/lock: a, description: `:                         "",
+	} {
 		for place, manifest := range map[string]string{
-			"Job":          fmt.Sprintf(job, request, "", pod),
-			"pod template": fmt.Sprintf(job, "", request, pod),
-			"CronJob":      fmt.Sprintf(cronJob, request, "", pod),
-			"job template": fmt.Sprintf(cronJob, "", request, pod),
+			"Job":          fmt.Sprintf(flowJob, request, "", flowPod),
+			"pod template": fmt.Sprintf(flowJob, "", request, flowPod),
+			"CronJob":      fmt.Sprintf(flowCronJob, request, "", flowPod),
+			"job template": fmt.Sprintf(flowCronJob, "", request, flowPod),
 		} {
-			file := filepath.Join(t.TempDir(), "manifest.yaml")
-			fixture.Must(t, os.WriteFile(file, []byte("---\n"+manifest), 0o600))
+			file := writeManifest(t, manifest)
 			for _, verb := range [][]string{{"create"}, {"apply"}, {"apply", "--server-side"}} {
 				t.Run(fmt.Sprint(request, " in ", place, verb), func(t *testing.T) {
 					stored, err := controlPlane.Kubectl(t.Context(), append(verb, "-f", file, "--dry-run=server", "--warnings-as-errors", "-o", "json")...)
-					if want != "" && err == nil && !strings.Contains(string(stored), v1alpha1.LockAnnotation) {
+					if err == nil && !strings.Contains(string(stored), v1alpha1.LockAnnotation) {
 						t.Skip("this kubectl sent no annotations, as 1.32 does if one has no value")
 					}
 					if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
@@ -195,5 +208,41 @@ func TestKubectl_UnquotedListOfLocks(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// The record of a client-side apply outlasts a correction by other means, but the warning does not.
+func TestKubectl_UnquotedListCorrectedByAnnotate(t *testing.T) {
+	ns := newNamespace(t)
+	file := writeManifest(t, fmt.Sprintf(flowCronJob, "", "distlock.dev/lock: a,b", flowPod))
+	_, err := controlPlane.Kubectl(t.Context(), "apply", "-n", ns, "-f", file)
+	fixture.Must(t, err)
+	_, err = controlPlane.Kubectl(t.Context(), "annotate", "-n", ns, "-f", file, "distlock.dev/lock=a,b", "--warnings-as-errors")
+	if got := fmt.Sprint(err); !strings.Contains(got, "metadata.annotations has a different value") || strings.Contains(got, "unquoted") {
+		t.Errorf("got %s, want only the warning that the job template's lock is ignored", got)
+	}
+}
+
+// Searching the largest record of a client-side apply stays within the policy's cost limit.
+func TestKubectl_UnquotedListInLargeManifest(t *testing.T) {
+	request := "distlock.dev/lock: a,b, example.com/padding: " + strings.Repeat("x", 250_000)
+	file := writeManifest(t, fmt.Sprintf(flowCronJob, "", request, flowPod))
+	_, err := controlPlane.Kubectl(t.Context(), "apply", "-f", file, "--dry-run=server", "--warnings-as-errors")
+	if !strings.Contains(fmt.Sprint(err), "unquoted list of locks") {
+		t.Errorf("got %.500v, want the warning", err)
+	}
+}
+
+// A forced apply keeps a waiting Job if the empty annotation that it already has would prevent its recreation.
+func TestKubectl_ForcedApplyWithEmptyAnnotation(t *testing.T) {
+	for _, format := range []string{fmt.Sprintf(flowJob, "%s", "", flowPod), fmt.Sprintf(flowJob, "", "%s", flowPod)} {
+		ns := newNamespace(t)
+		_, err := controlPlane.Kubectl(t.Context(), "apply", "-n", ns, "-f", writeManifest(t, fmt.Sprintf(format, `distlock.dev/lock: "a,b", c: ""`)))
+		fixture.Must(t, err)
+		_, err = controlPlane.Kubectl(t.Context(), "apply", "--force", "-n", ns, "-f", writeManifest(t, fmt.Sprintf(format, `distlock.dev/lock: a, c: ""`)))
+		if !strings.Contains(fmt.Sprint(err), "annotations[c]: has no value") {
+			t.Errorf("got %v, want a rejection of the empty annotation", err)
+		}
+		fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "x"}, &batchv1.Job{}))
 	}
 }

@@ -554,9 +554,7 @@ spec:
   - expression: variables.annotations[?'distlock.dev/permits'].orValue('1')
     name: permits
   - expression: |
-      oldObject == null ? [] : [dyn(oldObject).metadata.?annotations, dyn(oldObject).spec.?jobTemplate.?metadata.?annotations,
-
-        dyn(oldObject).spec.?template.?metadata.?annotations].map(m, m.orValue({}))
+      oldObject == null || !variables.isCronJob ? [] : [oldObject.metadata.?annotations.orValue({}), dyn(oldObject).spec.?jobTemplate.?metadata.?annotations.orValue({})]
     name: stored
   - expression: |
       object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false)) || !variables.isCronJob && 'cronjob.distlock.dev/lock' in variables.pods
@@ -1717,9 +1715,9 @@ spec:
     messageExpression: '''metadata.labels[kueue.x-k8s.io/queue-name]: moves to the
       pod template'' + variables.drift + ''put the Kueue labels there'''
   - expression: |
-      !variables.lockable || !variables.lastApplied.findAll('"annotations":[{][^{}]*[}]')
+      !variables.requestInTemplate || !variables.lastApplied.findAll(r'"annotations":[{](?:"(?:[^"\\]|\\.)*"|[^"}])*')
 
-        .exists(m, m.matches('"distlock[.]dev/lock":"[^",]*"') && m.matches('[{,]"[^"/]+":null'))
+        .exists(m, m.matches('"distlock[.]dev/lock":"[^",]*"') && m.replace('"description":null', '').matches('[{,]"[^"/]+":null'))
     messageExpression: |
       'annotations: a template has an annotation without a value, which may be part of an unquoted list of locks and is ignored;' + ' quote the list, as in distlock.dev/lock: "a,b".' + variables.recreate
   - expression: |
@@ -1783,6 +1781,9 @@ spec:
     name: gatedJob
   - expression: variables.own[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('')
     name: lastApplied
+  - expression: |
+      request.kind.kind == 'CronJob' ? !('distlock.dev/lock' in variables.own) : request.kind.kind == 'Job' && 'gate.distlock.dev/promoted' in variables.pods
+    name: requestInTemplate
   - expression: |
       ['f:suspend', 'f:podReplacementPolicy', 'f:kueue.x-k8s.io/queue-name'].filter(f, f in variables.own[?'gate.distlock.dev/applied'].orValue('').split(',')
 
