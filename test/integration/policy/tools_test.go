@@ -225,8 +225,8 @@ func TestKubectl_UnquotedListCorrectedByAnnotate(t *testing.T) {
 
 // Searching the largest record of a client-side apply stays within the policy's cost limit.
 func TestKubectl_UnquotedListInLargeManifest(t *testing.T) {
-	request := "distlock.dev/lock: a,b, example.com/padding: " + strings.Repeat("x", 250_000)
-	file := writeManifest(t, fmt.Sprintf(flowCronJob, "", request, flowPod))
+	annotations := "distlock.dev/lock: a,b, example.com/padding: " + strings.Repeat("x", 250_000)
+	file := writeManifest(t, fmt.Sprintf(flowCronJob, "", annotations, flowPod))
 	_, err := controlPlane.Kubectl(t.Context(), "apply", "-f", file, "--dry-run=server", "--warnings-as-errors")
 	if !strings.Contains(fmt.Sprint(err), "unquoted list of locks") {
 		t.Errorf("got %.500v, want the warning", err)
