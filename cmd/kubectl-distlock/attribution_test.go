@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -25,7 +26,13 @@ func expectShownEverywhere(t *testing.T, ns string, texts ...string) {
 	t.Helper()
 	texts = append(texts, "(authenticated)", "(self-declared)", ticketURL)
 	// The chart shortens the summary if its end time includes a date, so only the details below it always have the reason.
-	distlock(t, ns, "timeline", "ledger").expectExit(t, 0, append(texts, "reason "+strconv.Quote(hostileReason))...)
+	chart := distlock(t, ns, "timeline", "ledger").expectExit(t, 0, append(texts, "reason "+strconv.Quote(hostileReason))...).out
+	if strings.Contains(chart, "\x1b") {
+		t.Errorf("the timeline has a raw escape character: %q", chart)
+	}
+	if !slices.Contains(texts, ", until ") && !strings.Contains(chart, shownReason) {
+		t.Errorf("the chart's summary lacks %q:\n%s", shownReason, chart)
+	}
 	texts = append(texts, shownReason)
 	distlock(t, ns, "describe", "ledger").expectExit(t, 0, texts...)
 	distlock(t, ns, "list").expectExit(t, 0, "(authenticated)", shownReason, ticketURL)
