@@ -85,7 +85,7 @@ func TestArguments_PrintedNamesAccepted(t *testing.T) {
 	}
 }
 
-// Only an acquisition takes a list of locks. No other subcommand advises creating a lock with that name.
+// A subcommand that accepts no list of locks says so, instead of advising to create a lock with that name.
 func TestArguments_ListOfLocks(t *testing.T) {
 	t.Parallel()
 	for _, verb := range []string{"describe", "list", "timeline", "revoke", "resume"} {

@@ -59,11 +59,20 @@ func (u *Usage) Summary(now time.Time) Summary {
 	return s
 }
 
-// Overview summarizes locks. Those with problems come first, and the order is otherwise kept.
+// Overview summarizes locks, in the order of ProblemsFirst.
 func (all Usages) Overview(locks []*v1alpha1.DistLock, now time.Time) []Summary {
+	summaries := make([]Summary, len(locks))
+	for i, l := range locks {
+		summaries[i] = all.Of(l).Summary(now)
+	}
+	return ProblemsFirst(summaries)
+}
+
+// ProblemsFirst returns the summaries with problems, followed by the others. The order is otherwise kept.
+func ProblemsFirst(summaries []Summary) []Summary {
 	var troubled, healthy []Summary
-	for _, l := range locks {
-		if s := all.Of(l).Summary(now); len(s.Problems) > 0 {
+	for _, s := range summaries {
+		if len(s.Problems) > 0 {
 			troubled = append(troubled, s)
 		} else {
 			healthy = append(healthy, s)

@@ -102,9 +102,8 @@ func (b *Backend) View(q ui.Query) ui.View {
 	case "waited":
 		shown, order = waited, longestHeldFirst
 	}
-	slices.SortStableFunc(shown, func(a, b diagnosis.Summary) int {
-		return cmp.Or(trueFirst(len(a.Problems) > 0, len(b.Problems) > 0), order(a, b))
-	})
+	slices.SortStableFunc(shown, order)
+	shown = diagnosis.ProblemsFirst(shown)
 	v.From = min(q.From, max(len(shown)-1, 0)/ui.PageSize*ui.PageSize)
 	for _, s := range shown[v.From:min(v.From+ui.PageSize, len(shown))] {
 		v.Locks = append(v.Locks, lockRow(s))

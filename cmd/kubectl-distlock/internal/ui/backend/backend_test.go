@@ -130,6 +130,20 @@ func TestBackend_MultiLockWaiter(t *testing.T) {
 	}
 }
 
+// A lock with a problem precedes busier ones.
+func TestBackend_ProblemsFirst(t *testing.T) {
+	t.Parallel()
+	b := storedBoard()
+	busy := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "busy"}, Status: v1alpha1.DistLockStatus{Waiting: 1}}
+	stuck := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{
+		Namespace: "billing", Name: "stuck", DeletionTimestamp: new(metav1.NewTime(time.Now().Add(-time.Hour))), Finalizers: []string{"example.com/audit"},
+	}}
+	fixture.Must(t, errors.Join(b.locks.Add(busy), b.locks.Add(stuck)))
+	if got := b.View(ui.Query{}).Locks; len(got) != 2 || got[0].Name != "stuck" {
+		t.Errorf("got %+v, want stuck first", got)
+	}
+}
+
 // The backend flags a misspelled lock, and a Job that is running without its lock.
 func TestBackend_MissingLockAndRunningWithoutLock(t *testing.T) {
 	b, typo, rogue := storedBoard(), gated("billing", "typo"), gated("billing", "rogue")
