@@ -3490,12 +3490,9 @@ spec:
       !variables.gatedJob || !('f:kueue.x-k8s.io/queue-name' in variables.applied) && !variables.lastApplied.split('"spec":{')[0].contains('"kueue.x-k8s.io/queue-name":')
     messageExpression: '''metadata.labels[kueue.x-k8s.io/queue-name]: moves to the
       pod template'' + variables.drift + ''put the Kueue labels there'''
-  - expression: |
-      !variables.requestInTemplate || !variables.lastApplied.findAll(r'"annotations":[{](?:"(?:[^"\\]|\\.)*"|[^"}])*')
-
-        .exists(m, m.matches('"distlock[.]dev/lock":"[^",]*"') && m.replace('"description":null', '').matches('[{,]"[^"/]+":null'))
+  - expression: variables.cutOff.size() == 0
     messageExpression: |
-      'annotations: a template has an annotation without a value, which may be part of an unquoted list of locks and is ignored;' + ' quote the list, as in distlock.dev/lock: "a,b".' + variables.recreate
+      'annotations[' + string(variables.cutOff[0]) + ']: has no value, so it may be part of an unquoted list of locks in a template, and is' + ' ignored; quote the list, as in distlock.dev/lock: "a,b".' + variables.recreate
   - expression: |
       !variables.lockable || !('distlock.dev/lock' in variables.annotations) || [143, 137].all(code,
 
@@ -3560,6 +3557,13 @@ spec:
   - expression: |
       request.kind.kind == 'CronJob' ? !('distlock.dev/lock' in variables.own) : request.kind.kind == 'Job' && 'gate.distlock.dev/promoted' in variables.pods
     name: requestInTemplate
+  - expression: |
+      !variables.requestInTemplate ? [] : variables.lastApplied.findAll(r'"annotations":[{](?:"(?:[^"\\]|\\.)*"|[^"}])*')
+
+        .filter(m, m.matches('"distlock[.]dev/lock":"[^",]*"'))
+        .map(m, m.replace('"description":null', '').find('[{,]"[-a-zA-Z0-9_.]{1,253}":null'))
+        .filter(entry, entry != '').map(entry, entry.split('"')[1])
+    name: cutOff
   - expression: |
       ['f:suspend', 'f:podReplacementPolicy', 'f:kueue.x-k8s.io/queue-name'].filter(f, f in variables.own[?'gate.distlock.dev/applied'].orValue('').split(',')
 

@@ -181,29 +181,43 @@ func writeManifest(t *testing.T, manifest string) string {
 	return file
 }
 
-// YAML splits an unquoted list of locks in a flow mapping. Wherever a request can stand and however kubectl sends it, that
-// is rejected or gets a warning. A quoted list or an empty description gets neither.
+// YAML splits an unquoted list of locks in a flow mapping. In every location and with every kubectl command, that is rejected
+// or gets a warning, and a quoted list or an empty description gets neither. The documented exception is kubectl 1.32: if
+// an annotation in metadata has no value, its client-side apply sends none of them.
 func TestKubectl_UnquotedListOfLocks(t *testing.T) {
-	for request, want := range map[string]string{
-		`distlock.dev/lock: a,b, example.com/logs: '[{"to": "\"}"}]'`: "unquoted list of locks",
-		`distlock.dev/lock: "a,b"`:                                    "",
-		`distlock.dev/lock: a, description: `:                         "",
+	version, err := controlPlane.Kubectl(t.Context(), "version", "--client")
+	fixture.Must(t, err)
+	isOldKubectl := strings.Contains(string(version), "Client Version: v1.32.")
+	for _, c := range []struct {
+		annotations string
+		hasNull     bool
+		want        string
+	}{
+		{`distlock.dev/lock: a,b, example.com/logs: '[{"to": "\"}"}]'`, true, "[b]: has no value, so it may be part of an unquoted list of locks"},
+		{`distlock.dev/lock: "a,b"`, false, ""},
+		{`distlock.dev/lock: a, description: `, true, ""},
 	} {
 		for place, manifest := range map[string]string{
-			"Job":          fmt.Sprintf(flowJob, request, "", flowPod),
-			"pod template": fmt.Sprintf(flowJob, "", request, flowPod),
-			"CronJob":      fmt.Sprintf(flowCronJob, request, "", flowPod),
-			"job template": fmt.Sprintf(flowCronJob, "", request, flowPod),
+			"Job":          fmt.Sprintf(flowJob, c.annotations, "", flowPod),
+			"pod template": fmt.Sprintf(flowJob, "", c.annotations, flowPod),
+			"CronJob":      fmt.Sprintf(flowCronJob, c.annotations, "", flowPod),
+			"job template": fmt.Sprintf(flowCronJob, "", c.annotations, flowPod),
 		} {
 			file := writeManifest(t, manifest)
-			for _, verb := range [][]string{{"create"}, {"apply"}, {"apply", "--server-side"}} {
-				t.Run(fmt.Sprint(request, " in ", place, verb), func(t *testing.T) {
-					stored, err := controlPlane.Kubectl(t.Context(), append(verb, "-f", file, "--dry-run=server", "--warnings-as-errors", "-o", "json")...)
-					if err == nil && !strings.Contains(string(stored), v1alpha1.LockAnnotation) {
-						t.Skip("this kubectl sent no annotations, as 1.32 does if one has no value")
+			for _, command := range []string{"create", "apply", "apply --server-side"} {
+				t.Run(c.annotations+" in "+place+" with "+command, func(t *testing.T) {
+					args := append(strings.Fields(command), "-f", file, "--dry-run=server", "--warnings-as-errors", "-o", "json")
+					stored, err := controlPlane.Kubectl(t.Context(), args...)
+					dropsLock := isOldKubectl && c.hasNull && command == "apply" && !strings.HasSuffix(place, "template")
+					if c.want != "" && !dropsLock {
+						if !strings.Contains(fmt.Sprint(err), c.want) {
+							t.Errorf("got %v, want %q", err, c.want)
+						}
+						return
 					}
-					if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
-						t.Errorf("got %v, want %q", err, want)
+					fixture.Must(t, err)
+					if hasLock := strings.Contains(string(stored), v1alpha1.LockAnnotation); hasLock == dropsLock {
+						t.Errorf("the object has its lock: got %t, want %t", hasLock, !dropsLock)
 					}
 				})
 			}
