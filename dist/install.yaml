@@ -4197,7 +4197,7 @@ spec:
   - expression: variables.own[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('')
     name: lastApplied
   - expression: |
-      request.kind.kind == 'CronJob' ? !('distlock.dev/lock' in variables.own) : request.kind.kind == 'Job' && 'gate.distlock.dev/promoted' in variables.pods
+      request.kind.kind == 'CronJob' ? !('distlock.dev/lock' in variables.own) && 'distlock.dev/lock' in variables.jobs && !variables.jobs['distlock.dev/lock'].contains(',') : request.kind.kind == 'Job' && 'gate.distlock.dev/promoted' in variables.pods
     name: requestInTemplate
   - expression: |
       !variables.requestInTemplate ? [] : variables.lastApplied.findAll(r'"annotations":[{](?:"(?:[^"\\]|\\.)*"|[^"}])*')

@@ -102,7 +102,8 @@ spec:
     expression: variables.own[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('')
   - name: requestInTemplate
     expression: >
-      request.kind.kind == 'CronJob' ? !('distlock.dev/lock' in variables.own)
+      request.kind.kind == 'CronJob'
+      ? !('distlock.dev/lock' in variables.own) && 'distlock.dev/lock' in variables.jobs && !variables.jobs['distlock.dev/lock'].contains(',')
       : request.kind.kind == 'Job' && 'gate.distlock.dev/promoted' in variables.pods
   # As in distlock-check-request, which can't reject these keys because a client-side apply omits them from a template.
   - name: cutOff

@@ -237,6 +237,16 @@ func TestKubectl_UnquotedListCorrectedByAnnotate(t *testing.T) {
 	}
 }
 
+// A CronJob's pod template is not its request, so an unquoted copy of a quoted list gets no advice to quote it.
+func TestKubectl_UnquotedListInCronJobPodTemplate(t *testing.T) {
+	pods := flowPod + ", metadata: {annotations: {distlock.dev/lock: a,b}}"
+	file := writeManifest(t, fmt.Sprintf(flowCronJob, "", `distlock.dev/lock: "a,b"`, pods))
+	_, err := controlPlane.Kubectl(t.Context(), "apply", "-f", file, "--dry-run=server", "--warnings-as-errors")
+	if got := fmt.Sprint(err); !strings.Contains(got, "which is ignored") || strings.Contains(got, "unquoted list") {
+		t.Errorf("got %s, want only the warning that the pod template's lock is ignored", got)
+	}
+}
+
 // Searching the largest record of a client-side apply stays within the policy's cost limit.
 func TestKubectl_UnquotedListInLargeManifest(t *testing.T) {
 	annotations := "distlock.dev/lock: a,b, example.com/padding: " + strings.Repeat("x", 250_000)
