@@ -20,6 +20,7 @@ const (
 	secondRelease = "0.2.0"
 	thirdRelease  = "0.3.0"
 	fourthRelease = "0.4.0"
+	fifthRelease  = "0.5.0"
 )
 
 // errNoHistory means that a released commit is missing, as in a shallow clone.
