@@ -129,18 +129,23 @@ func (r *Recorder) Start(ctx context.Context) error {
 	}
 }
 
-// maxRetryDelay is the maximum delay between attempts.
-const maxRetryDelay = 10 * time.Second
+// retryBackoff spaces the attempts to store an event.
+var retryBackoff = wait.Backoff{Duration: 100 * time.Millisecond, Factor: 2, Jitter: 0.5, Steps: 12, Cap: 10 * time.Second}
 
-// store retries an event for a few minutes, until it is stored or rejected.
+// retryTimeout is how long an event is retried. Later events wait meanwhile.
+const retryTimeout = 2 * time.Minute
+
+// store retries an event until it is stored or rejected, for up to retryTimeout.
 func (r *Recorder) store(ctx context.Context, e *eventsv1.Event) {
+	retrying, cancel := context.WithTimeout(ctx, retryTimeout)
+	defer cancel()
 	var last error
-	err := wait.ExponentialBackoffWithContext(ctx, wait.Backoff{Duration: 100 * time.Millisecond, Factor: 2, Jitter: 0.5, Steps: 12, Cap: maxRetryDelay}, func(ctx context.Context) (bool, error) {
+	err := retryBackoff.DelayFunc().Until(retrying, true, true, func(ctx context.Context) (bool, error) {
 		_, last = r.api.Events(e.Namespace).Create(ctx, e, metav1.CreateOptions{})
 		switch {
 		case last == nil, apierrors.IsAlreadyExists(last): // an earlier attempt succeeded but its response was lost
 			return true, nil
-		case apierrors.IsInvalid(last), apierrors.IsForbidden(last), apierrors.IsNotFound(last): // for example, its namespace is being deleted
+		case apierrors.IsInvalid(last), apierrors.IsBadRequest(last), apierrors.IsForbidden(last), apierrors.IsNotFound(last): // for example, its namespace is being deleted
 			return false, last
 		}
 		return false, nil
