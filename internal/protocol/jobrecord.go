@@ -14,6 +14,8 @@ type JobRecord struct {
 	Watched bool
 	// Gone reports whether the Job no longer exists. Seen may then be older than its last version.
 	Gone bool
+	// FoundDeleted reports whether the Job was already being deleted when the watch first showed it.
+	FoundDeleted bool
 	// ListedAllPods reports whether a live list has shown every pod that the deleted Job can get.
 	ListedAllPods bool
 	// Evidence is what is known beyond Seen.
@@ -40,6 +42,7 @@ const (
 // Observe returns the record after the watch has shown a version of the Job.
 func (r JobRecord) Observe(j JobState) JobRecord {
 	if j.Deleted { // no pod creation starts after a deletion, so the earlier state still applies
+		r.FoundDeleted = r.FoundDeleted || !r.Watched
 		j.HasAllPods = j.HasAllPods || r.Seen.HasAllPods
 		if r.Seen.Pods == NoMorePods {
 			j.Pods = NoMorePods

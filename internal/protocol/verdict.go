@@ -166,7 +166,8 @@ func (r JobRecord) grace(j JobState, h *v1alpha1.Hold, pods LivePods) time.Durat
 
 // wasCreatingPods reports whether the watch last showed that a Job could get pods, and nothing has ruled that out since.
 func (r JobRecord) wasCreatingPods() bool {
-	return r.Watched && !r.Seen.Stopped && r.Evidence != HoldEnded && r.Evidence != PodsEnded
+	releasedEarlier := r.FoundDeleted && r.Seen.WasGranted // by a previous replica, after the grace period
+	return r.Watched && !releasedEarlier && !r.Seen.Stopped && r.Evidence != HoldEnded && r.Evidence != PodsEnded
 }
 
 // hasAllPods reports whether every pod that a deleted Job can get has been observed. For a Job that was not resumed for

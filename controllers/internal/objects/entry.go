@@ -107,7 +107,8 @@ func deadlineOf(r request.Request) time.Time {
 	return time.Time{}
 }
 
-// JobOfPod returns the Job that created a pod under a hold, or nil. The Job may be gone. Call it before Strip.
+// JobOfPod returns the Job that created a pod under a hold, if the pod may be running, and otherwise nil. The Job may
+// be gone.
 //
 // Only the Job controller can create a pod with a token, except for a virtual cluster's copies, which its Service owns.
 func JobOfPod(pod *corev1.Pod) *v1alpha1.ObjectRef {
@@ -116,7 +117,7 @@ func JobOfPod(pod *corev1.Pod) *v1alpha1.ObjectRef {
 	hasToken := pod.Annotations[v1alpha1.TokenAnnotation] != ""
 	isCopy := owner != nil && owner.Kind != "Job"
 	namesJob := uid != "" && len(validation.IsDNS1123Subdomain(name)) == 0
-	if !hasToken || isCopy || !namesJob {
+	if !hasToken || isCopy || !namesJob || IsTerminal(pod) {
 		return nil
 	}
 	return protocol.RefFor(protocol.JobRef(name, uid), request.LockOf(pod), pod.Namespace)

@@ -62,7 +62,6 @@ var (
 		v1alpha1.RejectedAnnotation, v1alpha1.RetryInterruptedAnnotation, v1alpha1.BypassesKueueAnnotation, v1alpha1.WaitingAnnotation,
 		batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
 	templateAnnotations = []string{v1alpha1.TokenAnnotation, v1alpha1.LockAnnotation}
-	podAnnotations      = []string{v1alpha1.LockAnnotation}
 	claimAnnotations    = []string{
 		v1alpha1.RenewedAnnotation, v1alpha1.DoneAnnotation, v1alpha1.ForAnnotation, v1alpha1.SlotCountAnnotation, v1alpha1.PauseAnnotation,
 		v1alpha1.HoldForAnnotation, v1alpha1.UnconfirmedAnnotation, v1alpha1.WaitAnnotation, v1alpha1.MovedAheadAnnotation, v1alpha1.UntilReadyAnnotation,
@@ -160,7 +159,11 @@ func decisiveConditions(job *batchv1.Job) (kept []batchv1.JobCondition) {
 func (s *stripper) pod(pod *corev1.Pod) {
 	pod.Spec = corev1.PodSpec{}
 	pod.Status = corev1.PodStatus{Phase: shared(corev1.PodPhase(s.text(string(pod.Status.Phase), maxUID))), Reason: s.text(diagnosis.PodProblem(pod), maxText)}
-	pod.ObjectMeta = s.metadata(pod, podAnnotations)
+	job := JobOfPod(pod)
+	pod.ObjectMeta = s.metadata(pod, templateAnnotations)
+	if job != nil {
+		pod.Labels = labels.Merge(pod.Labels, labels.Set{batchv1.JobNameLabel: job.Name, batchv1.ControllerUidLabel: string(job.UID)})
+	}
 }
 
 func (s *stripper) claim(c *v1alpha1.LockClaim) {

@@ -146,17 +146,17 @@ func (m *Memory) observeLock(lock *v1alpha1.DistLock) {
 	}
 }
 
-// Transform strips each object before it is cached, and indexes its lock requests.
+// Transform strips each object before it is cached, and then indexes it. The indexes see only stripped objects, so it
+// makes no difference whether the informer has stripped an object already.
 func (m *Memory) Transform(obj any) (any, error) {
 	if o, ok := obj.(client.Object); ok && objects.IsOutOfScope(o) {
 		m.forgetRequester(o) // not in the handler, which could run after the namespace has returned
 		return obj, nil
 	}
-	if pod, ok := obj.(*corev1.Pod); ok {
-		m.indexPod(pod)
-	}
 	objects.Strip(obj)
 	switch o := obj.(type) {
+	case *corev1.Pod:
+		m.indexPod(o)
 	case *batchv1.Job:
 		m.Tracker.RecordSuccess(o.UID, jobstate.Of(o).SucceededWork())
 		for _, lock := range objects.LocksOf(o) {
@@ -173,7 +173,7 @@ func (m *Memory) Transform(obj any) (any, error) {
 	return obj, nil
 }
 
-// indexPod records whether a pod may be running. It changes nothing for a running pod that was already stripped.
+// indexPod records whether a pod may be running.
 func (m *Memory) indexPod(pod *corev1.Pod) {
 	if objects.IsTerminal(pod) {
 		m.Pods.Remove(objects.LocksOf(pod), pod.UID)
