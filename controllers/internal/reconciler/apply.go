@@ -40,15 +40,20 @@ func (r *Reconciler) apply(ctx context.Context, d *decision) (time.Duration, err
 	return splitStale(append(errs, r.claims.deleteEnded(ctx, d)...))
 }
 
-// splitStale separates ErrStale from other errors, and converts it to a retry delay.
+// splitStale separates ErrStale from other errors, also within joined ones, and converts it to a retry delay.
 func splitStale(errs []error) (time.Duration, error) {
 	var retryAfter time.Duration
 	var others []error
 	for _, err := range errs {
-		if errors.Is(err, ErrStale) {
-			retryAfter = staleRetryDelay
-		} else {
+		joined, isJoined := err.(interface{ Unwrap() []error })
+		switch {
+		case !errors.Is(err, ErrStale):
 			others = append(others, err)
+		case isJoined:
+			retryAfter, err = splitStale(joined.Unwrap())
+			others = append(others, err)
+		default:
+			retryAfter = staleRetryDelay
 		}
 	}
 	return retryAfter, errors.Join(others...)

@@ -284,7 +284,7 @@ func (w *claimWriter) writeGrantedCondition(ctx context.Context, next *v1alpha1.
 func (w *claimWriter) writeStatus(ctx context.Context, next *v1alpha1.LockClaim) error {
 	err := w.cluster.Client.Status().Update(ctx, next)
 	if apierrors.IsConflict(err) {
-		return fmt.Errorf("%w: %w", ErrStale, err)
+		return staleError{err}
 	}
 	if client.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("writing the status of LockClaim %s/%s: %w", next.Namespace, next.Name, err)

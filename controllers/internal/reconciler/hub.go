@@ -322,7 +322,7 @@ func confirmHoldAtHub(ctx context.Context, server *serverclock.Clock, d *decisio
 	}
 	renewed, err := renewHubClaim(ctx, &d.snapshot, h.Ref, h.FencingToken, now)
 	if renewed == nil {
-		return "", errors.Join(ErrStale, err)
+		return "", staleError{err}
 	}
 	return renewed.Status.Slot, nil
 }

@@ -38,7 +38,7 @@ func (w *hubWriter) apply(ctx context.Context, d *decision) error {
 	if err != nil && d.Hub.Hub.Err() == nil {
 		d.Hub.BackOff(d.Key, w.cluster.Clock.Now().Add(PollInterval), err)
 	}
-	return errors.Join(ErrStale, err)
+	return staleError{err}
 }
 
 func (w *hubWriter) syncClaims(ctx context.Context, d *decision) []error {
@@ -122,7 +122,7 @@ func (w *hubWriter) release(ctx context.Context, d *decision, uid types.UID, c *
 		return nil
 	case protocol.WithdrawFirst:
 		if err := w.requests.withdraw(ctx, requester, c.Status.FencingToken); err != nil {
-			return errors.Join(ErrStale, err) // retried without making other waiters back off
+			return staleError{err} // retried without making other waiters back off
 		}
 	case protocol.DeleteClaim:
 	}

@@ -52,11 +52,11 @@ func (p *JobPatcher) handleError(ctx context.Context, job *batchv1.Job, err erro
 		// The API server reports a failed test and an admission rejection in the same way.
 		live, readErr := liveJob(ctx, p.Cluster.Live, protocol.JobRef(job.Name, job.UID), job.Namespace)
 		if readErr != nil || live == nil || !objects.SameForPatch(live, job) || isTemplateStillImmutable(job, err) {
-			return fmt.Errorf("%w: %w", ErrStale, err)
+			return staleError{err}
 		}
 	}
 	if apierrors.IsNotFound(err) {
-		return fmt.Errorf("%w: %w", ErrStale, err)
+		return staleError{err}
 	}
 	if err != nil {
 		p.reportRejection(job, err)

@@ -22,6 +22,23 @@ import (
 // decide again.
 var ErrStale = errors.New("the object has changed since it was read")
 
+// staleError is ErrStale with a cause, which may be nil. The cause is not a failure of the reconcile.
+type staleError struct{ cause error }
+
+// Error implements error.
+func (e staleError) Error() string {
+	if e.cause == nil {
+		return ErrStale.Error()
+	}
+	return ErrStale.Error() + ": " + e.cause.Error()
+}
+
+// Is matches ErrStale.
+func (staleError) Is(target error) bool { return target == ErrStale }
+
+// Unwrap returns the cause.
+func (e staleError) Unwrap() error { return e.cause }
+
 // maxCacheLag is how long a read waits for the cache to reflect this process's writes before it uses the API server.
 const maxCacheLag = 3 * time.Second
 

@@ -282,7 +282,7 @@ func (w *multiLockWriter) commitPlan(ctx context.Context, d *decision, plan prot
 	}
 	for i, next := range plan.Next {
 		if _, err := storeStatus(ctx, w.cluster.Client, m.Objects[i], next); apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
-			return fmt.Errorf("%w: %w", ErrStale, err)
+			return staleError{err}
 		} else if err != nil {
 			return err
 		}
