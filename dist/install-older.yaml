@@ -153,8 +153,8 @@ spec:
                 type: integer
               maxHoldPolicy:
                 description: |-
-                  What happens to a Job that is revoked for exceeding maxHoldSeconds. With Requeue (the
-                  default), it rejoins the queue and restarts. With Fail, it fails.
+                  What happens to a Job that is revoked for exceeding maxHoldSeconds or startTimeoutSeconds.
+                  With Requeue (the default), it rejoins the queue and restarts. With Fail, it fails.
                 enum:
                 - Requeue
                 - Fail
@@ -188,7 +188,7 @@ spec:
                 description: |-
                   Enables per-key locks. If the lock orders has perKey, the controller creates orders.4711
                   with the same settings on first use, and deletes it when it is idle. Later changes to
-                  allowedNamespaces and hub also apply to existing keys.
+                  allowedNamespaces, hub and startTimeoutSeconds also apply to existing keys.
                 type: boolean
               remember:
                 description: |-
@@ -213,6 +213,17 @@ spec:
                 minItems: 1
                 type: array
                 x-kubernetes-list-type: set
+              startTimeoutSeconds:
+                description: |-
+                  How long a Job can block waiters without starting a regular container, in seconds, from 0 to
+                  86400 (one day). Its hold is then revoked, unless an init container is running or its pod has
+                  scheduling gates. If this is unset, only the scheduled runs of CronJobs yield: they are
+                  requeued after ten minutes if an image cannot be pulled, a container's configuration is
+                  invalid, or the pod is rejected. Zero means that no Job yields.
+                format: int32
+                maximum: 86400
+                minimum: 0
+                type: integer
             type: object
             x-kubernetes-validations:
             - message: 'spec.capacity cannot be combined with spec.slots, whose length
@@ -2001,7 +2012,7 @@ spec:
         !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
           || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
           || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
-        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']].map(known,
+        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']].map(known,
           known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
           + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]) > 0
     name: new-cronjob-or-corrected
@@ -2102,6 +2113,11 @@ spec:
   - expression: variables.ifHeld in ['Wait', 'Skip']
     messageExpression: |
       variables.shown[variables.keys.indexOf('if-held')] + ' must be Wait or Skip'
+    reason: Forbidden
+  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/if-outdated')[?0].?value.orValue('Run')
+      in ['Run', 'Fail']
+    messageExpression: variables.shown[variables.keys.indexOf('if-outdated')] + '
+      must be Run or Fail'
     reason: Forbidden
   - expression: |
       !('distlock.dev/wait-timeout' in variables.annotations) || variables.ifHeld != 'Skip'
@@ -2219,7 +2235,7 @@ spec:
         !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
           || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
           || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
-        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']].map(known,
+        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']].map(known,
           known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
           + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]
     name: corrections
@@ -2238,7 +2254,8 @@ spec:
        ?'distlock.dev/if-held': variables.own[?'distlock.dev/if-held'].or(variables.jobs[?'distlock.dev/if-held']),
        ?'distlock.dev/once': variables.own[?'distlock.dev/once'].or(variables.jobs[?'distlock.dev/once']),
        ?'distlock.dev/supersede': variables.own[?'distlock.dev/supersede'].or(variables.jobs[?'distlock.dev/supersede']),
-       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running'])}
+       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running']),
+       ?'distlock.dev/if-outdated': variables.own[?'distlock.dev/if-outdated'].or(variables.jobs[?'distlock.dev/if-outdated'])}
     name: annotations
   - expression: variables.job.?metadata.?labels.orValue({})
     name: labels
@@ -2247,7 +2264,7 @@ spec:
   - expression: variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])
     name: containers
   - expression: |
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']
     name: known
   - expression: |
       '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
@@ -2270,8 +2287,8 @@ spec:
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
 
         t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
-        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
-          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
         : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
         : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
           ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
@@ -2612,7 +2629,7 @@ spec:
   - expression: variables.old.metadata.?labels[?'distlock.dev/gated'].hasValue()
     name: gated
   - expression: |
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']
     name: known
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -2943,7 +2960,7 @@ spec:
         !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
           || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
           || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
-        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']].map(known,
+        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']].map(known,
           known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
           + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]
     name: corrections
@@ -2965,8 +2982,8 @@ spec:
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
 
         t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
-        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
-          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
         : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
         : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
           ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
@@ -3155,6 +3172,10 @@ spec:
       object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || ![variables.own, variables.jobs].exists(m, 'distlock.dev/supersede' in m)
     message: 'spec.concurrencyPolicy: Forbid creates no run while one is waiting,
       so distlock.dev/supersede has no effect between scheduled runs; use Allow'
+  - expression: |
+      variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || !object.spec.?suspend.orValue(false) || oldObject.spec.?suspend.orValue(false)
+    messageExpression: |
+      'spec.suspend: does not stop active runs, such as Job ' + oldObject.status.active[0].name + '. A run that is waiting for its' + ' lock will still start, unless it has distlock.dev/if-outdated: Fail. To list the runs: kubectl distlock describe -n ' + request.namespace + ' cronjob/' + request.name
   variables:
   - expression: object.metadata.?annotations.orValue({})
     name: own
@@ -3503,10 +3524,10 @@ spec:
       'spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137, so a revocation of the lock can fail the Job instead' + ' of requeueing it; to prevent that, put a rule with the action Ignore or Count for these codes first.' + variables.recreate
   variables:
   - expression: |
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']
     name: known
   - expression: |
-      '(?i)^d[ist]{2,4}[-_.]?l[ock]{2,4}s?(?:[-_.][a-z0-9]{2,3}){0,2}(?:[-_./](lock|mode|permits|ahead|wait-timeout|if-held|once|supersede|supersede-running)s?)?$'
+      '(?i)^d[ist]{2,4}[-_.]?l[ock]{2,4}s?(?:[-_.][a-z0-9]{2,3}){0,2}(?:[-_./](lock|mode|permits|ahead|wait-timeout|if-held|once|supersede|supersede-running|if-outdated)s?)?$'
     name: lookalikePattern
   - expression: |
       ['true', 'false', 'yes', 'no', 'on', 'off']
@@ -3527,7 +3548,8 @@ spec:
        ?'distlock.dev/if-held': variables.own[?'distlock.dev/if-held'].or(variables.jobs[?'distlock.dev/if-held']),
        ?'distlock.dev/once': variables.own[?'distlock.dev/once'].or(variables.jobs[?'distlock.dev/once']),
        ?'distlock.dev/supersede': variables.own[?'distlock.dev/supersede'].or(variables.jobs[?'distlock.dev/supersede']),
-       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running'])}
+       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running']),
+       ?'distlock.dev/if-outdated': variables.own[?'distlock.dev/if-outdated'].or(variables.jobs[?'distlock.dev/if-outdated'])}
     name: annotations
   - expression: variables.workload.?spec.?template.?metadata.?annotations.orValue({})
     name: pods

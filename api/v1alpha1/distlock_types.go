@@ -93,10 +93,19 @@ type DistLockSpec struct {
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2592000
 	MaxHoldSeconds *int32 `json:"maxHoldSeconds,omitempty"`
-	// What happens to a Job that is revoked for exceeding maxHoldSeconds. With Requeue (the
-	// default), it rejoins the queue and restarts. With Fail, it fails.
+	// What happens to a Job that is revoked for exceeding maxHoldSeconds or startTimeoutSeconds.
+	// With Requeue (the default), it rejoins the queue and restarts. With Fail, it fails.
 	// +optional
 	MaxHoldPolicy MaxHoldPolicy `json:"maxHoldPolicy,omitempty"`
+	// How long a Job can block waiters without starting a regular container, in seconds, from 0 to
+	// 86400 (one day). Its hold is then revoked, unless an init container is running or its pod has
+	// scheduling gates. If this is unset, only the scheduled runs of CronJobs yield: they are
+	// requeued after ten minutes if an image cannot be pulled, a container's configuration is
+	// invalid, or the pod is rejected. Zero means that no Job yields.
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=86400
+	StartTimeoutSeconds *int32 `json:"startTimeoutSeconds,omitempty"`
 	// The cooldown after a lease expires, in seconds, from 0 to 3600. It gives the former holder's
 	// in-flight operations time to finish. It does not apply after a release.
 	// +optional
@@ -132,7 +141,7 @@ type DistLockSpec struct {
 	AllowedNamespaces []string `json:"allowedNamespaces,omitempty"`
 	// Enables per-key locks. If the lock orders has perKey, the controller creates orders.4711
 	// with the same settings on first use, and deletes it when it is idle. Later changes to
-	// allowedNamespaces and hub also apply to existing keys.
+	// allowedNamespaces, hub and startTimeoutSeconds also apply to existing keys.
 	// +optional
 	PerKey bool `json:"perKey,omitempty"`
 	// The lower bound for fencing tokens. The controller sets it on a per-key lock whose parent's
@@ -148,7 +157,8 @@ type DistLockSpec struct {
 	Hub *Hub `json:"hub,omitempty"`
 }
 
-// MaxHoldPolicy determines what happens to a Job that exceeds maxHoldSeconds. Empty means Requeue.
+// MaxHoldPolicy determines what happens to a Job that exceeds maxHoldSeconds or startTimeoutSeconds.
+// Empty means Requeue.
 //
 // +kubebuilder:validation:Enum=Requeue;Fail
 type MaxHoldPolicy string

@@ -29,7 +29,13 @@ const (
 	SupersedeAnnotation = "distlock.dev/supersede"
 	// SupersedeRunningAnnotation is "true" on a Job that also cancels the running Jobs of its group.
 	SupersedeRunningAnnotation = "distlock.dev/supersede-running"
+	// IfOutdatedAnnotation is Run (the default) or Fail. With Fail, a scheduled run fails instead of
+	// starting if its CronJob has another pod spec by then, or is suspended.
+	IfOutdatedAnnotation = "distlock.dev/if-outdated"
 )
+
+// FailIfOutdated is the value of IfOutdatedAnnotation that keeps an outdated run from starting.
+const FailIfOutdated = "Fail"
 
 // CronJobCopyPrefix precedes the keys of the RequestAnnotations that the gate copies to a CronJob's
 // pod template, as in cronjob.distlock.dev/lock. The CronJob's Jobs inherit them from there.
@@ -119,6 +125,8 @@ const (
 	ReasonAlreadyDone = "AlreadyDone"
 	// ReasonSuperseded: a newer Job has the same SupersedeAnnotation.
 	ReasonSuperseded = "Superseded"
+	// ReasonOutdated: the run's CronJob has changed, and the run has FailIfOutdated or could not start.
+	ReasonOutdated = "Outdated"
 )
 
 // StatusRules is what this version writes into status.rules.
@@ -136,7 +144,7 @@ func GatedValue(lock string) string {
 // admission policies' list is generated from it.
 var RequestAnnotations = []string{
 	LockAnnotation, ModeAnnotation, PermitsAnnotation, AheadAnnotation, WaitTimeoutAnnotation, IfHeldAnnotation, OnceAnnotation,
-	SupersedeAnnotation, SupersedeRunningAnnotation,
+	SupersedeAnnotation, SupersedeRunningAnnotation, IfOutdatedAnnotation,
 }
 
 // Labels and annotations that only the controller and the gate write.
@@ -172,6 +180,12 @@ const (
 	WaitingAnnotation = "gate.distlock.dev/waiting"
 	// MaxHoldAnnotation is LOCK=SECONDS on a Job that was requeued because it exceeded that lock's maxHoldSeconds.
 	MaxHoldAnnotation = "gate.distlock.dev/max-hold-exceeded"
+	// YieldedAnnotation is on a Job that was requeued because it could not start, and on the newest waiting run of
+	// its CronJob. All earlier runs of that CronJob share its QueuedAtAnnotation. The value is the time from which
+	// the Job's WaitTimeoutAnnotation counts, in RFC 3339.
+	YieldedAnnotation = "gate.distlock.dev/yielded"
+	// TouchedAnnotation is when the controller last changed a holder without pods, so that the Job controller syncs it.
+	TouchedAnnotation = "gate.distlock.dev/touched"
 	// RevokedTokenAnnotation is the decimal fencing token of the Job's last revoked hold.
 	RevokedTokenAnnotation = "distlock.dev/revoked-token" //nolint:gosec // the name of an annotation
 )

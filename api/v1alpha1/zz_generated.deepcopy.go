@@ -103,6 +103,11 @@ func (in *DistLockSpec) DeepCopyInto(out *DistLockSpec) {
 		*out = new(int32)
 		**out = **in
 	}
+	if in.StartTimeoutSeconds != nil {
+		in, out := &in.StartTimeoutSeconds, &out.StartTimeoutSeconds
+		*out = new(int32)
+		**out = **in
+	}
 	if in.Slots != nil {
 		in, out := &in.Slots, &out.Slots
 		*out = make([]string, len(*in))

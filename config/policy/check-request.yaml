@@ -28,7 +28,7 @@ spec:
         !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
           || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
           || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
-        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']].map(known,
+        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']].map(known,
           known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
           + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]) > 0
   # A loop in CEL takes quadratic time, so a large map is searched only for the lock itself.
@@ -58,7 +58,7 @@ spec:
         !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
           || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
           || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
-        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']].map(known,
+        : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']].map(known,
           known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
           + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]
   - name: promoted
@@ -78,7 +78,8 @@ spec:
        ?'distlock.dev/if-held': variables.own[?'distlock.dev/if-held'].or(variables.jobs[?'distlock.dev/if-held']),
        ?'distlock.dev/once': variables.own[?'distlock.dev/once'].or(variables.jobs[?'distlock.dev/once']),
        ?'distlock.dev/supersede': variables.own[?'distlock.dev/supersede'].or(variables.jobs[?'distlock.dev/supersede']),
-       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running'])}
+       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running']),
+       ?'distlock.dev/if-outdated': variables.own[?'distlock.dev/if-outdated'].or(variables.jobs[?'distlock.dev/if-outdated'])}
   - name: labels
     expression: variables.job.?metadata.?labels.orValue({})
   - name: template
@@ -87,7 +88,7 @@ spec:
     expression: variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])
   - name: known
     expression: > # generated: request-annotations
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']
   - name: durationPattern
     expression: > # generated: duration-pattern
       '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
@@ -109,8 +110,8 @@ spec:
     expression: > # generated: canonical
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
         t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
-        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
-          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
         : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
         : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
           ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
@@ -274,6 +275,9 @@ spec:
     messageExpression: >
       variables.shown[variables.keys.indexOf('if-held')]
       + ' must be Wait or Skip'
+    reason: Forbidden
+  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/if-outdated')[?0].?value.orValue('Run') in ['Run', 'Fail']
+    messageExpression: variables.shown[variables.keys.indexOf('if-outdated')] + ' must be Run or Fail'
     reason: Forbidden
   - expression: >
       !('distlock.dev/wait-timeout' in variables.annotations) || variables.ifHeld != 'Skip'

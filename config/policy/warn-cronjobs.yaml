@@ -67,6 +67,13 @@ spec:
     message: >-
       spec.concurrencyPolicy: Forbid creates no run while one is waiting, so distlock.dev/supersede has no effect between
       scheduled runs; use Allow
+  - expression: >
+      variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0
+      || !object.spec.?suspend.orValue(false) || oldObject.spec.?suspend.orValue(false)
+    messageExpression: >
+      'spec.suspend: does not stop active runs, such as Job ' + oldObject.status.active[0].name + '. A run that is waiting for its'
+      + ' lock will still start, unless it has distlock.dev/if-outdated: Fail. To list the runs: kubectl distlock describe -n '
+      + request.namespace + ' cronjob/' + request.name
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

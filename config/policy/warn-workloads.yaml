@@ -53,10 +53,10 @@ spec:
   variables:
   - name: known
     expression: > # generated: request-annotations
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']
   - name: lookalikePattern
     expression: > # generated: lookalike-pattern
-      '(?i)^d[ist]{2,4}[-_.]?l[ock]{2,4}s?(?:[-_.][a-z0-9]{2,3}){0,2}(?:[-_./](lock|mode|permits|ahead|wait-timeout|if-held|once|supersede|supersede-running)s?)?$'
+      '(?i)^d[ist]{2,4}[-_.]?l[ock]{2,4}s?(?:[-_.][a-z0-9]{2,3}){0,2}(?:[-_./](lock|mode|permits|ahead|wait-timeout|if-held|once|supersede|supersede-running|if-outdated)s?)?$'
   - name: booleans
     expression: > # generated: booleans
       ['true', 'false', 'yes', 'no', 'on', 'off']
@@ -76,7 +76,8 @@ spec:
        ?'distlock.dev/if-held': variables.own[?'distlock.dev/if-held'].or(variables.jobs[?'distlock.dev/if-held']),
        ?'distlock.dev/once': variables.own[?'distlock.dev/once'].or(variables.jobs[?'distlock.dev/once']),
        ?'distlock.dev/supersede': variables.own[?'distlock.dev/supersede'].or(variables.jobs[?'distlock.dev/supersede']),
-       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running'])}
+       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running']),
+       ?'distlock.dev/if-outdated': variables.own[?'distlock.dev/if-outdated'].or(variables.jobs[?'distlock.dev/if-outdated'])}
   - name: pods
     expression: variables.workload.?spec.?template.?metadata.?annotations.orValue({})
   - name: keys

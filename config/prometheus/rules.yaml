@@ -104,6 +104,15 @@ spec:
         description: >-
           Its oldest hold is {{ $value | humanizeDuration }} old.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockheldlong
+    - alert: DistLockHoldersYield
+      expr: sum by (namespace, lock) (increase(distlock_revocations_total{reason="notStarted"}[90m])) >= 2
+      labels:
+        severity: warning
+      annotations:
+        summary: Jobs keep yielding DistLock {{ $labels.namespace }}/{{ $labels.lock }} because they cannot start.
+        description: >-
+          Each one delays the other waiters. Run kubectl distlock doctor -n {{ $labels.namespace }} to find them.
+        runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockholdersyield
     - alert: DistLockLeasesExpire
       expr: sum by (namespace, lock) (increase(distlock_expiries_total[15m])) > 3
       labels:

@@ -12,6 +12,7 @@ metadata:
     distlock.dev/lock: ledger   # each run waits for this lock
 spec:
   schedule: "* * * * *"
+  concurrencyPolicy: Forbid     # at most one run waits
   jobTemplate:
     spec:
       template:
@@ -28,6 +29,7 @@ metadata:
     distlock.dev/lock: ledger
 spec:
   schedule: "* * * * *"
+  concurrencyPolicy: Forbid
   jobTemplate:
     spec:
       template:

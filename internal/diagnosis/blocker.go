@@ -54,6 +54,8 @@ type Blocker struct {
 	Lasts time.Duration
 	// Retrying reports whether the holder's Job is waiting to replace a failed pod. That can succeed, so it has no Lasts.
 	Retrying bool
+	// Unscheduled reports whether the holder's pod has no node. That is normal while nodes are being added.
+	Unscheduled bool
 	// Stalled reports whether the Job controller has yet to record the failure or suspension of the holder's Job.
 	Stalled bool
 }
@@ -228,6 +230,7 @@ func (h Holder) starting(now time.Time) Blocker {
 		if pod := &h.Pods[i]; PodProblem(pod) != "" {
 			b.Detail = fmt.Sprintf("its pod %s is not running: %s", pod.Name, PodProblem(pod))
 			b.Lasts = now.Sub(pod.CreationTimestamp.Time)
+			b.Unscheduled = slices.ContainsFunc(pod.Status.Conditions, isUnscheduled)
 			return b
 		}
 	}
@@ -261,6 +264,10 @@ func (h Holder) starting(now time.Time) Blocker {
 		b.Lasts = h.Held
 	}
 	return b
+}
+
+func isUnscheduled(c corev1.PodCondition) bool {
+	return c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse
 }
 
 // onLostNode diagnoses a pod whose kubelet seems to be unreachable. Either the pod has outlasted its grace period, or it is

@@ -106,3 +106,15 @@ func TestBlocker_LostNodeIsNamed(t *testing.T) {
 		}
 	}
 }
+
+// A pod without a node is no problem while an autoscaler may still be adding one.
+func TestBlocker_BrieflyUnschedulable(t *testing.T) {
+	for age, want := range map[time.Duration]int{2 * time.Minute: 0, 6 * time.Minute: 1} {
+		pod := corev1.Pod{ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(time.Now().Add(-age))}}
+		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: "Unschedulable"}}
+		b := Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "x")}, Job: &batchv1.Job{}, Pods: []corev1.Pod{pod}}.Blocker(time.Now())
+		if got := (&Usage{}).Stuck(b); len(got) != want {
+			t.Errorf("after %s: got %v", age, got)
+		}
+	}
+}

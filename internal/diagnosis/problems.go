@@ -48,6 +48,9 @@ const (
 	RunFailed         = "RunFailed"
 	RunWithoutLock    = "RunWithoutLock"
 	MaxHoldExceeded   = "MaxHoldExceeded"
+	JobYielded        = "JobYielded"
+	Backlog           = "Backlog"
+	BacklogUnbounded  = "BacklogUnbounded"
 	SlotShared        = "SlotShared"
 	TokensExhausted   = "TokensExhausted"
 	HubUnavailable    = EventHubUnavailable
@@ -103,7 +106,7 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 	if u.Lock == nil {
 		return append(found, u.missingLock(now)...)
 	}
-	return slices.Concat(found, MalformedStatus(u.Lock), u.beingDeleted(now), u.exhaustedTokens(), u.restartedJobs(), u.rejectedRequests())
+	return slices.Concat(found, MalformedStatus(u.Lock), u.beingDeleted(now), u.exhaustedTokens(), u.restartedJobs(), u.yieldedJobs(), u.backlogs(), u.rejectedRequests())
 }
 
 // rejectedRequests reports the requests that the lock, as configured, never grants.
@@ -201,7 +204,8 @@ const slowHolderGrace = 5 * time.Minute
 
 // Stuck returns the problem with a holder whose blocker has persisted and needs an intervention.
 func (u *Usage) Stuck(b Blocker) []Problem {
-	if b.Reason == ForHolder && b.Lasts < slowHolderGrace {
+	mayBeSlow := b.Reason == ForHolder || b.Unscheduled
+	if mayBeSlow && b.Lasts < slowHolderGrace {
 		return nil
 	}
 	return u.holderProblem(b)

@@ -9,6 +9,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // Waiter is a waiting request. Since is zero if its Job or claim was not read.
@@ -86,9 +87,17 @@ func (u *Usage) state() protocol.State {
 // requests returns the requests of the Jobs and claims that have not started.
 func (u *Usage) requests() (all []protocol.Request) {
 	spec := u.state().Spec
+	movedTo := map[string]int64{}
+	for _, j := range u.Jobs {
+		if cronJob := protocol.CronJobKey(j); cronJob != "" {
+			movedTo[cronJob] = max(movedTo[cronJob], protocol.YieldedAt(request.FromJob(j)))
+		}
+	}
 	for _, j := range u.Jobs {
 		if IsWaiting(j) && !jobstate.Of(j).Decided {
-			all = append(all, protocol.JobRequest(spec, j))
+			r := protocol.JobRequest(spec, j)
+			r.Move = protocol.Move{To: movedTo[protocol.CronJobKey(j)], Created: j.CreationTimestamp.Unix()}
+			all = append(all, r)
 		}
 	}
 	for _, c := range u.Claims {

@@ -19,14 +19,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// CronJobRef returns the CronJob that controls a Job, or nil.
-func CronJobRef(j metav1.Object) *metav1.OwnerReference {
-	if owner := metav1.GetControllerOfNoCopy(j); owner != nil && owner.Kind == "CronJob" {
-		return owner
-	}
-	return nil
-}
-
 // RunsOf returns the scheduled and manual runs of a CronJob among some Jobs, oldest first.
 func RunsOf(cron *batchv1.CronJob, jobs []*batchv1.Job) (runs []*batchv1.Job) {
 	for _, j := range jobs {
@@ -40,7 +32,7 @@ func RunsOf(cron *batchv1.CronJob, jobs []*batchv1.Job) (runs []*batchv1.Job) {
 
 // CronJobName returns the name of a Job's CronJob as in v1alpha1.SkippedRuns, or "".
 func CronJobName(j *batchv1.Job, lockNamespace string) string {
-	switch owner := CronJobRef(j); {
+	switch owner := request.CronJobOf(j); {
 	case owner == nil:
 		return ""
 	case j.Namespace != lockNamespace:
@@ -56,7 +48,7 @@ func (u *Usage) Backlog(cronJob string) []*batchv1.Job {
 	var waiters, holders []*batchv1.Job
 	for _, j := range u.Jobs {
 		switch {
-		case !IsActive(j) || CronJobRef(j) == nil || CronJobName(j, u.Key.Namespace) != cronJob:
+		case !IsActive(j) || request.CronJobOf(j) == nil || CronJobName(j, u.Key.Namespace) != cronJob:
 		case u.isHolder(j):
 			holders = append(holders, j)
 		default:
@@ -130,6 +122,23 @@ func (u *Usage) restartedJobs() []Problem {
 	return []Problem{{MaxHoldExceeded, message, remedy.RaiseMaxHold.Text()}}
 }
 
+// yieldedJobs reports the Jobs that are waiting again because they could not start.
+func (u *Usage) yieldedJobs() []Problem {
+	var names []string
+	var first *batchv1.Job
+	for _, j := range u.Jobs {
+		if IsWaiting(j) && jobstate.Of(j).WasGranted && request.FromJob(j).HasYielded() {
+			names = append(names, u.ObjectName("Job", j))
+			first = cmp.Or(first, j)
+		}
+	}
+	if first == nil {
+		return nil
+	}
+	message := fmt.Sprintf("DistLock %s has requeued %s, which could not start", u.Key, Summarize(names))
+	return []Problem{{JobYielded, message, remedy.RepairYieldedJob.Text(first.Namespace, first.Name)}}
+}
+
 // Warnings returns the findings about a lock's requests that may be intended.
 func (u *Usage) Warnings() (found []Problem) {
 	for _, j := range u.Jobs {
@@ -168,7 +177,7 @@ func (u *Usage) failedRun(cron *batchv1.CronJob) []Problem {
 	outcome := jobstate.Outcome(last)
 	limit := map[string]string{
 		v1alpha1.ReasonWaitTimeout:     "the CronJob's " + v1alpha1.WaitTimeoutAnnotation,
-		v1alpha1.ReasonMaxHoldExceeded: "the lock's spec.maxHoldSeconds",
+		v1alpha1.ReasonMaxHoldExceeded: "that limit of the lock",
 	}[outcome.Reason]
 	succeededSince := cron.Status.LastSuccessfulTime != nil && cron.Status.LastSuccessfulTime.After(outcome.LastTransitionTime.Time)
 	if limit == "" || succeededSince {

@@ -89,8 +89,8 @@ func CanonicalAnnotation(key, value string) string {
 	switch key {
 	case v1alpha1.LockAnnotation:
 		return CanonicalList(value)
-	case v1alpha1.ModeAnnotation, v1alpha1.IfHeldAnnotation:
-		for _, word := range []string{string(v1alpha1.Exclusive), string(v1alpha1.Shared), "Wait", v1alpha1.SkipIfHeld} {
+	case v1alpha1.ModeAnnotation, v1alpha1.IfHeldAnnotation, v1alpha1.IfOutdatedAnnotation:
+		for _, word := range []string{string(v1alpha1.Exclusive), string(v1alpha1.Shared), "Wait", v1alpha1.SkipIfHeld, "Run", v1alpha1.FailIfOutdated} {
 			if strings.EqualFold(trimmed, word) {
 				return word
 			}

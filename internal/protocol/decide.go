@@ -54,6 +54,8 @@ type HoldFacts struct {
 	// MustStop means that another actor has suspended or resumed the hold's Job, which must stop and requeue, or that
 	// another lock of its LockClaim was revoked.
 	MustStop bool
+	// Yield is not NoYield if the hold must end, or is ending, because its Job has not started.
+	Yield Yield
 	// Idle is true for a reservation, a pause, or a hold that was never used. maxHoldSeconds and minHoldSeconds do not
 	// apply to it.
 	Idle bool
@@ -218,7 +220,7 @@ func evaluateHolds(s State, facts map[string]HoldFacts, now time.Time) (State, E
 		case releaseHold:
 			next, _ = next.removeHold(h.Owner, h.FencingToken)
 			next = next.Remember(f.Done)
-			if !f.Idle {
+			if !f.Idle && f.Yield == NoYield {
 				cooldown = max(cooldown, s.minHoldRemaining(f.Held))
 			}
 			e.Released = append(e.Released, h)
@@ -228,7 +230,8 @@ func evaluateHolds(s State, facts map[string]HoldFacts, now time.Time) (State, E
 			e.Expired = append(e.Expired, h)
 		case revokeHold:
 			next, _ = next.Revoke(h.Owner, now)
-			if s.Spec.MaxHoldPolicy == v1alpha1.MaxHoldFail && ExceedsMaxHold(s.Spec, f) {
+			exceedsLimit := ExceedsMaxHold(s.Spec, f) || f.Yield == YieldAtTimeout
+			if s.Spec.MaxHoldPolicy == v1alpha1.MaxHoldFail && exceedsLimit {
 				next = next.FailJob(h.Owner, v1alpha1.ReasonMaxHoldExceeded)
 			}
 			e.requeueWithin(due)
@@ -277,7 +280,7 @@ func evaluateHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (hol
 			return revokeHold, stale
 		}
 	}
-	if f.MustStop {
+	if f.MustStop || f.Yield != NoYield {
 		return revokeHold, stale
 	}
 	return keepHold, Soonest(stale, tooLong)

@@ -3,7 +3,7 @@ package protocol
 import "github.com/distlock-dev/distlock/api/v1alpha1"
 
 // GiveUpReasons are the reasons for which a request leaves the queue without the lock.
-var GiveUpReasons = []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone, v1alpha1.ReasonSuperseded}
+var GiveUpReasons = []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone, v1alpha1.ReasonSuperseded, v1alpha1.ReasonOutdated}
 
 // MayTimeOut reports whether a request may give up after its timeout. A try-lock keeps waiting if the lock is missing
 // or too small, so that the mistake is noticed.

@@ -24,8 +24,17 @@ func BacksHold(c *v1alpha1.LockClaim, token, revoked int64) bool {
 
 // CanServe reports whether a waiting request can still acquire the lock through its hub claim.
 func (s State) CanServe(c *v1alpha1.LockClaim, r Request) bool {
-	return !IsWithdrawnAtHub(c, r.RevokedToken) && !HasEndedAtHub(c) && FitsAtHub(c, s.Spec)
+	return !IsWithdrawnAtHub(c, r.RevokedToken) && !HasEndedAtHub(c) && FitsAtHub(c, s.Spec) && !PredatesMove(c, r)
 }
+
+// PredatesMove reports whether a hub claim has a position from before a yield, and must be replaced.
+func PredatesMove(c *v1alpha1.LockClaim, r Request) bool {
+	moved, _ := strconv.ParseInt(c.Annotations[movedToAnnotation], 10, 64)
+	return r.IsMoved() && moved < r.Move.To
+}
+
+// movedToAnnotation is the Move.To of the request for which a hub claim was created.
+const movedToAnnotation = "gate.distlock.dev/moved-to"
 
 // ClaimAtHub returns the hub claim for a request. waited is its local waiting time, grace is its pods' termination
 // grace period, and skips makes it a try-lock.
@@ -49,6 +58,10 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 	}
 	if ahead := int32(min(max(waited, 0)+r.Ahead, request.MaxAhead) / time.Second); ahead > 0 { //nolint:gosec // at most an hour
 		c.Spec.AheadSeconds = &ahead
+	}
+	if r.IsMoved() {
+		c.Spec.AheadSeconds = nil // the runs join the end of the hub's queue, in order
+		c.Annotations[movedToAnnotation] = strconv.FormatInt(r.Move.To, 10)
 	}
 	if skips {
 		c.Spec.IfHeld = v1alpha1.SkipIfHeld

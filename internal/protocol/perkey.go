@@ -76,20 +76,22 @@ func (s State) Raise(token int64) State {
 	return next
 }
 
-// FollowParent returns a per-key lock updated with its parent's allowedNamespaces and hub, or nil if it needs no
-// update or belongs to another parent. It keeps a hub that a user has set on the key. The API server accepts a change
-// of hub only while the lock is free.
+// FollowParent returns a per-key lock updated with its parent's allowedNamespaces, startTimeoutSeconds and hub, or nil
+// if it needs no update or belongs to another parent. It keeps a hub that a user has set on the key. The API server
+// accepts a change of hub only while the lock is free.
 func FollowParent(key, parent *v1alpha1.DistLock) *v1alpha1.DistLock {
 	if owner := ParentRef(key); owner == nil || owner.UID != parent.UID {
 		return nil
 	}
 	inherits := key.Spec.Hub == nil || key.Generation == 1 || key.Annotations[v1alpha1.InheritedHubAnnotation] == key.Spec.Hub.Name
 	moves := inherits && !equality.Semantic.DeepEqual(key.Spec.Hub, parent.Spec.Hub)
-	if !moves && slices.Equal(key.Spec.AllowedNamespaces, parent.Spec.AllowedNamespaces) {
+	sameTimeout := equality.Semantic.DeepEqual(key.Spec.StartTimeoutSeconds, parent.Spec.StartTimeoutSeconds)
+	if !moves && sameTimeout && slices.Equal(key.Spec.AllowedNamespaces, parent.Spec.AllowedNamespaces) {
 		return nil
 	}
 	next, from := key.DeepCopy(), parent.Spec.DeepCopy()
 	next.Spec.AllowedNamespaces = from.AllowedNamespaces
+	next.Spec.StartTimeoutSeconds = from.StartTimeoutSeconds
 	if moves {
 		next.Spec.Hub = from.Hub
 		next.Spec.Slots = from.Slots

@@ -27,6 +27,8 @@ type Request struct {
 	FirstVersion int64
 	// InheritedOrder replaces FirstVersion in the queue order, unless it is zero (see request.Request).
 	InheritedOrder int64
+	// Move is where a yield has moved the runs of the Job's CronJob, if it has.
+	Move Move
 	// Running means that its pods may be running without the lock. It sorts first, to block other grants, and its hold
 	// is revoked as soon as it is granted.
 	Running bool
@@ -66,6 +68,8 @@ type Request struct {
 type Position struct {
 	// Second is the Unix time at which the request joined the queue, minus its priority.
 	Second int64
+	// Moved is the Unix creation time of a run that a yield has moved to Second, and zero for other requests.
+	Moved int64
 	// Stored is negative for a request in the stored queue, and increases with its index. It is zero for other
 	// requests.
 	Stored int
@@ -80,11 +84,11 @@ func PositionOf(since time.Time, inheritedOrder, firstVersion int64) Position {
 
 // Compare returns a negative number if p is served before other.
 func (p Position) Compare(other Position) int {
-	return cmp.Or(cmp.Compare(p.Second, other.Second), cmp.Compare(p.Stored, other.Stored), cmp.Compare(p.Arrival, other.Arrival))
+	return cmp.Or(cmp.Compare(p.Second, other.Second), cmp.Compare(p.Moved, other.Moved), cmp.Compare(p.Stored, other.Stored), cmp.Compare(p.Arrival, other.Arrival))
 }
 
 func (r Request) position() Position {
-	return PositionOf(r.Since.Add(-r.Ahead), r.InheritedOrder, r.FirstVersion)
+	return PositionOf(r.Since.Add(-r.Ahead), r.InheritedOrder, r.FirstVersion).After(r.Move)
 }
 
 // JoinedBefore reports whether a request's position is in an earlier second than another's.

@@ -47,7 +47,7 @@ func (m GroupMember) sequence() (n int64, stored bool) {
 	if m.Request.Sequence != nil {
 		return *m.Request.Sequence, true
 	}
-	movedUp := m.Request.Repositioned && m.Request.RevokedToken == 0
+	movedUp := m.Request.Repositioned && m.Request.RevokedToken == 0 && m.Request.YieldedAt().IsZero()
 	inherited := m.Request.InheritedOrder != 0 || movedUp
 	if m.WasGranted || m.Decided || inherited {
 		return 0, false
@@ -198,6 +198,7 @@ func (d *supersedePlanner) inherit(newest GroupMember, superseded []Request) (st
 	}
 	r.Since = first.Since
 	r.Ahead = first.Ahead
+	r.Move.To = max(r.Move.To, first.Move.To)
 	r.InheritedOrder = first.position().Arrival
 	d.requests[r.Owner] = r
 	inGroup := func(w v1alpha1.Waiter) bool {

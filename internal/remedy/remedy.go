@@ -1,5 +1,4 @@
-// Package remedy has the advice that events and diagnoses give. Each Remedy needs a test that carries it out, which
-// TestRemedies_AreFollowed enforces.
+// Package remedy has the advice that events and diagnoses give. Give each Remedy a test that carries it out.
 //
 // A command must end its remedy, so that it can be pasted. The arguments are names and numbers, never free text.
 package remedy
@@ -75,6 +74,11 @@ const (
 	StopSkipping          Remedy = "To make runs wait instead, remove distlock.dev/if-held. To see who held the lock: kubectl distlock timeline -n %s %s"
 	DeleteOutdatedRun     Remedy = "Let it finish before the lock is used again, or delete it and wait for its pods: kubectl delete -n %s job %s --cascade=foreground"
 	DeleteOutdatedBacklog Remedy = "To delete all its runs that request that lock: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
+	BoundBacklog          Remedy = "To prevent that: kubectl patch -n %s cronjob %s -p '{\"spec\":{\"concurrencyPolicy\":\"Forbid\"}}'"
+	ClearBacklog          Remedy = "To delete its unfinished runs: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
+	RepairYieldedJob      Remedy = "Correct the CronJob, or recreate a Job that was not scheduled. To see the cause: kubectl describe -n %s job %s"
+	FailOutdatedRuns      Remedy = "To fail such runs instead, annotate the CronJob with distlock.dev/if-outdated: Fail."
+	RunManually           Remedy = "To run the current version now: kubectl create job -n %s %s --from=cronjob/%s"
 	AllowRuns             Remedy = "Fix the cause. Waiting Jobs count against a quota: limit them with distlock.dev/wait-timeout or concurrencyPolicy: Forbid."
 	RaiseQuota            Remedy = "Delete the objects that are no longer needed, or raise the quota."
 )

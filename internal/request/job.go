@@ -41,7 +41,34 @@ func FromJob(job metav1.Object) Request {
 		r.CancelsRunning = a.cancels() == "true"
 	}
 	r.Invalid = a.whyUnusable(r)
-	return r.repositioned(a[v1alpha1.QueuedAtAnnotation])
+	r.FailsIfOutdated = a.canonical(v1alpha1.IfOutdatedAnnotation) == v1alpha1.FailIfOutdated
+	return r.repositioned(a[v1alpha1.QueuedAtAnnotation]).yielded(a[v1alpha1.YieldedAnnotation])
+}
+
+// yielded applies the mark of a yield. The mark counts only together with a position, which users cannot write.
+func (r Request) yielded(waitedSince string) Request {
+	if waitedSince == "" || !r.Repositioned {
+		return r
+	}
+	r.WaitedSince, _ = time.Parse(time.RFC3339, waitedSince)
+	if r.HasYielded() {
+		r.Skip = false // it found the lock free, and has only lent it to the waiters
+	}
+	return r
+}
+
+// CronJobOf returns the CronJob that controls a Job, or nil.
+func CronJobOf(job metav1.Object) *metav1.OwnerReference {
+	if owner := metav1.GetControllerOfNoCopy(job); owner != nil && owner.Kind == "CronJob" {
+		return owner
+	}
+	return nil
+}
+
+// IsScheduledRun reports whether a CronJob controls a Job and has created it on schedule. A manual run has no
+// scheduled time.
+func IsScheduledRun(job metav1.Object) bool {
+	return CronJobOf(job) != nil && job.GetAnnotations()[scheduledAt] != ""
 }
 
 // repositioned applies a position that the controller has stored. It replaces the Job's priority.
@@ -83,9 +110,7 @@ func workOf(job metav1.Object) string {
 	if at, err := time.Parse(time.RFC3339, a[scheduledAt]); err == nil { // in the time zone of its CronJob
 		return name + "@" + strconv.FormatInt(at.Unix(), 10)
 	}
-	owner := metav1.GetControllerOfNoCopy(job)
-	ownedByCronJob := owner != nil && owner.Kind == "CronJob"
-	if ownedByCronJob || a[instantiate] == "manual" {
+	if CronJobOf(job) != nil || a[instantiate] == "manual" {
 		return ""
 	}
 	return name

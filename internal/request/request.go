@@ -3,6 +3,7 @@
 package request
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"strings"
@@ -37,6 +38,8 @@ type Request struct {
 	// Group is the supersede group, or empty. CancelsRunning applies to that group.
 	Group          string
 	CancelsRunning bool
+	// FailsIfOutdated reports whether a scheduled run must not start after its CronJob has changed.
+	FailsIfOutdated bool
 	// Invalid is why the request must never be granted, or nil.
 	Invalid error
 
@@ -45,6 +48,8 @@ type Request struct {
 	Ahead time.Duration
 	// Repositioned reports whether the controller has requeued the Job or given it another Job's position.
 	Repositioned bool
+	// WaitedSince is when the wait began, if a yield has moved the Job back to Since. Otherwise it is zero.
+	WaitedSince time.Time
 	// InheritedOrder orders a Job within the second of an inherited position. Zero means none.
 	InheritedOrder int64
 	// Sequence orders the Jobs of a group that were created in the same second. It is nil until it is stored.
@@ -62,6 +67,20 @@ type Request struct {
 
 // IsMultiLock reports whether the request names several locks.
 func (r Request) IsMultiLock() bool { return strings.Contains(r.Lock, ",") }
+
+// WaitStart returns the time from which Timeout counts. A revocation restarts it, but a yield does not.
+func (r Request) WaitStart() time.Time { return cmp.Or(r.WaitedSince, r.Since) }
+
+// YieldedAt returns the position to which a yield has moved the Job and its CronJob's earlier runs, or the zero time.
+func (r Request) YieldedAt() time.Time {
+	if r.WaitedSince.IsZero() {
+		return time.Time{}
+	}
+	return r.Since
+}
+
+// HasYielded reports whether the Job's own last hold ended because it could not start.
+func (r Request) HasYielded() bool { return !r.WaitedSince.IsZero() && r.RevokedToken != 0 }
 
 // LockOf returns the lock annotation of a Job, CronJob or pod without white space, or "".
 func LockOf(o metav1.Object) string {

@@ -11,6 +11,7 @@ const (
 	TooManyPermits     = "TooManyPermits"
 	BadRequest         = "BadLockRequest"
 	Skipped            = "LockSkipped"
+	OutdatedRun        = "OutdatedRun"
 	AlreadyDone        = "AlreadyDone"
 	Superseded         = "Superseded"
 	Revoked            = "LockRevoked"

@@ -1,5 +1,6 @@
 // Package finish makes a Job that ended while suspended look like any other finished Job. Argo CD
-// and Flux check for suspension before they check the outcome, and Helm 3 reads status.succeeded.
+// and Flux check for suspension before they check the outcome, Helm 3 reads status.succeeded, and
+// k8s-wait-for reads status.failed.
 //
 // It acts only after a Job is Complete or Failed. These conditions are irreversible, so resuming the
 // Job starts no pod, and no controller version mistakes it for a Job running without its lock.
@@ -76,6 +77,9 @@ func (f Reconciler) finish(ctx context.Context, job *batchv1.Job) error {
 	alreadyDone := slices.ContainsFunc(job.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Reason == v1alpha1.ReasonAlreadyDone })
 	if alreadyDone {
 		countAsSucceeded(job)
+	}
+	if jobstate.Outcome(job).Type == batchv1.JobFailed {
+		job.Status.Failed = max(job.Status.Failed, 1)
 	}
 	if err := f.Client.Status().Patch(ctx, job, patch); apierrors.IsInvalid(err) { // a retry would fail too
 		ctrl.LoggerFrom(ctx).Error(err, "Failed to update the status of the finished Job; unsuspending it anyway")

@@ -166,6 +166,9 @@ func (m *Collector) RecordRevocations(lock *v1alpha1.DistLock, revoked []v1alpha
 			if protocol.ExceedsMaxHold(lock.Spec, facts[h.Owner]) {
 				previous.cause = byMaxHold
 			}
+			if facts[h.Owner].Yield != protocol.NoYield {
+				previous.cause = byYield
+			}
 		}
 	}
 }

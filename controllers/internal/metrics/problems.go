@@ -26,6 +26,10 @@ const (
 	ReconcileFailing Problem = "ReconcileFailing"
 	// RunsSkipped means that a CronJob's recent runs were all skipped.
 	RunsSkipped Problem = "RunsSkipped"
+	// HolderNotStarted means that a Job is blocking waiters, and has started no regular container for ten minutes.
+	HolderNotStarted Problem = "HolderNotStarted"
+	// Backlog means that the waiting runs of a CronJob are accumulating.
+	Backlog Problem = "Backlog"
 )
 
 // maxProblems limits the number of series per namespace, for problems and missing locks together.

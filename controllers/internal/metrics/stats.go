@@ -45,6 +45,7 @@ type revocationCause int
 const (
 	byMaxHold revocationCause = iota // the controller, for spec.maxHoldSeconds
 	byJob                            // the controller, because another actor resumed or suspended the Job
+	byYield                          // the controller, because the Job has not started
 	byAdmin                          // an administrator
 )
 
@@ -55,6 +56,8 @@ func (r revocationCause) String() string {
 		return "maxHold"
 	case byJob:
 		return "job"
+	case byYield:
+		return "notStarted"
 	case byAdmin:
 		return "admin"
 	}

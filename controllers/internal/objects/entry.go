@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -93,6 +94,7 @@ func EntryOfJob(job *batchv1.Job) queue.Entry {
 		Locks: multiLockNames(r.Lock), Namespace: foreignNamespace(job.Namespace, r.Lock),
 		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: r.InheritedOrder,
 		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r), ReservationDelay: protocol.ReservationDelay(r),
+		CronJob: shared(protocol.CronJobKey(job)), YieldedAt: protocol.YieldedAt(r), InBacklog: diagnosis.IsInBacklog(job),
 	}
 }
 
@@ -102,7 +104,7 @@ func deadlineOf(r request.Request) time.Time {
 	case r.Skip:
 		return time.Unix(1, 0) // always in the past, regardless of clock skew
 	case r.Timeout > 0:
-		return r.Since.Add(r.Timeout + time.Second) // the time of creation is truncated
+		return r.WaitStart().Add(r.Timeout + time.Second) // the time of creation is truncated
 	}
 	return time.Time{}
 }

@@ -5,10 +5,12 @@ import (
 	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // SameAnnotations reports whether two versions of a Job have the same values for the annotations that the controller
@@ -35,3 +37,12 @@ func phaseOf(r protocol.JobRecord) queue.Phase {
 
 // JobOwner returns the owner name of a Job's hold.
 func JobOwner(job *batchv1.Job) string { return protocol.JobOwner(job.Name, job.UID) }
+
+// CronJobReference returns the subject of events about a Job's CronJob, or nil if the Job has none.
+func CronJobReference(job *batchv1.Job) *corev1.ObjectReference {
+	owner := request.CronJobOf(job)
+	if owner == nil {
+		return nil
+	}
+	return &corev1.ObjectReference{APIVersion: owner.APIVersion, Kind: owner.Kind, Namespace: job.Namespace, Name: owner.Name, UID: owner.UID}
+}

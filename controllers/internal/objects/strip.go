@@ -60,7 +60,7 @@ var (
 	jobAnnotations = append(slices.Clone(v1alpha1.RequestAnnotations),
 		v1alpha1.QueuedAtAnnotation, v1alpha1.QueueOrderAnnotation, v1alpha1.SequenceAnnotation, v1alpha1.RevokedTokenAnnotation,
 		v1alpha1.RejectedAnnotation, v1alpha1.RetryInterruptedAnnotation, v1alpha1.BypassesKueueAnnotation, v1alpha1.WaitingAnnotation,
-		batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
+		v1alpha1.YieldedAnnotation, batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
 	templateAnnotations = []string{v1alpha1.TokenAnnotation, v1alpha1.LockAnnotation}
 	claimAnnotations    = []string{
 		v1alpha1.RenewedAnnotation, v1alpha1.DoneAnnotation, v1alpha1.ForAnnotation, v1alpha1.SlotCountAnnotation, v1alpha1.PauseAnnotation,
@@ -105,7 +105,9 @@ func (s *stripper) job(job *batchv1.Job) {
 	job.Spec = batchv1.JobSpec{
 		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions, CompletionMode: job.Spec.CompletionMode,
 		BackoffLimit: job.Spec.BackoffLimit,
-		Template:     corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations)}},
+		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{
+			Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations), ResourceVersion: podSpecDigestOf(job),
+		}},
 	}
 	if s.keepValues {
 		job.ObjectMeta = s.metadata(job, jobAnnotations)

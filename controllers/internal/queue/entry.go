@@ -36,6 +36,12 @@ type Entry struct {
 	// Group is the protocol.JobGroup of a Job, and Created its creation time in Unix seconds.
 	Group   string
 	Created int64
+	// CronJob is the protocol.CronJobKey of a Job, and YieldedAt its protocol.YieldedAt. The index sets movedTo.
+	CronJob   string
+	YieldedAt int64
+	movedTo   int64
+	// InBacklog is diagnosis.IsInBacklog.
+	InBacklog bool
 	// Leased is true for a claim with a lease, whose client watches the lock.
 	Leased bool
 	// Released is true for a claim whose hold has ended, although its status may not say so.
@@ -106,5 +112,16 @@ func (e *Entry) compare(other *Entry) int {
 }
 
 func (e *Entry) position() protocol.Position {
-	return protocol.PositionOf(e.Since, e.InheritedOrder, e.FirstVersion)
+	return protocol.PositionOf(e.Since, e.InheritedOrder, e.FirstVersion).After(e.Move())
+}
+
+// Move returns where a yield has moved the runs of the entry's CronJob.
+func (e *Entry) Move() protocol.Move { return protocol.Move{To: e.movedTo, Created: e.Created} }
+
+// QueuedAt returns Since, or the later time to which a yield has moved the entry.
+func (e *Entry) QueuedAt() time.Time {
+	if e.movedTo > max(e.Since.Unix(), 0) {
+		return time.Unix(e.movedTo, 0)
+	}
+	return e.Since
 }

@@ -39,6 +39,7 @@ type lockEntries struct {
 	multiLock []*Entry                       // multi-lock waiters, in queue order
 	needCheck map[types.UID]struct{}         // entries that every decision must check
 	groups    map[string]sets.Set[types.UID] // by Entry.Group
+	movedTo   map[string]int64               // the greatest Entry.YieldedAt, by Entry.CronJob
 }
 
 // NewIndex returns an empty Index.
@@ -53,7 +54,9 @@ func (s *Index) Update(lock types.NamespacedName, e Entry) {
 	l := s.entriesOf(lock)
 	e.FirstVersion = e.Version
 	e.NeedsReport = !e.Leased
-	if previous, known := l.byUID[e.UID]; known {
+	e.movedTo = l.movedTo[e.CronJob]
+	previous, known := l.byUID[e.UID]
+	if known {
 		if e.Version < previous.Version {
 			return
 		}
@@ -70,6 +73,8 @@ func (s *Index) Update(lock types.NamespacedName, e Entry) {
 	}
 	l.joinGroup(&e)
 	l.store(e)
+	l.updateMove(previous)
+	l.updateMove(&e)
 }
 
 func (s *Index) entriesOf(lock types.NamespacedName) *lockEntries {
@@ -151,6 +156,7 @@ func (s *Index) MarkDeleted(lock types.NamespacedName, uid types.UID, now time.T
 		e.Job.Gone = true
 		e.Job = e.Job.StartGrace(now)
 		s.locks[lock].store(e)
+		s.locks[lock].updateMove(&e)
 		s.deleted = append(s.deleted, deletion{lock, uid, now})
 	}
 }
@@ -231,8 +237,9 @@ func (s *Index) remove(lock types.NamespacedName, uid types.UID) {
 	if e := l.byUID[uid]; e != nil {
 		l.dequeue(e)
 		l.leaveGroup(e)
+		delete(l.byUID, uid)
+		l.updateMove(e)
 	}
-	delete(l.byUID, uid)
 	delete(l.needCheck, uid)
 	if len(l.byUID) == 0 {
 		delete(s.locks, lock)
@@ -346,7 +353,7 @@ func (s *Index) LatestSince(lock types.NamespacedName) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l := s.locks[lock]; l != nil && len(l.waiting) > 0 {
-		return l.waiting[len(l.waiting)-1].Since
+		return l.waiting[len(l.waiting)-1].QueuedAt()
 	}
 	return time.Time{}
 }

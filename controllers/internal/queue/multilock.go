@@ -34,7 +34,7 @@ func (l *lockEntries) unstartedMultiLock(n int) (found []Entry) {
 // CompareAge orders two multi-lock requests, the older first, in a way on which all replicas agree. FirstVersion can't
 // break ties, because it changes with a restart.
 func CompareAge(a, b Entry) int {
-	return cmp.Or(cmp.Compare(a.Since.Unix(), b.Since.Unix()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.UID, b.UID))
+	return cmp.Or(cmp.Compare(a.QueuedAt().Unix(), b.QueuedAt().Unix()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.UID, b.UID))
 }
 
 // WaitingBefore iterates over the single-lock requests that precede a multi-lock request, in order.

@@ -142,12 +142,9 @@ func (w *jobWriter) endWaiting(ctx context.Context, d *decision, job *batchv1.Jo
 	return w.end(ctx, job, batchv1.JobFailureTarget, reason, message)
 }
 
-// isUnstartedScheduledRun reports whether a Job is a CronJob's scheduled run that has never held its lock. A manual
-// run has no scheduled time.
+// isUnstartedScheduledRun reports whether a Job is a CronJob's scheduled run that has never held its lock.
 func isUnstartedScheduledRun(job *batchv1.Job) bool {
-	owner := metav1.GetControllerOfNoCopy(job)
-	return owner != nil && owner.Kind == "CronJob" && job.Annotations[batchv1.CronJobScheduledTimestampAnnotation] != "" &&
-		job.Status.StartTime == nil && job.Spec.Template.Annotations[v1alpha1.TokenAnnotation] == ""
+	return request.IsScheduledRun(job) && job.Status.StartTime == nil && job.Spec.Template.Annotations[v1alpha1.TokenAnnotation] == ""
 }
 
 // deleteScheduledRun deletes a Job unless it has changed, and records an event on its CronJob.
@@ -160,9 +157,7 @@ func (w *jobWriter) deleteScheduledRun(ctx context.Context, d *decision, job *ba
 	if err != nil {
 		return fmt.Errorf("deleting Job %s/%s: %w", job.Namespace, job.Name, err)
 	}
-	owner := metav1.GetControllerOfNoCopy(job)
-	cron := &corev1.ObjectReference{APIVersion: owner.APIVersion, Kind: owner.Kind, Namespace: job.Namespace, Name: owner.Name, UID: owner.UID}
-	w.cluster.Events.Eventf(cron, d.Stored, corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s was %s",
+	w.cluster.Events.Eventf(objects.CronJobReference(job), d.Stored, corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s was %s",
 		job.Annotations[batchv1.CronJobScheduledTimestampAnnotation], job.Name, message)
 	return nil
 }

@@ -44,9 +44,15 @@ func (w *hubWriter) apply(ctx context.Context, d *decision) error {
 func (w *hubWriter) syncClaims(ctx context.Context, d *decision) []error {
 	var errs []error
 	waiting := make(map[types.UID]protocol.Request, len(d.Effects.Waiting))
+	keepsOrder := len(d.Yielding) == 0 // a new claim of a moved run would not pass an earlier run
 	for _, req := range d.Effects.Waiting {
 		waiting[req.Ref.UID] = req
-		if !req.Running && d.Hub.Claims[req.Ref.UID] == nil && d.Hub.BackoffReason(d.Key, w.cluster.Clock.Now()) == nil {
+		c := d.Hub.Claims[req.Ref.UID]
+		if c != nil && protocol.PredatesMove(c, req) {
+			keepsOrder = false
+		}
+		mayJoin := !req.Running && (keepsOrder || !req.IsMoved())
+		if c == nil && mayJoin && d.Hub.BackoffReason(d.Key, w.cluster.Clock.Now()) == nil {
 			errs = append(errs, w.createClaim(ctx, d, req))
 		}
 	}
@@ -56,9 +62,13 @@ func (w *hubWriter) syncClaims(ctx context.Context, d *decision) []error {
 		if tooLow != nil && !d.hubHasReachedLocalToken() { // the hub needs a raise
 			d.Hub.BackOff(d.Key, w.cluster.Clock.Now().Add(hubBackoff), tooLow)
 		}
-		if !waits || tooLow != nil || !d.State.CanServe(c, req) {
+		seconds, outdated := protocol.MoveAtHub(c, req)
+		switch {
+		case protocol.PredatesMove(c, req) && c.Status.FencingToken == 0:
+			errs = append(errs, d.Hub.Delete(ctx, c)) // it conflicts with a grant
+		case !waits || tooLow != nil || !d.State.CanServe(c, req):
 			errs = append(errs, w.release(ctx, d, uid, c))
-		} else if seconds, outdated := protocol.MoveAtHub(c, req); outdated && !req.Running {
+		case outdated && !req.Running:
 			errs = append(errs, d.Hub.Move(ctx, c.Name, seconds))
 		}
 	}

@@ -26,16 +26,19 @@ import (
 
 // jobsSnapshot has the Jobs of a lock, by UID.
 type jobsSnapshot struct {
-	Jobs          map[types.UID]*batchv1.Job
-	PodsLeft      map[types.UID][]corev1.Pod  // the pods that must terminate before the Job's hold ends
-	LatePods      map[types.UID]time.Duration // the remaining grace period of each deleted Job
-	BadRequests   []report.BadRequest
-	jobNamespaces map[types.UID]string // of the Jobs outside the lock's namespace
+	Jobs             map[types.UID]*batchv1.Job
+	PodsLeft         map[types.UID][]corev1.Pod  // the pods that must terminate before the Job's hold ends
+	LatePods         map[types.UID]time.Duration // the remaining grace period of each deleted Job
+	Yielding         map[string]string           // why each yielding holder does so, by owner
+	HolderNotStarted bool                        // a holder has blocked waiters for too long without starting
+	BadRequests      []report.BadRequest
+	jobNamespaces    map[types.UID]string // of the Jobs outside the lock's namespace
 }
 
 func newJobsSnapshot() jobsSnapshot {
 	return jobsSnapshot{
 		Jobs: map[types.UID]*batchv1.Job{}, PodsLeft: map[types.UID][]corev1.Pod{}, LatePods: map[types.UID]time.Duration{}, jobNamespaces: map[types.UID]string{},
+		Yielding: map[string]string{},
 	}
 }
 
@@ -235,13 +238,14 @@ func (w *jobWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hold)
 		if err != nil {
 			return err
 		}
-		if err := w.resume(ctx, job, h, slots); err != nil {
+		if err := w.start(ctx, d, job, h, slots); err != nil {
 			return err
 		}
 		w.reporter.Granted(d.view(), h)
 		return nil
 	case (protocol.State{Status: d.Stored.Status}).FailReason(h) != "":
-		return w.failRevoked(ctx, d, job, h, d.Effects.SuccessorOf(h.Owner))
+		reason := protocol.State{Status: d.Stored.Status}.FailReason(h)
+		return w.failRevoked(ctx, d, job, h, reason, failureMessage(d, h, reason))
 	case h.RevokeTime != nil && (!f.Suspended || !f.WasRequeuedAfter(h)):
 		return w.requeueRevoked(ctx, d, job, f, h)
 	}

@@ -46,6 +46,9 @@ func patchOptions(job *batchv1.Job) *client.PatchOptions {
 // errJobUpdate marks a failed patch of a Job, whose rejection is reported on the Job instead of the lock.
 var errJobUpdate = errors.New("changing Job")
 
+// isRejectedUpdate reports whether admission has rejected a patch that was not stale.
+func isRejectedUpdate(err error) bool { return errors.Is(err, errJobUpdate) && IsRejection(err) }
+
 // handleError classifies the error of a patch.
 func (p *JobPatcher) handleError(ctx context.Context, job *batchv1.Job, err error) error {
 	if apierrors.IsInvalid(err) {

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -28,10 +29,18 @@ func (w *jobWriter) requeueRevoked(ctx context.Context, d *decision, job *batchv
 	if err := w.awaitCounting(ctx, d, job, h); err != nil {
 		return err
 	}
-	err := w.patcher.Patch(ctx, job, append(slices.Concat(objects.TestUnchanged(job, f.Suspended), markMaxHold(d.Stored, h)),
-		objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, w.endOfQueue(d.Key).UTC().Format(metav1.RFC3339Micro)),
+	if err := w.moveRunsBack(ctx, d, job, h); err != nil {
+		return err
+	}
+	marks := slices.Concat(markMaxHold(d.Stored, h), markYield(job, d.Yielding[h.Owner] != ""))
+	err := w.patcher.Patch(ctx, job, append(slices.Concat(objects.TestUnchanged(job, f.Suspended), marks),
+		w.moveToEnd(d.Key),
 		objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, protocol.TokenText(h)),
 		objects.Set("/spec/suspend", true)))
+	if w.noteRejection(d, h, err) >= maxRejection {
+		message := fmt.Sprintf("The hold on DistLock %s was revoked, and the Job cannot be requeued: %.300s", d.Key.Name, err.Error())
+		return w.failRevoked(ctx, d, job, h, v1alpha1.ReasonRevoked, message)
+	}
 	if err == nil {
 		w.reporter.Revoked(d.view(), h)
 	}
@@ -63,31 +72,39 @@ func (w *jobWriter) restoreStartTimes(ctx context.Context, d *decision) (errs []
 	return errs
 }
 
-// endOfQueue returns a queue time later than that of every waiter. Their times come from the API server's clock, which
-// may be ahead.
-func (w *jobWriter) endOfQueue(lock types.NamespacedName) time.Time {
-	now, last := w.cluster.Clock.Now(), w.index.LatestSince(lock)
-	if now.Unix() <= last.Unix() {
-		return last.Add(time.Second) // the queue is ordered by the second
+// moveToEnd returns the operation that queues a Job behind every waiter. Their times come from the API server's clock,
+// which may be ahead.
+func (w *jobWriter) moveToEnd(lock types.NamespacedName) objects.PatchOp {
+	end, last := w.cluster.Clock.Now(), w.index.LatestSince(lock)
+	if end.Unix() <= last.Unix() {
+		end = last.Add(time.Second) // the queue is ordered by the second
 	}
-	return now
+	return objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, end.UTC().Format(metav1.RFC3339Micro))
+}
+
+// failureMessage explains the reason for which the lock's status says that a holder must fail.
+func failureMessage(d *decision, h v1alpha1.Hold, reason string) string {
+	switch {
+	case reason == v1alpha1.ReasonSupersededWhileRunning:
+		return "Superseded by Job " + cmp.Or(d.Effects.SuccessorOf(h.Owner), "(deleted)") + " while holding DistLock " + d.Key.Name
+	case reason != v1alpha1.ReasonMaxHoldExceeded:
+		return "An administrator revoked the hold on DistLock " + d.Key.Name
+	case d.Observed.Holds[h.Owner].Yield == protocol.YieldAtTimeout:
+		return "The Job held DistLock " + d.Key.Name + " for spec.startTimeoutSeconds without starting"
+	}
+	return "The Job held DistLock " + d.Key.Name + " for longer than spec.maxHoldSeconds"
 }
 
 // failRevoked makes the Job controller terminate a Job's pods and mark it Failed. The hold ends
 // after that, like the hold of any finished Job.
-func (w *jobWriter) failRevoked(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold, successor string) error {
-	reason := protocol.State{Status: d.Stored.Status}.FailReason(h)
-	message := "An administrator revoked the hold on DistLock " + d.Key.Name
-	switch reason {
-	case v1alpha1.ReasonSupersededWhileRunning:
-		message = "Superseded by Job " + cmp.Or(successor, "(deleted)") + " while holding DistLock " + d.Key.Name
-	case v1alpha1.ReasonMaxHoldExceeded:
-		message = "The Job held DistLock " + d.Key.Name + " for longer than spec.maxHoldSeconds"
-	}
+func (w *jobWriter) failRevoked(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold, reason, message string) error {
 	if err := confirmUnchanged(ctx, w.cluster.Live, d); err != nil {
 		return err
 	}
 	if err := w.awaitCounting(ctx, d, job, h); err != nil {
+		return err
+	}
+	if err := w.moveRunsBack(ctx, d, job, h); err != nil {
 		return err
 	}
 	err := w.end(ctx, job, batchv1.JobFailureTarget, reason, message)

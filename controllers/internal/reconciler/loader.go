@@ -136,6 +136,7 @@ func (l *loader) loadWaiters(ctx context.Context) error {
 	}
 	// A lock's status can name any Job. Ignore those that do not request the lock.
 	maps.DeleteFunc(l.Jobs, func(_ types.UID, job *batchv1.Job) bool { return !requestsLock(job, l.Key) })
+	l.findYieldingJobs(ctx)
 	l.findExpiredClaims()
 	l.findEndedStartups()
 	l.flush()

@@ -60,6 +60,7 @@ type trackerReader interface {
 	IsOutdated(l *v1alpha1.DistLock) bool
 	MemberStatus(namespace string) (lost bool, validFor time.Duration)
 	MissedStart(lock types.UID, token int64) bool
+	Notes(lock types.UID, h v1alpha1.Hold) tracker.HolderNotes
 	Pinned(lock types.UID, owner string) v1alpha1.PinnedRequest
 	RenewalAge(c *v1alpha1.LockClaim) time.Duration
 	RevokedFor(lock types.UID, owner string) time.Duration
@@ -73,6 +74,7 @@ type trackerReader interface {
 type findings struct {
 	lock         *v1alpha1.DistLock
 	ages         []tokenAge
+	holders      []holderFinding
 	renewable    []*v1alpha1.LockClaim
 	members      []memberStatus
 	jobs         []jobFinding
@@ -84,6 +86,12 @@ type findings struct {
 type tokenAge struct {
 	lock types.UID
 	protocol.TokenAge
+}
+
+type holderFinding struct {
+	lock  types.UID
+	hold  v1alpha1.Hold
+	notes tracker.HolderNotes
 }
 
 // jobFinding is a change to the record of a Job.
@@ -105,6 +113,9 @@ func (m *Memory) record(lock types.NamespacedName, f findings) {
 	}
 	for _, a := range f.ages {
 		m.Tracker.Backdate(a.lock, a.Token, a.Age)
+	}
+	for _, h := range f.holders {
+		m.Tracker.SetNotes(h.lock, h.hold, h.notes)
 	}
 	for _, c := range f.renewable {
 		m.Tracker.ObserveRenewal(c)

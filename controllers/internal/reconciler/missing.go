@@ -56,7 +56,7 @@ func (r *Reconciler) reconcileOutOfScope(ctx context.Context, key types.Namespac
 	}
 	_, effects := protocol.Decide(l.State, l.Observed, r.cluster.Clock.Now())
 	d := &decision{snapshot: l.snapshot, Effects: effects, Stored: l.Lock}
-	r.metrics.SetMissingLock(key, d.missingLockWaiters(effects))
+	r.recordProblems(d)
 	errs := []error{r.claims.reportWaiting(ctx, d)}
 	for _, leaving := range effects.GaveUp {
 		errs = append(errs, r.requests.giveUp(ctx, d, leaving))

@@ -79,7 +79,7 @@ func (l *loader) loadMultiLock(ctx context.Context, ref *v1alpha1.ObjectRef) (fo
 	if err != nil {
 		return false, err
 	}
-	isDue := protocol.UntilReservation(entry.Since, entry.ReservationDelay, now) == 0
+	isDue := protocol.UntilReservation(entry.QueuedAt(), entry.ReservationDelay, now) == 0
 	facts := func() protocol.MultiLockFacts {
 		f := protocol.MultiLockFacts{Locks: m.States, Request: m.Request}
 		f.Reserves = isDue && l.canReserve(entry, m.Locks(), f)
@@ -212,7 +212,7 @@ func (l *loader) findReserver(ctx context.Context) (types.UID, error) {
 	waiters := l.index.MultiLockWaiters(l.Key, math.MaxInt)
 	slices.SortFunc(waiters, queue.CompareAge)
 	for _, entry := range waiters {
-		left := protocol.UntilReservation(entry.Since, entry.ReservationDelay, now)
+		left := protocol.UntilReservation(entry.QueuedAt(), entry.ReservationDelay, now)
 		// Once it is due, it can start or stop reserving without any event for this lock, so poll.
 		l.recheckAfter(cmp.Or(left, PollInterval))
 		if left > 0 {
@@ -310,7 +310,7 @@ func (w *multiLockWriter) start(ctx context.Context, d *decision, requester obje
 	if !jobstate.Of(job).CanResume(h) {
 		return nil
 	}
-	err := w.jobs.resume(ctx, job, h, strings.Join(slots, ","))
+	err := w.jobs.start(ctx, d, job, h, strings.Join(slots, ","))
 	if err == nil && w.reported.MarkIfNew(job.UID, events.Granted) {
 		w.cluster.Events.Eventf(job, d.Stored, corev1.EventTypeNormal, events.Granted, "Grant",
 			"Holds DistLocks %s with fencing token %s", request.LockOf(job), diagnosis.EventHold{Token: h.FencingToken})

@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
@@ -137,8 +138,7 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 	if d.Hub.Hub != nil && !r.hubWorkers.admit(key) {
 		return 0, nil
 	}
-	r.metrics.SetMissingLock(key, d.missingLockWaiters(d.Effects))
-	r.metrics.SetProblem(key, metrics.UnknownHub, errors.Is(d.Hub.Err, hub.ErrUnknown))
+	r.recordProblems(d)
 	afterMove := r.hubs.cleanUpFormerHubs(ctx, d)
 	if d.Stored == nil {
 		r.pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
@@ -150,6 +150,15 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 	}
 	untilIdle, err := r.keys.deleteIfIdle(ctx, d)
 	return protocol.Soonest(d.Effects.RequeueAfter, d.RecheckAfter, afterMove, afterApply, untilIdle), err
+}
+
+// recordProblems updates the metrics for the problems that a decision shows, also about a missing lock.
+func (r *Reconciler) recordProblems(d *decision) {
+	r.metrics.SetMissingLock(d.Key, d.missingLockWaiters(d.Effects))
+	r.metrics.SetProblem(d.Key, metrics.UnknownHub, errors.Is(d.Hub.Err, hub.ErrUnknown))
+	r.metrics.SetProblem(d.Key, metrics.HolderNotStarted, d.HolderNotStarted)
+	hasBacklog := !d.State.Missing && r.memory.Index.LongestBacklog(d.Key) >= diagnosis.MinBacklog
+	r.metrics.SetProblem(d.Key, metrics.Backlog, hasBacklog)
 }
 
 // read loads a snapshot. It renews the holders' hub claims before it reads the waiters, so that a failing read can't
@@ -201,8 +210,9 @@ func (r *Reconciler) applyAndReport(ctx context.Context, d *decision) (time.Dura
 	afterLockReport := r.reportLock(ctx, d)
 	r.pods.Follow(d.Key, d.podsToWatch()) //nolint:contextcheck // the watches outlive this reconcile
 	afterApply, applyErr := r.apply(ctx, d)
+	afterTouch := r.jobs.touchPodless(ctx, d)
 	afterWaiterReport := r.reportWaiters(ctx, d)
-	next := protocol.Soonest(afterMultiLocks, afterLockReport, afterApply, afterWaiterReport)
+	next := protocol.Soonest(afterMultiLocks, afterLockReport, afterApply, afterTouch, afterWaiterReport)
 	return next, errors.Join(applyErr, multiLockErr)
 }
 

@@ -169,6 +169,7 @@ func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.
 	}
 	if req != nil {
 		req.FirstVersion = entry.FirstVersion
+		req.Move = entry.Move()
 		req.Ineligible = l.checkEligible(*req) != nil
 	}
 	l.requests[entry.UID] = req

@@ -2,6 +2,7 @@
 package report
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -165,8 +166,7 @@ func (r *Reporter) reportDeferred(v View, e protocol.Effects) {
 // warnCronJob reports a Job's missing lock on its CronJob, where the name has to be corrected.
 func (r *Reporter) warnCronJob(v View, w protocol.Request) {
 	job := jobOf(v, w.Ref)
-	if owner := diagnosis.CronJobRef(job); owner != nil {
-		cron := &corev1.ObjectReference{APIVersion: owner.APIVersion, Kind: owner.Kind, Namespace: job.Namespace, Name: owner.Name, UID: owner.UID}
+	if cron := objects.CronJobReference(job); cron != nil {
 		r.Events.Eventf(cron, job, corev1.EventTypeWarning, events.LockNotFound, "Wait", "Job %s: %s", job.Name, missingLockMessage(v, w))
 	}
 }
@@ -224,7 +224,7 @@ func (r *Reporter) Granted(v View, h v1alpha1.Hold) {
 // Revoked records that the controller or an administrator has revoked a hold.
 func (r *Reporter) Revoked(v View, h v1alpha1.Hold) {
 	if queue.KindOf(h.Ref) == queue.Other || r.Reported.MarkIfNew(h.Ref.UID, events.Revoked) {
-		why := v.HubStops[h.Owner]
+		why := cmp.Or(v.HubStops[h.Owner], v.Yielding[h.Owner])
 		if why == "" && diagnosis.ExceededMaxHold(v.Lock.Spec, h) {
 			why = fmt.Sprintf("it has reached spec.maxHoldSeconds (%d)", *v.Lock.Spec.MaxHoldSeconds)
 		}

@@ -90,6 +90,8 @@ func selectableFields(o client.Object) fields.Set {
 	switch o := o.(type) {
 	case *corev1.Pod:
 		return fields.Set{"status.phase": string(o.Status.Phase)}
+	case *batchv1.CronJob:
+		return fields.Set{metav1.ObjectNameField: o.Name}
 	case *v1alpha1.LockClaim:
 		return fields.Set{"spec.lockName": o.Spec.LockName}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
@@ -17,12 +18,13 @@ var features = append([]string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
 	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work", "small-limits",
 	"supersede", "cancel", "minToken", "lease", "renew", "eviction", "before-1.36", "startup", "disturb-pod",
+	"scheduled", "unstartable", "startTimeout",
 	"raise", "revoke", "fail", "maintenance", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
 	"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
 }, jobFeatures...)
 
 // reordering lists the features under which a waiter can legitimately lose its position.
-var reordering = []string{"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition", "revoke", "maxHold", "recreate", "edit-namespaces", "hub-behind"}
+var reordering = []string{"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition", "revoke", "maxHold", "recreate", "edit-namespaces", "hub-behind", "unstartable", "startTimeout"}
 
 // races lists the features that reorder writes. Some schedules enable few other features, because unrelated writes
 // would hide the races.
@@ -42,6 +44,7 @@ type generator struct {
 	kinds         []requestKind
 	sparse        bool // requests rarely meet
 	singleLock    bool // all single-lock requests contend for a
+	endless       bool // no work ends
 }
 
 func newGenerator(w *world) *generator {
@@ -176,6 +179,9 @@ func (g *generator) randomSpec(name string) spec {
 	if name != "a" && g.use("minToken", 0.2) {
 		s.MinFencingToken = 500_000
 	}
+	if g.use("startTimeout", 0.5) {
+		s.StartTimeoutSeconds = new(int32(10))
+	}
 	if g.use("lockDelay", 0.5) {
 		s.LockDelaySeconds = 5
 	}
@@ -219,12 +225,29 @@ func (g *generator) submitRequest() {
 	}
 	r.evicted = r.kind == job && g.use("eviction", 0.4)
 	g.addOptions(&r)
+	if g.endless {
+		r.duration = 24 * time.Hour
+	}
 	if r.kind != job {
 		g.submitClaimOrProgram(c, r)
 		return
 	}
 	r.jobShape = g.randomShape()
+	if !r.guest && r.once == "" && !r.scheduled && g.use("scheduled", 0.5) {
+		r.cronJob = g.cronJobFor(c, r.locks)
+	}
+	if g.use("unstartable", 0.3) {
+		r.obstacle = pick(w, badImage, badImage, rejectedPod, slowPull, slowInit)
+	}
 	g.scheduleUserEdits(c.submit(r))
+}
+
+// cronJobFor returns the one CronJob that requests some locks.
+func (*generator) cronJobFor(c *cluster, locks string) *batchv1.CronJob {
+	if cron := c.store["CronJob"][lockKey(locks)]; cron != nil {
+		return cron.(*batchv1.CronJob)
+	}
+	return c.createCronJob(locks, locks)
 }
 
 func (g *generator) submitClaimOrProgram(c *cluster, r request) {
@@ -272,6 +295,7 @@ func (g *generator) addOptions(r *request) {
 
 // makeSatisfiable applies the remedies that the controller reports to requests it can never grant.
 func (g *generator) makeSatisfiable() {
+	g.removeObstacles()
 	for _, c := range g.clusters() {
 		for _, o := range c.list("DistLock") {
 			l := o.(*v1alpha1.DistLock)

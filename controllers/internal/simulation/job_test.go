@@ -113,6 +113,10 @@ func (r *request) runJob() {
 
 // runPod starts the work of a new pod.
 func (r *request) runPod(p *pod) {
+	if r.obstacle != "" {
+		r.keepPending(p)
+		return
+	}
 	w, annotations := r.cluster.world, p.stored.Annotations
 	work := w.begin(r, must(strconv.ParseInt(annotations[v1alpha1.TokenAnnotation], 10, 64)), annotations[v1alpha1.SlotAnnotation])
 	c := container{duration: r.duration, stopCode: 143, sidecarStop: r.sidecarStop, exited: func() { w.end(work) }}

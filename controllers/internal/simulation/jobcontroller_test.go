@@ -28,9 +28,12 @@ type jobController struct {
 	run func(*pod)
 	// blockedUntil is when a policy stops rejecting the removal of finalizers.
 	blockedUntil time.Duration
-	// missedPod is set if it still expects a pod that it first saw terminating. It then only counts pods. Unlike
-	// the real expectation, this does not expire after five minutes.
+	// missedPod is set if it still expects a pod that it first saw terminating. It then only counts pods.
 	missedPod bool
+	// expectsUntil, unless it is zero, is when missedPod expires. As in Kubernetes, that triggers no sync.
+	expectsUntil time.Duration
+	// rejectsPods is set if admission rejects every pod.
+	rejectsPods bool
 	// retryAt is the end of the backoff after a pod failure, and dueAt the time of a sync without an event.
 	retryAt, dueAt time.Duration
 }

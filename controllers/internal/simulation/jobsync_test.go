@@ -36,7 +36,7 @@ func (s *jobSync) sync() bool {
 	if status.StartTime == nil && !*s.job.Spec.Suspend {
 		status.StartTime = new(metav1.Now().Rfc3339Copy())
 	}
-	if s.missedPod {
+	if s.missedPod && (s.expectsUntil == 0 || s.world.now < s.expectsUntil) {
 		status.Active, status.Terminating = int32(len(s.active)), new(s.terminating)
 		return s.record()
 	}
@@ -150,6 +150,9 @@ func (s *jobSync) managePods() {
 			excess.delete("kube")
 			s.active, s.terminating = s.active[:len(s.active)-1], s.terminating+1
 		}
+		return
+	}
+	if s.rejectsPods {
 		return
 	}
 	missing := want - len(s.active) - int(s.terminating)

@@ -73,7 +73,7 @@ func (p *pod) release() {
 func (p *pod) mayRun() bool { return p.stored != nil && !objects.IsTerminal(p.stored) }
 
 func exitCodeOf(p *corev1.Pod) int32 {
-	if len(p.Status.ContainerStatuses) == 0 {
+	if len(p.Status.ContainerStatuses) == 0 || p.Status.ContainerStatuses[0].State.Terminated == nil {
 		return 0
 	}
 	return p.Status.ContainerStatuses[0].State.Terminated.ExitCode

@@ -66,3 +66,19 @@ func (c coverage) report() (text string, missing [][2]string) {
 	}
 	return strings.Join(lines, "\n"), missing
 }
+
+// forSeeds checks a property in a fifth of the schedules of a short run, and in all those of a long one.
+func forSeeds(t *testing.T, property func(*world)) {
+	t.Helper()
+	defer debug.SetGCPercent(debug.SetGCPercent(800))
+	count := *seeds
+	if count < 1000 {
+		count = max(count/5, 1)
+	}
+	failures := 0
+	for seed := *firstSeed; seed < *firstSeed+count && failures < *maxFailures; seed++ {
+		if simulate(t, seed, property).failure != "" {
+			failures++
+		}
+	}
+}

@@ -95,6 +95,14 @@ func (s *scene) deleteJob(job client.Object) {
 	s.requests[i].deleteJob(false)
 }
 
+// deleteBacklog does what kubectl distlock revoke --backlog does. The lock may be missing.
+func (s *scene) deleteBacklog(args []string) {
+	l := cmp.Or(s.local.lock(args[1]), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: args[0], Name: args[1]}})
+	for _, run := range must(s.user.inspector().Usage(s.ctx, l)).Backlog(args[2]) {
+		s.deleteJob(run)
+	}
+}
+
 func (s *scene) deleteNamedPod(args []string) {
 	s.holder.controller.podOf(s.named("Pod", args).(*corev1.Pod)).delete("user")
 }
@@ -517,12 +525,7 @@ var stuckHolders = []blockage{{
 			s.local.submit(request{kind: job, locks: "a", scheduled: true, ahead: 60, duration: longWork})
 		}
 	},
-	carryOut: func(s *scene, args []string) {
-		u := must(s.user.inspector().Usage(s.ctx, s.named("DistLock", args).(*v1alpha1.DistLock)))
-		for _, run := range u.Backlog(args[2]) {
-			s.deleteJob(run)
-		}
-	},
+	carryOut: (*scene).deleteBacklog,
 }, {
 	name: "pod keeps starting", detail: "still starting", remedy: remedy.CheckStartingPod,
 	arrange: func(s *scene) {
@@ -734,12 +737,7 @@ func TestDiagnosis_BacklogOfCorrectedCronJob(t *testing.T) {
 		s.block(request{locks: "typo", scheduled: true})
 		s.runFor(time.Minute)
 		s.expectInCronJob(s.addCronJob(), diagnosis.RunWithoutLock)
-		s.follow(remedy.DeleteOutdatedBacklog, func(args []string) {
-			missing := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: args[0], Name: args[1]}}
-			for _, run := range must(s.user.inspector().Usage(s.ctx, missing)).Backlog(args[2]) {
-				s.deleteJob(run)
-			}
-		})
+		s.follow(remedy.DeleteOutdatedBacklog, s.deleteBacklog)
 		s.runFor(5 * time.Second)
 		s.within(0, "doctor is content", func() bool { return !s.user.reports(diagnosis.RunWithoutLock) })
 	})

@@ -50,6 +50,10 @@ type request struct {
 	evicted      bool  // its first pod is evicted just before it would succeed
 	lostPod      bool  // the eviction has begun
 
+	cronJob         *batchv1.CronJob // the version that has scheduled this run
+	failsIfOutdated bool
+	obstacle        obstacle
+
 	podName  string // makes a claim the startup claim of a new pod
 	unprobed bool   // that pod has no readiness probe
 	starting *startingPod
@@ -86,7 +90,7 @@ func (c *cluster) submit(r request) *request {
 	switch r.kind {
 	case job:
 		r.object = must(c.create(r.name, r.asJob()))
-		r.controller = &jobController{cluster: c, job: r.object.(*batchv1.Job), run: r.runPod}
+		r.controller = &jobController{cluster: c, job: r.object.(*batchv1.Job), run: r.runPod, rejectsPods: r.obstacle == rejectedPod}
 		w.spawn(nil, r.runJob)
 	case claim:
 		if r.podName != "" {
@@ -151,7 +155,14 @@ func (r *request) asJob() *batchv1.Job {
 	if r.scheduled {
 		j.OwnerReferences = []metav1.OwnerReference{{Kind: "CronJob", Name: "cron", Controller: new(true)}}
 	}
-	if r.scheduledTime != 0 || r.scheduled {
+	if r.cronJob != nil {
+		j.OwnerReferences = []metav1.OwnerReference{{Kind: "CronJob", Name: r.cronJob.Name, UID: r.cronJob.UID, Controller: new(true)}}
+		j.Spec.Template.Spec = r.cronJob.Spec.JobTemplate.Spec.Template.Spec
+	}
+	if r.failsIfOutdated {
+		j.Annotations[v1alpha1.IfOutdatedAnnotation] = v1alpha1.FailIfOutdated
+	}
+	if r.scheduledTime != 0 || r.scheduled || r.cronJob != nil {
 		j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = time.Unix(r.scheduledTime, 0).UTC().Format(time.RFC3339)
 	}
 	return j

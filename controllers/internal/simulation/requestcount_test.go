@@ -65,3 +65,14 @@ func TestRequestCount_ClientsDrainQueue(t *testing.T) {
 		w.within(0, "the last client has run", last.started)
 	})
 }
+
+// A healthy scheduled run costs one read more than another Job, also if its CronJob was edited earlier.
+func TestRequestCount_ScheduledRun(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		cron := w.local.editCronJob(w.local.createCronJob("cron", "a"), changeImage)
+		w.local.submit(request{kind: job, locks: "a", cronJob: cron, failsIfOutdated: true, duration: 200 * time.Second})
+		w.expectRequests("start", 1, 2)
+		w.expectRequests("idle", 0, 0)
+	})
+}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
 // A revocation that is carried out late is not blamed on the Job controller.
@@ -58,4 +60,41 @@ func TestStalledJob_FailedAfterRevocation(t *testing.T) {
 			s.failf("doctor reports %v", problems)
 		}
 	})
+}
+
+// A touch makes a stalled Job controller fail or suspend the Job, so the lock passes on without an intervention.
+func TestStalledJob_TouchEndsStall(t *testing.T) {
+	for _, backoffLimit := range []int32{0, 6} {
+		simulate(t, 0, func(w *world) {
+			s := &scene{world: w}
+			s.behindMissedPod(backoffLimit)
+			s.holder.controller.expectsUntil = 5 * time.Minute
+			if backoffLimit > 0 {
+				s.local.revoke("a")
+			}
+			s.staysWaiting(4*time.Minute, s.blocked)
+			s.within(time.Minute, "the waiter starts", s.blocked.started)
+		})
+	}
+}
+
+// A revoked Job whose updates are rejected fails after a minute, whichever limit has revoked it.
+func TestStalledJob_RejectedUpdates(t *testing.T) {
+	for _, c := range []struct {
+		spec  spec
+		locks string
+	}{{spec{MaxHoldSeconds: new(int32(10))}, "a"}, {withStartTimeout(10), "a"}, {withStartTimeout(10), "a,b"}} {
+		scenario(t, func(w *world) {
+			s := &scene{world: w}
+			s.lock(c.spec, "a", "b")
+			s.reject("Job")
+			holder := w.local.submitRuns(1, request{locks: c.locks})[0]
+			waiter := w.local.submit(request{kind: claim, locks: "a"})
+			w.staysWaiting(55*time.Second, waiter)
+			w.within(30*time.Second, "the claim is granted", waiter.started)
+			w.within(0, "the Job has failed", func() bool { return holder.outcome == v1alpha1.ReasonRevoked })
+			s.undo()
+			w.local.replaceControllers() // they unsuspend the failed Job
+		})
+	}
 }

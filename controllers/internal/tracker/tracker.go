@@ -48,6 +48,7 @@ type holdState struct {
 	object  types.UID              // the hold's Job, claim or session, if any
 	revoked time.Time              // when it was first seen to be revoked
 	pinned  v1alpha1.PinnedRequest // kept if an older version drops it from the lock
+	notes   *HolderNotes
 }
 
 // blockerState describes what blocks the head of the queue.
@@ -85,6 +86,9 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 		hold := holdState{ObservedHold: before[h.Owner].Observe(h, now), pinned: protocol.PinnedIn(l.Status, h.Owner)}
 		if hold.pinned.Owner == "" && before[h.Owner].Token == h.FencingToken {
 			hold.pinned = before[h.Owner].pinned
+		}
+		if before[h.Owner].Token == h.FencingToken {
+			hold.notes = before[h.Owner].notes
 		}
 		if h.Ref != nil {
 			hold.object = h.Ref.UID

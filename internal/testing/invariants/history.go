@@ -63,6 +63,7 @@ type checker struct {
 	ran            map[types.UID]bool           // Jobs that have had a pod
 	done           map[string]map[string]string // by lock: the work that has succeeded, and the Job
 	grouped        map[types.UID]bool           // Jobs with distlock.dev/supersede, even if they are gone
+	yielded        map[string]bool              // the CronJobs of which a run has yielded
 	readyAfter     map[types.UID]string         // by pod: see noteReady
 	violations     []string
 }
@@ -85,6 +86,7 @@ func newChecker() *checker {
 		tokens:       map[string]int64{},
 		unlockedPods: map[types.UID]bool{},
 		grouped:      map[types.UID]bool{},
+		yielded:      map[string]bool{},
 		readyAfter:   map[types.UID]string{},
 		ran:          map[types.UID]bool{},
 		done:         map[string]map[string]string{},
@@ -169,6 +171,7 @@ func (w *checker) storeJob(j *batchv1.Job, deleted bool) {
 	if j.Annotations[v1alpha1.SupersedeAnnotation] != "" {
 		w.grouped[j.UID] = true
 	}
+	w.noteYield(j)
 	if j.Labels[v1alpha1.GatedLabel] != "" {
 		w.lockOfJob[j.UID] = j.Annotations[v1alpha1.LockAnnotation]
 	}

@@ -7,6 +7,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -26,7 +27,8 @@ func (w *checker) checkStoredOrder(l, before *v1alpha1.DistLock, h v1alpha1.Hold
 	}
 	for _, first := range ahead {
 		impossible := l.Spec.Permits() != nil && first.Mode == v1alpha1.Shared && first.Permits > *l.Spec.Permits()
-		if !impossible && positionOf(l.Status.Queue, first.Owner) >= 0 {
+		movedBack := first.Ref != nil && w.mayHaveMovedBack(first.Ref.UID)
+		if !impossible && !movedBack && positionOf(l.Status.Queue, first.Owner) >= 0 {
 			w.reportViolation("order", "%s was granted to %s past %s, which stood before it in the queue", l.Name, h.Owner, first.Owner)
 		}
 	}
@@ -51,7 +53,7 @@ func (w *checker) checkOrder(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 		if j.dropped && wasStored { // a handover follows the stored queue until the controller adds j again
 			continue
 		}
-		if j.UID != granted.UID && j.joined.Before(granted.joined) && j.version < granted.version && waits(j.Job, l) {
+		if j.UID != granted.UID && j.joined.Before(granted.joined) && j.version < granted.version && waits(j.Job, l) && !w.mayHaveMovedBack(j.UID) {
 			w.reportViolation("order", "%s was granted to Job %s before Job %s, which had come earlier", l.Name, granted.Name, j.Name)
 		}
 	}
@@ -106,3 +108,23 @@ func joined(j *batchv1.Job) time.Time {
 
 // mayInherit reports whether the Job of a hold may have taken the position of another Job of its group.
 func (w *checker) mayInherit(h v1alpha1.Hold) bool { return h.Ref != nil && w.grouped[h.Ref.UID] }
+
+// mayHaveMovedBack reports whether a run of a Job's CronJob has yielded.
+func (w *checker) mayHaveMovedBack(job types.UID) bool {
+	j, known := w.jobs[job]
+	return known && w.yielded[cronJobOf(j.Job)]
+}
+
+// noteYield records the CronJob of a run that has the mark of a yield.
+func (w *checker) noteYield(j *batchv1.Job) {
+	if cronJobOf(j) != "" && j.Annotations[v1alpha1.YieldedAnnotation] != "" {
+		w.yielded[cronJobOf(j)] = true
+	}
+}
+
+func cronJobOf(j *batchv1.Job) string {
+	if owner := metav1.GetControllerOfNoCopy(j); owner != nil {
+		return owner.Name
+	}
+	return ""
+}

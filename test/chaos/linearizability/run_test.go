@@ -57,7 +57,7 @@ func TestLinearizability_UnderAllFaults(t *testing.T) {
 	on := prepare(t, filepath.Join(env.Root(t), "bin", "faults-programs"), nil) // the next run need not link them again
 	for i := range *seeds {
 		t.Run(fmt.Sprint("seed ", *seed+i), func(t *testing.T) {
-			found := run(t, scenario{on, *seed + i, *length, *quiet, stepTimeout, strings.Split(*only, ","), *alone})
+			found := run(t, scenario{on, *seed + i, *length, *quiet, stepTimeout + touchTime, strings.Split(*only, ","), *alone})
 			for _, broken := range found.all() {
 				t.Error(broken)
 			}
@@ -113,7 +113,7 @@ func run(t *testing.T, sc scenario) findings {
 	} else if err != nil {
 		found.incomplete = append(found.incomplete, err.Error()) // the history so far must still be safe
 	}
-	if err := s.awaitCleanup(t.Context(), t, sc.cleanupTimeout); err != nil {
+	if err := s.awaitCleanup(t.Context(), sc.cleanupTimeout); err != nil {
 		found.progress = append(found.progress, err.Error())
 	}
 	return s.checkHistory(t, into.all, found)
@@ -206,15 +206,15 @@ func (s *testbed) awaitController(ctx context.Context, timeout time.Duration) er
 }
 
 // awaitCleanup waits until no hold, waiter, claim or unfinished Job is left, and a replica leads.
-func (s *testbed) awaitCleanup(ctx context.Context, t *testing.T, timeout time.Duration) error {
-	t.Helper()
+func (s *testbed) awaitCleanup(ctx context.Context, timeout time.Duration) error {
 	waiting, cancel := context.WithTimeout(ctx, timeout)
-	restarted := make(chan error)
-	go func() { restarted <- s.restartStalledJobController(waiting, t) }()
-	err := fixture.Retry(waiting, func(context.Context) error { return s.findLeftovers(ctx) })
-	cancel()
-	return errors.Join(err, <-restarted)
+	defer cancel()
+	return fixture.Retry(waiting, func(context.Context) error { return s.findLeftovers(ctx) })
 }
+
+// touchTime is how long the controller can take to end a stall of the Job controller, which a fault can cause
+// (TestOutage_JobControllerMissesPod).
+const touchTime = 6 * time.Minute
 
 // findLeftovers returns an error that lists what remains. It deletes the workers' claims without a lease, which nothing
 // else would end.

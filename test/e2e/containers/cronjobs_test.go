@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -45,6 +46,41 @@ func TestCronJobs_MutualExclusion(t *testing.T) {
 			t.Logf("%s began %s after %s had ended, with token %d after %d", e.Pod, formatDuration(e.At-log[i-1].At), log[i-1].Pod, e.Token, log[i-1].Token)
 		}
 	}
+}
+
+// One of the README's CronJobs gets a mistyped image tag, and the other keeps running. Correcting the tag is the whole
+// repair.
+func TestCronJobs_BadImageYields(t *testing.T) {
+	s := newNodeFixture(t)
+	kubectl := func(args string) { shell(t, "kubectl --namespace="+s.ns+" "+args) }
+	const manifest = "docs/getting-started/cronjobs.yaml"
+	shell(t, `awk '!done && sub(/busybox:1.37/, "busybox:1.37-typo") { done = 1 } 1' `+manifest+" | kubectl apply -f - --namespace="+s.ns)
+	kubectl(`patch distlock ledger --type=merge -p '{"spec":{"startTimeoutSeconds":20}}'`)
+	awaitRun := func(cronJob, what string, wanted func(*batchv1.Job) bool) (found *batchv1.Job) {
+		fixture.Until(t, "a run of "+cronJob+" "+what, func() bool {
+			var jobs batchv1.JobList
+			fixture.Must(t, c.List(t.Context(), &jobs, client.InNamespace(s.ns)))
+			i := slices.IndexFunc(jobs.Items, func(j batchv1.Job) bool { return strings.HasPrefix(j.Name, cronJob) && wanted(&j) })
+			if i >= 0 {
+				found = &jobs.Items[i]
+			}
+			return i >= 0
+		})
+		return found
+	}
+	completedAfter := func(earlier *batchv1.Job) func(*batchv1.Job) bool {
+		return func(j *batchv1.Job) bool { return fixture.Complete(j) && fixture.Token(j) > fixture.Token(earlier) }
+	}
+
+	awaitRun("invoices", "has started", func(j *batchv1.Job) bool { return j.Status.Active > 0 })
+	broken := awaitRun("invoices", "has yielded", func(j *batchv1.Job) bool { return j.Annotations[v1alpha1.YieldedAnnotation] != "" })
+	passed := awaitRun("payments", "has passed it", completedAfter(broken))
+	fixture.AwaitEvent(t, c, s.ns, "LockRevoked", "Image")
+
+	kubectl("apply -f " + manifest)
+	awaitRun(broken.Name, "has failed", func(j *batchv1.Job) bool { return fixture.Finished(j) && !fixture.Complete(j) })
+	awaitRun("invoices", "has completed", completedAfter(passed))
+	awaitRun("payments", "has completed again", completedAfter(passed))
 }
 
 // grants watches a lock, and returns a function that reports the tokens granted so far, by Job name. It reads them

@@ -80,8 +80,11 @@ func TestTimeout_JobFailsWithoutPod(t *testing.T) {
 		failed := untilJob(t, ns, j.Name, func(j *batchv1.Job) bool {
 			return settled(j) && slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobFailed && c.Reason == reason })
 		})
-		if failed.Status.Failed > 0 || failed.Status.Active > 0 || failed.Spec.Template.Annotations[v1alpha1.TokenAnnotation] != "" {
+		if len(podsIn(t, ns)) > 1 || failed.Spec.Template.Annotations[v1alpha1.TokenAnnotation] != "" {
 			t.Errorf("%s has had a pod, or the lock: %+v", j.Name, failed.Status)
+		}
+		if failed.Status.Failed != 1 { // some tools read only the counts
+			t.Errorf("%s counts %d failures", j.Name, failed.Status.Failed)
 		}
 	}
 }

@@ -22,6 +22,7 @@ func TestGateJobs_StoresWhatWasWritten(t *testing.T) {
 		{"mode", "shared", ""},
 		{"mode", "Exclusive", ""},
 		{"if-held", " SKIP", ""},
+		{"if-outdated", "fail", ""},
 		{"wait-timeout", "1d12h\n", ""},
 		{"ahead", "0.01d", ""},
 		{"supersede-running", "False", ""},

@@ -111,7 +111,7 @@ func TestWarnWorkloads_IgnoredDoneValue(t *testing.T) {
 	}
 }
 
-// Locking a CronJob with an active run causes a warning.
+// Locking a CronJob with an active run causes a warning, and so does suspending it.
 func TestWarnCronJobs_ActiveRun(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
 	job := newJob(cron.Namespace, spec(func(s *batchv1.JobSpec) { s.Suspend = new(true) }))
@@ -126,6 +126,13 @@ func TestWarnCronJobs_ActiveRun(t *testing.T) {
 	expectWarning(t, "Job "+job.Name+" was created before this change", addLock)
 	fixture.Must(t, addLock(admin))
 	expectWarning(t, "", addLock)
+
+	suspend := func(c client.Client) error {
+		return c.Patch(t.Context(), cron.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec": {"suspend": true}}`)))
+	}
+	expectWarning(t, "does not stop active runs, such as Job "+job.Name, suspend)
+	fixture.Must(t, suspend(admin))
+	expectWarning(t, "", suspend)
 }
 
 // Deleting a lock with run-once records causes a warning.

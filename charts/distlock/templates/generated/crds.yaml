@@ -147,8 +147,8 @@ spec:
                 type: integer
               maxHoldPolicy:
                 description: |-
-                  What happens to a Job that is revoked for exceeding maxHoldSeconds. With Requeue (the
-                  default), it rejoins the queue and restarts. With Fail, it fails.
+                  What happens to a Job that is revoked for exceeding maxHoldSeconds or startTimeoutSeconds.
+                  With Requeue (the default), it rejoins the queue and restarts. With Fail, it fails.
                 enum:
                 - Requeue
                 - Fail
@@ -182,7 +182,7 @@ spec:
                 description: |-
                   Enables per-key locks. If the lock orders has perKey, the controller creates orders.4711
                   with the same settings on first use, and deletes it when it is idle. Later changes to
-                  allowedNamespaces and hub also apply to existing keys.
+                  allowedNamespaces, hub and startTimeoutSeconds also apply to existing keys.
                 type: boolean
               remember:
                 description: |-
@@ -207,6 +207,17 @@ spec:
                 minItems: 1
                 type: array
                 x-kubernetes-list-type: set
+              startTimeoutSeconds:
+                description: |-
+                  How long a Job can block waiters without starting a regular container, in seconds, from 0 to
+                  86400 (one day). Its hold is then revoked, unless an init container is running or its pod has
+                  scheduling gates. If this is unset, only the scheduled runs of CronJobs yield: they are
+                  requeued after ten minutes if an image cannot be pulled, a container's configuration is
+                  invalid, or the pod is rejected. Zero means that no Job yields.
+                format: int32
+                maximum: 86400
+                minimum: 0
+                type: integer
             type: object
             x-kubernetes-validations:
             - message: 'spec.capacity cannot be combined with spec.slots, whose length

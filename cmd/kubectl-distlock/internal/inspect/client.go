@@ -29,6 +29,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // Client inspects a cluster.
@@ -202,7 +203,7 @@ func (c Client) addNamespace(ctx context.Context, s *diagnosis.Snapshot, namespa
 	return cmp.Or(c.tolerate("Jobs", jobsErr), c.tolerate("CronJobs", cronsErr), c.tolerate("LockClaims", claimsErr))
 }
 
-func isRun(job metav1.Object) bool { return diagnosis.CronJobRef(job) != nil }
+func isRun(job metav1.Object) bool { return request.CronJobOf(job) != nil }
 
 // NotFound explains that a lock does not exist.
 func (c Client) NotFound(ctx context.Context, lock types.NamespacedName) error {

@@ -148,7 +148,7 @@ func JobStatus(job *batchv1.Job) string {
 func waitText(r request.Request, locks string) string {
 	text := fmt.Sprintf("Waiting for %s, queued %s ago", locks, Age(r.Since))
 	if r.Timeout > 0 {
-		text += ", timeout " + Relative(r.Since.Add(r.Timeout))
+		text += ", timeout " + Relative(r.WaitStart().Add(r.Timeout))
 	}
 	return text
 }

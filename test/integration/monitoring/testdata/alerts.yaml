@@ -30,6 +30,7 @@ tests:
   - {eval_time: 26h30m, alertname: DistLockNotFound}
   - {eval_time: 26h30m, alertname: DistLockWaitingLong}
   - {eval_time: 26h30m, alertname: DistLockHeldLong}
+  - {eval_time: 26h30m, alertname: DistLockHoldersYield}
   - {eval_time: 26h30m, alertname: DistLockLeasesExpire}
   - {eval_time: 26h30m, alertname: DistLockIntruders}
   - {eval_time: 26h30m, alertname: DistLockJobUpdatesRefused}
@@ -207,6 +208,23 @@ tests:
         summary: Leases of DistLock books/ledger are expiring repeatedly.
         description: "Expired leases in the last 15 minutes: 8. The holders crashed or could not renew."
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockleasesexpire
+
+- name: a holder yields twice, and another only once
+  interval: 1m
+  input_series:
+  - {series: 'distlock_revocations_total{namespace="books", lock="ledger", reason="notStarted"}', values: 0x9 1x10 2x40}
+  - {series: 'distlock_revocations_total{namespace="books", lock="other", reason="notStarted"}', values: 0x9 1x51}
+  - {series: 'distlock_revocations_total{namespace="books", lock="other", reason="admin"}', values: 0+1x60}
+  alert_rule_test:
+  - {eval_time: 19m, alertname: DistLockHoldersYield}
+  - eval_time: 22m
+    alertname: DistLockHoldersYield
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: books, lock: ledger}
+      exp_annotations:
+        summary: Jobs keep yielding DistLock books/ledger because they cannot start.
+        description: Each one delays the other waiters. Run kubectl distlock doctor -n books to find them.
+        runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockholdersyield
 
 - name: a Job runs without its lock, and a webhook refuses an update
   interval: 1m

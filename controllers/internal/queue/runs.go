@@ -1,0 +1,89 @@
+package queue
+
+import (
+	"cmp"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// updateMove repositions the runs of a CronJob after an entry, which may be nil, was added, changed or removed. The
+// result depends only on the existing Jobs, so that all replicas agree on it.
+func (l *lockEntries) updateMove(changed *Entry) {
+	if changed == nil || changed.CronJob == "" || changed.YieldedAt == 0 || changed.YieldedAt < l.movedTo[changed.CronJob] {
+		return
+	}
+	var latest int64
+	for _, e := range l.byUID {
+		if e.CronJob == changed.CronJob && !e.Job.Gone {
+			latest = max(latest, e.YieldedAt)
+		}
+	}
+	if latest != l.movedTo[changed.CronJob] {
+		l.moveRuns(changed.CronJob, latest)
+	}
+}
+
+func (l *lockEntries) moveRuns(cronJob string, to int64) {
+	if l.movedTo == nil {
+		l.movedTo = map[string]int64{}
+	}
+	l.movedTo[cronJob] = to
+	if to == 0 {
+		delete(l.movedTo, cronJob)
+	}
+	for uid, e := range l.byUID {
+		if e.CronJob == cronJob {
+			moved := *e
+			moved.movedTo = to
+			l.byUID[uid] = &moved
+		}
+	}
+	for _, waiters := range [][]*Entry{l.waiting, l.multiLock} {
+		for i, e := range waiters {
+			waiters[i] = l.byUID[e.UID]
+		}
+		slices.SortFunc(waiters, (*Entry).compare)
+	}
+}
+
+// eachWaitingRun calls visit with each waiting run of a CronJob.
+func (s *Index) eachWaitingRun(lock types.NamespacedName, visit func(*Entry)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.locks[lock]
+	if l == nil {
+		return
+	}
+	for _, waiters := range [][]*Entry{l.waiting, l.multiLock} {
+		for _, e := range waiters {
+			if e.CronJob != "" && e.Phase == Waiting {
+				visit(e)
+			}
+		}
+	}
+}
+
+// NewestRun returns the waiting run of a CronJob that was created last, if there is one. cronJob is a
+// protocol.CronJobKey.
+func (s *Index) NewestRun(lock types.NamespacedName, cronJob string) (newest Entry, found bool) {
+	s.eachWaitingRun(lock, func(e *Entry) {
+		if e.CronJob == cronJob && cmp.Or(cmp.Compare(e.Created, newest.Created), e.compare(&newest)) > 0 {
+			newest = *e
+			found = true
+		}
+	})
+	return newest, found
+}
+
+// LongestBacklog returns the greatest number of entries with InBacklog that one CronJob has.
+func (s *Index) LongestBacklog(lock types.NamespacedName) (longest int) {
+	runs := map[string]int{}
+	s.eachWaitingRun(lock, func(e *Entry) {
+		if e.InBacklog {
+			runs[e.CronJob]++
+			longest = max(longest, runs[e.CronJob])
+		}
+	})
+	return longest
+}

@@ -1,0 +1,83 @@
+package reconciler
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// maxRejection is how long admission can reject the updates of a revoked Job before the Job is failed through its
+// status. Without an update, its hold could never end.
+const maxRejection = time.Minute
+
+// noteRejection records the result of a holder's update. If that was a rejection, it returns how long those have lasted.
+func (w *jobWriter) noteRejection(d *decision, h v1alpha1.Hold, err error) (lasted time.Duration) {
+	notes := w.tracker.Notes(d.Stored.UID, h)
+	switch {
+	case err == nil:
+		notes.RejectedSince = time.Time{}
+	case isRejectedUpdate(err):
+		notes.RejectedSince = cmp.Or(notes.RejectedSince, w.cluster.Clock.Now())
+		lasted = w.cluster.Clock.Since(notes.RejectedSince)
+	}
+	w.tracker.SetNotes(d.Stored.UID, h, notes)
+	return lasted
+}
+
+// touchInterval exceeds the five minutes after which the Job controller stops expecting a pod whose creation it has missed.
+const touchInterval = 330 * time.Second
+
+// touchPodless changes each holder that has had no pod for touchInterval, because a stalled Job controller syncs a Job
+// only after a change. Every replica keeps the time, and the leader writes. It returns when to call it again.
+func (w *jobWriter) touchPodless(ctx context.Context, d *decision) (recheck time.Duration) {
+	now := w.cluster.Clock.Now()
+	for _, h := range d.Stored.Status.Holders {
+		if h.Ref == nil || d.Jobs[h.Ref.UID] == nil {
+			continue
+		}
+		job, notes := d.Jobs[h.Ref.UID], w.tracker.Notes(d.Stored.UID, h)
+		switch {
+		case !awaitsJobController(job, h):
+			notes.PodlessSince = time.Time{}
+		case notes.PodlessSince.IsZero():
+			notes.PodlessSince = now
+		case now.Sub(notes.PodlessSince) < touchInterval, !w.cluster.Leads():
+		case w.touch(ctx, job):
+			notes.PodlessSince = now
+		default:
+			recheck = PollInterval
+		}
+		if !notes.PodlessSince.IsZero() {
+			recheck = protocol.Soonest(recheck, touchInterval-now.Sub(notes.PodlessSince))
+		}
+		w.tracker.SetNotes(d.Stored.UID, h, notes)
+	}
+	return recheck
+}
+
+// awaitsJobController reports whether a holder has no pod, and the Job controller has to create one, or to record the
+// Job's outcome or suspension.
+func awaitsJobController(job *batchv1.Job, h v1alpha1.Hold) bool {
+	state := jobstate.Of(job)
+	scaledToZero := ptr.Deref(job.Spec.Parallelism, 1) == 0 && !state.Suspended
+	return state.WasResumedFor(h) && state.Pods == protocol.MayStartPods && job.Status.Active == 0 && !scaledToZero
+}
+
+// touch reports false if it should be retried soon.
+func (w *jobWriter) touch(ctx context.Context, job *batchv1.Job) bool {
+	mark := objects.SetAnnotation(v1alpha1.TouchedAnnotation, w.cluster.Clock.Now().UTC().Format(time.RFC3339))
+	err := w.cluster.Client.Patch(ctx, job.DeepCopy(), objects.JobPatch{objects.Test("/metadata/uid", job.UID), mark}, patchOptions(job))
+	if err != nil {
+		log.FromContext(ctx).Error(err, "can't touch a holder without pods", "job", job.Name)
+	}
+	return err == nil || IsRejection(err)
+}

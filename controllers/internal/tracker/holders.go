@@ -1,0 +1,50 @@
+package tracker
+
+import (
+	"maps"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// HolderNotes is what this process has observed of the Job behind one hold. The times are on its own clock, and are
+// zero if they do not apply.
+type HolderNotes struct {
+	// Progress is what the Job's pods showed at ReadAt.
+	Progress protocol.Progress
+	ReadAt   time.Time
+	// PodlessSince is when the Job was first seen without a pod, or was last touched.
+	PodlessSince time.Time
+	// RejectedSince is when admission began to reject the Job's updates.
+	RejectedSince time.Time
+}
+
+// Notes returns the notes about a hold, or the zero value.
+func (t *Tracker) Notes(lock types.UID, h v1alpha1.Hold) HolderNotes {
+	hold := t.lock(lock).holds[h.Owner]
+	if hold.Token != h.FencingToken || hold.notes == nil {
+		return HolderNotes{}
+	}
+	return *hold.notes
+}
+
+// SetNotes replaces the notes about a hold. It has no effect unless the last observed version of the lock has that hold.
+func (t *Tracker) SetNotes(lock types.UID, h v1alpha1.Hold, notes HolderNotes) {
+	if notes == t.Notes(lock, h) {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	seen := t.locks[lock]
+	hold, known := seen.holds[h.Owner]
+	if !known || hold.Token != h.FencingToken {
+		return
+	}
+	hold.notes = &notes
+	seen.holds = maps.Clone(seen.holds) // readers don't hold the mutex
+	seen.holds[h.Owner] = hold
+	t.locks[lock] = seen
+}

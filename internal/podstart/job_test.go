@@ -1,0 +1,60 @@
+package podstart
+
+import (
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+func TestProgressOf_Table(t *testing.T) {
+	status := func(state corev1.ContainerState) []corev1.ContainerStatus {
+		return []corev1.ContainerStatus{{Name: "c", State: state}}
+	}
+	running := status(corev1.ContainerState{Running: &corev1.ContainerStateRunning{}})
+	failJob := func(rule batchv1.PodFailurePolicyRule) func(*batchv1.Job, *corev1.Pod) {
+		rule.Action = batchv1.PodFailurePolicyActionFailJob
+		return func(j *batchv1.Job, _ *corev1.Pod) {
+			j.Spec.PodFailurePolicy = &batchv1.PodFailurePolicy{Rules: []batchv1.PodFailurePolicyRule{rule}}
+		}
+	}
+	onCode := func(operator batchv1.PodFailurePolicyOnExitCodesOperator) batchv1.PodFailurePolicyRule {
+		return batchv1.PodFailurePolicyRule{OnExitCodes: &batchv1.PodFailurePolicyOnExitCodesRequirement{Operator: operator, Values: []int32{42}}}
+	}
+	onDisruption := batchv1.PodFailurePolicyRule{OnPodConditions: []batchv1.PodFailurePolicyOnPodConditionsPattern{{Type: corev1.DisruptionTarget}}}
+	// Each case changes a Job whose only pod can't pull its image.
+	for name, c := range map[string]struct {
+		change func(*batchv1.Job, *corev1.Pod)
+		want   protocol.Progress
+	}{
+		"unchanged": {func(*batchv1.Job, *corev1.Pod) {}, protocol.Broken},
+		"another container is running": {func(_ *batchv1.Job, p *corev1.Pod) {
+			p.Status.ContainerStatuses = append(p.Status.ContainerStatuses, running...)
+		}, protocol.Working},
+		"an init container is running": {func(_ *batchv1.Job, p *corev1.Pod) { p.Status.InitContainerStatuses = running }, protocol.Preparing},
+		"a sidecar is running": {func(_ *batchv1.Job, p *corev1.Pod) {
+			p.Spec.InitContainers = []corev1.Container{{Name: "c", RestartPolicy: new(corev1.ContainerRestartPolicyAlways)}}
+			p.Status.InitContainerStatuses = running
+		}, protocol.Broken},
+		"a failed pod is gone": {func(j *batchv1.Job, _ *corev1.Pod) { j.Status.Failed = 1 }, protocol.Working},
+		"the pod failed before it started": {func(j *batchv1.Job, p *corev1.Pod) {
+			j.Status.Failed = 1
+			p.Status.Phase = corev1.PodFailed
+			p.Status.ContainerStatuses = status(corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{Reason: "ContainerStatusUnknown"}})
+		}, protocol.Pending},
+		"FailJob for one exit code":    {failJob(onCode(batchv1.PodFailurePolicyOnExitCodesOpIn)), protocol.Broken},
+		"FailJob for other exit codes": {failJob(onCode(batchv1.PodFailurePolicyOnExitCodesOpNotIn)), protocol.Pending},
+		"FailJob for disruptions":      {failJob(onDisruption), protocol.Broken},
+	} {
+		job := &batchv1.Job{}
+		pod := corev1.Pod{Status: corev1.PodStatus{
+			Phase: corev1.PodPending, ContainerStatuses: status(corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ErrImagePull"}}),
+		}}
+		c.change(job, &pod)
+		if got, _ := ProgressOf(job, []corev1.Pod{pod}); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}

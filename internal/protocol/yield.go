@@ -1,0 +1,144 @@
+package protocol
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+// A Job that holds a lock but can't start lets the waiters pass (rule: yield). Its hold is revoked like any other, so a
+// wrong judgment costs time but causes no overlap.
+
+// DefaultStartTimeout applies to scheduled runs if a lock has no spec.startTimeoutSeconds.
+const DefaultStartTimeout = 10 * time.Minute
+
+// Progress is how far a Job has come towards starting its work.
+type Progress int
+
+const (
+	// UnknownProgress means that its pods were not read.
+	UnknownProgress Progress = iota
+	// Working means that it has started a regular container.
+	Working
+	// Preparing means that it is running an ordinary init container, or that a pod has scheduling gates.
+	Preparing
+	// Broken means that an image can't be pulled, a container's configuration is invalid, or its pod is rejected, and
+	// that suspending the Job does not fail it.
+	Broken
+	// Pending means that it has not started for any other reason.
+	Pending
+)
+
+// CanYield reports whether stopping the Job interrupts nothing.
+func (p Progress) CanYield() bool { return p == Broken || p == Pending }
+
+// Yield is why a holder lets waiters pass.
+type Yield int
+
+const (
+	// NoYield means that it keeps the lock.
+	NoYield Yield = iota
+	// YieldAndRequeue means that it rejoins the queue, whatever spec.maxHoldPolicy says.
+	YieldAndRequeue
+	// YieldAtTimeout means that it has reached spec.startTimeoutSeconds.
+	YieldAtTimeout
+)
+
+// StartTimeout returns how long a Job that has not started can block a waiter. Zero means indefinitely.
+func StartTimeout(spec v1alpha1.DistLockSpec, scheduled bool) time.Duration {
+	switch {
+	case spec.StartTimeoutSeconds != nil:
+		return time.Duration(*spec.StartTimeoutSeconds) * time.Second
+	case scheduled:
+		return DefaultStartTimeout
+	}
+	return 0
+}
+
+// YieldOf decides about a holder that has blocked a waiter beyond its StartTimeout.
+func YieldOf(spec v1alpha1.DistLockSpec, p Progress) Yield {
+	switch {
+	case spec.StartTimeoutSeconds != nil && p.CanYield():
+		return YieldAtTimeout
+	case p == Broken:
+		return YieldAndRequeue
+	}
+	return NoYield
+}
+
+// HoldsBlockWaiter reports whether the holds that outlast the next decision leave no room for one of the requests.
+// queuedAtHub reports whether the lock's hub has found no room for a request.
+func (s State) HoldsBlockWaiter(o Observed, queuedAtHub func(Request) bool) bool {
+	next, _ := evaluateHolds(s, o.Holds, time.Time{})
+	next = next.EndCooldown()
+	return slices.ContainsFunc(o.Requests, func(r Request) bool {
+		_, holds := s.Hold(r.Owner)
+		timedOut := r.TimedOut && !r.TryLock
+		switch {
+		case holds, timedOut, r.Ineligible, r.Running, r.Deferred != "", next.HasDone(r.Once):
+			return false
+		case s.Spec.Hub != nil:
+			return queuedAtHub(r)
+		}
+		return errors.Is(next.checkRoom(r.Waiter), ErrHeld)
+	})
+}
+
+// MaxWaitForYield is how long a try-lock waits for a holder that is yielding.
+const MaxWaitForYield = time.Minute
+
+// AwaitingYield returns a try-lock as an ordinary waiter, and any other request as it is. If try-locks left while a
+// holder yields, that holder would always get the lock back.
+func (r Request) AwaitingYield() Request {
+	if !r.TryLock {
+		return r
+	}
+	r.TryLock = false
+	r.TimedOut = false
+	if r.MultiLock {
+		return r.Queued()
+	}
+	return r
+}
+
+// Move is the effect of a yield on one run of the holder's CronJob. Each waiting run would block the lock as long as
+// the holder did, so all move back with it. The zero value moves nothing.
+//
+// The position is stored only in the holder and in the newest run, which leaves the queue last. A yield therefore costs
+// the same number of writes for any backlog.
+type Move struct {
+	// To is the greatest YieldedAt among the CronJob's runs.
+	To int64
+	// Created is the run's Unix creation time, which keeps the runs in order.
+	Created int64
+}
+
+// YieldedAt returns the Unix time of request.Request.YieldedAt, or zero.
+func YieldedAt(r request.Request) int64 { return max(r.YieldedAt().Unix(), 0) }
+
+// CronJobKey identifies the runs that move together. It is empty for a Job without a CronJob. It includes the namespace,
+// because a Job can name any UID as its owner.
+func CronJobKey(job metav1.Object) string {
+	owner := request.CronJobOf(job)
+	if owner == nil {
+		return ""
+	}
+	return job.GetNamespace() + "/" + string(owner.UID)
+}
+
+// After returns the position after a move.
+func (p Position) After(m Move) Position {
+	if m.To != 0 && p.Second <= m.To {
+		p.Second = m.To
+		p.Moved = m.Created
+	}
+	return p
+}
+
+// IsMoved reports whether a yield determines the request's position.
+func (r Request) IsMoved() bool { return r.position().Moved != 0 }
