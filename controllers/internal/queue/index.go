@@ -329,6 +329,23 @@ func (s *Index) AnyFrom(lock types.NamespacedName, wanted func(namespace string)
 	return l != nil && (len(l.multiLock) > 0 || slices.ContainsFunc(l.waiting, func(e *Entry) bool { return wanted(cmp.Or(e.Namespace, lock.Namespace)) }))
 }
 
+// CountWaiting returns the number of a lock's single-lock requests whose Entry.Namespace matches, and of all. Both
+// include holders.
+func (s *Index) CountWaiting(lock types.NamespacedName, wanted func(namespace string) bool) (matching, all int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.locks[lock]
+	if l == nil {
+		return 0, 0
+	}
+	for _, e := range l.waiting {
+		if wanted(e.Namespace) {
+			matching++
+		}
+	}
+	return matching, len(l.waiting)
+}
+
 // IsRequested reports whether a lock has a waiter, a holder that is a Job or claim, or an entry that needs a check.
 func (s *Index) IsRequested(lock types.NamespacedName) bool {
 	s.mu.Lock()

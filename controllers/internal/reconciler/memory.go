@@ -43,11 +43,11 @@ func NewMemory(c *Cluster) *Memory {
 type indexReader interface {
 	AnyFrom(lock types.NamespacedName, wanted func(namespace string) bool) bool
 	ContestedGroups(lock types.NamespacedName) [][]queue.Entry
+	CountWaiting(lock types.NamespacedName, wanted func(namespace string) bool) (matching, all int)
 	Find(lock types.NamespacedName, uid types.UID) (queue.Entry, bool)
 	IsRequested(lock types.NamespacedName) bool
 	MultiLockWaiters(lock types.NamespacedName, n int) []queue.Entry
 	NeedingCheck(lock types.NamespacedName) []queue.Entry
-	Position(lock types.NamespacedName, uid types.UID) (position, total int)
 	TimedOut(lock types.NamespacedName, now time.Time) (due []queue.Entry, next time.Time)
 	WaitingAfter(lock types.NamespacedName, position queue.Entry, n int) []queue.Entry
 	WaitingBefore(lock types.NamespacedName, request types.UID) iter.Seq[queue.Entry]

@@ -15,13 +15,14 @@ import (
 // requestSet caches the requests that one reconcile has read.
 type requestSet struct {
 	requests   map[types.UID]*protocol.Request // by Job or claim; nil if it no longer requests the lock
-	counted    int                             // how many of them the index counts as waiting
+	counted    map[types.UID]bool              // those that the index counts as waiting, from allowed namespaces
+	first      map[types.UID]bool              // those that every reconcile reads, because they are near the head of the queue
 	disallowed int                             // waiters from namespaces that the lock doesn't allow
 	contested  map[types.UID]bool              // the Jobs in Observed.Groups, which may leave the queue
 }
 
 func newRequestSet() requestSet {
-	return requestSet{requests: map[types.UID]*protocol.Request{}, contested: map[types.UID]bool{}}
+	return requestSet{requests: map[types.UID]*protocol.Request{}, counted: map[types.UID]bool{}, first: map[types.UID]bool{}, contested: map[types.UID]bool{}}
 }
 
 // loadRequests loads the requests that can affect this decision: the holders, the stored queue, the first waiters, and
@@ -51,9 +52,25 @@ func (l *loader) loadRequests(ctx context.Context) error {
 			l.Observed.Requests = append(l.Observed.Requests, *req)
 		}
 	}
-	_, all := l.index.Position(l.Key, "")
-	l.Observed.MoreWaiting = max(all-l.counted, 0)
+	l.countMoreWaiting()
 	return nil
+}
+
+// countMoreWaiting counts the waiters that the decision does not. The total must not depend on which waiters were read
+// for a report, or each sweep would rewrite status.waiting. So a disallowed namespace never counts, and a request
+// far back in the queue always does.
+func (l *loader) countMoreWaiting() {
+	allowed, all := l.index.CountWaiting(l.Key, l.allowsNamespace)
+	more := allowed - len(l.counted)
+	for _, r := range l.Observed.Requests {
+		_, holds := l.State.Hold(r.Owner)
+		farBack := l.counted[r.Ref.UID] && !l.first[r.Ref.UID] && !holds && !r.Running && !r.TimedOut
+		if farBack && (r.Ineligible || l.State.ExceedsCapacity(r.Waiter)) {
+			more++
+		}
+	}
+	l.Observed.MoreWaiting = max(more, 0)
+	l.HasUnread = all > len(l.counted)
 }
 
 // addHoldersAndQueue loads the requests of the holders and of the stored queue. A holder whose hold ends may request
@@ -99,9 +116,10 @@ func (l *loader) addFirstWaiters(ctx context.Context) error {
 			return nil
 		}
 		for _, last = range next {
-			if !l.allows(last) {
+			if !l.allowsNamespace(last.Namespace) {
 				continue // it is loaded only for reports and timeouts
 			}
+			l.first[last.UID] = true
 			req, err := l.loadRequest(ctx, last)
 			if err != nil {
 				return err
@@ -124,7 +142,7 @@ const maxDisallowedReports = 2
 
 // shouldDefer reports whether to leave a waiter to a later reconcile, which it schedules.
 func (l *loader) shouldDefer(entry queue.Entry) bool {
-	if _, requests := l.requests[entry.UID]; requests || entry.Phase != queue.Waiting || entry.Released || entry.Job.MayHavePods() || l.allows(entry) {
+	if _, requests := l.requests[entry.UID]; requests || entry.Phase != queue.Waiting || entry.Released || entry.Job.MayHavePods() || l.allowsNamespace(entry.Namespace) {
 		return false
 	}
 	l.disallowed++
@@ -135,9 +153,9 @@ func (l *loader) shouldDefer(entry queue.Entry) bool {
 	return true
 }
 
-// allows reports whether the lock allows the namespace of a Job or claim.
-func (l *loader) allows(entry queue.Entry) bool {
-	return entry.Namespace == "" || l.State.Missing || protocol.Allows(l.Lock.Spec, l.Key.Namespace, entry.Namespace)
+// allowsNamespace reports whether the lock allows a queue.Entry.Namespace.
+func (l *loader) allowsNamespace(namespace string) bool {
+	return namespace == "" || l.State.Missing || protocol.Allows(l.Lock.Spec, l.Key.Namespace, namespace)
 }
 
 // loadRequest returns the current request of a Job or claim, or nil if it has none.
@@ -173,8 +191,8 @@ func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.
 		req.Ineligible = l.checkEligible(*req) != nil
 	}
 	l.requests[entry.UID] = req
-	if entry.IsActive() && entry.Locks == "" {
-		l.counted++
+	if entry.IsActive() && entry.Locks == "" && l.allowsNamespace(entry.Namespace) {
+		l.counted[entry.UID] = true
 	}
 	return req, err
 }

@@ -16,6 +16,8 @@ type snapshot struct {
 	Lock     *v1alpha1.DistLock // nil if there is nothing to decide
 	State    protocol.State
 	Observed protocol.Observed
+	// HasUnread reports whether some waiters may be missing from Observed.Requests.
+	HasUnread bool
 	// RecheckAfter is the delay until a change that no watch reports, such as a deadline. Zero means none.
 	RecheckAfter time.Duration
 

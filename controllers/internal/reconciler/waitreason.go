@@ -31,7 +31,8 @@ const (
 // storeWaitReasons stores in each waiting Job why it waits, and returns when to call it again. A Job is written only if
 // its cause has changed, and a handover changes none. A failed write never fails the reconcile.
 func (r *Reconciler) storeWaitReasons(ctx context.Context, d *decision) (recheck time.Duration) {
-	if !r.cluster.Leads() || len(d.Observed.Requests)+d.Observed.MoreWaiting == 0 {
+	isRequested := len(d.Observed.Requests) > 0 || d.HasUnread
+	if !r.cluster.Leads() || !isRequested {
 		return 0
 	}
 	now := r.cluster.Clock.Now()
@@ -84,7 +85,7 @@ func (r *Reconciler) storeWaitReason(ctx context.Context, job *batchv1.Job, reas
 func (r *Reconciler) sweepWaiters(d *decision, now time.Time) time.Duration {
 	period := now.Truncate(waitReasonSweep)
 	hasMultiLock := slices.ContainsFunc(d.Observed.Requests, func(req protocol.Request) bool { return req.MultiLock })
-	someUnread := !d.State.Missing && (d.Observed.MoreWaiting > 0 || hasMultiLock)
+	someUnread := !d.State.Missing && (d.HasUnread || hasMultiLock)
 	if someUnread && r.memory.Reported.MarkIfNew(d.Stored.UID, events.WaitReason, fmt.Sprint(period.Unix(), d.Stored.Generation)) {
 		r.memory.Index.ResetReported(d.Key)
 		r.wake(d.Key)

@@ -23,20 +23,30 @@ var quietFeatures = sets.New(
 // While nothing changes, the controller writes only what docs/reference/footprint.md lists as periodic, whatever state
 // the requests are in.
 func TestRandomSchedules_QuietWhileNothingChanges(t *testing.T) {
-	const (
-		settling = 65 * time.Minute // until every waiting Job has its stored reason, and idle keys are deleted
-		period   = 20 * time.Minute
-		// A yield revokes, requeues and releases, and then grants and starts, on up to three locks or at a hub.
-		writesPerYield = 40
-	)
+	// A yield revokes, requeues and releases, and then grants and starts, on up to three locks or at a hub.
+	const writesPerYield = 40
 	forSeeds(t, func(w *world) {
 		g := newGenerator(w)
 		g.enabled = g.enabled.Intersection(quietFeatures)
 		g.kinds, g.endless, w.strictOrder = []requestKind{job, job, claim}, true, false
+		g.createLocks()
 		var users []*observer
-		observedSchedule(w, g, func(o *observer) { users = append(users, o) })
+		for _, c := range w.clusters() {
+			users = append(users, c.observe())
+		}
+		for range 4 + w.rand.IntN(6) {
+			w.after(w.randomDuration(10*time.Second), nil, g.submitRequest)
+			w.after(w.randomDuration(15*time.Second), nil, pick(w, g.administer, g.injectFault))
+		}
 		w.local.submit(request{kind: pick(w, boundKinds...), locks: pick(w, "absent", "b,absent")})
-		w.runFor(settling)
+		w.runFor(20 * time.Second)
+		// Timeouts pass, then reservations advance, and then idle keys are deleted. The period begins just before the
+		// controller sweeps the waiters and reports on hubs.
+		for _, at := range []time.Duration{time.Hour, 2 * time.Hour, 209 * time.Minute} {
+			w.pauseControllersUntil(at)
+			w.runFor(50 * time.Second)
+		}
+		period := pick(w, time.Minute, time.Minute, time.Minute, time.Minute, 11*time.Minute)
 
 		var writes []string
 		w.extraDelay = func(_ *connection, written client.Object) time.Duration {
@@ -48,7 +58,7 @@ func TestRandomSchedules_QuietWhileNothingChanges(t *testing.T) {
 		for _, o := range users {
 			o.events = nil
 		}
-		yieldsBefore := w.yieldsSince(w.now - settling)
+		yieldsBefore := w.yieldsSince(time.Hour)
 		w.runFor(period)
 		for _, o := range users {
 			for _, e := range o.events {
@@ -60,7 +70,7 @@ func TestRandomSchedules_QuietWhileNothingChanges(t *testing.T) {
 		allowed := writesPerYield * w.yieldsSince(w.now-period-time.Minute)
 		for _, r := range w.requests {
 			if r.obstacle == rejectedPod && r.cluster.holds(r) {
-				allowed += 4 * len(protocol.LockNames(r.locks)) // touches
+				allowed += 2 * len(protocol.LockNames(r.locks)) // touches
 			}
 			if yieldsBefore > 0 {
 				allowed++ // a requeued Job gets its reason later
@@ -70,6 +80,16 @@ func TestRandomSchedules_QuietWhileNothingChanges(t *testing.T) {
 			w.failf("%d writes and events, want at most %d:\n%s", len(writes), allowed, strings.Join(writes[:min(len(writes), 20)], "\n"))
 		}
 	})
+}
+
+// pauseControllersUntil lets time pass without simulating the replicas' polls.
+func (w *world) pauseControllersUntil(end time.Duration) {
+	for _, c := range w.clusters() {
+		for _, r := range c.liveReplicas() {
+			w.pause(r.process, end-w.now)
+		}
+	}
+	w.runFor(end - w.now)
 }
 
 // yieldsSince counts the holds of Jobs that could not start and were revoked since a given time. It fails the

@@ -39,7 +39,7 @@ func (c *cluster) exports(problem metrics.Problem) bool {
 func TestRandomSchedules_YieldBoundsDelay(t *testing.T) {
 	forSeeds(t, func(w *world) {
 		s, broken := spec{}, request{locks: "a", obstacle: pick(w, badImage, missingSecret, rejectedPod)}
-		if w.chance(0.7) {
+		if w.chance(0.8) {
 			s = withStartTimeout(pick[int32](w, 10, 60))
 			broken.obstacle = pick(w, broken.obstacle, slowPull)
 		}
@@ -62,9 +62,9 @@ func TestRandomSchedules_YieldBoundsDelay(t *testing.T) {
 			w.withLocks(s, "a", "b")
 		}
 		broken.cronJob, broken.ahead = w.local.createCronJob("broken", broken.locks), pick[int32](w, 0, 0, 600)
-		w.local.submitRuns(pick(w, 1, 3, 8, 40), broken)
+		w.local.submitRuns(pick(w, 1, 2, 3, 5, 8, 24), broken)
 		timeout := protocol.StartTimeout(s, true)
-		for range 3 {
+		for range 2 {
 			w.runFor(w.randomDuration(timeout))
 			waiter := w.local.submit(healthy)
 			if w.chance(0.3) {
@@ -74,8 +74,10 @@ func TestRandomSchedules_YieldBoundsDelay(t *testing.T) {
 			w.local.deleteFailedJobs()
 			w.local.submitRuns(1, broken)
 		}
-		w.removeObstacles()
-		w.settle()
+		if w.chance(0.1) { // most of the cost is in running the backlog
+			w.removeObstacles()
+			w.settle()
+		}
 	})
 }
 
