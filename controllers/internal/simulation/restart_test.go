@@ -23,7 +23,7 @@ import (
 
 var restartSeeds = flag.Uint64("restart-seeds", 24, "number of schedules to simulate with and without restarts")
 
-// restartMargin is how much later than the outage a limit may end. docs/tasks/time-limits.md states it.
+// restartMargin is how much later than the outage a limit may end. docs/reference/controller.md states it.
 const restartMargin = 10 * time.Second
 
 // Replacing the replicas changes no outcome, ends no limit early, and delays none by more than the outage and a margin.

@@ -53,7 +53,7 @@ func rollBackEveryFeature(t *testing.T, version string) {
 	crons := s.useNewFeatures(t, shell)
 	blocker := s.job("blocker")
 	s.Create(blocker)
-	check := env.Commands(t, "docs/operations/upgrade.md", "rollback-check")
+	check := env.Commands(t, "CHANGELOG.md", "rollback-check")
 	needsCheck := version == thirdRelease
 	if needsCheck {
 		out, err := shell(check)

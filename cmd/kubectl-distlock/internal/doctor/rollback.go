@@ -16,7 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
-// checkRollback reports what must change before the previous release is installed again.
+// checkRollback reports what must change before version 0.3.0 is installed again.
 func (d *doctor) checkRollback(ctx context.Context, c *Check) {
 	snapshot, err := inspect.Client{Client: d.Client, Warn: c.skipf}.Snapshot(ctx, string(d.scope))
 	if !c.read("the locks", err) {
@@ -28,13 +28,13 @@ func (d *doctor) checkRollback(ctx context.Context, c *Check) {
 	for _, j := range snapshot.Jobs {
 		if diagnosis.IsActive(j) && !diagnosis.IsUnguarded(j) && !hasTokenInTemplate(j) {
 			c.problemf("JobNeedsPodGate", remedy.FinishJob.Text(),
-				"Job %s/%s would get no new pods, because the previous release does not add the fencing token to pods", j.Namespace, j.Name)
+				"Job %s/%s would get no new pods, because version 0.3.0 does not add the fencing token to pods", j.Namespace, j.Name)
 		}
 	}
 	for _, claim := range snapshot.Claims {
 		if protocol.HoldFor(claim) > 0 {
 			c.warnf("HoldNeverEnds", remedy.EndReservation.Text(),
-				"LockClaim %s/%s has an end time, which the previous release ignores", claim.Namespace, claim.Name)
+				"LockClaim %s/%s has an end time, which version 0.3.0 ignores", claim.Namespace, claim.Name)
 		}
 	}
 	for _, cron := range snapshot.CronJobs {
@@ -45,7 +45,7 @@ func (d *doctor) checkRollback(ctx context.Context, c *Check) {
 	}
 	if len(d.selector.MatchLabels)+len(d.selector.MatchExpressions) > 0 {
 		c.warnf("ScopeUnsupported", remedy.RemoveScope.Text(),
-			"The previous release serves every namespace, not only those that match %s", metav1.FormatLabelSelector(d.selector))
+			"Version 0.3.0 serves every namespace, not only those that match %s", metav1.FormatLabelSelector(d.selector))
 	}
 }
 
