@@ -98,7 +98,7 @@ func (s *Scanner) Start(ctx context.Context) error {
 // step scans if a scan is due. It returns the time until the next one, or zero if none is scheduled.
 func (s *Scanner) step(ctx context.Context) time.Duration {
 	scanned := s.Scope.StartScan()
-	faults, fingerprint, err := s.Policies.Check(ctx)
+	faults, fingerprint, err := policies.CheckEssential(ctx, s.Policies)
 	if err != nil {
 		return s.scanFailed(ctx, err)
 	}

@@ -126,7 +126,28 @@ func (p *Watch) Start(ctx context.Context) error {
 
 // Check returns the results of findFaults. The gate works if either its policies or its webhook are intact.
 func (p *Watch) Check(ctx context.Context) (faults []string, fingerprint string, err error) {
-	faults, fingerprint, err = findFaults(ctx, p.cluster, p.others)
+	return p.check(ctx, p.gate, p.others)
+}
+
+// essential are the policies that keep a Job from running without its lock or its token, or from being recorded as done
+// too early.
+var essential = []string{
+	"gate-jobs", "gate-cronjobs", "gate-pods", "gate-pod-status",
+	"check-request", "check-gated", "check-pods", "check-skew", "guard-jobs", "guard-job-status", "guard-pods",
+}
+
+// CheckEssential is like Watch.Check, for only the policies that the safety of an adopted Job depends on.
+func CheckEssential(ctx context.Context, p *Watch) (faults []string, fingerprint string, err error) {
+	isOptional := func(o client.Object) bool {
+		return !slices.Contains(essential, strings.TrimPrefix(o.GetName(), policyPrefix))
+	}
+	gate := slices.DeleteFunc(slices.Clone(p.gate), isOptional)
+	others := slices.DeleteFunc(slices.Clone(p.others), isOptional)
+	return p.check(ctx, gate, others)
+}
+
+func (p *Watch) check(ctx context.Context, gate, others []client.Object) (faults []string, fingerprint string, err error) {
+	faults, fingerprint, err = findFaults(ctx, p.cluster, others)
 	if err != nil {
 		return nil, "", err
 	}
@@ -137,7 +158,7 @@ func (p *Watch) Check(ctx context.Context) (faults []string, fingerprint string,
 	var missing []string
 	if served {
 		var gateFingerprint string
-		if missing, gateFingerprint, err = findFaults(ctx, p.cluster, p.gate); err != nil || len(missing) == 0 {
+		if missing, gateFingerprint, err = findFaults(ctx, p.cluster, gate); err != nil || len(missing) == 0 {
 			return faults, fingerprint + gateFingerprint, err
 		}
 	}

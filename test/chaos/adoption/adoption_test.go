@@ -286,6 +286,19 @@ func TestAdoption_PoliciesInstalledAfterController(t *testing.T) {
 	s.heldBy("ledger", ungated)
 }
 
+// A missing policy that no Job's exclusion depends on is reported, but does not stop adoption.
+func TestAdoption_WarningPolicyMissing(t *testing.T) {
+	s := newTestNamespace(t, shared)
+	s.deletePolicies()
+	s.CreateLock("ledger")
+	ungated := s.worker("ungated", "ledger")
+	s.restorePolicies()
+	s.kubectl("delete", "validatingadmissionpolicybinding", "distlock-warn-cronjobs", "distlock-guard-keys")
+	s.startManager().untilLogged("distlock-warn-cronjobs is missing")
+	s.AwaitJob("ungated", "taken in", adopted)
+	s.heldBy("ledger", ungated)
+}
+
 // Jobs that DistLock can't stop or track, or that name no valid lock, keep running without one. An
 // event says why.
 func TestAdoption_InvalidJobNotAdopted(t *testing.T) {
