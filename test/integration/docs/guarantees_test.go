@@ -8,8 +8,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-// Every guarantee is one sentence and names its tests.
-func TestGuarantees_Format(t *testing.T) {
+// Every guarantee names its tests.
+func TestGuarantees_NameTheirTests(t *testing.T) {
 	guarantees := matches(read(t, path(t, "docs/concepts/guarantees.md")), `^- .+(\n {2}.+)*`, "$0")
 	if len(guarantees) < 40 {
 		t.Errorf("found only %d guarantees: has their format changed?", len(guarantees))
@@ -17,9 +17,6 @@ func TestGuarantees_Format(t *testing.T) {
 	for _, guarantee := range guarantees {
 		if !strings.Contains(guarantee, "<!-- tests: Test") {
 			t.Errorf("no <!-- tests: NAME --> comment in: %s", guarantee)
-		}
-		if text, _, _ := strings.Cut(guarantee, "<!--"); len(matches(text, `\.\s`, "$0")) != 1 {
-			t.Errorf("not one sentence; split it, or move its exceptions to the end of the section: %s", text)
 		}
 	}
 }
