@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -112,4 +114,46 @@ func TestClaim_HoldForSurvivesRestart(t *testing.T) {
 	fixture.Must(t, admin.Status().Update(t.Context(), held))
 	startController(t, ns)
 	untilClaim(t, next, v1alpha1.ReasonGranted)
+}
+
+// A claim that is not renewed counts as an expiry in the metrics and the history. One that is deleted is a release.
+func TestClaim_NotRenewedCountsAsExpiry(t *testing.T) {
+	t.Parallel()
+	ns, clk := namespace(t), &steppedClock{}
+	i := startController(t, ns, func(s *settings) { s.clock = clk })
+	await(t, i.mgr.Elected(), "the election")
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	untilClaim(t, claimWith(t, ns, "first", v1alpha1.LockClaimSpec{RenewSeconds: new(int32(60))}), v1alpha1.ReasonGranted)
+	next := untilClaim(t, claimWith(t, ns, "next", v1alpha1.LockClaimSpec{RenewSeconds: new(int32(3600))}), v1alpha1.ReasonWaiting)
+	clk.step(2 * time.Minute)
+	annotate(t, next, "example.com/wake", "1")
+	fixture.Must(t, admin.Delete(t.Context(), untilClaim(t, next, v1alpha1.ReasonGranted)))
+	i.awaitMetric(t, "distlock_expiries_total", 1, `lock="ledger"`)
+	i.stopAfter(t, ns, "ledger", 1)
+	if got := summarizeHistory(historyOf(t, ns, "ledger")); got != "LockClaim/first Expired, LockClaim/next Released" {
+		t.Errorf("recorded: %s", got)
+	}
+}
+
+// A start that outlasts its time limit counts as an expiry, and its pod gets a warning.
+func TestClaim_StartupOverrunCountsAsExpiry(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	i := startLeader(t, ns)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	pod := &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "shop"},
+		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "main", Image: "example.com/shop"}}},
+	}
+	fixture.Must(t, admin.Create(t.Context(), pod))
+	claim := claimWith(t, ns, "shop", v1alpha1.LockClaimSpec{})
+	annotate(t, claim, v1alpha1.UntilReadyAnnotation, protocol.Startup{Pod: pod.Name, UID: pod.UID, Run: "firstrun"}.String())
+	annotate(t, claim, v1alpha1.HoldForAnnotation, "1s")
+	i.awaitMetric(t, "distlock_expiries_total", 1, `lock="ledger"`)
+	warning := client.MatchingFields{"involvedObject.uid": string(pod.UID), "reason": "LeaseExpired", "type": corev1.EventTypeWarning}
+	fixture.Until(t, "the pod has a warning", func() bool {
+		var found corev1.EventList
+		fixture.Must(t, admin.List(t.Context(), &found, client.InNamespace(ns), warning))
+		return len(found.Items) == 1
+	})
 }

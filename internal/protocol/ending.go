@@ -2,7 +2,6 @@ package protocol
 
 import (
 	"slices"
-	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
@@ -34,13 +33,12 @@ func EndingOf(reason string) Ending {
 	return Released
 }
 
-// EndingOfHold returns the ending of a hold that has left the lock's status. lease is zero for a bound hold, and
-// unrenewed is the time since its last observed renewal.
-func EndingOfHold(revoked bool, lease, unrenewed time.Duration) Ending {
+// EndingOfHold returns the ending of a hold that has left the lock's status.
+func EndingOfHold(revoked, expired bool) Ending {
 	switch {
 	case revoked:
 		return Revoked
-	case lease > 0 && unrenewed >= lease:
+	case expired:
 		return Expired
 	}
 	return Released

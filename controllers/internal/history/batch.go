@@ -101,22 +101,12 @@ func entryOf(status v1alpha1.DistLockStatus, h v1alpha1.Hold, c metrics.HoldChan
 	t.startedBeforeBatch = true
 	t.ended = version
 	t.Until = &metav1.Time{Time: at}
-	switch {
-	case skipped:
-		t.State = v1alpha1.TurnUnknown
-	case c.Ending == protocol.Released && c.Why == "" && reachedEnd(t.Attribution, at):
-		t.State = v1alpha1.TurnExpired
-	default:
+	t.State = v1alpha1.TurnUnknown
+	if !skipped {
 		t.State = string(c.Ending)
 		t.EndReason = string(c.Why)
 	}
 	return t
-}
-
-// reachedEnd reports whether a reservation has lasted until its end time. That time is by the API server's clock, so
-// it allows for a second of skew.
-func reachedEnd(a *v1alpha1.Attribution, at time.Time) bool {
-	return a != nil && a.EndTime != nil && a.EndTime.Sub(at) < time.Second
 }
 
 // put adds a hold, or replaces the record of its start.

@@ -257,14 +257,3 @@ func TestHistory_BoundedBySizeAndAge(t *testing.T) {
 		t.Errorf("the oldest hold ended %s ago, and holds are recorded since %s", oldest, h.RecordedSince)
 	}
 }
-
-// A reservation that has run out is not recorded as released.
-func TestBatch_ReservationReachesEndTime(t *testing.T) {
-	h := v1alpha1.Hold{Owner: "claim/x"}
-	status := v1alpha1.DistLockStatus{Attributions: []v1alpha1.HoldAttribution{{Owner: h.Owner, Attribution: v1alpha1.Attribution{EndTime: &metav1.Time{Time: start}}}}}
-	for after, want := range map[time.Duration]string{-time.Minute: v1alpha1.TurnReleased, 0: v1alpha1.TurnExpired} {
-		if got := entryOf(status, h, metrics.HoldChange{Ending: protocol.Released}, 1, false, start.Add(after)).State; got != want {
-			t.Errorf("%s after its end time: got %s, want %s", after, got, want)
-		}
-	}
-}

@@ -172,11 +172,21 @@ func (m *Collector) RecordRevocations(lock *v1alpha1.DistLock, revoked []v1alpha
 
 // RecordEndReason records why the controller is about to delete a startup claim, for OnHolds.
 func (m *Collector) RecordEndReason(locks []types.NamespacedName, owner string, why protocol.StartupEnd) {
+	m.updateHolds(locks, owner, func(h *holdStats) { h.why = why })
+}
+
+// SetExpired records whether a claim is being deleted because it has expired. Set it before the deletion, because the
+// watch can show the end of the hold first, and clear it if the claim survives.
+func (m *Collector) SetExpired(locks []types.NamespacedName, owner string, expired bool) {
+	m.updateHolds(locks, owner, func(h *holdStats) { h.claimExpired = expired })
+}
+
+func (m *Collector) updateHolds(locks []types.NamespacedName, owner string, update func(*holdStats)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, lock := range locks {
 		if f := m.locks[lock]; f != nil && f.holds[owner] != nil {
-			f.holds[owner].why = why
+			update(f.holds[owner])
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -37,6 +38,19 @@ type holdStats struct {
 	revoked  bool
 	cause    revocationCause
 	why      protocol.StartupEnd
+
+	claimExpired bool         // see SetExpired
+	endTime      *metav1.Time // of a reservation, by the API server's clock
+}
+
+// hasExpired reports whether a hold that ends now has run out of time. The end time covers a claim that another
+// replica has deleted, and allows for a second of clock skew.
+func (h *holdStats) hasExpired(now time.Time) bool {
+	if h.lease > 0 {
+		return now.Sub(h.Changed) >= h.lease
+	}
+	reachedEnd := h.endTime != nil && h.endTime.Sub(now) < time.Second
+	return h.why == "" && (h.claimExpired || reachedEnd)
 }
 
 // revocationCause identifies who revoked a hold.
@@ -113,7 +127,7 @@ func (m *Collector) observeLock(l *v1alpha1.DistLock, atStart bool) (changes []H
 		if !slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == owner && h.FencingToken == previous.Token }) {
 			m.holdEnded(f, l.Namespace, previous, now)
 			changes = append(changes, HoldChange{
-				Owner: owner, Token: previous.Token, Waited: previous.waited, Since: previous.First, Ending: protocol.EndingOfHold(previous.revoked, previous.lease, now.Sub(previous.Changed)),
+				Owner: owner, Token: previous.Token, Waited: previous.waited, Since: previous.First, Ending: protocol.EndingOfHold(previous.revoked, previous.hasExpired(now)),
 				Why: previous.why,
 			})
 		}
@@ -125,6 +139,7 @@ func (m *Collector) observeLock(l *v1alpha1.DistLock, atStart bool) (changes []H
 			changes = append(changes, HoldChange{Owner: h.Owner, Token: h.FencingToken, Waited: hold.waited, Since: hold.First})
 		}
 		hold.ObservedHold = hold.Observe(h, now)
+		hold.endTime = protocol.AttributionIn(l.Status, h.Owner).EndTime
 		if h.RevokeTime != nil && !hold.revoked {
 			hold.revoked = true
 			if count {
@@ -183,7 +198,7 @@ func (m *Collector) holdEnded(f *lockStats, namespace string, previous *holdStat
 	if !m.leads() {
 		return
 	}
-	if protocol.EndingOfHold(false, previous.lease, now.Sub(previous.Changed)) == protocol.Expired { // even after a revocation
+	if previous.hasExpired(now) { // even after a revocation
 		f.expiries++
 	} else {
 		f.releases++

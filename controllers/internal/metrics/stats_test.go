@@ -9,6 +9,7 @@ import (
 	testclock "k8s.io/utils/clock/testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // A revoked Job that is granted the lock again immediately has not waited during its first hold.
@@ -26,6 +27,21 @@ func TestMetrics_WaitTimeOnReacquisition(t *testing.T) {
 		i := slices.IndexFunc(changes, func(c HoldChange) bool { return c.Ending == "" })
 		if got := changes[i]; !got.Waited.Equal(at) {
 			t.Errorf("after %s: it has waited since %s", at.Sub(came), got.Waited)
+		}
+	}
+}
+
+// A reservation that has run out has expired, even if another replica deleted its claim.
+func TestMetrics_ReservationReachesEndTime(t *testing.T) {
+	end := metav1.Now()
+	for after, want := range map[time.Duration]protocol.Ending{-time.Minute: protocol.Released, 0: protocol.Expired} {
+		m := New(testclock.NewFakePassiveClock(end.Add(after)), leads(true))
+		held := &v1alpha1.DistLock{}
+		held.Status.Holders = []v1alpha1.Hold{{Owner: "claim/x"}}
+		held.Status.Attributions = []v1alpha1.HoldAttribution{{Owner: "claim/x", Attribution: v1alpha1.Attribution{EndTime: &end}}}
+		m.observeLock(held, false)
+		if got := m.observeLock(&v1alpha1.DistLock{}, false)[0].Ending; got != want {
+			t.Errorf("%s after its end time: got %s, want %s", after, got, want)
 		}
 	}
 }

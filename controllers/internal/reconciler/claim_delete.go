@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -121,7 +122,7 @@ func (w *claimWriter) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) er
 func (w *claimWriter) deleteIfUnchanged(ctx context.Context, c *v1alpha1.LockClaim, why string) error {
 	err := w.cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion}, client.DisableReadYourWritesConsistency)
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
-		return ErrStale
+		return fmt.Errorf("%w: %w", ErrStale, err)
 	}
 	if err != nil {
 		return fmt.Errorf("deleting LockClaim %s/%s, which %s: %w", c.Namespace, c.Name, why, err)
@@ -129,15 +130,32 @@ func (w *claimWriter) deleteIfUnchanged(ctx context.Context, c *v1alpha1.LockCla
 	return nil
 }
 
-// expire deletes an expired claim.
+// expire deletes an expired claim, and reports the expiry.
 func (w *claimWriter) expire(ctx context.Context, d *decision, c expiredClaim) error {
+	locks := objects.LocksOfClaim(c.LockClaim)
+	owner := protocol.ClaimOwner(c.UID)
+	w.metrics.SetExpired(locks, owner, true)
 	if err := w.deleteIfUnchanged(ctx, c.LockClaim, c.Why); err != nil {
+		w.metrics.SetExpired(locks, owner, apierrors.IsNotFound(err)) // another replica may have been first
 		return err
 	}
+	w.warnStartingPod(c.LockClaim)
 	lead := ""
 	if c.Namespace == d.Key.Namespace { // other namespaces' users are not disclosed
 		lead = report.Lead(protocol.AttributionOf(c.LockClaim), w.cluster.Clock.Now())
 	}
-	w.cluster.Events.Eventf(d.Stored, nil, corev1.EventTypeWarning, events.Expired, "Expire", "%sLockClaim %s %s", lead, c.Name, c.Why)
+	w.cluster.Events.Eventf(d.Stored, nil, corev1.EventTypeWarning, events.Expired, "Expire", "%sLockClaim %s %s, and has expired", lead, c.Name, c.Why)
 	return nil
+}
+
+// warnStartingPod warns on the pod of an expired startup claim, if that pod was starting under the lock.
+func (w *claimWriter) warnStartingPod(c *v1alpha1.LockClaim) {
+	startup, isStartup := protocol.StartupOf(c)
+	if !isStartup || c.Status.FencingToken == 0 || protocol.IsInterrupted(c) {
+		return
+	}
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: startup.Pod, UID: startup.UID}}
+	w.cluster.Events.Eventf(pod, nil, corev1.EventTypeWarning, events.Expired, "Expire",
+		"The hold of DistLock %s expired after %s, before pod %s was Ready, so the next pod can start concurrently. If the start needs more time, raise --for",
+		c.Spec.LockName, protocol.HoldFor(c), pod.Name)
 }
