@@ -156,6 +156,6 @@ func (w *claimWriter) warnStartingPod(c *v1alpha1.LockClaim) {
 	}
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: startup.Pod, UID: startup.UID}}
 	w.cluster.Events.Eventf(pod, nil, corev1.EventTypeWarning, events.Expired, "Expire",
-		"The hold of DistLock %s expired after %s, before pod %s was Ready, so the next pod can start concurrently. If the start needs more time, raise --for",
+		"The hold of DistLock %s expired after %s (--for), before pod %s was Ready, so the next pod can start concurrently",
 		c.Spec.LockName, protocol.HoldFor(c), pod.Name)
 }
