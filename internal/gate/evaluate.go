@@ -4,7 +4,6 @@ package gate
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -15,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/admission/plugin/cel"
 	"k8s.io/apiserver/pkg/admission/plugin/policy/mutating/patch"
@@ -116,7 +116,7 @@ func attributesOf(request *admissionv1.AdmissionRequest) (*admission.VersionedAt
 			continue
 		}
 		object := &unstructured.Unstructured{}
-		if err := json.Unmarshal(raw, &object.Object); err != nil {
+		if err := json.Unmarshal(raw, &object.Object); err != nil { // integers stay integers, as in the API server
 			return nil, fmt.Errorf("reading the request: %w", err)
 		}
 		objects[i] = object
