@@ -140,3 +140,29 @@ func eventMessages(t *testing.T, ns string) (notes []string) {
 	}
 	return notes
 }
+
+// "*" admits Shared requests from any namespace. An Exclusive one blocks nothing, and waits until its namespace is listed.
+func TestCrossNamespace_AnyNamespace(t *testing.T) {
+	t.Parallel()
+	shared, team := twoNamespaces(t)
+	lockIn(t, shared, "ledger", v1alpha1.DistLockSpec{Capacity: new(int32(1)), AllowedNamespaces: []string{v1alpha1.AnyNamespace}})
+	name := shared + "/ledger"
+	greedy := jobOn(t, team, "greedy", name, withRequest(v1alpha1.ModeAnnotation, "Exclusive"))
+	awaitEventContaining(t, greedy, "LockNotFound", "only Shared requests")
+	claim := fixture.In(t, admin, team).CreateClaim("greedy", name, func(c *v1alpha1.LockClaim) { c.Spec.Mode = new(v1alpha1.Exclusive) })
+	if message := untilClaim(t, claim, v1alpha1.ReasonLockNotFound).Status.Conditions[0].Message; !strings.Contains(message, "only Shared requests") {
+		t.Errorf("the claim has the message %q", message)
+	}
+	fixture.Must(t, admin.Delete(t.Context(), claim))
+
+	pod := podOf(t, jobOn(t, team, "backup", name))
+	next := untilClaim(t, claimOn(t, team, "next", name, nil), v1alpha1.ReasonWaiting)
+	setPhase(t, pod, corev1.PodSucceeded)
+	fixture.Must(t, admin.Delete(t.Context(), untilClaim(t, next, v1alpha1.ReasonGranted)))
+
+	l := untilFree(t, shared, "ledger")
+	patch := client.MergeFrom(l.DeepCopy())
+	l.Spec.AllowedNamespaces = append(l.Spec.AllowedNamespaces, team)
+	fixture.Must(t, admin.Patch(t.Context(), l, patch))
+	podOf(t, greedy)
+}

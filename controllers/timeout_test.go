@@ -97,7 +97,7 @@ func TestTimeout_Claim(t *testing.T) {
 	untilFree(t, ns, "ledger")
 	for _, c := range []*v1alpha1.LockClaim{skips, late} {
 		fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(c), c))
-		if message := c.Status.Conditions[0].Message; c.Status.FencingToken != 0 || !strings.Contains(message, "held by claim/") {
+		if message := c.Status.Conditions[0].Message; c.Status.FencingToken != 0 || !strings.Contains(message, "held by LockClaim") {
 			t.Errorf("%s: token %d, %s", c.Name, c.Status.FencingToken, message)
 		}
 	}

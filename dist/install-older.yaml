@@ -35,8 +35,8 @@ spec:
       jsonPath: .status.fencingToken
       name: Token
       type: integer
-    - description: Lease expiry times; empty for holds without a lease.
-      jsonPath: .status.holders[*].expiryTime
+    - description: The end of a reservation, or else the expiry of a lease.
+      jsonPath: .status['attributions','holders'][*]['endTime','expiryTime']
       name: Expiry
       type: string
     - description: The number of waiters; can lag by a few seconds.
@@ -84,10 +84,12 @@ spec:
                 description: |-
                   Up to 64 other namespaces whose Jobs, and LockClaims without a lease, can request this lock
                   as NAMESPACE/NAME. Requests from any other namespace are treated as if the lock did not
-                  exist.
+                  exist. The entry "*" admits Shared requests from every namespace, so any namespace can use up
+                  the permits. It requires capacity, and excludes remember, perKey, slots and hub. Upgrade every
+                  controller replica before you use it.
                 items:
                   maxLength: 63
-                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                  pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
                   type: string
                 maxItems: 64
                 type: array
@@ -138,7 +140,7 @@ spec:
                 description: |-
                   The default lease duration in seconds, from 3 to 3600. A leased hold expires unless it is
                   renewed within this time. Jobs, and LockClaims without a lease, hold the lock without
-                  renewing it.
+                  renewing it. For a LockClaim that expires, set its spec.holdSeconds.
                 format: int32
                 maximum: 3600
                 minimum: 3
@@ -162,7 +164,9 @@ spec:
               maxHoldSeconds:
                 description: |-
                   The maximum hold time in seconds, from 1 to 2592000 (30 days), measured from the grant,
-                  also across controller restarts. A longer hold is revoked. Unlimited by default.
+                  also across controller restarts. A longer hold is revoked. Unlimited by default. A revoked
+                  LockClaim without a lease blocks the lock until it is deleted. For a LockClaim that expires,
+                  set its spec.holdSeconds.
                 format: int32
                 maximum: 2592000
                 minimum: 1
@@ -221,6 +225,12 @@ spec:
             - message: 'spec.slots and spec.remember cannot be combined with spec.hub:
                 set them on the hub''s lock instead'
               rule: '!has(self.hub) || !has(self.slots) && !has(self.remember)'
+            - message: 'spec.allowedNamespaces: ''*'' requires spec.capacity, and
+                cannot be combined with spec.remember, perKey, slots or hub: list
+                the namespaces instead'
+              rule: '!has(self.allowedNamespaces) || !(''*'' in self.allowedNamespaces)
+                || has(self.capacity) && !has(self.remember) && !has(self.hub) &&
+                !(has(self.perKey) && self.perKey)'
           status:
             description: |-
               The holders and waiters. Clients and the controller update it with optimistic concurrency.
@@ -723,6 +733,10 @@ spec:
     - jsonPath: .status.fencingToken
       name: Token
       type: integer
+    - description: When the hold ends unless it is extended.
+      jsonPath: .status.endTime
+      name: Expiry
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -732,7 +746,7 @@ spec:
         description: |-
           LockClaim is a request for a lock. Create it, wait for its Granted condition (kubectl wait
           --for=condition=Granted), do the work, and delete it. Deleting a claim cancels the request or
-          releases the lock.
+          releases the lock. To release it automatically after a time, set spec.holdSeconds.
         properties:
           apiVersion:
             description: |-
@@ -768,6 +782,16 @@ spec:
                   a grant, so that a client needs only one watch for all its claims.
                 maxLength: 63
                 type: string
+              holdSeconds:
+                description: |-
+                  How long the claim holds the lock, in seconds from the grant, from 1 to 2592000 (30 days).
+                  The controller then deletes the claim, which does not stop the holder's work. The value is
+                  copied to the annotation distlock.dev/hold-for. Increase that to extend the hold; it cannot
+                  be shortened or removed. By default, the hold lasts until the claim is deleted.
+                format: int32
+                maximum: 2592000
+                minimum: 1
+                type: integer
               ifHeld:
                 description: |-
                   Wait (the default) or Skip. With Skip, a claim that cannot be granted immediately leaves the
@@ -779,8 +803,8 @@ spec:
               leaseDurationSeconds:
                 description: |-
                   The lease duration in seconds, from 3 to 3600, for a client that renews its hold on the
-                  DistLock, as the Go client does. If unset, the hold needs no renewal and ends when the claim
-                  is deleted.
+                  DistLock, as the Go client does. That client watches the lock, so such a claim on one lock
+                  gets no Granted condition. In a manifest or a script, use holdSeconds instead.
                 format: int32
                 maximum: 3600
                 minimum: 3
@@ -822,7 +846,8 @@ spec:
                 description: |-
                   The claim's time to live in seconds, from 60 to 2592000 (30 days). Changing the annotation
                   distlock.dev/renewed restarts it. The controller deletes an expired claim, which releases
-                  the lock. By default, a claim does not expire.
+                  the lock. This time also runs while the claim is waiting. For a limit that counts from the
+                  grant, use holdSeconds.
                 format: int32
                 maximum: 2592000
                 minimum: 60
@@ -830,7 +855,7 @@ spec:
               waitTimeoutSeconds:
                 description: |-
                   The maximum wait in seconds, up to 2592000 (30 days), after which the claim leaves the queue
-                  with the reason WaitTimeout. Unlimited by default.
+                  with the reason WaitTimeout. Unlimited by default. To limit the hold, use holdSeconds.
                 format: int32
                 maximum: 2592000
                 minimum: 1
@@ -868,6 +893,9 @@ spec:
                 locks or spec.leaseDurationSeconds
               rule: '!has(self.leaseDurationSeconds) && !self.lockName.contains('','')
                 || (!has(self.once) && !has(self.renewSeconds))'
+            - message: 'spec.holdSeconds cannot be combined with spec.leaseDurationSeconds:
+                remove spec.leaseDurationSeconds'
+              rule: '!has(self.holdSeconds) || !has(self.leaseDurationSeconds)'
           status:
             description: |-
               Whether the claim is granted. The controller sets it for claims without a lease, multi-lock
@@ -937,6 +965,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              endTime:
+                description: |-
+                  When the hold ends unless it is extended. Informational: it is derived from grantTime, and
+                  can lag behind an extension.
+                format: date-time
+                pattern: ^.{10}T[0-9:]{8}Z$
+                type: string
               fencingToken:
                 description: The fencing token of the hold; absent until the claim
                   is granted.
@@ -946,8 +981,8 @@ spec:
                 type: integer
               grantTime:
                 description: |-
-                  When the claim was granted, by the API server's clock. It is set only on a claim with the
-                  annotation distlock.dev/hold-for, which counts from this time.
+                  When the claim was granted, by the API server's clock. It is set only on a claim with
+                  spec.holdSeconds or the annotation distlock.dev/hold-for, which count from this time.
                 format: date-time
                 pattern: ^.{10}T[0-9:]{8}Z$
                 type: string
@@ -1786,7 +1821,7 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      has(object.metadata.annotations) && ['user', 'declared-user', 'reason', 'link', 'hold-for'].exists(k, 'distlock.dev/' + k in object.metadata.annotations)
+      has(object.metadata.annotations) && ['user', 'declared-user', 'reason', 'link', 'hold-for'].exists(k, 'distlock.dev/' + k in object.metadata.annotations) || has(object.spec.holdSeconds)
     name: described-or-limited
   matchConstraints:
     matchPolicy: Exact
@@ -1810,7 +1845,7 @@ spec:
     messageExpression: |
       'metadata.annotations[' + variables.tooLong[0] + ']: has ' + string(size(variables.new[variables.tooLong[0]])) + ' characters; shorten it to ' + string(variables.limits[variables.tooLong[0]])
     reason: Forbidden
-  - expression: variables.keepsHoldFor || variables.holdFor.matches('^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$')
+  - expression: variables.keepsHoldFor || variables.holdFor.matches(variables.holdForPattern)
     messageExpression: |
       'metadata.annotations[distlock.dev/hold-for]: ' + strings.quote(size(variables.holdFor) > 40 ? variables.holdFor.substring(0, 40) : variables.holdFor) + ': must be a whole number of seconds, minutes or hours, such as 90s, 30m or 48h'
     reason: Forbidden
@@ -1818,8 +1853,17 @@ spec:
     message: 'metadata.annotations[distlock.dev/hold-for]: cannot be combined with
       spec.leaseDurationSeconds; remove one of them'
     reason: Forbidden
+  - expression: |
+      !has(object.spec.holdSeconds) || oldObject != null && variables.holdFor == variables.oldHoldFor || variables.holdFor.matches(variables.holdForPattern) && duration(variables.holdFor).getSeconds() >= variables.leastSeconds
+    messageExpression: |
+      'metadata.annotations[distlock.dev/hold-for]: ' + (variables.holdFor == ''
+
+        ? 'missing: the gate has not copied spec.holdSeconds, because it is outdated or does not cover this namespace'
+        : strings.quote(variables.holdFor) + ': a hold with spec.holdSeconds cannot be shortened, except by deleting the LockClaim')
+      + '; set the annotation to at least ' + string(variables.leastSeconds) + 's'
+    reason: Forbidden
   variables:
-  - expression: object.metadata.annotations
+  - expression: object.metadata.?annotations.orValue({})
     name: new
   - expression: 'oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})'
     name: old
@@ -1837,6 +1881,13 @@ spec:
   - expression: '!(''distlock.dev/hold-for'' in variables.new) || variables.new[?''distlock.dev/hold-for'']
       == variables.old[?''distlock.dev/hold-for'']'
     name: keepsHoldFor
+  - expression: '''^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$'''
+    name: holdForPattern
+  - expression: variables.old[?'distlock.dev/hold-for'].orValue('')
+    name: oldHoldFor
+  - expression: |
+      [int(object.spec.?holdSeconds.orValue(0)), variables.oldHoldFor.matches(variables.holdForPattern) ? duration(variables.oldHoldFor).getSeconds() : 0].max()
+    name: leastSeconds
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -3894,7 +3945,7 @@ webhooks:
   - expression: |
       [object.?spec.?lockName.orValue('')].exists(v, type(v) == string && v.matches('[[:space:]]')) || [object.?spec.?mode.orValue('Shared'), object.?spec.?ifHeld.orValue('Wait')].exists(v,
         type(v) == string && !(v in ['Exclusive', 'Shared', 'Wait', 'Skip']))
-      || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true')
+      || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true') || type(object.?spec.?holdSeconds.orValue(dyn(''))) == int && !object.?metadata.?annotations[?'distlock.dev/hold-for'].hasValue()
     name: not-canonical
   name: gate-claims.distlock.dev
   reinvocationPolicy: IfNeeded

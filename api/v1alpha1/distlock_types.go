@@ -33,7 +33,7 @@ const (
 // +kubebuilder:selectablefield:JSONPath=`.status.lastClient`
 // +kubebuilder:printcolumn:name="Holder",type=string,JSONPath=`.status['attributions','holders'][*]['user','declaredUser','ref.name','owner']`,description="A holder's user, or else the name of its object, or else its owner."
 // +kubebuilder:printcolumn:name="Token",type=integer,JSONPath=`.status.fencingToken`,description="The last fencing token."
-// +kubebuilder:printcolumn:name="Expiry",type=string,JSONPath=`.status.holders[*].expiryTime`,description="Lease expiry times; empty for holds without a lease."
+// +kubebuilder:printcolumn:name="Expiry",type=string,JSONPath=`.status['attributions','holders'][*]['endTime','expiryTime']`,description="The end of a reservation, or else the expiry of a lease."
 // +kubebuilder:printcolumn:name="Waiting",type=integer,JSONPath=`.status.waiting`,description="The number of waiters; can lag by a few seconds."
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name="Owner",type=string,priority=1,JSONPath=`.status.holders[*].owner`,description="The owner of the first hold."
@@ -63,10 +63,11 @@ type DistLock struct {
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.slots) || !has(self.capacity)",message="spec.capacity cannot be combined with spec.slots, whose length is the capacity: remove spec.capacity"
 // +kubebuilder:validation:XValidation:rule="!has(self.hub) || !has(self.slots) && !has(self.remember)",message="spec.slots and spec.remember cannot be combined with spec.hub: set them on the hub's lock instead"
+// +kubebuilder:validation:XValidation:rule="!has(self.allowedNamespaces) || !('*' in self.allowedNamespaces) || has(self.capacity) && !has(self.remember) && !has(self.hub) && !(has(self.perKey) && self.perKey)",message="spec.allowedNamespaces: '*' requires spec.capacity, and cannot be combined with spec.remember, perKey, slots or hub: list the namespaces instead"
 type DistLockSpec struct {
 	// The default lease duration in seconds, from 3 to 3600. A leased hold expires unless it is
 	// renewed within this time. Jobs, and LockClaims without a lease, hold the lock without
-	// renewing it.
+	// renewing it. For a LockClaim that expires, set its spec.holdSeconds.
 	// +optional
 	// +kubebuilder:default=15
 	// +kubebuilder:validation:Minimum=3
@@ -88,7 +89,9 @@ type DistLockSpec struct {
 	// +kubebuilder:validation:Maximum=86400
 	MinHoldSeconds int32 `json:"minHoldSeconds,omitempty"`
 	// The maximum hold time in seconds, from 1 to 2592000 (30 days), measured from the grant,
-	// also across controller restarts. A longer hold is revoked. Unlimited by default.
+	// also across controller restarts. A longer hold is revoked. Unlimited by default. A revoked
+	// LockClaim without a lease blocks the lock until it is deleted. For a LockClaim that expires,
+	// set its spec.holdSeconds.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2592000
@@ -123,12 +126,14 @@ type DistLockSpec struct {
 	Slots []string `json:"slots,omitempty"`
 	// Up to 64 other namespaces whose Jobs, and LockClaims without a lease, can request this lock
 	// as NAMESPACE/NAME. Requests from any other namespace are treated as if the lock did not
-	// exist.
+	// exist. The entry "*" admits Shared requests from every namespace, so any namespace can use up
+	// the permits. It requires capacity, and excludes remember, perKey, slots and hub. Upgrade every
+	// controller replica before you use it.
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=63
-	// +kubebuilder:validation:items:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
+	// +kubebuilder:validation:items:Pattern=`^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$`
 	AllowedNamespaces []string `json:"allowedNamespaces,omitempty"`
 	// Enables per-key locks. If the lock orders has perKey, the controller creates orders.4711
 	// with the same settings on first use, and deletes it when it is idle. Later changes to
@@ -147,6 +152,9 @@ type DistLockSpec struct {
 	// +optional
 	Hub *Hub `json:"hub,omitempty"`
 }
+
+// AnyNamespace in DistLockSpec.AllowedNamespaces admits Shared requests from every namespace.
+const AnyNamespace = "*"
 
 // MaxHoldPolicy determines what happens to a Job that exceeds maxHoldSeconds. Empty means Requeue.
 //

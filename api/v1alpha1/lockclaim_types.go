@@ -4,7 +4,7 @@ import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 // LockClaim is a request for a lock. Create it, wait for its Granted condition (kubectl wait
 // --for=condition=Granted), do the work, and delete it. Deleting a claim cancels the request or
-// releases the lock.
+// releases the lock. To release it automatically after a time, set spec.holdSeconds.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -14,6 +14,7 @@ import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 // +kubebuilder:printcolumn:name="Granted",type=string,JSONPath=`.status.conditions[?(@.type=="Granted")].status`
 // +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Granted")].reason`
 // +kubebuilder:printcolumn:name="Token",type=integer,JSONPath=`.status.fencingToken`
+// +kubebuilder:printcolumn:name="Expiry",type=string,JSONPath=`.status.endTime`,description="When the hold ends unless it is extended."
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 type LockClaim struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -39,6 +40,7 @@ type LockClaim struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.leaseDurationSeconds) || (!has(self.ifHeld) && !has(self.waitTimeoutSeconds))",message="spec.ifHeld and spec.waitTimeoutSeconds cannot be combined with spec.leaseDurationSeconds: delete a leased claim to stop waiting"
 // +kubebuilder:validation:XValidation:rule="!has(self.waitTimeoutSeconds) || !has(self.ifHeld) || self.ifHeld != 'Skip'",message="spec.waitTimeoutSeconds cannot be combined with spec.ifHeld Skip: remove one of them"
 // +kubebuilder:validation:XValidation:rule="!has(self.leaseDurationSeconds) && !self.lockName.contains(',') || (!has(self.once) && !has(self.renewSeconds))",message="spec.once and spec.renewSeconds cannot be combined with multiple locks or spec.leaseDurationSeconds"
+// +kubebuilder:validation:XValidation:rule="!has(self.holdSeconds) || !has(self.leaseDurationSeconds)",message="spec.holdSeconds cannot be combined with spec.leaseDurationSeconds: remove spec.leaseDurationSeconds"
 type LockClaimSpec struct {
 	// The name of a DistLock in the claim's namespace, or NAMESPACE/NAME for a lock that allows
 	// this namespace. A comma-separated list of up to 8 names acquires all the locks or none.
@@ -57,9 +59,17 @@ type LockClaimSpec struct {
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000000
 	Permits *int32 `json:"permits,omitempty"`
+	// How long the claim holds the lock, in seconds from the grant, from 1 to 2592000 (30 days).
+	// The controller then deletes the claim, which does not stop the holder's work. The value is
+	// copied to the annotation distlock.dev/hold-for. Increase that to extend the hold; it cannot
+	// be shortened or removed. By default, the hold lasts until the claim is deleted.
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=2592000
+	HoldSeconds *int32 `json:"holdSeconds,omitempty"`
 	// The lease duration in seconds, from 3 to 3600, for a client that renews its hold on the
-	// DistLock, as the Go client does. If unset, the hold needs no renewal and ends when the claim
-	// is deleted.
+	// DistLock, as the Go client does. That client watches the lock, so such a claim on one lock
+	// gets no Granted condition. In a manifest or a script, use holdSeconds instead.
 	// +optional
 	// +kubebuilder:validation:Minimum=3
 	// +kubebuilder:validation:Maximum=3600
@@ -76,7 +86,7 @@ type LockClaimSpec struct {
 	// +kubebuilder:validation:Enum=Wait;Skip
 	IfHeld string `json:"ifHeld,omitempty"`
 	// The maximum wait in seconds, up to 2592000 (30 days), after which the claim leaves the queue
-	// with the reason WaitTimeout. Unlimited by default.
+	// with the reason WaitTimeout. Unlimited by default. To limit the hold, use holdSeconds.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2592000
@@ -91,7 +101,8 @@ type LockClaimSpec struct {
 	Once string `json:"once,omitempty"`
 	// The claim's time to live in seconds, from 60 to 2592000 (30 days). Changing the annotation
 	// distlock.dev/renewed restarts it. The controller deletes an expired claim, which releases
-	// the lock. By default, a claim does not expire.
+	// the lock. This time also runs while the claim is waiting. For a limit that counts from the
+	// grant, use holdSeconds.
 	// +optional
 	// +kubebuilder:validation:Minimum=60
 	// +kubebuilder:validation:Maximum=2592000
@@ -140,12 +151,18 @@ type LockClaimStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9223372036854774784
 	RevokedToken int64 `json:"revokedToken,omitempty"`
-	// When the claim was granted, by the API server's clock. It is set only on a claim with the
-	// annotation distlock.dev/hold-for, which counts from this time.
+	// When the claim was granted, by the API server's clock. It is set only on a claim with
+	// spec.holdSeconds or the annotation distlock.dev/hold-for, which count from this time.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Pattern=`^.{10}T[0-9:]{8}Z$`
 	GrantTime *metav1.Time `json:"grantTime,omitempty"`
+	// When the hold ends unless it is extended. Informational: it is derived from grantTime, and
+	// can lag behind an extension.
+	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^.{10}T[0-9:]{8}Z$`
+	EndTime *metav1.Time `json:"endTime,omitempty"`
 	// The comma-separated names of the assigned slots, if the lock has spec.slots.
 	// +optional
 	// +kubebuilder:validation:MaxLength=16384

@@ -366,6 +366,11 @@ func (in *LockClaimSpec) DeepCopyInto(out *LockClaimSpec) {
 		*out = new(int32)
 		**out = **in
 	}
+	if in.HoldSeconds != nil {
+		in, out := &in.HoldSeconds, &out.HoldSeconds
+		*out = new(int32)
+		**out = **in
+	}
 	if in.LeaseDurationSeconds != nil {
 		in, out := &in.LeaseDurationSeconds, &out.LeaseDurationSeconds
 		*out = new(int32)
@@ -403,6 +408,10 @@ func (in *LockClaimStatus) DeepCopyInto(out *LockClaimStatus) {
 	*out = *in
 	if in.GrantTime != nil {
 		in, out := &in.GrantTime, &out.GrantTime
+		*out = (*in).DeepCopy()
+	}
+	if in.EndTime != nil {
+		in, out := &in.EndTime, &out.EndTime
 		*out = (*in).DeepCopy()
 	}
 	if in.Conditions != nil {

@@ -17,9 +17,10 @@ spec:
   - name: described-or-limited
     expression: >
       has(object.metadata.annotations) && ['user', 'declared-user', 'reason', 'link', 'hold-for'].exists(k, 'distlock.dev/' + k in object.metadata.annotations)
+      || has(object.spec.holdSeconds)
   variables:
   - name: new
-    expression: object.metadata.annotations
+    expression: object.metadata.?annotations.orValue({})
   - name: old
     expression: "oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})"
   # An update that only renews or extends a claim is not checked again, regardless of who sends it.
@@ -34,6 +35,13 @@ spec:
     expression: variables.new[?'distlock.dev/hold-for'].orValue('')
   - name: keepsHoldFor
     expression: "!('distlock.dev/hold-for' in variables.new) || variables.new[?'distlock.dev/hold-for'] == variables.old[?'distlock.dev/hold-for']"
+  - name: holdForPattern
+    expression: "'^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$'"
+  - name: oldHoldFor
+    expression: variables.old[?'distlock.dev/hold-for'].orValue('')
+  - name: leastSeconds
+    expression: >
+      [int(object.spec.?holdSeconds.orValue(0)), variables.oldHoldFor.matches(variables.holdForPattern) ? duration(variables.oldHoldFor).getSeconds() : 0].max()
   validations:
   - expression: variables.changed.size() == 0 || variables.new[?'distlock.dev/user'].orValue(request.userInfo.username) == request.userInfo.username
     messageExpression: >
@@ -45,13 +53,23 @@ spec:
       'metadata.annotations[' + variables.tooLong[0] + ']: has ' + string(size(variables.new[variables.tooLong[0]]))
       + ' characters; shorten it to ' + string(variables.limits[variables.tooLong[0]])
     reason: Forbidden
-  - expression: variables.keepsHoldFor || variables.holdFor.matches('^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$')
+  - expression: variables.keepsHoldFor || variables.holdFor.matches(variables.holdForPattern)
     messageExpression: >
       'metadata.annotations[distlock.dev/hold-for]: ' + strings.quote(size(variables.holdFor) > 40 ? variables.holdFor.substring(0, 40) : variables.holdFor)
       + ': must be a whole number of seconds, minutes or hours, such as 90s, 30m or 48h'
     reason: Forbidden
   - expression: variables.keepsHoldFor || !has(object.spec.leaseDurationSeconds)
     message: "metadata.annotations[distlock.dev/hold-for]: cannot be combined with spec.leaseDurationSeconds; remove one of them"
+    reason: Forbidden
+  # Older replicas and clients know only the annotation. Without it, their work would outlast the hold.
+  - expression: >
+      !has(object.spec.holdSeconds) || oldObject != null && variables.holdFor == variables.oldHoldFor
+      || variables.holdFor.matches(variables.holdForPattern) && duration(variables.holdFor).getSeconds() >= variables.leastSeconds
+    messageExpression: >
+      'metadata.annotations[distlock.dev/hold-for]: ' + (variables.holdFor == ''
+        ? 'missing: the gate has not copied spec.holdSeconds, because it is outdated or does not cover this namespace'
+        : strings.quote(variables.holdFor) + ': a hold with spec.holdSeconds cannot be shortened, except by deleting the LockClaim')
+      + '; set the annotation to at least ' + string(variables.leastSeconds) + 's'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

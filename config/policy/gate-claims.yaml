@@ -1,5 +1,6 @@
-# Stores a LockClaim's values in canonical form, which is all that the schema accepts and controllers read. A claim that is
-# already canonical does not match, so clients never depend on the webhook.
+# Stores a LockClaim's values in canonical form, which is all that the schema accepts and controllers read. It also copies
+# spec.holdSeconds to the annotation hold-for, which older clients read. A claim that needs neither does not match, so clients never
+# depend on the webhook.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
@@ -25,7 +26,14 @@ spec:
       || [object.?spec.?mode.orValue('Shared'), object.?spec.?ifHeld.orValue('Wait')].exists(v,
         type(v) == string && !(v in ['Exclusive', 'Shared', 'Wait', 'Skip']))
       || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true')
+      || type(object.?spec.?holdSeconds.orValue(dyn(''))) == int && !object.?metadata.?annotations[?'distlock.dev/hold-for'].hasValue()
   variables:
+  # The value to add, if any. Replacing a claim with its manifest keeps an extension.
+  - name: holdFor
+    expression: >
+      type(object.?spec.?holdSeconds.orValue(dyn(''))) != int || object.?metadata.?annotations[?'distlock.dev/hold-for'].hasValue() ? ''
+      : oldObject != null && oldObject.metadata.?annotations[?'distlock.dev/hold-for'].hasValue() ? string(oldObject.metadata.annotations['distlock.dev/hold-for'])
+      : string(object.spec.holdSeconds) + 's'
   - name: typed
     expression: >
       [['lockName', 'lock'], ['mode', 'mode'], ['ifHeld', 'if-held']].filter(f, has(object.spec) && f[0] in object.spec && type(object.spec[f[0]]) == string)
@@ -48,6 +56,9 @@ spec:
     jsonPatch:
       expression: >
         variables.canonical.map(c, JSONPatch{op: 'add', path: c.path, value: c.value})
+        + (variables.holdFor == '' ? []
+          : object.?metadata.?annotations.hasValue() ? [JSONPatch{op: 'add', path: '/metadata/annotations/distlock.dev~1hold-for', value: variables.holdFor}]
+          : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'distlock.dev/hold-for': variables.holdFor}}])
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

@@ -50,7 +50,7 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 // can be granted. namespace is the lock's.
 func WhyRejected(s protocol.State, r protocol.Request, namespace string) (why, advice string) {
 	switch ineligible := s.CheckEligible(r, namespace); {
-	case errors.Is(ineligible, protocol.ErrNamespaceNotAllowed):
+	case errors.Is(ineligible, protocol.ErrNamespaceNotAllowed), errors.Is(ineligible, protocol.ErrSharedOnly):
 		return ineligible.Error(), remedy.AllowNamespace.Text(protocol.NamespaceOf(r.Ref, namespace))
 	case errors.Is(ineligible, protocol.ErrNoRemember):
 		return ineligible.Error(), remedy.SetRemember.Text()

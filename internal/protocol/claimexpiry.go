@@ -30,11 +30,16 @@ var holdFor = regexp.MustCompile(`^([1-9]\d{0,8}s|[1-9]\d{0,6}m|[1-9]\d{0,4}h)$`
 
 // HoldFor returns how long a claim holds its lock after the grant, or zero if there is no valid limit.
 func HoldFor(c *v1alpha1.LockClaim) time.Duration {
-	value := c.Annotations[v1alpha1.HoldForAnnotation]
-	if value == "" || c.Spec.LeaseDurationSeconds != nil || !holdFor.MatchString(value) {
+	if c.Spec.LeaseDurationSeconds != nil {
 		return 0
 	}
-	d, _ := time.ParseDuration(value) // it is valid
+	var d time.Duration
+	if value := c.Annotations[v1alpha1.HoldForAnnotation]; holdFor.MatchString(value) {
+		d, _ = time.ParseDuration(value) // it is valid
+	}
+	if c.Spec.HoldSeconds != nil { // the annotation can only extend it
+		d = max(d, time.Duration(*c.Spec.HoldSeconds)*time.Second)
+	}
 	return d
 }
 

@@ -1,11 +1,17 @@
 package protocol
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
 
 // Reasons why a request is ineligible.
 var (
 	// ErrNamespaceNotAllowed means that the request's namespace is not in spec.allowedNamespaces.
 	ErrNamespaceNotAllowed = errors.New("the lock does not allow this namespace")
+	// ErrSharedOnly means that the request is Exclusive, and that only "*" allows its namespace.
+	ErrSharedOnly = errors.New(`the request is Exclusive, but "*" in the lock's spec.allowedNamespaces admits only Shared requests`)
 	// ErrNoRemember means that the request names run-once work, which the lock can't record.
 	ErrNoRemember = errors.New("the lock has no spec.remember: set it to the number of run-once records to keep")
 	// ErrNotHub means that a member requests a lock that lives in yet another cluster. Forwarding
@@ -23,8 +29,13 @@ func (s State) CheckEligible(r Request, namespace string) error {
 		return ErrNotHub
 	case !Allows(s.Spec, namespace, NamespaceOf(r.Ref, namespace)):
 		return ErrNamespaceNotAllowed
-	case r.Once != "" && s.Spec.Remember == 0 && s.Spec.Hub == nil:
+	case !r.Running && !AllowsMode(s.Spec, namespace, NamespaceOf(r.Ref, namespace), r.Mode): // pods without a hold must still block
+		return ErrSharedOnly
+	case r.Once != "" && !RecordsWork(s.Spec):
 		return ErrNoRemember
 	}
 	return nil
 }
+
+// RecordsWork reports whether a lock accepts run-once work. For a hub lock, the hub decides.
+func RecordsWork(spec v1alpha1.DistLockSpec) bool { return spec.Remember > 0 || spec.Hub != nil }

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"errors"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -47,6 +48,11 @@ func (s State) Acquire(r v1alpha1.Waiter, now time.Time) (State, error) {
 		}
 	}
 	return s, ErrQueued
+}
+
+// IsContention reports whether Grant or Acquire denied a request only for the time being.
+func IsContention(denied error) bool {
+	return errors.Is(denied, ErrHeld) || errors.Is(denied, ErrCooldown) || errors.Is(denied, ErrQueued)
 }
 
 // checkRoom returns why the lock has no room for a request now, or nil.

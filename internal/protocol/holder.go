@@ -43,7 +43,7 @@ func (s State) EvaluateClaimHold(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespa
 		revokedAtOtherLock := IsMultiLock(c.Spec.LockName) && hasReason(c, v1alpha1.ReasonRevoked)
 		return HoldFacts{Idle: IsPause(c), MustStop: revokedAtOtherLock}
 	}
-	allowed := Allows(s.Spec, namespace, c.Namespace)
+	allowed := AllowsMode(s.Spec, namespace, c.Namespace, h.Mode)
 	revokedForNamespace := !allowed && hasReason(c, v1alpha1.ReasonRevoked)
 	facts := s.evaluateUnstarted(h, unstartedHolder{
 		Work: c.Spec.Once, MultiLock: IsMultiLock(c.Spec.LockName), Allowed: allowed,

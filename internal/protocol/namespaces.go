@@ -23,9 +23,17 @@ func NamespaceOf(ref *v1alpha1.ObjectRef, lock string) string {
 	return lock
 }
 
-// Allows reports whether a lock accepts requests from a namespace.
+// Allows reports whether a lock accepts any requests from a namespace.
 func Allows(spec v1alpha1.DistLockSpec, lock, from string) bool {
-	return from == lock || slices.Contains(spec.AllowedNamespaces, from)
+	return AllowsMode(spec, lock, from, v1alpha1.Shared)
+}
+
+// AllowsMode reports whether a lock accepts requests with a mode from a namespace.
+func AllowsMode(spec v1alpha1.DistLockSpec, lock, from string, mode v1alpha1.Mode) bool {
+	if from == lock || slices.Contains(spec.AllowedNamespaces, from) {
+		return true
+	}
+	return mode == v1alpha1.Shared && slices.Contains(spec.AllowedNamespaces, v1alpha1.AnyNamespace)
 }
 
 // RefsIn returns the references of a lock's holds and stored waiters. They point into status.

@@ -25,8 +25,8 @@ spec:
       jsonPath: .status.fencingToken
       name: Token
       type: integer
-    - description: Lease expiry times; empty for holds without a lease.
-      jsonPath: .status.holders[*].expiryTime
+    - description: The end of a reservation, or else the expiry of a lease.
+      jsonPath: .status['attributions','holders'][*]['endTime','expiryTime']
       name: Expiry
       type: string
     - description: The number of waiters; can lag by a few seconds.
@@ -74,10 +74,12 @@ spec:
                 description: |-
                   Up to 64 other namespaces whose Jobs, and LockClaims without a lease, can request this lock
                   as NAMESPACE/NAME. Requests from any other namespace are treated as if the lock did not
-                  exist.
+                  exist. The entry "*" admits Shared requests from every namespace, so any namespace can use up
+                  the permits. It requires capacity, and excludes remember, perKey, slots and hub. Upgrade every
+                  controller replica before you use it.
                 items:
                   maxLength: 63
-                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                  pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
                   type: string
                 maxItems: 64
                 type: array
@@ -128,7 +130,7 @@ spec:
                 description: |-
                   The default lease duration in seconds, from 3 to 3600. A leased hold expires unless it is
                   renewed within this time. Jobs, and LockClaims without a lease, hold the lock without
-                  renewing it.
+                  renewing it. For a LockClaim that expires, set its spec.holdSeconds.
                 format: int32
                 maximum: 3600
                 minimum: 3
@@ -152,7 +154,9 @@ spec:
               maxHoldSeconds:
                 description: |-
                   The maximum hold time in seconds, from 1 to 2592000 (30 days), measured from the grant,
-                  also across controller restarts. A longer hold is revoked. Unlimited by default.
+                  also across controller restarts. A longer hold is revoked. Unlimited by default. A revoked
+                  LockClaim without a lease blocks the lock until it is deleted. For a LockClaim that expires,
+                  set its spec.holdSeconds.
                 format: int32
                 maximum: 2592000
                 minimum: 1
@@ -211,6 +215,12 @@ spec:
             - message: 'spec.slots and spec.remember cannot be combined with spec.hub:
                 set them on the hub''s lock instead'
               rule: '!has(self.hub) || !has(self.slots) && !has(self.remember)'
+            - message: 'spec.allowedNamespaces: ''*'' requires spec.capacity, and
+                cannot be combined with spec.remember, perKey, slots or hub: list
+                the namespaces instead'
+              rule: '!has(self.allowedNamespaces) || !(''*'' in self.allowedNamespaces)
+                || has(self.capacity) && !has(self.remember) && !has(self.hub) &&
+                !(has(self.perKey) && self.perKey)'
           status:
             description: |-
               The holders and waiters. Clients and the controller update it with optimistic concurrency.

@@ -29,6 +29,10 @@ spec:
     - jsonPath: .status.fencingToken
       name: Token
       type: integer
+    - description: When the hold ends unless it is extended.
+      jsonPath: .status.endTime
+      name: Expiry
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -38,7 +42,7 @@ spec:
         description: |-
           LockClaim is a request for a lock. Create it, wait for its Granted condition (kubectl wait
           --for=condition=Granted), do the work, and delete it. Deleting a claim cancels the request or
-          releases the lock.
+          releases the lock. To release it automatically after a time, set spec.holdSeconds.
         properties:
           apiVersion:
             description: |-
@@ -74,6 +78,16 @@ spec:
                   a grant, so that a client needs only one watch for all its claims.
                 maxLength: 63
                 type: string
+              holdSeconds:
+                description: |-
+                  How long the claim holds the lock, in seconds from the grant, from 1 to 2592000 (30 days).
+                  The controller then deletes the claim, which does not stop the holder's work. The value is
+                  copied to the annotation distlock.dev/hold-for. Increase that to extend the hold; it cannot
+                  be shortened or removed. By default, the hold lasts until the claim is deleted.
+                format: int32
+                maximum: 2592000
+                minimum: 1
+                type: integer
               ifHeld:
                 description: |-
                   Wait (the default) or Skip. With Skip, a claim that cannot be granted immediately leaves the
@@ -85,8 +99,8 @@ spec:
               leaseDurationSeconds:
                 description: |-
                   The lease duration in seconds, from 3 to 3600, for a client that renews its hold on the
-                  DistLock, as the Go client does. If unset, the hold needs no renewal and ends when the claim
-                  is deleted.
+                  DistLock, as the Go client does. That client watches the lock, so such a claim on one lock
+                  gets no Granted condition. In a manifest or a script, use holdSeconds instead.
                 format: int32
                 maximum: 3600
                 minimum: 3
@@ -128,7 +142,8 @@ spec:
                 description: |-
                   The claim's time to live in seconds, from 60 to 2592000 (30 days). Changing the annotation
                   distlock.dev/renewed restarts it. The controller deletes an expired claim, which releases
-                  the lock. By default, a claim does not expire.
+                  the lock. This time also runs while the claim is waiting. For a limit that counts from the
+                  grant, use holdSeconds.
                 format: int32
                 maximum: 2592000
                 minimum: 60
@@ -136,7 +151,7 @@ spec:
               waitTimeoutSeconds:
                 description: |-
                   The maximum wait in seconds, up to 2592000 (30 days), after which the claim leaves the queue
-                  with the reason WaitTimeout. Unlimited by default.
+                  with the reason WaitTimeout. Unlimited by default. To limit the hold, use holdSeconds.
                 format: int32
                 maximum: 2592000
                 minimum: 1
@@ -174,6 +189,9 @@ spec:
                 locks or spec.leaseDurationSeconds
               rule: '!has(self.leaseDurationSeconds) && !self.lockName.contains('','')
                 || (!has(self.once) && !has(self.renewSeconds))'
+            - message: 'spec.holdSeconds cannot be combined with spec.leaseDurationSeconds:
+                remove spec.leaseDurationSeconds'
+              rule: '!has(self.holdSeconds) || !has(self.leaseDurationSeconds)'
           status:
             description: |-
               Whether the claim is granted. The controller sets it for claims without a lease, multi-lock
@@ -243,6 +261,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              endTime:
+                description: |-
+                  When the hold ends unless it is extended. Informational: it is derived from grantTime, and
+                  can lag behind an extension.
+                format: date-time
+                pattern: ^.{10}T[0-9:]{8}Z$
+                type: string
               fencingToken:
                 description: The fencing token of the hold; absent until the claim
                   is granted.
@@ -252,8 +277,8 @@ spec:
                 type: integer
               grantTime:
                 description: |-
-                  When the claim was granted, by the API server's clock. It is set only on a claim with the
-                  annotation distlock.dev/hold-for, which counts from this time.
+                  When the claim was granted, by the API server's clock. It is set only on a claim with
+                  spec.holdSeconds or the annotation distlock.dev/hold-for, which count from this time.
                 format: date-time
                 pattern: ^.{10}T[0-9:]{8}Z$
                 type: string

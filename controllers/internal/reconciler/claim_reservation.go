@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// findEndedReservations finds the claims whose HoldForAnnotation has elapsed. The grant time is stored and comes from the API
+// findEndedReservations finds the claims whose time limit has elapsed. The grant time is stored and comes from the API
 // server's clock, so every replica computes the same end time.
 func (l *loader) findEndedReservations(ctx context.Context) error {
 	for _, c := range queue.ByUID(l.Claims) {
@@ -29,16 +30,17 @@ func (l *loader) findEndedReservations(ctx context.Context) error {
 	return nil
 }
 
-// setGrantTime starts the time limit of a granted claim, if it has one that has not started.
+// setGrantTime starts the time limit of a granted claim, if it has one that has not started, and shows its end.
 func (w *claimWriter) setGrantTime(ctx context.Context, c *v1alpha1.LockClaim) error {
-	if !lacksGrantTime(c) {
-		return nil
+	if lacksGrantTime(c) {
+		now, err := w.server.Time(ctx)
+		if err != nil {
+			return err
+		}
+		c.Status.GrantTime = &metav1.Time{Time: now.Truncate(time.Second)}
 	}
-	now, err := w.server.Time(ctx)
-	if err == nil {
-		c.Status.GrantTime = &metav1.Time{Time: now}
-	}
-	return err
+	c.Status.EndTime = protocol.AttributionOf(c).EndTime
+	return nil
 }
 
 func lacksGrantTime(c *v1alpha1.LockClaim) bool {
@@ -46,11 +48,11 @@ func lacksGrantTime(c *v1alpha1.LockClaim) bool {
 }
 
 // restoreGrantTimes starts the time limit of each claim whose status an older replica has written. The hold then
-// ends later than requested, but never earlier.
+// ends later than requested, but never earlier. It also updates the end time that an extended claim shows.
 func (w *claimWriter) restoreGrantTimes(ctx context.Context, d *decision) error {
 	var errs []error
 	for _, c := range queue.ByUID(d.Claims) {
-		if !lacksGrantTime(c) {
+		if !lacksGrantTime(c) && c.Status.EndTime.Equal(protocol.AttributionOf(c).EndTime) {
 			continue
 		}
 		next := c.DeepCopy()

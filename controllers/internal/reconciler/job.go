@@ -136,7 +136,7 @@ func (l *loader) stateOfHolder(h v1alpha1.Hold, job *batchv1.Job) (state protoco
 	if !slices.Contains(objects.LocksOf(job), l.Key) { // its changes no longer enqueue this lock
 		l.recheckAfter(PollInterval)
 	}
-	return state, protocol.Allows(l.Lock.Spec, l.Key.Namespace, job.Namespace) && request.FromJob(job).Invalid == nil
+	return state, protocol.AllowsMode(l.Lock.Spec, l.Key.Namespace, job.Namespace, h.Mode) && request.FromJob(job).Invalid == nil
 }
 
 // stateOf returns the state of a Job, which is nil if it is gone.

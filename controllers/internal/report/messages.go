@@ -30,6 +30,8 @@ func PermitsUnused(h v1alpha1.Hold, field string, permits *int32) string {
 // WhyNotGranted explains why a request was not granted the lock.
 func WhyNotGranted(v View, req protocol.Request) string {
 	switch {
+	case v.isSharedOnly(req):
+		return protocol.ErrSharedOnly.Error()
 	case v.IsCrossNamespace(req) && (v.State.Missing || req.Ineligible):
 		return HiddenLockMessage
 	case v.Pause != nil && !req.Ineligible && !v.State.Missing && !v.State.ExceedsCapacity(req.Waiter):
@@ -102,16 +104,20 @@ func Lead(a v1alpha1.Attribution, granted time.Time) string {
 	return attribution.StoredSummary(a, "a client", granted) + ": "
 }
 
-// holderName returns the owner of a hold. For a claim, whose owner is a UID, it adds the claim's name.
+// holderName returns the owner of a hold, or the name of its claim, whose owner is only a UID.
 func holderName(v View, h v1alpha1.Hold) string {
 	if queue.KindOf(h.Ref) == queue.Claim {
-		return h.Owner + " (" + cmp.Or(diagnosis.MemberName(v.Claims[h.Ref.UID]), diagnosis.ClaimText(h.Ref)) + ")"
+		return cmp.Or(diagnosis.MemberName(v.Claims[h.Ref.UID]), diagnosis.ClaimText(h.Ref))
 	}
 	return h.Owner
 }
 
 // missingLockMessage says that a lock does not exist. Namespaces that the lock does not allow get the same message.
 func missingLockMessage(v View, w protocol.Request) string {
+	if v.isSharedOnly(w) {
+		why, advice := diagnosis.WhyRejected(v.State, w, v.Key.Namespace)
+		return fmt.Sprintf("Waiting for DistLock %s: %s. %s", v.Key, why, advice)
+	}
 	if v.IsCrossNamespace(w) {
 		return fmt.Sprintf("Waiting for DistLock %s: %s. %s", v.Key, HiddenLockMessage, diagnosis.RemedyFor(diagnosis.CauseMissing))
 	}

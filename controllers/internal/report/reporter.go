@@ -51,7 +51,7 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 	}
 	for _, h := range e.Expired {
 		r.warnLockAndJob(v, h.Ref, events.Expired, "Expire", "The lease of %s%s with fencing token %d was not renewed",
-			Lead(attributionOf(v, h), h.AcquireTime.Time), h.Owner, h.FencingToken)
+			Lead(attributionOf(v, h), h.AcquireTime.Time), holderName(v, h), h.FencingToken)
 	}
 	r.reportBlocker(v, e)
 	r.reportBypassedQuota(v)
@@ -235,7 +235,7 @@ func (r *Reporter) Revoked(v View, h v1alpha1.Hold) {
 			why = ", because " + why
 		}
 		r.warnLockAndJob(v, h.Ref, events.Revoked, "Revoke", "Revoked the hold of %s%s with fencing token %s%s",
-			Lead(attributionOf(v, h), h.AcquireTime.Time), h.Owner, diagnosis.EventHold{Token: h.FencingToken}, why)
+			Lead(attributionOf(v, h), h.AcquireTime.Time), holderName(v, h), diagnosis.EventHold{Token: h.FencingToken}, why)
 	}
 }
 

@@ -1,6 +1,8 @@
 package report
 
 import (
+	"errors"
+
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -31,6 +33,11 @@ type View struct {
 // IsCrossNamespace reports whether a request is from outside the lock's namespace, where the holder is not disclosed.
 func (v View) IsCrossNamespace(r protocol.Request) bool {
 	return protocol.NamespaceOf(r.Ref, v.Key.Namespace) != v.Key.Namespace
+}
+
+// isSharedOnly reports whether a request is rejected for its mode. A lock that is open to every namespace is not hidden.
+func (v View) isSharedOnly(r protocol.Request) bool {
+	return errors.Is(v.State.CheckEligible(r, v.Key.Namespace), protocol.ErrSharedOnly)
 }
 
 // Blocker is a diagnosis, and whether it has lasted long enough for a warning.

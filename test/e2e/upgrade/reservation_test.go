@@ -1,8 +1,15 @@
 package upgrade
 
 import (
+	"fmt"
+	"os"
+	"os/exec"
 	"strings"
 	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
@@ -35,4 +42,42 @@ func TestUpgrade_ReservationWithOlderReplica(t *testing.T) {
 	_, err := s.Kubectl(t.Context(), "annotate", "-n", s.namespace, "--overwrite", "lockclaim/mine", v1alpha1.HoldForAnnotation+"=1s")
 	fixture.Must(t, err)
 	fixture.Must(t, plugin(s.plugin, "run", "programs", "--wait", "1m", "--", "true"))
+}
+
+// A 0.5.0 replica and client don't know spec.holdSeconds. The replica ends the hold no earlier than requested, and the
+// client sees its end.
+func TestUpgrade_HoldSecondsWithOlderReplica(t *testing.T) {
+	s := newReleasedCluster(t, fifthRelease)
+	defer s.startController(t, "old", s.manager)()
+	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
+	s.CreateLock("programs")
+	newClaim := func(name string, seconds int32) *v1alpha1.LockClaim {
+		return &v1alpha1.LockClaim{
+			ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: name},
+			Spec:       v1alpha1.LockClaimSpec{LockName: "programs", HoldSeconds: &seconds},
+		}
+	}
+	fixture.Until(t, "the new CRD and gate are in effect", func() bool {
+		probe := newClaim("probe", 1)
+		return s.admin.Create(t.Context(), probe, client.DryRunAll) == nil && probe.Annotations[v1alpha1.HoldForAnnotation] != ""
+	})
+	s.Create(newClaim("long", 300))
+	long := s.AwaitClaim("long", v1alpha1.ReasonGranted)
+	s.Create(newClaim("short", 3))
+	short := s.AwaitClaim("short", v1alpha1.ReasonWaiting)
+
+	cmd := exec.CommandContext(t.Context(), s.plugin, "--kubeconfig", s.Kubeconfig(), "-n", s.namespace, "run", "programs", "--reentrant", "--no-wait", "--", "true")
+	cmd.Env = append(os.Environ(), "DISTLOCK_NAME=programs", fmt.Sprint("DISTLOCK_FENCING_TOKEN=", long.Status.FencingToken))
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "the reservation ends in") {
+		t.Fatalf("the older client did not see the end: %v\n%s", err, out)
+	}
+	s.AwaitLock("programs", "still held", func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Holders) == 1 && l.Status.Holders[0].FencingToken == long.Status.FencingToken
+	})
+	released := time.Now()
+	fixture.Must(t, s.admin.Delete(t.Context(), long))
+	fixture.AwaitGone(t, s.admin, short)
+	if held := time.Since(released); held < 3*time.Second {
+		t.Errorf("a hold of 3 seconds ended after %s", held)
+	}
 }

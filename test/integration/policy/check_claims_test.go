@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -67,4 +68,38 @@ func TestGuardHolds_RejectsChangingOthersAttributions(t *testing.T) {
 	expect(t, describe(a.owner(), v1alpha1.Attribution{Reason: "mine"}), "")
 	expect(t, describe(a.owner(), v1alpha1.Attribution{User: "root"}), "status.attributions")
 	expect(t, describe(b.owner(), v1alpha1.Attribution{Reason: "not mine"}), "status.attributions")
+}
+
+// The gate copies spec.holdSeconds to the annotation, which can then only grow.
+func TestCheckClaims_HoldSeconds(t *testing.T) {
+	claim := newClaim(newNamespace(t), "mine", nil)
+	claim.Spec.HoldSeconds = new(int32(600))
+	for want, change := range map[string]func(*v1alpha1.LockClaim){
+		"":                                   func(c *v1alpha1.LockClaim) { c.Annotations = map[string]string{v1alpha1.ReasonAnnotation: "test"} },
+		"at least 600s":                      func(c *v1alpha1.LockClaim) { c.Annotations = map[string]string{v1alpha1.HoldForAnnotation: "9m"} },
+		"spec.holdSeconds: Invalid value: 0": func(c *v1alpha1.LockClaim) { c.Spec.HoldSeconds = new(int32(0)) },
+		"remove spec.leaseDurationSeconds":   func(c *v1alpha1.LockClaim) { c.Spec.LeaseDurationSeconds = new(int32(15)) },
+	} {
+		changed := claim.DeepCopy()
+		change(changed)
+		err := author.Create(t.Context(), changed, client.DryRunAll)
+		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	wantStored := func(want string) {
+		t.Helper()
+		if got := claim.Annotations[v1alpha1.HoldForAnnotation]; got != want {
+			t.Fatalf("hold-for is %q, want %q", got, want)
+		}
+	}
+	fixture.Must(t, author.Create(t.Context(), claim))
+	wantStored("600s")
+	claim.Annotations[v1alpha1.HoldForAnnotation] = "1h"
+	fixture.Must(t, admin.Update(t.Context(), claim))
+	claim.Annotations[v1alpha1.HoldForAnnotation] = "59m"
+	expect(t, admin.Update(t.Context(), claim), "at least 3600s")
+	claim.Annotations = nil
+	fixture.Must(t, admin.Update(t.Context(), claim))
+	wantStored("1h")
 }

@@ -14,7 +14,7 @@ spec:
       [object.?spec.?lockName.orValue('')].exists(v, type(v) == string && v.matches('[[:space:]]')) || [object.?spec.?mode.orValue('Shared'), object.?spec.?ifHeld.orValue('Wait')].exists(v,
 
         type(v) == string && !(v in ['Exclusive', 'Shared', 'Wait', 'Skip']))
-      || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true')
+      || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true') || type(object.?spec.?holdSeconds.orValue(dyn(''))) == int && !object.?metadata.?annotations[?'distlock.dev/hold-for'].hasValue()
     name: not-canonical
   matchConstraints:
     matchPolicy: Exact
@@ -34,10 +34,16 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        variables.canonical.map(c, JSONPatch{op: 'add', path: c.path, value: c.value})
+        variables.canonical.map(c, JSONPatch{op: 'add', path: c.path, value: c.value}) + (variables.holdFor == '' ? []
+
+          : object.?metadata.?annotations.hasValue() ? [JSONPatch{op: 'add', path: '/metadata/annotations/distlock.dev~1hold-for', value: variables.holdFor}]
+          : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'distlock.dev/hold-for': variables.holdFor{{ `}}` }}])
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
   variables:
+  - expression: |
+      type(object.?spec.?holdSeconds.orValue(dyn(''))) != int || object.?metadata.?annotations[?'distlock.dev/hold-for'].hasValue() ? '' : oldObject != null && oldObject.metadata.?annotations[?'distlock.dev/hold-for'].hasValue() ? string(oldObject.metadata.annotations['distlock.dev/hold-for']) : string(object.spec.holdSeconds) + 's'
+    name: holdFor
   - expression: |
       [['lockName', 'lock'], ['mode', 'mode'], ['ifHeld', 'if-held']].filter(f, has(object.spec) && f[0] in object.spec && type(object.spec[f[0]]) == string)
 

@@ -10,7 +10,7 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      has(object.metadata.annotations) && ['user', 'declared-user', 'reason', 'link', 'hold-for'].exists(k, 'distlock.dev/' + k in object.metadata.annotations)
+      has(object.metadata.annotations) && ['user', 'declared-user', 'reason', 'link', 'hold-for'].exists(k, 'distlock.dev/' + k in object.metadata.annotations) || has(object.spec.holdSeconds)
     name: described-or-limited
   matchConstraints:
     matchPolicy: Exact
@@ -34,7 +34,7 @@ spec:
     messageExpression: |
       'metadata.annotations[' + variables.tooLong[0] + ']: has ' + string(size(variables.new[variables.tooLong[0]])) + ' characters; shorten it to ' + string(variables.limits[variables.tooLong[0]])
     reason: Forbidden
-  - expression: variables.keepsHoldFor || variables.holdFor.matches('^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$')
+  - expression: variables.keepsHoldFor || variables.holdFor.matches(variables.holdForPattern)
     messageExpression: |
       'metadata.annotations[distlock.dev/hold-for]: ' + strings.quote(size(variables.holdFor) > 40 ? variables.holdFor.substring(0, 40) : variables.holdFor) + ': must be a whole number of seconds, minutes or hours, such as 90s, 30m or 48h'
     reason: Forbidden
@@ -42,8 +42,17 @@ spec:
     message: 'metadata.annotations[distlock.dev/hold-for]: cannot be combined with
       spec.leaseDurationSeconds; remove one of them'
     reason: Forbidden
+  - expression: |
+      !has(object.spec.holdSeconds) || oldObject != null && variables.holdFor == variables.oldHoldFor || variables.holdFor.matches(variables.holdForPattern) && duration(variables.holdFor).getSeconds() >= variables.leastSeconds
+    messageExpression: |
+      'metadata.annotations[distlock.dev/hold-for]: ' + (variables.holdFor == ''
+
+        ? 'missing: the gate has not copied spec.holdSeconds, because it is outdated or does not cover this namespace'
+        : strings.quote(variables.holdFor) + ': a hold with spec.holdSeconds cannot be shortened, except by deleting the LockClaim')
+      + '; set the annotation to at least ' + string(variables.leastSeconds) + 's'
+    reason: Forbidden
   variables:
-  - expression: object.metadata.annotations
+  - expression: object.metadata.?annotations.orValue({})
     name: new
   - expression: 'oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})'
     name: old
@@ -61,6 +70,13 @@ spec:
   - expression: '!(''distlock.dev/hold-for'' in variables.new) || variables.new[?''distlock.dev/hold-for'']
       == variables.old[?''distlock.dev/hold-for'']'
     name: keepsHoldFor
+  - expression: '''^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$'''
+    name: holdForPattern
+  - expression: variables.old[?'distlock.dev/hold-for'].orValue('')
+    name: oldHoldFor
+  - expression: |
+      [int(object.spec.?holdSeconds.orValue(0)), variables.oldHoldFor.matches(variables.holdForPattern) ? duration(variables.oldHoldFor).getSeconds() : 0].max()
+    name: leastSeconds
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
