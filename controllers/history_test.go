@@ -253,7 +253,7 @@ func TestHistory_BusyLockIsRateLimited_Slow(t *testing.T) {
 	}
 }
 
-// Three skipped runs are a problem of the lock, on which an alert fires.
+// Six hours of skipped runs are a problem of the lock, on which an alert fires.
 func TestHistory_SkippedRunsMetric(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -261,7 +261,7 @@ func TestHistory_SkippedRunsMetric(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	earlier := &v1alpha1.LockHistory{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, RecordedSince: l.CreationTimestamp, RecordedUntil: l.CreationTimestamp,
-		Skipped: []v1alpha1.SkippedRuns{{CronJob: "backup", Runs: 2, First: metav1.NewTime(time.Now().Add(-2 * time.Hour)), Last: metav1.NewTime(time.Now().Add(-time.Hour))}},
+		Skipped: []v1alpha1.SkippedRuns{{CronJob: "backup", Runs: 2, First: metav1.NewTime(time.Now().Add(-7 * time.Hour)), Last: metav1.NewTime(time.Now().Add(-time.Hour))}},
 	}
 	fixture.Must(t, admin.Create(t.Context(), earlier))
 	untilClaim(t, claimOn(t, ns, "forgotten", "ledger", nil), v1alpha1.ReasonGranted)

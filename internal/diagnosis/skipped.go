@@ -1,16 +1,32 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"regexp"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
-// persistentSkips is how many consecutive runs must be skipped before that is a problem.
-const persistentSkips = 3
+// longWait is the default threshold of the alert DistLockWaitingLong.
+const longWait = 6 * time.Hour
+
+// AlertAfter returns a lock's alert threshold in seconds. It is infinite for "never", and zero without a valid one.
+func AlertAfter(l *v1alpha1.DistLock) float64 {
+	switch text := l.Annotations[v1alpha1.AlertAfterAnnotation]; text {
+	case "":
+		return 0
+	case "never":
+		return math.Inf(1)
+	default:
+		d, _ := grammar.ParseDuration(text)
+		return max(0, d.Seconds())
+	}
+}
 
 // runName matches the display name of a CronJob's scheduled run.
 var runName = regexp.MustCompile(`^Job/(.+)-\d+$`)
@@ -23,13 +39,16 @@ func CronJobOf(holder string) string {
 	return ""
 }
 
-// SkipsAreProblemUntil returns until when skipped runs are a problem, or zero if they are none. That is the
-// time of two more runs, so that a deleted or suspended CronJob is not reported for long.
-func SkipsAreProblemUntil(s v1alpha1.SkippedRuns) time.Time {
-	if s.Ended || s.BehindOwnRun || s.Runs < persistentSkips {
+// SkipsAreProblemUntil returns until when skipped runs are a problem, or zero if they are none. They become one when they
+// span the lock's threshold for a long wait. They stay one for the time of two more runs, so that a deleted or suspended
+// CronJob is not reported for long.
+func SkipsAreProblemUntil(l *v1alpha1.DistLock, s v1alpha1.SkippedRuns) time.Time {
+	span := s.Last.Sub(s.First.Time)
+	threshold := cmp.Or(AlertAfter(l), longWait.Seconds())
+	if s.Ended || s.BehindOwnRun || s.Runs < 2 || span.Seconds() < threshold {
 		return time.Time{}
 	}
-	return s.Last.Add(2*s.Last.Sub(s.First.Time)/time.Duration(s.Runs-1) + 5*time.Minute)
+	return s.Last.Add(2*span/time.Duration(s.Runs-1) + 5*time.Minute)
 }
 
 // Skipped describes the latest skipped runs of a CronJob.

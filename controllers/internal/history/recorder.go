@@ -231,7 +231,7 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 		h.RecordedUntil = lock.CreationTimestamp
 	}
 	skipsChanged := b.addSkippedTo(h, r.clock.Now())
-	r.OnSkips(key, skipsAreProblemUntil(h))
+	r.OnSkips(key, skipsAreProblemUntil(lock, h))
 	if turnsChanged := b.lock != nil && b.addTo(h, r.startedAt, r.clock.Now()); !turnsChanged && !skipsChanged {
 		return nil
 	}

@@ -76,9 +76,9 @@ func (b *batch) ranBetween(s v1alpha1.SkippedRuns, until time.Time) bool {
 }
 
 // skipsAreProblemUntil returns when a history's skipped runs stop counting as a problem.
-func skipsAreProblemUntil(h *v1alpha1.LockHistory) (until time.Time) {
+func skipsAreProblemUntil(l *v1alpha1.DistLock, h *v1alpha1.LockHistory) (until time.Time) {
 	for _, s := range h.Skipped {
-		if t := diagnosis.SkipsAreProblemUntil(s); t.After(until) {
+		if t := diagnosis.SkipsAreProblemUntil(l, s); t.After(until) {
 			until = t
 		}
 	}

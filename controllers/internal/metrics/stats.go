@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -11,7 +10,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/fair"
-	"github.com/distlock-dev/distlock/internal/grammar"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -150,21 +149,8 @@ func (m *Collector) observeLock(l *v1alpha1.DistLock, atStart bool) (changes []H
 	}
 	f.holds = holds
 	f.cooldown = l.Status.ClosedSeconds
-	f.alertAfter = alertAfter(l)
+	f.alertAfter = diagnosis.AlertAfter(l)
 	return changes
-}
-
-// alertAfter returns a lock's alert threshold in seconds, or zero if it has no valid one.
-func alertAfter(l *v1alpha1.DistLock) float64 {
-	switch text := l.Annotations[v1alpha1.AlertAfterAnnotation]; text {
-	case "":
-		return 0
-	case "never":
-		return math.Inf(1)
-	default:
-		d, _ := grammar.ParseDuration(text)
-		return seconds(d)
-	}
 }
 
 // holdStarted records a new hold.

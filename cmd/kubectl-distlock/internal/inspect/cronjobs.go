@@ -61,7 +61,7 @@ func (c Client) SkippedRuns(ctx context.Context, u *diagnosis.Usage) (r Report, 
 		})
 		switch {
 		case s.Ended || !scheduled:
-		case time.Now().Before(diagnosis.SkipsAreProblemUntil(s)):
+		case time.Now().Before(diagnosis.SkipsAreProblemUntil(u.Lock, s)):
 			r.Problems = append(r.Problems, u.Skipped(s))
 		default:
 			r.Warnings = append(r.Warnings, u.Skipped(s))
