@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -48,7 +49,7 @@ func TestPerKey_MisspelledParent(t *testing.T) {
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
 	lockIn(t, ns, "customers", v1alpha1.DistLockSpec{})
 	awaitEventContaining(t, jobOn(t, ns, "misspelt", "order.4711"), "LockNotFound", "Did you mean orders.4711?")
-	awaitEventContaining(t, jobOn(t, ns, "two-dots", "orders.eu.4711"), "LockNotFound", "its key can't contain a dot")
+	awaitEventContaining(t, jobOn(t, ns, "two-dots", "orders.eu.4711"), "LockNotFound", protocol.KeyName("orders", "eu.4711"))
 	awaitEventContaining(t, jobOn(t, ns, "not-per-key", "customers.7"), "LockNotFound", "set spec.perKey of DistLock customers")
 	claim := untilClaim(t, claimOn(t, ns, "claim", "customers.8", nil), v1alpha1.ReasonLockNotFound)
 	if said := claim.Status.Conditions[0].Message; !strings.Contains(said, "set spec.perKey of DistLock customers") {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -13,6 +14,9 @@ import (
 // MissingLockRemedy says what to do about a lock that does not exist. existing are the locks of its
 // namespace; pass none for a requester in another namespace.
 func MissingLockRemedy(name string, existing []*v1alpha1.DistLock) string {
+	if advice := DottedKeyRemedy(name, existing); advice != "" {
+		return advice
+	}
 	for _, l := range existing {
 		switch {
 		case slices.Contains(l.Spec.Slots, name):
@@ -30,6 +34,22 @@ func MissingLockRemedy(name string, existing []*v1alpha1.DistLock) string {
 		return remedy.CorrectName.Text(similar)
 	}
 	return remedy.CreateLock.Text()
+}
+
+// DottedKeyRemedy gives the real lock name if a name consists of a per-key parent and a key that contains a dot.
+// Otherwise it returns "".
+func DottedKeyRemedy(name string, existing []*v1alpha1.DistLock) string {
+	parent := ""
+	for _, l := range existing {
+		if l.Spec.PerKey && len(l.Name) > len(parent) && strings.HasPrefix(name, l.Name+".") {
+			parent = l.Name
+		}
+	}
+	if parent == "" || parent == protocol.ParentOf(name) {
+		return ""
+	}
+	key := strings.TrimPrefix(name, parent+".")
+	return remedy.UseKeyName.Text(key, parent, protocol.KeyName(parent, key))
 }
 
 // Suggest returns the existing lock that a name most likely misspells, or "".

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -56,6 +57,10 @@ func Unavailable(err error) error {
 
 // NoLock returns ErrNoLock with its remedy.
 func NoLock(namespace, name string) error {
+	if parent, key, _ := strings.Cut(name, "."); strings.Contains(key, ".") {
+		return fmt.Errorf("%w: DistLock %s in namespace %s; for the key %q of DistLock %s, request %s; otherwise check the name, and that its parent has spec.perKey",
+			ErrNoLock, LockName(name), namespace, key, parent, protocol.KeyName(parent, key))
+	}
 	if parent := protocol.ParentOf(name); parent != "" {
 		return fmt.Errorf("%w: DistLock %s in namespace %s; if DistLock %s has spec.slots, request that lock, because a slot can't be requested by name; "+
 			"for a per-key lock, check that DistLock %[4]s exists and has spec.perKey; otherwise check the name, or create it",

@@ -19,6 +19,7 @@ func (r Remedy) Text(args ...any) string { return fmt.Sprintf(string(r), args...
 const (
 	CreateLock        Remedy = "Check the name and namespace, or create the lock"
 	CorrectName       Remedy = "Did you mean %s? Correct the name; a second lock would not prevent overlap"
+	UseKeyName        Remedy = "For the key %s of DistLock %s, request %s; a lock with another name would not prevent overlap"
 	SetPerKey         Remedy = "For a per-key lock, set spec.perKey of DistLock %s"
 	SetPerKeyAtHub    Remedy = "For a per-key lock, set spec.perKey of DistLock %s here and on its hub, unless it has slots there"
 	RequestPool       Remedy = "A slot can't be requested by name: request %s, and use the slot in DISTLOCK_SLOT"
@@ -33,6 +34,7 @@ const (
 	AddPermits        Remedy = "Either %s, or recreate the request with fewer permits."
 	SetRemember       Remedy = "Set the lock's spec.remember, or recreate the request without its run-once work."
 	AllowNamespace    Remedy = "Add %s to the lock's spec.allowedNamespaces."
+	RestoreRequest    Remedy = "Unless that is intended, add %s to the CronJob's annotation distlock.dev/lock again."
 	RecreateRequest   Remedy = "Correct the request and recreate it."
 	SetCapacity       Remedy = "omit the permits, or set a capacity if the lock's other users may run concurrently too"
 	RequestSlots      Remedy = "Recreate the Job with parallelism: 1. Or, if the lock has enough slots, use distlock.dev/permits: \"%d\", and give each pod another slot of DISTLOCK_SLOT."

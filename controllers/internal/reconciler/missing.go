@@ -123,18 +123,14 @@ func IsOrdinary(o client.Object) []string {
 	return []string{ordinaryLocks}
 }
 
-// suggestLock suggests a similar lock name. The suggestion is shown only in the lock's own namespace.
-func (l *loader) suggestLock(ctx context.Context) error {
+// suggestLock suggests a similar lock name. The suggestion is shown only in the lock's own namespace. known are locks
+// that the cached list may lack.
+func (l *loader) suggestLock(ctx context.Context, known ...*v1alpha1.DistLock) error {
 	var list v1alpha1.DistLockList
 	if err := l.cache.List(ctx, &list, client.InNamespace(l.Key.Namespace), client.MatchingFields{OrdinaryIndex: ordinaryLocks},
 		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
 		return fmt.Errorf("listing the DistLocks in namespace %s: %w", l.Key.Namespace, err)
 	}
-	l.Remedy = diagnosis.MissingLockRemedy(l.Key.Name, diagnosis.Pointers(list.Items))
+	l.Remedy = diagnosis.MissingLockRemedy(l.Key.Name, append(known, diagnosis.Pointers(list.Items)...))
 	return nil
-}
-
-// suggestParent explains a name that looks like a key of a lock that has no keys.
-func (l *loader) suggestParent(parent *v1alpha1.DistLock) {
-	l.Remedy = diagnosis.MissingLockRemedy(l.Key.Name, []*v1alpha1.DistLock{parent})
 }

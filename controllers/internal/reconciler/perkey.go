@@ -32,11 +32,7 @@ func (l *loader) findParent(ctx context.Context) error {
 	parent := &v1alpha1.DistLock{}
 	err := l.live.Get(ctx, types.NamespacedName{Namespace: l.Key.Namespace, Name: name}, parent)
 	if apierrors.IsNotFound(err) {
-		err := l.suggestLock(ctx)
-		if protocol.ParentOf(name) != "" {
-			l.Remedy += ". If this is a per-key lock, its key can't contain a dot"
-		}
-		return err
+		return l.suggestLock(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("reading DistLock %s/%s: %w", l.Key.Namespace, name, err)
@@ -47,7 +43,7 @@ func (l *loader) findParent(ctx context.Context) error {
 	}
 	l.KeyToCreate = protocol.LockForKey(parent, l.Key.Name)
 	if l.KeyToCreate == nil {
-		l.suggestParent(parent)
+		return l.suggestLock(ctx, parent)
 	}
 	return nil
 }

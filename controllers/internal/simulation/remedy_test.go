@@ -286,6 +286,13 @@ var missingLocks = []blockage{{
 	},
 	carryOut: func(s *scene, args []string) { s.local.editSpec(args[0], func(l *spec) { l.PerKey = true }) },
 }, {
+	name: "key with a dot", cause: diagnosis.CauseMissing, finding: diagnosis.LockNotFound, remedy: remedy.UseKeyName,
+	arrange: func(s *scene) {
+		s.lock(spec{PerKey: true}, "a")
+		s.block(request{locks: "a.eu.1"})
+	},
+	carryOut: func(s *scene, args []string) { s.recreate(request{locks: args[2]}) },
+}, {
 	name: "hub parent without keys", cause: diagnosis.CauseMissing, finding: diagnosis.LockNotFound, remedy: remedy.SetPerKeyAtHub,
 	arrange: func(s *scene) {
 		s.hubLock(spec{})

@@ -31,6 +31,7 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 	c.read("the events of CronJobs", err)
 	c.Problems = append(c.Problems, notCreated...)
 	d.checkQuotas(ctx, c)
+	d.checkFormerUsers(ctx, c)
 	for _, u := range snapshot.Usages().Sorted() {
 		if !d.AllNamespaces && u.Key.Namespace != d.Namespace {
 			if u.IsNamedFrom(d.Namespace) {
