@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -40,7 +41,8 @@ type acquireOptions struct {
 	holdFor   time.Duration
 	tokenFile string
 	format    string
-	hasFormat bool // --output was given
+	hasFormat bool          // --output was given
+	outage    time.Duration // the part of --wait that passed before the API server responded
 
 	untilReady     bool
 	terminationLog string
@@ -114,7 +116,7 @@ func (o *acquireOptions) acquireAndPrint(ctx context.Context, c *cli.Cluster, ar
 	defer stop()
 	names, err := o.LockName(args[0])
 	if err == nil {
-		names, err = o.FindLocks(ctx, c, names)
+		err = o.checkLocks(ctx, c, names)
 	}
 	if err != nil {
 		return err
@@ -138,6 +140,25 @@ func (o *acquireOptions) acquireAndPrint(ctx context.Context, c *cli.Cluster, ar
 		printGrant(c, claim)
 	}
 	return nil
+}
+
+// checkLocks rejects a request that the locks can never grant. With --wait, it waits for an outage to end, as run does.
+func (o *acquireOptions) checkLocks(ctx context.Context, c *cli.Cluster, names string) error {
+	check := func(ctx context.Context) error {
+		_, err := o.FindLocks(ctx, c, names)
+		return err
+	}
+	began := time.Now()
+	err := check(ctx)
+	if o.Wait == 0 || !cli.IsOutage(err) {
+		return err
+	}
+	c.Infof("waiting for %s: %v", names, inspect.Explain(err))
+	inTime, cancel := context.WithDeadline(ctx, began.Add(o.Wait))
+	defer cancel()
+	err = cli.Persist(inTime, check)
+	o.outage = time.Since(began)
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // checkAcquireArguments rejects a list of locks that is separated by spaces.
@@ -315,7 +336,7 @@ func (o *acquireOptions) withTimeout(ctx context.Context, c *cli.Cluster, lock s
 		return context.WithTimeoutCause(ctx, acquisition.ResponseTimeout, cli.ExitWith(cli.ExitFailed,
 			"the controller did not report within %s whether DistLock %q is free: run %s", acquisition.ResponseTimeout, lock, c.Suggest("doctor")))
 	case o.Wait > 0:
-		return context.WithTimeoutCause(ctx, o.Wait, cli.ExitWith(cli.ExitTimedOut, "DistLock %q was not granted within %s", lock, o.Wait))
+		return context.WithTimeoutCause(ctx, o.Wait-o.outage, cli.ExitWith(cli.ExitTimedOut, "DistLock %q was not granted within %s", lock, o.Wait))
 	}
 	return context.WithCancel(ctx)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
 type createOptions struct {
@@ -77,6 +78,9 @@ func (o *createOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 		l.Spec.Capacity = &o.capacity
 	}
 	if c.DryRun != cli.DryRunClient {
+		if advice := diagnosis.DottedKeyRemedy(name, c.Inspector().Ancestors(ctx, c.Key(name))); advice != "" {
+			c.Infof("warning: DistLock %q is not a per-key lock. %s", name, advice)
+		}
 		if err := c.Create(ctx, l); err != nil {
 			return err
 		}

@@ -219,3 +219,13 @@ func untilDescribed(t *testing.T, ns, want string) {
 		t.Fatalf("never printed %q; prints\n%s", want, out)
 	}
 }
+
+// Requests that come through "*" are shown once, with the reason why an Exclusive one is not granted.
+func TestDescribe_AnyNamespace(t *testing.T) {
+	t.Parallel()
+	ns, team := testEnv.Namespace(t), testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", withCapacity(2), func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{v1alpha1.AnyNamespace} })
+	jobOn(t, team, "greedy", ns+"/ledger", "true", 0, func(j *batchv1.Job) { j.Annotations[v1alpha1.ModeAnnotation] = "Exclusive" })
+	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "1 waiting", "Job/"+team+"/greedy", "only Shared requests")
+	distlock(t, team, "describe", "job/greedy").expectExit(t, 0, "only Shared requests")
+}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -36,5 +38,25 @@ func TestPerKey_AcquiredLikeAnyLock(t *testing.T) {
 	fixture.Must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
 	if len(locks.Items) != 7 {
 		t.Errorf("there are %d locks", len(locks.Items))
+	}
+}
+
+// Each message about a key with a dot gives the name of that key's lock.
+func TestPerKey_DottedKey(t *testing.T) {
+	t.Parallel()
+	const typed = "topic.orders.created"
+	ns, name := testEnv.Namespace(t), protocol.KeyName("topic", "orders.created")
+	lockIn(t, ns, "topic", func(l *v1alpha1.DistLock) { l.Spec.PerKey = true })
+	distlock(t, ns, "acquire", "topic.orders").expectSuccess(t) // this key looks like the parent
+	jobOn(t, ns, "reset", typed, "true", 0)
+	untilEvent(t, ns, "reset", "LockNotFound", name)
+	distlock(t, ns, "doctor").expectExit(t, cli.ExitFailed, name)
+	distlock(t, ns, "list").expectExit(t, 0, name)
+	distlock(t, ns, "describe", "job/reset").expectExit(t, 0, name)
+	distlock(t, ns, "acquire", typed).expectExit(t, cli.ExitNoLock, name)
+	distlock(t, ns, "run", typed, "--", "true").expectExit(t, cli.ExitNoLock, name)
+	distlock(t, ns, "create", typed).expectExit(t, 0, "warning", name)
+	if err := lockerr.NoLock(ns, typed); !strings.Contains(err.Error(), name) {
+		t.Errorf("the Go client reports: %v", err)
 	}
 }

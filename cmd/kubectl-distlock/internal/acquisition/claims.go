@@ -95,7 +95,7 @@ func ReadClaim(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1.Lock
 
 // DeleteClaim deletes a claim by UID. It continues after ctx ends.
 func DeleteClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) error {
-	err := retryUntilResponse(context.WithoutCancel(ctx), func(ctx context.Context) error {
+	err := persist(context.WithoutCancel(ctx), func(ctx context.Context) error {
 		return c.Delete(ctx, claim, client.Preconditions{UID: &claim.UID})
 	})
 	if err == nil || apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
@@ -110,6 +110,13 @@ func retryUntilResponse(ctx context.Context, ask func(context.Context) error) er
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
 	return cli.RetryUntilResponse(ctx, ask)
+}
+
+// persist is cli.Persist for at most retryTimeout.
+func persist(ctx context.Context, ask func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
+	defer cancel()
+	return cli.Persist(ctx, ask)
 }
 
 // NewClaimName returns a unique name for a claim.

@@ -103,10 +103,19 @@ func qualifiedName(u *diagnosis.Usage, h v1alpha1.Hold) string {
 
 // PausesOf returns the claims that pause a lock.
 func PausesOf(ctx context.Context, c *cli.Cluster, lock string) ([]*v1alpha1.LockClaim, error) {
-	return inspect.List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, func(o metav1.Object) bool {
-		claim := o.(*v1alpha1.LockClaim)
-		return claim.Spec.LockName == lock && protocol.IsPause(claim)
-	}, c.NamespaceOption(false))
+	all, err := Pauses(ctx, c)
+	return all[lock], err
+}
+
+// Pauses returns the pauses in the current namespace, by lock name.
+func Pauses(ctx context.Context, c *cli.Cluster) (map[string][]*v1alpha1.LockClaim, error) {
+	isPause := func(o metav1.Object) bool { return protocol.IsPause(o.(*v1alpha1.LockClaim)) }
+	claims, err := inspect.List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, isPause, c.NamespaceOption(false))
+	byLock := map[string][]*v1alpha1.LockClaim{}
+	for _, claim := range claims {
+		byLock[claim.Spec.LockName] = append(byLock[claim.Spec.LockName], claim)
+	}
+	return byLock, err
 }
 
 // WithPauseReason adds the reason to a status if a pause holds the lock.

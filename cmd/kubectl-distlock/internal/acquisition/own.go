@@ -1,6 +1,7 @@
 package acquisition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -263,6 +264,40 @@ func OwnHolds(ctx context.Context, c *cli.Cluster, locks string) ([]*v1alpha1.Lo
 	}
 	me := FindCaller(ctx, c)
 	return keep(holding, func(claim *v1alpha1.LockClaim) bool { return me.Owns(claim) && me.SiblingJob(claim) == "" }), err
+}
+
+// SelectToShare narrows the result of OwnHolds, so that at most one claim holds all the locks: the one in
+// $DISTLOCK_CLAIM, or else the only one. It fails instead of guessing, because each claim can have another slot.
+func SelectToShare(c *cli.Cluster, own []*v1alpha1.LockClaim, locks string) ([]*v1alpha1.LockClaim, error) {
+	handle := os.Getenv(enclosing.ClaimEnv)
+	candidates := keep(own, func(claim *v1alpha1.LockClaim) bool {
+		return sets.New(protocol.LockNames(claim.Spec.LockName)...).HasAll(protocol.LockNames(locks)...)
+	})
+	if named := keep(candidates, func(claim *v1alpha1.LockClaim) bool { return Handle(claim) == handle }); len(named) > 0 {
+		return named, nil
+	}
+	exportedFor := cmp.Or(os.Getenv(v1alpha1.LockNameEnv), locks)
+	namesAnother := strings.HasPrefix(handle, c.Namespace+"/") && shareLock(exportedFor, locks)
+	switch {
+	case len(candidates) > 1:
+		return nil, cli.UsageError("--reentrant: you have %d holds of DistLock %q, and $%s names none of them. To select one, run:%s",
+			len(candidates), locks, enclosing.ClaimEnv, exports(candidates))
+	case len(candidates) == 1 && namesAnother && candidates[0].Status.Slot != "":
+		return nil, cli.ExitWith(cli.ExitLost, "the claim in $%s does not hold DistLock %q, and your other hold can have another slot. To select that, run:%s",
+			enclosing.ClaimEnv, locks, exports(candidates))
+	}
+	return own, nil
+}
+
+// exports returns the shell commands that select each claim, with comments as in Target.choices.
+func exports(claims []*v1alpha1.LockClaim) string {
+	var lines strings.Builder
+	for _, claim := range claims {
+		summary := attribution.Summary(protocol.AttributionOf(claim), "you", time.Now())
+		comment := printable.Line(cmp.Or(claim.Status.Slot, claim.Spec.LockName)) + ": " + summary
+		fmt.Fprintf(&lines, "\n  # %s\n  export %s=%s", cli.ShellWords([]string{comment}), enclosing.ClaimEnv, Handle(claim))
+	}
+	return lines.String()
 }
 
 // CompleteOwnLocks completes the locks that the caller holds or waits for.

@@ -15,17 +15,16 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 )
 
 // pollInterval is how often a lock is polled without permission to watch.
 const pollInterval = 15 * time.Second
 
 // Follow calls done for each listed object and each later change, and with nil for a deletion or an empty list. It
-// returns when done reports true, the API server rejects the request, or ctx ends. It relists when a watch ends, so an
+// returns when done reports true, Persist gives up, or ctx ends. It relists when a watch ends, so an
 // object can be repeated.
 func (c *Cluster) Follow(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
-	err := RetryUntilResponse(ctx, func(ctx context.Context) error {
+	err := Persist(ctx, func(ctx context.Context) error {
 		return c.listThenWatch(ctx, list.DeepCopyObject().(client.ObjectList), done, where)
 	})
 	if err != nil && ctx.Err() != nil {
@@ -36,12 +35,15 @@ func (c *Cluster) Follow(ctx context.Context, list client.ObjectList, done func(
 
 // FollowLock calls show for a lock and for each change, until ctx ends. It polls if the user may not watch.
 func (c *Cluster) FollowLock(ctx context.Context, name string, show func(*v1alpha1.DistLock)) {
-	_ = c.Follow(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
+	showFound := func(found runtime.Object) bool {
 		if l, there := found.(*v1alpha1.DistLock); there {
 			show(l)
 		}
 		return false
-	}, c.NameSelector(name))
+	}
+	_ = RetryUntilResponse(ctx, func(ctx context.Context) error {
+		return c.listThenWatch(ctx, &v1alpha1.DistLockList{}, showFound, []client.ListOption{c.NameSelector(name)})
+	})
 	_ = wait.PollUntilContextCancel(ctx, pollInterval, true, func(ctx context.Context) (bool, error) {
 		if l, err := c.Lock(ctx, name); err == nil {
 			show(l)
@@ -80,14 +82,4 @@ func (c *Cluster) listThenWatch(ctx context.Context, list client.ObjectList, don
 		}
 	})
 	return err
-}
-
-// RetryUntilResponse retries once a second until the API server responds or ctx ends. It returns the last error.
-func RetryUntilResponse(ctx context.Context, ask func(context.Context) error) error {
-	var last error
-	_ = wait.PollUntilContextCancel(ctx, time.Second, true, func(ctx context.Context) (bool, error) {
-		last = ask(ctx)
-		return last == nil || !inspect.IsTransient(last), nil
-	})
-	return last
 }

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -29,6 +28,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/retry"
 )
 
 // Client inspects a cluster.
@@ -55,16 +55,8 @@ func Explain(err error) error {
 // IsTransient reports whether a request may succeed on a retry. A write that failed this way may
 // have been stored.
 func IsTransient(err error) bool {
-	var status apierrors.APIStatus
-	if !errors.As(err, &status) {
-		return !meta.IsNoMatchError(err)
-	}
-	switch code := status.Status().Code; code {
-	case 0, http.StatusGone, http.StatusTooManyRequests: // gone is the version that a watch asked for
-		return true
-	default:
-		return code >= http.StatusInternalServerError
-	}
+	outdated := apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) // the same request would fail again
+	return !retry.Rejected(err) && !outdated && !meta.IsNoMatchError(err)
 }
 
 // tolerate turns a Forbidden error into a warning.
@@ -172,7 +164,13 @@ func (c Client) AddGuests(ctx context.Context, s *diagnosis.Snapshot) error {
 	for _, l := range s.Locks {
 		guests.Insert(l.Spec.AllowedNamespaces...)
 	}
-	for _, namespace := range sets.List(guests.Delete(s.Namespace)) {
+	if guests.Has(v1alpha1.AnyNamespace) {
+		if complete, err := c.addAllGuests(ctx, s); complete || err != nil {
+			return err
+		}
+		hidden.Insert(v1alpha1.AnyNamespace)
+	}
+	for _, namespace := range sets.List(guests.Delete(s.Namespace, v1alpha1.AnyNamespace)) {
 		quiet := Client{c.Client, func(string, ...any) { hidden.Insert(namespace) }}
 		if err := quiet.addNamespace(ctx, s, namespace); err != nil {
 			return err
@@ -182,6 +180,35 @@ func (c Client) AddGuests(ctx context.Context, s *diagnosis.Snapshot) error {
 		c.Warn("requests from namespaces that you can't read may be omitted: %s", diagnosis.Summarize(sets.List(hidden)))
 	}
 	return nil
+}
+
+// addAllGuests adds the requests from all other namespaces for a snapshot's locks. It adds nothing and reports false if
+// the user may not list them across the cluster.
+func (c Client) addAllGuests(ctx context.Context, s *diagnosis.Snapshot) (complete bool, err error) {
+	complete = true
+	quiet := Client{c.Client, func(string, ...any) { complete = false }}
+	all := &diagnosis.Snapshot{}
+	if err := quiet.addNamespace(ctx, all, metav1.NamespaceAll); err != nil || !complete {
+		return false, err
+	}
+	removeUsers(all, func(from, lock string) bool {
+		target, _ := protocol.SplitLock(lock, from)
+		return from == s.Namespace || target != s.Namespace
+	})
+	s.Jobs = append(s.Jobs, all.Jobs...)
+	s.Runs = append(s.Runs, all.Runs...)
+	s.CronJobs = append(s.CronJobs, all.CronJobs...)
+	s.Claims = append(s.Claims, all.Claims...)
+	return true, nil
+}
+
+// removeUsers removes the Jobs, CronJobs and claims that match by their namespace and the lock that they name.
+func removeUsers(s *diagnosis.Snapshot, match func(from, lock string) bool) {
+	matchJob := func(j *batchv1.Job) bool { return match(j.Namespace, diagnosis.LockNamedBy(j)) }
+	s.Jobs = slices.DeleteFunc(s.Jobs, matchJob)
+	s.Runs = slices.DeleteFunc(s.Runs, matchJob)
+	s.CronJobs = slices.DeleteFunc(s.CronJobs, func(c *batchv1.CronJob) bool { return match(c.Namespace, diagnosis.LockNamedBy(c)) })
+	s.Claims = slices.DeleteFunc(s.Claims, func(c *v1alpha1.LockClaim) bool { return match(c.Namespace, c.Spec.LockName) })
 }
 
 func (c Client) addNamespace(ctx context.Context, s *diagnosis.Snapshot, namespace string) error {
@@ -211,5 +238,17 @@ func (c Client) NotFound(ctx context.Context, lock types.NamespacedName) error {
 	}
 	var list v1alpha1.DistLockList
 	_ = c.List(ctx, &list, client.InNamespace(lock.Namespace), client.Limit(500)) // the suggestion is optional
-	return fmt.Errorf("DistLock %q does not exist in namespace %q. %s", lock.Name, lock.Namespace, diagnosis.MissingLockRemedy(lock.Name, diagnosis.Pointers(list.Items)))
+	existing := append(c.Ancestors(ctx, lock), diagnosis.Pointers(list.Items)...) // the list can be incomplete
+	return fmt.Errorf("DistLock %q does not exist in namespace %q. %s", lock.Name, lock.Namespace, diagnosis.MissingLockRemedy(lock.Name, existing))
+}
+
+// Ancestors returns the readable locks whose names precede a dot in a lock's name.
+func (c Client) Ancestors(ctx context.Context, lock types.NamespacedName) (found []*v1alpha1.DistLock) {
+	for name := protocol.ParentOf(lock.Name); name != ""; name = protocol.ParentOf(name) {
+		l := &v1alpha1.DistLock{}
+		if c.Get(ctx, types.NamespacedName{Namespace: lock.Namespace, Name: name}, l) == nil {
+			found = append(found, l)
+		}
+	}
+	return found
 }

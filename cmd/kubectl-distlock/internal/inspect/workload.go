@@ -102,11 +102,7 @@ func (c Client) snapshotFor(ctx context.Context, workload metav1.Object) (*diagn
 	if err != nil {
 		return nil, err
 	}
-	for _, l := range s.Locks {
-		if slices.Contains(l.Spec.AllowedNamespaces, workload.GetNamespace()) {
-			return s, nil // it has the guests
-		}
-	}
+	removeUsers(s, func(from, _ string) bool { return from == workload.GetNamespace() }) // it may have some of them as guests
 	return s, c.addNamespace(ctx, s, workload.GetNamespace())
 }
 

@@ -66,7 +66,10 @@ func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Cl
 	ctx = attribution.NewContext(ctx, o.Attribution(ctx, c))
 	settings := runcontext.Settings{DefaultLease: defaultLease()}
 	if o.reentrant {
-		settings.Enclosing = withOwnHolds(ctx, c, name)
+		var err error
+		if settings.Enclosing, err = withOwnHolds(ctx, c, name); err != nil {
+			return nil, err
+		}
 	}
 	ctx = runcontext.New(ctx, settings)
 	obtain, subject := o.acquireOne, fmt.Sprintf("DistLock %q is", name)
@@ -143,7 +146,7 @@ func (o *runOptions) checkLock(ctx context.Context, c *cli.Cluster, name string)
 	if isFinal(err) {
 		return err
 	}
-	if err == nil && o.once != "" && l.Spec.Remember == 0 && l.Spec.Hub == nil {
+	if err == nil && o.once != "" && !protocol.RecordsWork(l.Spec) {
 		return cli.UsageError("--once: %s: DistLock %q has no spec.remember: set it to the number of run-once records to keep", o.once, name)
 	}
 	return nil
@@ -155,6 +158,9 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 	}
 	h, err := locks.TryAcquire(ctx, name, o.lockOptions()...)
 	if errors.Is(err, lock.ErrHeld) && !errors.Is(err, lock.ErrNested) {
+		if o.NoWait && o.Ahead > 0 && !o.waitsForOthers(ctx, c, name, nil) {
+			return locks.Acquire(ctx, name, append(o.lockOptions(), lock.Wait(acquisition.ResponseTimeout))...)
+		}
 		o.warnIfOwnHold(ctx, c, name)
 	}
 	notCreated := errors.Is(err, lock.ErrNotMade)
@@ -192,10 +198,7 @@ func (o *runOptions) acquireAll(ctx context.Context, c *cli.Cluster, locks *lock
 	if outer == nil {
 		outer = enclosing.FromEnv("")
 	}
-	held := slices.ContainsFunc(protocol.LockNames(names), func(name string) bool {
-		l, err := c.Lock(ctx, name)
-		return err == nil && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return !outer.Include(l, h) })
-	})
+	held := slices.ContainsFunc(protocol.LockNames(names), func(name string) bool { return o.waitsForOthers(ctx, c, name, outer) })
 	if held {
 		o.warnIfOwnHold(ctx, c, names)
 	}
@@ -211,6 +214,27 @@ func (o *runOptions) acquireAll(ctx context.Context, c *cli.Cluster, locks *lock
 	defer w.Stop()
 	defer time.AfterFunc(reportAfter, func() { acquisition.ReportLocks(c, w, names, "") }).Stop()
 	return locks.AcquireAll(ctx, protocol.LockNames(names), options...)
+}
+
+// waitsForOthers reports whether a lock has no room for the request now. It leaves the enclosing holds to package lock,
+// which shares them or reports the deadlock. Only the controller knows whether a priority overtakes the queue.
+func (o *runOptions) waitsForOthers(ctx context.Context, c *cli.Cluster, name string, outer enclosing.Holds) bool {
+	l, err := c.Lock(ctx, name)
+	if err != nil {
+		return false // package lock retries, or reports it
+	}
+	if encloses(outer, l) && (o.reentrant || len(l.Status.Holders) == 1) {
+		return false
+	}
+	wanted := protocol.NewWaiter(l.Spec, "", o.Mode(), o.RequestedPermits(), nil, nil)
+	_, err = protocol.State{Spec: l.Spec, Status: l.Status}.Acquire(wanted, time.Now())
+	mayOvertake := o.Ahead > 0 && errors.Is(err, protocol.ErrQueued)
+	return protocol.IsContention(err) && !mayOvertake
+}
+
+// encloses reports whether a lock shows one of the given holds.
+func encloses(outer enclosing.Holds, l *v1alpha1.DistLock) bool {
+	return slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return outer.Include(l, h) })
 }
 
 // lockOptions translates the flags for package lock.

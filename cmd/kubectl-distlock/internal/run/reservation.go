@@ -34,22 +34,39 @@ const (
 
 // withOwnHolds returns the holds that enclose this process, and those that its user has acquired. It returns nil in a
 // pipeline, where the parallel jobs of a matrix look like one caller, so only the variables from acquire share a hold.
-func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) enclosing.Holds {
+// It fails if it would have to guess which reservation the command is meant for.
+func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) (enclosing.Holds, error) {
 	if acquisition.InPipeline() {
-		return nil
+		return nil, nil
 	}
-	outer := enclosing.FromEnv("")
 	own, _ := acquisition.OwnHolds(ctx, c, names) // after an error, the request queues as any other
-	if len(own) == 0 {
-		return nil
-	}
 	for _, claim := range own {
 		if acquisition.IsRevoked(claim) {
 			c.Infof("you hold DistLock %q, but it was revoked, so stop its work and run: %s", claim.Spec.LockName, c.Suggest("release", claim.Spec.LockName))
 		}
+	}
+	outer := enclosing.FromEnv("")
+	if len(own) == 0 || enclosesAll(ctx, c, outer, names) {
+		return nil, nil
+	}
+	own, err := acquisition.SelectToShare(c, own, names)
+	for _, claim := range own {
 		outer = outer.With(claim.Spec.LockName, claim.Status.FencingToken, enclosing.Owner(protocol.ClaimOwner(claim.UID)))
 	}
-	return outer
+	return outer, err
+}
+
+// enclosesAll reports whether the environment names a hold of each lock, which is not known to have ended.
+func enclosesAll(ctx context.Context, c *cli.Cluster, outer enclosing.Holds, names string) bool {
+	for _, name := range protocol.LockNames(names) {
+		if len(outer[name]) == 0 {
+			return false
+		}
+		if l, err := c.Lock(ctx, name); err == nil && !encloses(outer, l) {
+			return false
+		}
+	}
+	return true
 }
 
 // warnIfOwnHold explains that the caller's own reservation blocks the request. This is not an error, because another

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"k8s.io/client-go/rest"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+var paritySeeds = flag.Uint64("parity.seeds", 24, "the number of random requests that are given to both run and acquire")
+
+// parityCase is a request, and the state of the lock ledger that it meets. The lock spare is free.
+type parityCase struct {
+	spec   v1alpha1.DistLockSpec
+	others []v1alpha1.Mode // a holder, and then a waiter
+	args   string
+}
+
+func randomParityCase(seed uint64) parityCase {
+	random := rand.New(rand.NewPCG(seed, 0))
+	pick := func(choices ...string) string { return choices[random.IntN(len(choices))] + " " }
+	specs := []v1alpha1.DistLockSpec{{}, {Capacity: new(int32(2))}, {Slots: []string{"one", "two"}}, {PerKey: true}}
+	others := [][]v1alpha1.Mode{nil, {v1alpha1.Exclusive}, {v1alpha1.Shared}, {v1alpha1.Shared, v1alpha1.Exclusive}}
+	return parityCase{
+		spec:   specs[random.IntN(len(specs))],
+		others: others[random.IntN(len(others))],
+		args: pick("ledger", "ledger", "ledger", "ledger,spare", "spare,ledger", "ledger --key=a.b", "ledger,missing") +
+			pick("", "", "--shared", "--shared", "--exclusive", "--permits=1", "--permits=2", "--permits=3", "--shared --permits=2") +
+			pick("", "", "--ahead=1h"),
+	}
+}
+
+// arrange returns a new namespace with the case's locks and claims.
+func (c parityCase) arrange(t *testing.T) string {
+	t.Helper()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec = *c.spec.DeepCopy() })
+	lockIn(t, ns, "spare")
+	for i, mode := range c.others {
+		claimOn(t, ns, fmt.Sprint("other-", i), "ledger", func(c *v1alpha1.LockClaim) { c.Spec.Mode = &mode })
+		untilLock(t, ns, "ledger", "with the claim", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 && len(l.Status.Queue) == i })
+	}
+	return ns
+}
+
+// compare returns the exit code that both subcommands have.
+func (c parityCase) compare(t *testing.T, waitFlag string) int {
+	t.Helper()
+	args := c.args + " " + waitFlag
+	ran := untilReadInTime(t, c.arrange(t), strings.Fields("run "+args+" -- printenv DISTLOCK_SLOT")...)
+	acquired := distlock(t, c.arrange(t), strings.Fields("acquire "+args)...)
+	_, slot, _ := strings.Cut(acquired.out, "DISTLOCK_SLOT=")
+	if ran.code != acquired.code || ran.out != slot {
+		t.Fatalf("%s, after %v:\nrun: %+v\nacquire: %+v", args, c.others, ran, acquired)
+	}
+	return ran.code
+}
+
+// run and acquire have the same exit code and slots for a request that both support.
+func TestRunAndAcquire_SameResult(t *testing.T) {
+	t.Parallel()
+	behindWriter := []v1alpha1.Mode{v1alpha1.Shared, v1alpha1.Exclusive}
+	cases := map[string]parityCase{
+		"several locks with room":   {others: []v1alpha1.Mode{v1alpha1.Shared}, args: "ledger,spare --shared"},
+		"priority":                  {others: behindWriter, args: "ledger --shared --ahead=1h"},
+		"priority on several locks": {others: behindWriter, args: "ledger,spare --shared --ahead=1h"},
+	}
+	for seed := range *paritySeeds {
+		cases[fmt.Sprint("seed ", seed)] = randomParityCase(seed)
+	}
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if c.compare(t, "--no-wait") == cli.ExitHeld {
+				c.compare(t, "--wait=1s")
+			} else {
+				c.compare(t, "--wait=1m")
+			}
+		})
+	}
+}
+
+// With --wait, acquire waits for an outage at startup to end, as run does.
+func TestAcquire_WaitDuringOutage(t *testing.T) {
+	t.Parallel()
+	down := newProxy(t, testEnv.Config().Host)
+	down.close()
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "acquire", "ledger", "--server", down.url, "--wait", "100ms").expectExit(t, cli.ExitFailed, "cannot be reached")
+	r, messages := startWithMessages(t, process(t, ns, "acquire", "ledger", "--server", down.url, "--wait", "10m"))
+	messages.until(t, "waiting for ledger")
+	newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(down.url, "https://"))
+	r.awaitExit(t, 0)
+}
+
+// A restarting API server ends its watches, and briefly denies requests. A waiting acquire keeps waiting.
+func TestAcquire_SurvivesBriefDenials(t *testing.T) {
+	t.Parallel()
+	ns, first := heldLedger(t)
+	target, err := url.Parse(testEnv.Config().Host)
+	fixture.Must(t, err)
+	forward := httputil.NewSingleHostReverseProxy(target)
+	forward.Transport, err = rest.TransportFor(testEnv.Config())
+	fixture.Must(t, err)
+	var denials atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		followsClaim := strings.HasSuffix(r.URL.Path, "/lockclaims") && r.URL.Query().Has("fieldSelector")
+		if followsClaim && denials.Add(-1) >= 0 {
+			http.Error(w, "the authorizer has not synced", http.StatusForbidden)
+			return
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	t.Cleanup(server.Close)
+	r, messages := startWithMessages(t, process(t, ns, "acquire", "ledger", "--server", server.URL))
+	messages.until(t, "waiting for ledger")
+	denials.Store(3)
+	server.CloseClientConnections()
+	fixture.Until(t, "a request was denied", func() bool { return denials.Load() < 3 })
+	fixture.Must(t, admin.Delete(t.Context(), first))
+	r.awaitExit(t, 0)
+}
