@@ -1,19 +1,25 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -21,31 +27,51 @@ import (
 type pauseOptions struct {
 	reason   string
 	duration time.Duration
+	all      bool
 }
 
 func pauseCommand(p *cli.Plugin) *cobra.Command {
 	o := &pauseOptions{}
 	cmd := &cobra.Command{
-		Use:        "pause NAME",
+		Use:        "pause [NAME...]",
 		SuggestFor: []string{"block", "freeze", "drain", "cordon", "suspend"},
 		Short:      "Stop granting a lock, for maintenance",
 		Long: `Stop granting a lock. Current holders finish, and waiters keep their order and see the reason.
 
 The pause is an exclusive LockClaim at the head of the queue. The command returns when the pause is in
-effect, which can be before the holders have finished. Pausing again replaces the reason and duration.`,
+effect, which can be before the holders have finished. Pausing again replaces the reason and duration.
+
+A hub lock and the parent of per-key locks can't be paused. The command names each lock that it could not
+pause and fails, but the other locks stay paused.`,
 		Example: cli.Examples(`
 			kubectl distlock pause ledger --reason "database upgrade"
 
 			# Resume automatically two hours from now
-			kubectl distlock pause ledger --reason "database upgrade" --for 2h`),
-		Args:              cli.CheckArguments,
-		ValidArgsFunction: p.CompleteLocks(1),
+			kubectl distlock pause ledger --reason "database upgrade" --for 2h
+
+			# Pause every lock in the namespace
+			kubectl distlock pause --all --reason "cluster upgrade"`),
+		Args:              checkNamesOrAll,
+		ValidArgsFunction: p.CompleteLocks(-1),
 		RunE:              p.RunE(o.run),
 	}
 	cmd.Flags().StringVar(&o.reason, "reason", "", "Why the lock is paused. Required.")
+	cmd.Flags().BoolVar(&o.all, "all", false, "Pause all locks in the namespace, except for per-key locks.")
 	cli.DurationFlag(cmd, &o.duration, "for", 0, "Resume after this time. By default, the pause lasts until resume.")
 	cli.Restrict(cmd, "for", "must be from 1m to 30d", func() bool { return o.duration >= time.Minute && o.duration <= 30*24*time.Hour })
 	return cmd
+}
+
+// checkNamesOrAll requires either names or --all.
+func checkNamesOrAll(cmd *cobra.Command, names []string) error {
+	all, err := cmd.Flags().GetBool("all")
+	switch {
+	case all && len(names) > 0:
+		return fmt.Errorf("--all: cannot be combined with the name %q: use only one", names[0])
+	case !all && len(names) == 0:
+		return errors.New("NAME: missing: name the locks, or use --all")
+	}
+	return err
 }
 
 func (o *pauseOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
@@ -54,42 +80,101 @@ func (o *pauseOptions) run(ctx context.Context, c *cli.Cluster, args []string) e
 		return cli.UsageError("--reason is required: it is shown to waiters")
 	case utf8.RuneCountInString(o.reason) > diagnosis.MaxPauseReason:
 		return cli.UsageError("--reason: %.40q...: shorten it to %d characters", o.reason, diagnosis.MaxPauseReason)
-	case protocol.IsMultiLock(args[0]):
-		return cli.UsageError("NAME: %q: pause one lock at a time", args[0])
 	}
-	l, err := c.LockToAcquire(ctx, args[0])
-	switch {
-	case err != nil:
-		return err
-	case l.Spec.Hub != nil:
-		return cli.UsageError("NAME: DistLock %q is granted by hub %s: pause it there, with --context", l.Name, l.Spec.Hub.Name)
-	case l.Spec.PerKey:
-		return cli.UsageError("NAME: pausing DistLock %q would not pause its per-key locks: pause a key, such as %[1]s.KEY; kubectl distlock key %[1]s KEY prints its name", l.Name)
+	if i := slices.IndexFunc(args, protocol.IsMultiLock); i >= 0 {
+		return cli.UsageError("NAME: %q: separate the locks with spaces", args[i])
 	}
-	earlier, err := acquisition.PausesOf(ctx, c, l.Name)
+	locks, notFound := o.selectLocks(ctx, c, args)
+	if len(locks) == 0 {
+		return notFound
+	}
+	earlier, err := acquisition.Pauses(ctx, c)
 	if err != nil {
 		return err
 	}
+	// Request every pause before waiting for any, so that a slow lock does not leave the others open.
+	by := (&acquisition.AttributionFlags{}).Attribution(ctx, c)
+	var claims []*v1alpha1.LockClaim
+	notRequested := cli.ForEach(c.Plugin, locks, func(l *v1alpha1.DistLock) error {
+		claim, err := o.request(ctx, c, l, by)
+		if err == nil {
+			claims = append(claims, claim)
+		}
+		return err
+	})
+	deadline := time.Now().Add(diagnosis.ResponseTime)
+	notInEffect := cli.ForEach(c.Plugin, claims, func(claim *v1alpha1.LockClaim) error {
+		timeout := max(time.Until(deadline), acquisition.ResponseWarningDelay)
+		inTime, cancel := context.WithTimeoutCause(ctx, timeout, notPausedError(c, claim))
+		defer cancel()
+		return completePause(inTime, c, claim, earlier[claim.Spec.LockName])
+	})
+	return cmp.Or(notFound, notRequested, notInEffect)
+}
+
+// selectLocks returns the locks to pause, even after an error for some of them.
+func (o *pauseOptions) selectLocks(ctx context.Context, c *cli.Cluster, names []string) ([]*v1alpha1.DistLock, error) {
+	if !o.all {
+		return namedLocks(ctx, c, names)
+	}
+	isOrdinary := func(l metav1.Object) bool { return protocol.ParentRef(l.(*v1alpha1.DistLock)) == nil }
+	locks, err := inspect.List[*v1alpha1.DistLock](ctx, c, &v1alpha1.DistLockList{}, isOrdinary, c.NamespaceOption(false))
+	if err == nil && len(locks) == 0 {
+		err = cli.ExitWith(cli.ExitNoLock, "--all: no DistLocks found%s: select another with -n", c.ScopeSuffix(false))
+	}
+	return locks, err
+}
+
+// namedLocks returns each named lock once, and reports those that it can't read.
+func namedLocks(ctx context.Context, c *cli.Cluster, names []string) ([]*v1alpha1.DistLock, error) {
+	var locks []*v1alpha1.DistLock
+	seen := sets.New[string]()
+	failed := cli.ForEach(c.Plugin, names, func(name string) error {
+		l, err := c.LockToAcquire(ctx, name)
+		if err == nil && !seen.Has(l.Name) {
+			seen.Insert(l.Name)
+			locks = append(locks, l)
+		}
+		return err
+	})
+	return locks, failed
+}
+
+// request creates the claim that pauses a lock.
+func (o *pauseOptions) request(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, by v1alpha1.Attribution) (*v1alpha1.LockClaim, error) {
+	switch {
+	case l.Spec.Hub != nil:
+		return nil, cli.UsageError("DistLock %q is not paused, because hub %s grants it: pause it there, with --context", l.Name, l.Spec.Hub.Name)
+	case l.Spec.PerKey:
+		return nil, cli.UsageError("DistLock %q is not paused, because that would not pause its per-key locks: pause a key, such as %[1]s.KEY; kubectl distlock key %[1]s KEY prints its name", l.Name)
+	}
 	claim := protocol.PauseClaim(c.Key(l.Name), o.reason, o.duration)
 	claim.Name = acquisition.NewClaimName(protocol.PausePrefix + l.Name)
-	protocol.Annotate(claim, (&acquisition.AttributionFlags{}).Attribution(ctx, c))
-	if claim, err = acquisition.CreateClaim(ctx, c, claim); err != nil {
-		return err
+	protocol.Annotate(claim, by)
+	claim, err := acquisition.CreateClaim(ctx, c, claim)
+	if err != nil {
+		return nil, fmt.Errorf("pausing DistLock %q: %w", l.Name, err)
 	}
+	return claim, nil
+}
+
+// completePause waits until a pause is in effect, and then ends the lock's earlier pauses.
+func completePause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, earlier []*v1alpha1.LockClaim) error {
 	if err := awaitPause(ctx, c, claim, earlier); err != nil {
 		return err
 	}
-	if err := cli.ForEach(c.Plugin, earlier, func(old *v1alpha1.LockClaim) error { return acquisition.DeleteClaim(ctx, c, old) }); err != nil {
-		return err
+	for _, old := range earlier {
+		if err := acquisition.DeleteClaim(ctx, c, old); err != nil {
+			return err
+		}
+		c.Infof("replaced an earlier pause: %s was %s", old.Spec.LockName, diagnosis.PauseText(old))
 	}
-	return c.Printf("distlock.distlock.dev/%s %s", l.Name, diagnosis.PauseText(claim))
+	return c.Printf("distlock.distlock.dev/%s %s", claim.Spec.LockName, diagnosis.PauseText(claim))
 }
 
 // awaitPause waits until the lock's status puts a pause before all waiters, so that no client can pass it.
 func awaitPause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, earlier []*v1alpha1.LockClaim) error {
 	name, owner := claim.Spec.LockName, protocol.ClaimOwner(claim.UID)
-	ctx, cancel := context.WithTimeoutCause(ctx, diagnosis.ResponseTime, notPausedError(c, claim))
-	defer cancel()
 	pauses := sets.New(owner)
 	for _, old := range earlier {
 		pauses.Insert(protocol.ClaimOwner(old.UID))
@@ -119,32 +204,47 @@ func notPausedError(c *cli.Cluster, claim *v1alpha1.LockClaim) error {
 }
 
 func resumeCommand(p *cli.Plugin) *cobra.Command {
-	return &cobra.Command{
-		Use:               "resume NAME",
-		SuggestFor:        []string{"unpause", "unblock", "uncordon"},
-		Short:             "Resume granting a paused lock",
-		Example:           cli.Examples(`kubectl distlock resume ledger`),
-		Args:              cli.CheckArguments,
-		ValidArgsFunction: p.CompleteLocks(1),
+	cmd := &cobra.Command{
+		Use:        "resume [NAME...]",
+		SuggestFor: []string{"unpause", "unblock", "uncordon"},
+		Short:      "Resume granting a paused lock",
+		Example: cli.Examples(`
+			kubectl distlock resume ledger
+			# End every pause in the namespace
+			kubectl distlock resume --all`),
+		Args:              checkNamesOrAll,
+		ValidArgsFunction: p.CompleteLocks(-1),
 		RunE:              p.RunE(resume),
 	}
+	cmd.Flags().Bool("all", false, "Resume all paused locks in the namespace, whoever paused them.")
+	return cmd
 }
 
-func resume(ctx context.Context, c *cli.Cluster, args []string) error {
-	l, err := c.LockToAcquire(ctx, args[0])
+// resume ends the pauses of the named locks, or of all locks if there are no names.
+func resume(ctx context.Context, c *cli.Cluster, names []string) error {
+	pauses, err := acquisition.Pauses(ctx, c)
 	if err != nil {
 		return err
 	}
-	pauses, err := acquisition.PausesOf(ctx, c, l.Name)
-	if err != nil {
-		return err
+	if len(names) > 0 {
+		locks, notFound := namedLocks(ctx, c, names)
+		failed := cli.ForEach(c.Plugin, locks, func(l *v1alpha1.DistLock) error { return endPauses(ctx, c, l.Name, pauses[l.Name]) })
+		return cmp.Or(notFound, failed)
 	}
 	if len(pauses) == 0 {
-		c.Infof("DistLock %q is not paused in this cluster", l.Name)
+		c.Infof("no DistLock is paused%s", c.ScopeSuffix(false))
+	}
+	paused := slices.Sorted(maps.Keys(pauses))
+	return cli.ForEach(c.Plugin, paused, func(name string) error { return endPauses(ctx, c, name, pauses[name]) })
+}
+
+func endPauses(ctx context.Context, c *cli.Cluster, lock string, pauses []*v1alpha1.LockClaim) error {
+	if len(pauses) == 0 {
+		c.Infof("DistLock %q is not paused in this cluster", lock)
 		return nil
 	}
 	if err := cli.ForEach(c.Plugin, pauses, func(claim *v1alpha1.LockClaim) error { return acquisition.DeleteClaim(ctx, c, claim) }); err != nil {
 		return err
 	}
-	return c.Printf("distlock.distlock.dev/%s resumed", l.Name)
+	return c.Printf("distlock.distlock.dev/%s resumed", lock)
 }

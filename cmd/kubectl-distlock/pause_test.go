@@ -46,7 +46,30 @@ func TestPause_RejectedIfIneffective(t *testing.T) {
 	distlock(t, ns, "pause", "far", "--reason", "x").expectExit(t, cli.ExitUsage, "hub main")
 	distlock(t, ns, "pause", "ledger").expectExit(t, cli.ExitUsage, "--reason")
 	distlock(t, ns, "pause", "ledger", "--reason", "x", "--for", "5s").expectExit(t, cli.ExitUsage, "--for", "1m")
-	distlock(t, ns, "pause", "ledger,far", "--reason", "x").expectExit(t, cli.ExitUsage, "one lock at a time")
+	distlock(t, ns, "pause", "ledger,far", "--reason", "x").expectExit(t, cli.ExitUsage, "with spaces")
 	expectNoClaims(t, ns)
 	distlock(t, ns, "pause", "orders.7", "--reason", "x").expectSuccess(t)
+}
+
+// A lock that can't be paused is named, and does not keep the others from being paused.
+func TestPause_SeveralLocks(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	distlock(t, ns, "pause", "--all", "--reason", "x").expectExit(t, cli.ExitNoLock)
+	lockIn(t, ns, "a")
+	lockIn(t, ns, "orders", func(l *v1alpha1.DistLock) { l.Spec.PerKey = true })
+	lockIn(t, ns, "z")
+	distlock(t, ns, "pause", "a", "--all", "--reason", "x").expectExit(t, cli.ExitUsage, "use only one")
+	distlock(t, ns, "resume").expectExit(t, cli.ExitUsage, "--all")
+	distlock(t, ns, "pause", "a", "missing", "z", "dl/a", "--reason", "x").expectExit(t, cli.ExitNoLock, `"missing"`, "/a paused", "/z paused")
+	distlock(t, ns, "resume", "a", "missing", "z").expectExit(t, cli.ExitNoLock, "/a resumed", "/z resumed")
+	expectNoClaims(t, ns)
+
+	distlock(t, ns, "pause", "a", "orders.7", "--reason", "earlier").expectSuccess(t)
+	distlock(t, ns, "pause", "--all", "--reason", "upgrade").expectExit(t, cli.ExitUsage, `"orders" is not paused`, `"earlier"`)
+	for _, name := range []string{"a", "z"} {
+		distlock(t, ns, "acquire", name, "--no-wait").expectExit(t, cli.ExitHeld, `"upgrade"`)
+	}
+	distlock(t, ns, "resume", "--all").expectExit(t, 0, "/a resumed", "/orders.7 resumed", "/z resumed")
+	expectNoClaims(t, ns)
 }
