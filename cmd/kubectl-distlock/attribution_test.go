@@ -33,8 +33,8 @@ func expectShownEverywhere(t *testing.T, ns string, texts ...string) {
 	if !slices.Contains(texts, ", until ") && !strings.Contains(chart, shownReason) {
 		t.Errorf("the chart's summary lacks %q:\n%s", shownReason, chart)
 	}
+	distlock(t, ns, "describe", "ledger").expectExit(t, 0, texts...).expectExit(t, 0, "reason "+strconv.Quote(hostileReason))
 	texts = append(texts, shownReason)
-	distlock(t, ns, "describe", "ledger").expectExit(t, 0, texts...)
 	distlock(t, ns, "list").expectExit(t, 0, "(authenticated)", shownReason, ticketURL)
 	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, texts...)
 	locks, err := lock.NewClient(testEnv.Config(), lock.Namespace(ns))

@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 type describeOptions struct {
@@ -120,18 +121,8 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 	if u.Pause() != nil {
 		p.field("State", inspect.State(u))
 	}
-	for _, h := range u.Lock.Status.Holders {
-		if u.Attribution(h.Owner, h.Ref) != (v1alpha1.Attribution{}) {
-			p.field("Held By", inspect.Summary(u, h.Owner, h.Ref))
-		}
-	}
 	describeProblems(p, c, slices.Concat(report.Problems, u.Warnings()))
 	describeHolders(p, u)
-	for _, h := range u.Lock.Status.Holders {
-		if text := attribution.Text(u.Attribution(h.Owner, h.Ref)); text != "" {
-			p.field("Acquired By", u.Name(h.Owner, h.Ref)+": "+text)
-		}
-	}
 	describeOutlook(p, u, report)
 	describeQueue(p, u)
 	rows := make([]row, 0, len(u.CronJobs))
@@ -166,22 +157,32 @@ func describeHolders(p *page, u *diagnosis.Usage) {
 	rows := make([]row, 0, len(l.Status.Holders))
 	for _, h := range l.Status.Holders {
 		acquired := inspect.Age(h.AcquireTime.Time) + " ago"
-		expires := inspect.Expiry(h, u.Attribution(h.Owner, h.Ref))
-		r := row{cells: []string{u.Name(h.Owner, h.Ref), inspect.HoldMode(l, h), acquisition.TokenText(h), acquired, expires}}
+		a := u.Attribution(h.Owner, h.Ref)
+		name, notes := introduce(a, u.Name(h.Owner, h.Ref))
 		if h.RevokeTime != nil {
-			r.note = "revoked " + acquisition.Revoked(h)
+			notes = append(notes, "revoked "+acquisition.Revoked(h))
 		}
-		rows = append(rows, r)
+		cells := []string{name, inspect.HoldMode(l, h), acquisition.TokenText(h), acquired, inspect.Expiry(h, a)}
+		rows = append(rows, row{cells, strings.Join(notes, "; ")})
 	}
 	p.table("Holders", "", []string{"Holder", "Mode", "Token", "Acquired", "Expires"}, rows)
 }
 
-// describeOutlook says what has to happen for each hold to end.
+// introduce returns the name for the row of a holder or waiter, which is the person if that is known, and its details.
+func introduce(a v1alpha1.Attribution, object string) (name string, notes []string) {
+	if a != (v1alpha1.Attribution{}) {
+		notes = append(notes, object+": "+attribution.Text(a))
+	}
+	return cmp.Or(attribution.Person(a), object), notes
+}
+
+// describeOutlook says what has to happen for each hold to end, unless its row already shows that.
 func describeOutlook(p *page, u *diagnosis.Usage, report inspect.Report) {
 	queue, others := u.Queue()
 	for _, h := range u.Lock.Status.Holders {
+		endsOnTime := u.Attribution(h.Owner, h.Ref).EndTime != nil && h.RevokeTime == nil && !u.IsStartup(h) && !protocol.IsPauseHold(h)
 		switch {
-		case report.Outlook[h.Owner] == "":
+		case report.Outlook[h.Owner] == "" || endsOnTime:
 		case len(queue)+len(others) > 0:
 			p.field("Waiting For", report.WaitingFor[h.Owner])
 		default:
@@ -194,15 +195,11 @@ func describeQueue(p *page, u *diagnosis.Usage) {
 	queue, others := u.Queue()
 	rows := make([]row, 0, len(queue)+len(others))
 	add := func(position string, x diagnosis.Waiter) {
-		a, name := u.Attribution(x.Owner, x.Ref), u.Name(x.Owner, x.Ref)
-		var notes []string
-		if a != (v1alpha1.Attribution{}) {
-			notes = append(notes, name+": "+attribution.Text(a))
-		}
+		name, notes := introduce(u.Attribution(x.Owner, x.Ref), u.Name(x.Owner, x.Ref))
 		if x.Note != "" {
 			notes = append(notes, x.Note)
 		}
-		cells := []string{position, cmp.Or(attribution.Person(a), name), inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Since)}
+		cells := []string{position, name, inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Since)}
 		rows = append(rows, row{cells, strings.Join(notes, "; ")})
 	}
 	for i, x := range queue {

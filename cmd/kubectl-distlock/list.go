@@ -109,9 +109,7 @@ func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer pr
 		c.Infof("no DistLocks found%s; use -n or -A, or create one with %s", c.ScopeSuffix(o.AllNamespaces), c.Suggest("create", "NAME"))
 	} else {
 		t := withKeys(locksTable(usages, locks...))
-		if !o.fits(withKeys(locksTable(usages, locks...)), supervisor.Columns(c.Stdout)) {
-			narrow(t)
-		}
+		o.narrow(t, supervisor.Columns(c.Stdout))
 		err = printer.PrintObj(t, c.Out)
 	}
 	maps.DeleteFunc(usages, func(_ types.NamespacedName, u *diagnosis.Usage) bool { return u.Lock == nil && u.Missing == "" })
@@ -227,23 +225,34 @@ func withKeys(t *metav1.Table) *metav1.Table {
 }
 
 // fits reports whether a table fits a terminal with this many columns. 0 means that the output is no terminal.
-// Printing can modify the table.
 func (o *listOptions) fits(t *metav1.Table, columns int) bool {
 	if columns == 0 {
 		return true
 	}
 	var text strings.Builder
 	if printer, err := o.Printer(); err == nil {
-		_ = printer.PrintObj(t, &text) // the real output reports errors
+		scratch := &metav1.Table{ColumnDefinitions: slices.Clone(t.ColumnDefinitions), Rows: slices.Clone(t.Rows)} // printing adds the namespace
+		_ = printer.PrintObj(scratch, &text)                                                                       // the real output reports errors
 	}
 	return !slices.ContainsFunc(strings.Split(text.String(), "\n"), func(line string) bool { return cli.Cut(line, columns) != line })
 }
 
-// narrow leaves the less important columns to -o wide, so that the table fits a terminal.
-func narrow(t *metav1.Table) {
+// optionalColumns are the columns that a terminal can do without, most important first.
+var optionalColumns = []string{"Expires", "Permits", "Token", "Longest Wait", "Age", "Acquired By"}
+
+// narrow leaves the optional columns that don't fit a terminal to -o wide.
+func (o *listOptions) narrow(t *metav1.Table, columns int) {
+	byName := map[string]*metav1.TableColumnDefinition{}
 	for i, column := range t.ColumnDefinitions {
-		if slices.Contains([]string{"Token", "Expires", "Permits", "Longest Wait", "Age", "Acquired By"}, column.Name) {
-			t.ColumnDefinitions[i].Priority = 1
+		byName[column.Name] = &t.ColumnDefinitions[i]
+	}
+	for _, name := range optionalColumns {
+		byName[name].Priority = 1
+	}
+	for _, name := range optionalColumns {
+		byName[name].Priority = 0
+		if !o.fits(t, columns) {
+			byName[name].Priority = 1
 		}
 	}
 }

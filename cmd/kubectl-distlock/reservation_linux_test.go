@@ -41,7 +41,11 @@ func TestTerminal_LeadsWithPerson(t *testing.T) {
 		screen.until(t, "== "+verb)
 		before := len(screen.seen)
 		line := strings.TrimPrefix(screen.until(t, "anna"), eraseLine)
-		if !strings.Contains(cli.Cut(line, 80), want) || verb == "list" && len(line) > 80 {
+		if verb == "describe" { // the details follow the person's row
+			screen.until(t, "+05:30")
+			continue
+		}
+		if !strings.Contains(cli.Cut(line, 80), want) || verb != "acquire" && len(line) > 80 {
 			t.Errorf("%s printed %q, want %q within 80 columns", verb, line, want)
 		}
 		if earlier := strings.Join(screen.seen[before:], "\n"); strings.Contains(earlier, "x7k2pq9d") {
@@ -184,5 +188,53 @@ func TestRun_DefaultLease(t *testing.T) {
 		}
 		fixture.Must(t, r.stdin.Close())
 		r.awaitExit(t, 0)
+	}
+}
+
+// With several reserved slots, run --reentrant uses the one in DISTLOCK_CLAIM, and never guesses.
+func TestRun_ReentrantSelectsSlot(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "preview", func(l *v1alpha1.DistLock) { l.Spec.Slots = []string{"one", "two", "three"} })
+	distlock(t, ns, "acquire", "preview").expectSuccess(t)
+	second := distlock(t, ns, "acquire", "preview", "--claim", "second").expectSuccess(t).out
+	deploy := func(exports string) result {
+		cmd := process(t, ns, "run", "preview", "--reentrant", "--", "printenv", v1alpha1.SlotEnv)
+		cmd.Env = append(cmd.Env, strings.Fields(strings.ReplaceAll(exports, "export ", ""))...)
+		out, _ := cmd.Output() // the result has the exit code
+		return result{string(out), fmt.Sprint(cmd.Stderr), cmd.ProcessState.ExitCode()}
+	}
+	deploy(second).expectExit(t, 0, "two\n")
+	onlyClaim, _, _ := strings.Cut(second, "\n")
+	deploy("").expectExit(t, cli.ExitUsage, "you have 2 holds", onlyClaim)
+	deploy(onlyClaim).expectExit(t, 0, "two\n")
+
+	distlock(t, ns, "release", "lockclaim/second").expectSuccess(t)
+	untilLock(t, ns, "preview", "with one holder", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	deploy(second).expectExit(t, cli.ExitLost, "another slot")
+	deploy("").expectExit(t, 0, "one\n")
+}
+
+// list uses the width of its terminal, and describe shows a reservation once, with its person and slot in one row.
+func TestTerminal_PoolLayout(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "preview", func(l *v1alpha1.DistLock) { l.Spec.Slots = []string{"one", "two"} })
+	as(t, "anna", ns, "acquire", "preview", "--for", "2h", "--reason", "demo", "--claim", "annas").expectSuccess(t)
+	cmd := pluginScript(t, ns, `read go; $plugin list; $plugin describe preview`)
+	cmd.Env = append(cmd.Env, plainTerminal...)
+	keyboard, screen := onTerminal(t, cmd)
+	fixture.Must(t, unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 120}))
+	sendKeys(t, keyboard, "\n")
+	if header := screen.until(t, "NAME"); !strings.Contains(header, "EXPIRES") || !strings.Contains(header, "PERMITS") {
+		t.Fatalf("list has the columns %s", header)
+	}
+	if line := screen.until(t, "anna"); len(strings.TrimSpace(line)) > 120 {
+		t.Errorf("list is too wide: %s", line)
+	}
+	screen.until(t, "anna", "Shared (one)")
+	screen.until(t, "Events:")
+	if all := strings.Join(screen.seen, "\n"); strings.Count(all, "LockClaim/annas") != 1 {
+		t.Errorf("describe repeats the reservation:\n%s", all)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
@@ -78,6 +79,9 @@ func (o *timelineOptions) run(ctx context.Context, c *cli.Cluster, names []strin
 			return cli.ExitWith(cli.ExitFailed, "JOB: no wait or hold of %q on DistLock %q is recorded in the last %s: omit JOB to see all, or increase --since", names[1], l.Name, o.since)
 		}
 		t = part
+	}
+	if o.output == "text" {
+		return t.TextWithin(c.Out, supervisor.Columns(c.Stdout))
 	}
 	return o.renderer(t)(c.Out)
 }

@@ -265,3 +265,35 @@ func TestUI_StaleDuringOutage_Slow(t *testing.T) {
 	p.AwaitText(t, "Live", "backup")
 	p.Until(t, "!document.body.innerText.includes('Last updated at')")
 }
+
+// brokenWords is a script that lists the words in the table of locks that span two lines.
+const brokenWords = `(() => {
+  const broken = [], texts = document.createTreeWalker(document.querySelector('.locks'), NodeFilter.SHOW_TEXT);
+  while (texts.nextNode()) {
+    for (const word of texts.currentNode.data.matchAll(/\w+/g)) {
+      const range = new Range();
+      range.setStart(texts.currentNode, word.index);
+      range.setEnd(texts.currentNode, word.index + word[0].length);
+      if (range.getClientRects().length > 1) broken.push(word[0]);
+    }
+  }
+  return broken.join();
+})()`
+
+// On a laptop's screen with a lock open, no name breaks within a word.
+func TestUI_NamesStayWhole_Slow(t *testing.T) {
+	ns := newLedgerNamespace(t)
+	lockIn(t, ns, "reconciliations", withCapacity(4))
+	lockIn(t, ns, "preview-environments")
+	claimOn(t, ns, "maintenance-29972640", "reconciliations")
+	as(t, "anna.lindqvist@example.com", ns, "acquire", "preview-environments", "--for", "2h", "--reason", "load test").expectSuccess(t)
+	p, _ := openUI(t, ns)
+	p.Resize(t, 1366)
+	p.AwaitText(t, "maintenance", "load test")
+	p.Eval(t, "document.querySelector('.locks .held a').click()")
+	p.AwaitText(t, "Held for")
+	p.Capture(t, "laptop")
+	if broken := p.Eval(t, brokenWords); broken != "" {
+		t.Errorf("broken across lines: %s", broken)
+	}
+}

@@ -1,6 +1,7 @@
 package browser
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,14 +13,17 @@ import (
 )
 
 // Page is a browser tab. Its methods fail the test on an error.
-type Page struct{ rod *rod.Page }
+type Page struct {
+	rod   *rod.Page
+	width int // zero until Resize
+}
 
 // Open opens a URL in a new tab.
 func (b *Browser) Open(t *testing.T, url string) *Page {
 	t.Helper()
 	page, err := b.rod.Page(proto.TargetCreateTarget{URL: url})
 	fail(t, err)
-	return &Page{page}
+	return &Page{rod: page}
 }
 
 // Eval returns the value of a JavaScript script, awaiting it if it is a promise.
@@ -65,7 +69,7 @@ func (p *Page) Type(t *testing.T, text string) {
 // Screenshot writes a PNG of the page in a color scheme, "light" or "dark".
 func (p *Page) Screenshot(t *testing.T, file, scheme string) {
 	t.Helper()
-	fail(t, p.rod.SetViewport(&proto.EmulationSetDeviceMetricsOverride{Width: 1280, Height: 800, DeviceScaleFactor: 1}))
+	p.Resize(t, cmp.Or(p.width, 1280))
 	fail(t, proto.EmulationSetEmulatedMedia{Features: []*proto.EmulationMediaFeature{{Name: "prefers-color-scheme", Value: scheme}}}.Call(p.rod))
 	png, err := p.rod.Screenshot(false, nil)
 	fail(t, err)
@@ -80,4 +84,11 @@ func (p *Page) Capture(t *testing.T, name string) {
 			p.Screenshot(t, filepath.Join(directory, name+"-"+scheme+".png"), scheme)
 		}
 	}
+}
+
+// Resize sets the width of the viewport in pixels, also for screenshots.
+func (p *Page) Resize(t *testing.T, width int) {
+	t.Helper()
+	p.width = width
+	fail(t, p.rod.SetViewport(&proto.EmulationSetDeviceMetricsOverride{Width: width, Height: 800, DeviceScaleFactor: 1}))
 }

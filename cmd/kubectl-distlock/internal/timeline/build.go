@@ -31,9 +31,11 @@ func Build(s Sources, from, now time.Time) Timeline {
 	b := builder{Sources: s, now: now}
 	b.addHistory(from)
 	b.addHolders()
+	known := len(b.entries)
 	for _, j := range s.Jobs {
 		b.addJob(j)
 	}
+	b.deductFromSums(slices.Clone(b.entries[known:]))
 	for _, c := range s.Claims {
 		b.addClaim(c)
 	}
@@ -119,6 +121,37 @@ func (b *builder) addHistory(from time.Time) {
 		}
 		b.entries = append(b.entries, e)
 	}
+}
+
+// deductFromSums removes the holds that were rebuilt from their Jobs from the SummedUp entries, so that each counts
+// once. The sums of a semaphore overlap, so each hold is taken from the one that ends first, which leaves the most
+// choice for later holds.
+func (b *builder) deductFromSums(rebuilt []Entry) {
+	var sums []*Entry
+	for i, e := range b.entries {
+		if e.State == SummedUp {
+			sums = append(sums, &b.entries[i])
+		}
+	}
+	slices.SortFunc(sums, func(x, y *Entry) int { return x.Until.Compare(y.Until) })
+	slices.SortFunc(rebuilt, func(x, y Entry) int { return x.HeldSince.Compare(y.HeldSince) })
+	for _, e := range rebuilt {
+		deducted := false
+		for _, sum := range sums {
+			during := sum.HeldSince.Sub(e.HeldSince) <= precision && e.HeldSince.Sub(sum.Until) <= precision
+			if !during || e.Token > b.History.FencingToken {
+				continue
+			}
+			if attribution.MatchesName(sum.Holder, e.Holder) {
+				sum.Holder = ""
+			}
+			if !deducted && sum.Turns > 0 {
+				sum.Turns--
+				deducted = true
+			}
+		}
+	}
+	b.entries = slices.DeleteFunc(b.entries, func(e Entry) bool { return e.State == SummedUp && e.Turns == 0 })
 }
 
 // writeDelay is the longest time for which a running controller leaves a hold unrecorded.

@@ -294,3 +294,27 @@ func TestExplain_OmitsUnknownTimes(t *testing.T) {
 		t.Error(part.Answer)
 	}
 }
+
+// A hold that the history has merged, and whose Job still exists, counts once.
+func TestBuild_MergedHoldCountsOnce(t *testing.T) {
+	long, short := pastHold("Job/a", v1alpha1.TurnsSummedUp, 0, 10, 50), pastHold("Job/b", v1alpha1.TurnsSummedUp, 0, 12, 20)
+	long.Turns = 2
+	short.Turns = 2
+	history := &v1alpha1.LockHistory{RecordedSince: at(-9000), RecordedUntil: at(50), FencingToken: 8, Turns: []v1alpha1.PastTurn{long, short}}
+	unrecorded := job("e", 9, 1, 50, 55)
+	merged := []batchv1.Job{job("d", 8, 1, 30, 50), job("a", 5, 1, 10, 40), job("b", 6, 1, 12, 20), job("c", 7, 1, 13, 15)}
+	for existing := range len(merged) + 1 {
+		jobs := append([]batchv1.Job{unrecorded}, merged[:existing]...)
+		var holds int64
+		named := map[string]int{}
+		for _, e := range build(inputs{Lock: lock(9), History: history, Jobs: jobs}, start, at(100).Time).Entries {
+			if e.State != Gap {
+				holds += max(e.Turns, 1)
+				named[e.Holder]++
+			}
+		}
+		if holds != 5 || named["Job/a"] != 1 || named["Job/b"] != 1 {
+			t.Errorf("with %d of the merged Jobs: %d holds instead of 5, named %v", existing, holds, named)
+		}
+	}
+}

@@ -148,6 +148,9 @@ func (e Entry) describeHolders(d time.Duration) string {
 	case Gap:
 		return fmt.Sprintf("unrecorded holders, if any, for %s", formatDuration(d))
 	case SummedUp:
+		if e.Holder == "" {
+			return fmt.Sprintf("others (%d holds) for %s", e.Turns, formatDuration(d))
+		}
 		return fmt.Sprintf("others (%d holds) for %s, the longest by %s for %s", e.Turns, formatDuration(d), printable.Line(e.Holder), e.longest())
 	case Unknown:
 		return fmt.Sprintf("%s for at most %s", e.holderName(), formatDuration(d))

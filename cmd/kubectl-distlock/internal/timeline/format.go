@@ -99,6 +99,9 @@ func (t Timeline) describe(e Entry) string {
 	case Gap:
 		return fmt.Sprintf("Holds from %s to %s were not recorded", at(e.HeldSince), at(e.Until))
 	case SummedUp:
+		if e.Holder == "" {
+			return fmt.Sprintf("%d holds from %s to %s, none longer than %s", e.Turns, at(e.HeldSince), at(e.Until), e.longest())
+		}
 		return fmt.Sprintf("%d holds from %s to %s, the longest by %s, for %s", e.Turns, at(e.HeldSince), at(e.Until), printable.Line(e.Holder), e.longest())
 	case Waiting:
 		if e.WaitingSince.IsZero() {

@@ -2,9 +2,11 @@ package timeline
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -14,11 +16,19 @@ import (
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
-// barLength is the width of the text chart, in characters.
-const barLength = 40
+// Bounds of the text table's flexible columns, in characters.
+const (
+	maxBarLength  = 40
+	minBarLength  = 10
+	minNameLength = 12
+)
 
-// Text prints a timeline as a table with a chart, for a terminal.
-func (t Timeline) Text(w io.Writer) error {
+// Text prints a timeline as a table with a chart.
+func (t Timeline) Text(w io.Writer) error { return t.TextWithin(w, 0) }
+
+// TextWithin is Text for a terminal with this many columns. Zero means no limit.
+func (t Timeline) TextWithin(w io.Writer, columns int) error {
+	columns = cmp.Or(columns, math.MaxInt)
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "DistLock %s in namespace %s, %s\n", printable.Line(t.Lock), printable.Line(t.Namespace), t.Period())
 	if t.Answer != "" {
@@ -27,8 +37,7 @@ func (t Timeline) Text(w io.Writer) error {
 	if len(t.Entries) == 0 {
 		b.WriteString("No holds or waits are recorded.\n")
 	} else {
-		b.WriteString("In the chart, . is waiting, # is holding, and ? was not recorded.\n\n")
-		t.writeTable(&b)
+		t.writeTable(&b, columns)
 	}
 	for _, e := range t.Entries {
 		endedWithoutAnswer := (!e.FinishedAt.IsZero() || e.State == Skipped) && t.Answer == ""
@@ -49,7 +58,7 @@ func (t Timeline) Text(w io.Writer) error {
 	for _, n := range t.Notes {
 		fmt.Fprintf(&b, "  %s  %s  %s: %s\n", t.clockTime(n.Time), n.Reason, printable.Line(n.About), printable.Line(n.Text))
 	}
-	_, err := w.Write(b.Bytes())
+	_, err := io.WriteString(w, wrap(b.String(), columns))
 	return err
 }
 
@@ -84,17 +93,39 @@ func (t Timeline) durations(e Entry) (waited, held string) {
 	return waited, held
 }
 
-func (t Timeline) writeTable(w io.Writer) {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	row := func(cells ...string) { _, _ = fmt.Fprintln(table, strings.Join(cells, "\t")) } // writing to a buffer can't fail
-	row("NAME", "QUEUED", "WAITED", "ACQUIRED", "HELD", "STATE", "TOKEN", "|"+strings.Repeat("-", barLength)+"|")
+// writeTable fits the table to a width. It gives up, in this order: most of the chart, the tokens, the queuing times,
+// the rest of the chart, and the ends of long names.
+func (t Timeline) writeTable(b *bytes.Buffer, columns int) {
+	rows := make([][]string, 0, 1+len(t.Entries))
+	rows = append(rows, []string{"NAME", "QUEUED", "WAITED", "ACQUIRED", "HELD", "STATE", "TOKEN"})
 	for _, e := range t.Entries {
 		waited, held := t.durations(e)
 		token := ""
 		if e.Token > 0 {
 			token = fmt.Sprint(e.Token)
 		}
-		row(t.tableName(e), t.clockTime(e.WaitingSince), waited, t.clockTime(e.HeldSince), held, e.outcome(), token, "|"+t.bar(e)+"|")
+		rows = append(rows, []string{t.tableName(e), t.clockTime(e.WaitingSince), waited, t.clockTime(e.HeldSince), held, e.outcome(), token})
+	}
+	barLength := func() int { return min(columns-tableWidth(rows)-padding-len("||"), maxBarLength) }
+	for _, optional := range []string{"TOKEN", "QUEUED"} {
+		if barLength() < minBarLength {
+			removeColumn(rows, optional)
+		}
+	}
+	if length := barLength(); length >= minBarLength {
+		b.WriteString("In the chart, . is waiting, # is holding, and ? was not recorded.\n")
+		rows[0] = append(rows[0], "|"+strings.Repeat("-", length)+"|")
+		for i, e := range t.Entries {
+			rows[i+1] = append(rows[i+1], "|"+t.bar(e, length)+"|")
+		}
+	}
+	excess := max(tableWidth(rows)-columns, 0)
+	nameLength := max(columnWidth(rows, 0)-excess, minNameLength)
+	b.WriteString("\n")
+	table := tabwriter.NewWriter(b, 0, 0, padding, ' ', 0)
+	for _, cells := range rows {
+		cells[0] = shorten(cells[0], nameLength)
+		_, _ = fmt.Fprintln(table, strings.Join(cells, "\t")) // writing to a buffer can't fail
 	}
 	_ = table.Flush()
 }
@@ -112,11 +143,11 @@ func (t Timeline) tableName(e Entry) string {
 func upperBound(length string) string { return "<=" + strings.TrimPrefix(length, "<") }
 
 // bar draws an entry with characters.
-func (t Timeline) bar(e Entry) string {
-	b := bytes.Repeat([]byte{' '}, barLength)
+func (t Timeline) bar(e Entry, length int) string {
+	b := bytes.Repeat([]byte{' '}, length)
 	draw := func(from, to time.Time, with byte) {
-		first := t.column(from)
-		for i := first; i <= max(first, t.column(to)); i++ {
+		first := t.column(from, length)
+		for i := first; i <= max(first, t.column(to, length)); i++ {
 			b[i] = with
 		}
 	}
@@ -135,8 +166,8 @@ func (t Timeline) bar(e Entry) string {
 	return string(b)
 }
 
-func (t Timeline) column(at time.Time) int {
-	return min(int((t.x(at)-chartLeft)/chartWidth*barLength), barLength-1)
+func (t Timeline) column(at time.Time, length int) int {
+	return min(int((t.x(at)-chartLeft)/chartWidth*float64(length)), length-1)
 }
 
 // JSON prints a timeline as JSON. Control characters are escaped, so it is safe for terminals.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -130,5 +131,21 @@ func TestRender_UnusedLock(t *testing.T) {
 	}
 	if s := printed(t, Timeline{}.JSON); !strings.Contains(s, `"entries": []`) {
 		t.Error(s)
+	}
+}
+
+// No line exceeds the terminal, and each entry stays on one line.
+func TestText_FitsWidth(t *testing.T) {
+	for _, name := range []string{"Job/invoices-29972640", "Job/" + strings.Repeat("long", 15)} {
+		all := Timeline{Namespace: "billing", Lock: "ledger", From: start, To: at(100).Time}
+		all.Entries = []Entry{{Holder: name, State: Released, WaitingSince: start, HeldSince: at(10).Time, Until: at(20).Time, Token: 123456789}}
+		for columns := 60; columns <= 160; columns++ {
+			text := printed(t, func(w io.Writer) error { return all.TextWithin(w, columns) })
+			for line := range strings.SplitSeq(text, "\n") {
+				if utf8.RuneCountInString(line) > columns || strings.HasPrefix(line, "Job/") != strings.Contains(line, "Released") {
+					t.Fatalf("in %d columns:\n%s", columns, text)
+				}
+			}
+		}
 	}
 }

@@ -27,7 +27,7 @@ type Timeline struct {
 // Entry is a hold, a wait, several merged holds, or a gap in the record.
 type Entry struct {
 	// Holder is the holder or waiter, such as Job/nightly. Programs can use any text. For merged holds it is the
-	// longest holder, and for a gap it is empty.
+	// longest holder, unless that has its own entry. For a gap it is empty.
 	Holder string `json:"who,omitempty"`
 	State  State  `json:"state"`
 	// EndReason is why the controller released a startup lock, such as PodReady.

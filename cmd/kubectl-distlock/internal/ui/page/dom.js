@@ -13,6 +13,9 @@ export function el(name, attributes, ...children) {
   return made;
 }
 
+// breakable returns children that let a long name wrap after its separators, instead of within a word.
+export const breakable = (text = "") => text.split(/(?<=[/@.:_])(?=\p{L})/u).map((part) => [part, el("wbr", {})]);
+
 // fill updates an element's children in place, and matches them by data-key. That preserves the focus, the selection
 // and the scroll position.
 export function fill(parent, ...children) {

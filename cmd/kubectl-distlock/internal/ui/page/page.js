@@ -1,6 +1,6 @@
 // The overview of the locks. The URL fragment stores the page's state, so that reloading and the back button work.
 
-import { el, fill, linkOf, plain, since, table } from "./dom.js";
+import { breakable, el, fill, linkOf, plain, since, table } from "./dom.js";
 import { showDetails } from "./lock.js";
 import { follow } from "./server.js";
 
@@ -47,9 +47,9 @@ function drawRequests(many, now) {
   const rows = view.requests.map((r) => {
     const chosen = r.owner === now.owner && r.namespace === now.namespace && r.lock === now.lock;
     return el("tr", { "data-key": `${r.namespace}/${r.lock}/${r.owner}`, class: chosen && "chosen" },
-      el("th", { scope: "row" }, el("a", { href: linkTo({ namespace: r.namespace, lock: r.lock, owner: r.owner }), "aria-current": chosen && "true" }, r.name)),
-      el("td", {}, many ? [`${r.namespace}/`, el("wbr", {})] : undefined, r.lock),
-      el("td", {}, r.state),
+      el("th", { scope: "row" }, el("a", { href: linkTo({ namespace: r.namespace, lock: r.lock, owner: r.owner }), "aria-current": chosen && "true" }, breakable(r.name))),
+      el("td", {}, many ? [`${r.namespace}/`, el("wbr", {})] : undefined, breakable(r.lock)),
+      el("td", {}, breakable(r.state)),
       el("td", { class: "time" }, known(r.since)));
   });
   const more = view.found > view.requests.length ? el("p", {}, `Showing the latest ${view.requests.length} of ${view.found.toLocaleString()}. Refine the search to see others.`) : undefined;
@@ -64,11 +64,11 @@ function drawLocks(many, now) {
     return el("tr", { "data-key": `${l.namespace}/${l.name}`, class: `${l.holder ? "held" : "free"}${chosen ? " chosen" : ""}` },
       el("th", { scope: "row" },
         many ? [el("span", { class: "faint" }, `${l.namespace}/`), el("wbr", {})] : undefined,
-        el("a", { href: linkTo({ namespace: l.namespace, lock: l.name, owner: "" }), "aria-current": chosen && "true" }, l.name),
+        el("a", { href: linkTo({ namespace: l.namespace, lock: l.name, owner: "" }), "aria-current": chosen && "true" }, breakable(l.name)),
         l.key ? el("span", { class: "faint" }, ` key ${l.key}`) : undefined),
       el("td", { class: "state" }, el("span", { class: l.hasProblem ? "problem" : l.state === "Free" && "faint" }, l.state, l.hasProblem ? " ⚠" : undefined),
         l.permits ? el("p", { class: "faint" }, `${l.permits} permits`) : undefined),
-      el("td", {}, l.holder, linkOf(l.attribution)),
+      el("td", {}, breakable(l.holder), linkOf(l.attribution)),
       el("td", { class: "time" }, known(l.since)),
       el("td", { class: "number" }, l.waiting > 0 ? el("strong", {}, l.waiting.toLocaleString()) : ""),
       el("td", { class: "time longest" }, known(l.waitingSince)),
