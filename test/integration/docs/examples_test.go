@@ -27,6 +27,7 @@ func TestFeaturePages_Examples(t *testing.T) {
 			t.Parallel()
 			page := read(t, path(t, "docs/tasks/"+feature+".md"))
 			if feature == "cross-namespace" {
+				page = strings.Replace(page, section(t, page, backupsHeading), "", 1)
 				page = strings.NewReplacer("platform", namespace(t), "billing", namespace(t)).Replace(page)
 			}
 			ns := namespace(t, strings.ReplaceAll(firstManifest(t, page), `[sleep, "60"]`, `[sleep, "3600"]`))
@@ -50,7 +51,7 @@ func TestREADME_OpeningExample(t *testing.T) {
 	shell(t, ns, "kubectl create job invoices-29972640 --from=cronjob/invoices")
 	awaitOutput(t, ns, holder, "invoices-29972640")
 	shell(t, ns, "kubectl create job payments-29972640 --from=cronjob/payments")
-	wantSamples(t, ns, readme)
+	wantSamples(t, ns, strings.Replace(readme, section(t, readme, claimHeading), "", 1))
 	runInlineCommands(t, ns, "README.md", strings.NewReplacer())
 
 	testEnv.Shell(t, env.Root(t), ns, env.Commands(t, "docs/getting-started/install.md", "remove"))

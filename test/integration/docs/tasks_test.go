@@ -1,0 +1,172 @@
+package docs
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// The sections that have their own tests.
+const (
+	claimHeading   = "Hold a lock with kubectl"
+	backupsHeading = "Limit backups across the cluster"
+)
+
+// section returns the text under a level 2 heading.
+func section(t *testing.T, page, heading string) string {
+	t.Helper()
+	_, text, found := strings.Cut(page, "\n## "+heading+"\n")
+	if !found {
+		t.Fatalf("the page has no section %q", heading)
+	}
+	text, _, _ = strings.Cut(text, "\n## ")
+	return text
+}
+
+// wantSession runs the commands of a section's console blocks once, in one shell, and compares their output.
+func wantSession(t *testing.T, ns, text string) {
+	t.Helper()
+	var script, want strings.Builder
+	for _, s := range samples(t, text) {
+		fmt.Fprintln(&script, s.command)
+		fmt.Fprintln(&want, s.output)
+	}
+	got := shell(t, ns, withPlugin(t, script.String()))
+	if !slices.Equal(strings.Fields(got), strings.Fields(want.String())) {
+		t.Errorf("the commands print\n%s\nbut the page shows\n%s", got, &want)
+	}
+}
+
+// With kubectl alone, the README's claim waits, is granted, shows its expiry, and expires.
+func TestREADME_ClaimExpires(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	text := section(t, read(t, path(t, "README.md")), claimHeading)
+	ns := namespace(t, lock, claim)
+	in := fixture.In(t, testEnv.Client(), ns)
+	in.AwaitClaim("migration", v1alpha1.ReasonGranted)
+	create := samples(t, text)[0]
+	if got := shell(t, ns, "cat >claim.yaml <<'EOF'\n"+firstManifest(t, text)+"\nEOF\n"+create.command); strings.TrimSpace(got) != create.output {
+		t.Errorf("%s prints %s", create.command, got)
+	}
+	if waiting := in.AwaitClaim("maintenance", v1alpha1.ReasonWaiting); waiting.Status.EndTime != nil {
+		t.Errorf("the time runs while the claim waits: %+v", waiting.Status)
+	}
+	shell(t, ns, "kubectl delete lockclaim migration")
+	wantSamples(t, ns, strings.Replace(text, "$ "+create.command, "", 1))
+	granted := in.AwaitClaim("maintenance", v1alpha1.ReasonGranted).Status
+	afterGrant := func(d time.Duration) string { return granted.GrantTime.Add(d).UTC().Format(time.RFC3339) }
+	const expiries = "kubectl get distlocks,lockclaims | grep -c "
+	awaitOutput(t, ns, expiries+afterGrant(601*time.Second), "2")
+	shell(t, ns, env.Commands(t, "docs/reference/options.md", "extend"))
+	awaitOutput(t, ns, expiries+afterGrant(3601*time.Second), "2")
+
+	// The next claim expires in real time. The README's grant is backdated instead.
+	apply(t, ns, strings.NewReplacer("maintenance", "next", "600", "2").Replace(firstManifest(t, text)))
+	in.AwaitClaim("next", v1alpha1.ReasonWaiting)
+	apply(t, ns, claim)
+	shell(t, ns, `kubectl patch lockclaim maintenance --subresource=status --type=merge -p '{"status": {"grantTime": "`+afterGrant(-time.Hour)+`"}}'`)
+	if last := in.AwaitClaim("migration", v1alpha1.ReasonGranted); last.Status.FencingToken <= granted.FencingToken {
+		t.Errorf("token %d follows %d", last.Status.FencingToken, granted.FencingToken)
+	}
+	awaitOutput(t, ns, "kubectl get lockclaims -o name", "lockclaim.distlock.dev/migration")
+	awaitOutput(t, ns, "kubectl get events --field-selector reason=LeaseExpired | grep -c 'LockClaim maintenance.*expired'", "1")
+}
+
+// Each setting that can be mistaken for holdSeconds leads to it.
+func TestExplain_LeadsToHoldSeconds(t *testing.T) {
+	t.Parallel()
+	for _, field := range []string{
+		"lockclaim.spec.leaseDurationSeconds", "lockclaim.spec.renewSeconds", "lockclaim.spec.waitTimeoutSeconds",
+		"distlock.spec.leaseDurationSeconds", "distlock.spec.maxHoldSeconds",
+	} {
+		awaitOutput(t, "default", "kubectl explain "+field+" | grep -o holdSeconds", "holdSeconds")
+	}
+}
+
+func TestEnvironments_PoolAndPause(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	page := read(t, path(t, "docs/tasks/environments.md"))
+	pool := firstManifest(t, page)
+	wantSession(t, namespace(t, pool), section(t, page, "Share a pool of preview environments"))
+	staging := strings.Replace(lock, "ledger", "staging", 1)
+	wantSession(t, namespace(t, pool, staging), section(t, page, "Freeze everything for maintenance"))
+}
+
+// The documented policy puts the backups of a namespace that the lock does not name under its limit.
+func TestCrossNamespace_InjectedBackups(t *testing.T) {
+	t.Parallel()
+	env.RequireMutatingPolicies(t, testEnv.Cluster)
+	testEnv.RunController(t)
+	const page = "docs/tasks/cross-namespace.md"
+	team := namespace(t)
+	names := strings.NewReplacer("platform", namespace(t), "billing", team)
+	text := names.Replace(section(t, read(t, path(t, page)), backupsHeading))
+	apply(t, team, matches(text, "(?s)^```yaml\n(.*?)^```", "$1")...)
+	shell(t, team, names.Replace(env.Commands(t, page, "label")))
+	backup := func(n int) string {
+		return fmt.Sprintf("kubectl create job backup-%d --image=example.com/backup --dry-run=client -o yaml -- sleep 3600 | ", n) +
+			"kubectl label --local -f - -o yaml example.com/backup=true | "
+	}
+	const dryRun = "kubectl create -f - --dry-run=server -o jsonpath="
+	awaitOutput(t, team, backup(0)+dryRun+"{.spec.suspend}", "true")
+	withOwnLock := backup(0) + "kubectl annotate --local -f - -o yaml distlock.dev/lock=own | "
+	awaitOutput(t, team, withOwnLock+dryRun+`'{.metadata.annotations.distlock\.dev/lock}'`, "own")
+	for n := 1; n <= 3; n++ {
+		shell(t, team, backup(n)+"kubectl create -f -")
+		fixture.AwaitEvent(t, testEnv.Client(), team, "", "DistLock", client.MatchingFields{"regarding.name": fmt.Sprint("backup-", n)})
+	}
+	wantSamples(t, team, text)
+}
+
+func TestRecipes_Output(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	page := read(t, path(t, "docs/tasks/recipes.md"))
+	for _, heading := range []string{"Limit concurrency", "Assign a device or shard", "Run a final step"} {
+		text := section(t, page, heading)
+		manifest := strings.ReplaceAll(firstManifest(t, text), "- name: main\n", "- name: main\n        command: [sh, -c, sleep 3600]\n")
+		ns := namespace(t)
+		for i, object := range strings.Split(manifest, "---\n") {
+			apply(t, ns, object)
+			if i == 1 { // the first Job
+				fixture.AwaitEvent(t, testEnv.Client(), ns, "", "Holds DistLock")
+			}
+		}
+		wantSamples(t, ns, text)
+	}
+}
+
+// The documented command lists a CronJob's lock, and the documented policy protects only that CronJob.
+func TestRecipes_CronJobKeepsItsLock(t *testing.T) {
+	t.Parallel()
+	const file = "docs/tasks/recipes.md"
+	page := read(t, path(t, file))
+	ns := namespace(t, firstManifest(t, page), cronJob)
+	shell(t, ns, strings.Replace(env.Commands(t, file, "require"), "default/", ns+"/", 1))
+	removal := samples(t, section(t, page, "Make sure that a CronJob keeps its lock"))[0]
+	awaitOutput(t, ns, removal.command+" 2>&1 | tail -1", strings.TrimSpace(removal.output))
+	runFailingScript(t, ns, "kubectl annotate cronjob import --overwrite distlock.dev/lock=other")
+	shell(t, ns, "kubectl label cronjob import team=billing; kubectl annotate cronjob invoices distlock.dev/lock-")
+
+	list := samples(t, section(t, page, "Show which CronJobs use which lock"))[0]
+	wantListed := func(lockOfInvoices string) {
+		t.Helper()
+		got := strings.ReplaceAll(shell(t, ns, list.command+" | grep -e ^NAMESPACE -e '^"+ns+" '"), ns, "default")
+		if want := list.output + "\ndefault invoices " + lockOfInvoices; normalizeOutput(got) != normalizeOutput(want) {
+			t.Errorf("the command prints\n%s\nwant\n%s", got, want)
+		}
+	}
+	wantListed("<none>")
+	shell(t, ns, `kubectl patch cronjob invoices -p '{"spec": {"jobTemplate": {"metadata": {"annotations": {"distlock.dev/lock": "ledger"}}}}}'`)
+	wantListed("ledger")
+}
