@@ -43,6 +43,7 @@ type acquireOptions struct {
 	hasFormat bool // --output was given
 
 	untilReady     bool
+	yieldOnFailure bool
 	terminationLog string
 	pod            *acquisition.StartingPod // nil without --until-ready
 }

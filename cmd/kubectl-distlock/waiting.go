@@ -36,7 +36,7 @@ func waitingCommand(p *cli.Plugin) *cobra.Command {
 	o := &waitingOptions{}
 	cmd := &cobra.Command{
 		Use:        "waiting [JOB...]",
-		SuggestFor: []string{"queue", "wait", "pending", "blocked"},
+		SuggestFor: []string{"queue", "pending", "blocked"},
 		Short:      "List waiting Jobs, or resume them after an uninstall",
 		Long: `List waiting Jobs with their locks, queue positions and wait times.
 
