@@ -45,6 +45,7 @@ type acquireOptions struct {
 	outage    time.Duration // the part of --wait that passed before the API server responded
 
 	untilReady     bool
+	yieldOnFailure bool
 	terminationLog string
 	pod            *acquisition.StartingPod // nil without --until-ready
 }
