@@ -1,9 +1,7 @@
 package diagnosis
 
 import (
-	"fmt"
-	"slices"
-	"strings"
+	"cmp"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -13,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -34,20 +33,7 @@ func PodProblem(pod *corev1.Pod) string {
 	if status.Phase == corev1.PodSucceeded || status.Phase == corev1.PodFailed {
 		return ""
 	}
-	describe := func(reason, message string) string {
-		return strings.TrimSuffix(fmt.Sprintf("%s: %.300s", reason, message), ": ")
-	}
-	for _, c := range status.Conditions {
-		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
-			return describe(c.Reason, c.Message)
-		}
-	}
-	for _, c := range slices.Concat(status.InitContainerStatuses, status.ContainerStatuses) {
-		if w := c.State.Waiting; w != nil && !slices.Contains([]string{"", "ContainerCreating", "PodInitializing"}, w.Reason) {
-			return describe(w.Reason, w.Message)
-		}
-	}
-	return status.Reason
+	return cmp.Or(podstart.Obstacle(pod), status.Reason)
 }
 
 // FinishedLongBefore returns when a Job finished, if that was at least Grace before t, and otherwise nil.

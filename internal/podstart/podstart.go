@@ -3,9 +3,11 @@
 package podstart
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 )
@@ -39,18 +41,77 @@ var waitingCauses = map[string]Cause{
 	"SignatureValidationFailed":  Image,
 	"CreateContainerConfigError": Configuration,
 	"CreateContainerError":       Configuration,
+	"PreCreateHookError":         Configuration,
+	"PreStartHookError":          Crash,
+	"PostStartHookError":         Crash,
 	"RunContainerError":          Crash,
 	"CrashLoopBackOff":           Crash,
 }
 
 // FailureOf returns the first failure among a pod's containers. The pod must have its full status.
+//
+// A crash loop begins with a container's second exit, because the kubelet retries the first without a delay. The
+// kubelet then reports the container as terminated, as waiting with CrashLoopBackOff, or as running. All three count,
+// until the container is ready. A running init container does not count, because it has no readiness to show a recovery.
 func FailureOf(pod *corev1.Pod) Failure {
-	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+	since := initializedSince(pod)
+	for i, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		if w := c.State.Waiting; w != nil && waitingCauses[w.Reason] != None {
 			return Failure{Cause: waitingCauses[w.Reason], Detail: describe(w.Reason, w.Message)}
 		}
+		isInit := i < len(pod.Status.InitContainerStatuses)
+		exit := repeatedExit(c, isInit)
+		if exit == nil || exit.FinishedAt.Time.Before(since) || pod.DeletionTimestamp != nil {
+			continue
+		}
+		mustKeepRunning := !isInit && pod.Spec.RestartPolicy == corev1.RestartPolicyAlways
+		if exit.ExitCode != 0 || mustKeepRunning {
+			message := fmt.Sprintf("container %s keeps exiting, last with code %d", c.Name, exit.ExitCode)
+			return Failure{Cause: Crash, Detail: describe(cmp.Or(exit.Reason, "Error"), message)}
+		}
 	}
 	return Failure{}
+}
+
+// repeatedExit returns the last exit of a container that has exited at least twice and has not recovered, or nil.
+func repeatedExit(c corev1.ContainerStatus, isInit bool) *corev1.ContainerStateTerminated {
+	switch {
+	case c.State.Terminated != nil && c.RestartCount >= 1:
+		return c.State.Terminated
+	case c.State.Running != nil && c.RestartCount >= 2 && !c.Ready && !isInit:
+		return c.LastTerminationState.Terminated
+	}
+	return nil
+}
+
+// initializedSince returns when the first of the completed init containers started, or the zero time. They run again
+// after a reboot, so an earlier exit belongs to an earlier start of the pod.
+func initializedSince(pod *corev1.Pod) time.Time {
+	for _, c := range pod.Status.InitContainerStatuses {
+		if t := c.State.Terminated; t != nil && t.ExitCode == 0 {
+			return t.StartedAt.Time
+		}
+	}
+	return time.Time{}
+}
+
+// Obstacle returns the scheduler's or kubelet's reason why a pod is not running, or "". Besides a failure, that can be
+// a wait for a node, or a reason that this package does not know and so does not count as a failure.
+func Obstacle(pod *corev1.Pod) string {
+	for _, c := range pod.Status.Conditions {
+		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
+			return describe(c.Reason, c.Message)
+		}
+	}
+	if failure := FailureOf(pod); failure.Cause != None {
+		return failure.Detail
+	}
+	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		if w := c.State.Waiting; w != nil && !slices.Contains([]string{"", "ContainerCreating", "PodInitializing"}, w.Reason) {
+			return describe(w.Reason, w.Message)
+		}
+	}
+	return ""
 }
 
 func describe(reason, message string) string {
