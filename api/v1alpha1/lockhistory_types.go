@@ -74,7 +74,7 @@ type PastTurn struct {
 	// +required
 	// +kubebuilder:validation:MaxLength=63
 	State string `json:"state"`
-	// Why the controller released a startup lock: PodReady, PodTerminated or PodDeleted.
+	// Why the controller released a startup lock: PodReady, PodTerminated, PodDeleted or StartFailed.
 	// +optional
 	// +kubebuilder:validation:MaxLength=63
 	EndReason string `json:"endReason,omitempty"`

@@ -66,6 +66,9 @@ const (
 	// random value for each run of its init container. The controller deletes the claim when that pod
 	// has stopped, or is Ready and has RUN in the termination message of an init container.
 	UntilReadyAnnotation = "distlock.dev/until-ready"
+	// YieldOnFailureAnnotation is "true" on a startup claim that the controller also deletes when its pod
+	// has failed to start and a pod of another revision of the same workload is waiting.
+	YieldOnFailureAnnotation = "distlock.dev/yield-on-failure"
 )
 
 // Annotations of any LockClaim that describe its creator. No lock decision depends on them.

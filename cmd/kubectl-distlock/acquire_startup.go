@@ -20,7 +20,15 @@ import (
 func (o *acquireOptions) addStartupFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&o.untilReady, "until-ready", false, "In an init container: hold the lock until the pod is Ready or has stopped. Requires --for.")
 	cmd.Flags().StringVar(&o.terminationLog, "termination-log", corev1.TerminationMessagePathDefault, "With --until-ready, the `file` in the container's terminationMessagePath.")
+	cmd.Flags().BoolVar(&o.yieldOnFailure, "yield-on-failure", false, "With --until-ready, also end the hold if the pod fails to start while a pod of another "+
+		"revision of its workload is waiting. The failed pod then retries without the lock, so do not use this for migrations.")
 	cmd.MarkFlagsMutuallyExclusive("until-ready", "claim")
+	cmd.Args = cobra.MatchAll(cmd.Args, func(*cobra.Command, []string) error {
+		if o.yieldOnFailure && !o.untilReady {
+			return errors.New("--yield-on-failure: applies only to the start of a pod: add --until-ready, or remove the flag")
+		}
+		return nil
+	})
 }
 
 // runInPod acquires the lock for the start of the current pod.
@@ -34,6 +42,8 @@ func (o *acquireOptions) runInPod(ctx context.Context, c *cli.Cluster, args []st
 	if err := appendTo(o.terminationLog, ""); err != nil {
 		return cli.UsageError("--termination-log: %w: set it to the container's terminationMessagePath", err)
 	}
+	o.pod.YieldsOnFailure = o.yieldOnFailure
+	o.WarnIfUnexpanded(c.Plugin)
 	return o.pod.Explain(c.Namespace, o.acquireAndPrint(ctx, c, args))
 }
 

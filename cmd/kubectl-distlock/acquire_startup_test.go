@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -66,6 +67,8 @@ type startupSite struct {
 	*testing.T
 	ns, server string
 	requests   requestLog
+	outage     atomic.Int32 // unless zero, the status with which the proxy rejects requests
+	rejected   atomic.Int32
 }
 
 func newStartupSite(t *testing.T) *startupSite {
@@ -79,7 +82,14 @@ func newStartupSite(t *testing.T) *startupSite {
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	proxy.Transport = s.requests.wrap(transport)
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
-	server := httptest.NewTLSServer(proxy)
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if status := s.outage.Load(); status != 0 {
+			s.rejected.Add(1)
+			w.WriteHeader(int(status))
+			return
+		}
+		proxy.ServeHTTP(w, r)
+	}))
 	t.Cleanup(server.Close)
 	s.server = server.URL
 	return s
@@ -295,4 +305,21 @@ func TestUntilReady_RestartLateInHold(t *testing.T) {
 		t.Fatalf("the second start has %s of 10m", left)
 	}
 	restartAfter(11*time.Minute).expectExit(t, cli.ExitLost, "queues again")
+}
+
+// The flag reaches the claim, and a key that the kubelet has not expanded causes a warning.
+func TestUntilReady_YieldFlagAndUnexpandedKey(t *testing.T) {
+	t.Parallel()
+	s := newStartupSite(t)
+	distlock(t, s.ns, "acquire", "ledger", "--yield-on-failure").expectExit(t, cli.ExitUsage, "add --until-ready")
+	lockIn(t, s.ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.PerKey = true })
+	p := s.pod("web-0")
+	s.follow(remedy.BindHolderRole, (<-p.init(t.Context())).out)
+	var r result
+	fixture.Until(t, "the pod holds the lock", func() bool {
+		r = distlock(t, s.ns, "acquire", "ledger", "--until-ready", "--for=1m", "--yield-on-failure", "--key=$(NODE_NAME)", "--kubeconfig", p.kubeconfig, "--termination-log", p.logFile)
+		return r.code == 0
+	})
+	r.expectExit(t, 0, "define NODE_NAME in the env")
+	p.untilClaim("marked", protocol.YieldsOnFailure)
 }

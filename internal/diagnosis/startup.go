@@ -42,6 +42,7 @@ func (h Holder) awaitingReady() Blocker {
 		b.Detail = fmt.Sprintf("its pod %s is Ready, but its init container has not reported this hold, or the controller has yet to release it", pod.Name)
 	case PodProblem(pod) != "":
 		b.Reason = ForStart
+		b.Remedy = remedy.DeleteFailedPod.Text(pod.Namespace, pod.Name)
 		b.Detail = fmt.Sprintf("its pod %s is not Ready: %s", pod.Name, PodProblem(pod))
 	default:
 		b.Detail = fmt.Sprintf("its pod %s is not Ready: %.300s", pod.Name, cmp.Or(ready.Message, "its kubelet reports no reason"))
@@ -52,7 +53,7 @@ func (h Holder) awaitingReady() Blocker {
 // WithWaitingPods adds the pods that wait to the blocker of a startup hold. DistLock can't see whether the holder
 // depends on one of them.
 func (u *Usage) WithWaitingPods(b Blocker) Blocker {
-	if b.Detail == "" || b.Lasts < Grace || !u.IsStartup(b.Hold) {
+	if b.Detail == "" || b.Reason == ForStart || b.Lasts < Grace || !u.IsStartup(b.Hold) {
 		return b
 	}
 	var waiting []string

@@ -51,6 +51,8 @@ type StartupPod struct {
 	Ready bool
 	// Stopped means that the pod has terminated, and that none of its containers is running.
 	Stopped bool
+	// Failed means that one status shows both that Startup.Run has succeeded and that the pod then failed to start.
+	Failed bool
 	// Deleted means that its deletion has begun. Gone means that it has left the API, GoneFor ago.
 	Deleted, Gone bool
 	GoneFor       time.Duration
@@ -66,6 +68,7 @@ const (
 	PodReady      StartupEnd = "PodReady"
 	PodTerminated StartupEnd = "PodTerminated"
 	PodDeleted    StartupEnd = "PodDeleted"
+	StartFailed   StartupEnd = "StartFailed" // see PlanYields
 )
 
 const (

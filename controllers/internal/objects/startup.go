@@ -5,10 +5,14 @@ import (
 	"strings"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -22,14 +26,51 @@ func StartupPodOf(pod *corev1.Pod, run string) protocol.StartupPod {
 	running := slices.ContainsFunc(containers, func(c corev1.ContainerStatus) bool { return c.State.Running != nil })
 	return protocol.StartupPod{
 		Ready:       ran && diagnosis.ReadyCondition(pod).Status == corev1.ConditionTrue,
+		Failed:      ran && podstart.FailureOf(pod).Cause != podstart.None,
 		Stopped:     IsTerminal(pod) && !running,
 		Deleted:     pod.DeletionTimestamp != nil,
 		GracePeriod: time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second,
 	}
 }
 
-// IsReadyAtOnce reports whether a pod is Ready as soon as its containers have started.
-func IsReadyAtOnce(pod *corev1.Pod) bool {
-	probed := func(c corev1.Container) bool { return c.ReadinessProbe != nil || c.StartupProbe != nil }
-	return !slices.ContainsFunc(pod.Spec.Containers, probed) && len(pod.Spec.ReadinessGates) == 0
+// RevisionOf returns the revision of a pod of a Deployment, StatefulSet or DaemonSet, and otherwise the zero value.
+func RevisionOf(pod *corev1.Pod) protocol.Revision {
+	owner := metav1.GetControllerOfNoCopy(pod)
+	if owner == nil || owner.APIVersion != appsv1.SchemeGroupVersion.String() || len(owner.Name) > validation.DNS1123SubdomainMaxLength {
+		return protocol.Revision{}
+	}
+	switch owner.Kind {
+	case "ReplicaSet": // a Deployment names it after itself and the hash
+		hash := pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]
+		if name, found := strings.CutSuffix(owner.Name, "-"+hash); found {
+			return protocol.Revision{Workload: protocol.Workload{Kind: "Deployment", Namespace: pod.Namespace, Name: name}, Hash: hash}
+		}
+	case "StatefulSet", "DaemonSet":
+		if hash := pod.Labels[appsv1.ControllerRevisionHashLabelKey]; hash != "" {
+			return protocol.Revision{Workload: protocol.Workload{Kind: owner.Kind, Namespace: pod.Namespace, Name: owner.Name}, Hash: hash}
+		}
+	}
+	return protocol.Revision{}
+}
+
+// defaultContainerAnnotation names a pod's main container for kubectl.
+const defaultContainerAnnotation = "kubectl.kubernetes.io/default-container"
+
+// UnprobedApplication returns the name of a pod's application container if the pod can be Ready as soon as that has
+// started, and otherwise "". The application is kubectl's default container, or else the first that is not named like
+// a proxy, since a service mesh may put its own first.
+func UnprobedApplication(pod *corev1.Pod) string {
+	containers := pod.Spec.Containers
+	if len(containers) == 0 || len(pod.Spec.ReadinessGates) > 0 {
+		return ""
+	}
+	i := slices.IndexFunc(containers, func(c corev1.Container) bool { return c.Name == pod.Annotations[defaultContainerAnnotation] })
+	if i < 0 {
+		i = slices.IndexFunc(containers, func(c corev1.Container) bool { return !strings.HasSuffix(c.Name, "-proxy") })
+	}
+	application := containers[max(i, 0)]
+	if application.ReadinessProbe != nil || application.StartupProbe != nil {
+		return ""
+	}
+	return application.Name
 }

@@ -19,8 +19,8 @@ import (
 // endedStartup is a startup claim to delete unless it has changed.
 type endedStartup struct {
 	*v1alpha1.LockClaim
-	why         protocol.StartupEnd
-	readyAtOnce bool
+	why      protocol.StartupEnd
+	unprobed string // see objects.UnprobedApplication
 }
 
 // startupKey identifies the watch on the pod of a startup claim. Each run of the init container gets a new one.
@@ -34,17 +34,22 @@ func (l *loader) findEndedStartups() {
 		pod := l.podState(l.Key, startupKey(c))
 		why, left := protocol.EndOfStartup(c, pod.StartupPod)
 		l.recheckAfter(left)
+		if why == "" && l.yields.Holders[c.UID] {
+			why = protocol.StartFailed
+		}
 		if why != "" {
-			l.StartupsEnded = append(l.StartupsEnded, endedStartup{c, why, pod.readyAtOnce})
+			l.StartupsEnded = append(l.StartupsEnded, endedStartup{c, why, pod.unprobed})
 		}
 	}
 }
 
 // startupPods returns the pods of the startup claims that hold the lock or are in the stored queue, and of a limited
-// number of interrupted ones. So the number of watches does not grow with the queue.
+// number of interrupted ones. So the number of watches does not grow with the queue. Only the holders, the next
+// waiter and one interrupted claim are essential: each of the others becomes one of those in its turn.
 func (d *decision) startupPods() map[holdKey]*watchedPod {
 	pods := map[holdKey]*watchedPod{}
 	stored := protocol.RefsIn(d.Stored.Status)
+	status := d.Stored.Status
 	interrupted := 0
 	for _, c := range queue.ByUID(d.Claims) {
 		startup, isStartup := protocol.StartupOf(c)
@@ -52,13 +57,21 @@ func (d *decision) startupPods() map[holdKey]*watchedPod {
 			continue
 		}
 		isStored := slices.ContainsFunc(stored, func(ref *v1alpha1.ObjectRef) bool { return ref.UID == c.UID })
-		if !isStored {
-			if interrupted == v1alpha1.MaxQueue || !objects.EntryOfClaim(c).Interrupted {
-				continue
-			}
+		isInterrupted := objects.EntryOfClaim(c).Interrupted
+		if isInterrupted {
 			interrupted++
 		}
-		pods[startupKey(c)] = &watchedPod{types.NamespacedName{Namespace: c.Namespace, Name: startup.Pod}, startup.UID, startup.Run}
+		if !isStored && (!isInterrupted || interrupted > v1alpha1.MaxQueue) {
+			continue
+		}
+		owner := protocol.ClaimOwner(c.UID)
+		_, holds := protocol.State{Status: status}.Hold(owner)
+		isNext := len(status.Queue) > 0 && status.Queue[0].Owner == owner
+		isFirstInterrupted := isInterrupted && interrupted == 1
+		pods[startupKey(c)] = &watchedPod{
+			key: types.NamespacedName{Namespace: c.Namespace, Name: startup.Pod}, uid: startup.UID, run: startup.Run,
+			yields: protocol.YieldsOnFailure(c), optional: !holds && !isNext && !isFirstInterrupted,
+		}
 	}
 	return pods
 }
@@ -66,15 +79,15 @@ func (d *decision) startupPods() map[holdKey]*watchedPod {
 // endStartup deletes a startup claim, and warns if its hold covered nothing but the init containers.
 func (w *claimWriter) endStartup(ctx context.Context, d *decision, c endedStartup) error {
 	w.metrics.RecordEndReason(objects.LocksOfClaim(c.LockClaim), protocol.ClaimOwner(c.UID), c.why)
-	if err := w.deleteIfUnchanged(ctx, c.LockClaim, "has ended"); err != nil || c.why != protocol.PodReady || !c.readyAtOnce {
+	if err := w.deleteIfUnchanged(ctx, c.LockClaim, "has ended"); err != nil || c.why != protocol.PodReady || c.unprobed == "" {
 		return err
 	}
 	startup, _ := protocol.StartupOf(c.LockClaim)
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: startup.Pod, UID: startup.UID}}
-	const note = "Pod %s has no readiness probe, so it released DistLock %s as soon as its containers had started. %s"
-	w.cluster.Events.Eventf(pod, nil, corev1.EventTypeWarning, events.NoReadinessProbe, "Release", note, pod.Name, c.Spec.LockName, remedy.AddReadinessProbe.Text())
+	const note = "Pod %s has no readiness probe for container %s, so it released DistLock %s without waiting for that container to be ready. %s"
+	w.cluster.Events.Eventf(pod, nil, corev1.EventTypeWarning, events.NoReadinessProbe, "Release", note, pod.Name, c.unprobed, c.Spec.LockName, remedy.AddReadinessProbe.Text())
 	if c.Namespace == d.Key.Namespace { // other namespaces' pods are not disclosed
-		w.cluster.Events.Eventf(d.Stored, pod, corev1.EventTypeWarning, events.NoReadinessProbe, "Release", note, pod.Name, c.Spec.LockName, remedy.AddReadinessProbe.Text())
+		w.cluster.Events.Eventf(d.Stored, pod, corev1.EventTypeWarning, events.NoReadinessProbe, "Release", note, pod.Name, c.unprobed, c.Spec.LockName, remedy.AddReadinessProbe.Text())
 	}
 	return nil
 }

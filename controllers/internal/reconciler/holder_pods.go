@@ -3,6 +3,7 @@ package reconciler
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -12,12 +13,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
-	toolscache "k8s.io/client-go/tools/cache"
-	watchtools "k8s.io/client-go/tools/watch"
 	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
@@ -37,14 +38,25 @@ type HolderPodWatcher struct {
 	// the pod does not exist. It enqueues the lock if observe returns true. The simulator replaces it.
 	Start func(ctx context.Context, lock, pod types.NamespacedName, observe func(*corev1.Pod) bool)
 
+	revisions revisionMemory
+
 	mu      sync.Mutex
+	open    int // the number of watches
 	watches map[types.NamespacedName]map[holdKey]*podWatch
 }
 
+// optionalWatchLimit is the number of open watches from which a replica starts no optional ones.
+const optionalWatchLimit = 128
+
+// podWatchTime is the least time after which a watch is renewed, in case it has stalled. Jitter can double it.
+const podWatchTime = 5 * time.Minute
+
 type watchedPod struct {
-	key types.NamespacedName
-	uid types.UID
-	run string // of a startup claim
+	key      types.NamespacedName
+	uid      types.UID
+	run      string // of a startup claim
+	yields   bool   // see protocol.YieldsOnFailure
+	optional bool   // the watch only lets a deleted pod leave the queue sooner
 }
 
 type podWatch struct {
@@ -56,9 +68,11 @@ type podWatch struct {
 // podState is what a watch has shown of a pod.
 type podState struct {
 	protocol.StartupPod
-	readyAtOnce bool
-	goneSince   time.Time
-	ended       bool // by kubeletEnded. A pod that was only deleted from the API may still run.
+	revision  protocol.Revision
+	mayYield  bool   // its start has failed, and its claim yields on failure
+	unprobed  string // see objects.UnprobedApplication
+	goneSince time.Time
+	ended     bool // by kubeletEnded. A pod that was only deleted from the API may still run.
 }
 
 // holdKey identifies a hold, or a startup claim. An owner can hold a lock more than once, so the key includes the token.
@@ -83,13 +97,17 @@ func NewHolderPodWatcher(ctx context.Context, c kubernetes.Interface, clk clock.
 }
 
 // Follow watches the pods of the given holds, and stops the lock's other watches. A nil pod means unknown, and keeps
-// any existing watch.
+// any existing watch. A nil map forgets the lock.
 func (p *HolderPodWatcher) Follow(lock types.NamespacedName, holds map[holdKey]*watchedPod) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if holds == nil {
+		p.revisions.forgetLock(lock)
+	}
 	for hold, w := range p.watches[lock] {
 		if _, wanted := holds[hold]; !wanted {
 			w.stop()
+			p.open--
 			delete(p.watches[lock], hold)
 		}
 	}
@@ -98,13 +116,17 @@ func (p *HolderPodWatcher) Follow(lock types.NamespacedName, holds map[holdKey]*
 		if pod == nil || p.watches[lock][hold] != nil {
 			continue
 		}
+		if pod.optional && p.open >= optionalWatchLimit {
+			continue
+		}
 		if p.watches[lock] == nil {
 			p.watches[lock] = map[holdKey]*podWatch{}
 		}
 		ctx, stop := context.WithCancel(p.ctx)
 		w := &podWatch{watchedPod: *pod, stop: stop}
 		p.watches[lock][hold] = w
-		p.Start(ctx, lock, pod.key, func(version *corev1.Pod) bool { return p.observe(w, version) })
+		p.open++
+		p.Start(ctx, lock, pod.key, func(version *corev1.Pod) bool { return ctx.Err() == nil && p.observe(lock, w, version) })
 	}
 	if len(p.watches[lock]) == 0 {
 		delete(p.watches, lock)
@@ -113,14 +135,8 @@ func (p *HolderPodWatcher) Follow(lock types.NamespacedName, holds map[holdKey]*
 
 func compareOwners(a, b holdKey) int { return strings.Compare(a.owner, b.owner) }
 
-// watch implements Start.
+// watch implements Start. It uses no informer, which needs several times the memory.
 func (p *HolderPodWatcher) watch(ctx context.Context, lock, key types.NamespacedName, observe func(*corev1.Pod) bool) {
-	pods := toolscache.NewFilteredListWatchFromClient(p.client.CoreV1().RESTClient(), "pods", key.Namespace, func(o *metav1.ListOptions) {
-		o.FieldSelector = fields.OneTermEqualSelector(metav1.ObjectNameField, key.Name).String()
-		if o.ResourceVersion == "0" { // only a live read proves that the pod is gone
-			o.ResourceVersion = ""
-		}
-	})
 	report := func(pod *corev1.Pod) {
 		if !observe(pod) {
 			return
@@ -130,36 +146,74 @@ func (p *HolderPodWatcher) watch(ctx context.Context, lock, key types.Namespaced
 		case <-ctx.Done():
 		}
 	}
-	reportIfMissing := func(listed toolscache.Store) (bool, error) {
-		if len(listed.ListKeys()) == 0 {
-			report(nil)
+	backoff := wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 1, Steps: math.MaxInt, Cap: 15 * time.Second}
+	delay := backoff.DelayWithReset(clock.RealClock{}, 2*time.Minute)
+	for {
+		if err := p.listAndWatch(ctx, key, report); err != nil && ctx.Err() == nil {
+			log.FromContext(ctx).Error(err, "Cannot watch a pod", "pod", key)
 		}
-		return false, nil
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(delay()):
+		}
 	}
-	_, _ = watchtools.UntilWithSync(ctx, pods, &corev1.Pod{}, reportIfMissing, func(e watch.Event) (bool, error) { // it ends with ctx
-		if pod, ok := e.Object.(*corev1.Pod); ok {
-			report(pod)
+}
+
+// listAndWatch reports the current version of a pod, and then each change until the watch ends.
+func (p *HolderPodWatcher) listAndWatch(ctx context.Context, key types.NamespacedName, report func(*corev1.Pod)) error {
+	ctx, cancel := context.WithTimeout(ctx, wait.Jitter(podWatchTime, 1))
+	defer cancel()
+	pods := p.client.CoreV1().Pods(key.Namespace)
+	options := metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, key.Name).String()}
+	list, err := pods.List(ctx, options) // only a live read proves that the pod is gone
+	if err != nil {
+		return err
+	}
+	if len(list.Items) == 0 {
+		report(nil)
+	} else {
+		report(&list.Items[0])
+	}
+	options.ResourceVersion = list.ResourceVersion
+	w, err := pods.Watch(ctx, options)
+	if err != nil {
+		return err
+	}
+	defer w.Stop()
+	for e := range w.ResultChan() {
+		pod, isPod := e.Object.(*corev1.Pod)
+		if !isPod { // an error, from which the next list recovers
+			return nil
 		}
+		report(pod)
 		if e.Type == watch.Deleted {
 			report(nil)
 		}
-		return false, nil
-	})
+	}
+	return nil
 }
 
 // observe records a version of a pod, and reports whether the state has changed.
-func (p *HolderPodWatcher) observe(w *podWatch, pod *corev1.Pod) bool {
+func (p *HolderPodWatcher) observe(lock types.NamespacedName, w *podWatch, pod *corev1.Pod) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before := w.podState
 	switch {
 	case pod != nil && pod.UID == w.uid:
-		w.podState = podState{StartupPod: objects.StartupPodOf(pod, w.run), readyAtOnce: objects.IsReadyAtOnce(pod), ended: kubeletEnded(pod)}
+		w.podState = podState{StartupPod: objects.StartupPodOf(pod, w.run), revision: objects.RevisionOf(pod), unprobed: objects.UnprobedApplication(pod), ended: kubeletEnded(pod)}
 		w.Ready = w.Ready || before.Ready
+		w.mayYield = w.yields && w.Failed && !w.Ready && w.revision != protocol.Revision{}
 	case !w.Gone:
 		w.Deleted = true
 		w.Gone = true
 		w.goneSince = p.clock.Now()
+	}
+	// Another replica may delete the claim before this one next reconciles the lock.
+	if w.Ready {
+		p.revisions.forget(lock, w.revision)
+	} else if w.mayYield && !before.mayYield {
+		p.revisions.markFailed(lock, w.revision)
 	}
 	return w.podState != before
 }

@@ -33,10 +33,12 @@ type loader struct {
 	scope       Scope
 	hubs        *hub.Hubs
 	podState    func(lock types.NamespacedName, hold holdKey) podState
+	revisions   *revisionMemory
 	onFindings  func(lock types.NamespacedName, f findings)
 
 	snapshot
 	requestSet
+	yields  protocol.Yields
 	learned findings
 	lagging bool // the cache is too slow to reflect this process's own writes
 }
@@ -129,6 +131,7 @@ func (l *loader) loadHolds(ctx context.Context) error {
 // loadWaiters loads the requests, the pause, the claims that have expired, and the multi-lock requests that can advance.
 func (l *loader) loadWaiters(ctx context.Context) error {
 	l.notePodsWithoutHold()
+	l.loadYields(ctx)
 	for _, step := range []func(context.Context) error{l.loadRequests, l.loadPause, l.findEndedReservations} {
 		if err := step(ctx); err != nil {
 			return err

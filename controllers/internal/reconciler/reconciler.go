@@ -86,7 +86,7 @@ func New(o Options) *Reconciler {
 		newLoader: func(key types.NamespacedName) *loader {
 			return &loader{
 				cache: c.Client, live: c.Live, clock: c.Clock, server: o.Server, index: m.Index, jobsOfPods: m.Pods.Jobs, tracker: m.Tracker, scope: o.Scope,
-				hubs: o.Hubs, podState: o.Pods.state, onFindings: m.record, snapshot: newSnapshot(key), requestSet: newRequestSet(),
+				hubs: o.Hubs, podState: o.Pods.state, revisions: &o.Pods.revisions, onFindings: m.record, snapshot: newSnapshot(key), requestSet: newRequestSet(),
 			}
 		},
 		hubWorkers: newHubWorkers(), jobs: jobs, claims: claims, requests: requests, reporter: reporter,

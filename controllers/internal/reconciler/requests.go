@@ -171,6 +171,9 @@ func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.
 		req.FirstVersion = entry.FirstVersion
 		req.Ineligible = l.checkEligible(*req) != nil
 	}
+	if req != nil && l.yields.PassedOver[entry.UID] {
+		req.Deferred = protocol.RevisionFailed
+	}
 	l.requests[entry.UID] = req
 	if entry.IsActive() && entry.Locks == "" {
 		l.counted++

@@ -89,7 +89,7 @@ func (s store) list(kind string, opts ...client.ListOption) (found []client.Obje
 func selectableFields(o client.Object) fields.Set {
 	switch o := o.(type) {
 	case *corev1.Pod:
-		return fields.Set{"status.phase": string(o.Status.Phase)}
+		return fields.Set{"metadata.name": o.Name, "status.phase": string(o.Status.Phase)}
 	case *v1alpha1.LockClaim:
 		return fields.Set{"spec.lockName": o.Spec.LockName}
 	}

@@ -50,9 +50,11 @@ type request struct {
 	evicted      bool  // its first pod is evicted just before it would succeed
 	lostPod      bool  // the eviction has begun
 
-	podName  string // makes a claim the startup claim of a new pod
-	unprobed bool   // that pod has no readiness probe
-	starting *startingPod
+	podName    string // makes a claim the startup claim of a new pod
+	unprobed   bool   // that pod has no readiness probe
+	replicaSet string // owns that pod, as DEPLOYMENT-HASH
+	yields     bool   // --yield-on-failure
+	starting   *startingPod
 
 	jobShape
 	editsWhenFinished, edited bool

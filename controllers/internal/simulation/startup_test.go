@@ -265,3 +265,26 @@ func TestStartup_ManyInterrupted(t *testing.T) {
 		w.within(2*time.Second, "all leave the queue", func() bool { return len(w.local.list("LockClaim")) == 1 })
 	})
 }
+
+// With many keys, the replicas watch little more than each key's holder and next waiter. Deleted pods that they did not
+// watch still leave the queue before their turn.
+func TestStartup_WatchesWithManyKeys(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		const keys, podsPerKey, optional = 30, 12, 128
+		w.withLocks(spec{PerKey: true}, "a")
+		for i := range keys * podsPerKey {
+			r := startup(fmt.Sprint("web-", i), time.Hour)
+			r.locks = fmt.Sprint("a.node", i/podsPerKey)
+			w.local.submit(r)
+			w.runFor(time.Second)
+		}
+		if w.local.podWatches > 2*(2*keys+optional) {
+			w.failf("two replicas started %d watches", w.local.podWatches)
+		}
+		waiters := w.requests[len(w.requests)-podsPerKey+1:]
+		for _, r := range waiters {
+			r.starting.remove(time.Minute, true)
+		}
+		w.within(2*time.Second, "the last key's waiters leave", func() bool { return len(w.local.list("LockClaim")) == len(w.requests)-len(waiters) })
+	})
+}

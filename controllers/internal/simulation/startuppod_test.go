@@ -36,8 +36,15 @@ func (r *request) createPod() {
 	c := r.cluster
 	stored := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: r.asClaim().Namespace, Name: r.podName}}
 	stored.Spec.Containers = []corev1.Container{{Name: "main"}}
+	if r.yields {
+		stored.Spec.InitContainers = []corev1.Container{{Command: []string{"--yield-on-failure"}}}
+	}
 	if !r.unprobed {
 		stored.Spec.Containers[0].ReadinessProbe = &corev1.Probe{}
+	}
+	if _, hash, owned := strings.Cut(r.replicaSet, "-"); owned {
+		stored.Labels = map[string]string{"pod-template-hash": hash}
+		stored.OwnerReferences = []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Name: r.replicaSet, Controller: new(true)}}
 	}
 	stored = must(c.create(r.name, stored)).(*corev1.Pod)
 	r.starting = &startingPod{pod: pod{cluster: c, uid: stored.UID, stored: stored}, request: r}
@@ -54,6 +61,9 @@ func (p *startingPod) boot() {
 	annotations := map[string]string{
 		v1alpha1.HoldForAnnotation:    protocol.HoldForValue(startupEndTime),
 		v1alpha1.UntilReadyAnnotation: protocol.Startup{Pod: r.podName, UID: p.uid, Run: run}.String(),
+	}
+	if r.yields {
+		annotations[v1alpha1.YieldOnFailureAnnotation] = "true"
 	}
 	if earlier := p.claim(); earlier != nil {
 		earlier = clone(earlier)
@@ -110,6 +120,16 @@ func (p *startingPod) report(message string, ready bool) {
 			InitContainerStatuses: []corev1.ContainerStatus{{State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{Message: message}}}},
 			ContainerStatuses:     []corev1.ContainerStatus{{State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}},
 		}
+	})
+}
+
+// crashLoop makes the application fail, once the kubelet has reported its start.
+func (p *startingPod) crashLoop() {
+	p.cluster.world.runFor(6 * time.Second)
+	p.kill()
+	p.request.outcome = aborted
+	p.edit("kubelet", func(stored *corev1.Pod) {
+		stored.Status.ContainerStatuses[0].State = corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}
 	})
 }
 

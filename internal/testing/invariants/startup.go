@@ -31,11 +31,14 @@ func (w *checker) noteReady(p *corev1.Pod) {
 	}
 }
 
-// checkStartupsHold checks that the hold of a starting pod does not end, unless it was revoked. It knows no end times.
+// checkStartupsHold checks that the hold of a starting pod does not end, unless it was revoked or may yield. It knows no end times.
 func (w *checker) checkStartupsHold(l, before *v1alpha1.DistLock) {
 	for _, p := range w.pods {
 		grant, message := grantOf(p)
 		if before == nil || grant == nil || w.readyAfter[p.UID] == message || !slices.Contains(strings.Split(grant[1], ","), l.Name) {
+			continue
+		}
+		if mayYield(p) {
 			continue
 		}
 		hasToken := func(h v1alpha1.Hold) bool { return strconv.FormatInt(h.FencingToken, 10) == grant[2] }
@@ -44,4 +47,13 @@ func (w *checker) checkStartupsHold(l, before *v1alpha1.DistLock) {
 			w.reportViolation("pods before the next", "%s was released while pod %s is starting", l.Name, p.Name)
 		}
 	}
+}
+
+// mayYield reports whether a pod has the flag --yield-on-failure, and a container that has restarted or can't start.
+func mayYield(p *corev1.Pod) bool {
+	hasFlag := func(c corev1.Container) bool { return slices.Contains(c.Command, "--yield-on-failure") }
+	hasFailed := func(c corev1.ContainerStatus) bool {
+		return c.RestartCount > 0 || c.State.Waiting != nil && c.State.Waiting.Reason != "PodInitializing"
+	}
+	return slices.ContainsFunc(p.Spec.InitContainers, hasFlag) && slices.ContainsFunc(p.Status.ContainerStatuses, hasFailed)
 }

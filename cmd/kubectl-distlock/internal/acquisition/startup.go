@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -23,7 +24,9 @@ import (
 // StartingPod is the pod whose init container runs this command.
 type StartingPod struct {
 	protocol.Startup
-	user, account string
+	// YieldsOnFailure gives its claim the YieldOnFailureAnnotation.
+	YieldsOnFailure bool
+	user, account   string
 }
 
 // FindStartingPod identifies the pod by its service account token, which needs no permission.
@@ -42,7 +45,7 @@ func FindStartingPod(ctx context.Context, c *cli.Cluster) (*StartingPod, error) 
 	if !inNamespace {
 		return nil, cli.UsageError("--namespace: %q: --until-ready requires a lock in the namespace of the pod: remove the flag", c.Namespace)
 	}
-	return &StartingPod{protocol.Startup{Pod: names[0], UID: types.UID(uids[0]), Run: rand.Text()}, user.Username, account}, nil
+	return &StartingPod{Startup: protocol.Startup{Pod: names[0], UID: types.UID(uids[0]), Run: rand.Text()}, user: user.Username, account: account}, nil
 }
 
 // Claim turns a new claim into the pod's startup claim, and stores it. If an earlier run of the init container has left
@@ -65,6 +68,9 @@ func (p *StartingPod) Claim(ctx context.Context, c *cli.Cluster, claim *v1alpha1
 	a.DeclaredUser = "Pod/" + p.Pod
 	protocol.Annotate(claim, protocol.Bounded(a))
 	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, v1alpha1.UntilReadyAnnotation, p.String())
+	if p.YieldsOnFailure {
+		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, v1alpha1.YieldOnFailureAnnotation, "true")
+	}
 	return CreateClaim(ctx, c, claim)
 }
 
@@ -80,4 +86,17 @@ func (p *StartingPod) Explain(namespace string, err error) error {
 		return err
 	}
 	return fmt.Errorf("%s. %s", err.Error(), remedy.BindHolderRole.Text(namespace, p.account, namespace, p.account))
+}
+
+// variableReference matches what the kubelet leaves in a command if the container lacks the variable.
+var variableReference = regexp.MustCompile(`\$\((\w+)\)`)
+
+// WarnIfUnexpanded warns about a key that is the same for all pods, although it was meant to differ.
+func (f *KeyFlag) WarnIfUnexpanded(p *cli.Plugin) {
+	if f.key == nil {
+		return
+	}
+	if match := variableReference.FindStringSubmatch(*f.key); match != nil {
+		p.Infof("warning: --key: %q was not expanded, so all pods share this key: define %s in the env of this container", *f.key, match[1])
+	}
 }

@@ -1,0 +1,138 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/remedy"
+)
+
+// replicaOf returns the request of a new pod of a ReplicaSet, with --yield-on-failure. It starts within a minute.
+func (w *world) replicaOf(replicaSet string) request {
+	r := startup(fmt.Sprint(replicaSet, "-", len(w.requests)), time.Minute)
+	r.replicaSet = replicaSet
+	r.yields = true
+	return r
+}
+
+// A failed pod yields to another revision, whose pods pass all of the failed revision's waiters, also from beyond the
+// stored queue. Those waiters then continue in their order.
+func TestStartupYield_OtherRevisionGoesFirst(t *testing.T) {
+	for name, c := range map[string]struct {
+		waiters      int
+		failsEarlier bool
+		hub          bool
+	}{
+		"fails while the other waits":    {waiters: 2},
+		"fails before the other arrives": {waiters: 2, failsEarlier: true},
+		"long queue":                     {waiters: 40},
+		"hub":                            {waiters: 2, hub: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				if c.hub {
+					w.withHubLock(spec{})
+				} else {
+					w.withLocks(spec{}, "a")
+				}
+				holder := w.local.start(w.replicaOf("shop-bad"))
+				bad := []*request{w.local.queue(w.replicaOf("shop-bad"))}
+				for len(bad) < c.waiters {
+					r := w.replicaOf("shop-bad")
+					r.duration = time.Second
+					bad = append(bad, w.local.submit(r))
+				}
+				w.runFor(2 * time.Second)
+				if c.failsEarlier {
+					holder.starting.crashLoop()
+					w.staysWaiting(time.Minute, bad[0])
+				}
+				withoutFlag := w.replicaOf("shop-good")
+				withoutFlag.yields = false
+				good := w.local.queue(withoutFlag)
+				if !c.failsEarlier {
+					w.staysWaiting(10*time.Second, good)
+					holder.starting.crashLoop()
+				}
+				w.within(5*time.Second, "the good pod starts", good.started)
+				later := w.local.queue(w.replicaOf("shop-good"))
+				w.within(70*time.Second, "a later good pod starts", later.started)
+				w.within(0, "the bad pods are still waiting", func() bool { return !slices.ContainsFunc(bad, (*request).started) })
+				w.within(70*time.Second, "the first of them gets its turn", bad[0].started)
+			})
+		})
+	}
+}
+
+// No other waiter displaces a failed pod, and none causes requests while it waits.
+func TestStartupYield_OnlyToOtherRevision(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{AllowedNamespaces: []string{guestNamespace}}, "a")
+		holder := w.local.start(w.replicaOf("shop-bad"))
+		guest := w.replicaOf("shop-good")
+		guest.guest = true
+		w.local.queue(guest)
+		for _, replicaSet := range []string{"shop-bad", "cart-good", "unowned"} {
+			w.local.queue(w.replicaOf(replicaSet))
+		}
+		w.local.queue(request{kind: claim, locks: "a"})
+		w.local.queue(w.replicaOf("shop-good")).starting.remove(time.Minute, false)
+		holder.starting.crashLoop()
+		w.runFor(5 * time.Minute)
+		w.expectRequests("idle", 0, 0)
+		w.within(0, "the failed pod keeps its claim", func() bool { return holder.starting.claim() != nil })
+	})
+}
+
+// If a pod of the good revision fails once too, the two revisions don't wait for each other.
+func TestStartupYield_BothRevisionsFail(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		holder := w.local.start(w.replicaOf("shop-good"))
+		good := w.local.queue(w.replicaOf("shop-good"))
+		bad := w.local.queue(w.replicaOf("shop-bad"))
+		w.local.queue(w.replicaOf("shop-bad"))
+		holder.starting.crashLoop()
+		w.within(time.Second, "a bad pod starts", bad.started)
+		bad.starting.crashLoop()
+		w.within(time.Second, "the good pod starts", good.started)
+	})
+}
+
+// A multi-lock holder yields all its locks.
+func TestStartupYield_MultiLock(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a", "b")
+		bad, good := w.replicaOf("shop-bad"), w.replicaOf("shop-good")
+		bad.locks, good.locks = "a,b", "a,b"
+		w.local.start(bad).starting.crashLoop()
+		w.within(5*time.Second, "the good pod starts", w.local.submit(good).started)
+	})
+}
+
+// Without the flag, a failed pod keeps the lock. describe and doctor report it, with a command that frees the lock.
+func TestStartupYield_NotByDefault(t *testing.T) {
+	scenario(t, func(w *world) {
+		s := &scene{world: w}
+		s.lock(spec{}, "a")
+		bad := w.replicaOf("shop-bad")
+		bad.yields = false
+		holder := w.local.start(bad)
+		good := w.local.queue(w.replicaOf("shop-good"))
+		holder.starting.crashLoop()
+		w.staysWaiting(30*time.Second, good)
+		byDoctor, _ := s.user.doctor()
+		byDescribe := s.user.inspector().Diagnose(w.ctx, must(s.user.inspector().Usage(w.ctx, w.local.lock("a")))).Problems
+		for _, problems := range [][]diagnosis.Problem{byDoctor, byDescribe} {
+			if !strings.Contains(fmt.Sprint(problems), "CrashLoopBackOff. "+remedy.DeleteFailedPod.Text(lockNamespace, bad.podName)) {
+				w.failf("the problems are %v", problems)
+			}
+		}
+		s.follow(remedy.DeleteFailedPod, func([]string) { holder.starting.remove(time.Second, false) })
+		w.within(5*time.Second, "the good pod starts", good.started)
+	})
+}

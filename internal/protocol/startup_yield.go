@@ -1,0 +1,97 @@
+package protocol
+
+import (
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// Workload identifies a Deployment, StatefulSet or DaemonSet.
+type Workload struct{ Kind, Namespace, Name string }
+
+// Revision identifies one pod template of a workload. A pod without such a workload has the zero value.
+type Revision struct {
+	Workload Workload
+	Hash     string
+}
+
+// FailedRevisions has, for each workload, the revision whose start has failed last. With only one for each, two
+// revisions can't wait for each other.
+type FailedRevisions map[Workload]Revision
+
+// RevisionClaim is a startup claim with the revision of its pod.
+type RevisionClaim struct {
+	UID       types.UID
+	Revision  Revision
+	MultiLock bool
+}
+
+// RevisionFailed is the Request.Deferred of a waiter in Yields.PassedOver.
+const RevisionFailed = "a pod of its revision has failed to start, so the pods of other revisions go first"
+
+// Yields says which startup claims make way for another revision of their workload.
+type Yields struct {
+	// Holders are the claims whose holds end.
+	Holders map[types.UID]bool
+	// PassedOver are the waiting claims to defer.
+	PassedOver map[types.UID]bool
+	// Obsolete are the failed revisions that have neither a failed holder nor a waiter, in no particular order.
+	Obsolete []Revision
+}
+
+// YieldsOnFailure reports whether a startup claim was created with --yield-on-failure.
+func YieldsOnFailure(c *v1alpha1.LockClaim) bool {
+	return c.Annotations[v1alpha1.YieldOnFailureAnnotation] == "true"
+}
+
+// PlanYields decides which failed holders yield. Only a waiting pod of another revision of the same workload displaces
+// one. Otherwise an outage of a shared dependency would release all pods, and they would then start concurrently.
+//
+// Multi-lock waiters keep their order, because one that is passed over may have reserved a lock that the other needs.
+func PlanYields(failed FailedRevisions, failedHolders, waiters []RevisionClaim) Yields {
+	y := Yields{Holders: map[types.UID]bool{}, PassedOver: map[types.UID]bool{}}
+	waiting := revisionSet{}
+	queued := revisionSet{}
+	present := map[Revision]bool{}
+	for _, w := range waiters {
+		present[w.Revision] = true
+		waiting.add(w.Revision)
+		if !w.MultiLock {
+			queued.add(w.Revision)
+		}
+	}
+	for _, h := range failedHolders {
+		present[h.Revision] = true
+		y.Holders[h.UID] = waiting.hasOtherThan(h.Revision)
+	}
+	for _, w := range waiters {
+		hasFailed := failed[w.Revision.Workload] == w.Revision
+		y.PassedOver[w.UID] = hasFailed && !w.MultiLock && queued.hasOtherThan(w.Revision)
+	}
+	for _, r := range failed {
+		if !present[r] {
+			y.Obsolete = append(y.Obsolete, r)
+		}
+	}
+	return y
+}
+
+// revisionSet has the hashes of each workload's revisions.
+type revisionSet map[Workload]map[string]bool
+
+func (s revisionSet) add(r Revision) {
+	if s[r.Workload] == nil {
+		s[r.Workload] = map[string]bool{}
+	}
+	s[r.Workload][r.Hash] = true
+}
+
+// hasOtherThan reports whether the set has another revision of the same workload.
+func (s revisionSet) hasOtherThan(r Revision) bool {
+	for hash := range s[r.Workload] {
+		if hash != r.Hash {
+			return true
+		}
+	}
+	return false
+}
