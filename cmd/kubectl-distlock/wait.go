@@ -1,0 +1,176 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/apimachinery/pkg/watch"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+const (
+	// recordRetryDelay is the least time between two reads of the lock, as during an outage or without permission to
+	// watch. Jitter can double it.
+	recordRetryDelay = 2 * time.Second
+	// recordWatchTime is how long one watch lasts, so that a stalled one can't hide the record for longer.
+	recordWatchTime = time.Minute
+)
+
+type waitOptions struct {
+	work    string
+	timeout time.Duration // 0 means no limit
+}
+
+func waitCommand(p *cli.Plugin) *cobra.Command {
+	o := &waitOptions{}
+	cmd := &cobra.Command{
+		Use:   "wait NAME",
+		Short: "Wait until run-once work has succeeded",
+		Long: fmt.Sprintf(`Wait until a lock records that run-once work has succeeded, such as a migration. The record outlives
+the Job that did the work. If it already exists, wait exits at once.
+
+wait holds nothing, needs no controller, and continues through API server outages. It needs permission
+to get the lock. Unless it may also watch the lock, it reads the lock every few seconds.
+
+Exit codes: %d the lock has no spec.remember or has spec.hub, %d lock not found, %d timed out,
+%d+N interrupted by signal N.`, cli.ExitUsage, cli.ExitNoLock, cli.ExitTimedOut, cli.ExitSignal),
+		Example: cli.Examples(`
+			# In an init container, start the pod only after its migration
+			kubectl distlock wait migrations --done schema-42
+			# In a pipeline, give up after ten minutes
+			kubectl distlock wait migrations --done schema-42 --timeout 10m`),
+		Args:              cli.CheckArguments,
+		ValidArgsFunction: p.CompleteLocks(1),
+		RunE:              p.RunE(o.run),
+	}
+	cmd.Flags().StringVar(&o.work, "done", "", "Name of the run-once work, such as schema-42. Required.")
+	cli.Restrict(cmd, "done", protocol.WorkNameRule, func() bool { return protocol.IsWorkName(o.work) })
+	cli.DurationFlag(cmd, &o.timeout, "timeout", 0, fmt.Sprintf("Timeout, such as 5m, after which the exit code is %d. 0 waits indefinitely.", cli.ExitTimedOut))
+	cli.Restrict(cmd, "timeout", "must be a duration such as 30s, 1.5h or 1d, and must not be negative", func() bool { return o.timeout >= 0 })
+	return cmd
+}
+
+func (o *waitOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
+	if o.work == "" {
+		return cli.UsageError("--done: missing: name the run-once work to wait for, such as --done=schema-42")
+	}
+	name, err := cli.NameOfKind("DistLock", "NAME", args[0])
+	if err != nil {
+		return err
+	}
+	ctx, stop := cli.CancelOnSignal(ctx)
+	defer stop()
+	if o.timeout > 0 {
+		timedOut := cli.ExitWith(cli.ExitTimedOut, "found no record of %s in DistLock %q within %s", o.work, name, o.timeout)
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, o.timeout, timedOut)
+		defer cancel()
+	}
+	if err := o.awaitRecord(ctx, c, name); err != nil {
+		return err
+	}
+	return c.Printf("DistLock %s records that %s has succeeded", name, o.work)
+}
+
+// awaitRecord returns nil once the lock has the record. After one successful read it retries every error, because a
+// restarting API server can deny a request or miss the lock.
+func (o *waitOptions) awaitRecord(ctx context.Context, c *cli.Cluster, name string) error {
+	var wasRead, failing bool
+	for {
+		l, err := readLockInTime(ctx, c, name)
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err == nil:
+			if err := checkKeepsRecords(l); err != nil || o.isRecorded(l) {
+				return err
+			}
+			if !wasRead || failing {
+				c.Infof("waiting until DistLock %s records that %s has succeeded", name, o.work)
+			}
+			wasRead = true
+			if o.watchForRecord(ctx, c, name) {
+				return nil
+			}
+		case !wasRead && isFinalAnswer(err):
+			return err
+		case !failing:
+			c.Infof("cannot read DistLock %s, and still waiting for %s: %v", name, o.work, err)
+		}
+		failing = err != nil
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(wait.Jitter(recordRetryDelay, 1)):
+		}
+	}
+}
+
+// isFinalAnswer reports whether a read has failed for another reason than an outage.
+func isFinalAnswer(err error) bool {
+	return cli.ExitCode(err) != cli.ExitFailed || !inspect.IsTransient(err)
+}
+
+// readLockInTime reads a lock. It returns in time even if the client's API discovery, which takes no context, hangs.
+func readLockInTime(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1.DistLock, error) {
+	ctx, cancel := context.WithTimeout(ctx, acquisition.ResponseTimeout)
+	defer cancel()
+	var l *v1alpha1.DistLock
+	read := make(chan error, 1)
+	go func() {
+		var err error
+		l, err = c.LockToAcquire(ctx, name)
+		read <- err
+	}()
+	select {
+	case err := <-read:
+		return l, err
+	case <-ctx.Done():
+		return nil, errors.New("the API server has not responded")
+	}
+}
+
+// watchForRecord reports whether one watch has shown the record. It leaves every error to the next read.
+func (o *waitOptions) watchForRecord(ctx context.Context, c *cli.Cluster, name string) bool {
+	ctx, cancel := context.WithTimeout(ctx, recordWatchTime)
+	defer cancel()
+	w, err := c.Watch(ctx, &v1alpha1.DistLockList{}, c.NameSelector(name)) // it begins with the current version
+	if err != nil {
+		return false
+	}
+	defer w.Stop()
+	for e := range w.ResultChan() {
+		l, isLock := e.Object.(*v1alpha1.DistLock)
+		if !isLock || e.Type == watch.Deleted || checkKeepsRecords(l) != nil {
+			return false
+		}
+		if o.isRecorded(l) {
+			return true
+		}
+	}
+	return false
+}
+
+func (o *waitOptions) isRecorded(l *v1alpha1.DistLock) bool {
+	return protocol.State{Spec: l.Spec, Status: l.Status}.HasDone(o.work)
+}
+
+// checkKeepsRecords rejects a lock in which the record of successful work might never appear.
+func checkKeepsRecords(l *v1alpha1.DistLock) error {
+	switch {
+	case l.Spec.Hub != nil:
+		return cli.UsageError("NAME: DistLock %q has spec.hub, so it lacks the records of other clusters: wait for the lock at hub %s instead, with --context", l.Name, l.Spec.Hub.Name)
+	case l.Spec.Remember == 0:
+		return cli.UsageError("NAME: DistLock %q has no spec.remember, so it records no work: set it to the number of records to keep", l.Name)
+	}
+	return nil
+}
