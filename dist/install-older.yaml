@@ -1125,7 +1125,7 @@ spec:
                   type: object
                 endReason:
                   description: 'Why the controller released a startup lock: PodReady,
-                    PodTerminated or PodDeleted.'
+                    PodTerminated, PodDeleted or StartFailed.'
                   maxLength: 63
                   type: string
                 fencingToken:
@@ -3380,6 +3380,9 @@ spec:
           && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy)
             || 'kubectl.kubernetes.io/last-applied-configuration' in m.value() || dyn(object).metadata.?managedFields.orValue([]).exists(f, f.?operation.orValue('') == 'Apply'))
           || k in ['gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled']))
+      || request.kind.kind in ['Deployment', 'StatefulSet', 'DaemonSet'] && [dyn(object).spec.template.spec.?initContainers.orValue([])]
+
+        .exists(all, all.size() <= 64 && all.exists(c, '--until-ready' in c.?command.orValue([]) || '--until-ready' in c.?args.orValue([])))
     name: may-refer-to-distlock
   matchConstraints:
     matchPolicy: Exact
@@ -3452,6 +3455,9 @@ spec:
       resources:
       - lockclaims
   validations:
+  - expression: variables.undefinedInKey.size() == 0
+    messageExpression: |
+      'spec.template.spec.initContainers: --key refers to ' + string(variables.undefinedInKey[0][0]) + ', which is not expanded, so all pods' + ' share one key; define the variable in the env of that init container'
   - expression: variables.lockable || variables.lookalikes.size() == 0 || 'distlock.dev/fencing-token'
       in variables.jobs
     messageExpression: |
@@ -3572,6 +3578,14 @@ spec:
     name: applied
   - expression: ''', so Argo CD reports the Job as changed, and can rerun it; '''
     name: drift
+  - expression: |
+      request.kind.group != 'apps' ? [] : dyn(object).spec.template.spec.?initContainers.orValue([])
+
+        .filter(c, !has(c.envFrom) && c.?env.orValue([]).size() <= 256 && '--until-ready' in c.?command.orValue([]) + c.?args.orValue([]))
+        .map(c, (c.?command.orValue([]).join(' ') + ' ' + c.?args.orValue([]).join(' ')).find('--key[= ][^ ]*').findAll('[$][(][A-Za-z0-9_]{1,253}[)]', 8)
+          .filter(reference, !c.?env.orValue([]).exists(e, '$(' + e.name + ')' == reference)))
+        .filter(references, references.size() > 0)
+    name: undefinedInKey
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,4 +1,4 @@
-# Warns about annotations that do not do what their author intends. It only warns and ignores failures, so it cannot block a
+# Warns about annotations and startup locks that do not do what their author intends. It only warns and ignores failures, so it cannot block a
 # workload.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -50,6 +50,8 @@ spec:
           && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy)
             || 'kubectl.kubernetes.io/last-applied-configuration' in m.value() || dyn(object).metadata.?managedFields.orValue([]).exists(f, f.?operation.orValue('') == 'Apply'))
           || k in ['gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled']))
+      || request.kind.kind in ['Deployment', 'StatefulSet', 'DaemonSet'] && [dyn(object).spec.template.spec.?initContainers.orValue([])]
+        .exists(all, all.size() <= 64 && all.exists(c, '--until-ready' in c.?command.orValue([]) || '--until-ready' in c.?args.orValue([])))
   variables:
   - name: known
     expression: > # generated: request-annotations
@@ -119,7 +121,19 @@ spec:
           && (m.?fieldsV1[?'f:spec'][?f].hasValue() || m.?fieldsV1[?'f:metadata'][?'f:labels'][?f].hasValue())))
   - name: drift
     expression: "', so Argo CD reports the Job as changed, and can rerun it; '"
+  # The variables in a startup lock's --key that its container lacks. With envFrom, only the init container can tell.
+  - name: undefinedInKey
+    expression: >
+      request.kind.group != 'apps' ? [] : dyn(object).spec.template.spec.?initContainers.orValue([])
+        .filter(c, !has(c.envFrom) && c.?env.orValue([]).size() <= 256 && '--until-ready' in c.?command.orValue([]) + c.?args.orValue([]))
+        .map(c, (c.?command.orValue([]).join(' ') + ' ' + c.?args.orValue([]).join(' ')).find('--key[= ][^ ]*').findAll('[$][(][A-Za-z0-9_]{1,253}[)]', 8)
+          .filter(reference, !c.?env.orValue([]).exists(e, '$(' + e.name + ')' == reference)))
+        .filter(references, references.size() > 0)
   validations:
+  - expression: variables.undefinedInKey.size() == 0
+    messageExpression: >
+      'spec.template.spec.initContainers: --key refers to ' + string(variables.undefinedInKey[0][0]) + ', which is not expanded, so all pods'
+      + ' share one key; define the variable in the env of that init container'
   # A pod with a fencing token is the orphaned pod of a gated Job.
   - expression: variables.lockable || variables.lookalikes.size() == 0 || 'distlock.dev/fencing-token' in variables.jobs
     messageExpression: >

@@ -22,7 +22,7 @@ func uninstall(ctx context.Context, c *cluster, o options) error {
 	if err := checkOwnership(ctx, c); err != nil {
 		return err
 	}
-	if err := checkNoJobIsWaiting(ctx, c, o); err != nil {
+	if err := errors.Join(checkNoStartDependsOnDistLock(ctx, c), checkNoJobIsWaiting(ctx, c, o)); err != nil {
 		return err
 	}
 	printHeldLocks(ctx, c)

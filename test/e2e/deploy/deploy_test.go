@@ -48,7 +48,14 @@ func TestDeploy_PreflightFailures_Slow(t *testing.T) {
 			trap 'kubectl delete deployment other' EXIT
 			kubectl label deployment other app.kubernetes.io/name=distlock app.kubernetes.io/component=controller-manager
 			`
-		scope = `scope() { kubectl patch validatingadmissionpolicybinding distlock-check-pods --type=merge -p "{\"spec\": {\"matchResources\": $1}}"; }
+		starting = `trap 'kubectl delete deployment shop' EXIT
+			starts() {
+				kubectl create deployment shop --image=example.com/shop
+				kubectl patch deployment shop -p "spec: {template: {spec: {initContainers: [{name: turn, image: distlock, $1}]}}}"
+			}
+			`
+		dependent = "without DistLock:\n  Deployment default/shop, init container turn\n"
+		scope     = `scope() { kubectl patch validatingadmissionpolicybinding distlock-check-pods --type=merge -p "{\"spec\": {\"matchResources\": $1}}"; }
 			trap 'scope null' EXIT
 			scope '{"namespaceSelector": {"matchLabels": {"locks": "enabled"}}}'
 			`
@@ -64,6 +71,8 @@ func TestDeploy_PreflightFailures_Slow(t *testing.T) {
 		"another context":   {"make undeploy CONFIRM=production", `CONFIRM is "production"`},
 		"another namespace": {other + deploy + confirmed, `installed in namespace "default"`},
 		"Helm":              {other + "kubectl annotate deployment other meta.helm.sh/release-name=locks; make undeploy" + confirmed, `Helm release "locks"`},
+		"startup lock":      {starting + "starts 'command: [kubectl-distlock, acquire, a, --until-ready]'; make undeploy RESUME=true" + confirmed, dependent},
+		"wait":              {starting + "starts 'command: [kubectl-distlock], args: [wait, a, --done=b]'; make undeploy" + confirmed, dependent},
 		"scope":             {scope + deploy + confirmed, "which make deploy would remove"},
 	} {
 		t.Run(name, func(t *testing.T) {

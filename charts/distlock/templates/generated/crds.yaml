@@ -1121,7 +1121,7 @@ spec:
                   type: object
                 endReason:
                   description: 'Why the controller released a startup lock: PodReady,
-                    PodTerminated or PodDeleted.'
+                    PodTerminated, PodDeleted or StartFailed.'
                   maxLength: 63
                   type: string
                 fencingToken:
