@@ -24,6 +24,12 @@ import (
 	realnode "github.com/distlock-dev/distlock/test/framework/node"
 )
 
+// The application in the manual's examples, and a release of it that always fails.
+const (
+	imageShop       = "example.com/shop:1"
+	imageBrokenShop = "example.com/shop:2"
+)
+
 // image has static Go programs and little else, like distroless/static.
 type image struct {
 	name string
@@ -34,11 +40,14 @@ type image struct {
 
 // buildImages writes the archives of the workloads' images into a directory.
 func buildImages(ctx context.Context, dir string) error {
+	shop := map[string]string{"shop": "test/e2e/containers/shop"}
 	for _, i := range []image{
 		{name: "docker.io/library/busybox:1.37", programs: map[string]string{"bin/sleep": "test/e2e/containers/sleep"}, config: v1.Config{Env: []string{"PATH=/bin"}}},
 		{name: imageWork, programs: map[string]string{
 			"work": "test/e2e/containers/work", "bin/coupons": "examples/coupons", "bin/kubectl-distlock": "cmd/kubectl-distlock",
 		}, config: v1.Config{Env: []string{"PATH=/bin"}}},
+		{name: imageShop, programs: shop, config: v1.Config{Entrypoint: []string{"/shop"}}},
+		{name: imageBrokenShop, programs: shop, config: v1.Config{Entrypoint: []string{"/shop"}, Env: []string{"BROKEN=true"}}},
 		{name: realnode.SandboxImage, programs: map[string]string{"pause": "test/framework/node/pause"}, config: v1.Config{Entrypoint: []string{"/pause"}}},
 	} {
 		if err := i.build(ctx, dir); err != nil {
@@ -72,7 +81,7 @@ func (i image) build(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	return tarball.WriteToFile(filepath.Join(dir, filepath.Base(tag.RepositoryStr())+".tar"), tag, img)
+	return tarball.WriteToFile(filepath.Join(dir, filepath.Base(tag.RepositoryStr())+"-"+tag.TagStr()+".tar"), tag, img)
 }
 
 // compile compiles a package of any module in the tree, as the Dockerfile does.
