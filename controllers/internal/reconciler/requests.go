@@ -190,6 +190,9 @@ func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.
 		req.Move = entry.Move()
 		req.Ineligible = l.checkEligible(*req) != nil
 	}
+	if req != nil && l.yields.PassedOver[entry.UID] {
+		req.Deferred = protocol.RevisionFailed
+	}
 	l.requests[entry.UID] = req
 	if entry.IsActive() && entry.Locks == "" && l.allowsNamespace(entry.Namespace) {
 		l.counted[entry.UID] = true
