@@ -27,7 +27,8 @@ func TestQuickstart_Output(t *testing.T) {
 	ns, finish := namespace(t), filepath.Join(t.TempDir(), "finish")
 	waiting, finished, _ := strings.Cut(read(t, path(t, quickstart)), "<!-- wait:")
 	create := strings.NewReplacer(
-		"sleep 60", "sh -c 'until [ -e "+finish+" ]; do sleep 0.1; done'", "sleep 10", "sleep 1",
+		"sleep 60", "sh -c 'until [ -e "+finish+" ]; do sleep 0.1; done; sleep 2'", // the timeline omits a wait of under a second
+		"sleep 10", "sleep 1",
 		nightly, yearly,
 	).Replace(env.Commands(t, quickstart, "create"))
 
