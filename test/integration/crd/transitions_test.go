@@ -101,6 +101,7 @@ func TestSchema_HasOnlyProtocolRules(t *testing.T) {
 		}
 	}
 	want = append(want, // no status breaks these
+		"spec.allowedNamespaces: '*' requires spec.capacity, and cannot be combined with spec.remember, perKey, slots or hub: list the namespaces instead",
 		"spec.capacity cannot be combined with spec.slots, whose length is the capacity: remove spec.capacity",
 		"spec.hub can be set, changed or removed only while the lock is free",
 		"to stop granting the lock, keep its capacity and run kubectl distlock pause",
