@@ -53,7 +53,8 @@ func (w *checker) checkStartupsHold(l, before *v1alpha1.DistLock) {
 func mayYield(p *corev1.Pod) bool {
 	hasFlag := func(c corev1.Container) bool { return slices.Contains(c.Command, "--yield-on-failure") }
 	hasFailed := func(c corev1.ContainerStatus) bool {
-		return c.RestartCount > 0 || c.State.Waiting != nil && c.State.Waiting.Reason != "PodInitializing"
+		cannotStart := c.State.Waiting != nil && c.State.Waiting.Reason != "PodInitializing"
+		return c.RestartCount > 0 || cannotStart
 	}
 	return slices.ContainsFunc(p.Spec.InitContainers, hasFlag) && slices.ContainsFunc(p.Status.ContainerStatuses, hasFailed)
 }
