@@ -72,11 +72,11 @@ func rootCommand(p *cli.Plugin) *cobra.Command {
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), // every subcommand lists kubectl's flags, so omit them here
 		"{{if .HasAvailableLocalFlags}}", "{{if and .HasParent .HasAvailableLocalFlags}}", 1))
 	p.CompleteKubectlFlags(root)
-	addGroup(root, "Use a lock:", acquireCommand(p), run.Command(p), extendCommand(p), releaseCommand(p), waitCommand(p))
+	addGroup(root, "Use a lock:", acquireCommand(p), run.Command(p), extendCommand(p), releaseCommand(p))
 	addGroup(root, "See who holds it:", listCommand(p), describeCommand(p), timelineCommand(p), waitingCommand(p), uiCommand(p))
 	addGroup(root, "Manage locks:", createCommand(p), pauseCommand(p), resumeCommand(p), revokeCommand(p), forgetCommand(p), deleteHint(p))
 	const other = "Integrate and operate:"
-	addGroup(root, other, agentCommand(p), copyCommand(p), keyCommand(p), doctorCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p))
+	addGroup(root, other, waitCommand(p), agentCommand(p), copyCommand(p), keyCommand(p), doctorCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p))
 	root.SetHelpCommandGroupID(other)
 	root.SetCompletionCommandGroupID(other)
 	return root
