@@ -54,7 +54,7 @@ type Blocker struct {
 	Lasts time.Duration
 	// Retrying reports whether the holder's Job is waiting to replace a failed pod. That can succeed, so it has no Lasts.
 	Retrying bool
-	// Unscheduled reports whether the holder's pod has no node. That is normal while nodes are being added.
+	// Unscheduled reports whether the holder's pod fits on no node. That is normal while nodes are being added.
 	Unscheduled bool
 	// Stalled reports whether the Job controller has yet to record the failure or suspension of the holder's Job.
 	Stalled bool
@@ -267,7 +267,7 @@ func (h Holder) starting(now time.Time) Blocker {
 }
 
 func isUnscheduled(c corev1.PodCondition) bool {
-	return c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse
+	return c.Type == corev1.PodScheduled && c.Reason == corev1.PodReasonUnschedulable
 }
 
 // onLostNode diagnoses a pod whose kubelet seems to be unreachable. Either the pod has outlasted its grace period, or it is
