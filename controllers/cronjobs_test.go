@@ -106,7 +106,8 @@ func TestOutdated_FailsAndAdvisesManualRun(t *testing.T) {
 
 	editCronJob(t, cron, func(c *batchv1.CronJob) { c.Spec.Suspend = new(true) })
 	event := fixture.AwaitEvent(t, admin, ns, "OutdatedRun", "kubectl", client.MatchingFields{"regarding.name": cron.Name})
-	controlPlane.Shell(t, t.TempDir(), ns, event.Note[strings.Index(event.Note, "kubectl"):])
+	_, args, _ := strings.Cut(event.Note, "kubectl")
+	controlPlane.Shell(t, t.TempDir(), ns, "kubectl"+args)
 	fixture.AwaitAny(t, admin, ns, "of the new version", func(p *corev1.Pod) bool { return p.Spec.Containers[0].Image == "new" })
 }
 
