@@ -13,7 +13,7 @@ import (
 
 var (
 	// step matches a console block, or a block whose introduction ends with the name of its file.
-	step = regexp.MustCompile("(?ms)^```console\n.*?^```|`([\\w.-]+\\.\\w+)`:\n\n```yaml\n(.*?)^```")
+	step = regexp.MustCompile("(?ms)^```console\n.*?\n```|`([\\w.-]+\\.\\w+)`:\n\n```yaml\n(.*?\n)```")
 	// readOnly matches the commands that a user would repeat until the cluster has caught up.
 	readOnly = regexp.MustCompile(`^kubectl (distlock )?(get|describe|logs|list|timeline|doctor|waiting)\b`)
 )
