@@ -174,7 +174,7 @@ func TestPerKey_MisspelledParent(t *testing.T) {
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
 	lockIn(t, ns, "customers", v1alpha1.DistLockSpec{})
 	p := newProgram(t, ns)
-	for name, says := range map[string]string{"order.4711": "DistLock order exists", "orders.eu.1": "create it", "customers.7": "DistLock customers exists and has spec.perKey"} {
+	for name, says := range map[string]string{"order.4711": "DistLock order exists", "orders.eu.1": "orders.b32--mv2s4mi", "customers.7": "DistLock customers exists and has spec.perKey"} {
 		_, tried := p.TryAcquire(t.Context(), name)
 		_, acquired := p.Acquire(t.Context(), name)
 		for _, err := range []error{tried, acquired} {
