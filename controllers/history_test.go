@@ -237,10 +237,12 @@ func TestHistory_BusyLockIsRateLimited_Slow(t *testing.T) {
 	for writes.Load() == 0 {
 		take()
 	}
+	began := time.Now()
 	for range 200 {
 		take()
 	}
-	if n := writes.Load(); n > 2 {
+	minutes := int(time.Since(began) / time.Minute)
+	if n := int(writes.Load()); n > 2+minutes {
 		t.Errorf("%d writes for %d holds", n, turns)
 	}
 	i.stopAfter(t, ns, "service", turns-1)
