@@ -29,6 +29,7 @@ import (
 // never overlap, they start in order, and each startup hold ends because its pod is Ready.
 func TestStartup_OneAtATime(t *testing.T) {
 	s := newNodeFixture(t)
+	keepLeader(t)
 	var shop *appsv1.Deployment
 	var reindex *batchv1.Job
 	for _, o := range s.examples("startup.md", "shop.yaml", "reindex.yaml") {
@@ -99,6 +100,13 @@ func (s *nodeFixture) reportHandover(from, to string) {
 	}
 }
 
+// keepLeader keeps other tests from killing the leader, which would lose the history that it has yet to write.
+func keepLeader(t *testing.T) {
+	t.Helper()
+	managers.RLock()
+	t.Cleanup(managers.RUnlock)
+}
+
 // awaitEndReason waits until a lock's history has n holds that ended for a reason.
 func (s *nodeFixture) awaitEndReason(lock string, why protocol.StartupEnd, n int) {
 	s.Helper()
@@ -149,6 +157,7 @@ func TestStartup_RollbackAfterBadRelease(t *testing.T) {
 	for cause, image := range map[podstart.Cause]string{podstart.Crash: imageBrokenShop, podstart.Image: "example.com/shop:absent"} {
 		t.Run(string(cause), func(t *testing.T) {
 			r := newReader(t, "startup.md")
+			keepLeader(t)
 			r.must(applyOneReplica + awaitRollout)
 			healthy := r.awaitPod("ready", isReady)
 			r.must(`kubectl patch deployment shop -p 'spec: {template: {spec: {containers: [{name: main, imagePullPolicy: Never, image: "` + image + `"}]}}}'`)
