@@ -216,7 +216,7 @@ func resumeCommand(p *cli.Plugin) *cobra.Command {
 		ValidArgsFunction: p.CompleteLocks(-1),
 		RunE:              p.RunE(resume),
 	}
-	cmd.Flags().Bool("all", false, "Resume all paused locks in the namespace, whoever paused them.")
+	cmd.Flags().Bool("all", false, "Resume all paused locks in the namespace, including those paused by other users.")
 	return cmd
 }
 
