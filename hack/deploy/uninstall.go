@@ -89,7 +89,8 @@ func restoreWorkloads(ctx context.Context, c *cluster, o options) error {
 		if !o.resume {
 			waiting = waitingJobs(all)
 		}
-		if all = slices.DeleteFunc(all, func(w workload) bool { return w.patch() == nil }); waiting != nil || len(all) == 0 {
+		all = slices.DeleteFunc(all, func(w workload) bool { return w.patch() == nil })
+		if waiting != nil || len(all) == 0 {
 			return nil
 		}
 		err = fmt.Errorf("%d Jobs or CronJobs still have DistLock's metadata after %s: run make undeploy again", len(all), o.timeout)
