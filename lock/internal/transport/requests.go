@@ -154,13 +154,13 @@ func (w cancelOnStop) Stop() {
 // UpdateStatus replaces a lock's status and returns the stored lock. It fails with a conflict if the
 // lock has changed since it was read (rule: one way to write).
 func (c *Conn) UpdateStatus(ctx context.Context, read *v1alpha1.DistLock, status v1alpha1.DistLockStatus, timeout time.Duration) (*v1alpha1.DistLock, error) {
-	next := &v1alpha1.DistLock{
-		ObjectMeta: metav1.ObjectMeta{Namespace: read.Namespace, Name: read.Name, UID: read.UID, ResourceVersion: read.ResourceVersion},
-		Spec:       read.Spec,
-		Status:     status,
+	body, err := encodeUpdate(read, status)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errNotSent, err)
 	}
 	stored := &v1alpha1.DistLock{}
-	return stored, c.send(ctx, timeout, c.request(http.MethodPut, locks).Name(read.Name).SubResource("status").Body(next), stored)
+	request := c.request(http.MethodPut, locks).Name(read.Name).SubResource("status").SetHeader("Content-Type", runtime.ContentTypeJSON)
+	return stored, c.send(ctx, timeout, request.Body(body), stored)
 }
 
 // CreateClaim creates a claim and returns it as stored.
