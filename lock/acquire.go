@@ -28,6 +28,9 @@ func Key(parent, key string) string { return protocol.KeyName(parent, key) }
 // is lost or revoked before the client observes it, Acquire queues again. The caller must release
 // the Hold.
 //
+// A request that would time out in the queue waits in the Client instead, where later requests can pass it.
+// That keeps an overloaded lock working.
+//
 // On a timeout, it returns a [*HeldError] or [ErrUnavailable], and leaves the queue. With [Wait], or
 // once it is queued, it waits through outages. Otherwise it fails immediately if the API server is
 // unreachable, and after three error responses.

@@ -20,7 +20,7 @@ import (
 )
 
 // Client acquires locks in one namespace. Its renewals never wait for another request, and its
-// releases wait only for other releases. It is safe for concurrent use.
+// releases wait only for other releases and for one earlier write to the same lock. It is safe for concurrent use.
 type Client struct {
 	config        backend.Config
 	sessionParent string

@@ -21,8 +21,9 @@ var (
 	// ErrUnavailable means that the API server, or the controller where it is required, did not
 	// respond in time, failed, or did not accept the client's credentials. The lock might be free.
 	ErrUnavailable = lockerr.ErrUnavailable
-	// ErrBusy means that the time ran out in the client's own queue of requests, while the API server was
-	// responding. It is not an outage. The error also matches ErrUnavailable, because the lock might be free.
+	// ErrBusy means that the time ran out behind the client's other requests, or behind other writes to the
+	// lock, while the API server was responding.
+	// It is not an outage. The error also matches ErrUnavailable, because the lock might be free.
 	ErrBusy = lockerr.ErrBusy
 	// ErrClosed means that Client.Close has been called.
 	ErrClosed = lockerr.ErrClosed

@@ -195,6 +195,9 @@ func (w *workload) client(n int) *lock.Client {
 		mu.Lock()
 		delay, fault := upTo(r, latency), r.IntN(40)
 		mu.Unlock()
+		if w.calm.Load() { // the seven requests of a multi-lock acquisition must fit into its Wait
+			delay /= 4
+		}
 		select {
 		case <-time.After(delay):
 		case <-req.Context().Done():

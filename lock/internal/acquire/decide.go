@@ -1,7 +1,6 @@
 package acquire
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 
@@ -25,7 +24,15 @@ func IsContention(denied error) bool {
 
 func (t *target) decide(lock *v1alpha1.DistLock) decision {
 	before, err := protocol.StateOf(lock)
-	if err = cmp.Or(err, t.checkOptions(before)); err != nil {
+	if err != nil {
+		return decision{denied: err}
+	}
+	return t.decideOn(lock, before)
+}
+
+// decideOn is decide for a state that other changes have derived from the version.
+func (t *target) decideOn(lock *v1alpha1.DistLock, before protocol.State) decision {
+	if err := t.checkOptions(before); err != nil {
 		return decision{denied: err}
 	}
 	var expired *v1alpha1.Hold

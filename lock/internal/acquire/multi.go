@@ -53,9 +53,16 @@ type multi struct {
 }
 
 func (m *multi) obtain(ctx context.Context) error {
-	if outcome := m.survey(ctx); !m.keepsWaiting(outcome) {
+	after := m.backend.Now()
+	after.Mono -= m.backend.Line(m.name()).ReadInterval()
+	if outcome := m.survey(ctx, after); !m.keepsWaiting(outcome) {
 		return outcome
 	}
+	began := time.Now()
+	if outcome := m.awaitAdmission(ctx, m.survey); !mustWait(outcome) {
+		return outcome
+	}
+	m.backdate(time.Since(began))
 	if err := m.enqueue(ctx, v1alpha1.DistLockSpec{}); err != nil {
 		return err
 	}
@@ -75,12 +82,13 @@ func (m *multi) obtain(ctx context.Context) error {
 	return nil
 }
 
-// survey reads the locks to learn what the request is waiting for, or why it can never be granted.
-func (m *multi) survey(ctx context.Context) error {
+// survey reads the locks to learn what the request is waiting for, or why it can never be granted. It
+// shares reads that were sent after the given instant.
+func (m *multi) survey(ctx context.Context, after clock.Instant) error {
 	var held error
 	missing := false
 	for _, t := range m.targets {
-		outcome := t.inspect(ctx)
+		outcome := t.inspect(ctx, after)
 		if errors.Is(outcome, lockerr.ErrNoLock) {
 			missing, outcome = true, t.expectKey(ctx, outcome, m.claim == nil)
 		}
@@ -90,7 +98,7 @@ func (m *multi) survey(ctx context.Context) error {
 		if held == nil && errors.Is(outcome, lockerr.ErrHeld) {
 			held = outcome
 		}
-		if held != nil && m.claim != nil { // the first survey has validated the other locks
+		if held != nil && m.ticket != nil { // the first survey has validated the other locks
 			break
 		}
 	}
@@ -99,6 +107,9 @@ func (m *multi) survey(ctx context.Context) error {
 		m.contended = &now
 		m.progress.BlockedBy(held)
 		return held
+	case !missing && m.contended == nil && m.targets[0].view.Rivals() > 1: // probably between two holders
+		m.contended = &now
+		m.progress.BlockedBy(fmt.Errorf("acquiring DistLocks %s: %w", lockerr.LockName(m.name()), lockerr.ErrBusy))
 	case !missing && (m.contended == nil || now.Observed(*m.contended) > max(controllerDelay, 2*m.interval())):
 		m.progress.BlockedBy(fmt.Errorf("DistLocks %s are free but were not granted: %w", lockerr.LockName(m.name()), lockerr.ErrNoController))
 	}
@@ -107,8 +118,8 @@ func (m *multi) survey(ctx context.Context) error {
 
 // inspect reads a lock without writing. A grant to another request since the last read counts as
 // contention, because a busy lock can be free at every read.
-func (t *target) inspect(ctx context.Context) error {
-	read, err := t.read(ctx, t.now())
+func (t *target) inspect(ctx context.Context, after clock.Instant) error {
+	read, err := t.read(ctx, after)
 	if err != nil {
 		return err
 	}
@@ -139,7 +150,9 @@ func (m *multi) poll(ctx context.Context) error {
 	if outcome := m.checkClaim(ctx, 2*m.delay); !mustWait(outcome) || m.delay < positionDelay {
 		return outcome
 	}
-	return m.survey(ctx)
+	after := m.backend.Now()
+	after.Mono -= positionDelay
+	return m.survey(ctx, after)
 }
 
 // checkClaim reads the claim, and schedules the next poll after the given delay.

@@ -32,6 +32,8 @@ type Options struct {
 
 	// DefaultLease, unless it is zero, applies if neither Lease nor the lock sets another lease.
 	DefaultLease time.Duration
+	// Deadline replaces that of the context in the decision to queue, if the request stands for several callers.
+	Deadline *func() time.Time
 	// NoWait fails instead of waiting for other holders.
 	NoWait bool
 	// Sessions is nil if the hold must renew individually.

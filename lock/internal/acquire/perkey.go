@@ -37,7 +37,7 @@ func (s *single) trackCreation(ctx context.Context, outcome error) error {
 	s.creation.misses++
 	overdue := s.creation.misses > 2
 	outcome = s.expectKey(ctx, outcome, !overdue)
-	if overdue && mustWait(outcome) {
+	if overdue && s.request.claim != nil && mustWait(outcome) {
 		return cmp.Or(s.request.refreshClaim(ctx), outcome)
 	}
 	return outcome

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -12,6 +13,10 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
 )
+
+// MaxResponseTime is how long after contention a timeout is blamed on that, and not on the API server. It
+// exceeds the backoff after a conflict.
+const MaxResponseTime = 1500 * time.Millisecond
 
 // errPending means that a request must keep waiting although no other holder blocks it.
 var errPending = errors.New("the grant is pending")
@@ -28,10 +33,11 @@ type Progress struct {
 	// OnQueued is called at most once, when the request starts waiting. It may be nil.
 	OnQueued func()
 
-	queued  sync.Once
-	mu      sync.Mutex
-	blocker error // a *lockerr.HeldError, or what the controller has yet to do
-	failure error // of the last API request
+	queued    sync.Once
+	mu        sync.Mutex
+	blocker   error     // a *lockerr.HeldError, or what the controller has yet to do
+	failure   error     // of the last API request
+	contended time.Time // when other requests last delayed this one
 }
 
 // Queued reports that the request is waiting.
@@ -43,10 +49,34 @@ func (p *Progress) Queued() {
 
 // BlockedBy records what the request is waiting for, or nil if that is unknown.
 func (p *Progress) BlockedBy(blocker error) {
+	if blocker == nil {
+		p.unblock(time.Now())
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.blocker = blocker
 	p.failure = nil
+}
+
+// unblock records that the request has had no known blocker since the given time.
+func (p *Progress) unblock(since time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if errors.Is(p.blocker, lockerr.ErrHeld) && since.After(p.contended) {
+		p.contended = since
+	}
+	p.blocker = nil
+	p.failure = nil
+}
+
+// recordContention records that other writes have delayed the request until the given time.
+func (p *Progress) recordContention(until time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if until.After(p.contended) {
+		p.contended = until
+	}
 }
 
 // Holder returns the name of the holder that the request is waiting for, or "".
@@ -86,6 +116,8 @@ func (p *Progress) Explain(ctx context.Context, b *backend.Backend, name string,
 		return ctx.Err()
 	case p.blocker != nil && (errors.Is(p.blocker, lockerr.ErrHeld) || !b.Requests.Queue.Busy()): // a busy client cannot blame the controller
 		return fmt.Errorf("%w: %w", p.blocker, ctx.Err())
+	case time.Since(p.contended) < MaxResponseTime:
+		return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), lockerr.ErrBusy, ctx.Err())
 	}
 	return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), b.Requests.WhyLate(), ctx.Err())
 }

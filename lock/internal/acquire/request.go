@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/admission"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
@@ -35,9 +36,11 @@ type request struct {
 	attribution v1alpha1.Attribution
 	targets     []*target
 	sub         *watches.Subscription
+	ticket      *admission.Ticket // set once the request has to wait
 
-	claimName string              // set once the claim might exist
-	claim     *v1alpha1.LockClaim // set once it is known to exist
+	claimName    string              // set once the claim might exist
+	claim        *v1alpha1.LockClaim // set once it is known to exist
+	claimDeleted time.Time           // set once it is known to be gone
 }
 
 func newRequest(b *backend.Backend, o Options, p *Progress, names ...string) *request {
@@ -64,6 +67,9 @@ func (r *request) run(ctx context.Context, obtain func(context.Context) error) (
 	r.attribution.Link = cmp.Or(r.options.Link, r.attribution.Link)
 	defer func() {
 		r.sub.Close()
+		if r.ticket != nil {
+			r.ticket.Leave()
+		}
 		if !granted {
 			r.withdraw(ctx, leases)
 		}

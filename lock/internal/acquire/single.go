@@ -11,6 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
+	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/view"
@@ -82,16 +83,15 @@ func (s *single) obtain(ctx context.Context) error {
 	r := s.request
 	s.awaitRefill(ctx)
 	s.skipResync = s.followsLocalWaiter(ctx)
-	if s.skipResync {
-		r.progress.Queued()
-		return s.wait(ctx)
+	outcome := lockerr.ErrHeld
+	if !s.skipResync && !s.isKnownBusy(ctx) {
+		outcome = s.trackCreation(ctx, s.try(ctx))
 	}
-	outcome := s.trackCreation(ctx, s.try(ctx))
 	if !r.keepsWaiting(outcome) {
 		return outcome
 	}
 	if !r.options.NoWait {
-		return s.wait(ctx)
+		return s.waitInLine(ctx)
 	}
 	bounded, cancel := context.WithTimeout(ctx, protocol.Soonest(r.options.Wait, retry.RequestTimeout))
 	defer cancel()
@@ -100,6 +100,28 @@ func (s *single) obtain(ctx context.Context) error {
 		return r.progress.Explain(bounded, r.backend, s.view.Name, outcome)
 	}
 	return outcome
+}
+
+// waitInLine waits in the client for as long as that is better, and then in the lock's queue.
+func (s *single) waitInLine(ctx context.Context) error {
+	began := time.Now()
+	if outcome := s.request.awaitAdmission(ctx, s.pollOutside); !mustWait(outcome) {
+		return outcome
+	}
+	if outcome := s.standBy(ctx); !mustWait(outcome) {
+		return outcome
+	}
+	s.request.backdate(time.Since(began))
+	s.skipResync = s.skipResync && time.Since(began) < maxContentionAge
+	return s.wait(ctx)
+}
+
+func (s *single) pollOutside(ctx context.Context, after clock.Instant) error {
+	outcome := s.tryLive(ctx, after)
+	if r := s.request; r.options.OnWait != nil && mustWait(outcome) {
+		(*r.options.OnWait)(s.seen, r.owner)
+	}
+	return s.trackCreation(ctx, outcome)
 }
 
 func (s *single) wait(ctx context.Context) error {
@@ -115,7 +137,11 @@ func (s *single) subscribe(ctx context.Context) (*watches.Subscription, error) {
 	if s.creation != nil && pool.Full() { // a namespace-wide watch would first deliver every key
 		return nil, nil
 	}
-	return pool.Subscribe(ctx, s.view.Name, s.request.waiter(s.seen.Spec))
+	w := s.request.waiter(s.seen.Spec)
+	if s.request.options.NoWait { // like a Shared waiter, it must see the grants to others
+		w.Mode = v1alpha1.Shared
+	}
+	return pool.Subscribe(ctx, s.view.Name, w)
 }
 
 func (s *single) resync(ctx context.Context) error {
@@ -133,10 +159,13 @@ func (s *single) resync(ctx context.Context) error {
 	return outcome
 }
 
-func (s *single) observe(_ context.Context, lock *v1alpha1.DistLock) error {
+func (s *single) observe(ctx context.Context, lock *v1alpha1.DistLock) error {
 	s.view.Observe(lock)
 	if s.findGrant(lock) {
 		return s.checkGrant(lock)
+	}
+	if s.request.options.NoWait {
+		return s.report(ctx, lock, s.decide(lock).denied)
 	}
 	s.reportPosition()
 	return errPending

@@ -3,18 +3,16 @@ package acquire
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
-	"github.com/distlock-dev/distlock/lock/internal/transport"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
@@ -41,8 +39,12 @@ func (t *target) try(ctx context.Context) error {
 	t.leaseStart = t.now()
 	if lock := t.view.Latest(); lock != nil {
 		if d := t.decide(lock); d.denied == nil && d.expired == nil {
-			if done, err := t.write(ctx, lock, *d.next); done {
+			done, err := t.write(ctx, view.Grant, d)
+			if done {
 				return err
+			}
+			if errors.Is(err, errSuperseded) { // the batch can have read the lock
+				return t.tryLive(ctx, t.leaseStart)
 			}
 		}
 	}
@@ -52,20 +54,26 @@ func (t *target) try(ctx context.Context) error {
 // tryLive is try with a live read sent after the given instant. It rereads until the outcome of its
 // writes is known (rule: lost replies).
 func (t *target) tryLive(ctx context.Context, after clock.Instant) error {
-	for delays := retry.Backoff(); ; retry.Sleep(ctx, delays.Step()/4) {
+	for delays := retry.Backoff(); ; {
 		read, err := t.read(ctx, after)
 		if err != nil {
 			return err
 		}
-		after = t.now()
 		if t.findGrant(read.Lock) {
 			return nil
 		}
 		t.leaseStart = read.Sent // the hold did not exist yet
 		t.outcomeUnknown = t.outcomeUnknown && t.seen.ResourceVersion == read.Lock.ResourceVersion
 		t.seen = read.Lock
-		if done, err := t.tryFrom(ctx, read.Lock); done {
+		done, err := t.tryFrom(ctx, read.Lock)
+		// A delayed batch can still grant a version that is held, and a claim would change the owner.
+		unsettled := t.outcomeUnknown && t.request.claim == nil && mustWait(err)
+		if done && !unsettled {
 			return err
+		}
+		if !errors.Is(err, errSuperseded) || !view.IsOlder(read.Lock, cmp.Or(t.view.Latest(), read.Lock)) {
+			after = t.now()
+			retry.Sleep(ctx, delays.Step()/4)
 		}
 	}
 }
@@ -83,7 +91,7 @@ func (t *target) tryFrom(ctx context.Context, lock *v1alpha1.DistLock) (done boo
 		return true, t.report(ctx, lock, d.denied)
 	}
 	t.request.backend.Requests.DeleteClaimOf(ctx, d.expired)
-	done, err = t.write(ctx, lock, *d.next)
+	done, err = t.write(ctx, view.Grant, d)
 	if done && err == nil && t.granted == nil { // the write granted the lock to others
 		err = t.report(ctx, cmp.Or(t.view.Latest(), lock), d.denied)
 	}
@@ -129,42 +137,6 @@ func (t *target) read(ctx context.Context, after clock.Instant) (*view.Snapshot,
 		}
 		retry.Sleep(ctx, loop.Delay(err))
 	}
-}
-
-// write stores a decision. done is false if the lock must be reread.
-func (t *target) write(ctx context.Context, lock *v1alpha1.DistLock, next protocol.State) (done bool, err error) {
-	r, sent, known := t.request, t.now(), t.view.Version()
-	stored, err := r.backend.Requests.UpdateStatus(ctx, lock, next.Status, retry.RequestTimeout)
-	t.seen = lock
-	if apierrors.IsConflict(err) || transport.NotSent(err) { // an earlier write of this request might still be stored
-		return false, nil
-	}
-	t.outcomeUnknown = err != nil && !retry.Rejected(err)
-	switch {
-	case t.outcomeUnknown:
-		r.progress.BlockedBy(nil)
-		if ctx.Err() == nil {
-			r.progress.BlockedBy(fmt.Errorf("writing DistLock %s: %w", lockerr.LockName(lock.Name), lockerr.Unavailable(err)))
-		}
-		return false, nil
-	case apierrors.IsNotFound(err):
-		t.view.ObserveMissing(known)
-		return true, lockerr.NoLock(r.backend.Namespace, lock.Name)
-	case retry.DeniedByPolicy(err) && !t.guarded: // it can still acquire a free lock
-		t.guarded = true
-		return false, nil
-	case retry.DeniedByPolicy(err) && r.claim != nil: // the controller grants the lock
-		return true, nil
-	case apierrors.IsInvalid(err):
-		err = remedy.ExplainInvalid(next.Status, err)
-	}
-	if err != nil {
-		return true, fmt.Errorf("writing DistLock %s: %w", lockerr.LockName(lock.Name), err)
-	}
-	t.view.Observe(stored)
-	t.leaseStart = sent // the replaced version did not have the hold
-	t.findGrant(stored)
-	return true, nil
 }
 
 // findGrant reports whether a version of the lock has the request's hold, and records it.

@@ -3,6 +3,7 @@ package acquire
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -24,7 +25,10 @@ const (
 	lateClaimWindow = time.Minute
 )
 
-var errCheckAgain = errors.New("the request might still be granted")
+var (
+	errCheckAgain = errors.New("the request might still be granted")
+	errAbsent     = errors.New("there is nothing to remove")
+)
 
 // withdraw removes every trace of a failed request, including the leases that it has started. It
 // waits as long as retry.ForCleanup allows, and then continues in the background.
@@ -62,11 +66,21 @@ func (r *request) removeLateArrivals() {
 		window, lifetime = lateClaimWindow, b.Open
 	}
 	b.Cleanup(lifetime, backend.CleanupTimeout, func(ctx context.Context) error {
-		if err := r.remove(ctx); err != nil || b.Now().Observed(since) > window {
+		if r.claim != nil && !slices.ContainsFunc(r.targets, (*target).isStillQueued) { // few passes, because under overload many requests make them
+			elapsed := b.Now().Observed(since)
+			retry.Sleep(ctx, min(lateGrantWindow/25+2*elapsed, lateGrantWindow-elapsed))
+		}
+		if err := r.remove(ctx); err != nil || b.Now().Observed(since) >= window {
 			return err
 		}
 		return errCheckAgain
 	})
+}
+
+// isStillQueued reports whether the next handovers would grant the withdrawn request.
+func (t *target) isStillQueued() bool {
+	lock := t.view.Latest()
+	return lock != nil && slices.ContainsFunc(lock.Status.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == t.request.owner })
 }
 
 // remove deletes the claim, and then releases whatever was granted to it in the meantime.
@@ -83,7 +97,7 @@ func (r *request) remove(ctx context.Context) error {
 
 // deleteClaim first looks up a claim whose creation has an unknown outcome, because its UID names the hold.
 func (r *request) deleteClaim(ctx context.Context) error {
-	if r.claimName == "" {
+	if r.claimName == "" || !r.claimDeleted.IsZero() {
 		return nil
 	}
 	if r.claim == nil {
@@ -96,7 +110,11 @@ func (r *request) deleteClaim(ctx context.Context) error {
 		}
 		r.adopt(claim)
 	}
-	return r.backend.Requests.DeleteClaim(ctx, r.claimName, r.claim.UID)
+	err := r.backend.Requests.DeleteClaim(ctx, r.claimName, r.claim.UID)
+	if err == nil {
+		r.claimDeleted = time.Now()
+	}
+	return err
 }
 
 func (t *target) remove(ctx context.Context) error {
@@ -111,33 +129,42 @@ func (t *target) remove(ctx context.Context) error {
 	if err != nil {
 		return nil //nolint:nilerr // such a lock cannot have been granted
 	}
-	next, err := t.without(before, read.Lock)
-	if err != nil || !next.Differs(before) {
-		return err
+	if _, err := t.without(read.Lock, before); err != nil {
+		return ignoreAbsent(err)
 	}
-	stored, err := t.request.backend.Requests.UpdateStatus(ctx, read.Lock, next.Status, retry.RequestTimeout)
-	if err != nil {
-		return err
-	}
-	t.view.Observe(stored)
-	if view.HoldOf(stored, t.request.owner) != nil {
+	result := t.view.Commit(ctx, view.Change{Kind: view.Withdrawal, Conn: t.request.backend.Requests, Timeout: retry.RequestTimeout, Apply: t.without})
+	if result.Err == nil && view.HoldOf(result.Stored, t.request.owner) != nil {
 		return errCheckAgain
 	}
-	return nil
+	return ignoreAbsent(result.Err)
+}
+
+func ignoreAbsent(err error) error {
+	if errors.Is(err, errAbsent) {
+		return nil
+	}
+	return err
 }
 
 // without returns the lock without the request. A delayed write of the request can succeed as long as
 // the lock is unchanged. In that case, without repeats the write, so the delayed one conflicts and the
-// next pass releases the hold.
-func (t *target) without(before protocol.State, lock *v1alpha1.DistLock) (protocol.State, error) {
+// next pass releases the hold. It returns errAbsent if there is nothing to remove.
+func (t *target) without(lock *v1alpha1.DistLock, before protocol.State) (protocol.State, error) {
 	owner := t.request.owner
 	if h, ok := before.Hold(owner); ok {
 		return before.Leave(owner).Release(owner, h.FencingToken, 0, t.now().Wall)
 	}
 	if t.outcomeUnknown && t.seen.ResourceVersion == lock.ResourceVersion {
-		if d := t.decide(lock); d.next != nil {
+		if d := t.decideOn(lock, before); d.next != nil {
 			return *d.next, nil
 		}
+		return before, errCheckAgain // the write included a release, whose retry changes the lock
+	}
+	// In a crowded queue, the controller removes many waiters with one write. A later pass checks that.
+	position, waiting := protocol.PositionIn(lock.Status, owner)
+	leftToController := position > 1 && waiting >= protocol.MinStoredQueue() && time.Since(t.request.claimDeleted) < positionDelay
+	if position == 0 || leftToController {
+		return before, errAbsent
 	}
 	return before.Leave(owner), nil
 }

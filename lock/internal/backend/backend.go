@@ -59,6 +59,7 @@ type Backend struct {
 
 	mu      sync.Mutex
 	views   *lru.Cache // of *view.View, by lock name
+	lines   *lru.Cache // of *admission.Line
 	stored  map[*hold.Hold]Role
 	running sets.Set[*hold.Hold] // holds with a running callback
 }
@@ -67,7 +68,8 @@ type Backend struct {
 func New(config Config) (*Backend, error) {
 	b := &Backend{
 		Config: config, ID: config.Identity.NewClientID(), Domain: config.REST.Host + " " + config.Namespace, Inherited: enclosing.FromEnv(config.Identity.Namespace),
-		closing: make(chan struct{}, 1), views: lru.New(cachedViews), stored: map[*hold.Hold]Role{}, running: sets.New[*hold.Hold](),
+		closing: make(chan struct{}, 1), views: lru.New(cachedViews), lines: lru.New(cachedViews),
+		stored: map[*hold.Hold]Role{}, running: sets.New[*hold.Hold](),
 	}
 	b.Lifetime, b.endLifetime = context.WithCancel(context.Background())
 	b.Open, b.endOpen = context.WithCancel(b.Lifetime)
@@ -92,7 +94,7 @@ func (b *Backend) View(name string) *view.View {
 	if known, ok := b.views.Get(name); ok {
 		return known.(*view.View)
 	}
-	v := view.New(b.Requests, name, b.Now)
+	v := view.New(b.Requests, name, b.ID, b.Now)
 	b.views.Add(name, v)
 	return v
 }

@@ -49,6 +49,22 @@ func (q *queue) hasWaiters() bool {
 	return len(q.waiters) > 0
 }
 
+// deadline returns when the last of the waiters times out, or the zero time if one never does.
+func (q *queue) deadline() (last time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, w := range q.waiters {
+		deadline, limited := w.ctx.Deadline()
+		if !limited {
+			return time.Time{}
+		}
+		if deadline.After(last) {
+			last = deadline
+		}
+	}
+	return last
+}
+
 // pop removes and returns the first waiter, or nil.
 func (q *queue) pop() *waiter {
 	q.mu.Lock()

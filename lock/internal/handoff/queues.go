@@ -95,6 +95,7 @@ func (qs *Queues) join(name string, o acquire.Options, w *waiter) (_ *queue, con
 	}
 	o.Wait = 0
 	q = &queue{Queues: qs, key: k, options: o, since: qs.backend.Now(), waiters: []*waiter{w}, joined: make(chan struct{})}
+	q.options.Deadline = new(q.deadline)
 	close(q.joined)
 	queued := make(chan struct{})
 	q.progress.OnQueued = func() { close(queued) }

@@ -59,11 +59,10 @@ type Lease struct {
 	// Acquired is when the client observed the grant.
 	Acquired clock.Instant
 
-	granted      v1alpha1.Hold
-	backend      *backend.Backend
-	claim        *v1alpha1.LockClaim
-	renewing     chan struct{} // held while a renewal is in flight
-	staleVersion atomic.Value  // the resourceVersion of the last failed write
+	granted  v1alpha1.Hold
+	backend  *backend.Backend
+	claim    *v1alpha1.LockClaim
+	renewing chan struct{} // held while a renewal is in flight
 
 	unconfirmedReleases        atomic.Int32 // attempts that might have been stored
 	releaseClaim, retryRelease sync.Once
@@ -96,6 +95,7 @@ func Start(ctx context.Context, b *backend.Backend, g Grant) (*Lease, error) {
 	if err := b.Track(l.Hold, g.Role); err != nil {
 		return nil, err
 	}
+	g.View.AddOwner(g.Stored.Owner)
 	l.Hold.OnEnd(l.onEnd)
 	b.Go(l.keepAlive)
 	return l, nil

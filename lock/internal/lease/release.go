@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/transport"
+	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
 // Release implements hold.Backing. After a failure, it keeps trying in the background.
@@ -117,19 +117,22 @@ func (l *Lease) deleteClaim() {
 // attempt counts as the release (rule: lost replies).
 func (l *Lease) releaseOnce(ctx context.Context, conn *transport.Conn) error {
 	sent, work := l.backend.Now(), l.Hold.WorkToRecord()
-	var written *protocol.State
-	err := l.update(ctx, conn, func(s protocol.State) (protocol.State, error) {
-		next, err := s.Release(l.Hold.Owner, l.Hold.Token, sent.Observed(l.Acquired), sent.Wall)
-		if err == nil {
-			next = next.Remember(work)
-			written = &next
+	var written protocol.State
+	result := l.View.Commit(ctx, view.Change{
+		Kind: view.Release, Conn: conn, Timeout: 3 * l.HedgeDelay(),
+		Apply: func(lock *v1alpha1.DistLock, s protocol.State) (protocol.State, error) {
+			next, err := s.Release(l.Hold.Owner, l.Hold.Token, sent.Observed(l.Acquired), sent.Wall)
+			if err != nil && errors.Is(l.LossIn(lock), lockerr.ErrLost) {
+				return s, err
+			}
+			// After any other error, an earlier attempt in this batch has removed the hold.
+			written = next.Remember(work)
 			l.unconfirmedReleases.Add(1)
-		}
-		return next, err
+			return written, nil
+		},
+		Refused: func() { l.unconfirmedReleases.Add(-1) },
 	})
-	if written != nil && (retry.Rejected(err) || apierrors.IsConflict(err) || apierrors.IsTooManyRequests(err) || transport.NotSent(err)) {
-		l.unconfirmedReleases.Add(-1)
-	}
+	err := notHeldIfMissing(result.Err)
 	recorded := err == nil && written.HasDone(work)
 	if errors.Is(err, protocol.ErrNotHeld) {
 		l.backend.Watches.RecordDisruption()

@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
@@ -125,7 +126,12 @@ func (l *Lease) Confirm(ctx context.Context) error {
 // renew renews the hold, and binds it to the session unless that is nil. Errors other than ErrLost and
 // ErrRevoked can be retried.
 func (l *Lease) renew(ctx context.Context, join Session) error {
-	err := l.hedge(ctx, retry.Backoff(), func(ctx context.Context, conn *transport.Conn) error {
+	delays := retry.Backoff()
+	if l.granted.Mode == v1alpha1.Shared { // on a busy semaphore, several attempts can conflict
+		delays.Duration /= 4
+		delays.Cap = l.Duration / 30
+	}
+	err := l.hedge(ctx, delays, func(ctx context.Context, conn *transport.Conn) error {
 		sent := l.backend.Now()
 		err := l.update(ctx, conn, func(s protocol.State) (protocol.State, error) {
 			if join != nil {

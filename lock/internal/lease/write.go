@@ -71,10 +71,10 @@ func (l *Lease) retryDelay(loop *retry.Loop, err error) time.Duration {
 }
 
 // update stores a transition of the last observed version, or of a fresh read if that version is
-// probably stale. If the lock is gone, it returns protocol.ErrNotHeld.
+// probably stale. It never waits for a batch. If the lock is gone, it returns protocol.ErrNotHeld.
 func (l *Lease) update(ctx context.Context, conn *transport.Conn, transition func(protocol.State) (protocol.State, error)) error {
 	lock, timeout := l.View.Latest(), 3*l.HedgeDelay()
-	if lock == nil || l.staleVersion.Load() == lock.ResourceVersion || len(lock.Status.Holders) > 1 {
+	if l.View.IsStale(lock) || len(lock.Status.Holders) > 1 {
 		var err error
 		if lock, err = conn.GetLock(ctx, l.View.Name, timeout); err != nil {
 			return notHeldIfMissing(err)
@@ -89,13 +89,7 @@ func (l *Lease) update(ctx context.Context, conn *transport.Conn, transition fun
 	if err != nil {
 		return err
 	}
-	stored, err := conn.UpdateStatus(ctx, lock, next.Status, timeout)
-	switch {
-	case err == nil:
-		l.View.Observe(stored)
-	case !apierrors.IsTooManyRequests(err): // a throttled write changes nothing
-		l.staleVersion.Store(lock.ResourceVersion)
-	}
+	_, err = l.View.Write(ctx, conn, lock, next.Status, timeout)
 	return notHeldIfMissing(err)
 }
 

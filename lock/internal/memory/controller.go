@@ -105,7 +105,7 @@ func heldExclusively(l *v1alpha1.DistLock) bool {
 }
 
 func (c *Cluster) gather(e *entry, waiting []*claim) protocol.Observed {
-	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}, CooldownAge: time.Since(e.cooldown.First), WaitingCountAge: time.Hour} // status.waiting is always exact
+	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}, CooldownAge: time.Since(e.cooldown.First), WaitingCountAge: time.Since(e.counted)}
 	for _, claim := range waiting {
 		o.Requests = append(o.Requests, protocol.Request{
 			Waiter: protocol.ClaimWaiter(e.lock.Spec, claim.LockClaim), Since: claim.CreationTimestamp.Time, FirstVersion: claim.created,

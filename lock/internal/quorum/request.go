@@ -101,8 +101,9 @@ type request struct {
 	reason, link string
 
 	// Only acquire's goroutine uses these.
-	queued bool  // from then on, the request waits through outages
-	held   error // the last observation of another holder
+	queued           bool      // from then on, the request waits through outages
+	held             error     // the last observation of another holder
+	grantedAfterWait time.Time // when the request last reached the head of a queue
 }
 
 // result is the outcome of a request in one cluster.
@@ -110,6 +111,7 @@ type result struct {
 	member int
 	lease  *lease.Lease
 	err    error
+	waited bool // for another holder
 }
 
 // acquire waits in one cluster's queue, and then tries the others. All clients start with the first
@@ -120,6 +122,9 @@ func (r *request) acquire(ctx context.Context) (*hold.Hold, error) {
 		won := r.waitAt(ctx, at)
 		errs[at] = won.err
 		if won.err == nil {
+			if won.waited {
+				r.grantedAfterWait = time.Now()
+			}
 			var h *hold.Hold
 			h, errs = r.tryAll(ctx, won)
 			if h != nil {
@@ -142,8 +147,13 @@ func (r *request) acquire(ctx context.Context) (*hold.Hold, error) {
 // acquireAt requests the lock in one cluster. The hold joins no session, which could end it late.
 func (r *request) acquireAt(ctx context.Context, member int, noWait bool) result {
 	o := acquire.Options{Mode: new(v1alpha1.Exclusive), Lease: r.lease, NoWait: noWait, Reason: r.reason, Link: r.link}
-	l, err := acquire.One(ctx, r.members[member], r.name, o, &acquire.Progress{OnQueued: r.onQueued})
-	return result{member, l, err}
+	res := result{member: member}
+	progress := &acquire.Progress{OnQueued: func() {
+		res.waited = true
+		r.onQueued()
+	}}
+	res.lease, res.err = acquire.One(ctx, r.members[member], r.name, o, progress)
+	return res
 }
 
 // nextMember returns the cluster to wait in: the first where the lock is held, or else the first that
@@ -197,6 +207,9 @@ func (r *request) explain(ctx context.Context, failed []error) error {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return ctx.Err()
 	}
+	if time.Since(r.grantedAfterWait) < acquire.MaxResponseTime {
+		return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(r.name), lockerr.ErrBusy, ctx.Err())
+	}
 	return fmt.Errorf("DistLock %s: %w in a majority of the clusters: %w", lockerr.LockName(r.name), lockerr.ErrUnavailable, errors.Join(append(failed, ctx.Err())...))
 }
 
@@ -214,15 +227,20 @@ func (r *request) waitAt(ctx context.Context, at int) result {
 			return res
 		case <-time.After(next):
 		}
+		v := r.members[at].View(r.name)
+		if v.IsMoving() { // the other clusters are then free only between two holders
+			r.queued = true
+			continue
+		}
 		responsive, freeElsewhere := r.probe(ctx, at)
-		worthWaiting := responsive && !freeElsewhere
+		worthWaiting := responsive && (!freeElsewhere || v.IsMoving())
 		if ctx.Err() != nil || worthWaiting {
 			r.queued = r.queued || responsive
 			continue
 		}
 		go func() { (<-granted).discard(ctx) }()
 		if !responsive {
-			return result{at, nil, lockerr.ErrNoResponse}
+			return result{member: at, err: lockerr.ErrNoResponse}
 		}
 		return result{}
 	}

@@ -26,7 +26,7 @@ func (r *request) agreeOnToken(ctx context.Context, t *round) (token int64, ok b
 	results := make(chan result, len(holds))
 	for i, l := range t.leases {
 		if l != nil {
-			go func(token int64) { results <- result{i, l, l.RaiseToken(ctx, token)} }(token)
+			go func(token int64) { results <- result{member: i, lease: l, err: l.RaiseToken(ctx, token)} }(token)
 		}
 	}
 	var raised []*hold.Hold

@@ -28,17 +28,26 @@ type View struct {
 	// Unattended is set when no controller has refilled the stored queue in time. Observing a queue clears it.
 	Unattended atomic.Bool
 
+	client   string // as in status.lastClient
 	conn     *transport.Conn
 	now      func() clock.Instant
 	reading  chan struct{} // held during a read
 	lastRead atomic.Pointer[Snapshot]
+	stale    atomic.Pointer[v1alpha1.DistLock] // the version that the last failed write was based on
+	batcher  batcher
 
-	mu       sync.Mutex
-	lock     *v1alpha1.DistLock
-	version  int64
-	observed clock.Instant // when version was first observed
-	holds    map[string]protocol.ObservedHold[clock.Instant]
-	cooldown protocol.ObservedCooldown[clock.Instant]
+	mu        sync.Mutex
+	lock      *v1alpha1.DistLock
+	version   int64
+	observed  clock.Instant // when version was first observed
+	holds     map[string]protocol.ObservedHold[clock.Instant]
+	cooldown  protocol.ObservedCooldown[clock.Instant]
+	pace      pace
+	moved     time.Time            // when a handover was last observed
+	rivals    map[string]time.Time // when each other client was last seen
+	responded time.Time            // when any version was last observed
+	owners    []string             // of this client's holds
+	released  time.Time            // when one of them last ended
 }
 
 // Snapshot is a lock as the API server had it at some time after Sent.
@@ -48,8 +57,8 @@ type Snapshot struct {
 }
 
 // New returns a View that has observed nothing.
-func New(conn *transport.Conn, name string, now func() clock.Instant) *View {
-	return &View{Name: name, conn: conn, now: now, reading: make(chan struct{}, 1)}
+func New(conn *transport.Conn, name, client string, now func() clock.Instant) *View {
+	return &View{Name: name, client: client, conn: conn, now: now, rivals: map[string]time.Time{}, reading: make(chan struct{}, 1)}
 }
 
 // Latest returns the newest observed version, or nil if the lock is unknown or deleted.
@@ -67,6 +76,21 @@ func (v *View) Recent(maxAge time.Duration) *v1alpha1.DistLock {
 		return nil
 	}
 	return v.lock
+}
+
+// Confirmed is Recent, but also counts a read that has found no change.
+func (v *View) Confirmed(maxAge time.Duration) *v1alpha1.DistLock {
+	if time.Since(v.lastResponse()) > maxAge {
+		return nil
+	}
+	return v.Latest()
+}
+
+// lastResponse returns when the client last received the lock, or the zero time.
+func (v *View) lastResponse() time.Time {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.responded
 }
 
 // Version returns the newest observed resourceVersion.
@@ -93,6 +117,7 @@ func (v *View) Observe(l *v1alpha1.DistLock) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.responded = time.Now()
 	if version <= v.version {
 		return
 	}
@@ -104,11 +129,13 @@ func (v *View) Observe(l *v1alpha1.DistLock) {
 	if len(l.Status.Queue) > 0 {
 		v.Unattended.Store(false)
 	}
+	v.observePaceLocked(l, now.Observed(v.observed))
 	v.cooldown = v.cooldown.Observe(l.Status, now)
 	v.lock = l
 	v.version = version
 	v.holds = holds
 	v.observed = now
+	v.forgetEndedOwnersLocked()
 }
 
 // ObserveMissing records that the lock does not exist. known is the Version from before the request
@@ -133,18 +160,47 @@ func (v *View) Read(ctx context.Context, after clock.Instant) (*Snapshot, error)
 	if last, newest := v.LastRead(), v.Latest(); newest != nil && last != nil && last.Sent.Mono > after.Mono {
 		return &Snapshot{newest, last.Sent}, nil
 	}
-	sent, known := v.now(), v.Version()
-	lock, err := v.conn.GetLock(ctx, v.Name, retry.RequestTimeout)
+	read, err := v.fetch(ctx, v.conn, retry.RequestTimeout)
+	if err != nil {
+		return nil, fmt.Errorf("reading DistLock %s: %w", lockerr.LockName(v.Name), err)
+	}
+	return read, nil
+}
+
+// fetch reads the lock without waiting for other reads.
+func (v *View) fetch(ctx context.Context, conn *transport.Conn, timeout time.Duration) (*Snapshot, error) {
+	sent, known, stale := v.now(), v.Version(), v.stale.Load()
+	lock, err := conn.GetLock(ctx, v.Name, timeout)
 	if apierrors.IsNotFound(err) {
 		v.ObserveMissing(known)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading DistLock %s: %w", lockerr.LockName(v.Name), err)
+		return nil, err
 	}
 	v.Observe(lock)
+	v.stale.CompareAndSwap(stale, nil)
 	read := &Snapshot{lock, sent}
 	v.lastRead.Store(read)
 	return read, nil
+}
+
+// Write replaces the status of a version at once, and records the result.
+func (v *View) Write(ctx context.Context, conn *transport.Conn, lock *v1alpha1.DistLock, status v1alpha1.DistLockStatus, timeout time.Duration) (*v1alpha1.DistLock, error) {
+	stored, err := conn.UpdateStatus(ctx, lock, status, timeout)
+	switch {
+	case err == nil:
+		v.Observe(stored)
+	case !apierrors.IsTooManyRequests(err): // a throttled write changes nothing
+		v.stale.Store(lock)
+	}
+	return stored, err
+}
+
+// IsStale reports whether a version, which may be nil, must be reread before a write, because one has failed.
+func (v *View) IsStale(lock *v1alpha1.DistLock) bool {
+	stale := v.stale.Load()
+	failed := lock != nil && stale != nil && lock.ResourceVersion == stale.ResourceVersion
+	return lock == nil || failed
 }
 
 // ExpireOrOpen applies a transition that is due because the lock was observed unchanged for long

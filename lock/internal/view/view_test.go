@@ -37,7 +37,7 @@ func expires(t *testing.T, v *View, l *v1alpha1.DistLock) bool {
 // An observation does not apply to a version in which the hold was renewed or replaced.
 func TestView_HoldIsOverdueOnlyIfNotRenewed(t *testing.T) {
 	now := &manualClock{}
-	v := New(nil, "ledger", now.read)
+	v := New(nil, "ledger", "client", now.read)
 	t0 := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	first := version("10", "a", 7, t0)
 	v.Observe(first)
@@ -69,7 +69,7 @@ func TestView_HoldIsOverdueOnlyIfNotRenewed(t *testing.T) {
 // An observation is of the monotonic clock, from when a version was seen.
 func TestView_CooldownEndsAfterObservedDuration(t *testing.T) {
 	now := &manualClock{}
-	v := New(nil, "ledger", now.read)
+	v := New(nil, "ledger", "client", now.read)
 	closed := &v1alpha1.DistLock{
 		ObjectMeta: metav1.ObjectMeta{Name: "ledger", ResourceVersion: "10"},
 		Spec:       v1alpha1.DistLockSpec{MinHoldSeconds: 5},

@@ -50,7 +50,7 @@ var guards = []guard{
 		[]string{"network slow"},
 		[]patch{
 			{"lock/internal/lease/renew.go", "l.start = sent", "l.start = l.backend.Now()"},
-			{"lock/internal/acquire/target.go", "t.leaseStart = sent // ", "_, t.leaseStart = sent, t.now() // "},
+			{"lock/internal/acquire/write.go", "t.leaseStart = p.sent", "t.leaseStart = t.now()"},
 			{"lock/internal/acquire/target.go", "t.leaseStart = read.Sent // ", "t.leaseStart = t.now() // "},
 		},
 		safety,
@@ -59,8 +59,8 @@ var guards = []guard{
 		"an ambiguous response does not count as a grant",
 		[]string{"requests fail"},
 		[]patch{{
-			"lock/internal/acquire/target.go", "case t.outcomeUnknown:",
-			"case t.outcomeUnknown:\n\t\tt.findGrant(&v1alpha1.DistLock{Status: next.Status})\n\t\treturn true, nil",
+			"lock/internal/acquire/write.go", "case !retry.Rejected(err):",
+			"case result.Uncertain:\n\t\tt.findGrant(&v1alpha1.DistLock{Status: p.status})\n\t\treturn true, nil\n\tcase !retry.Rejected(err):",
 		}},
 		safety,
 	},
@@ -132,7 +132,7 @@ var guards = []guard{
 	{
 		"a lock remembers the work that a program has done",
 		[]string{"worker killed"},
-		[]patch{{"lock/internal/lease/release.go", "next = next.Remember(work)", "l.Hold.MarkRecorded()"}},
+		[]patch{{"lock/internal/lease/release.go", "written = next.Remember(work)", "written = next\nl.Hold.MarkRecorded()"}},
 		safety,
 	},
 	{

@@ -1,0 +1,74 @@
+package acquire
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	requests "github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/lock/internal/admission"
+	"github.com/distlock-dev/distlock/lock/internal/clock"
+)
+
+// maxOutsideInterval bounds the time between the polls of a request outside the queue.
+const maxOutsideInterval = time.Second
+
+// awaitAdmission waits outside the queue while the request would time out in it. It returns errPending
+// once the request may queue, and otherwise its outcome. poll tries the request with reads that were sent
+// after the given instant, so that all requests of the client share them.
+func (r *request) awaitAdmission(ctx context.Context, poll func(context.Context, clock.Instant) error) error {
+	deadline := r.deadline(ctx)
+	line := r.backend.Line(r.name())
+	r.ticket = line.Join(deadline, ptr.Deref(r.options.Ahead, 0))
+	interval := min(admission.SlowPace, max(time.Until(deadline)/4, maxContentionAge/4))
+	for ; ; interval = min(2*interval, maxOutsideInterval) {
+		after, before := r.backend.Now(), r.targets[0].view.Version()
+		asleep := after
+		select {
+		case <-r.ticket.Admitted():
+			return errPending
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(wait.Jitter(interval, 0.3)):
+		}
+		if len(r.targets) > 1 || r.targets[0].view.Pace() > 0 { // otherwise the estimate needs this read
+			after.Mono = min(after.Mono, r.backend.Now().Mono-line.ReadInterval())
+		}
+		outcome := poll(ctx, after)
+		if errors.Is(outcome, lockerr.ErrUnavailable) { // like a queued request, it waits through an outage
+			continue
+		}
+		if !r.keepsWaiting(outcome) {
+			return outcome
+		}
+		if now := r.deadline(ctx); !now.Equal(deadline) {
+			deadline = now
+			r.ticket.Leave()
+			r.ticket = line.Join(deadline, ptr.Deref(r.options.Ahead, 0))
+		}
+		read := r.targets[0].view.LastRead()
+		unchanged := read != nil && read.Sent.Mono > asleep.Mono && r.targets[0].view.Version() == before
+		line.Review(unchanged && errors.Is(outcome, errPending))
+	}
+}
+
+// deadline returns when the request times out, or the zero time.
+func (r *request) deadline(ctx context.Context) time.Time {
+	if r.options.Deadline != nil {
+		return (*r.options.Deadline)()
+	}
+	deadline, _ := ctx.Deadline()
+	return deadline
+}
+
+// backdate queues the request as of its arrival (rule: order).
+func (r *request) backdate(waited time.Duration) {
+	if waited >= time.Second {
+		ahead := waited + time.Duration(ptr.Deref(r.options.Ahead, 0))*time.Second
+		r.options.Ahead = new(int32(min(ahead, requests.MaxAhead) / time.Second)) //nolint:gosec // at most an hour
+	}
+}

@@ -1,0 +1,320 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
+)
+
+const (
+	// maxBatchWait is how long a batch holds up the next one. Its connection might be dead.
+	maxBatchWait = 500 * time.Millisecond
+	// maxRounds is how often a batch is tried before its callers get the conflict, and back off.
+	maxRounds = 4
+)
+
+// ErrNotWritten means that a change that was standing by has not become part of a write.
+var ErrNotWritten = errors.New("no release has made room")
+
+// Kind determines a change's position in a batch.
+type Kind int
+
+const (
+	// Withdrawal ends a request. It goes first, so that no release grants it the lock.
+	Withdrawal Kind = iota
+	// Release ends a hold, and makes room for the grants.
+	Release
+	// Standby is a grant that causes no write. It waits, in FIFO order, for a batch that has room for it.
+	Standby
+	// Grant acquires a lock that has room.
+	Grant
+)
+
+// Change is a transition that can share a write with the client's other changes to the lock. Its
+// functions must not block. They run on other goroutines, but only during Commit and one at a time.
+type Change struct {
+	Kind Kind
+	// Conn and Timeout are for the requests. A batch uses those of its first release, or else of its first change.
+	Conn    *transport.Conn
+	Timeout time.Duration
+	// Apply gets a version of the lock, and its state after the earlier changes of the batch. An error
+	// keeps the change out of the write. After a conflict, Apply is called with a later version.
+	Apply func(*v1alpha1.DistLock, protocol.State) (protocol.State, error)
+	// Refused, unless it is nil, is called if the last result of Apply is certain never to be stored.
+	Refused func()
+	// Until is when a Standby change stops waiting for a batch.
+	Until time.Time
+}
+
+// Result is the outcome of a Change.
+type Result struct {
+	// Stored is the version that has the change. It is nil unless Err is.
+	Stored *v1alpha1.DistLock
+	// Err is the error of Apply, of a request or of the context.
+	Err error
+	// Uncertain means that the change might have been stored despite Err, or still be.
+	Uncertain bool
+	// Delayed is when the API server last responded while the change was behind another write, or zero.
+	Delayed time.Time
+}
+
+// member is a change during Commit. batcher.mu guards its result.
+type member struct {
+	Change
+	ctx    context.Context
+	result Result
+	done   chan struct{} // closed when result is final
+	ended  bool
+	alone  bool // the API server has rejected a batch with it
+}
+
+func (m *member) hasEnded() bool    { return m.ended }
+func (m *member) causesWrite() bool { return m.Kind != Standby }
+
+func (m *member) end(err error) {
+	if !m.ended {
+		m.ended = true
+		m.result.Err = err
+		close(m.done)
+	}
+}
+
+// batcher has the changes to one lock that wait for the write in flight.
+type batcher struct {
+	mu      sync.Mutex
+	pending []*member
+	busy    bool
+	rhythm  rhythm
+}
+
+// Commit stores a change in one write with the other pending changes, so that a client does not conflict
+// with itself. It returns when ctx ends at the latest, which does not affect the other changes. Renewals
+// must not use it, because it can wait.
+func (v *View) Commit(ctx context.Context, c Change) Result {
+	if err := ctx.Err(); err != nil {
+		return Result{Err: err}
+	}
+	b, m := &v.batcher, &member{Change: c, ctx: ctx, done: make(chan struct{})}
+	b.mu.Lock()
+	b.pending = append(b.pending, m)
+	if b.busy {
+		m.result.Delayed = v.lastResponse()
+	}
+	v.startBatchLocked() //nolint:contextcheck // a batch outlives its first caller
+	b.mu.Unlock()
+	if c.Kind == Standby {
+		defer time.AfterFunc(time.Until(c.Until), func() { b.dismiss(m) }).Stop()
+	}
+	retry.Await(ctx, m.done)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	m.end(ctx.Err())
+	return m.result
+}
+
+// dismiss ends a change unless it is being written.
+func (b *batcher) dismiss(m *member) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !m.result.Uncertain {
+		m.end(ErrNotWritten)
+	}
+}
+
+// startBatchLocked starts the next batch if one is needed and no other holds it up.
+func (v *View) startBatchLocked() {
+	b := &v.batcher
+	if b.busy {
+		return
+	}
+	b.pending = slices.DeleteFunc(b.pending, (*member).hasEnded)
+	if !slices.ContainsFunc(b.pending, (*member).causesWrite) {
+		return
+	}
+	b.busy = true
+	pause := b.rhythm.pause(len(b.pending) > 1, v.renewalOverdue())
+	admitNext := sync.OnceFunc(func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.busy = false
+		v.startBatchLocked()
+	})
+	go func() {
+		defer admitNext()
+		defer time.AfterFunc(maxBatchWait, admitNext).Stop()
+		if pause > 0 {
+			<-time.After(pause)
+		}
+		for round, again := 1, true; again; round++ {
+			again = v.runRound(round == maxRounds)
+		}
+	}()
+}
+
+// runRound makes one attempt to store the pending changes. It reports whether they need another.
+func (v *View) runRound(last bool) (again bool) {
+	b := &v.batcher
+	batch := b.take(nil)
+	if len(batch) == 0 {
+		return false
+	}
+	lock := v.Latest()
+	if v.IsStale(lock) || v.hasOtherWriters() {
+		read, err := send(batch, v.fetch)
+		if err != nil {
+			b.fail(batch, err)
+			return false
+		}
+		lock = cmp.Or(v.Latest(), read.Lock)
+		batch = b.take(batch)
+	}
+	next, written := b.apply(batch, lock)
+	var stored *v1alpha1.DistLock
+	var err error
+	began := time.Now()
+	if len(written) > 0 {
+		stored, err = send(written, func(ctx context.Context, conn *transport.Conn, timeout time.Duration) (*v1alpha1.DistLock, error) {
+			return v.Write(ctx, conn, lock, next.Status, timeout)
+		})
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(written) > 0 && (err == nil || apierrors.IsConflict(err)) {
+		b.recordResponse(batch, began)
+	}
+	again = apierrors.IsConflict(err) && !last
+	for _, m := range written {
+		m.settle(stored, err, again, len(written) > 1)
+	}
+	if !again {
+		v.endUnwritten(batch)
+	}
+	b.pending = slices.Concat(batch, b.pending)
+	return again
+}
+
+// take returns the changes for the next write: those that it has returned before, and the pending ones.
+func (b *batcher) take(taken []*member) []*member {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	all := slices.DeleteFunc(slices.Concat(taken, b.pending), (*member).hasEnded)
+	slices.SortStableFunc(all, func(x, y *member) int { return cmp.Compare(x.Kind, y.Kind) })
+	n := slices.IndexFunc(all, func(m *member) bool { return m.alone })
+	if n < 0 {
+		b.pending = nil
+		return all
+	}
+	b.pending = slices.Concat(all[:n], all[n+1:])
+	return []*member{all[n]}
+}
+
+// send makes a request for a batch. The request is canceled once all of its callers have left.
+func send[T any](batch []*member, request func(context.Context, *transport.Conn, time.Duration) (T, error)) (T, error) {
+	first := batch[max(slices.IndexFunc(batch, func(m *member) bool { return m.Kind == Release }), 0)]
+	ctx, cancel := context.WithCancel(context.WithoutCancel(first.ctx))
+	defer cancel()
+	go func() {
+		for _, m := range batch {
+			retry.Await(ctx, m.done)
+		}
+		cancel()
+	}()
+	return request(ctx, first.Conn, first.Timeout)
+}
+
+func (b *batcher) fail(batch []*member, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, m := range batch {
+		m.end(err)
+	}
+}
+
+// apply returns the state after the changes, and those that are part of it.
+func (b *batcher) apply(batch []*member, lock *v1alpha1.DistLock) (state protocol.State, written []*member) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	state, err := protocol.StateOf(lock)
+	blocked := false // a standby request does not fit, and later ones may not pass it (rule: order)
+	for _, m := range batch {
+		switch {
+		case m.ended, m.Kind == Standby && blocked:
+			continue
+		case err != nil:
+			m.end(err)
+			continue
+		}
+		next, declined := m.Apply(lock, state)
+		m.result.Err = declined
+		if declined != nil {
+			blocked = m.Kind == Standby
+			continue
+		}
+		m.result.Uncertain = true
+		state = next
+		written = append(written, m)
+	}
+	return state, written
+}
+
+// recordResponse records that a write has succeeded or lost against another.
+func (b *batcher) recordResponse(batch []*member, began time.Time) {
+	b.rhythm.record(began)
+	for _, m := range slices.Concat(batch, b.pending) {
+		m.result.Delayed = time.Now()
+	}
+}
+
+// settle handles the result of a write that included the change. A policy can reject a combination of
+// changes that it allows separately, so each change of a rejected batch gets its own write.
+func (m *member) settle(stored *v1alpha1.DistLock, err error, again, combined bool) {
+	if m.ended {
+		return
+	}
+	refused := retry.Rejected(err) || apierrors.IsConflict(err) || apierrors.IsTooManyRequests(err) || transport.NotSent(err)
+	m.result.Uncertain = err != nil && !refused
+	if refused && m.Refused != nil {
+		m.Refused()
+	}
+	switch {
+	case err == nil:
+		m.result.Stored = stored
+		m.end(nil)
+	case combined && retry.Rejected(err) && m.causesWrite():
+		m.alone = true
+	case !again:
+		m.end(err)
+	}
+}
+
+// endUnwritten ends the changes that a batch has left out. Standby changes keep waiting for the client's
+// next release. If it has no hold left, the first of them leaves to obtain one.
+func (v *View) endUnwritten(batch []*member) {
+	needsHold := !v.isHeldByClient()
+	for _, m := range batch {
+		switch {
+		case m.ended:
+		case m.Kind == Standby && (needsHold || time.Until(m.Until) <= 0):
+			needsHold = false
+			m.end(ErrNotWritten)
+		case m.Kind != Standby && m.result.Err != nil:
+			m.end(m.result.Err)
+		}
+	}
+}
+
+func (b *batcher) hasStandby() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.ContainsFunc(b.pending, func(m *member) bool { return m.Kind == Standby && !m.ended })
+}

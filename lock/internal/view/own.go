@@ -1,0 +1,61 @@
+package view
+
+import (
+	"slices"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// justObserved is the age up to which a read would return no newer version.
+const justObserved = 2 * time.Millisecond
+
+// AddOwner records that a stored hold belongs to this client. The record ends with the hold.
+func (v *View) AddOwner(owner string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.owners = append(v.owners, owner)
+}
+
+// forgetEndedOwnersLocked removes the owners that the newest version no longer has.
+func (v *View) forgetEndedOwnersLocked() {
+	before := len(v.owners)
+	v.owners = slices.DeleteFunc(v.owners, func(owner string) bool {
+		_, holds := v.holds[owner]
+		return !holds
+	})
+	if len(v.owners) < before {
+		v.released = time.Now()
+	}
+}
+
+// isHeldByClient reports whether the newest version has a hold of this client, even one whose request
+// has yet to see it.
+func (v *View) isHeldByClient() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.lock == nil {
+		return false
+	}
+	status := v.lock.Status
+	newestRemains := slices.ContainsFunc(status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == status.LastGranted })
+	justGranted := newestRemains && status.LastClient == v.client
+	return len(v.owners) > 0 || justGranted
+}
+
+// hasOtherWriters reports whether other clients' Shared holders have probably changed the lock since it was
+// observed. A read then costs less than a conflict.
+func (v *View) hasOtherWriters() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.rivals) > 0 && len(v.holds) > max(len(v.owners), 1) && time.Since(v.responded) > justObserved
+}
+
+// ExpectsRelease reports whether the client will probably release the lock within a period, because it
+// has done so within the last one and has, or is obtaining, another hold.
+func (v *View) ExpectsRelease(period time.Duration) bool {
+	holds := v.isHeldByClient() || v.batcher.hasStandby()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return holds && time.Since(v.released) < period
+}

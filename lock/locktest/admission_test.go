@@ -1,0 +1,127 @@
+package locktest_test
+
+import (
+	"context"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+// A long queue keeps no request out that it serves in time.
+func TestAdmission_LongQueueThatMoves(t *testing.T) {
+	simulate(t, "twenty waiters", func(t *testing.T, s *locktest.Server) {
+		l := newSale(t, s, "mutex", 21)
+		l.loop(20, 10*time.Second)
+		advance(2 * time.Second)
+		for range 5 {
+			if !l.call(20, lock.Wait(saleTimeout)) {
+				t.Error("a request has timed out")
+			}
+		}
+		l.calls.Wait()
+	})
+}
+
+// Requests with more time or with priority are served while the others fail.
+func TestAdmission_OtherRequestsDuringOverload(t *testing.T) {
+	for name, opts := range map[string][]lock.Option{
+		"no timeout": nil, "long timeout": {lock.Wait(time.Minute)}, "priority": {lock.Wait(saleTimeout), lock.Ahead(time.Minute)},
+	} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			l := newSale(t, s, "mutex", 3)
+			l.calls.Go(func() { l.arrive(100, 8*time.Second) })
+			advance(5 * time.Second)
+			began := time.Now()
+			if !l.call(0, opts...) || time.Since(began) > saleTimeout {
+				t.Errorf("not served within %s", saleTimeout)
+			}
+			l.calls.Wait()
+		})
+	}
+}
+
+// A request that has waited outside the queue joins it as of its arrival.
+func TestAdmission_KeepsArrivalOrder(t *testing.T) {
+	simulate(t, "the crowd leaves", func(t *testing.T, s *locktest.Server) {
+		held, crowd := s.Hold("a"), s.Client()
+		for range 50 {
+			ctx, leave := context.WithCancel(t.Context())
+			time.AfterFunc(5*time.Second, leave)
+			background(func() error { return crowd.Do(ctx, "a", nothing) })
+		}
+		order := make(chan string, 2)
+		request := func(name string, opts ...lock.Option) {
+			background(func() error {
+				return s.Client().Do(t.Context(), "a", func(context.Context, *lock.Hold) error { order <- name; return nil }, opts...)
+			})
+		}
+		advance(time.Second)
+		request("earlier", lock.Wait(10*time.Second))
+		advance(2 * time.Second)
+		if waiting := s.Status("a").Waiting; waiting != 50 {
+			t.Errorf("%d waiters, want only the crowd", waiting)
+		}
+		request("later")
+		advance(5 * time.Second)
+		fixture.Must(t, held.Release(t.Context()))
+		if first := <-order; first != "earlier" {
+			t.Error("the later request was served first")
+		}
+		<-order
+	})
+}
+
+// Of simultaneous callers, only one runs, whether or not the key exists.
+func TestTryDo_SimultaneousCallers(t *testing.T) {
+	simulate(t, "three clients", func(t *testing.T, s *locktest.Server) {
+		l := newSale(t, s, "mutex", 3)
+		for _, key := range []string{"new", "existing"} {
+			errs := concurrently(l.holders, func(h holder) error {
+				return h.clients[0].TryDo(t.Context(), "a.key", func(context.Context, *lock.Hold) error { advance(saleWork); return nil })
+			})
+			if len(errs) != 2 {
+				t.Fatalf("%d callers ran on the %s key", 3-len(errs), key)
+			}
+			for _, err := range errs {
+				wantIs(t, err, lock.ErrHeld)
+			}
+			advance(5 * time.Second)
+		}
+	})
+}
+
+// A request that loses every race for a free lock does not blame the API server.
+func TestTimeout_OnlyConflicts(t *testing.T) {
+	for _, kind := range []string{"mutex", "turn"} {
+		simulate(t, kind, func(t *testing.T, s *locktest.Server) {
+			c, w := wiredClient(t, s)
+			w.delay(10 * time.Millisecond)
+			w.failIf(func(req *http.Request) network {
+				return map[string]network{http.MethodPut: respond(http.StatusConflict, 0)}[req.Method]
+			})
+			_, err := holder{kind: kind, clients: []*lock.Client{c}}.acquire(t.Context(), lock.Wait(10*time.Second))
+			wantIs(t, err, lock.ErrBusy, lock.ErrUnavailable, context.DeadlineExceeded)
+		})
+	}
+}
+
+// Callers that time out at any point of a handover get ErrHeld or ErrBusy.
+func TestTimeout_DuringHandover(t *testing.T) {
+	for _, kind := range []string{"mutex", "turn"} {
+		simulate(t, kind, func(t *testing.T, s *locktest.Server) {
+			l := newSale(t, s, kind, 3)
+			for i := range 300 {
+				l.calls.Go(func() { l.call(i, lock.Wait(60*time.Millisecond+l.upTo(200*time.Millisecond))) })
+				advance(l.upTo(60 * time.Millisecond))
+			}
+			l.calls.Wait()
+			if l.failed.Load() == 0 {
+				t.Error("no call has timed out")
+			}
+		})
+	}
+}
