@@ -29,25 +29,26 @@ func measureHot(ctx context.Context, s *testbed) error {
 	batched := s.distLock(fmt.Sprintf("DistLock, batched by LocalTurns(%s)", localTurns), lock.LocalTurns(localTurns))
 	for _, w := range append(s.queueingLocks(ctx), batched) {
 		for _, section := range []time.Duration{0, time.Millisecond} {
-			if err := s.measureThroughput(ctx, w, section); err != nil {
+			if err := s.measureThroughput(ctx, w, section, hotProcesses, hotGoroutines); err != nil {
 				return fmt.Errorf("%s: %w", w.label, err)
 			}
 		}
 	}
-	return nil
+	// One process needs one write per section and no queue, which is the limit for a lock with a token per section.
+	return s.measureThroughput(ctx, s.distLock("DistLock, five goroutines of one process"), 0, 1, 5)
 }
 
-func (s *testbed) measureThroughput(ctx context.Context, w implementation, section time.Duration) error {
+func (s *testbed) measureThroughput(ctx context.Context, w implementation, section time.Duration, n, goroutines int) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	processes, err := s.connect(ctx, w, hotProcesses)
+	processes, err := s.connect(ctx, w, n)
 	if err != nil {
 		return err
 	}
 	during := max(time.Duration(*samples)*hotPerSample, hotWarmUp)
 	from := time.Now().Add(hotWarmUp)
 	t := throughput{section: section, from: from, until: from.Add(during)}
-	if err := t.run(ctx, slices.Repeat(processes, hotGoroutines)); err != nil {
+	if err := t.run(ctx, slices.Repeat(processes, goroutines)); err != nil {
 		return err
 	}
 	s.record(w.label, fmt.Sprint("Sections of ", section, " per second"), float64(t.sections)/during.Seconds())
@@ -59,6 +60,7 @@ func (s *testbed) measureThroughput(ctx context.Context, w implementation, secti
 type throughput struct {
 	section       time.Duration
 	from, until   time.Time // the measured period
+	extraHolders  int32     // the permits of a semaphore, minus one
 	activeHolders atomic.Int32
 
 	mu       sync.Mutex
@@ -104,7 +106,7 @@ func (t *throughput) runSection(ctx context.Context, l locker) error {
 	if err != nil {
 		return fmt.Errorf("acquiring: %w", err)
 	}
-	if t.activeHolders.Add(1) > 1 {
+	if t.activeHolders.Add(1) > 1+t.extraHolders {
 		return errOverlap
 	}
 	if t.section > 0 {
@@ -119,6 +121,7 @@ func (t *throughput) count(began time.Time, section bool) {
 	now := time.Now()
 	if now.After(t.until) { // canceling a request is not part of its wait
 		now = t.until
+		section = false
 	}
 	if now.Before(t.from) {
 		return

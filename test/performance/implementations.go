@@ -33,9 +33,13 @@ func (s *testbed) distLock(label string, options ...lock.Option) implementation 
 	}}
 }
 
+func (s *testbed) etcd() implementation {
+	return implementation{"etcd concurrency.Mutex", s.connectEtcd}
+}
+
 // queueingLocks returns DistLock and the locks that are made for contention, and starts their servers.
 func (s *testbed) queueingLocks(ctx context.Context) []implementation {
-	return append([]implementation{s.distLock("DistLock"), {"etcd concurrency.Mutex", s.connectEtcd}}, s.startPeerServers(ctx)...)
+	return append([]implementation{s.distLock("DistLock"), s.etcd()}, s.startPeerServers(ctx, redisPeer, zooKeeperPeer)...)
 }
 
 // allLocks adds the locks that poll a Lease to queueingLocks.

@@ -30,6 +30,7 @@ var phases = map[string]func(context.Context, *testbed) error{
 	"client":   measureUncontended,
 	"handover": measureHandover,
 	"hot":      measureHot,
+	"overload": measureOverload,
 	"rounds":   measureRounds,
 	"kueue":    measureKueue,
 	"gate":     measureGate,
@@ -40,7 +41,7 @@ var phases = map[string]func(context.Context, *testbed) error{
 }
 
 var (
-	only    = flag.String("only", "client,handover,hot,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there is also kueue, which builds Kueue")
+	only    = flag.String("only", "client,handover,hot,overload,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there is also kueue, which builds Kueue")
 	samples = flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
 )
 

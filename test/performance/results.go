@@ -5,6 +5,7 @@ import (
 	"io"
 	"runtime"
 	"slices"
+	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -16,13 +17,16 @@ type cell struct{ row, column string }
 
 // results holds the samples of each figure.
 type results struct {
-	kubernetes string // the API server's version
-	cells      []cell // in the order of their first samples
+	kubernetes string     // the API server's version
+	mu         sync.Mutex // guards record
+	cells      []cell     // in the order of their first samples
 	series     map[cell][]float64
 }
 
 // record adds a sample.
 func (r *results) record(row, column string, sample float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	c := cell{row, column}
 	if !slices.Contains(r.cells, c) {
 		r.cells = append(r.cells, c)

@@ -29,6 +29,8 @@ import (
 )
 
 const (
+	// maxSessions exceeds the concurrent acquisitions of a process in every phase.
+	maxSessions = 10_000
 	// leasePolling is how often a waiter polls a held Lease.
 	leasePolling = 100 * time.Millisecond
 	// electionPolling is the default of Kubernetes and controller-runtime, as are the election's other durations.
@@ -113,7 +115,7 @@ func (s *testbed) connectEtcd(ctx context.Context, namespace string) (locker, er
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = c.Close() })
-	idle := make(chan *concurrency.Session, hotGoroutines) // concurrent acquisitions need different sessions
+	idle := make(chan *concurrency.Session, maxSessions) // concurrent acquisitions need different sessions
 	acquire := func(ctx context.Context) (_ func(context.Context) error, err error) {
 		var session *concurrency.Session
 		select {
@@ -124,10 +126,13 @@ func (s *testbed) connectEtcd(ctx context.Context, namespace string) (locker, er
 			}
 		}
 		m := concurrency.NewMutex(session, path.Join("/bench", namespace, lockName))
+		if err := m.Lock(ctx); err != nil {
+			return nil, errors.Join(err, session.Close()) // a canceled request can leave its key behind
+		}
 		return func(ctx context.Context) error {
 			defer func() { idle <- session }()
 			return m.Unlock(ctx)
-		}, m.Lock(ctx)
+		}, nil
 	}
 	return acquire, nil
 }

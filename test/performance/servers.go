@@ -23,12 +23,14 @@ type peerServer struct {
 	connect func(ctx context.Context, address, namespace string) (locker, error)
 }
 
+var (
+	redisPeer     = peerServer{"Redis with redsync", redisServer, connectRedis}
+	zooKeeperPeer = peerServer{"ZooKeeper with go-zookeeper", zooKeeperServer, connectZooKeeper}
+)
+
 // startPeerServers returns the locks whose servers could be started. The servers stop with the testbed.
-func (s *testbed) startPeerServers(ctx context.Context) (started []implementation) {
-	for _, p := range []peerServer{
-		{"Redis with redsync", redisServer, connectRedis},
-		{"ZooKeeper with go-zookeeper", zooKeeperServer, connectZooKeeper},
-	} {
+func (s *testbed) startPeerServers(ctx context.Context, peers ...peerServer) (started []implementation) {
+	for _, p := range peers {
 		address, err := s.startPeerServer(ctx, p)
 		if err != nil {
 			progressf("skipping %s: %v", p.label, err)

@@ -52,6 +52,7 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 		}
 	}
 	s.checkTiming(t, newTimeline(versions, s.ticks), turns, injected, &found)
+	logBursts(t, turns)
 	inSessions, opened := countSessionHolds(versions)
 	t.Logf("%d holds were bound to %d sessions", inSessions, opened)
 	if inSessions == 0 {
@@ -66,6 +67,17 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 	t.Logf("%d requests failed: %s; by the administrator: %s", requests, kinds, s.admin)
 	t.Logf("seed %d: %d operations, %d violations, %d faults: %v", s.seed, checked, len(found.all()), len(injected), classes)
 	return found
+}
+
+func logBursts(t *testing.T, turns []*history.Turn) {
+	t.Helper()
+	granted := map[bool]int{}
+	for _, turn := range turns {
+		if turn.Lock == history.BurstLock {
+			granted[turn.Granted != 0]++
+		}
+	}
+	t.Logf("in bursts, %d requests were granted and %d were not", granted[true], granted[false])
 }
 
 // checkTiming checks waiting times and order, and prints how much the machine's load has limited that.

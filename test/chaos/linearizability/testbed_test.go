@@ -48,6 +48,7 @@ func init() {
 		capacity[fmt.Sprint("lock", i)] = 0
 	}
 	asked = append(slices.Sorted(maps.Keys(capacity)), several...)
+	capacity[history.BurstLock] = 3
 	for _, name := range slices.Concat([]string{"disk", "network", "tape", sessions, probe}, sessionLocks, quietLocks) { // some of these are never requested alone
 		capacity[name] = 0
 	}

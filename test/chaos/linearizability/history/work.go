@@ -9,6 +9,9 @@ import (
 // LocalTurnsLock is the lock that is used with local turns.
 const LocalTurnsLock = "desk"
 
+// BurstLock is the semaphore that gets bursts of Shared or Exclusive requests with short deadlines.
+const BurstLock = "sale"
+
 // SlotsLock is the lock that has slots.
 const SlotsLock = "devices"
 

@@ -95,6 +95,9 @@ func run(o options) error {
 			}
 		})
 	}
+	if err := startBursts(ctx, o, clientAPIs, registers, &turns); err != nil {
+		return err
+	}
 	for again := true; again; again = faults.Pause(ctx, time.Second) {
 		clientAPIs.sweep(ctx)
 	}

@@ -19,6 +19,7 @@ import (
 const (
 	shortPause, shortTurn = 6 * time.Millisecond, 30
 	longPause, longTurn   = 160 * time.Millisecond, 60
+	burstTurn             = 4
 )
 
 // request describes the request of a turn.
@@ -100,7 +101,12 @@ func (w *worker) runTurn(ctx context.Context, clientAPIs *clientAPIs, lock strin
 		r.permits = 0
 		acquire = clientAPIs.wait
 	}
-	w.record(history.Event{Type: history.Requested, Lock: lock, Permits: r.permits, Local: r.local, Work: r.work})
+	w.runRequest(ctx, r, acquire)
+}
+
+// runRequest records a request and its outcome, and runs the turn if it is granted.
+func (w *worker) runRequest(ctx context.Context, r request, acquire func(context.Context, request) (hold, error)) {
+	w.record(history.Event{Type: history.Requested, Lock: r.lock, Permits: r.permits, Local: r.local, Work: r.work})
 	h, err := acquire(ctx, r)
 	if err != nil {
 		why := err.Error()
@@ -143,9 +149,12 @@ func (r request) registers(h hold) (all []string) {
 // the check, or is frozen after it.
 func (w *worker) work(ctx context.Context, h hold, r request) (done bool) {
 	registers, careless, pause, steps := r.registers(h), w.rand.OneIn(3), shortPause, shortTurn
-	if history.HasLongHolds(r.lock) {
+	switch {
+	case r.lock == history.BurstLock:
+		steps = burstTurn
+	case history.HasLongHolds(r.lock):
 		pause, steps = longPause, 2*longTurn
-	} else if w.slow || w.rand.OneIn(5) {
+	case w.slow || w.rand.OneIn(5):
 		pause, steps = longPause, longTurn
 	}
 	for step := range 1 + w.rand.IntN(steps) {
