@@ -1,0 +1,6 @@
+apiVersion: distlock.dev/v1alpha1
+kind: DistLock
+metadata:
+  name: orders
+spec:
+  perKey: true
