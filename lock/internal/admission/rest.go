@@ -29,6 +29,7 @@ func (l *Line) mustRest(load Load, now time.Time) bool {
 	case load.Outdated:
 		return true
 	case l.multiLock:
+		resting = resting && load.Rivals > minQueue // with fewer, one request each makes no long queue
 		return resting || l.admitted > 0 || load.MultiLockWaits
 	}
 	subsided := len(l.outside) == 1 && load.Waiting < minQueue
