@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 )
 
 // Do acquires the lock, calls f, and releases the lock, even if f panics. The context passed to

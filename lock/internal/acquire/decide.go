@@ -17,11 +17,6 @@ type decision struct {
 	denied  error           // nil if next grants the request
 }
 
-// IsContention reports whether the protocol denied a grant only for the time being.
-func IsContention(denied error) bool {
-	return errors.Is(denied, protocol.ErrHeld) || errors.Is(denied, protocol.ErrCooldown) || errors.Is(denied, protocol.ErrQueued)
-}
-
 func (t *target) decide(lock *v1alpha1.DistLock) decision {
 	before, err := protocol.StateOf(lock)
 	if err != nil {
@@ -54,7 +49,7 @@ func (t *target) decideOn(lock *v1alpha1.DistLock, before protocol.State) decisi
 		denied = lockerr.Invalid("DistLock %s is managed by hub %s: connect to that cluster to acquire it", lockerr.LockName(lock.Name), lock.Spec.Hub.Name)
 	case errors.Is(denied, protocol.ErrDeleted):
 		denied = fmt.Errorf("%w: DistLock %s is being deleted", lockerr.ErrNoLock, lockerr.LockName(lock.Name))
-	case IsContention(denied):
+	case protocol.IsContention(denied):
 		state = state.HandOver(now)
 		if state.Differs(before) {
 			return decision{&state, expired, denied}
@@ -70,7 +65,7 @@ func (t *target) checkOptions(s protocol.State) error {
 		return lockerr.Invalid("%s: %d: DistLock %s has no spec.capacity: remove %[1]s for an exclusive hold, add %[4]s for an unlimited shared hold, "+
 			"or set a capacity if the lock's other users may run concurrently too",
 			lockerr.Permits, *o.Permits, lockerr.LockName(t.view.Name), lockerr.Shared)
-	case o.Once != "" && s.Spec.Remember == 0 && s.Spec.Hub == nil:
+	case o.Once != "" && !protocol.RecordsWork(s.Spec):
 		return lockerr.Invalid("%s: %s: DistLock %s has no spec.remember: set it to the number of run-once records to keep", lockerr.Once, o.Once, lockerr.LockName(t.view.Name))
 	case s.HasDone(o.Once):
 		return t.alreadyDone()

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 )
 
 // maxAttempts is how often a request without Wait is tried while the API server responds with errors.

@@ -10,8 +10,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 )
 
 // MaxResponseTime is how long after contention a timeout is blamed on that, and not on the API server. It

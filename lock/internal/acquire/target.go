@@ -10,9 +10,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
@@ -108,7 +108,7 @@ func (t *target) defersToController() bool {
 
 // report turns the reason why a version was not granted into the request's error and progress.
 func (t *target) report(ctx context.Context, lock *v1alpha1.DistLock, denied error) error {
-	if !IsContention(denied) {
+	if !protocol.IsContention(denied) {
 		return cmp.Or(denied, errPending)
 	}
 	r, held := t.request, lockerr.Held(lock, denied)

@@ -10,10 +10,10 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )

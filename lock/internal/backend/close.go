@@ -10,8 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 )
 
 var errReleasedByClose = fmt.Errorf("%w: %w", lockerr.ErrNotHeld, lockerr.ErrClosed)

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/internal/retry"
 )
 
 // CleanupTimeout bounds background cleanup. What is left then expires with its lease.

@@ -14,10 +14,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/lock/internal/acquire"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
@@ -108,7 +107,7 @@ func (c *Candidate) acquireOrRenew(lease time.Duration) transition {
 		b := c.backend
 		s, expired := c.view.ExpireOrOpen(s)
 		next, err := s.Acquire(protocol.NewWaiter(s.Spec, c.Owner, new(v1alpha1.Exclusive), nil, &seconds, b.Identity.PodIn(b.Namespace)), now.Wall)
-		if acquire.IsContention(err) {
+		if protocol.IsContention(err) {
 			return s, lockerr.Held(lock, err)
 		}
 		if err == nil {

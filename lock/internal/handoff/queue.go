@@ -8,10 +8,10 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/acquire"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 )
 
 // queue serves goroutines in FIFO order, with one stored hold or one request for it at a time.

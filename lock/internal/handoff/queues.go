@@ -9,10 +9,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/acquire"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 

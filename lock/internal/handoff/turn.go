@@ -6,10 +6,10 @@ import (
 	"sync"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 )
 
 // turn is the hold.Backing of one goroutine's use of a shared lease.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/internal/retry"
 )
 
 // ErrReleased ends a hold that its holder releases.

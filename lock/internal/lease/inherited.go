@@ -12,10 +12,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )

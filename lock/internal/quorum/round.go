@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
 )
 
 // round is one concurrent attempt in all clusters.

@@ -17,7 +17,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/internal/retry"
 )
 
 // An API server accepts 100 concurrent streams per HTTP/2 connection. Beyond that, client-go would

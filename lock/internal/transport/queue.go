@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
-	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/internal/retry"
 )
 
 type urgentKey struct{}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/internal/retry"
 )
 
 // Rotating has the connections for renewals and releases. It opens another one instead of making a
