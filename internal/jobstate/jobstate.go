@@ -99,6 +99,11 @@ func Successes(job *batchv1.Job) int32 {
 	return job.Status.Succeeded + int32(len(awaitingRemoval(job).Succeeded)) //nolint:gosec // the Job controller lists at most 500
 }
 
+// Failures returns the number of failed pods that a Job's status records.
+func Failures(job *batchv1.Job) int32 {
+	return job.Status.Failed + int32(len(awaitingRemoval(job).Failed)) //nolint:gosec // the Job controller lists at most 500
+}
+
 // AwaitsFinalizerRemoval reports whether a Job can't finish until the Job controller has removed its
 // finalizer from terminated pods.
 func AwaitsFinalizerRemoval(job *batchv1.Job) bool {

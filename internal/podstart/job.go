@@ -37,8 +37,10 @@ func ProgressOf(job *batchv1.Job, pods []corev1.Pod) (protocol.Progress, string)
 	}
 	isRejected := len(pods) == 0 && jobstate.Of(job).MaxPods > 0
 	switch {
-	case ShowsWork(job), job.Status.Failed > failed: // a failed pod that is gone may have done work
+	case ShowsWork(job):
 		return protocol.Working, ""
+	case jobstate.Failures(job) > failed:
+		return protocol.Retrying, ""
 	case slices.ContainsFunc(pending, isPreparing):
 		return protocol.Preparing, ""
 	case isRejected:

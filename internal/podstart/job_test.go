@@ -5,6 +5,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -38,7 +39,7 @@ func TestProgressOf_Table(t *testing.T) {
 			p.Spec.InitContainers = []corev1.Container{{Name: "c", RestartPolicy: new(corev1.ContainerRestartPolicyAlways)}}
 			p.Status.InitContainerStatuses = running
 		}, protocol.Broken},
-		"a failed pod is gone": {func(j *batchv1.Job, _ *corev1.Pod) { j.Status.Failed = 1 }, protocol.Working},
+		"a failed pod is gone": {func(j *batchv1.Job, _ *corev1.Pod) { j.Status.Failed = 1 }, protocol.Retrying},
 		"the pod failed before it started": {func(j *batchv1.Job, p *corev1.Pod) {
 			j.Status.Failed = 1
 			p.Status.Phase = corev1.PodFailed
@@ -56,5 +57,15 @@ func TestProgressOf_Table(t *testing.T) {
 		if got, _ := ProgressOf(job, []corev1.Pod{pod}); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
+	}
+}
+
+// The Job controller removes a failed pod's finalizer before it counts the pod. In between, a Job that has lost its
+// node has neither a pod nor a failure, like one whose pod was rejected.
+func TestProgressOf_LostPodNotYetCounted(t *testing.T) {
+	job := &batchv1.Job{}
+	job.Status.UncountedTerminatedPods = &batchv1.UncountedTerminatedPods{Failed: []types.UID{"lost"}}
+	if got, detail := ProgressOf(job, nil); got.CanYield() {
+		t.Errorf("the Job can yield: %s", detail)
 	}
 }

@@ -27,6 +27,8 @@ const (
 	Working
 	// Preparing means that it is running an ordinary init container, or that a pod has scheduling gates.
 	Preparing
+	// Retrying means that it has no started pod, but that a failed pod, which is gone, may have done work.
+	Retrying
 	// Broken means that an image can't be pulled, a container's configuration is invalid, or its pod is rejected, and
 	// that suspending the Job does not fail it.
 	Broken

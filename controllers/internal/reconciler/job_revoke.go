@@ -15,6 +15,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -89,7 +90,7 @@ func failureMessage(d *decision, h v1alpha1.Hold, reason string) string {
 		return "Superseded by Job " + cmp.Or(d.Effects.SuccessorOf(h.Owner), "(deleted)") + " while holding DistLock " + d.Key.Name
 	case reason != v1alpha1.ReasonMaxHoldExceeded:
 		return "An administrator revoked the hold on DistLock " + d.Key.Name
-	case d.Observed.Holds[h.Owner].Yield == protocol.YieldAtTimeout:
+	case d.Observed.Holds[h.Owner].Yield == protocol.YieldAtTimeout && !diagnosis.ExceededMaxHold(d.Stored.Spec, h):
 		return "The Job held DistLock " + d.Key.Name + " for spec.startTimeoutSeconds without starting"
 	}
 	return "The Job held DistLock " + d.Key.Name + " for longer than spec.maxHoldSeconds"

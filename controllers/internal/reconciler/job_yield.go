@@ -86,7 +86,7 @@ func (l *loader) judgeStart(ctx context.Context, h v1alpha1.Hold, job *batchv1.J
 	}
 	scheduled := request.IsScheduledRun(job)
 	blocksOrBlocked := blocksWaiter || h.RevokeTime != nil
-	timedOut := blocksOrBlocked && l.hasLasted(ctx, age, protocol.StartTimeout(l.Lock.Spec, scheduled))
+	timedOut := blocksOrBlocked && l.hasTimedOut(ctx, h, age, scheduled)
 	needsAlert := blocksWaiter && l.hasLasted(ctx, age, notStartedAfter)
 	mayBeRepaired := scheduled && hasYielded(l.index, l.Key, job) && l.hasLasted(ctx, age, startPollInterval)
 	if !timedOut && !needsAlert && !mayBeRepaired {
@@ -98,6 +98,16 @@ func (l *loader) judgeStart(ctx context.Context, h v1alpha1.Hold, job *batchv1.J
 	}
 	l.HolderNotStarted = l.HolderNotStarted || needsAlert
 	return l.yieldOf(ctx, start, timedOut, mayBeRepaired)
+}
+
+// hasTimedOut reports whether a holder has used up its time to start. For a scheduled run, a shorter maxHoldSeconds
+// counts too. No run would otherwise reach the start timeout, and each one in a backlog would block the lock in turn.
+func (l *loader) hasTimedOut(ctx context.Context, h v1alpha1.Hold, age startAge, scheduled bool) bool {
+	timeout := protocol.StartTimeout(l.Lock.Spec, scheduled)
+	if scheduled && timeout > 0 && protocol.ExceedsMaxHold(l.Lock.Spec, l.Observed.Holds[h.Owner]) {
+		return true
+	}
+	return l.hasLasted(ctx, age, timeout)
 }
 
 // yieldOf decides about a holder that has not started. A run whose CronJob was corrected yields without a waiter, and

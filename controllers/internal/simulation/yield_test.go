@@ -250,3 +250,35 @@ func TestYield_KeyFollowsParent(t *testing.T) {
 		w.removeObstacles()
 	})
 }
+
+// A maxHoldSeconds that ends each hold before the start timeout does not prevent the yield, or the repair.
+func TestYield_AtShorterMaxHold(t *testing.T) {
+	for _, policy := range []v1alpha1.MaxHoldPolicy{"", v1alpha1.MaxHoldFail} {
+		for _, seconds := range []int32{120, 600} {
+			scenario(t, func(w *world) {
+				w.withLocks(spec{MaxHoldSeconds: &seconds, MaxHoldPolicy: policy}, "a")
+				cron := w.local.createCronJob("cron", "a")
+				runs := w.local.submitRuns(4, request{locks: "a", cronJob: cron, obstacle: badImage})
+				healthy := w.local.submit(request{kind: job, locks: "a"})
+				w.within(time.Duration(seconds)*time.Second+yieldTime, "the healthy Job starts", healthy.started)
+				w.local.editCronJob(cron, changeImage)
+				w.within(time.Minute, "the backlog fails", func() bool { return runs[3].outcome == v1alpha1.ReasonOutdated })
+			})
+		}
+	}
+}
+
+// A deleted pod may have done work, so its Job keeps the lock. The alert reports a replacement that does not start.
+func TestYield_AlertAfterPodWasDeleted(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		broken := request{locks: "a", cronJob: w.local.createCronJob("cron", "a"), obstacle: badImage, jobShape: jobShape{backoffLimit: 6}}
+		holder := w.local.submitRuns(1, broken)[0]
+		healthy := w.local.submit(request{kind: job, locks: "a"})
+		w.runFor(time.Minute)
+		holder.controller.pods[0].delete("user")
+		w.staysWaiting(10*time.Minute, healthy)
+		w.within(0, "the metric shows the holder", func() bool { return w.local.exports(metrics.HolderNotStarted) })
+		w.removeObstacles()
+	})
+}
