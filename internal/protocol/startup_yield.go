@@ -1,6 +1,10 @@
 package protocol
 
 import (
+	"errors"
+	"slices"
+	"time"
+
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -74,6 +78,15 @@ func PlanYields(failed FailedRevisions, failedHolders, waiters []RevisionClaim) 
 		}
 	}
 	return y
+}
+
+// StaysFull reports whether the next decision can grant nothing, and neither a client nor a hub hands the lock over
+// before a later one. No waiter needs to be passed over then.
+func (s State) StaysFull(holds map[string]HoldFacts) bool {
+	next, _ := evaluateHolds(s, holds, time.Time{})
+	isLeased := func(h v1alpha1.Hold) bool { return h.LeaseDurationSeconds != nil }
+	noRoom := next.checkRoom(v1alpha1.Waiter{Mode: v1alpha1.Shared, Permits: 1})
+	return errors.Is(noRoom, ErrHeld) && !slices.ContainsFunc(next.Status.Holders, isLeased)
 }
 
 // revisionSet has the hashes of each workload's revisions.

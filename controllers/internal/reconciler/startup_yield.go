@@ -40,6 +40,9 @@ func (l *loader) loadYields(ctx context.Context) {
 	waiters, complete := l.readWaitingRevisions(ctx, failed, known)
 	l.revisions.rememberWaiters(l.Key, waiters)
 	l.yields = protocol.PlanYields(failed, holders, waiters)
+	if l.State.StaysFull(l.Observed.Holds) {
+		l.yields.PassedOver = nil // a replica that has missed the failure would keep restoring them to the stored queue
+	}
 	if complete {
 		l.revisions.forget(l.Key, l.yields.Obsolete...)
 	}

@@ -136,3 +136,24 @@ func TestStartupYield_NotByDefault(t *testing.T) {
 		w.within(5*time.Second, "the good pod starts", good.started)
 	})
 }
+
+// A replica that has restarted knows of no failed revision. It does not compete with the other one for the stored queue.
+func TestStartupYield_QuietAfterOneReplicaRestarts(t *testing.T) {
+	for restarted := range 2 {
+		scenario(t, func(w *world) {
+			w.withLocks(spec{}, "a")
+			holder := w.local.start(w.replicaOf("shop-bad"))
+			w.local.queue(w.replicaOf("shop-bad"))
+			slow := w.replicaOf("shop-good")
+			slow.duration = 2 * time.Minute
+			first, second := w.local.queue(slow), w.local.queue(w.replicaOf("shop-good"))
+			holder.starting.crashLoop()
+			w.within(5*time.Second, "the first good pod starts", first.started)
+			w.crash(w.local.liveReplicas()[restarted].process)
+			w.local.startControllers()
+			w.runFor(20 * time.Second)
+			w.expectRequests("while that pod is starting", 0, 0)
+			w.within(time.Minute, "the second good pod starts", second.started)
+		})
+	}
+}
