@@ -135,6 +135,21 @@ func TestClaim_NotRenewedCountsAsExpiry(t *testing.T) {
 	}
 }
 
+// A reservation that runs out is no fault. The history says expired, but the counter behind DistLockLeasesExpire stays.
+func TestClaim_EndedReservationRaisesNoAlert(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	i := startLeader(t, ns)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	annotate(t, claimWith(t, ns, "maintenance", v1alpha1.LockClaimSpec{}), v1alpha1.HoldForAnnotation, "1s")
+	i.awaitMetric(t, "distlock_releases_total", 1, `lock="ledger"`)
+	i.awaitMetric(t, "distlock_expiries_total", 0, `lock="ledger"`)
+	i.stopAfter(t, ns, "ledger", 1)
+	if got := summarizeHistory(historyOf(t, ns, "ledger")); got != "LockClaim/maintenance Expired" {
+		t.Errorf("recorded: %s", got)
+	}
+}
+
 // A start that outlasts its time limit counts as an expiry, and its pod gets a warning.
 func TestClaim_StartupOverrunCountsAsExpiry(t *testing.T) {
 	t.Parallel()

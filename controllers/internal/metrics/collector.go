@@ -178,10 +178,22 @@ func (m *Collector) RecordEndReason(locks []types.NamespacedName, owner string, 
 	m.updateHolds(locks, owner, func(h *holdStats) { h.why = why })
 }
 
-// SetExpired records whether a claim is being deleted because it has expired. Set it before the deletion, because the
+// Expiry is how a claim has run out of time.
+type Expiry int
+
+const (
+	// NotExpired means that it has not.
+	NotExpired Expiry = iota
+	// AsPlanned means that a reservation has reached its end time. The metrics count a release, so that no alert fires.
+	AsPlanned
+	// ByFault means that the claim was not renewed, or that its pod did not start in time.
+	ByFault
+)
+
+// SetExpiry records that a claim is being deleted because it has expired. Set it before the deletion, because the
 // watch can show the end of the hold first, and clear it if the claim survives.
-func (m *Collector) SetExpired(locks []types.NamespacedName, owner string, expired bool) {
-	m.updateHolds(locks, owner, func(h *holdStats) { h.claimExpired = expired })
+func (m *Collector) SetExpiry(locks []types.NamespacedName, owner string, expiry Expiry) {
+	m.updateHolds(locks, owner, func(h *holdStats) { h.expiry = expiry })
 }
 
 func (m *Collector) updateHolds(locks []types.NamespacedName, owner string, update func(*holdStats)) {

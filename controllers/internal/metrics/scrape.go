@@ -28,7 +28,7 @@ var (
 	alertAfterDesc   = newDesc("alert_after_seconds", "The annotation distlock.dev/alert-after; +Inf for never. Absent without it.", "namespace", "lock")
 	grantsDesc       = newDesc("grants_total", "Holds granted.", "namespace", "lock")
 	releasesDesc     = newDesc("releases_total", "Holds that ended other than by lease expiry.", "namespace", "lock")
-	expiriesDesc     = newDesc("expiries_total", "Holds whose lease or time limit expired.", "namespace", "lock")
+	expiriesDesc     = newDesc("expiries_total", "Holds whose lease expired, or whose pod did not start in time.", "namespace", "lock")
 	givenUpDesc      = newDesc("given_up_total", "Requests that ended without a grant.", "namespace", "lock", "reason")
 	revocationsDesc  = newDesc("revocations_total", "Revoked holds.", "namespace", "lock", "reason")
 )

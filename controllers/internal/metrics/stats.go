@@ -38,8 +38,8 @@ type holdStats struct {
 	cause    revocationCause
 	why      protocol.StartupEnd
 
-	claimExpired bool         // see SetExpired
-	endTime      *metav1.Time // of a reservation, by the API server's clock
+	expiry  Expiry       // see SetExpiry
+	endTime *metav1.Time // of a reservation, by the API server's clock
 }
 
 // hasExpired reports whether a hold that ends now has run out of time. The end time covers a claim that another
@@ -49,7 +49,7 @@ func (h *holdStats) hasExpired(now time.Time) bool {
 		return now.Sub(h.Changed) >= h.lease
 	}
 	reachedEnd := h.endTime != nil && h.endTime.Sub(now) < time.Second
-	return h.why == "" && (h.claimExpired || reachedEnd)
+	return h.why == "" && (h.expiry != NotExpired || reachedEnd)
 }
 
 // revocationCause identifies who revoked a hold.
@@ -187,7 +187,8 @@ func (m *Collector) holdEnded(f *lockStats, namespace string, previous *holdStat
 	if !m.leads() {
 		return
 	}
-	if previous.hasExpired(now) { // even after a revocation
+	mustNotExpire := previous.lease > 0 || previous.expiry == ByFault
+	if mustNotExpire && previous.hasExpired(now) { // even after a revocation
 		f.expiries++
 	} else {
 		f.releases++

@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
@@ -26,7 +27,8 @@ const claimDeletionGrace = 10 * time.Second
 // expiredClaim is a claim to delete unless it is renewed first.
 type expiredClaim struct {
 	*v1alpha1.LockClaim
-	Why string
+	Expiry metrics.Expiry
+	Why    string
 }
 
 // findExpiredClaims finds the renewable claims that have expired.
@@ -39,7 +41,7 @@ func (l *loader) findExpiredClaims() {
 		if left := protocol.UntilClaimExpires(c, l.tracker.RenewalAge(c)); left > 0 {
 			l.recheckAfter(left)
 		} else {
-			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, fmt.Sprintf("was not renewed within %.0f seconds", protocol.RenewalPeriod(c).Seconds())})
+			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, metrics.ByFault, fmt.Sprintf("was not renewed within %.0f seconds", protocol.RenewalPeriod(c).Seconds())})
 		}
 	}
 }
@@ -134,9 +136,11 @@ func (w *claimWriter) deleteIfUnchanged(ctx context.Context, c *v1alpha1.LockCla
 func (w *claimWriter) expire(ctx context.Context, d *decision, c expiredClaim) error {
 	locks := objects.LocksOfClaim(c.LockClaim)
 	owner := protocol.ClaimOwner(c.UID)
-	w.metrics.SetExpired(locks, owner, true)
+	w.metrics.SetExpiry(locks, owner, c.Expiry)
 	if err := w.deleteIfUnchanged(ctx, c.LockClaim, c.Why); err != nil {
-		w.metrics.SetExpired(locks, owner, apierrors.IsNotFound(err)) // another replica may have been first
+		if !apierrors.IsNotFound(err) { // otherwise another replica may have been first
+			w.metrics.SetExpiry(locks, owner, metrics.NotExpired)
+		}
 		return err
 	}
 	w.warnStartingPod(c.LockClaim)

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -24,10 +25,17 @@ func (l *loader) findEndedReservations(ctx context.Context) error {
 			return err
 		}
 		if passed {
-			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, fmt.Sprintf("reached its end time, %s", diagnosis.TimeText(end))})
+			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, expiryAtEndTime(c), fmt.Sprintf("reached its end time, %s", diagnosis.TimeText(end))})
 		}
 	}
 	return nil
+}
+
+func expiryAtEndTime(c *v1alpha1.LockClaim) metrics.Expiry {
+	if _, isStartup := protocol.StartupOf(c); isStartup {
+		return metrics.ByFault
+	}
+	return metrics.AsPlanned
 }
 
 // setGrantTime starts the time limit of a granted claim, if it has one that has not started, and shows its end.

@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -75,7 +76,7 @@ func (l *loader) findUnusedGrants(ctx context.Context) {
 			continue
 		}
 		if c := l.Claims[h.Ref.UID]; c != nil && protocol.IsUnusedGrant(c) && l.isFromLostMember(ctx, c) {
-			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, "was granted but never used, and " + protocol.MemberLost})
+			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, metrics.ByFault, "was granted but never used, and " + protocol.MemberLost})
 		}
 		l.flush()
 	}

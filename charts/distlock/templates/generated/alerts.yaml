@@ -122,7 +122,7 @@ spec:
       annotations:
         summary: Leases of DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} are expiring repeatedly.
         description: >-
-          Expired leases in the last 15 minutes: {{ `{{` }} printf "%.0f" $value {{ `}}` }}. The holders crashed, could not renew, or reached their end time.
+          Expired leases in the last 15 minutes: {{ `{{` }} printf "%.0f" $value {{ `}}` }}. The holders crashed, could not renew, or did not start in time.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockleasesexpire
     - alert: DistLockIntruders
       expr: sum(increase(distlock_intruders_total[15m])) > 0

@@ -206,7 +206,7 @@ tests:
     - exp_labels: {severity: warning, namespace: books, lock: ledger}
       exp_annotations:
         summary: Leases of DistLock books/ledger are expiring repeatedly.
-        description: "Expired leases in the last 15 minutes: 8. The holders crashed, could not renew, or reached their end time."
+        description: "Expired leases in the last 15 minutes: 8. The holders crashed, could not renew, or did not start in time."
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockleasesexpire
 
 - name: a holder yields twice, and another only once
