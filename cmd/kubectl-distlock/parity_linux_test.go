@@ -11,10 +11,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"k8s.io/client-go/rest"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -89,6 +91,19 @@ func TestRunAndAcquire_SameResult(t *testing.T) {
 				c.compare(t, "--wait=1m")
 			}
 		})
+	}
+}
+
+// With --no-wait, a request whose priority does not overtake the queue leaves it without waiting for a timeout.
+func TestRun_NoWaitWithTooLowPriority(t *testing.T) {
+	t.Parallel()
+	ns := parityCase{others: []v1alpha1.Mode{v1alpha1.Shared}}.arrange(t)
+	claimOn(t, ns, "writer", "ledger", func(c *v1alpha1.LockClaim) { c.Spec.AheadSeconds = new(int32(3600)) })
+	untilLock(t, ns, "ledger", "with the writer", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	began := time.Now()
+	distlock(t, ns, "run", "ledger", "--shared", "--no-wait", "--ahead=1m", "--", "true").expectExit(t, cli.ExitHeld)
+	if took := time.Since(began); took >= acquisition.ResponseTimeout {
+		t.Errorf("run waited for %s", took)
 	}
 }
 

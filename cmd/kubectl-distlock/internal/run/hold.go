@@ -159,7 +159,7 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 	h, err := locks.TryAcquire(ctx, name, o.lockOptions()...)
 	if errors.Is(err, lock.ErrHeld) && !errors.Is(err, lock.ErrNested) {
 		if o.NoWait && o.Ahead > 0 && !o.waitsForOthers(ctx, c, name, nil) {
-			return locks.Acquire(ctx, name, append(o.lockOptions(), lock.Wait(acquisition.ResponseTimeout))...)
+			return o.tryToOvertake(ctx, locks, name)
 		}
 		o.warnIfOwnHold(ctx, c, name)
 	}
@@ -185,6 +185,19 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 		return nil, err
 	}
 	return h, waitErr
+}
+
+// tryToOvertake lets the controller apply the request's priority. It returns lock.ErrHeld as soon as the controller has
+// queued the request instead of granting it.
+func (o *runOptions) tryToOvertake(ctx context.Context, locks *lock.Client, name string) (*lock.Hold, error) {
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	whenQueued := lock.OnWait(func(now lock.Waiting) {
+		if now.Place > 0 {
+			giveUp()
+		}
+	})
+	return locks.Acquire(ctx, name, append(o.lockOptions(), whenQueued, lock.Wait(acquisition.ResponseTimeout))...)
 }
 
 func (o *runOptions) acquireAll(ctx context.Context, c *cli.Cluster, locks *lock.Client, names string) (*lock.Hold, error) {
