@@ -152,12 +152,14 @@ func (p *testPod) untilClaim(what string, matches func(*v1alpha1.LockClaim) bool
 
 func hasStatus(c *v1alpha1.LockClaim) bool { return len(c.Status.Conditions) > 0 }
 
-// follow carries out the kubectl command that ends a remedy in a termination message.
-func (s *startupSite) follow(r remedy.Remedy, message string) {
+// bindRole carries out the remedy for a missing RoleBinding in a termination message.
+func (s *startupSite) bindRole(message string) {
 	s.Helper()
-	if _, found := remedytest.Find(r, message); !found {
-		s.Fatalf("the remedy %q is not in %q", r, message)
+	if _, found := remedytest.Find(remedy.BindPipelineRole, message); !found {
+		s.Fatalf("the remedy %q is not in %q", remedy.BindPipelineRole, message)
 	}
+	_, err := testEnv.Kubectl(s.Context(), "apply", "-n", s.ns, "-f", "../../pipelines/role.yaml")
+	fixture.Must(s.T, err)
 	paste(s.T, message, "create")
 }
 
@@ -169,7 +171,7 @@ func TestUntilReady_Lifecycle(t *testing.T) {
 	_, err := testEnv.Kubectl(ctx, "label", "namespace", s.ns, v1alpha1.GuardHoldsLabel+"=true")
 	fixture.Must(t, err)
 	first := s.pod("web-0")
-	s.follow(remedy.BindHolderRole, (<-first.init(ctx)).expectExit(t, cli.ExitFailed).out)
+	s.bindRole((<-first.init(ctx)).expectExit(t, cli.ExitFailed).out)
 	fixture.Until(t, "the binding is in effect", func() bool { return (<-first.init(ctx)).code != cli.ExitFailed })
 	(<-first.init(ctx)).expectExit(t, cli.ExitNoLock, string(remedy.CreateLock))
 	(<-first.init(ctx, "-n", "default")).expectExit(t, cli.ExitUsage, "in the namespace of the pod")
@@ -226,7 +228,7 @@ func TestUntilReady_RequestCount(t *testing.T) {
 	defer terminate()
 	lockIn(t, s.ns, "ledger")
 	holder := s.pod("holder")
-	s.follow(remedy.BindHolderRole, (<-holder.init(ctx)).out)
+	s.bindRole((<-holder.init(ctx)).out)
 	var granted result
 	fixture.Until(t, "the first pod holds the lock", func() bool {
 		granted = <-holder.init(ctx)
@@ -291,7 +293,7 @@ func TestUntilReady_RestartLateInHold(t *testing.T) {
 	s := newStartupSite(t)
 	lockIn(t, s.ns, "ledger")
 	p := s.pod("web-0")
-	s.follow(remedy.BindHolderRole, (<-p.init(t.Context())).out)
+	s.bindRole((<-p.init(t.Context())).out)
 	fixture.Until(t, "the pod holds the lock", func() bool { return (<-p.init(t.Context())).code == 0 })
 	restartAfter := func(held time.Duration) result {
 		claim := p.untilClaim("granted", hasStatus)
@@ -314,7 +316,7 @@ func TestUntilReady_YieldFlagAndUnexpandedKey(t *testing.T) {
 	distlock(t, s.ns, "acquire", "ledger", "--yield-on-failure").expectExit(t, cli.ExitUsage, "add --until-ready")
 	lockIn(t, s.ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.PerKey = true })
 	p := s.pod("web-0")
-	s.follow(remedy.BindHolderRole, (<-p.init(t.Context())).out)
+	s.bindRole((<-p.init(t.Context())).out)
 	var r result
 	fixture.Until(t, "the pod holds the lock", func() bool {
 		r = distlock(t, s.ns, "acquire", "ledger", "--until-ready", "--for=1m", "--yield-on-failure", "--key=$(NODE_NAME)", "--kubeconfig", p.kubeconfig, "--termination-log", p.logFile)

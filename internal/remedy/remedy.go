@@ -38,7 +38,7 @@ const (
 	SetCapacity       Remedy = "omit the permits, or set a capacity if the lock's other users may run concurrently too"
 	RequestSlots      Remedy = "Recreate the Job with parallelism: 1. Or, if the lock has enough slots, use distlock.dev/permits: \"%d\", and give each pod another slot of DISTLOCK_SLOT."
 	AddReadinessProbe Remedy = "To hold the lock until the application has started, add a readinessProbe to its container."
-	BindHolderRole    Remedy = "To let the pod acquire locks: kubectl create rolebinding -n %s %s-holds-locks --clusterrole=distlock-holder-role --serviceaccount=%s:%s"
+	BindPipelineRole  Remedy = "To let the pod acquire locks, apply DistLock's pipelines/role.yaml in its namespace, and run: kubectl create rolebinding -n %s %s-holds-locks --role=distlock-pipeline --serviceaccount=%s:%s"
 	UseKueueDefault   Remedy = "Exclude the namespace from Kueue's manageJobsWithoutQueueName, and give it a LocalQueue named default."
 )
 

@@ -85,7 +85,7 @@ func (p *StartingPod) Explain(namespace string, err error) error {
 	if !apierrors.IsForbidden(err) || !strings.Contains(err.Error(), " cannot ") { // a quota or policy has other words
 		return err
 	}
-	return fmt.Errorf("%s. %s", err.Error(), remedy.BindHolderRole.Text(namespace, p.account, namespace, p.account))
+	return fmt.Errorf("%s. %s", err.Error(), remedy.BindPipelineRole.Text(namespace, p.account, namespace, p.account))
 }
 
 // variableReference matches what the kubelet leaves in a command if the container lacks the variable.
