@@ -2,6 +2,7 @@ package controllers_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -72,7 +73,7 @@ func TestRunOnce_ClaimMarkedDone(t *testing.T) {
 	bad.Namespace, bad.Name = ns, "bad"
 	fixture.Must(t, admin.Create(t.Context(), bad))
 	fixture.Await(t, admin, bad, "told to set spec.remember", func(c *v1alpha1.LockClaim) bool {
-		return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Message == "spec.once: the lock has no spec.remember: set it to the number of run-once records to keep"
+		return len(c.Status.Conditions) == 1 && strings.Contains(c.Status.Conditions[0].Message, protocol.ErrNoRemember.Error())
 	})
 	untilFree(t, ns, "forgets")
 }

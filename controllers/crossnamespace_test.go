@@ -32,7 +32,7 @@ func TestCrossNamespace_AllowedJob(t *testing.T) {
 	second := jobOn(t, team, "second", name)
 	untilQueued(t, shared, "ledger", 1)
 	claim := untilClaim(t, claimOn(t, team, "claim", name, nil), v1alpha1.ReasonWaiting)
-	fixture.AwaitEvent(t, admin, team, "", "Waiting for DistLock "+name+": the lock is held")
+	fixture.AwaitEvent(t, admin, team, "", "Waiting for DistLock "+name+": it is held")
 	setPhase(t, pod, corev1.PodSucceeded)
 	pod = podOf(t, second)
 	if pod.Annotations[v1alpha1.LockAnnotation] != name {

@@ -133,7 +133,7 @@ func TestMultiLock_ReservesAfterLongWait(t *testing.T) {
 	both := jobOn(t, ns, "both", "a,b", withRequest(v1alpha1.AheadAnnotation, "20m"))
 	jobOn(t, ns, "rival", "b,a", withRequest(v1alpha1.AheadAnnotation, "10m"))
 	jobOn(t, ns, "next", "a")
-	fixture.AwaitEvent(t, admin, ns, "", "Can't acquire DistLock far: it is granted by hub main and can't be part of a multi-lock request")
+	fixture.AwaitEvent(t, admin, ns, "", "Can't acquire DistLock far: a hub lock can't be part of a multi-lock request")
 	untilLock(t, ns, "a", "reserved", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Queue) == 2 && l.Status.Queue[0].Owner == ownerOf(both)
 	})

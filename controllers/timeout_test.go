@@ -48,7 +48,7 @@ func TestTimeout_Job(t *testing.T) {
 	patient := jobOn(t, ns, "patient", "ledger", withRequest(v1alpha1.WaitTimeoutAnnotation, "1h"))
 	lost := jobOn(t, ns, "lost", "missing", withRequest(v1alpha1.WaitTimeoutAnnotation, "2s"))
 	untilFailed(t, late, "WaitTimeout", "waited 2s for DistLock ledger: held by job/holder/")
-	untilFailed(t, lost, "WaitTimeout", "waited 2s for DistLock missing: the lock does not exist")
+	untilFailed(t, lost, "WaitTimeout", "waited 2s for DistLock missing: it does not exist")
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilLock(t, ns, "ledger", "held by the one that still waits", heldBy(patient))
 	setPhase(t, podOf(t, patient), corev1.PodSucceeded)
@@ -60,7 +60,7 @@ func TestTimeout_UnsatisfiableRequest(t *testing.T) {
 	t.Parallel()
 	ns := newServedLock(t, "ledger")
 	job := jobOn(t, ns, "asks", "ledger", withRequest(v1alpha1.OnceAnnotation, "schema-42"), withRequest(v1alpha1.WaitTimeoutAnnotation, "2s")) // the lock has no spec.remember
-	untilFailed(t, job, "WaitTimeout", "the request is invalid")
+	untilFailed(t, job, "WaitTimeout", "no spec.remember")
 }
 
 // A try-lock Job fails if the lock is held.
@@ -69,7 +69,7 @@ func TestTryLock_JobFails(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	early := jobOn(t, ns, "early", "ledger", withRequest(v1alpha1.IfHeldAnnotation, "Skip")) // the lock doesn't exist yet
-	fixture.AwaitEvent(t, admin, ns, "", "Waiting for DistLock ledger, which does not exist")
+	fixture.AwaitEvent(t, admin, ns, "", "Waiting for DistLock ledger: it does not exist")
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	pod := podOf(t, early)
 	late := jobOn(t, ns, "late", "ledger", withRequest(v1alpha1.IfHeldAnnotation, "Skip"))

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -137,16 +136,13 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 	return err
 }
 
-// commandForHub matches the end of protocol.ErrTokenBehind's message. That command must not get this cluster's flags.
-var commandForHub = regexp.MustCompile(`; on the hub, run (kubectl distlock raise --to \d+ -n [a-z0-9-]+ [a-z0-9.-]+)$`)
-
 func describeProblems(p *page, c *cli.Cluster, problems []diagnosis.Problem) {
 	for _, problem := range problems {
 		message := attribution.Localize(problem.Message, time.Now(), time.Now())
-		p.field("Warning", commandForHub.ReplaceAllString(message, "")+".")
-		if found := commandForHub.FindStringSubmatch(message); found != nil {
-			p.advice("On the hub, run: " + found[1])
-			continue
+		if problem.Reason == diagnosis.HubRejected { // it can end with a command for the hub
+			p.unwrappedField("Warning", message)
+		} else {
+			p.field("Warning", message+".")
 		}
 		p.advice(c.Qualify(problem.Remedy))
 	}

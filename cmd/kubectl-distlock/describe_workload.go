@@ -99,11 +99,10 @@ func describeWorkload(ctx context.Context, c *cli.Cluster, argument string) erro
 func describeWait(p *page, c *cli.Cluster, l inspect.LockExplanation) {
 	u := l.Usage
 	name := strings.TrimPrefix(u.Key.String(), c.Namespace+"/")
-	text, _, _ := strings.Cut(l.Text, ". ") // a stored reason continues with the remedy of its problem
-	if l.Cause == diagnosis.CausePaused {
-		text = l.Text
+	if l.Cause == diagnosis.CauseHubRejected { // a warning has the hub's response
+		l.Text = "its hub rejects the request"
 	}
-	p.field("Lock", name+": "+commandForHub.ReplaceAllString(text, ""))
+	p.field("Lock", name+": "+l.Text)
 	if l.Position > 0 {
 		p.field("  Position", fmt.Sprintf("%d of %d", l.Position, l.Waiters))
 	}

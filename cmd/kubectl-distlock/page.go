@@ -20,8 +20,8 @@ const (
 	noteIndent  = "    "
 )
 
-// page lays out a description for a terminal of pageWidth columns. Only a single word or a table row with very long
-// names can be wider. All text is escaped.
+// page lays out a description for a terminal of pageWidth columns. Only a single word, an unwrapped field or a table
+// row with very long names can be wider. All text is escaped.
 type page struct{ bytes.Buffer }
 
 // row is a row of a table, with a note that is wrapped below it.
@@ -33,6 +33,11 @@ type row struct {
 // field writes a labeled text.
 func (p *page) field(label, text string) {
 	p.wrap(fmt.Sprintf("%-*s", labelWidth, label+":"), strings.Repeat(" ", labelWidth), "", text)
+}
+
+// unwrappedField writes a labeled text in one line, from which a command can be pasted.
+func (p *page) unwrappedField(label, text string) {
+	fmt.Fprintf(p, "%-*s%s\n", labelWidth, label+":", printable.Line(text))
 }
 
 // advice continues a field. A kubectl command must end the text, and gets its own lines, which can be pasted.

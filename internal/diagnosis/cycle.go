@@ -44,7 +44,7 @@ func (s *Snapshot) markCycles(all Usages) {
 			}
 		}
 		waits = slices.DeleteFunc(waits, func(w nestedWait) bool { // it can end, or only waits behind a cycle
-			return !w.wants.isBlockedBy(w.waiter, kept[w.wants]) || !slices.ContainsFunc(w.keeps, func(k keptHold) bool { return wanted[k.lock] })
+			return !isBlockedBy(w.wants.Lock.Spec, w.waiter, kept[w.wants]) || !slices.ContainsFunc(w.keeps, func(k keptHold) bool { return wanted[k.lock] })
 		})
 	}
 	for len(waits) > 0 {
@@ -144,8 +144,7 @@ func keptHolds(byName map[string][]*Usage, outer enclosing.Holds) (kept []keptHo
 }
 
 // isBlockedBy reports whether a wait for the lock continues even if all holds but these end.
-func (u *Usage) isBlockedBy(w v1alpha1.Waiter, holds []v1alpha1.Hold) bool {
-	spec := u.Lock.Spec
+func isBlockedBy(spec v1alpha1.DistLockSpec, w v1alpha1.Waiter, holds []v1alpha1.Hold) bool {
 	best := protocol.State{Spec: v1alpha1.DistLockSpec{Capacity: spec.Permits()}, Status: v1alpha1.DistLockStatus{Holders: holds}}
 	_, err := best.Grant(w, time.Time{})
 	return errors.Is(err, protocol.ErrHeld)

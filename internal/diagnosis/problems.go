@@ -113,19 +113,20 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 func (u *Usage) rejectedRequests() (found []Problem) {
 	var rejections []Problem
 	names := map[Problem][]string{}
+	situation := u.situation()
 	add := func(r protocol.Request, name string) {
-		why, advice := u.whyRejected(r)
-		if why == "" {
+		w := situation.rejection(r)
+		if w.Cause == "" {
 			return
 		}
-		p := Problem{RequestRejected, why, advice}
+		p := Problem{RequestRejected, w.Text, w.Remedy}
 		if names[p] == nil {
 			rejections = append(rejections, p)
 		}
 		names[p] = append(names[p], name)
 	}
 	for _, c := range u.CronJobs {
-		if r := protocol.JobRequest(u.Lock.Spec, jobspec.RunOf(c)); r.Invalid == nil { // the gate normalizes the spelling of each Job
+		if r := protocol.JobRequest(situation.State.Spec, jobspec.RunOf(c)); r.Invalid == nil { // the gate normalizes the spelling of each Job
 			add(r, u.ObjectName("CronJob", c))
 		}
 	}
@@ -142,7 +143,7 @@ func (u *Usage) rejectedRequests() (found []Problem) {
 }
 
 func (u *Usage) exhaustedTokens() []Problem {
-	if !HasNoToken(u.Lock) {
+	if !hasNoToken(u.Lock.Status) {
 		return nil
 	}
 	return []Problem{{TokensExhausted, fmt.Sprintf("DistLock %s is not granted again: %v", u.Key, protocol.ErrTokensExhausted), remedy.RecreateLock.Text()}}
@@ -161,7 +162,7 @@ func MalformedStatus(l *v1alpha1.DistLock) []Problem {
 
 func (u *Usage) missingLock(now time.Time) []Problem {
 	if u.OnDemand {
-		return append(u.asCreated().rejectedRequests(), u.missingKey(now)...)
+		return append(u.rejectedRequests(), u.missingKey(now)...)
 	}
 	var users []string
 	for _, c := range u.CronJobs {
@@ -183,9 +184,9 @@ func (u *Usage) missingLock(now time.Time) []Problem {
 // missingKey reports a per-key lock that the controller should have created long ago.
 func (u *Usage) missingKey(now time.Time) []Problem {
 	var overdue []string
+	situation := u.situation()
 	for _, r := range u.requests() {
-		rejection, _ := u.asCreated().whyRejected(r)
-		if rejection == "" && now.Sub(r.Since) > ResponseTime {
+		if situation.rejection(r).Cause == "" && now.Sub(r.Since) > ResponseTime {
 			overdue = append(overdue, u.Name(r.Owner, r.Ref))
 		}
 	}

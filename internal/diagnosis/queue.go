@@ -1,14 +1,8 @@
 package diagnosis
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
-
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -21,7 +15,7 @@ type Waiter struct {
 	Rejected bool
 }
 
-// Queue returns the waiters of an existing lock in grant order, and those without a position. Beyond
+// Queue returns the waiters in grant order, and those without a position. Beyond
 // the stored queue, only the controller knows the order of requests from the same second.
 func (u *Usage) Queue() (queue, unqueued []Waiter) {
 	s, stored := u.state(), map[string]int{}
@@ -29,9 +23,10 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 		queue = append(queue, Waiter{Request: protocol.Request{Waiter: w}})
 		stored[w.Owner] = i
 	}
+	situation := u.situation()
 	for _, r := range protocol.InOrder(nil, u.requests()) {
 		i, isStored := stored[r.Owner]
-		rejection, _ := u.whyRejected(r)
+		rejection := situation.rejection(r).Text
 		switch _, holds := s.Hold(r.Owner); {
 		case holds:
 		case isStored:
@@ -47,36 +42,6 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 	return queue, unqueued
 }
 
-// WhyRejected returns why a lock, as configured, is never granted to a request, and the remedy. Both are empty if it
-// can be granted. namespace is the lock's.
-func WhyRejected(s protocol.State, r protocol.Request, namespace string) (why, advice string) {
-	switch ineligible := s.CheckEligible(r, namespace); {
-	case errors.Is(ineligible, protocol.ErrNamespaceNotAllowed), errors.Is(ineligible, protocol.ErrSharedOnly):
-		return ineligible.Error(), remedy.AllowNamespace.Text(protocol.NamespaceOf(r.Ref, namespace))
-	case errors.Is(ineligible, protocol.ErrNoRemember):
-		return ineligible.Error(), remedy.SetRemember.Text()
-	case ineligible != nil:
-		return ineligible.Error(), remedy.RecreateRequest.Text()
-	case s.ExceedsCapacity(r.Waiter):
-		why = fmt.Sprintf("requests more permits than the lock has (%d of %d)", r.Permits, *s.Spec.Permits())
-		return why, remedy.AddPermits.Text(remedy.RaiseCapacity(s.Spec))
-	case r.MultiLock && s.Spec.Hub != nil:
-		return "a hub lock can't be part of a multi-lock request", remedy.RecreateRequest.Text()
-	}
-	return "", ""
-}
-
-func (u *Usage) whyRejected(r protocol.Request) (why, advice string) {
-	return WhyRejected(u.state(), r, u.Key.Namespace)
-}
-
-// asCreated returns the usage of a per-key lock as it will be once the controller has created the lock.
-func (u *Usage) asCreated() *Usage {
-	created := *u
-	created.Lock = cmp.Or(u.future, &v1alpha1.DistLock{})
-	return &created
-}
-
 func (u *Usage) state() protocol.State {
 	if u.Lock == nil {
 		return protocol.State{Missing: true}
@@ -86,7 +51,7 @@ func (u *Usage) state() protocol.State {
 
 // requests returns the requests of the Jobs and claims that have not started.
 func (u *Usage) requests() (all []protocol.Request) {
-	spec := u.state().Spec
+	spec := u.situation().State.Spec
 	movedTo := map[string]int64{}
 	for _, j := range u.Jobs {
 		if cronJob := protocol.CronJobKey(j); cronJob != "" {

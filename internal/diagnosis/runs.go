@@ -195,8 +195,8 @@ func (u *Usage) claimsRejectedAtHub() []Problem {
 		if granted == nil || !protocol.ClaimWaits(c) {
 			continue
 		}
-		if strings.Contains(granted.Message, " rejects the request of member ") || strings.Contains(granted.Message, protocol.ErrTokenBehind.Error()) {
-			message := fmt.Sprintf("The last report on %s is: %s", u.ObjectName("LockClaim", c), granted.Message)
+		if reason := decodeWaitReason(granted.Message); reason.Cause == CauseHubRejected {
+			message := fmt.Sprintf("The last report on %s is: %s", u.ObjectName("LockClaim", c), reason.Message)
 			return []Problem{{HubRejected, message, remedy.FixAtHub.Text()}}
 		}
 	}

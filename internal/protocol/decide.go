@@ -135,6 +135,11 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 	return next, e
 }
 
+// NotGranted returns the requests that keep waiting, with or without a position in the queue.
+func (e *Effects) NotGranted() []Request {
+	return slices.Concat(e.Waiting, e.MultiLockBlocked, e.Deferred, e.Ineligible, e.OverCapacity)
+}
+
 // requeueWithin adds a deadline. Zero adds none.
 func (e *Effects) requeueWithin(d time.Duration) {
 	e.RequeueAfter = Soonest(e.RequeueAfter, d)

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
@@ -26,7 +27,7 @@ func (s State) CheckEligible(r Request, namespace string) error {
 	case r.Invalid != nil || s.Missing:
 		return r.Invalid
 	case r.FromMember && s.Spec.Hub != nil:
-		return ErrNotHub
+		return fmt.Errorf("%w: its spec.hub names hub %s", ErrNotHub, s.Spec.Hub.Name)
 	case !Allows(s.Spec, namespace, NamespaceOf(r.Ref, namespace)):
 		return ErrNamespaceNotAllowed
 	case !r.Running && !AllowsMode(s.Spec, namespace, NamespaceOf(r.Ref, namespace), r.Mode): // pods without a hold must still block

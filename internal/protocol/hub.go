@@ -34,20 +34,6 @@ type AtHub struct {
 	HasSlots bool
 	// Done means that the hub has recorded the request's work as successful.
 	Done bool
-	// Reason explains why the hub has not granted the request.
-	Reason string
-}
-
-func (a AtHub) notGranted() error {
-	return fmt.Errorf("%w: %s", ErrAtHub, cmp.Or(a.Reason, "no response yet"))
-}
-
-// WhyWaiting returns why a request in Waiting is not granted. A hub responds to each one separately.
-func (e Effects) WhyWaiting(r Request) error {
-	if errors.Is(e.BlockedBy, ErrAtHub) {
-		return r.AtHub.notGranted()
-	}
-	return e.BlockedBy
 }
 
 // grant grants a request, or returns why it can't. It never overtakes a waiter, except for a hub lock, whose order the
@@ -82,7 +68,7 @@ func (g *grantResult) grantFromHub(r Request, now time.Time) (State, error) {
 	case r.Running || behindRunningJob:
 		return s, ErrHeld // pods are running without the lock
 	case r.AtHub.Token == 0:
-		return s, r.AtHub.notGranted()
+		return s, ErrAtHub
 	case r.AtHub.Token != g.hubToken:
 		return s, cmp.Or(s.CheckHubToken(r.AtHub.Token), errNextWrite)
 	}

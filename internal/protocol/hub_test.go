@@ -17,7 +17,7 @@ var ofHub = v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "main"}}
 
 // granted returns a request that the hub has granted with the given token, or has not granted for zero.
 func granted(r protocol.Request, token int64) protocol.Request {
-	r.AtHub = protocol.AtHub{Token: token, ConfirmedAt: noon, Reason: "the lock is held"}
+	r.AtHub = protocol.AtHub{Token: token, ConfirmedAt: noon}
 	return r
 }
 
@@ -27,7 +27,7 @@ func TestHub_LocalGrantRequiresHubGrant(t *testing.T) {
 	s1, s2 := requestAt(bound(shared("a", 1)), 1, 1), requestAt(bound(shared("b", 1)), 2, 2)
 	runs := a
 	runs.Running = true
-	const notYet = "; because not granted by its hub: the lock is held"
+	const notYet = "; because not granted by its hub"
 	checkDecisions(t, map[string]decideCase{
 		"none before the hub has decided": {spec: ofHub, waiting: []protocol.Request{granted(a, 0), granted(b, 0)},
 			want: "free < a b", effects: "waiting a b" + notYet},

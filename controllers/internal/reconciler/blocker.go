@@ -2,7 +2,6 @@ package reconciler
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -67,15 +66,18 @@ func (t *blockerTracker) update(ctx context.Context, d *decision) (_ report.Bloc
 func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Blocker {
 	e := d.Effects
 	contended := len(e.Waiting)+len(e.Deferred) > 0
+	var next diagnosis.Wait
+	if len(e.Waiting) > 0 {
+		next = d.view().Explain(e.Waiting[0])
+	}
 	switch {
-	case len(e.Waiting) == 0, errors.Is(e.BlockedBy, protocol.ErrHeld):
-	case errors.Is(e.BlockedBy, protocol.ErrCooldown):
+	case next.Cause == diagnosis.CauseCooldown:
 		return diagnosis.Blocker{Reason: diagnosis.ForCooldown}
-	case errors.Is(e.BlockedBy, protocol.ErrTokenBehind), errors.Is(e.BlockedBy, protocol.ErrAtHub) && d.Hub.needsAttention(d.Key, e.Waiting[0], t.cluster.Clock.Now()):
-		return diagnosis.Blocker{Reason: diagnosis.ForHub, Detail: e.BlockedBy.Error()}
-	case errors.Is(e.BlockedBy, protocol.ErrAtHub):
+	case next.Cause == diagnosis.CauseHub:
 		return diagnosis.Blocker{Reason: diagnosis.ForHub}
-	default:
+	case next.Cause.IsHubProblem():
+		return diagnosis.Blocker{Reason: diagnosis.ForHub, Detail: next.Text}
+	case next.Cause.NeedsIntervention(), next.Cause == diagnosis.CauseOutdated:
 		return diagnosis.Blocker{Reason: diagnosis.ForRepair}
 	}
 	for _, h := range d.Stored.Status.Holders {

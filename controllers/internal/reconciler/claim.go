@@ -165,30 +165,12 @@ func (w *claimWriter) withdraw(ctx context.Context, claim *v1alpha1.LockClaim, t
 // reportWaiting writes the reason for waiting to each waiting claim that has no lease.
 func (w *claimWriter) reportWaiting(ctx context.Context, d *decision) error {
 	var errs []error
-	update := func(requests []protocol.Request, reason, message string) {
-		for _, req := range requests {
-			c := d.Claims[req.Ref.UID]
-			if c == nil {
-				continue
-			}
-			err := w.reportWaiter(ctx, d, req, reason, claimMessage(d, req, c, message))
-			w.memory.Index.SetReported(d.Key, c.UID, err == nil && (reason == v1alpha1.ReasonWaiting || req.Ineligible))
-			errs = append(errs, err)
+	for _, req := range d.Effects.NotGranted() {
+		c := d.Claims[req.Ref.UID]
+		if c != nil && c.Spec.LeaseDurationSeconds == nil {
+			errs = append(errs, w.reportWaiter(ctx, d, req, c))
 		}
 	}
-	if d.State.Missing {
-		update(d.Effects.Waiting, v1alpha1.ReasonLockNotFound, fmt.Sprintf("DistLock %s does not exist in this namespace. %s", d.Key.Name, d.Remedy))
-	} else {
-		for i, req := range d.Effects.Waiting {
-			if c := d.Claims[req.Ref.UID]; c != nil && c.Spec.LeaseDurationSeconds == nil {
-				update(d.Effects.Waiting[i:i+1], v1alpha1.ReasonWaiting, "waiting for DistLock "+d.Key.Name+": "+report.WhyWaiting(d.view(), d.Effects.WhyWaiting(req)))
-			}
-		}
-	}
-	update(d.Effects.MultiLockBlocked, v1alpha1.ReasonWaiting, "waiting until all its locks exist and are free at the same time")
-	update(d.Effects.Deferred, v1alpha1.ReasonWaiting, "")
-	update(d.Effects.Ineligible, v1alpha1.ReasonLockNotFound, report.HiddenLockMessage)
-	update(d.Effects.OverCapacity, v1alpha1.ReasonTooManyPermits, "requests more permits than the capacity of DistLock "+d.Key.Name)
 	return errors.Join(errs...)
 }
 
@@ -210,23 +192,26 @@ func (w *claimWriter) endLost(ctx context.Context, d *decision) error {
 	return errors.Join(errs...)
 }
 
-// claimMessage returns the status message for a claim that does not hold the lock. message is the default.
-func claimMessage(d *decision, w protocol.Request, c *v1alpha1.LockClaim, message string) string {
+// waitingCondition returns the reason and message for a waiting claim. The locks of a multi-lock claim must agree on the
+// reason, or they would keep overwriting it.
+func waitingCondition(d *decision, req protocol.Request, c *v1alpha1.LockClaim, wait diagnosis.Wait) (reason, message string) {
+	const allLocks = "waiting until all its locks exist and are free at the same time"
+	message = fmt.Sprintf("waiting for DistLock %s: %s", c.Spec.LockName, wait)
 	switch {
-	case w.Deferred != "" && !w.Ineligible:
-		return "waiting for DistLock " + c.Spec.LockName + ": " + w.Deferred
-	case w.MultiLock && d.InHub[c.UID] != "":
-		return "can't acquire all its locks: DistLock " + d.InHub[c.UID] + " is a hub lock and can't be part of a multi-lock request"
-	case errors.Is(d.checkEligible(w), protocol.ErrNotHub):
-		return "this cluster is not the hub of DistLock " + c.Spec.LockName + ": its spec.hub names hub " + d.Stored.Spec.Hub.Name
-	case errors.Is(d.checkEligible(w), protocol.ErrNoRemember):
-		return "spec.once: " + protocol.ErrNoRemember.Error()
-	case w.MultiLock && d.Pause != nil:
-		return message + ": " + d.Key.Name + " is " + diagnosis.PauseText(d.Pause)
-	case d.view().IsCrossNamespace(w):
-		return "waiting for DistLock " + c.Spec.LockName + ": " + report.WhyNotGranted(d.view(), w)
+	case req.Ineligible, d.State.Missing && !req.MultiLock:
+		return v1alpha1.ReasonLockNotFound, message
+	case req.MultiLock && d.InHub[c.UID] != "":
+		message = "can't acquire all its locks: DistLock " + d.InHub[c.UID] + " is a hub lock and can't be part of a multi-lock request"
+	case req.MultiLock && wait.Cause == diagnosis.CausePaused:
+		message = allLocks + "; " + d.Key.Name + ": " + wait.Text
+	case req.MultiLock && wait.Cause != diagnosis.CauseDeferred:
+		message = allLocks
+	case wait.Cause == diagnosis.CauseRejected:
+		return v1alpha1.ReasonTooManyPermits, message
+	case wait.Cause == diagnosis.CauseHubRejected:
+		message = diagnosis.WaitReason{Cause: wait.Cause, Lock: c.Spec.LockName, Message: wait.Text}.String()
 	}
-	return message
+	return v1alpha1.ReasonWaiting, message
 }
 
 // setNotGranted writes why a bound claim does not hold the lock.
@@ -236,15 +221,15 @@ func (w *claimWriter) setNotGranted(ctx context.Context, c *v1alpha1.LockClaim, 
 
 // reportWaiter writes the reason for waiting to a claim. If only the message has changed, the write is skipped, except
 // for a pause or a hub's rejection. Those are written only by the leader, because replicas can disagree.
-func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protocol.Request, reason, message string) error {
-	c := d.Claims[req.Ref.UID]
+func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protocol.Request, c *v1alpha1.LockClaim) error {
+	wait := d.view().Explain(req)
+	reason, message := waitingCondition(d, req, c, wait)
 	shown := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
 	single := !protocol.IsMultiLock(c.Spec.LockName) // several locks would overwrite each other's messages
 	pauseMatters := single && (w.memory.Reported.Clear(c.UID, events.Paused) || d.Pause != nil)
 	var err error
-	rejectedAtHub := req.AtHub.Reason != "" && d.Hub.Rejects(d.Key, req, w.cluster.Clock.Now())
 	outdated := shown != nil && shown.Message != message
-	if outdated && w.cluster.Leads() && (pauseMatters || rejectedAtHub) {
+	if outdated && w.cluster.Leads() && (pauseMatters || wait.Cause == diagnosis.CauseHubRejected) {
 		err = w.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 	} else {
 		err = w.setNotGranted(ctx, c, reason, message)
@@ -252,6 +237,7 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 	if pauseMatters && (d.Pause != nil || err != nil) {
 		w.memory.Reported.MarkIfNew(c.UID, events.Paused) // update the message again after the pause
 	}
+	w.memory.Index.SetReported(d.Key, c.UID, err == nil && (reason == v1alpha1.ReasonWaiting || req.Ineligible))
 	return err
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -88,9 +87,11 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 	reason := protocol.State{Status: d.Stored.Status}.GiveUpReason(req)
 	var err error
 	if claim != nil {
-		err = w.claims.setNotGranted(ctx, claim, reason, claimGiveUpMessage(d, claim, req, reason))
+		timeout := fmt.Sprintf("%.0f seconds", request.FromClaim(claim).Timeout.Seconds())
+		err = w.claims.setNotGranted(ctx, claim, reason, giveUpMessage(d, req, reason, claim.Spec.LockName, timeout))
 	} else {
-		err = w.jobs.endWaiting(ctx, d, job, reason, jobGiveUpMessage(d, job, req, reason))
+		timeout := job.Annotations[v1alpha1.WaitTimeoutAnnotation]
+		err = w.jobs.endWaiting(ctx, d, job, reason, giveUpMessage(d, req, reason, request.LockOf(job), timeout))
 	}
 	if err != nil {
 		return err
@@ -107,24 +108,15 @@ func (w *requestWriter) recordGiveUp(d *decision, req protocol.Request, reason s
 	w.metrics.CountGivenUp(d.Stored, reason)
 }
 
-func claimGiveUpMessage(d *decision, claim *v1alpha1.LockClaim, req protocol.Request, reason string) string {
-	switch reason {
-	case v1alpha1.ReasonAlreadyDone:
-		return "skipped: the lock records that " + req.Once + " has succeeded"
-	case v1alpha1.ReasonLockHeld:
-		return "skipped instead of waiting for DistLock " + claim.Spec.LockName + ": " + report.WhyNotGranted(d.view(), req)
-	}
-	return fmt.Sprintf("waited %.0f seconds for DistLock %s: %s", request.FromClaim(claim).Timeout.Seconds(), claim.Spec.LockName, report.WhyNotGranted(d.view(), req))
-}
-
-func jobGiveUpMessage(d *decision, job *batchv1.Job, req protocol.Request, reason string) string {
+// giveUpMessage says why a request has ended. lock and timeout are as the request gives them.
+func giveUpMessage(d *decision, req protocol.Request, reason, lock, timeout string) string {
 	switch reason {
 	case v1alpha1.ReasonAlreadyDone:
 		return fmt.Sprintf("skipped: DistLock %s records that %s has succeeded", d.Key.Name, req.Once)
 	case v1alpha1.ReasonLockHeld:
-		return "skipped instead of waiting for DistLock " + request.LockOf(job) + ": " + report.WhyNotGranted(d.view(), req)
+		return fmt.Sprintf("skipped instead of waiting for DistLock %s: %s", lock, d.view().Explain(req).Text)
 	}
-	return fmt.Sprintf("waited %s for DistLock %s: %s", job.Annotations[v1alpha1.WaitTimeoutAnnotation], request.LockOf(job), report.WhyNotGranted(d.view(), req))
+	return fmt.Sprintf("waited %s for DistLock %s: %s", timeout, lock, d.view().Explain(req).Text)
 }
 
 // endWaiting ends a Job that has no pods, as failed or, if its work is already done, as complete. A scheduled run is

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -17,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
@@ -41,29 +43,18 @@ type hubSnapshot struct {
 	confirmed map[types.UID]*v1alpha1.LockClaim // claims whose grant was confirmed after their requester was read
 	unrenewed map[types.UID]time.Duration       // by UID at the hub: the time since the last renewal
 	stops     map[string]string                 // why the hub stops each holder
+	responses map[string]diagnosis.Wait         // by owner: why the hub has not granted a request
 }
 
 // Available reports whether the lock has a hub that is available.
 func (h *hubSnapshot) Available() bool { return h.Hub != nil && h.Err == nil }
-
-// needsAttention reports whether the hub has not responded to a request, or has rejected it.
-func (h *hubSnapshot) needsAttention(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
-	unreachable := h.Err != nil && !errors.Is(h.Err, hub.ErrConnecting)
-	return isUnanswered(h.Claims[r.Ref.UID], now) || unreachable || h.Rejects(lock, r, now)
-}
-
-// Rejects reports whether the hub has rejected a request, or the lock is backing off after a hub error.
-func (h *hubSnapshot) Rejects(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
-	reason := reasonOf(h.Claims[r.Ref.UID])
-	denied := reason != "" && reason != v1alpha1.ReasonWaiting && reason != v1alpha1.ReasonGranted
-	return h.Available() && (h.BackoffReason(lock, now) != nil || denied)
-}
 
 // readHub returns this cluster's claims for a hub lock, from the hub's cache.
 func (l *loader) readHub(ctx context.Context) (h hubSnapshot) {
 	if l.Lock.Spec.Hub == nil {
 		return h
 	}
+	h.responses = map[string]diagnosis.Wait{}
 	h.Hub, h.Err = l.hubs.Get(l.Lock.Spec.Hub.Name)
 	if h.Hub != nil {
 		h.Claims, h.Err = h.Hub.Claims(ctx, l.Key)
@@ -234,8 +225,10 @@ func (w *hubWriter) addResponse(ctx context.Context, s *snapshot, request *proto
 	reason := reasonOf(c)
 	w.renewIfDue(ctx, s, c)
 	switch {
+	case errors.Is(s.Hub.Err, hub.ErrConnecting):
+		s.Hub.note(request, diagnosis.CauseHub, "%v", s.Hub.Err)
 	case s.Hub.Err != nil:
-		response.Reason = s.Hub.Err.Error()
+		s.Hub.note(request, diagnosis.CauseHubUnavailable, "%v", s.Hub.Err)
 	case reason == v1alpha1.ReasonAlreadyDone:
 		response.Done = true
 	case protocol.HoldsAtHub(c) && s.State.CheckHubToken(c.Status.FencingToken) != nil:
@@ -247,7 +240,7 @@ func (w *hubWriter) addResponse(ctx context.Context, s *snapshot, request *proto
 		}
 		renewed, err := renewHubClaim(ctx, s, request.Ref, c.Status.FencingToken, now)
 		if err != nil {
-			response.Reason = err.Error()
+			s.Hub.note(request, diagnosis.CauseHub, "%v", err)
 		}
 		if renewed != nil {
 			s.Hub.confirmed[request.Ref.UID] = renewed
@@ -256,26 +249,28 @@ func (w *hubWriter) addResponse(ctx context.Context, s *snapshot, request *proto
 			response.ConfirmedAt = now
 		}
 	default:
-		response.Reason = s.Hub.whyWaiting(s.Key, c, w.cluster.Clock.Now())
+		s.Hub.noteClaim(request, s.Key, c, w.cluster.Clock.Now())
 	}
 	request.TimedOut = request.TimedOutAtHub(c, s.Hub.Hub != nil && s.Hub.Unreachable())
 	return nil
 }
 
-// whyWaiting explains why a hub claim, which may be nil, has no usable grant. It returns "" if the
-// hub has yet to respond.
-func (h *hubSnapshot) whyWaiting(lock types.NamespacedName, c *v1alpha1.LockClaim, now time.Time) string {
+// noteClaim records the response in a hub claim that has no usable grant, if there is one. The claim may be nil.
+func (h *hubSnapshot) noteClaim(r *protocol.Request, lock types.NamespacedName, c *v1alpha1.LockClaim, now time.Time) {
 	switch reason, backoff := reasonOf(c), h.BackoffReason(lock, now); {
 	case backoff != nil:
-		return backoff.Error()
+		h.note(r, diagnosis.CauseHubRejected, "%v", backoff)
 	case isUnanswered(c, now):
-		return fmt.Sprintf("hub %s has not responded: check the DistLock controller there", h.Name)
+		h.note(r, diagnosis.CauseHubUnavailable, "hub %s has not responded: check the DistLock controller there", h.Name)
 	case reason == v1alpha1.ReasonWaiting || reason == v1alpha1.ReasonLockHeld:
-		return fmt.Sprintf("hub %s reports: %s", h.Name, messageOf(c))
-	case reason != "" && reason != v1alpha1.ReasonRevoked && reason != v1alpha1.ReasonLost: // these are retried
-		return fmt.Sprintf("hub %s rejects the request of member %s: %s", h.Name, h.Namespace, messageOf(c))
+		h.note(r, diagnosis.CauseHub, "hub %s reports: %s", h.Name, messageOf(c))
+	case !slices.Contains([]string{"", v1alpha1.ReasonGranted, v1alpha1.ReasonRevoked, v1alpha1.ReasonLost}, reason): // these are retried
+		h.note(r, diagnosis.CauseHubRejected, "hub %s rejects the request of member %s: %s", h.Name, h.Namespace, messageOf(c))
 	}
-	return ""
+}
+
+func (h *hubSnapshot) note(r *protocol.Request, cause diagnosis.Cause, format string, args ...any) {
+	h.responses[r.Owner] = diagnosis.Wait{Cause: cause, Text: strings.TrimSuffix(fmt.Sprintf(format, args...), ".")}
 }
 
 // renewIfDue renews the hub claim of a waiter, or of a revoked hold that has not ended.

@@ -21,7 +21,7 @@ import (
 // missingLockSnapshot describes a lock that does not exist.
 type missingLockSnapshot struct {
 	KeyToCreate *v1alpha1.DistLock // set if it is a requested per-key lock
-	Remedy      string             // what a user can do about it
+	Absent      diagnosis.Wait     // what its waiters are told
 	OutOfScope  bool               // it may exist, but its namespace is not served
 }
 
@@ -33,7 +33,7 @@ func (l *loader) loadMissingLock(ctx context.Context) error {
 	}
 	l.Lock = &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: l.Key.Namespace, Name: l.Key.Name}}
 	l.State.Missing = true
-	l.Remedy = diagnosis.MissingLockRemedy(l.Key.Name, nil)
+	l.Absent = lockNotFound(l.Key.Name, nil)
 	if l.index.AnyFrom(l.Key, func(string) bool { return true }) {
 		if err := l.findParent(ctx); err != nil || l.KeyToCreate != nil { // creating a key fails during an uninstall
 			return err
@@ -131,6 +131,11 @@ func (l *loader) suggestLock(ctx context.Context, known ...*v1alpha1.DistLock) e
 		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
 		return fmt.Errorf("listing the DistLocks in namespace %s: %w", l.Key.Namespace, err)
 	}
-	l.Remedy = diagnosis.MissingLockRemedy(l.Key.Name, append(known, diagnosis.Pointers(list.Items)...))
+	l.Absent = lockNotFound(l.Key.Name, append(known, diagnosis.Pointers(list.Items)...))
 	return nil
+}
+
+// lockNotFound explains a missing lock to its own namespace, which has the given locks.
+func lockNotFound(name string, existing []*v1alpha1.DistLock) diagnosis.Wait {
+	return diagnosis.Wait{Cause: diagnosis.CauseMissing, Text: "it does not exist in this namespace", Remedy: diagnosis.MissingLockRemedy(name, existing) + "."}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/keys"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -103,7 +104,7 @@ func (w *keyWriter) create(ctx context.Context, lock *v1alpha1.DistLock) (*v1alp
 // handleRejection returns the snapshot of a key that could not be created, and schedules a retry. During an uninstall
 // it clears the snapshot's lock, so that no running Job is stopped.
 func (w *keyWriter) handleRejection(ctx context.Context, s snapshot, rejection keyRejectedError) (snapshot, error) {
-	s.Remedy = "The controller can't create it: " + rejection.Error()
+	s.Absent = diagnosis.Wait{Cause: diagnosis.CauseKeyNotCreated, Text: "the controller can't create it: " + rejection.Error()}
 	if rejection.atLimit {
 		if err := w.rejectLeasedClaims(ctx, s); err != nil {
 			return s, err
@@ -123,7 +124,7 @@ func (w *keyWriter) rejectLeasedClaims(ctx context.Context, s snapshot) error {
 	for _, claim := range queue.ByUID(s.Claims) {
 		next := claim.DeepCopy()
 		rejected := metav1.Condition{
-			Type: v1alpha1.GrantedCondition, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonTooManyKeys, Message: s.Remedy, ObservedGeneration: claim.Generation,
+			Type: v1alpha1.GrantedCondition, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonTooManyKeys, Message: s.Absent.Text, ObservedGeneration: claim.Generation,
 		}
 		if claim.Spec.LeaseDurationSeconds == nil || !protocol.ClaimWaits(claim) || meta.IsStatusConditionFalse(claim.Status.Conditions, rejected.Type) {
 			continue

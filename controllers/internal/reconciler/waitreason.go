@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -13,9 +12,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -42,7 +41,7 @@ func (r *Reconciler) storeWaitReasons(ctx context.Context, d *decision) (recheck
 		if job == nil || isAboutOtherLock(job, d.Key.Name) {
 			continue
 		}
-		reason := d.waitReason(job, req, now)
+		reason := d.waitReason(job, req)
 		if !isDue(reason, job, req, now) {
 			continue
 		}
@@ -105,36 +104,30 @@ func (d *decision) waitingJob(req protocol.Request) *batchv1.Job {
 	return job
 }
 
-// waitReason returns why a Job waits for this lock, or the zero value if that is not known yet.
-func (d *decision) waitReason(job *batchv1.Job, req protocol.Request, now time.Time) diagnosis.WaitReason {
-	reason := report.WaitReason(d.view(), job, req)
-	if d.KeyToCreate != nil && !d.view().IsCrossNamespace(req) {
-		reason.Cause = diagnosis.CauseKeyNotCreated
-		reason.Message = d.Remedy
+// waitReason returns what to store about a Job's wait, or the zero value if that is not known yet. The causes that a
+// handover can change are all stored as CauseWaiting.
+func (d *decision) waitReason(job *batchv1.Job, req protocol.Request) diagnosis.WaitReason {
+	wait := d.view().Explain(req)
+	lock, queued := request.LockOf(job), "the Job is queued"
+	if protocol.IsMultiLock(lock) { // req.MultiLock is false while it reserves
+		lock = d.Key.Name
+		queued = "the Job needs all of them at the same time"
 	}
-	if d.Stored.Spec.Hub == nil || reason.Cause != diagnosis.CauseWaiting {
-		return reason
-	}
-	why := req.AtHub.Reason
+	_, hubResponded := d.Hub.responses[req.Owner]
 	switch {
-	case why == "" && diagnosis.WaitReasonOf(job).Cause != "":
+	case wait.Cause.NeedsIntervention(), wait.Cause == diagnosis.CausePaused:
+		return diagnosis.WaitReason{Cause: wait.Cause, Lock: lock, Message: wait.String()}
+	case d.Stored.Spec.Hub != nil && !hubResponded && diagnosis.WaitReasonOf(job).Cause != "":
 		return diagnosis.WaitReason{} // between two attempts
-	case why == "" || !d.Hub.needsAttention(d.Key, req, now):
-		return reason
-	case d.Hub.Rejects(d.Key, req, now):
-		reason.Cause = diagnosis.CauseHubRejected
-	default:
-		reason.Cause = diagnosis.CauseHubUnavailable
 	}
-	reason.Message = strings.TrimSuffix(why, ".")
-	return reason
+	return diagnosis.WaitReason{Cause: diagnosis.CauseWaiting, Lock: request.LockOf(job), Message: queued + ". " + remedy.DescribeJob.Text(job.Namespace, job.Name)}
 }
 
 // isDue reports whether a reason must replace the one in a Job.
 func isDue(reason diagnosis.WaitReason, job *batchv1.Job, req protocol.Request, now time.Time) bool {
 	stored := diagnosis.WaitReasonOf(job)
 	waited := now.Sub(req.Since)
-	atHub := reason.Cause == diagnosis.CauseHubUnavailable || reason.Cause == diagnosis.CauseHubRejected
+	atHub := reason.Cause.IsHubProblem()
 	switch {
 	case reason.Cause == "":
 		return false

@@ -23,7 +23,7 @@ func (r *Reporter) reportBlocker(v View, e protocol.Effects) {
 	if !b.Persistent {
 		return
 	}
-	note := fmt.Sprintf("DistLock %s is %s", v.Key.Name, b.Detail)
+	note := fmt.Sprintf("DistLock %s is not granted: %s", v.Key.Name, b.Detail)
 	if b.Reason != diagnosis.ForHub {
 		note = fmt.Sprintf("DistLock %s is %s", v.Key.Name, heldBy(v))
 	}

@@ -4,7 +4,6 @@ package report
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -57,31 +56,20 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 	r.reportBlocker(v, e)
 	r.reportBypassedQuota(v)
 	r.reportSharedSlots(v)
-	if len(v.Jobs) == 0 || len(e.Waiting)+len(e.Deferred)+len(e.MultiLockBlocked)+len(e.Ineligible)+len(e.OverCapacity)+len(v.BadRequests) == 0 {
+	waiters := e.NotGranted()
+	if len(v.Jobs) == 0 || len(waiters)+len(v.BadRequests) == 0 {
 		return nil
 	}
 	if err := r.Reported.LoadPrevious(ctx, r.Live, v.Key.Namespace); err != nil {
 		return err
 	}
-	r.reportWaiting(v, e)
-	r.reportMultiLock(v, e)
-	r.reportDeferred(v, e)
+	for _, w := range waiters {
+		if job := jobOf(v, w.Ref); job != nil {
+			r.reportWaiter(ctx, v, w, job)
+		}
+	}
+	r.reportCooldown(v, e)
 	r.reportPause(v, e)
-	for _, w := range e.Ineligible {
-		if !v.IsCrossNamespace(w) {
-			continue // it gets an event about its invalid request instead
-		}
-		if r.warnJob(v, w.Ref, events.LockNotFound, "Wait", "%s", missingLockMessage(v, w)) {
-			r.warnCronJob(v, w)
-		}
-		r.Index.SetReported(v.Key, w.Ref.UID, true)
-	}
-	for _, w := range e.OverCapacity {
-		if r.warnJob(v, w.Ref, events.TooManyPermits, "Wait", "Requests %d permits of DistLock %s, which has %d. %s",
-			w.Permits, v.Key.Name, *v.Lock.Spec.Permits(), remedy.AddPermits.Text(remedy.RaiseCapacity(v.Lock.Spec))) {
-			LogRejected(ctx, v.Key, w.Owner, protocol.ErrTooManyPermits)
-		}
-	}
 	for _, b := range v.BadRequests {
 		if r.Reported.MarkIfNew(b.Job.UID, events.BadRequest) {
 			LogRejected(ctx, v.Key, objects.JobOwner(b.Job), b.Err)
@@ -89,47 +77,6 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 		}
 	}
 	return nil
-}
-
-// reportWaiting records why each Job waits. It does not repeat the event when the holder or position changes, because
-// each handover would then cost a write per waiter.
-func (r *Reporter) reportWaiting(v View, e protocol.Effects) {
-	for i, w := range e.Waiting {
-		if v.State.Missing {
-			if r.warnJob(v, w.Ref, events.LockNotFound, "Wait", "%s", missingLockMessage(v, w)) {
-				r.warnCronJob(v, w)
-			}
-			r.Index.SetReported(v.Key, w.Ref.UID, false)
-			continue
-		}
-		if w.Running {
-			r.warnJob(v, w.Ref, events.RunningWithoutLock, "Suspend", "Suspending the Job, which is running without holding DistLock %s; the lock is not granted until its pods have terminated", v.Key.Name)
-			continue
-		}
-		job := jobOf(v, w.Ref)
-		if job == nil {
-			continue
-		}
-		if v.Lock.Spec.Hub != nil && w.AtHub.Reason == "" {
-			continue // the hub has not responded yet
-		}
-		if r.Reported.MarkIfNew(job.UID, events.Waiting) {
-			position, total := r.positionOf(v.Lock, w)
-			note := WhyWaiting(v, e.WhyWaiting(w))
-			switch {
-			case v.IsCrossNamespace(w):
-				note = fmt.Sprint(e.WhyWaiting(w))
-			case position > 0: // multi-lock requests have no position
-				note += fmt.Sprintf("; position %d of %d", position, total)
-			}
-			r.Events.Eventf(job, v.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting for DistLock %s: %s", request.LockOf(job), note)
-		}
-		if i == 0 && errors.Is(e.BlockedBy, protocol.ErrCooldown) && r.Reported.MarkIfNew(job.UID, events.Cooldown) {
-			r.Events.Eventf(job, v.Lock, corev1.EventTypeNormal, events.Cooldown, "Wait",
-				"Next in the queue of DistLock %s, which is in cooldown for up to %d seconds (minHoldSeconds, lockDelaySeconds)", v.Key.Name, v.Lock.Status.ClosedSeconds)
-		}
-		r.Index.SetReported(v.Key, job.UID, true)
-	}
 }
 
 // reportBypassedQuota warns on the holders that Kueue has tried to suspend.
@@ -152,65 +99,6 @@ func (r *Reporter) reportSharedSlots(v View) {
 			r.warnJob(v, h.Ref, events.SlotShared, "Grant", "%s", p)
 		}
 	}
-}
-
-// reportDeferred reports why Jobs are passed over for now.
-func (r *Reporter) reportDeferred(v View, e protocol.Effects) {
-	for _, w := range e.Deferred {
-		if job := jobOf(v, w.Ref); job != nil && r.Reported.MarkIfNew(job.UID, events.Waiting) {
-			r.Events.Eventf(job, v.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting for DistLock %s: %s", request.LockOf(job), w.Deferred)
-		}
-	}
-}
-
-// warnCronJob reports a Job's missing lock on its CronJob, where the name has to be corrected.
-func (r *Reporter) warnCronJob(v View, w protocol.Request) {
-	job := jobOf(v, w.Ref)
-	if cron := objects.CronJobReference(job); cron != nil {
-		r.Events.Eventf(cron, job, corev1.EventTypeWarning, events.LockNotFound, "Wait", "Job %s: %s", job.Name, missingLockMessage(v, w))
-	}
-}
-
-// reportMultiLock records why multi-lock Jobs wait.
-func (r *Reporter) reportMultiLock(v View, e protocol.Effects) {
-	for _, w := range e.MultiLockBlocked {
-		job := jobOf(v, w.Ref)
-		switch {
-		case job == nil:
-			continue
-		case v.State.Missing && r.Reported.MarkIfNew(job.UID, events.BadRequest, v.Key.Name): // its other locks report the wait
-			r.Events.Eventf(job, v.Lock, corev1.EventTypeWarning, events.LockNotFound, "Wait", "%s", missingLockMessage(v, w))
-			r.warnCronJob(v, w)
-		case !v.State.Missing && v.Lock.Spec.Hub != nil:
-			r.warnJob(v, w.Ref, events.BadRequest, "Wait", "Can't acquire DistLock %s: %s. %s", v.Key.Name, WhyNotGranted(v, w), remedy.RecreateRequest)
-		case !v.State.Missing && r.Reported.MarkIfNew(job.UID, events.Waiting):
-			r.Events.Eventf(job, v.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting until DistLocks %s are free at the same time; %s: %s",
-				request.LockOf(job), v.Key.Name, WhyNotGranted(v, w))
-		}
-		r.Index.SetReported(v.Key, job.UID, !v.State.Missing)
-	}
-}
-
-// positionOf returns a request's queue position and the number of waiters. The stored queue takes
-// precedence over the watch, which may not show an inherited position yet.
-func (r *Reporter) positionOf(lock *v1alpha1.DistLock, w protocol.Request) (position, total int) {
-	key := client.ObjectKeyFromObject(lock)
-	position, total = r.Index.Position(key, w.Ref.UID)
-	for _, h := range lock.Status.Holders {
-		if h.Ref == nil {
-			continue
-		}
-		if before, _ := r.Index.Position(key, h.Ref.UID); before > 0 {
-			total--
-			if before < position {
-				position--
-			}
-		}
-	}
-	if stored, _ := protocol.PositionIn(lock.Status, w.Owner); position > 0 && stored > 0 {
-		position = stored
-	}
-	return position, max(total, position)
 }
 
 // Granted records that a Job holds the lock, whether the controller or the previous holder granted it.

@@ -9,6 +9,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // View is the part of a reconcile that reports need.
@@ -23,8 +24,9 @@ type View struct {
 	Pause       *v1alpha1.LockClaim
 	Blocker     Blocker
 	BadRequests []BadRequest
-	// Remedy is what a user can do about a missing lock.
-	Remedy string
+	// Absent explains a missing lock. HubResponses has the responses of its hub, by owner.
+	Absent       diagnosis.Wait
+	HubResponses map[string]diagnosis.Wait
 	// HubErr is why the lock's hub is unavailable. HubStops maps an owner to the reason why the hub ends its hold.
 	HubErr   error
 	HubStops map[string]string
@@ -37,9 +39,22 @@ func (v View) IsCrossNamespace(r protocol.Request) bool {
 	return protocol.NamespaceOf(r.Ref, v.Key.Namespace) != v.Key.Namespace
 }
 
-// isSharedOnly reports whether a request is rejected for its mode. A lock that is open to every namespace is not hidden.
-func (v View) isSharedOnly(r protocol.Request) bool {
-	return errors.Is(v.State.CheckEligible(r, v.Key.Namespace), protocol.ErrSharedOnly)
+// Explain returns why a request does not have the lock, as far as the request's namespace may know.
+func (v View) Explain(r protocol.Request) diagnosis.Wait {
+	s := diagnosis.Situation{State: v.State, Namespace: v.Key.Namespace, Pause: v.Pause, Absent: v.Absent, Hub: v.HubResponses[r.Owner], First: "another request"}
+	s.State.Status = v.Lock.Status
+	w := s.Explain(r)
+	disallowed := errors.Is(v.State.CheckEligible(r, v.Key.Namespace), protocol.ErrNamespaceNotAllowed)
+	waitsForHolders := len(v.Lock.Status.Holders) > 0 && (w.Cause == diagnosis.CauseHeld || w.Cause == diagnosis.CauseQueued)
+	switch {
+	case v.IsCrossNamespace(r) && (v.State.Missing || disallowed || r.Invalid != nil):
+		return diagnosis.HiddenLock
+	case w.Cause == diagnosis.CauseMissing && jobOf(v, r.Ref) != nil:
+		w.Remedy += " " + remedy.RecreateJob.Text()
+	case waitsForHolders && !v.IsCrossNamespace(r):
+		w.Text = heldBy(v)
+	}
+	return w
 }
 
 // Blocker is a diagnosis, and whether it has lasted long enough for a warning.

@@ -11,7 +11,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // A member whose tokens are ahead of the hub's blocks no other cluster.
@@ -193,7 +192,7 @@ func TestHub_RejectionIsNotShownOnOtherClaims(t *testing.T) {
 			w.runFor(2 * time.Second)
 			conditions := latest(w.local, r.object.(*v1alpha1.LockClaim)).Status.Conditions
 			message := fmt.Sprint(conditions)
-			if strings.Contains(message, protocol.ErrTooManyPermits.Error()) != (permits == 5) {
+			if strings.Contains(message, "more permits") != (permits == 5) {
 				w.failf("the claim for %d permits shows %q", permits, message)
 			}
 		}

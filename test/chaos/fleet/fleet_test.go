@@ -67,7 +67,7 @@ func TestHub_MutualExclusion(t *testing.T) {
 	jobIn(t, east, ns, "first", work(dir, "first"))
 	one := fixture.Token(untilJob(t, east, ns, "first", runs))
 	jobIn(t, west, ns, "second", work(dir, "second"))
-	awaitWaitingEvent(t, west, ns, "Waiting for DistLock ledger: not granted by its hub: hub main reports: waiting for DistLock "+ns+"/ledger: the lock is held; position 1 of 1")
+	awaitWaitingEvent(t, west, ns, "Waiting for DistLock ledger: hub main reports: waiting for DistLock "+ns+"/ledger: it is held; position 1 of 1")
 	jobIn(t, east, ns, "third", work(dir, "third"))
 	finish(t, dir, "first")
 	two := fixture.Token(untilJob(t, west, ns, "second", runs))
@@ -142,7 +142,7 @@ func TestHub_RevokeStopsMemberJob(t *testing.T) {
 	fixture.Must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
 		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
 	two := fixture.Token(untilJob(t, west, ns, "second", runs))
-	awaitWaitingEvent(t, east, ns, "Waiting for DistLock ledger: not granted by its hub: hub main reports: waiting for DistLock "+ns+"/ledger: the lock is held")
+	awaitWaitingEvent(t, east, ns, "Waiting for DistLock ledger: hub main reports: waiting for DistLock "+ns+"/ledger: it is held")
 	finish(t, dir, "second")
 	three := fixture.Token(untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && fixture.Token(j) != one }))
 	if one >= two || two >= three {

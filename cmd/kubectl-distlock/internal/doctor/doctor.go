@@ -50,6 +50,9 @@ type Check struct {
 	Warnings []diagnosis.Problem `json:"warnings,omitempty"`
 	// Unchecked says what could not be checked, and why.
 	Unchecked []string `json:"unchecked,omitempty"`
+
+	forbidden []string // what the user may not read
+	skipped   []string // the other entries of Unchecked
 }
 
 func (c *Check) problemf(reason, advice, format string, args ...any) {
@@ -61,7 +64,9 @@ func (c *Check) warnf(reason, advice, format string, args ...any) {
 }
 
 func (c *Check) skipf(format string, args ...any) {
-	c.Unchecked = append(c.Unchecked, fmt.Sprintf(format, args...))
+	why := fmt.Sprintf(format, args...)
+	c.Unchecked = append(c.Unchecked, why)
+	c.skipped = append(c.skipped, why)
 }
 
 const noPermission = "no permission to read "
@@ -70,7 +75,8 @@ const noPermission = "no permission to read "
 func (c *Check) read(what string, err error) bool {
 	switch {
 	case apierrors.IsForbidden(err):
-		c.skipf("%s%s", noPermission, what)
+		c.Unchecked = append(c.Unchecked, noPermission+what)
+		c.forbidden = append(c.forbidden, what)
 	case err != nil:
 		c.problemf("RequestFailed", remedy.CheckKubeconfig.Text(), "Can't read %s: %v", what, inspect.Explain(err))
 	}
@@ -165,10 +171,9 @@ func (r *Report) String() string {
 			}
 			fmt.Fprintf(&b, "  %s: %s\n    %s\n", p.Reason, printable.Line(p.Message), printable.Line(p.Remedy))
 		}
-		for _, why := range c.Unchecked {
-			if what, found := strings.CutPrefix(why, noPermission); found {
-				forbidden = append(forbidden, what)
-			} else if !slices.Contains(unchecked, why) {
+		forbidden = append(forbidden, c.forbidden...)
+		for _, why := range c.skipped {
+			if !slices.Contains(unchecked, why) {
 				unchecked = append(unchecked, why)
 			}
 		}

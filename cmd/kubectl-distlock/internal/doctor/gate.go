@@ -72,7 +72,7 @@ func (d *doctor) probeGate(ctx context.Context, c *Check, namespace string) {
 		c.skipf("a dry run of a Job is rejected in namespace %s even without a lock: %v", namespace, err)
 	case d.gateIsMissing(ctx):
 		c.problemf("GateMissing", remedy.Reinstall.Text(), "Annotated Jobs are rejected, because neither MutatingWebhookConfiguration %s nor MutatingAdmissionPolicy %s with its binding is installed", policy.WebhookName, gatePolicy)
-	case strings.Contains(err.Error(), "scope of DistLock"):
+	case strings.Contains(err.Error(), checkPolicy): // the API server names the policy, which has found the Job ungated
 		c.problemf("GateRejects", remedy.AskForScope.Text(),
 			"A dry run of an annotated Job was rejected in namespace %s: %v", namespace, err)
 	default:
@@ -80,7 +80,10 @@ func (d *doctor) probeGate(ctx context.Context, c *Check, namespace string) {
 	}
 }
 
-const gatePolicy = "distlock-gate-jobs"
+const (
+	gatePolicy  = "distlock-gate-jobs"
+	checkPolicy = "distlock-check-request"
+)
 
 // gateIsMissing reports whether both variants of the gate are known to be absent.
 func (d *doctor) gateIsMissing(ctx context.Context) bool {

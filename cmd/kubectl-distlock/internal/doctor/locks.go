@@ -21,7 +21,9 @@ import (
 func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 	inspector := inspect.Client{Client: d.Client, Warn: c.skipf}
 	snapshot, omitted, err := d.snapshot()
-	c.Unchecked = append(c.Unchecked, omitted...)
+	for _, why := range omitted {
+		c.skipf("%s", why)
+	}
 	if !c.read("the locks", err) {
 		return
 	}

@@ -35,7 +35,7 @@ type Explanation struct {
 // LockExplanation is the situation of a Job at one of its locks.
 type LockExplanation struct {
 	Usage *diagnosis.Usage
-	diagnosis.Wait
+	diagnosis.Place
 	// Outlook is as in Report.
 	Outlook map[string]string
 }
@@ -110,11 +110,8 @@ func (c Client) explainLocks(ctx context.Context, e *Explanation, usages diagnos
 	for _, key := range diagnosis.LocksNamedBy(job) {
 		u := usages[key]
 		report := c.Diagnose(ctx, u.For(workload))
-		wait := u.WhyWaiting(job)
+		wait := u.PlaceOf(job)
 		wait.Text = attribution.Localize(wait.Text, time.Now(), time.Now())
-		if wait.Cause == diagnosis.CauseGranted && !diagnosis.IsWaiting(job) {
-			wait.Text = "the Job holds it"
-		}
 		e.Locks = append(e.Locks, LockExplanation{u, wait, report.Outlook})
 		e.Problems = diagnosis.Distinct(slices.Concat(e.Problems, report.Problems, report.Warnings))
 	}

@@ -1,0 +1,129 @@
+package diagnosis
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
+)
+
+// Cause is why one request has not been granted one lock.
+type Cause string
+
+// The values of Cause. One that needs an intervention is also the reason of its Problem.
+const (
+	CauseHeld           Cause = "Held"     // its holders leave no room
+	CauseQueued         Cause = "Queued"   // it has room, but an earlier waiter comes first
+	CauseCooldown       Cause = "Cooldown" // see Cooldown
+	CauseDeferred       Cause = "Deferred" // see protocol.Request.Deferred
+	CauseOutdated       Cause = "Outdated" // see protocol.ErrOutdated
+	CausePaused         Cause = "Paused"
+	CauseHub            Cause = "AtHub"   // the hub has queued the request
+	CauseGranted        Cause = "Granted" // the request holds it, but has not started
+	CauseFree           Cause = "Free"    // nothing in this lock blocks the request
+	CauseWaiting        Cause = "Waiting" // any of the above
+	CauseMissing        Cause = LockNotFound
+	CauseKeyNotCreated  Cause = KeyNotCreated
+	CauseRejected       Cause = RequestRejected
+	CauseDeleted        Cause = LockDeleted
+	CauseNoToken        Cause = TokensExhausted
+	CauseHubUnavailable Cause = HubUnavailable
+	CauseHubRejected    Cause = HubRejected
+)
+
+// NeedsIntervention reports whether the wait can outlast every hold and pause.
+func (c Cause) NeedsIntervention() bool {
+	return slices.Contains([]Cause{CauseMissing, CauseKeyNotCreated, CauseRejected, CauseDeleted, CauseNoToken, CauseHubUnavailable, CauseHubRejected}, c)
+}
+
+// IsHubProblem reports whether the lock's hub is unavailable or rejects the request.
+func (c Cause) IsHubProblem() bool { return c == CauseHubUnavailable || c == CauseHubRejected }
+
+// Wait explains why one request does not have one lock.
+type Wait struct {
+	Cause Cause
+	// Text is a clause about the lock. Remedy has whole sentences, or is empty.
+	Text, Remedy string
+}
+
+// String returns the text and the remedy.
+func (w Wait) String() string {
+	if w.Remedy == "" {
+		return w.Text
+	}
+	return w.Text + ". " + w.Remedy
+}
+
+// HiddenLock is the explanation for a namespace that must not learn whether the lock exists.
+var HiddenLock = Wait{CauseMissing, "it does not exist, or does not allow this namespace", remedy.CheckHiddenLock.Text() + ". " + remedy.RecreateJob.Text()}
+
+// Situation is what the controller or the plugin knows about a request's lock.
+type Situation struct {
+	State protocol.State
+	// Namespace is the lock's.
+	Namespace string
+	// Pause is the claim that pauses the lock, or nil.
+	Pause *v1alpha1.LockClaim
+	// Absent is set if the lock does not exist or was not read, and Hub if the response of its hub is known.
+	Absent, Hub Wait
+	// First names the waiter at the head of the queue, unless that is the request itself.
+	First string
+}
+
+// Explain decides the cause of a wait. Events, annotations, conditions, metrics and the plugin all report its result.
+func (s Situation) Explain(r protocol.Request) Wait {
+	rejection, status := s.rejection(r), s.State.Status
+	switch {
+	case rejection.Cause != "":
+		return rejection
+	case s.Absent.Cause != "":
+		return s.Absent
+	case s.State.Deleted:
+		return Wait{CauseDeleted, "it is being deleted", remedy.RemoveLockFinalizers.Text()}
+	case hasNoToken(status):
+		return Wait{CauseNoToken, protocol.ErrTokensExhausted.Error(), remedy.RecreateLock.Text()}
+	case s.Pause != nil:
+		return Wait{Cause: CausePaused, Text: "it is " + PauseText(s.Pause)}
+	case r.Deferred != "":
+		return Wait{Cause: CauseDeferred, Text: r.Deferred}
+	case s.State.Outdated:
+		return Wait{Cause: CauseOutdated, Text: protocol.ErrOutdated.Error()}
+	case s.Hub.Cause != "":
+		return s.Hub
+	case status.ClosedSeconds > 0:
+		return Wait{Cause: CauseCooldown, Text: fmt.Sprintf("it is in cooldown for up to %d seconds (minHoldSeconds, lockDelaySeconds)", status.ClosedSeconds)}
+	case isBlockedBy(s.State.Spec, r.Waiter, status.Holders):
+		return Wait{Cause: CauseHeld, Text: "it is held"}
+	case s.State.Spec.Hub != nil:
+		return Wait{Cause: CauseHub, Text: "hub " + s.State.Spec.Hub.Name + " has yet to grant it; its holders and queue are on the hub"}
+	case s.First != "":
+		return Wait{Cause: CauseQueued, Text: s.First + " comes first"}
+	case r.Once != "" && len(status.Holders) > 0:
+		return Wait{Cause: CauseHeld, Text: "a holder may be doing the same run-once work"}
+	}
+	return Wait{Cause: CauseFree, Text: "it is available"}
+}
+
+// rejection returns why the lock, as configured, is never granted to a request, or the zero value.
+func (s Situation) rejection(r protocol.Request) Wait {
+	spec := s.State.Spec
+	switch ineligible := s.State.CheckEligible(r, s.Namespace); {
+	case errors.Is(ineligible, protocol.ErrNamespaceNotAllowed), errors.Is(ineligible, protocol.ErrSharedOnly):
+		return Wait{CauseRejected, ineligible.Error(), remedy.AllowNamespace.Text(protocol.NamespaceOf(r.Ref, s.Namespace))}
+	case errors.Is(ineligible, protocol.ErrNoRemember):
+		return Wait{CauseRejected, ineligible.Error(), remedy.SetRemember.Text()}
+	case ineligible != nil:
+		return Wait{CauseRejected, ineligible.Error(), remedy.RecreateRequest.Text()}
+	case s.State.ExceedsCapacity(r.Waiter):
+		text := fmt.Sprintf("requests more permits than the lock has (%d of %d)", r.Permits, *spec.Permits())
+		return Wait{CauseRejected, text, remedy.AddPermits.Text(remedy.RaiseCapacity(spec))}
+	case r.MultiLock && spec.Hub != nil:
+		return Wait{CauseRejected, "a hub lock can't be part of a multi-lock request", remedy.RecreateRequest.Text()}
+	}
+	return Wait{}
+}
+
+func hasNoToken(s v1alpha1.DistLockStatus) bool { return s.FencingToken >= v1alpha1.MaxToken }
