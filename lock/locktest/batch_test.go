@@ -174,3 +174,16 @@ func TestBatch_ReleaseGrantsNextTurn(t *testing.T) {
 		}
 	})
 }
+
+// The changes of a rejected batch are retried, even if the rejection took so long that it held up no other batch.
+func TestBatch_SlowRejection(t *testing.T) {
+	simulate(t, "no other writes", func(t *testing.T, s *locktest.Server) {
+		c := secondWrite(t, s, func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
+			advance(time.Second)
+			return respond(http.StatusForbidden, 0)(req)
+		})
+		wantNoErrors(t, concurrently(make([]int, 3), func(int) error {
+			return c.Do(t.Context(), "a", nothing, lock.Wait(time.Minute))
+		}))
+	})
+}

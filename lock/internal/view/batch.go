@@ -143,12 +143,13 @@ func (v *View) startBatchLocked() {
 	}
 	b.busy = true
 	pause := b.rhythm.pause(len(b.pending) > 1, v.renewalOverdue())
-	admitNext := sync.OnceFunc(func() {
+	unblock := sync.OnceFunc(func() { b.busy = false })
+	admitNext := func() { // a slow batch calls it twice, because it can return changes to pending
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.busy = false
+		unblock()
 		v.startBatchLocked()
-	})
+	}
 	go func() {
 		defer admitNext()
 		defer time.AfterFunc(maxBatchWait, admitNext).Stop()
