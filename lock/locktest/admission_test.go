@@ -75,6 +75,23 @@ func TestAdmission_KeepsArrivalOrder(t *testing.T) {
 	})
 }
 
+// A request outside the queue does not sleep through the rest of its timeout while the lock is free.
+func TestAdmission_FreeShortlyBeforeTimeout(t *testing.T) {
+	simulate(t, "readers behind a writer", func(t *testing.T, s *locktest.Server) {
+		writer := s.Hold("a")
+		var readers []<-chan error
+		for range 30 {
+			readers = append(readers, background(func() error {
+				return s.Client().Do(t.Context(), "a", nothing, lock.Shared(), lock.Wait(2*time.Second))
+			}))
+			advance(10 * time.Millisecond)
+		}
+		advance(1200 * time.Millisecond)
+		fixture.Must(t, writer.Release(t.Context()))
+		wantNoErrors(t, concurrently(readers, func(result <-chan error) error { return <-result }))
+	})
+}
+
 // Of simultaneous callers, only one runs, whether or not the key exists.
 func TestTryDo_SimultaneousCallers(t *testing.T) {
 	simulate(t, "three clients", func(t *testing.T, s *locktest.Server) {

@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	requests "github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/lock/internal/admission"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
@@ -25,6 +26,7 @@ func (r *request) awaitAdmission(ctx context.Context, poll func(context.Context,
 	line := r.backend.Line(r.name())
 	r.ticket = line.Join(deadline, ptr.Deref(r.options.Ahead, 0))
 	interval := min(admission.SlowPace, max(time.Until(deadline)/4, maxContentionAge/4))
+	margin := interval // one poll comes this long before the deadline, in case the lock has become free
 	for ; ; interval = min(2*interval, maxOutsideInterval) {
 		after, before := r.backend.Now(), r.targets[0].view.Version()
 		asleep := after
@@ -33,7 +35,7 @@ func (r *request) awaitAdmission(ctx context.Context, poll func(context.Context,
 			return errPending
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(wait.Jitter(interval, 0.3)):
+		case <-time.After(protocol.Soonest(wait.Jitter(interval, 0.3), time.Until(deadline)-margin)):
 		}
 		if len(r.targets) > 1 || r.targets[0].view.Pace() > 0 { // otherwise the estimate needs this read
 			after.Mono = min(after.Mono, r.backend.Now().Mono-line.ReadInterval())
