@@ -99,6 +99,9 @@ func (c *connection) List(ctx context.Context, list client.ObjectList, opts ...c
 	if kind == "Event" {
 		return nil // events aren't stored, and client-go's pager lists them from another goroutine
 	}
+	if kind == c.cluster.world.unlistable {
+		return errConnection
+	}
 	var found []client.Object
 	if i := c.informers[kind]; i != nil {
 		found = i.cache.list(kind, opts...)

@@ -29,8 +29,24 @@ func TestOutdated_RunAfterDeploy(t *testing.T) {
 			deploy(false, changeImage, succeeded)
 			s.follow(remedy.FailOutdatedRuns, func([]string) { deploy(true, changeImage, v1alpha1.ReasonOutdated) })
 			deploy(true, func(s *batchv1.CronJobSpec) { s.Suspend = new(true) }, v1alpha1.ReasonOutdated)
+			deploy(false, func(s *batchv1.CronJobSpec) { s.Suspend = new(true) }, succeeded)
 		})
 	}
+}
+
+// While its CronJob can't be read, a run starts unless it has if-outdated: Fail.
+func TestOutdated_UnreadableCronJob(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		run := request{kind: job, locks: "a", cronJob: w.local.createCronJob("cron", "a")}
+		w.unlistable = "CronJob"
+		w.local.complete(run)
+		run.failsIfOutdated = true
+		strict := w.local.submit(run)
+		w.staysWaiting(10*time.Second, strict)
+		w.unlistable = ""
+		w.within(time.Minute, "the run starts", strict.started)
+	})
 }
 
 // doctor and the metrics report a backlog, until their two remedies have been followed.

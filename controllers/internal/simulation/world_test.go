@@ -58,6 +58,7 @@ type world struct {
 	events              chan string // receives the recorded events, unless it is nil
 	// extraDelay, if set, delays chosen requests on their way to the server. written is nil for a read.
 	extraDelay func(c *connection, written client.Object) time.Duration
+	unlistable string // a kind whose lists fail
 }
 
 type cluster struct {
