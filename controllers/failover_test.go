@@ -18,6 +18,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // concurrentFailovers is how many failovers run at the same time.
@@ -71,6 +72,7 @@ var otherReplicaModes = []otherReplica{startedAfterKill, leads, neverLeads}
 // run plays a scenario in a new namespace, and kills the leader at its nth write. It returns the writes that the
 // leader attempted.
 func (s scenario) run(t *testing.T, n int, stored bool, other otherReplica) []string {
+	suite.NeedControlPlane(t)
 	ns := s.namespace(t)
 	bystander := newHolder(t, ns, "service", 3600)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})

@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 type countingClient struct {
@@ -28,6 +29,7 @@ func (c *countingClient) Status() client.SubResourceWriter {
 // A Reconciler literal serves locks through its Client field.
 func TestReconciler_StructLiteral(t *testing.T) {
 	t.Parallel()
+	suite.NeedControlPlane(t)
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "literal-"}}
 	fixture.Must(t, admin.Create(t.Context(), ns))
 	r := &controllers.Reconciler{Client: admin, Live: admin, Clock: nil, Events: nil}

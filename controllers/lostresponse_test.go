@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // The response to one of the controller's writes is lost. The write is stored immediately, or after later changes.
@@ -44,6 +45,7 @@ func TestLostResponse_EachControllerWrite_Slow(t *testing.T) {
 // runWithLostResponse plays a scenario in which the controller's nth write returns an error, and is stored after the given
 // delay. It returns the controller's writes.
 func (s scenario) runWithLostResponse(t *testing.T, nth int, late time.Duration) []string {
+	suite.NeedControlPlane(t)
 	ns := s.namespace(t)
 	bystander := newHolder(t, ns, "service", 3600)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})

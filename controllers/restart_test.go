@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // forEachListKind runs a test with both ways in which a new replica fills its caches. The test starts that replica
@@ -43,6 +44,7 @@ func rejectStreamingList(req *http.Request) *http.Response {
 // A pod blocks its lock although its Job lost the hold and was deleted while no replica was running.
 func TestRestart_ListedPodOfForgottenJobBlocks(t *testing.T) {
 	t.Parallel()
+	suite.NeedControlPlane(t)
 	forEachListKind(t, func(t *testing.T, restart func(string)) {
 		ns := uncheckedNamespace(t)
 		first := startController(t, ns)

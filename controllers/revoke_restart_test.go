@@ -16,12 +16,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // The changes that are allowed on a suspended Job depend on the Kubernetes version.
 
 // Before 1.36, the pod template of a Job that has run is immutable. These feature gates restore that behavior.
 func TestRevoke_JobRestartsDespiteImmutableTemplate_Slow(t *testing.T) {
+	suite.NeedControlPlane(t)
 	api, err := kubernetes.NewForConfig(controlPlane.Config())
 	fixture.Must(t, err)
 	version, err := api.Discovery().ServerVersion()

@@ -21,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // The tests act as the kubelet of this node, and as this scheduler.
@@ -51,6 +52,7 @@ func namespace(t *testing.T) string {
 // uncheckedNamespace creates a namespace for a test that violates the invariants on purpose.
 func uncheckedNamespace(t *testing.T) string {
 	t.Helper()
+	suite.NeedControlPlane(t)
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
 	fixture.Must(t, admin.Create(t.Context(), ns))
 	return ns.Name
@@ -158,6 +160,7 @@ func TestMain(m *testing.M) {
 		os.Exit(holdUntilKilled(ns))
 	}
 	ctrl.SetLogger(logr.Discard())
+	suite.RunIfNoControlPlane(m)
 	os.Exit(env.Main(m, setUp, env.Pods, func(o *cluster.Options) {
 		// Some tests block pod creation. Each blocked Job occupies one of the Job controller's workers, of which there are
 		// only five by default.

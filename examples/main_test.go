@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 var (
@@ -27,6 +28,7 @@ var (
 
 func TestMain(m *testing.M) {
 	ctrl.SetLogger(logr.Discard())
+	suite.RunIfNoControlPlane(m)
 	os.Exit(env.Main(m, func(ctx context.Context, e *env.Env) error {
 		testEnv, programs = e, filepath.Join(e.Dir(), "programs")
 		if err := build.Program(ctx, ".", programs+"/", build.Options{Flags: []string{"./..."}}); err != nil {

@@ -14,12 +14,14 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 var testEnv *env.Env
 
 // TestMain installs the policy, too: it concerns labelled objects only.
 func TestMain(m *testing.M) {
+	suite.RunIfNoControlPlane(m)
 	os.Exit(env.Main(m, func(ctx context.Context, e *env.Env) error {
 		testEnv = e
 		tree, err := assets.Root()
@@ -44,6 +46,7 @@ const objectName = "report"
 // newConfigMap creates an object without a token; fenced has the API server guard it.
 func newConfigMap(t *testing.T, fenced bool) configMap {
 	t.Helper()
+	suite.NeedControlPlane(t)
 	clientset, err := kubernetes.NewForConfig(testEnv.Config())
 	if err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/fence"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 const (
@@ -188,6 +189,7 @@ func TestPolicy_RandomOrder(t *testing.T) {
 
 // The policy is not part of the default installation.
 func TestPolicy_NotInstalledByDefault(t *testing.T) {
+	suite.NeedControlPlane(t)
 	out, err := testEnv.Kubectl(t.Context(), "kustomize", env.Root(t)+"/config/default")
 	if err != nil || !strings.Contains(string(out), "distlock-guard-locks") || strings.Contains(string(out), "distlock-fence") {
 		t.Errorf("config/default: %v, %d bytes", err, len(out))

@@ -22,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -43,6 +44,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	ctrl.SetLogger(logr.Discard())
+	suite.RunIfNoControlPlane(m)
 	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) (err error) {
 		controlPlane = e
 		admin, err = client.NewWithWatch(adminConfig(), client.Options{Scheme: env.Scheme(), Mapper: e.Client().RESTMapper()})

@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // The description includes the holders, the queue and events.
@@ -82,6 +83,7 @@ func TestDescribe_RevokedLeasedHold(t *testing.T) {
 // The description reports that no controller is serving the lock.
 func TestDescribe_NoController(t *testing.T) {
 	t.Parallel()
+	suite.NeedControlPlane(t)
 	var out bytes.Buffer
 	c := &cli.Cluster{Plugin: cli.New(genericiooptions.IOStreams{Out: &out}, ""), WithWatch: admin}
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}

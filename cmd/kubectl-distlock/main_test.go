@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // asPluginEnv makes the test binary act as the plugin, for tests that run the plugin as a process.
@@ -48,6 +49,7 @@ func TestMain(m *testing.M) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
+	suite.RunIfNoControlPlane(m)
 	os.Exit(env.Main(m, setUp, env.Pods))
 }
 
@@ -84,6 +86,7 @@ type result struct {
 // distlock runs a command line in a namespace, within this process.
 func distlock(t *testing.T, ns string, args ...string) result {
 	t.Helper()
+	suite.NeedControlPlane(t)
 	return distlockUntil(t.Context(), ns, args...)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 var paritySeeds = flag.Uint64("parity.seeds", 24, "the number of random requests that are given to both run and acquire")
@@ -95,6 +96,7 @@ func TestRunAndAcquire_SameResult(t *testing.T) {
 // With --wait, acquire waits for an outage at startup to end, as run does.
 func TestAcquire_WaitDuringOutage(t *testing.T) {
 	t.Parallel()
+	suite.NeedControlPlane(t)
 	down := newProxy(t, testEnv.Config().Host)
 	down.close()
 	ns := newLedgerNamespace(t)

@@ -18,11 +18,13 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // DistLock is uninstalled step by step, and no Job is resumed before the last step.
 func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	t.Parallel()
+	suite.NeedControlPlane(t)
 	env.RequireMutatingPolicies(t, testEnv.Cluster)
 	e := env.New(t)
 	c, ns := e.Client(), e.Namespace(t)

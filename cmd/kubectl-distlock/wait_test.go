@@ -12,6 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 func rememberWork(l *v1alpha1.DistLock) { l.Spec.Remember = 5 }
@@ -82,6 +83,7 @@ func TestWait_Errors(t *testing.T) {
 // An API server that is down from the start, or never responds, ends the wait only at its timeout.
 func TestWait_StartsDuringOutage(t *testing.T) {
 	t.Parallel()
+	suite.NeedControlPlane(t)
 	for _, fail := range []func(*proxy){(*proxy).close, (*proxy).disconnect} {
 		p := newProxy(t, testEnv.Config().Host)
 		fail(p)

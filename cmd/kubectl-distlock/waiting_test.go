@@ -10,6 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // Waiting Jobs are listed across all locks.
@@ -86,6 +87,7 @@ func TestWaiting_SortedByLockAndPosition(t *testing.T) {
 // waiting --resume resumes no Job while DistLock is installed.
 func TestWaiting_ResumeRejectedWhileInstalled(t *testing.T) {
 	t.Parallel()
+	suite.NeedControlPlane(t)
 	byWebhook, err := testEnv.NeedsWebhook()
 	fixture.Must(t, err)
 	gate := "policy distlock-gate-jobs"

@@ -19,13 +19,15 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	suite.Prepare(m)
+	suite.RunIfNoControlPlane(m)
+	suite.Prepare()
 	os.Exit(m.Run())
 }
 
 // The up command is repeatable, and down cleans up after a killed supervisor.
 func TestUp_IdempotentAndSurvivesKilledSupervisor_Slow(t *testing.T) {
 	t.Parallel()
+	suite.NeedControlPlane(t)
 	p := stateDir(filepath.Join(t.TempDir(), "local"))
 	t.Cleanup(func() { _ = down(context.WithoutCancel(t.Context()), p) })
 	fixture.Must(t, up(t.Context(), p))
@@ -57,6 +59,7 @@ func TestUp_IdempotentAndSurvivesKilledSupervisor_Slow(t *testing.T) {
 // The down command stops a running control plane.
 func TestDown_RunningControlPlane(t *testing.T) {
 	t.Parallel()
+	suite.NeedControlPlane(t)
 	p := stateDir(filepath.Join(t.TempDir(), "local"))
 	fixture.Must(t, up(t.Context(), p))
 	fixture.Must(t, down(t.Context(), p))

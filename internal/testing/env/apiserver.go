@@ -20,7 +20,7 @@ import (
 // MainOnAPIServer is like Main for tests that need only envtest's etcd and API server, and the CRDs. resourceVersions
 // start above first.
 func MainOnAPIServer(m *testing.M, first int64, setUp func(*rest.Config) error) (code int) {
-	suite.Prepare(m)
+	suite.Prepare()
 	err := withTempDir(func() error {
 		e, err := apiServer(context.Background(), first)
 		if err != nil {

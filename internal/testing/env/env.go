@@ -45,7 +45,7 @@ func Scheme() *runtime.Scheme {
 // Main is for TestMain. It runs a package's tests in their own Env, and returns the exit code. Pods run only with the
 // option Pods; otherwise the tests act as scheduler and kubelet.
 func Main(m *testing.M, setUp func(context.Context, *Env) error, options ...func(*cluster.Options)) (code int) {
-	suite.Prepare(m)
+	suite.Prepare()
 	log.SetLogger(logr.Discard()) // otherwise an API warning prints a stack trace
 	ctx := context.Background()
 	err := withTempDir(func() error {
@@ -90,6 +90,7 @@ func WithNanosecondRevisions(o *cluster.Options) { o.FirstRevision = cluster.Nan
 // New starts a dedicated Env, which stops when the test ends.
 func New(t *testing.T, options ...func(*cluster.Options)) *Env {
 	t.Helper()
+	suite.NeedControlPlane(t)
 	e, err := Start(t.Context(), options...)
 	fixture.Must(t, err)
 	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
@@ -185,6 +186,7 @@ func (e *Env) ControllerConfig(ctx context.Context) (*rest.Config, error) {
 // after the test only where that stops running pods.
 func (e *Env) Namespace(t *testing.T) string {
 	t.Helper()
+	suite.NeedControlPlane(t)
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
 	if err := e.client.Create(t.Context(), ns); err != nil {
 		t.Fatal(err)

@@ -10,32 +10,57 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
-// Prepare is for TestMain. It sets the default test flags, and installs a prebuilt control
-// plane if there is none. If that fails, it prints the reason and exits the process.
-//
-// It never compiles Kubernetes, which can exceed the timeout of go test. Outside CI, the
-// package's tests are skipped instead.
-func Prepare(m *testing.M) {
+const installControlPlane = "run `make assets` to build the control plane"
+
+// prepare returns an error that wraps assets.ErrNone if there is no control plane.
+var prepare = sync.OnceValue(func() error {
 	dir, err := assets.Ensure(context.Background(), assets.Options{From: []assets.Source{assets.FromDownload, assets.FromConda}})
 	flag.Parse()
-	if errors.Is(err, assets.ErrNone) && !inCI() {
-		fmt.Printf("SKIP: run `make assets` to build the control plane that these tests need: %v\n", err)
-		if err = flag.Set("test.run", "^$"); err == nil {
-			os.Exit(m.Run()) // go test reports "no tests to run"
-		}
-	}
-	if err == nil {
-		// No test may reach a cluster that it did not start.
-		err = errors.Join(setDefaults(flag.CommandLine), os.Setenv("KUBEBUILDER_ASSETS", dir), os.Unsetenv("KUBECONFIG"))
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "preparing the tests:", err)
+	// No test may reach a cluster that it did not start.
+	return errors.Join(err, setDefaults(flag.CommandLine), os.Setenv("KUBEBUILDER_ASSETS", dir), os.Unsetenv("KUBECONFIG"))
+})
+
+// skipped counts the tests that NeedControlPlane skips. It is nil if there is a control plane.
+var skipped *atomic.Int32
+
+// Prepare is for TestMain. It sets the default test flags, and installs a prebuilt control plane if there is none. It
+// never compiles Kubernetes, which can exceed the timeout of go test. On failure, it exits the process with code 1.
+func Prepare() {
+	if err := prepare(); err != nil {
+		fmt.Printf("FAIL: no test ran: %s: %v\n", installControlPlane, err)
 		os.Exit(1)
+	}
+}
+
+// RunIfNoControlPlane precedes Prepare in a package that also has tests that need no control plane. If there is none, it
+// runs those and exits the process. The package fails if any other test was selected, because go test hides a skip.
+func RunIfNoControlPlane(m *testing.M) {
+	err := prepare()
+	if !errors.Is(err, assets.ErrNone) {
+		return
+	}
+	skipped = new(atomic.Int32)
+	code := m.Run()
+	if n := skipped.Load(); n > 0 {
+		fmt.Printf("FAIL: %d tests did not run: %s: %v\n", n, installControlPlane, err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+// NeedControlPlane skips a test under RunIfNoControlPlane. Call it before using what TestMain sets up.
+func NeedControlPlane(tb testing.TB) {
+	tb.Helper()
+	if skipped != nil {
+		skipped.Add(1)
+		tb.Skip(installControlPlane)
 	}
 }
 
@@ -48,6 +73,7 @@ func setDefaults(flags *flag.FlagSet) (err error) {
 		err = flags.Set("test.parallel", "8")
 	}
 	if !given["test.run"] && !given["test.skip"] {
+		fmt.Println("SKIP: the tests whose names end in _Slow: select them with -run, or run `make test-all`")
 		err = errors.Join(err, flags.Set("test.skip", "_Slow$"))
 	}
 	return err
@@ -57,10 +83,8 @@ func setDefaults(flags *flag.FlagSet) (err error) {
 func MissingTool(tb testing.TB, tool, remedy string) {
 	tb.Helper()
 	end := tb.Skipf
-	if inCI() {
+	if os.Getenv("CI") == "true" {
 		end = tb.Fatalf
 	}
 	end("this test needs %s: %s", tool, remedy)
 }
-
-func inCI() bool { return os.Getenv("CI") == "true" }

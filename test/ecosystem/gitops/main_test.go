@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 		fmt.Println("SKIP: these tests need a network namespace with only loopback: run `make test-gitops`")
 		return
 	}
-	suite.Prepare(m)
+	suite.Prepare()
 	log.SetLogger(logr.Discard())
 	fixture.Timeout = 3 * time.Minute
 	os.Exit(m.Run())

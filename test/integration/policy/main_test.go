@@ -40,7 +40,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	suite.Prepare(m)
+	suite.Prepare()
 	code, err := run(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "policy:", err)

@@ -10,10 +10,12 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // Only a CronJob that has recently used a lock is expected to request it.
 func TestLocks_CronJobNoLongerRequestsLock(t *testing.T) {
+	suite.NeedControlPlane(t)
 	p := &brokenCluster{T: t, Client: cluster.Client(), config: cluster.Config(), namespace: cluster.Namespace(t)}
 	fixture.In(t, cluster.Client(), p.namespace).CreateLock("ledger")
 	history := &v1alpha1.LockHistory{ObjectMeta: p.named("ledger"), RecordedSince: metav1.Now(), RecordedUntil: metav1.Now()}

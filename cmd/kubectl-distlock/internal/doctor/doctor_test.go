@@ -37,11 +37,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/remedy/remedytest"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 var cluster *env.Env // without a controller
 
 func TestMain(m *testing.M) {
+	suite.RunIfNoControlPlane(m)
 	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { cluster = e; return nil }))
 }
 
@@ -149,6 +151,7 @@ func TestVersions_SourceBuild(t *testing.T) {
 
 // Each fault is reported with its reason, until its remedy has been carried out.
 func TestDoctor_ReportsEachFault(t *testing.T) {
+	suite.NeedControlPlane(t)
 	p := brokenCluster{T: t, Client: cluster.Client(), config: cluster.Config(), namespace: cluster.Namespace(t)}
 	p.reinstall = p.backUp(
 		&admissionregistrationv1.ValidatingAdmissionPolicyList{}, &admissionregistrationv1.ValidatingAdmissionPolicyBindingList{},
