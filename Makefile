@@ -197,13 +197,14 @@ faults: ## Check linearizability under random faults. Example: FAULTS_ARGS='-fau
 lint fmt: export GOLANGCI_LINT_CACHE = $(CURDIR)/bin/golangci-lint.cache
 
 .PHONY: lint
-lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## Lint and vet the code, including tests.
+lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## Lint and vet the code, including tests. It also vets for macOS.
 	$(ACTIONLINT)
 	$(GOLANGCI_LINT) run --allow-parallel-runners ./...
 	cd test && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./...
 	cd hack/controlplane && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./etcd ./revisions
 	cd hack/deploy && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./...
 	@cd examples && go vet ./... # they are to be read, and leave out what a linter wants
+	for module in . test examples hack/deploy; do GOOS=darwin go vet -C $$module ./... || exit 1; done
 
 .PHONY: verify
 verify: generate manifests install-yaml reference ## Check that generated files and go.mod are up to date.

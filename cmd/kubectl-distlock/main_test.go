@@ -224,3 +224,10 @@ func awaitFree(t *testing.T, ns string) {
 }
 
 func jobHasEnded(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil }
+
+func ledgerWithRemember(t *testing.T) string {
+	t.Helper()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.Remember = 5 })
+	return ns
+}

@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -26,13 +25,6 @@ func TestRun_GraceAfterForwardedSIGTERM(t *testing.T) {
 
 // exitZeroOnSignalScript is a script that exits with code 0 when it is told to stop.
 const exitZeroOnSignalScript = `trap 'exit 0' TERM INT HUP; echo ready; while :; do sleep 0.1; done`
-
-func ledgerWithRemember(t *testing.T) string {
-	t.Helper()
-	ns := testEnv.Namespace(t)
-	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.Remember = 5 })
-	return ns
-}
 
 func wantNotRecorded(t *testing.T, ns string) {
 	t.Helper()
