@@ -36,7 +36,7 @@ var (
 	ErrNoResponse   = fmt.Errorf("%w: no response from the API server", ErrUnavailable)
 	ErrNoController = fmt.Errorf("%w: check that the DistLock controller is running", ErrUnavailable)
 	// ErrBusy is not an outage, so its message omits that of ErrUnavailable.
-	ErrBusy error = &usageError{format: "the time ran out behind this client's other requests; allow more time, or make fewer concurrent calls", causes: []error{ErrUnavailable}}
+	ErrBusy error = &usageError{format: "the time ran out behind other requests; allow more time, or make fewer concurrent calls", causes: []error{ErrUnavailable}}
 )
 
 // IsLoss reports whether err means that a hold has ended or must end.
