@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 var paritySeeds = flag.Uint64("parity.seeds", 24, "the number of random requests that are given to both run and acquire")
@@ -110,6 +111,7 @@ func TestRun_NoWaitWithTooLowPriority(t *testing.T) {
 // With --wait, acquire waits for an outage at startup to end, as run does.
 func TestAcquire_WaitDuringOutage(t *testing.T) {
 	t.Parallel()
+	suite.NeedControlPlane(t)
 	down := newProxy(t, testEnv.Config().Host)
 	down.close()
 	ns := newLedgerNamespace(t)
