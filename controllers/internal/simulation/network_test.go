@@ -99,7 +99,7 @@ func (c *connection) List(ctx context.Context, list client.ObjectList, opts ...c
 	if kind == "Event" {
 		return nil // events aren't stored, and client-go's pager lists them from another goroutine
 	}
-	if kind == c.cluster.world.unlistable {
+	if c.cluster != nil && kind == c.cluster.world.unlistable {
 		return errConnection
 	}
 	var found []client.Object
