@@ -318,3 +318,15 @@ func TestBuild_MergedHoldCountsOnce(t *testing.T) {
 		}
 	}
 }
+
+// An outdated run fails at its grant. That unused hold does not appear as a run.
+func TestBuild_OutdatedRunAppearsOnce(t *testing.T) {
+	run := job("a", 0, 1, 0, 0)
+	run.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobFailed, Status: corev1.ConditionTrue, Reason: v1alpha1.ReasonOutdated, LastTransitionTime: at(11)}}
+	unused := pastHold("Job/a", v1alpha1.TurnReleased, 5, 10, 10)
+	history := &v1alpha1.LockHistory{RecordedSince: at(-9000), RecordedUntil: at(50), FencingToken: 5, Turns: []v1alpha1.PastTurn{unused}}
+	got := build(inputs{Lock: lock(5), History: history, Jobs: []batchv1.Job{run}}, start, at(100).Time).Entries
+	if len(got) != 1 || got[0].State != GaveUp {
+		t.Errorf("got %+v", got)
+	}
+}

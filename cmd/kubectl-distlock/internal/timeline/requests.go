@@ -23,6 +23,11 @@ func (b *builder) addJob(j *batchv1.Job) {
 	finished, ending := outcome.LastTransitionTime.Time, protocol.EndingOf(outcome.Reason)
 	token, _ := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
 	e, holds := b.find(holder, token), b.holds(protocol.JobOwner(j.Name, j.UID))
+	if outcome.Reason == v1alpha1.ReasonOutdated { // it has failed instead of using its last grant
+		b.entries = slices.DeleteFunc(b.entries, func(hold Entry) bool {
+			return hold.Holder == holder && hold.Token > token && hold.State != Holding
+		})
+	}
 	switch {
 	case ending.IsWithoutGrant():
 		b.entries = append(b.entries, Entry{Holder: holder, State: State(ending), WaitingSince: since, Until: finished})
