@@ -308,11 +308,18 @@ func TestAgent_DocumentedCurlScript(t *testing.T) {
 	if !strings.Contains(script, work) {
 		t.Fatalf("no work in\n%s", script)
 	}
-	script = strings.Replace(script, work, "kubectl get distlock ledger -o jsonpath='{.status.fencingToken}'; echo \" is $token\"\n", 1)
-	out := testEnv.Shell(t, t.TempDir(), ns, "export "+agent.SecretEnv+"='"+agentSecret+"'\n"+script)
+	script = strings.Replace(script, work, "kubectl get distlock ledger -o jsonpath='{.status.fencingToken}'; echo \" is $token\"; echo \"$line\" >line\n", 1)
+	dir := t.TempDir()
+	out := testEnv.Shell(t, dir, ns, "export "+agent.SecretEnv+"='"+agentSecret+"'\n"+script)
 	token := acquisition.TokenText(v1alpha1.Hold{FencingToken: untilLock(t, ns, "ledger", "free", isFree).Status.FencingToken})
 	if out != token+" is "+token+"\n" {
 		t.Errorf("prints %q, and the token is %s", out, token)
+	}
+	const withoutVarying = ` | sed 's/"id":"[^"]*"/ID/; s/[0-9.]//g'`
+	got := testEnv.Shell(t, dir, ns, "cat line"+withoutVarying)
+	shown := testEnv.Shell(t, env.Root(t), ns, "grep '^{' docs/tasks/agent.md"+withoutVarying)
+	if got != shown {
+		t.Errorf("the agent responds with %s, but the page shows %s", got, shown)
 	}
 }
 

@@ -41,7 +41,7 @@ func (p *project) tekton(result string, edits ...string) pipelineRun {
 		return strings.TrimSpace(p.admin("kubectl create -o jsonpath={.metadata.name} -f - <<'END'\n" + manifest + "END"))
 	}
 	task := create(fmt.Sprintf(deployTask, readFile(p.t, "testdata/deploy.sh"), p.writes, result))
-	edits = append(edits, "taskRef: {name: deploy}", "taskRef: {name: "+task+"}")
+	edits = append(edits, "name: deploy\n", "name: "+task+"\n")
 	r := pipelineRun{p, "pipelinerun/" + create(p.example("tekton", edits...))}
 	p.t.Cleanup(r.logIfFailed)
 	return r
@@ -82,8 +82,8 @@ func TestTekton(t *testing.T) {
 
 // Tekton starts finally while the step is terminating, which is the reason for distlock-finish.
 func testTaskTimeout(p *project) {
-	p.tekton(p.newResult(""), "distlock-finish", "distlock-release", "      - {name: status, value: $(tasks.status)}\n", "",
-		"taskRef: {name: deploy}", "timeout: 45s\n      taskRef: {name: deploy}")
+	p.tekton(p.newResult(""), "distlock-finish", "distlock-release", "      - name: status\n        value: $(tasks.status)\n", "",
+		"name: deploy\n", "name: deploy\n      timeout: 45s\n")
 	p.awaitDeployments(1)
 	p.succeeds(p.queueNextHolder())
 	if tokens := p.tokens(); slices.IsSorted(tokens) {
@@ -93,7 +93,7 @@ func testTaskTimeout(p *project) {
 
 // Without timeouts.tasks, finally never runs.
 func testPipelineTimeout(p *project) {
-	r := p.tekton(p.newResult(""), "{pipeline: 1h, tasks: 55m}", "{pipeline: 75s}")
+	r := p.tekton(p.newResult(""), "pipeline: 1h\n    tasks: 55m", "pipeline: 75s")
 	p.awaitDeployments(1)
 	if r.succeeds() {
 		p.t.Error("the run succeeded")
@@ -126,7 +126,7 @@ func testStoppedRun(p *project) {
 
 func testLapsedHold(p *project) {
 	result := p.newResult("")
-	r := p.tekton(result, "- {name: lock, value: staging}", "- {name: lock, value: staging}\n      - {name: for, value: 5s}")
+	r := p.tekton(result, "value: staging", "value: staging\n      - {name: for, value: 5s}")
 	p.awaitDeployments(1)
 	p.awaitLock(0, 0)
 	p.setResult(result, "0")
@@ -136,7 +136,7 @@ func testLapsedHold(p *project) {
 }
 
 func testSkippedLock(p *project) {
-	r := p.tekton(p.newResult("1"), "- name: lock\n", "- name: lock\n      when: [{input: a, operator: in, values: [b]}]\n")
+	r := p.tekton(p.newResult("1"), "name: distlock-acquire\n", "name: distlock-acquire\n      when: [{input: a, operator: in, values: [b]}]\n")
 	if !r.succeeds() {
 		p.t.Error("a run that needs no lock failed")
 	}

@@ -22,7 +22,7 @@ func firstManifest(t *testing.T, page string) string {
 func TestFeaturePages_Examples(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
-	for _, feature := range []string{"cross-namespace", "multi-lock", "per-key", "run-once"} {
+	for _, feature := range []string{"cross-namespace", "per-key", "run-once"} {
 		t.Run(feature, func(t *testing.T) {
 			t.Parallel()
 			page := read(t, path(t, "docs/tasks/"+feature+".md"))

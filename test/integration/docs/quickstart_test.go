@@ -2,7 +2,6 @@ package docs
 
 import (
 	"context"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -22,24 +21,11 @@ const (
 // until the test has compared the output that shows it as the holder.
 func TestQuickstart_Output(t *testing.T) {
 	t.Parallel()
-	testEnv.RunController(t)
-	awaitOutput(t, namespace(t, lock, claim), holder, "migration") // the controller has started
-	ns, finish := namespace(t), filepath.Join(t.TempDir(), "finish")
-	waiting, finished, _ := strings.Cut(read(t, path(t, quickstart)), "<!-- wait:")
-	create := strings.NewReplacer(
-		"sleep 60", "sh -c 'until [ -e "+finish+" ]; do sleep 0.1; done; sleep 2'", // the timeline omits a wait of under a second
+	awaitController(t)
+	followPage(t, namespace(t), strings.NewReplacer(
+		"sleep 60", "sleep 30; sleep 2", // the timeline omits a wait of under a second
 		"sleep 10", "sleep 1",
-		nightly, yearly,
-	).Replace(env.Commands(t, quickstart, "create"))
-
-	shell(t, ns, withPlugin(t, create+env.Commands(t, quickstart, "start")))
-	wantSamples(t, ns, waiting)
-	fixture.Must(t, os.WriteFile(finish, nil, 0o600))
-	shell(t, ns, env.Commands(t, quickstart, "wait"))
-	wantSamples(t, ns, finished)
-	awaitOutput(t, ns, `kubectl get distlock database -o jsonpath='{.status.holders}'`, "")
-	runInlineCommands(t, ns, quickstart, strings.NewReplacer())
-	shell(t, ns, env.Commands(t, quickstart, "clean"))
+	).Replace(read(t, path(t, quickstart))))
 }
 
 // The README's installation and init container are those of the manual, which test/e2e/containers runs.

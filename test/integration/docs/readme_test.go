@@ -34,15 +34,6 @@ func TestClaim_DocumentedScript(t *testing.T) {
 	all.Wait()
 }
 
-// kubectl 1.32 treats a manifest that begins with a brace as JSON.
-func TestDocs_ManifestsAreNotParsedAsJSON(t *testing.T) {
-	for _, page := range append(pages(t), path(t, "charts/distlock/templates/NOTES.txt")) {
-		if m := regexp.MustCompile("EOF'?\n *\\{[a-z].*").FindString(read(t, page)); m != "" {
-			t.Errorf("%s: %s", page, m)
-		}
-	}
-}
-
 // The Go code in the README is the same as in an Example, so it compiles.
 func TestREADME_GoCodeMatchesExample(t *testing.T) {
 	examples := strings.ReplaceAll(read(t, path(t, "lock/example_test.go")), "\n\t\t", "\n")

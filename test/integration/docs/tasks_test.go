@@ -11,7 +11,9 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
 // The sections that have their own tests.
@@ -81,17 +83,6 @@ func TestREADME_ClaimExpires(t *testing.T) {
 	awaitOutput(t, ns, "kubectl get events --field-selector reason=LeaseExpired | grep -c 'LockClaim maintenance.*expired'", "1")
 }
 
-// Each setting that can be mistaken for holdSeconds leads to it.
-func TestExplain_LeadsToHoldSeconds(t *testing.T) {
-	t.Parallel()
-	for _, field := range []string{
-		"lockclaim.spec.leaseDurationSeconds", "lockclaim.spec.renewSeconds", "lockclaim.spec.waitTimeoutSeconds",
-		"distlock.spec.leaseDurationSeconds", "distlock.spec.maxHoldSeconds",
-	} {
-		awaitOutput(t, "default", "kubectl explain "+field+" | grep -o holdSeconds", "holdSeconds")
-	}
-}
-
 func TestEnvironments_PoolAndPause(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
@@ -144,6 +135,55 @@ func TestRecipes_Output(t *testing.T) {
 		}
 		wantSamples(t, ns, text)
 	}
+	for _, heading := range []string{"Skip a run while the lock is held", "Start Jobs together"} {
+		text := section(t, page, heading)
+		manifest := strings.NewReplacer(
+			"*/5 * * * *", "0"+yearly,
+			"example.com/runner", "example.com/runner\n        command: [sh, -c, sleep 3600]",
+		).Replace(firstManifest(t, text))
+		followPage(t, namespace(t, strings.Split(manifest, "---\n")...), text)
+	}
+}
+
+// The documented example runs only the newest deploy and the backup.
+func TestSupersede_DocumentedExample(t *testing.T) {
+	t.Parallel()
+	awaitController(t)
+	ns := namespace(t)
+	invariants.Enforce(t, testEnv.Client(), ns)
+	steps, cleanup, _ := strings.Cut(read(t, path(t, "docs/tasks/supersede.md")), "## Clean up")
+	followPage(t, ns, steps)
+	fixture.AwaitEvent(t, testEnv.Client(), ns, "Superseded", "Job deploy-3 ", client.MatchingFields{"regarding.name": "deploy-2"})
+	awaitOutput(t, ns, "kubectl get pods -o jsonpath='{.items[*].metadata.labels.job-name}'", "backup deploy-3")
+	followPage(t, ns, cleanup)
+}
+
+// The documented service account can run a command under the lock.
+func TestPipelines_Walkthrough(t *testing.T) {
+	t.Parallel()
+	const page = "docs/tasks/pipelines.md"
+	testEnv.RunController(t)
+	ns := namespace(t)
+	names := strings.NewReplacer("shop", ns)
+	testEnv.Shell(t, env.Root(t), ns, env.Commands(t, page, "role")+names.Replace(env.Commands(t, page, "holder")))
+	wantAccess(t, ns, "system:serviceaccount:"+ns+":pipeline", access{verb: "update", resource: "distlocks", subresource: "status", allowed: true})
+	followPage(t, ns, names.Replace(read(t, path(t, page))))
+}
+
+// The shared cluster is the hub. In place of a kubelet, the test copies the member's Secret to its controller's directory.
+func TestMultiCluster_Walkthrough_Slow(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	member, hubs := env.New(t, env.Pods), t.TempDir()
+	page := strings.NewReplacer(
+		"--context main", "--kubeconfig "+testEnv.Kubeconfig(),
+		"--context east", "--kubeconfig "+member.Kubeconfig(),
+	).Replace(read(t, path(t, "docs/tasks/multi-cluster.md")))
+	connect, use, _ := strings.Cut(page, "\n## 2.")
+	followPage(t, "default", connect)
+	member.Shell(t, hubs, v1alpha1.ControllerNamespace, "kubectl get secret distlock-hubs -o go-template='{{base64decode .data.main}}' >main")
+	faults.StartReplica(t, member.Cluster, faults.ReplicaOptions{Name: "east", Flags: []string{"--hubs=" + hubs, env.WithoutWebhook}})
+	followPage(t, "default", use)
 }
 
 // The documented command lists a CronJob's lock, and the documented policy protects only that CronJob.

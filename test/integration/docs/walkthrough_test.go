@@ -13,9 +13,9 @@ import (
 
 var (
 	// step matches a console block, or a block whose introduction ends with the name of its file.
-	step = regexp.MustCompile("(?ms)^```console\n.*?\n```|`([\\w.-]+\\.\\w+)`:\n\n```yaml\n(.*?\n)```")
+	step = regexp.MustCompile("(?ms)^```console\n.*?\n```|`([\\w.-]+\\.\\w+)`:\n\n(?:<!--[^\n]*\n)?```(?:yaml|sh)\n(.*?\n)```")
 	// readOnly matches the commands that a user would repeat until the cluster has caught up.
-	readOnly = regexp.MustCompile(`^kubectl (distlock )?(get|describe|logs|list|timeline|doctor|waiting)\b`)
+	readOnly = regexp.MustCompile(`^kubectl (distlock )?(get|describe|logs|list|timeline|doctor|waiting)\b|^kubectl distlock fleet --`)
 )
 
 // followPage saves a page's manifests and runs its console blocks in order, and compares the output. The page's long
@@ -24,7 +24,7 @@ func followPage(t *testing.T, ns, page string) {
 	t.Helper()
 	dir := t.TempDir()
 	finish := filepath.Join(dir, "finish")
-	page = strings.NewReplacer("sleep 30", "until [ -e "+finish+" ]; do sleep 0.2; done", nightly, yearly).Replace(page)
+	page = strings.NewReplacer("sleep 30", "until test -e "+finish+"; do sleep 0.2; done", nightly, yearly).Replace(page)
 	steps := step.FindAllStringSubmatch(page, -1)
 	if len(steps) == 0 {
 		t.Fatal("the page has no steps")
@@ -61,11 +61,18 @@ func followSample(t *testing.T, dir, ns string, s sample) {
 	}
 }
 
+// awaitController runs the controller and waits for a grant, so that the controller sees a page's requests in order.
+func awaitController(t *testing.T) {
+	t.Helper()
+	testEnv.RunController(t)
+	awaitOutput(t, namespace(t, lock, claim), holder, "migration")
+}
+
 // Following each page from top to bottom prints what the page shows.
 func TestWalkthroughs_Output(t *testing.T) {
 	t.Parallel()
-	testEnv.RunController(t)
-	for _, page := range []string{"tasks/jobs", "tasks/time-limits", "operations/production"} {
+	awaitController(t)
+	for _, page := range []string{"tasks/jobs", "tasks/time-limits", "tasks/multi-lock", "tasks/integrations", "operations/production"} {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
 			followPage(t, namespace(t), read(t, path(t, "docs/"+page+".md")))

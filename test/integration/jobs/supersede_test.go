@@ -1,50 +1,17 @@
 package jobs
 
 import (
-	"fmt"
-	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
-
-func endedAs(reason string) func(*batchv1.Job) bool {
-	return func(j *batchv1.Job) bool { return settled(j) && invariants.EndOf(j).Reason == reason }
-}
-
-// The documented example runs only the backup and the fifth deploy.
-func TestSupersede_DocumentedExample(t *testing.T) {
-	testEnv.RunController(t)
-	fixture.Must(t, testEnv.AwaitGate(t.Context()))
-	ns := testEnv.Namespace(t)
-	invariants.Enforce(t, admin, ns)
-	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "supersede.md"))
-	fixture.Must(t, err)
-	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	testEnv.Shell(t, t.TempDir(), ns, blocks[0][1])
-	for i := 1; i < 5; i++ {
-		untilJob(t, ns, fmt.Sprint("deploy-", i), endedAs(v1alpha1.ReasonSuperseded))
-	}
-	fixture.AwaitAny(t, admin, ns, "as expected", func(e *eventsv1.Event) bool {
-		return e.Regarding.Name == "deploy-4" && e.Reason == "Superseded" && strings.Contains(e.Note, "Superseded by Job deploy-5 ")
-	})
-	testEnv.Shell(t, t.TempDir(), ns, blocks[1][1])
-	deploy, backup := untilJob(t, ns, "deploy-5", settled), untilJob(t, ns, "backup", settled)
-	if pods := podsIn(t, ns); len(pods) != 2 || fixture.Token(deploy) > fixture.Token(backup) {
-		t.Errorf("got %d pods and the tokens %d and %d, want the deploy and then the backup", len(pods), fixture.Token(deploy), fixture.Token(backup))
-	}
-}
 
 // A successor starts after the canceled Job's pods have terminated.
 func TestSupersede_SuccessorWaitsForPods(t *testing.T) {
