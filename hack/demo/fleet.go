@@ -74,6 +74,7 @@ metadata:
   annotations: {distlock.dev/lock: ledger, distlock.dev/once: invoices}
 spec:
   schedule: "* * * * *"
+  concurrencyPolicy: Forbid
   jobTemplate:
     spec:
       template:

@@ -14,7 +14,7 @@ func TestPages_NamedTestsExist(t *testing.T) {
 	tests := matches(declarations, `^func (Test\w+?)(_Slow)?\(`, "$1")
 	for _, page := range pages(t) {
 		for name := range strings.FieldsSeq(strings.Join(matches(read(t, page), `<!-- tests: (.*?) -->`, "$1"), " ")) {
-			if !slices.Contains(tests, name) {
+			if !slices.Contains(tests, strings.TrimSuffix(name, "_Slow")) {
 				t.Errorf("%s: %s does not exist", page, name)
 			}
 		}

@@ -135,14 +135,16 @@ func TestRecipes_Output(t *testing.T) {
 		}
 		wantSamples(t, ns, text)
 	}
-	for _, heading := range []string{"Skip a run while the lock is held", "Start Jobs together"} {
-		text := section(t, page, heading)
-		manifest := strings.NewReplacer(
-			"*/5 * * * *", "0"+yearly,
-			"example.com/runner", "example.com/runner\n        command: [sh, -c, sleep 3600]",
-		).Replace(firstManifest(t, text))
-		followPage(t, namespace(t, strings.Split(manifest, "---\n")...), text)
-	}
+
+	skip := section(t, page, "Skip a run while the lock is held")
+	followPage(t, namespace(t, strings.Replace(firstManifest(t, skip), "*/5 * * * *", "0"+yearly, 1)), skip)
+
+	barrier := section(t, page, "Start Jobs together")
+	objects := strings.Split(firstManifest(t, barrier), "---\n")
+	ns := namespace(t, objects[:2]...)
+	fixture.In(t, testEnv.Client(), ns).AwaitClaim("not-yet", v1alpha1.ReasonGranted)
+	apply(t, ns, objects[2]+"\n        command: [sh, -c, sleep 3600]")
+	followPage(t, ns, barrier)
 }
 
 // The documented example runs only the newest deploy and the backup.
