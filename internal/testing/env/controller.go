@@ -14,12 +14,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/build"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // RunController runs the controller as a pod from its Deployment's template, so that deleting its namespace stops it.
 // It returns once the pod is created, and does nothing if it already exists. The Env must have the option Pods.
 func (e *Env) RunController(t *testing.T) {
 	t.Helper()
+	suite.NeedControlPlane(t)
 	kubeconfig, err := e.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	fixture.Must(t, err)
 	manifest, err := os.ReadFile(filepath.Join(Root(t), "config", "manager", "manager.yaml"))

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // Commands returns the shell block that follows the comment `<!-- NAME: run by … -->` on a page, whose path is
@@ -50,6 +51,7 @@ func (e *Env) Shell(t *testing.T, dir, namespace, script string) string {
 // TryShell is like Shell, but returns an error.
 func (e *Env) TryShell(ctx context.Context, t *testing.T, dir, namespace, script string) (string, error) {
 	t.Helper()
+	suite.NeedControlPlane(t)
 	directory, err := assets.Find(ctx)
 	if err != nil {
 		t.Fatal(err)

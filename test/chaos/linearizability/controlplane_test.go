@@ -1,11 +1,12 @@
 package linearizability
 
 import (
+	"context"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/Shopify/toxiproxy/v2"
@@ -29,7 +30,7 @@ func (s *testbed) startControlPlane(t *testing.T) {
 	var err error
 	s.disk, err = smallDisk(filepath.Join(dir, "etcd"))
 	fixture.Must(t, err)
-	t.Cleanup(func() { _ = syscall.Unmount(s.disk, syscall.MNT_DETACH) })
+	t.Cleanup(func() { _ = exec.CommandContext(context.WithoutCancel(t.Context()), "umount", "--lazy", s.disk).Run() })
 	s.peers, err = newPeers(t.Context(), members)
 	fixture.Must(t, err)
 	t.Cleanup(s.peers.close)

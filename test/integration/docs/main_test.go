@@ -10,11 +10,13 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 var testEnv *env.Env
 
 func TestMain(m *testing.M) {
+	suite.RunIfNoControlPlane(m)
 	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { testEnv = e; return nil }, env.Pods))
 }
 

@@ -212,3 +212,14 @@ func TestRecipes_CronJobKeepsItsLock(t *testing.T) {
 	shell(t, ns, `kubectl patch cronjob invoices -p '{"spec": {"jobTemplate": {"metadata": {"annotations": {"distlock.dev/lock": "ledger"}}}}}'`)
 	wantListed("ledger")
 }
+
+// Each setting that can be mistaken for holdSeconds leads to it.
+func TestExplain_LeadsToHoldSeconds(t *testing.T) {
+	t.Parallel()
+	for _, field := range []string{
+		"lockclaim.spec.leaseDurationSeconds", "lockclaim.spec.renewSeconds", "lockclaim.spec.waitTimeoutSeconds",
+		"distlock.spec.leaseDurationSeconds", "distlock.spec.maxHoldSeconds",
+	} {
+		awaitOutput(t, "default", "kubectl explain "+field+" | grep -o holdSeconds", "holdSeconds")
+	}
+}
