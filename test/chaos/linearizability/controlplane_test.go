@@ -1,10 +1,8 @@
 package linearizability
 
 import (
-	"context"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -30,7 +28,7 @@ func (s *testbed) startControlPlane(t *testing.T) {
 	var err error
 	s.disk, err = smallDisk(filepath.Join(dir, "etcd"))
 	fixture.Must(t, err)
-	t.Cleanup(func() { _ = exec.CommandContext(context.WithoutCancel(t.Context()), "umount", "--lazy", s.disk).Run() })
+	t.Cleanup(func() { unmount(s.disk) })
 	s.peers, err = newPeers(t.Context(), members)
 	fixture.Must(t, err)
 	t.Cleanup(s.peers.close)

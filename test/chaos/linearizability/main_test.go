@@ -1,18 +1,13 @@
 package linearizability
 
 import (
-	"errors"
 	"os"
-	"os/exec"
-	"syscall"
 	"testing"
 
 	"github.com/go-logr/logr"
 	ctrl "sigs.k8s.io/controller-runtime"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/internal/testing/process"
-	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
 // ownMounts is the variable that marks a process with a private mount namespace.
@@ -25,31 +20,4 @@ func TestMain(m *testing.M) {
 		os.Exit(m.Run())
 	}
 	os.Exit(runWithOwnMounts(m))
-}
-
-// runWithOwnMounts reruns this program in a mount namespace. Its files are in a directory that this process can
-// remove.
-func runWithOwnMounts(m *testing.M) int {
-	dir, err := temporary.New("distlock-faults-")
-	if err != nil {
-		panic(err)
-	}
-	defer func() { _ = dir.Remove() }()
-	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
-	cmd.Env = append(os.Environ(), ownMounts+"=yes", "TMPDIR="+dir.Path)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
-	again, err := process.Start(cmd)
-	if err != nil { // this may be a container
-		return m.Run()
-	}
-	return again.ExitCode()
-}
-
-// smallDisk mounts a small file system on dir, and returns dir. It returns "" if this process may not mount.
-func smallDisk(dir string) (string, error) {
-	if os.Getenv(ownMounts) == "" {
-		return "", nil
-	}
-	return dir, errors.Join(os.MkdirAll(dir, 0o700), syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=512m"))
 }

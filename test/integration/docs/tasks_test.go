@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // The sections that have their own tests.
@@ -96,6 +97,7 @@ func TestEnvironments_PoolAndPause(t *testing.T) {
 // The documented policy puts the backups of a namespace that the lock does not name under its limit.
 func TestCrossNamespace_InjectedBackups(t *testing.T) {
 	t.Parallel()
+	suite.NeedControlPlane(t)
 	env.RequireMutatingPolicies(t, testEnv.Cluster)
 	testEnv.RunController(t)
 	const page = "docs/tasks/cross-namespace.md"
