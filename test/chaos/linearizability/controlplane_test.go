@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/Shopify/toxiproxy/v2"
@@ -29,7 +28,7 @@ func (s *testbed) startControlPlane(t *testing.T) {
 	var err error
 	s.disk, err = smallDisk(filepath.Join(dir, "etcd"))
 	fixture.Must(t, err)
-	t.Cleanup(func() { _ = syscall.Unmount(s.disk, syscall.MNT_DETACH) })
+	t.Cleanup(func() { unmount(s.disk) })
 	s.peers, err = newPeers(t.Context(), members)
 	fixture.Must(t, err)
 	t.Cleanup(s.peers.close)
