@@ -37,7 +37,7 @@ func (p *page) field(label, text string) {
 
 // unwrappedField writes a labeled text in one line, from which a command can be pasted.
 func (p *page) unwrappedField(label, text string) {
-	fmt.Fprintf(p, "%-*s%s\n", labelWidth, label+":", printable.Line(text))
+	fmt.Fprintf(&p.Buffer, "%-*s%s\n", labelWidth, label+":", printable.Line(text))
 }
 
 // advice continues a field. A kubectl command must end the text, and gets its own lines, which can be pasted.

@@ -33,6 +33,31 @@ func TestBatch_FreePermits(t *testing.T) {
 	})
 }
 
+// Holds that end at almost the same time are released in one write.
+func TestBatch_NearlySimultaneousReleases(t *testing.T) {
+	simulate(t, "three", func(t *testing.T, s *locktest.Server) {
+		withPermits(s, 3)
+		var writes atomic.Int64
+		c := faultyClient(t, s, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			if req.Method == http.MethodPut {
+				writes.Add(1)
+			}
+			return next.RoundTrip(req)
+		})
+		end := time.Now().Add(time.Second)
+		time.AfterFunc(time.Second/2, func() { writes.Store(0) })
+		wantNoErrors(t, concurrently([]time.Duration{0, 300 * time.Microsecond, 600 * time.Microsecond}, func(later time.Duration) error {
+			return c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error {
+				<-time.After(time.Until(end) + later)
+				return nil
+			})
+		}))
+		if n := writes.Load(); n != 1 {
+			t.Errorf("the releases took %d writes, want 1", n)
+		}
+	})
+}
+
 // secondWrite returns a client whose first write to a semaphore is in flight, so that requests which
 // start now share the second. That write passes through intercept.
 func secondWrite(t *testing.T, s *locktest.Server, intercept func(http.RoundTripper, *http.Request) (*http.Response, error)) *lock.Client {

@@ -19,6 +19,9 @@ import (
 const (
 	// maxBatchWait is how long a batch holds up the next one. Its connection might be dead.
 	maxBatchWait = 500 * time.Millisecond
+	// gatherTime is how long a batch waits for the client's other holds. Those that were granted together tend to
+	// end together, and each further write can conflict with another client's.
+	gatherTime = 2 * time.Millisecond
 	// maxRounds is how often a batch is tried before its callers get the conflict, and back off.
 	maxRounds = 4
 )
@@ -143,6 +146,9 @@ func (v *View) startBatchLocked() {
 	}
 	b.busy = true
 	pause := b.rhythm.pause(len(b.pending) > 1, v.renewalOverdue())
+	if v.hasSeveralHolds() {
+		pause = max(pause, gatherTime)
+	}
 	unblock := sync.OnceFunc(func() { b.busy = false })
 	admitNext := func() { // a slow batch calls it twice, because it can return changes to pending
 		b.mu.Lock()

@@ -43,6 +43,12 @@ func (v *View) isHeldByClient() bool {
 	return len(v.owners) > 0 || justGranted
 }
 
+func (v *View) hasSeveralHolds() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.owners) > 1
+}
+
 // hasOtherWriters reports whether other clients' Shared holders have probably changed the lock since it was
 // observed. A read then costs less than a conflict.
 func (v *View) hasOtherWriters() bool {
