@@ -12,6 +12,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/version"
+	"k8s.io/client-go/discovery"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -22,13 +24,7 @@ import (
 
 // The model responds like a real API server.
 func TestAPIServerModel_Conformance_Slow(t *testing.T) {
-	e, err := env.Start(t.Context())
-	fixture.Must(t, err)
-	t.Cleanup(func() {
-		if err := e.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	e := modeledCluster(t)
 	namespace := e.Namespace(t)
 	want := sendRandomOperations(t.Context(), e.Client(), namespace)
 	var got []string
@@ -106,4 +102,16 @@ func send(ctx context.Context, c client.Client, operation string, o client.Objec
 	}
 	return c.Delete(ctx, o, client.PropagationPolicy(metav1.DeletePropagationBackground),
 		client.Preconditions{UID: new(o.GetUID()), ResourceVersion: new(o.GetResourceVersion())})
+}
+
+// modeledCluster starts a real cluster, or skips the test if the models do not imitate its version.
+func modeledCluster(t *testing.T) *env.Env {
+	t.Helper()
+	e := env.New(t)
+	server, err := discovery.NewDiscoveryClientForConfigOrDie(e.Config()).ServerVersion()
+	fixture.Must(t, err)
+	if version.MustParseGeneric(server.GitVersion).LessThan(version.MajorMinor(1, 34)) {
+		t.Skip("the models imitate Kubernetes 1.34 and later: set KUBERNETES=newest")
+	}
+	return e
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -64,13 +63,7 @@ var jobScripts = map[string]struct {
 
 // The model and the real Job controller reach the same state after each step of each script.
 func TestJobControllerModel_Conformance_Slow(t *testing.T) {
-	e, err := env.Start(t.Context())
-	fixture.Must(t, err)
-	t.Cleanup(func() {
-		if err := e.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	e := modeledCluster(t)
 	keepsStartTime := must(e.NeedsWebhook()) // both changed in Kubernetes 1.36
 	for _, o := range blockingPolicy() {
 		fixture.Must(t, e.Client().Create(t.Context(), o))
