@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 
 tier=$1
 shift
-flags=(-json -count=1 -vet=off -timeout=30m -p=3 "$@")
+flags=(-json -count=1 -vet=off -timeout=20m -p=3 "$@")
 failed=0
 run() { go test -C "$1" "${flags[@]}" "${@:2}" || failed=1; }
 
