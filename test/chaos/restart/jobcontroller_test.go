@@ -3,6 +3,7 @@ package restart_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -16,8 +17,8 @@ import (
 )
 
 // If the Job controller first sees a pod when it is already terminating, it keeps expecting that pod. It then neither
-// fails nor suspends the Job, so the Job keeps its lock. An event says so, and a restart of the Job controller ends it.
-func TestOutage_JobControllerMissesPod(t *testing.T) {
+// fails nor suspends the Job, so the Job keeps its lock. An event says so, and the controller's touch ends the stall.
+func TestOutage_JobControllerMissesPod_Slow(t *testing.T) {
 	startController(t)
 	ns := controlPlane.Namespace(t)
 	proxy := proxyControllerManager(t, ns)
@@ -52,8 +53,13 @@ func TestOutage_JobControllerMissesPod(t *testing.T) {
 		fixture.AwaitEvent(t, controlPlane.Client(), ns, "LockHeldUp", c.report, client.MatchingFields{"regarding.name": "after-" + c.lock})
 		w.AwaitJob("after-"+c.lock, "waiting", fixture.Suspended)
 	}
-	restartControllerManager(t)
+	const touchTime = 6 * time.Minute // Kubernetes has no setting that shortens the expectation
 	for _, c := range cases {
+		fixture.Must(t, fixture.PollWithin(t.Context(), touchTime, func(ctx context.Context) (bool, error) {
+			holder := &batchv1.Job{}
+			err := controlPlane.Client().Get(ctx, client.ObjectKey{Namespace: ns, Name: c.lock}, holder)
+			return holder.Annotations[v1alpha1.TouchedAnnotation] != "", err
+		}))
 		runningPod(t, ns, "after-"+c.lock)
 	}
 }
