@@ -31,7 +31,7 @@ type LockClaim struct {
 
 // LockClaimSpec describes a request for a lock.
 //
-// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="spec is immutable: delete the LockClaim and create another"
+// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="spec is immutable: delete the LockClaim and create another. To extend holdSeconds, set the annotation distlock.dev/hold-for to the new total duration instead, such as 2h"
 // +kubebuilder:validation:XValidation:rule="!has(self.mode) || self.mode == 'Shared' || !has(self.permits) || self.permits == 1",message="spec.permits requires mode Shared: remove it, or set spec.mode to Shared"
 // +kubebuilder:validation:XValidation:rule="!has(self.permits) || !self.lockName.contains(',')",message="spec.permits is not supported with multiple locks: remove it, or name one lock in spec.lockName"
 // +kubebuilder:validation:XValidation:rule="!self.lockName.contains('/') || (!self.lockName.contains(',') && !has(self.leaseDurationSeconds))",message="spec.lockName: a lock in another namespace cannot be combined with other locks or spec.leaseDurationSeconds"

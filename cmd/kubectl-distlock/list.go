@@ -186,8 +186,8 @@ func locksTable(usages diagnosis.Usages, locks ...v1alpha1.DistLock) *metav1.Tab
 		}
 		holders := inspect.HoldersAs(s.Usage, func(h v1alpha1.Hold) string { return holderCell(s.Usage, h) })
 		details := cli.None
+		by.EndTime = nil // it has its own column
 		if by != (v1alpha1.Attribution{}) {
-			by.EndTime = nil // it has its own column
 			details = s.Name(l.Status.Holders[0].Owner, l.Status.Holders[0].Ref) + ": " + attribution.Text(by)
 		}
 		t.Rows = append(t.Rows, cli.Row(l, l.Name, string(s.State), holders, l.Status.FencingToken, held, expires, inspect.Permits(l),

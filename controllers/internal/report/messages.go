@@ -33,8 +33,12 @@ func heldBy(v View) string {
 		h = v.Blocker.Hold
 	}
 	a := attributionOf(v, h)
+	lead := Lead(a, h.AcquireTime.Time)
 	s := fmt.Sprintf("held by %s%s with fencing token %d since %s%s",
-		Lead(a, h.AcquireTime.Time), holderName(v, h), h.FencingToken, diagnosis.TimeText(h.AcquireTime.Time), attribution.Details(a))
+		lead, holderName(v, h), h.FencingToken, diagnosis.TimeText(h.AcquireTime.Time), attribution.Details(a))
+	if lead == "" && a.EndTime != nil {
+		s += ", until " + diagnosis.TimeText(a.EndTime.Time)
+	}
 	if more := len(holders) - 1; more > 0 {
 		s += fmt.Sprintf(" and %d more", more)
 	}
@@ -53,9 +57,9 @@ func attributionOf(v View, h v1alpha1.Hold) v1alpha1.Attribution {
 }
 
 // Lead returns the text that precedes a holder's name, such as "anna, until 17:00 UTC, load test: ". It is empty if
-// nothing is known. The date is omitted if the hold ends on the day of its grant.
+// neither a person nor a reason is known. The date is omitted if the hold ends on the day of its grant.
 func Lead(a v1alpha1.Attribution, granted time.Time) string {
-	if attribution.Person(a) == "" && a.Reason == "" && a.EndTime == nil {
+	if attribution.Person(a) == "" && a.Reason == "" {
 		return ""
 	}
 	return attribution.StoredSummary(a, "a client", granted) + ": "

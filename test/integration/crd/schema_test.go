@@ -134,6 +134,10 @@ func TestSchema_ClaimSpecImmutable(t *testing.T) {
 			t.Errorf("%s: error %v", patch, err)
 		}
 	}
+	longer := client.RawPatch(types.MergePatchType, []byte(`{"spec":{"holdSeconds":60}}`))
+	if err := admin.Patch(t.Context(), claim.DeepCopy(), longer); err == nil || !strings.Contains(err.Error(), v1alpha1.HoldForAnnotation) {
+		t.Errorf("holdSeconds: error %v, want the annotation that extends a hold", err)
+	}
 	if err := admin.Patch(t.Context(), claim, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"labels":{"a":"b"}}}`))); err != nil {
 		t.Errorf("a label: %v", err)
 	}

@@ -870,7 +870,9 @@ spec:
             - lockName
             type: object
             x-kubernetes-validations:
-            - message: 'spec is immutable: delete the LockClaim and create another'
+            - message: 'spec is immutable: delete the LockClaim and create another.
+                To extend holdSeconds, set the annotation distlock.dev/hold-for to
+                the new total duration instead, such as 2h'
               rule: self == oldSelf
             - message: 'spec.permits requires mode Shared: remove it, or set spec.mode
                 to Shared'

@@ -132,9 +132,35 @@ func (t Target) findByLockOrClaim(ctx context.Context, c *cli.Cluster, name stri
 
 func checkAcquired(c *cli.Cluster, claim *v1alpha1.LockClaim) error {
 	if claim.Annotations[AttemptAnnotation] == "" {
-		return cli.ExitWith(cli.ExitFailed, "LockClaim %q was not created by kubectl distlock acquire: if it is yours and its work has stopped, run %s", claim.Name, DeleteCommand(c, claim))
+		return cli.ExitWith(cli.ExitFailed, "%s", manifestAdvice(c, claim))
 	}
 	return nil
+}
+
+// manifestAdvice gives the kubectl commands that extend and release a claim that acquire did not create.
+func manifestAdvice(c *cli.Cluster, claim *v1alpha1.LockClaim) string {
+	text := fmt.Sprintf("LockClaim %q was not created by kubectl distlock acquire.", claim.Name)
+	if protocol.HoldFor(claim) > 0 {
+		annotate := fmt.Sprintf("kubectl annotate -n %s lockclaim %s --overwrite %s=DURATION", claim.Namespace, claim.Name, v1alpha1.HoldForAnnotation)
+		text += "\nTo extend it, set the total duration of its hold, such as 2h:\n  " + c.Qualify(annotate)
+	}
+	return text + "\nIf it is yours and its work has stopped, release it:\n  " + DeleteCommand(c, claim)
+}
+
+// manifestClaimOf returns the claim behind a hold, if it has no lease and acquire did not create it. It returns nil for
+// a claim that is in another namespace or can't be read.
+func manifestClaimOf(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold) *v1alpha1.LockClaim {
+	if h.Ref == nil || h.Ref.Kind != "LockClaim" {
+		return nil
+	}
+	claim, err := ReadClaim(ctx, c, h.Ref.Name)
+	if err != nil || claim.UID != h.Ref.UID {
+		return nil
+	}
+	if claim.Spec.LeaseDurationSeconds != nil || claim.Annotations[AttemptAnnotation] != "" {
+		return nil
+	}
+	return claim
 }
 
 // findOwn returns the caller's claim on a lock: the one in $DISTLOCK_CLAIM, or else the caller's only one.
@@ -174,6 +200,7 @@ func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock str
 	// The suggested command names the holder, so that it can't end a later hold.
 	holder := ""
 	paused := ""
+	var fromManifest *v1alpha1.LockClaim
 	for _, name := range protocol.LockNames(lock) {
 		l, err := c.LockToAcquire(ctx, name)
 		if cli.ExitCode(err) == cli.ExitNoLock {
@@ -181,6 +208,7 @@ func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock str
 		}
 		if err == nil && len(l.Status.Holders) > 0 {
 			holder = HolderNames(diagnosis.Usages{}.Of(l))[0]
+			fromManifest = manifestClaimOf(ctx, c, l.Status.Holders[0])
 			if slices.ContainsFunc(l.Status.Holders, protocol.IsPauseHold) {
 				paused = name
 			}
@@ -192,6 +220,8 @@ func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock str
 		text += ".\nEnding another's hold does not stop their work, so ask them first. Then run:" + t.choices(c, others)
 	case paused != "":
 		text += ".\nTo end the pause, run:\n  " + c.Suggest("resume", paused)
+	case fromManifest != nil:
+		text += ".\n" + manifestAdvice(c, fromManifest)
 	case holder != "" && !protocol.IsMultiLock(lock):
 		text += ".\nA running command or Job releases it when it ends. To stop that, run:\n  " + c.Suggest("revoke", lock, holder)
 	}
