@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -83,4 +84,19 @@ func TestJobRelease_PromptIfDeletedAfterPodReplacement_Slow(t *testing.T) {
 	deleteJob(t, a, metav1.DeletePropagationBackground)
 	setPhase(t, pod, corev1.PodFailed)
 	awaitPromptStart(t, b, time.Now())
+}
+
+// A pause that waits for a cooldown is not reported as waiting for a holder.
+func TestBlocker_PauseDuringCooldown(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MinHoldSeconds: 600})
+	setPhase(t, podOf(t, jobOn(t, ns, "first", "nightly")), corev1.PodSucceeded)
+	l := untilLock(t, ns, "nightly", "in cooldown", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 0 })
+	pause := protocol.PauseClaim(client.ObjectKeyFromObject(l), "maintenance", 0)
+	pause.GenerateName = protocol.PausePrefix
+	fixture.Must(t, admin.Create(t.Context(), pause))
+	awaitEvent(t, jobOn(t, ns, "second", "nightly"), "LockPaused")
+	c.awaitMetric(t, "distlock_waiting_for", 1, `reason="opening"`)
 }

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -187,6 +188,9 @@ func (u *Usage) failedRun(cron *batchv1.CronJob) []Problem {
 	return []Problem{{RunFailed, message, remedy.RaiseLimit.Text(limit)}}
 }
 
+// legacyHubRejection matches the conditions of controllers that stored no cause in them.
+var legacyHubRejection = regexp.MustCompile(`^waiting for DistLock .*( rejects the request of member |the fencing tokens of its hub are too low)`)
+
 // claimsRejectedAtHub reports the hub's last rejection of a waiting claim. The claim keeps that message until it is
 // granted, so the cause may have been fixed.
 func (u *Usage) claimsRejectedAtHub() []Problem {
@@ -195,7 +199,11 @@ func (u *Usage) claimsRejectedAtHub() []Problem {
 		if granted == nil || !protocol.ClaimWaits(c) {
 			continue
 		}
-		if reason := decodeWaitReason(granted.Message); reason.Cause == CauseHubRejected {
+		reason := decodeWaitReason(granted.Message)
+		if legacyHubRejection.MatchString(granted.Message) {
+			reason = WaitReason{Cause: CauseHubRejected, Message: granted.Message}
+		}
+		if reason.Cause == CauseHubRejected {
 			message := fmt.Sprintf("The last report on %s is: %s", u.ObjectName("LockClaim", c), reason.Message)
 			return []Problem{{HubRejected, message, remedy.FixAtHub.Text()}}
 		}

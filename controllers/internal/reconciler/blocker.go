@@ -68,7 +68,9 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 	contended := len(e.Waiting)+len(e.Deferred) > 0
 	var next diagnosis.Wait
 	if len(e.Waiting) > 0 {
-		next = d.view().Explain(e.Waiting[0])
+		view := d.view()
+		view.Pause = nil // a pause that holds the lock is diagnosed below, and a queued one waits like any request
+		next = view.Explain(e.Waiting[0])
 	}
 	switch {
 	case next.Cause == diagnosis.CauseCooldown:
