@@ -166,3 +166,19 @@ func TestCrossNamespace_AnyNamespace(t *testing.T) {
 	fixture.Must(t, admin.Patch(t.Context(), l, patch))
 	podOf(t, greedy)
 }
+
+// The related object of an event does not reveal that a hidden lock exists.
+func TestCrossNamespace_EventHidesLock(t *testing.T) {
+	t.Parallel()
+	shared, team := twoNamespaces(t)
+	lockIn(t, shared, "hidden", v1alpha1.DistLockSpec{})
+	jobOn(t, shared, "holder", "hidden")
+	untilLock(t, shared, "hidden", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) > 0 })
+	for _, name := range []string{"hidden", "missing"} {
+		related := awaitEvent(t, jobOn(t, team, name, shared+"/"+name), "LockNotFound").Related
+		want := corev1.ObjectReference{APIVersion: v1alpha1.GroupVersion.String(), Kind: "DistLock", Namespace: shared, Name: name}
+		if *related != want {
+			t.Errorf("the event refers to %v, want %v", *related, want)
+		}
+	}
+}

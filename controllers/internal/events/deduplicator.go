@@ -3,6 +3,7 @@ package events
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -32,7 +33,11 @@ var supplementaryReasons = map[string]types.UID{
 	SlotShared:       "/slot",
 	WaitReason:       "/reason",
 	WaitReasonPeriod: "/period",
+	missingLocks:     "/missing",
 }
+
+// missingLocks is not an event. Its record lists the missing locks that a multi-lock Job has been told about.
+const missingLocks = "MissingLocks"
 
 // These are not events. They limit the writes of v1alpha1.WaitingAnnotation to one per version of a Job, and per period.
 const (
@@ -75,6 +80,22 @@ func (t *Deduplicator) MarkIfNew(object types.UID, reason string, subject ...str
 		return false
 	}
 	t.reasons[object] = reason
+	return true
+}
+
+// MarkMissingLock records a LockNotFound event of a multi-lock Job, and reports whether it is the first for that lock.
+// With MarkIfNew, the events of the Job's locks would alternate.
+func (t *Deduplicator) MarkMissingLock(job types.UID, lock string) bool {
+	if !t.leads() {
+		return false
+	}
+	job += supplementaryReasons[missingLocks]
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if slices.Contains(strings.Fields(t.reasons[job]), lock) {
+		return false
+	}
+	t.reasons[job] += " " + lock
 	return true
 }
 

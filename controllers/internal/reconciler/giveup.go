@@ -149,7 +149,7 @@ func (w *jobWriter) deleteScheduledRun(ctx context.Context, d *decision, job *ba
 	if err != nil {
 		return fmt.Errorf("deleting Job %s/%s: %w", job.Namespace, job.Name, err)
 	}
-	w.cluster.Events.Eventf(objects.CronJobReference(job), d.Stored, corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s was %s",
+	w.cluster.Events.Eventf(objects.CronJobReference(job), d.view().LockSeenFrom(job.Namespace), corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s was %s",
 		job.Annotations[batchv1.CronJobScheduledTimestampAnnotation], job.Name, message)
 	return nil
 }

@@ -91,7 +91,7 @@ func (w *groupWriter) supersede(ctx context.Context, d *decision, p protocol.Sup
 			return err
 		}
 		w.requests.recordGiveUp(d, req, v1alpha1.ReasonSuperseded)
-		w.events.Eventf(job, d.Stored, corev1.EventTypeNormal, events.Superseded, "Supersede", "Superseded %s", by)
+		w.events.Eventf(job, d.view().LockSeenFrom(job.Namespace), corev1.EventTypeNormal, events.Superseded, "Supersede", "Superseded %s", by)
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 	for _, b := range v.BadRequests {
 		if r.Reported.MarkIfNew(b.Job.UID, events.BadRequest) {
 			LogRejected(ctx, v.Key, objects.JobOwner(b.Job), b.Err)
-			r.Events.Eventf(b.Job, v.Lock, corev1.EventTypeWarning, events.BadRequest, "Wait", "Not queued for DistLock %s: %v", v.Key.Name, b.Err)
+			r.Events.Eventf(b.Job, v.LockSeenFrom(b.Job.Namespace), corev1.EventTypeWarning, events.BadRequest, "Wait", "Not queued for DistLock %s: %v", v.Key.Name, b.Err)
 		}
 	}
 	return nil

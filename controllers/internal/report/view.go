@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -37,6 +38,15 @@ type View struct {
 // IsCrossNamespace reports whether a request is from outside the lock's namespace, where the holder is not disclosed.
 func (v View) IsCrossNamespace(r protocol.Request) bool {
 	return protocol.NamespaceOf(r.Ref, v.Key.Namespace) != v.Key.Namespace
+}
+
+// LockSeenFrom returns the lock as the related object of an event in a namespace. A namespace that the lock does not
+// allow gets only the name, because a UID would reveal that the lock exists.
+func (v View) LockSeenFrom(namespace string) *v1alpha1.DistLock {
+	if protocol.Allows(v.Lock.Spec, v.Key.Namespace, namespace) {
+		return v.Lock
+	}
+	return &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: v.Key.Namespace, Name: v.Key.Name}}
 }
 
 // Explain returns why a request does not have the lock, as far as the request's namespace may know.

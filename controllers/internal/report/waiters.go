@@ -60,9 +60,9 @@ func (r *Reporter) waitingNote(v View, w protocol.Request, job *batchv1.Job, wai
 func (r *Reporter) reportMissingLock(v View, w protocol.Request, job *batchv1.Job, wait diagnosis.Wait) {
 	lock := request.LockOf(job)
 	var isNew bool
-	if w.MultiLock { // the event must not alternate with those of its other locks
+	if w.MultiLock {
 		lock = v.Key.Name
-		isNew = r.Reported.MarkIfNew(job.UID, events.BadRequest, lock)
+		isNew = r.Reported.MarkMissingLock(job.UID, lock)
 	} else {
 		isNew = r.Reported.MarkIfNew(job.UID, events.LockNotFound)
 	}
@@ -70,7 +70,7 @@ func (r *Reporter) reportMissingLock(v View, w protocol.Request, job *batchv1.Jo
 		return
 	}
 	note := fmt.Sprintf("Waiting for DistLock %s: %s", lock, wait)
-	r.Events.Eventf(job, v.Lock, corev1.EventTypeWarning, events.LockNotFound, "Wait", "%s", note)
+	r.Events.Eventf(job, v.LockSeenFrom(job.Namespace), corev1.EventTypeWarning, events.LockNotFound, "Wait", "%s", note)
 	if cron := objects.CronJobReference(job); cron != nil {
 		r.Events.Eventf(cron, job, corev1.EventTypeWarning, events.LockNotFound, "Wait", "Job %s: %s", job.Name, note)
 	}
