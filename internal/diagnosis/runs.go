@@ -3,13 +3,11 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -188,22 +186,10 @@ func (u *Usage) failedRun(cron *batchv1.CronJob) []Problem {
 	return []Problem{{RunFailed, message, remedy.RaiseLimit.Text(limit)}}
 }
 
-// legacyHubRejection matches the conditions of controllers that stored no cause in them.
-var legacyHubRejection = regexp.MustCompile(`^waiting for DistLock .*( rejects the request of member |the fencing tokens of its hub are too low)`)
-
-// claimsRejectedAtHub reports the hub's last rejection of a waiting claim. The claim keeps that message until it is
-// granted, so the cause may have been fixed.
+// claimsRejectedAtHub reports the hub's last rejection of a waiting claim.
 func (u *Usage) claimsRejectedAtHub() []Problem {
 	for _, c := range u.Claims {
-		granted := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
-		if granted == nil || !protocol.ClaimWaits(c) {
-			continue
-		}
-		reason := decodeWaitReason(granted.Message)
-		if legacyHubRejection.MatchString(granted.Message) {
-			reason = WaitReason{Cause: CauseHubRejected, Message: granted.Message}
-		}
-		if reason.Cause == CauseHubRejected {
+		if reason := ClaimWaitReason(c); reason.Cause == CauseHubRejected {
 			message := fmt.Sprintf("The last report on %s is: %s", u.ObjectName("LockClaim", c), reason.Message)
 			return []Problem{{HubRejected, message, remedy.FixAtHub.Text()}}
 		}

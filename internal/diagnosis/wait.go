@@ -3,10 +3,12 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -34,6 +36,25 @@ func (w WaitReason) String() string {
 // WaitReasonOf returns the reason that the controller has stored in a Job, or the zero value.
 func WaitReasonOf(j *batchv1.Job) WaitReason {
 	return decodeWaitReason(j.Annotations[v1alpha1.WaitingAnnotation])
+}
+
+// legacyHubRejection matches the conditions of controllers that stored no cause in them.
+var legacyHubRejection = regexp.MustCompile(`^waiting for DistLock .*( rejects the request of member |the fencing tokens of its hub are too low)`)
+
+// ClaimWaitReason returns the reason that the controller has stored in a waiting claim that its hub rejects, or the
+// zero value.
+func ClaimWaitReason(c *v1alpha1.LockClaim) WaitReason {
+	granted := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
+	if granted == nil || !protocol.ClaimWaits(c) {
+		return WaitReason{}
+	}
+	if legacyHubRejection.MatchString(granted.Message) {
+		return WaitReason{CauseHubRejected, c.Spec.LockName, granted.Message}
+	}
+	if reason := decodeWaitReason(granted.Message); reason.Cause == CauseHubRejected {
+		return reason
+	}
+	return WaitReason{}
 }
 
 func decodeWaitReason(stored string) WaitReason {

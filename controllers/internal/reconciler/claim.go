@@ -228,8 +228,10 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 	single := !protocol.IsMultiLock(c.Spec.LockName) // several locks would overwrite each other's messages
 	pauseMatters := single && (w.memory.Reported.Clear(c.UID, events.Paused) || d.Pause != nil)
 	var err error
+	_, hubResponded := d.Hub.responses[req.Owner]
+	rejectionEnded := hubResponded && diagnosis.ClaimWaitReason(c).Cause == diagnosis.CauseHubRejected
 	outdated := shown != nil && shown.Message != message
-	if outdated && w.cluster.Leads() && (pauseMatters || wait.Cause == diagnosis.CauseHubRejected) {
+	if outdated && w.cluster.Leads() && (pauseMatters || wait.Cause == diagnosis.CauseHubRejected || rejectionEnded) {
 		err = w.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 	} else {
 		err = w.setNotGranted(ctx, c, reason, message)

@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
 // A member whose tokens are ahead of the hub's blocks no other cluster.
@@ -196,6 +197,21 @@ func TestHub_RejectionIsNotShownOnOtherClaims(t *testing.T) {
 				w.failf("the claim for %d permits shows %q", permits, message)
 			}
 		}
+	})
+}
+
+// A claim stops showing a rejection once the hub has queued it.
+func TestHub_RejectionOfClaimEnds(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{Slots: []string{"a1"}})
+		w.hub.start(request{kind: claim, locks: "a", mode: v1alpha1.Exclusive, duration: 5 * time.Minute})
+		r := w.local.submit(request{kind: claim, locks: "a", permits: 2})
+		isRejected := func() bool {
+			return diagnosis.ClaimWaitReason(latest(w.local, r.object.(*v1alpha1.LockClaim))).Cause == diagnosis.CauseHubRejected
+		}
+		w.within(time.Minute, "the hub rejects the claim", isRejected)
+		w.hub.editSpec("a", func(s *spec) { s.Slots = []string{"a1", "a2"} })
+		w.within(time.Minute, "the rejection ends", func() bool { return !isRejected() })
 	})
 }
 
