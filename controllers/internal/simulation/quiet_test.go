@@ -2,11 +2,14 @@ package simulation
 
 import (
 	"fmt"
+	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -73,6 +76,9 @@ func TestRandomSchedules_QuietWhileNothingChanges(t *testing.T) {
 			if r.obstacle == rejectedPod && r.cluster.holds(r) {
 				allowed += 2 * len(protocol.LockNames(r.locks)) // touches
 			}
+			if w.exceedsMemberCapacity(r) { // each replica renews its grant at the hub
+				allowed += len(w.local.liveReplicas()) * (1 + int(period/(10*time.Second)))
+			}
 			if yieldsBefore > 0 {
 				allowed++ // a requeued Job gets its reason later
 			}
@@ -80,6 +86,20 @@ func TestRandomSchedules_QuietWhileNothingChanges(t *testing.T) {
 		if len(writes) > allowed {
 			w.failf("%d writes and events, want at most %d:\n%s", len(writes), allowed, strings.Join(writes[:min(len(writes), 20)], "\n"))
 		}
+	})
+}
+
+// exceedsMemberCapacity reports whether the hub has granted a request that waits because the member's lock is smaller.
+func (w *world) exceedsMemberCapacity(r *request) bool {
+	if w.hub == nil || r.cluster != w.local || r.object == nil || w.local.holds(r) {
+		return false
+	}
+	member, hub := w.local.lock(r.locks), w.hub.lock(r.locks)
+	if member == nil || hub == nil || ptr.Deref(member.Spec.Permits(), math.MaxInt32) >= ptr.Deref(hub.Spec.Permits(), math.MaxInt32) {
+		return false
+	}
+	return slices.ContainsFunc(hub.Status.Holders, func(h v1alpha1.Hold) bool {
+		return h.Ref != nil && strings.HasSuffix(h.Ref.Name, string(r.object.GetUID()))
 	})
 }
 
