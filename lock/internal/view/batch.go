@@ -182,8 +182,8 @@ func (v *View) runRound(last bool) (again bool) {
 			b.fail(batch, err)
 			return false
 		}
+		batch = b.take(batch) // first, so that the version has every hold that the batch releases
 		lock = cmp.Or(v.Latest(), read.Lock)
-		batch = b.take(batch)
 	}
 	next, written := b.apply(batch, lock)
 	var stored *v1alpha1.DistLock

@@ -110,7 +110,11 @@ func (v *View) HasDone(work string) bool {
 }
 
 // Observe records a version that was read, watched or written. It must not be modified afterwards.
-func (v *View) Observe(l *v1alpha1.DistLock) {
+func (v *View) Observe(l *v1alpha1.DistLock) { v.observe(l, 0) }
+
+// observe is Observe. For a live read, known is the Version from before the request, and otherwise zero. A read
+// that returns less shows that etcd was restored, so it replaces what was observed before.
+func (v *View) observe(l *v1alpha1.DistLock, known int64) {
 	version, err := strconv.ParseInt(l.ResourceVersion, 10, 64)
 	if err != nil {
 		return // protocol.StateOf reports it
@@ -118,6 +122,11 @@ func (v *View) Observe(l *v1alpha1.DistLock) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.responded = time.Now()
+	if version < known && v.version == known {
+		v.version = 0
+		v.holds = nil
+		v.cooldown = protocol.ObservedCooldown[clock.Instant]{}
+	}
 	if version <= v.version {
 		return
 	}
@@ -177,7 +186,7 @@ func (v *View) fetch(ctx context.Context, conn *transport.Conn, timeout time.Dur
 	if err != nil {
 		return nil, err
 	}
-	v.Observe(lock)
+	v.observe(lock, known)
 	v.stale.CompareAndSwap(stale, nil)
 	read := &Snapshot{lock, sent}
 	v.lastRead.Store(read)
