@@ -57,8 +57,11 @@ func testTruncateEndsGuard(t *testing.T, d *testDatabase) {
 		t.Fatal(err)
 	}
 	d.expectAccepted(t, resource, 6) // it doesn't have to wait
-	if err := d.write(t.Context(), tx, resource, 5); err != nil || !strings.Contains(page(t), "`TRUNCATE`") {
+	if err := d.write(t.Context(), tx, resource, 5); err != nil {
 		t.Errorf("the documented limitation does not apply: %v", err)
+	}
+	if !strings.Contains(page(t, "reference"), "`TRUNCATE`") {
+		t.Error("docs/reference/fencing.md does not mention TRUNCATE")
 	}
 }
 
