@@ -11,12 +11,18 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
 const (
 	// SlowPace is the greatest time per grant that an estimate assumes. A queue that is admitted at this
 	// pace causes at most four timeouts per second, which do no harm. So a slow lock keeps its strict order.
 	SlowPace = 250 * time.Millisecond
+	// minStallPace is the least time per grant that an estimate takes from the client's own holds. It limits a stall
+	// to 20 timeouts in the queue per second.
+	minStallPace = 50 * time.Millisecond
 	// minQueue is the number of waiters that keeps a lock busy. They are admitted with any deadline.
 	minQueue = 2
 	// manyRivals is the number of other clients from which an estimate needs a margin.
@@ -46,6 +52,8 @@ type Load struct {
 	Outdated bool
 	// Pace is the estimated time per grant, or zero if it is unknown.
 	Pace time.Duration
+	// Stall is the last unusually long hold.
+	Stall view.Stall
 }
 
 func (l Load) boundedPace() time.Duration { return min(cmp.Or(l.Pace, SlowPace), SlowPace) }
@@ -111,7 +119,8 @@ func (t *Ticket) Leave() {
 	}
 	l.admitted--
 	l.judged = judgment{}
-	l.record(t, timedOut, timedOut)
+	failing := timedOut && !l.isDelayedByStall(t, l.load(), now)
+	l.record(t, failing, timedOut)
 	if l.multiLock && t.timeout > 0 {
 		l.restUntil = now.Add(restAfter(now.Sub(t.since), t.timeout))
 	} else if timedOut {
@@ -154,8 +163,11 @@ func (l *Line) dispatch() {
 		return
 	}
 	load, now := l.load(), time.Now()
-	pace := load.boundedPace()
 	newest := l.outside[len(l.outside)-1]
+	if l.isDelayedByStall(newest, load, now) {
+		load.Pace = protocol.Soonest(load.Pace, max(load.Stall.UsualHold, minStallPace))
+	}
+	pace := load.boundedPace()
 	ahead := l.ahead(load, false)
 	hopeless := load.Pace > 0 && newest.class.aheadSeconds == 0 && time.Duration(ahead)*pace > newest.timeout
 	l.record(newest, hopeless, hopeless || time.Duration(ahead)*SlowPace < newest.timeout)

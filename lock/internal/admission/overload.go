@@ -37,3 +37,9 @@ func (l *Line) isOverloaded(t *Ticket, now time.Time) bool {
 	o := l.overloads[t.class]
 	return t.timeout < maxCautiousTimeout && now.Before(o.failing) && now.Before(o.confirmed)
 }
+
+// isDelayedByStall reports whether one long hold explains a request's wait. The queue then moves at its usual
+// pace afterwards. A multi-lock request has no reliable count of the waiters, so it stays cautious.
+func (l *Line) isDelayedByStall(t *Ticket, load Load, now time.Time) bool {
+	return now.Sub(load.Stall.Seen) < t.timeout && !l.multiLock && !l.isOverloaded(t, now)
+}

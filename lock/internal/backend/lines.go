@@ -31,6 +31,7 @@ func (b *Backend) loadOf(requested string) (load admission.Load) {
 			continue
 		}
 		load = admission.Load{Waiting: waiting, Rivals: v.Rivals(), Pace: v.Pace(), Outdated: v.Confirmed(admission.SlowPace/2) == nil}
+		load.Stall = v.LastStall()
 		for _, w := range lock.Status.Queue {
 			if w.Ref != nil && w.Ref.APIVersion == v1alpha1.SeveralLocks {
 				load.MultiLockWaits = true

@@ -10,23 +10,29 @@ import (
 // justObserved is the age up to which a read would return no newer version.
 const justObserved = 2 * time.Millisecond
 
+// ownHold is a stored hold of this client.
+type ownHold struct {
+	owner string
+	since time.Time
+}
+
 // AddOwner records that a stored hold belongs to this client. The record ends with the hold.
 func (v *View) AddOwner(owner string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.owners = append(v.owners, owner)
+	v.owners = append(v.owners, ownHold{owner, time.Now()})
 }
 
 // forgetEndedOwnersLocked removes the owners that the newest version no longer has.
 func (v *View) forgetEndedOwnersLocked() {
-	before := len(v.owners)
-	v.owners = slices.DeleteFunc(v.owners, func(owner string) bool {
-		_, holds := v.holds[owner]
+	v.owners = slices.DeleteFunc(v.owners, func(h ownHold) bool {
+		_, holds := v.holds[h.owner]
+		if !holds {
+			v.released = time.Now()
+			v.stalls.recordHold(time.Since(h.since))
+		}
 		return !holds
 	})
-	if len(v.owners) < before {
-		v.released = time.Now()
-	}
 }
 
 // isHeldByClient reports whether the newest version has a hold of this client, even one whose request

@@ -43,10 +43,11 @@ type View struct {
 	holds     map[string]protocol.ObservedHold[clock.Instant]
 	cooldown  protocol.ObservedCooldown[clock.Instant]
 	pace      pace
+	stalls    stallDetector
 	moved     time.Time            // when a handover was last observed
 	rivals    map[string]time.Time // when each other client was last seen
 	responded time.Time            // when any version was last observed
-	owners    []string             // of this client's holds
+	owners    []ownHold            // of this client's holds
 	released  time.Time            // when one of them last ended
 }
 
@@ -126,6 +127,9 @@ func (v *View) observe(l *v1alpha1.DistLock, known int64) {
 		v.version = 0
 		v.holds = nil
 		v.cooldown = protocol.ObservedCooldown[clock.Instant]{}
+	}
+	if version >= v.version {
+		v.stalls.observe(l.Status)
 	}
 	if version <= v.version {
 		return
