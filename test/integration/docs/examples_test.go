@@ -71,3 +71,15 @@ func TestTroubleshooting_DoctorOutput(t *testing.T) {
 		return strings.Contains(strings.ReplaceAll(report, ns, "default"), excerpt)
 	})
 }
+
+// The examples with an init container pass the production checklist's dry run, which fails on any warning.
+func TestInitContainerExamples_NoWarnings(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"startup", "migrations"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			page := read(t, path(t, "docs/tasks/"+name+".md"))
+			shell(t, namespace(t), "kubectl apply --dry-run=server --warnings-as-errors -f - <<'EOF'\n"+firstManifest(t, page)+"\nEOF")
+		})
+	}
+}
