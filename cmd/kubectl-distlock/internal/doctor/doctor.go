@@ -27,7 +27,7 @@ type Options struct {
 	AllNamespaces bool
 	// Version is the version of the plugin.
 	Version string
-	// Rollback replaces the usual checks by those that must pass before a rollback to the previous release.
+	// Rollback replaces the usual checks by those that must pass before a rollback to version 0.3.0.
 	Rollback bool
 }
 
