@@ -43,6 +43,11 @@ type Yields struct {
 	Obsolete []Revision
 }
 
+// PassesOverAny reports whether a stored queue has a waiter of PassedOver.
+func (y Yields) PassesOverAny(queue []v1alpha1.Waiter) bool {
+	return slices.ContainsFunc(queue, func(w v1alpha1.Waiter) bool { return w.Ref != nil && y.PassedOver[w.Ref.UID] })
+}
+
 // YieldsOnFailure reports whether a startup claim was created with --yield-on-failure.
 func YieldsOnFailure(c *v1alpha1.LockClaim) bool {
 	return c.Annotations[v1alpha1.YieldOnFailureAnnotation] == "true"

@@ -5,7 +5,10 @@ import (
 	"sync"
 
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -20,6 +23,9 @@ type revisionMemory struct {
 type lockRevisions struct {
 	failed  protocol.FailedRevisions
 	waiters map[types.UID]protocol.Revision // by claim, so that each pod is read once. It is replaced, never changed.
+
+	token    int64            // the lock's fencing token, to which disputed belongs
+	disputed sets.Set[string] // the lock's resourceVersions whose queue had a waiter that this replica passes over
 }
 
 func (m *revisionMemory) markFailed(lock types.NamespacedName, r protocol.Revision) {
@@ -56,6 +62,23 @@ func (m *revisionMemory) rememberWaiters(lock types.NamespacedName, waiters []pr
 	if l := m.locks[lock]; l != nil {
 		l.waiters = known
 	}
+}
+
+// recordDispute records a version of a lock whose queue has a waiter that this replica passes over. It returns the
+// number of such versions since the last grant.
+func (m *revisionMemory) recordDispute(lock *v1alpha1.DistLock) int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l := m.locks[client.ObjectKeyFromObject(lock)]
+	if l == nil {
+		return 0
+	}
+	if l.disputed == nil || l.token != lock.Status.FencingToken {
+		l.token = lock.Status.FencingToken
+		l.disputed = sets.New[string]()
+	}
+	l.disputed.Insert(lock.ResourceVersion)
+	return l.disputed.Len()
 }
 
 // forget forgets that revisions have failed.

@@ -26,6 +26,10 @@ const (
 	revisionReadPause = 100 * time.Millisecond
 )
 
+// maxDisputes is how often a replica removes passed-over waiters from the stored queue between two grants. A replica that
+// has missed the failure keeps restoring them, so the one that knows of it gives in, and lets one more pod try.
+const maxDisputes = 20
+
 // loadYields finds the failed starts that yield the lock, and the waiters that are passed over with them. It reads
 // nothing unless a start with --yield-on-failure has failed.
 func (l *loader) loadYields(ctx context.Context) {
@@ -42,6 +46,10 @@ func (l *loader) loadYields(ctx context.Context) {
 	l.yields = protocol.PlanYields(failed, holders, waiters)
 	if l.State.StaysFull(l.Observed.Holds) {
 		l.yields.PassedOver = nil // a replica that has missed the failure would keep restoring them to the stored queue
+	}
+	if l.yields.PassesOverAny(l.State.Status.Queue) && l.revisions.recordDispute(l.Lock) > maxDisputes {
+		l.revisions.forgetLock(l.Key)
+		l.yields.PassedOver = nil
 	}
 	if complete {
 		l.revisions.forget(l.Key, l.yields.Obsolete...)

@@ -157,3 +157,43 @@ func TestStartupYield_QuietAfterOneReplicaRestarts(t *testing.T) {
 		})
 	}
 }
+
+// A hub or an application hands the lock over without the controller, so the queue must be right in advance. Replicas
+// that disagree about it still come to rest, and the good pod starts after at most one more failure.
+func TestStartupYield_ReplicasStopDisagreeing(t *testing.T) {
+	for _, handsOver := range []string{"hub", "application"} {
+		for restarted := range 2 {
+			t.Run(fmt.Sprint(handsOver, "/", restarted), func(t *testing.T) {
+				scenario(t, func(w *world) {
+					slow := request{kind: program, locks: "a", leaseSeconds: 60}
+					reads, writes := 0, 0
+					if handsOver == "hub" {
+						reads, writes = 36, 2 // the periodic requests to the hub
+						w.withHubLock(spec{})
+						slow = w.replicaOf("shop-good")
+					} else {
+						w.withLocks(spec{}, "a")
+					}
+					slow.duration = 200 * time.Second
+					holder := w.local.start(w.replicaOf("shop-bad"))
+					bad := w.local.queue(w.replicaOf("shop-bad"))
+					next := w.local.queue(slow)
+					good := w.local.queue(w.replicaOf("shop-good"))
+					holder.starting.crashLoop()
+					w.within(5*time.Second, "the next holder starts", next.started)
+					w.runFor(20 * time.Second)
+					w.expectRequests("before the restart", reads, writes)
+					w.crash(w.local.liveReplicas()[restarted].process)
+					w.local.startControllers()
+					w.runFor(30 * time.Second)
+					w.expectRequests("after the restart", reads, writes)
+					w.within(time.Minute, "a pod starts", func() bool { return good.started() || bad.started() })
+					if bad.started() {
+						bad.starting.crashLoop()
+					}
+					w.within(5*time.Second, "the good pod starts", good.started)
+				})
+			})
+		}
+	}
+}
