@@ -142,3 +142,34 @@ func TestTimeout_DuringHandover(t *testing.T) {
 		})
 	}
 }
+
+// A quorum request that times out while members have yet to respond leaves no hold behind. With the race detector, this
+// also covers the goroutine that handles the late responses.
+func TestTimeout_DuringQuorumRound(t *testing.T) {
+	const latency = 5 * time.Millisecond
+	slow := func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+		advance(latency)
+		return next.RoundTrip(req)
+	}
+	for attempt := range 150 {
+		timeout := time.Duration(2+attempt%3) * latency // it ends just as the responses arrive
+		simulate(t, timeout.String(), func(t *testing.T, s *locktest.Server) {
+			members := []*locktest.Server{s, locktest.New(t, "a"), locktest.New(t, "a")}
+			var clients []*lock.Client
+			for _, member := range members {
+				clients = append(clients, faultyClient(t, member, slow))
+			}
+			quorum, err := lock.NewQuorum(clients...)
+			fixture.Must(t, err)
+			if h, err := quorum.Acquire(t.Context(), "a", lock.Wait(timeout)); err == nil {
+				fixture.Must(t, h.Release(t.Context()))
+			}
+			advance(5 * time.Second)
+			for i, member := range members {
+				if holders := member.Status("a").Holders; len(holders) > 0 {
+					t.Errorf("member %d is still held: %v", i, holders)
+				}
+			}
+		})
+	}
+}

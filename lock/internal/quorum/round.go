@@ -46,9 +46,9 @@ func (r *request) tryAll(ctx context.Context, won result) (*hold.Hold, []error) 
 	}
 	stop()
 	go t.handleLate(func(res result) { res.discard(ctx) })
-	ctx, cancel := retry.ForCleanup(ctx)
+	cleanup, cancel := retry.ForCleanup(ctx)
 	defer cancel()
-	_ = release(ctx, holdsOf(t.leases), r.members.majority())
+	_ = release(cleanup, holdsOf(t.leases), r.members.majority())
 	return nil, t.errs
 }
 
