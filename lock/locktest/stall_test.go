@@ -17,7 +17,6 @@ func TestStall_QueueServesLaterRequests(t *testing.T) {
 		for _, stall := range []time.Duration{1500 * time.Millisecond, 3 * time.Second, 8 * time.Second} {
 			simulate(t, fmt.Sprint(kind, "/", stall), func(t *testing.T, s *locktest.Server) {
 				l := newSale(t, s, kind, 3)
-				l.work = saleWork
 				for client := range l.holders {
 					l.call(client)
 				}

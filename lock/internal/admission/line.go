@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
 const (
@@ -52,8 +51,10 @@ type Load struct {
 	Outdated bool
 	// Pace is the estimated time per grant, or zero if it is unknown.
 	Pace time.Duration
-	// Stall is the last unusually long hold.
-	Stall view.Stall
+	// Stalled is when the lock was last seen during an unusually long hold, or zero.
+	Stalled time.Time
+	// UsualPace is the time per grant if all holds are as long as this client's, and take one permit.
+	UsualPace time.Duration
 }
 
 func (l Load) boundedPace() time.Duration { return min(cmp.Or(l.Pace, SlowPace), SlowPace) }
@@ -165,7 +166,7 @@ func (l *Line) dispatch() {
 	load, now := l.load(), time.Now()
 	newest := l.outside[len(l.outside)-1]
 	if l.isDelayedByStall(newest, load, now) {
-		load.Pace = protocol.Soonest(load.Pace, max(load.Stall.UsualHold, minStallPace))
+		load.Pace = protocol.Soonest(load.Pace, max(load.UsualPace, minStallPace))
 	}
 	pace := load.boundedPace()
 	ahead := l.ahead(load, false)

@@ -41,5 +41,5 @@ func (l *Line) isOverloaded(t *Ticket, now time.Time) bool {
 // isDelayedByStall reports whether one long hold explains a request's wait. The queue then moves at its usual
 // pace afterwards. A multi-lock request has no reliable count of the waiters, so it stays cautious.
 func (l *Line) isDelayedByStall(t *Ticket, load Load, now time.Time) bool {
-	return now.Sub(load.Stall.Seen) < t.timeout && !l.multiLock && !l.isOverloaded(t, now)
+	return now.Sub(load.Stalled) < t.timeout && !l.multiLock && !l.isOverloaded(t, now)
 }

@@ -1,6 +1,10 @@
 package backend
 
 import (
+	"time"
+
+	"k8s.io/utils/ptr"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/admission"
@@ -31,7 +35,9 @@ func (b *Backend) loadOf(requested string) (load admission.Load) {
 			continue
 		}
 		load = admission.Load{Waiting: waiting, Rivals: v.Rivals(), Pace: v.Pace(), Outdated: v.Confirmed(admission.SlowPace/2) == nil}
-		load.Stall = v.LastStall()
+		stall := v.LastStall()
+		load.Stalled = stall.Seen
+		load.UsualPace = stall.UsualHold / time.Duration(max(ptr.Deref(lock.Spec.Permits(), 1), 1))
 		for _, w := range lock.Status.Queue {
 			if w.Ref != nil && w.Ref.APIVersion == v1alpha1.SeveralLocks {
 				load.MultiLockWaits = true
