@@ -27,7 +27,8 @@ const (
 )
 
 // maxDisputes is how often a replica removes passed-over waiters from the stored queue between two grants. A replica that
-// has missed the failure keeps restoring them, so the one that knows of it gives in, and lets one more pod try.
+// has missed the failure keeps restoring them, so this replica then forgets all of the lock's failed revisions. One
+// more pod of each can get a turn.
 const maxDisputes = 20
 
 // loadYields finds the failed starts that yield the lock, and the waiters that are passed over with them. It reads

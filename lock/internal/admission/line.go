@@ -19,8 +19,8 @@ const (
 	// SlowPace is the greatest time per grant that an estimate assumes. A queue that is admitted at this
 	// pace causes at most four timeouts per second, which do no harm. So a slow lock keeps its strict order.
 	SlowPace = 250 * time.Millisecond
-	// minStallPace is the least time per grant that an estimate takes from the client's own holds. It limits a stall
-	// to 20 timeouts in the queue per second.
+	// minStallPace is the least time per grant that an estimate takes from the client's own holds. A queue that is
+	// admitted at this pace causes at most 20 timeouts per second. An observed pace can be shorter, and admits more.
 	minStallPace = 50 * time.Millisecond
 	// minQueue is the number of waiters that keeps a lock busy. They are admitted with any deadline.
 	minQueue = 2
