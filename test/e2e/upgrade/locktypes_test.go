@@ -58,7 +58,7 @@ var lockTypes = map[string]lockType{
 // Every lock type survives a rolling upgrade.
 func TestUpgrade_EveryLockType(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
-	for _, version := range []string{secondRelease, thirdRelease, fourthRelease, fifthRelease} {
+	for _, version := range []string{secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease} {
 		t.Run(version, func(t *testing.T) {
 			upgradeEveryLockType(t, newReleasedCluster(t, version), newReleasedCluster(t, version))
 		})

@@ -21,6 +21,7 @@ const (
 	thirdRelease  = "0.3.0"
 	fourthRelease = "0.4.0"
 	fifthRelease  = "0.5.0"
+	sixthRelease  = "0.6.0"
 )
 
 // errNoHistory means that a released commit is missing, as in a shallow clone.

@@ -21,7 +21,7 @@ import (
 
 // Every lock type has a holder and waiters while the documented rollback runs. The Jobs that the check reports are deleted first.
 func TestRollback_EveryFeature(t *testing.T) {
-	for _, version := range []string{thirdRelease, fourthRelease, fifthRelease} {
+	for _, version := range []string{thirdRelease, fourthRelease, fifthRelease, sixthRelease} {
 		t.Run(version, func(t *testing.T) { rollBackEveryFeature(t, version) })
 	}
 }
