@@ -20,7 +20,7 @@ import (
 func (l *loader) findEndedReservations(ctx context.Context) error {
 	for _, c := range queue.ByUID(l.Claims) {
 		end := protocol.HoldEnd(c)
-		passed, err := l.hasPassed(ctx, end)
+		passed, err := l.checkDeadline(ctx, end)
 		if err != nil {
 			return err
 		}

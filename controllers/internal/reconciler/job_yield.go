@@ -179,7 +179,7 @@ func (l *loader) hasLasted(ctx context.Context, age startAge, limit time.Duratio
 	case age.since.IsZero():
 		return true
 	}
-	passed, err := l.hasPassed(ctx, age.since.Add(limit))
+	passed, err := l.checkDeadline(ctx, age.since.Add(limit))
 	if err != nil {
 		log.FromContext(ctx).Error(err, "can't determine the age of a hold; retrying soon")
 		l.recheckAfter(PollInterval)

@@ -9,52 +9,46 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/clock"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
-// loader builds the snapshot of one reconcile. Its clients, index and tracker are read-only, so its queries only collect
+// loader builds the snapshot of one reconcile. Its index and tracker are read-only, so its queries only collect
 // findings, which flush passes on.
-//
-// An object that is not in the cache counts as deleted only after a live read.
 type loader struct {
-	cache, live client.Reader
-	clock       clock.PassiveClock
-	server      *serverclock.Clock
-	index       indexReader
-	jobsOfPods  func(lock types.NamespacedName) map[types.UID]*v1alpha1.ObjectRef
-	tracker     trackerReader
-	scope       Scope
-	hubs        *hub.Hubs
-	podState    func(lock types.NamespacedName, hold holdKey) podState
-	revisions   *revisionMemory
-	onFindings  func(lock types.NamespacedName, f findings)
+	*reader
+	r          *Reconciler
+	index      indexReader
+	jobsOfPods func(lock types.NamespacedName) map[types.UID]*v1alpha1.ObjectRef
+	tracker    trackerReader
+	scope      Scope
+	hubs       *hub.Hubs
+	podState   func(lock types.NamespacedName, hold holdKey) podState
+	revisions  *revisionMemory
 
 	snapshot
 	requestSet
-	yields  protocol.Yields
-	learned findings
-	lagging bool // the cache is too slow to reflect this process's own writes
+	yields protocol.Yields
 }
 
-// flush passes on the findings. Call it before reading the next object: a finding that is recorded late can undo a
-// watch event, or miss an entry that the event has removed.
-func (l *loader) flush() {
-	l.onFindings(l.Key, l.learned)
-	l.learned = findings{}
+func (r *Reconciler) newLoader(key types.NamespacedName) *loader {
+	m := r.memory
+	return &loader{
+		reader: r.newReader(key), r: r, index: m.Index, jobsOfPods: m.Pods.Jobs, tracker: m.Tracker, scope: r.scope,
+		hubs: r.hubs.hubs, podState: r.pods.state, revisions: &r.pods.revisions, snapshot: newSnapshot(key), requestSet: newRequestSet(),
+	}
 }
+
+func (l *loader) recheckAfter(delay time.Duration) { l.reader.recheckAfter(delay) }
 
 // lockSource reads the lock that a snapshot starts from.
 type lockSource func(ctx context.Context, l *loader, into *v1alpha1.DistLock) error
 
 func fromCache(ctx context.Context, l *loader, into *v1alpha1.DistLock) error {
-	return l.read(ctx, l.Key, into)
+	return l.get(ctx, l.Key, into)
 }
 
 func fromServer(ctx context.Context, l *loader, into *v1alpha1.DistLock) error {
@@ -147,18 +141,4 @@ func (l *loader) loadWaiters(ctx context.Context) error {
 	err := l.loadMultiLocks(ctx)
 	l.yieldToPodsWithoutHold()
 	return err
-}
-
-// hasPassed reports whether the API server's clock has reached a deadline, and otherwise schedules a reconcile for it.
-// The zero time never passes.
-func (l *loader) hasPassed(ctx context.Context, deadline time.Time) (bool, error) {
-	if deadline.IsZero() {
-		return false, nil
-	}
-	now, err := l.server.Time(ctx)
-	if err != nil {
-		return false, err
-	}
-	l.recheckAfter(deadline.Sub(now))
-	return !deadline.After(now), nil
 }

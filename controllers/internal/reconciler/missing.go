@@ -64,7 +64,7 @@ func (r *Reconciler) reconcileOutOfScope(ctx context.Context, key types.Namespac
 	errs = append(errs, r.reporter.Report(ctx, d.view(), effects))
 	afterReasons := r.storeWaitReasons(ctx, d)
 	afterStale, err := splitStale(errs)
-	return protocol.Soonest(d.RecheckAfter, afterStale, afterReasons), err
+	return protocol.Soonest(l.recheck, afterStale, afterReasons), err
 }
 
 // loadGuests loads the waiters from served namespaces for a lock outside the scope.
@@ -77,7 +77,7 @@ func (l *loader) loadGuests(ctx context.Context) error {
 			continue
 		}
 		waiter, object := objects.NewRequester(entry.Kind)
-		err := l.read(ctx, types.NamespacedName{Namespace: entry.Namespace, Name: entry.Name}, object)
+		err := l.get(ctx, types.NamespacedName{Namespace: entry.Namespace, Name: entry.Name}, object)
 		if client.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("reading the waiter %s/%s: %w", entry.Namespace, entry.Name, err)
 		}
@@ -90,7 +90,7 @@ func (l *loader) loadGuests(ctx context.Context) error {
 		case *v1alpha1.LockClaim:
 			l.Claims[entry.UID] = o
 		}
-		timedOut, err := l.hasPassed(ctx, entry.Deadline)
+		timedOut, err := l.checkDeadline(ctx, entry.Deadline)
 		if err != nil {
 			return err
 		}

@@ -17,7 +17,7 @@ func (l *loader) loadPause(ctx context.Context) error {
 		if diagnosis.Pauses(c, l.Lock) {
 			l.Pause = c
 		}
-		passed, err := l.hasPassed(ctx, protocol.PauseEnd(c))
+		passed, err := l.checkDeadline(ctx, protocol.PauseEnd(c))
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -60,7 +59,6 @@ type Reconciler struct {
 	pods       *HolderPodWatcher
 	sleep      func(time.Duration)
 	wake       func(types.NamespacedName)
-	newLoader  func(types.NamespacedName) *loader
 	hubWorkers *hubWorkers
 
 	jobs       *jobWriter
@@ -84,12 +82,6 @@ func New(o Options) *Reconciler {
 	requests := &requestWriter{live: c.Live, index: m.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip}
 	return &Reconciler{
 		cluster: c, memory: m, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
-		newLoader: func(key types.NamespacedName) *loader {
-			return &loader{
-				cache: c.Client, live: c.Live, clock: c.Clock, server: o.Server, index: m.Index, jobsOfPods: m.Pods.Jobs, tracker: m.Tracker, scope: o.Scope,
-				hubs: o.Hubs, podState: o.Pods.state, revisions: &o.Pods.revisions, onFindings: m.record, snapshot: newSnapshot(key), requestSet: newRequestSet(),
-			}
-		},
 		hubWorkers: newHubWorkers(), jobs: jobs, claims: claims, requests: requests, reporter: reporter,
 		groups:     &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
 		multiLocks: &multiLockWriter{cluster: c, reported: m.Reported, jobs: jobs, claims: claims, requests: requests},
@@ -175,6 +167,7 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 		return s, err
 	}
 	err = l.loadWaiters(ctx)
+	l.snapshot.recheckAfter(l.recheck)
 	return l.snapshot, err
 }
 
@@ -251,7 +244,3 @@ func (r *Reconciler) reportWaiters(ctx context.Context, d *decision) time.Durati
 // conflictBackoff spaces the retries after a conflict. Most writes to a busy lock conflict, but one must succeed before
 // the stored queue runs empty, because only the controller refills it.
 var conflictBackoff = wait.Backoff{Steps: 9, Duration: 2 * time.Millisecond, Factor: 1.5}
-
-func isStale(err error) bool {
-	return apierrors.IsConflict(err) || errors.Is(err, ErrStale)
-}

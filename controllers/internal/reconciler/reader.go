@@ -10,71 +10,100 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
-// ErrStale means that a Job or lock has changed since it was read, or can't be changed yet. The caller must read and
-// decide again.
-var ErrStale = errors.New("the object has changed since it was read")
+// reader reads the objects for one snapshot of one lock, from the cache or the API server. An object that is not in the
+// cache counts as deleted only after a live read.
+//
+// It also tracks how long the snapshot stays valid. It keeps no object, so a stage can't pass one to another through it.
+type reader struct {
+	key         types.NamespacedName // of the lock
+	cache, live client.Reader
+	clock       clock.PassiveClock
+	server      *serverclock.Clock
 
-// staleError is ErrStale with a cause, which may be nil. The cause is not a failure of the reconcile.
-type staleError struct{ cause error }
+	lagging bool          // the cache is too slow to reflect this process's own writes
+	recheck time.Duration // the shortest delay that was passed to recheckAfter
 
-// Error implements error.
-func (e staleError) Error() string {
-	if e.cause == nil {
-		return ErrStale.Error()
-	}
-	return ErrStale.Error() + ": " + e.cause.Error()
+	learned    findings
+	onFindings func(lock types.NamespacedName, f findings)
 }
 
-// Is matches ErrStale.
-func (staleError) Is(target error) bool { return target == ErrStale }
+func (r *Reconciler) newReader(key types.NamespacedName) *reader {
+	return &reader{key: key, cache: r.cluster.Client, live: r.cluster.Live, clock: r.cluster.Clock, server: r.server, onFindings: r.memory.record}
+}
 
-// Unwrap returns the cause.
-func (e staleError) Unwrap() error { return e.cause }
+// recheckAfter schedules a reconcile for a change that no watch reports, such as a deadline. It ignores a delay that is
+// not positive.
+func (in *reader) recheckAfter(delay time.Duration) {
+	in.recheck = protocol.Soonest(in.recheck, delay)
+}
+
+// checkDeadline reports whether the API server's clock has reached a deadline, and otherwise schedules a reconcile for
+// it. The zero time never passes.
+func (in *reader) checkDeadline(ctx context.Context, deadline time.Time) (passed bool, err error) {
+	if deadline.IsZero() {
+		return false, nil
+	}
+	now, err := in.server.Time(ctx)
+	if err != nil {
+		return false, err
+	}
+	in.recheckAfter(deadline.Sub(now))
+	return !deadline.After(now), nil
+}
+
+// flush passes on the findings. Call it before reading the next object: a finding that is recorded late can undo a
+// watch event, or miss an entry that the event has removed.
+func (in *reader) flush() {
+	in.onFindings(in.key, in.learned)
+	in.learned = findings{}
+}
 
 // maxCacheLag is how long a read waits for the cache to reflect this process's writes before it uses the API server.
 const maxCacheLag = 3 * time.Second
 
-// read reads an object from the cache. If the cache lags by more than maxCacheLag, the rest of the reconcile uses live
+// get reads an object from the cache. If the cache lags by more than maxCacheLag, the rest of the reconcile uses live
 // reads. A truncated object is also read live.
-func (l *loader) read(ctx context.Context, key types.NamespacedName, o client.Object) error {
-	if !l.lagging {
+func (in *reader) get(ctx context.Context, key types.NamespacedName, o client.Object) error {
+	if !in.lagging {
 		cached, cancel := context.WithTimeout(ctx, maxCacheLag)
 		defer cancel()
-		err := l.cache.Get(cached, key, o)
+		err := in.cache.Get(cached, key, o)
 		if err == nil && objects.IsTruncated(o) {
 			reflect.ValueOf(o).Elem().SetZero() // decoding merges maps
 			defer objects.Trim(o)               // a snapshot can hold hundreds
-			return l.live.Get(ctx, key, o)
+			return in.live.Get(ctx, key, o)
 		}
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
 		}
-		l.lagging = true
+		in.lagging = true
 	}
-	return l.live.Get(ctx, key, o)
+	return in.live.Get(ctx, key, o)
 }
 
 // find reads a referenced object, and reports whether it exists. After a cache miss it uses a live read. If that finds
 // the object, the lock is polled, because the object may not be watched.
-func (l *loader) find(ctx context.Context, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
-	key := types.NamespacedName{Namespace: protocol.NamespaceOf(ref, l.Key.Namespace), Name: ref.Name}
-	if !isValidRef(ref, l.Key.Namespace) {
+func (in *reader) find(ctx context.Context, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
+	key := types.NamespacedName{Namespace: protocol.NamespaceOf(ref, in.key.Namespace), Name: ref.Name}
+	if !isValidRef(ref, in.key.Namespace) {
 		return false, nil
 	}
-	err := l.read(ctx, key, o)
+	err := in.get(ctx, key, o)
 	recreated := err == nil && o.GetUID() != ref.UID
 	if apierrors.IsNotFound(err) || recreated {
-		found, err := findLive(ctx, l.live, l.Key.Namespace, ref, o)
+		found, err := findLive(ctx, in.live, in.key.Namespace, ref, o)
 		if found {
-			l.recheckAfter(PollInterval)
+			in.recheckAfter(PollInterval)
 		}
 		return found, err
 	}
