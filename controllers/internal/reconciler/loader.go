@@ -2,12 +2,10 @@ package reconciler
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -43,50 +41,6 @@ func (r *Reconciler) newLoader(key types.NamespacedName) *loader {
 }
 
 func (l *loader) recheckAfter(delay time.Duration) { l.reader.recheckAfter(delay) }
-
-// lockSource reads the lock that a snapshot starts from.
-type lockSource func(ctx context.Context, l *loader, into *v1alpha1.DistLock) error
-
-func fromCache(ctx context.Context, l *loader, into *v1alpha1.DistLock) error {
-	return l.get(ctx, l.Key, into)
-}
-
-func fromServer(ctx context.Context, l *loader, into *v1alpha1.DistLock) error {
-	return l.live.Get(ctx, l.Key, into)
-}
-
-// fromResponse uses the response to a lock's creation, which saves a read.
-func fromResponse(created *v1alpha1.DistLock) lockSource {
-	return func(_ context.Context, _ *loader, into *v1alpha1.DistLock) error {
-		created.DeepCopyInto(into)
-		return nil
-	}
-}
-
-// loadLock loads the lock and its state at its hub. It leaves Lock nil if there is nothing to decide.
-func (l *loader) loadLock(ctx context.Context, source lockSource) error {
-	lock := &v1alpha1.DistLock{}
-	err := source(ctx, l, lock)
-	// A stale cache could return an old version, which would be mistaken for a new change.
-	outdated := err == nil && l.tracker.IsOutdated(lock)
-	if apierrors.IsNotFound(err) || outdated {
-		err = l.live.Get(ctx, l.Key, lock)
-	}
-	if apierrors.IsNotFound(err) {
-		return l.loadMissingLock(ctx)
-	}
-	if err != nil {
-		return fmt.Errorf("reading DistLock %s: %w", l.Key, err)
-	}
-	l.Lock = lock
-	l.learned.lock = lock
-	l.flush()
-	if l.State, err = protocol.StateOf(lock); err != nil {
-		return err
-	}
-	l.Hub = l.readHub(ctx)
-	return nil
-}
 
 // loadHolds loads the facts about each hold.
 func (l *loader) loadHolds(ctx context.Context) error {

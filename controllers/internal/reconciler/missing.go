@@ -18,33 +18,57 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// missingLockSnapshot describes a lock that does not exist.
-type missingLockSnapshot struct {
-	KeyToCreate *v1alpha1.DistLock // set if it is a requested per-key lock
-	Absent      diagnosis.Wait     // what its waiters are told
-	OutOfScope  bool               // it may exist, but its namespace is not served
+// missingLock returns the snapshot of a lock that does not exist. Its requests wait, and a Job that is running is
+// suspended.
+func missingLock(key types.NamespacedName) lockSnapshot {
+	return lockSnapshot{
+		Key:   key,
+		Lock:  &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name}},
+		State: protocol.State{Missing: true},
+	}
 }
 
-// loadMissingLock loads the requests for a lock that does not exist. They wait, and a Job that is running is
-// suspended.
-func (l *loader) loadMissingLock(ctx context.Context) error {
-	if !l.index.IsRequested(l.Key) {
-		return nil
+// readMissing returns the snapshot of a lock that was not found. There is nothing to decide if the lock has no
+// requests, or during an uninstall.
+func (r *lockReader) readMissing(ctx context.Context, in *reader) (lockSnapshot, error) {
+	if !r.memory.Index.IsRequested(in.key) {
+		return lockSnapshot{Key: in.key}, nil
 	}
-	l.Lock = &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: l.Key.Namespace, Name: l.Key.Name}}
-	l.State.Missing = true
-	l.Absent = lockNotFound(l.Key.Name, nil)
-	if l.index.AnyFrom(l.Key, func(string) bool { return true }) {
-		if err := l.findParent(ctx); err != nil || l.KeyToCreate != nil { // creating a key fails during an uninstall
-			return err
-		}
+	lock, err := r.explainMissing(ctx, in)
+	if err != nil || lock.KeyToCreate != nil { // creating a key fails during an uninstall
+		return lock, err
 	}
-	uninstalled, err := isUninstalled(ctx, l.live)
+	uninstalled, err := isUninstalled(ctx, in.live)
 	if uninstalled {
-		l.Lock = nil
-		l.State.Missing = false
+		return lockSnapshot{Key: in.key}, nil
 	}
-	return err
+	return lock, err
+}
+
+// explainMissing returns a missing lock with either the key to create or an explanation for its waiters.
+func (r *lockReader) explainMissing(ctx context.Context, in *reader) (lockSnapshot, error) {
+	lock := missingLock(in.key)
+	lock.Absent = lockNotFound(in.key.Name, nil)
+	if !r.memory.Index.AnyFrom(in.key, func(string) bool { return true }) {
+		return lock, nil
+	}
+	parent, err := liveParent(ctx, in.live, in.key)
+	if err != nil {
+		return lock, err
+	}
+	if parent == nil {
+		lock.Absent, err = suggestLock(ctx, in)
+		return lock, err
+	}
+	allowed := func(namespace string) bool { return protocol.Allows(parent.Spec, in.key.Namespace, namespace) }
+	if !r.memory.Index.AnyFrom(in.key, allowed) {
+		return lock, nil
+	}
+	lock.KeyToCreate = protocol.LockForKey(parent, in.key.Name)
+	if lock.KeyToCreate == nil {
+		lock.Absent, err = suggestLock(ctx, in, parent)
+	}
+	return lock, err
 }
 
 // reconcileOutOfScope treats a lock in a namespace that is not served, or does not exist, as missing for its waiters in
@@ -123,16 +147,15 @@ func IsOrdinary(o client.Object) []string {
 	return []string{ordinaryLocks}
 }
 
-// suggestLock suggests a similar lock name. The suggestion is shown only in the lock's own namespace. known are locks
-// that the cached list may lack.
-func (l *loader) suggestLock(ctx context.Context, known ...*v1alpha1.DistLock) error {
+// suggestLock explains a missing lock, and suggests a similar name. The suggestion is shown only in the lock's own
+// namespace. known are locks that the cached list may lack.
+func suggestLock(ctx context.Context, in *reader, known ...*v1alpha1.DistLock) (diagnosis.Wait, error) {
 	var list v1alpha1.DistLockList
-	if err := l.cache.List(ctx, &list, client.InNamespace(l.Key.Namespace), client.MatchingFields{OrdinaryIndex: ordinaryLocks},
+	if err := in.cache.List(ctx, &list, client.InNamespace(in.key.Namespace), client.MatchingFields{OrdinaryIndex: ordinaryLocks},
 		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
-		return fmt.Errorf("listing the DistLocks in namespace %s: %w", l.Key.Namespace, err)
+		return diagnosis.Wait{}, fmt.Errorf("listing the DistLocks in namespace %s: %w", in.key.Namespace, err)
 	}
-	l.Absent = lockNotFound(l.Key.Name, append(known, diagnosis.Pointers(list.Items)...))
-	return nil
+	return lockNotFound(in.key.Name, append(known, diagnosis.Pointers(list.Items)...)), nil
 }
 
 // lockNotFound explains a missing lock to its own namespace, which has the given locks.

@@ -23,30 +23,22 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// findParent determines whether a missing lock is a key that must be created. It uses a live read, as
+// liveParent returns the lock that would be the parent of a key, or nil if there is none. It uses a live read, as
 // protocol.LockForKey requires.
-func (l *loader) findParent(ctx context.Context) error {
-	name := protocol.ParentOf(l.Key.Name)
+func liveParent(ctx context.Context, live client.Reader, key types.NamespacedName) (*v1alpha1.DistLock, error) {
+	name := protocol.ParentOf(key.Name)
 	if name == "" {
-		return l.suggestLock(ctx)
+		return nil, nil
 	}
 	parent := &v1alpha1.DistLock{}
-	err := l.live.Get(ctx, types.NamespacedName{Namespace: l.Key.Namespace, Name: name}, parent)
+	err := live.Get(ctx, types.NamespacedName{Namespace: key.Namespace, Name: name}, parent)
 	if apierrors.IsNotFound(err) {
-		return l.suggestLock(ctx)
+		return nil, nil
 	}
 	if err != nil {
-		return fmt.Errorf("reading DistLock %s/%s: %w", l.Key.Namespace, name, err)
+		return nil, fmt.Errorf("reading DistLock %s/%s: %w", key.Namespace, name, err)
 	}
-	allowed := func(namespace string) bool { return protocol.Allows(parent.Spec, l.Key.Namespace, namespace) }
-	if !l.index.AnyFrom(l.Key, allowed) {
-		return nil
-	}
-	l.KeyToCreate = protocol.LockForKey(parent, l.Key.Name)
-	if l.KeyToCreate == nil {
-		return l.suggestLock(ctx, parent)
-	}
-	return nil
+	return parent, nil
 }
 
 // keyWriter creates, updates and deletes per-key locks.

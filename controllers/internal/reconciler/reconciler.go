@@ -61,6 +61,10 @@ type Reconciler struct {
 	wake       func(types.NamespacedName)
 	hubWorkers *hubWorkers
 
+	// The stages of read.
+	locks *lockReader
+
+	// The writers, and the reports.
 	jobs       *jobWriter
 	claims     *claimWriter
 	requests   *requestWriter
@@ -82,7 +86,11 @@ func New(o Options) *Reconciler {
 	requests := &requestWriter{live: c.Live, index: m.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip}
 	return &Reconciler{
 		cluster: c, memory: m, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
-		hubWorkers: newHubWorkers(), jobs: jobs, claims: claims, requests: requests, reporter: reporter,
+		hubWorkers: newHubWorkers(),
+
+		locks: &lockReader{memory: m},
+
+		jobs: jobs, claims: claims, requests: requests, reporter: reporter,
 		groups:     &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
 		multiLocks: &multiLockWriter{cluster: c, reported: m.Reported, jobs: jobs, claims: claims, requests: requests},
 		keys:       &keyWriter{cluster: c, keys: m.Keys, index: m.Index, tracker: m.Tracker},
@@ -157,9 +165,10 @@ func (r *Reconciler) recordProblems(d *decision) {
 // make the hub expire a holder.
 func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source lockSource) (s snapshot, err error) {
 	l := r.newLoader(key)
-	if err := l.loadLock(ctx, source); err != nil || l.Lock == nil {
+	if l.lockSnapshot, err = r.locks.read(ctx, l.reader, source); err != nil || l.Lock == nil {
 		return l.snapshot, err
 	}
+	l.Hub = l.readHub(ctx)
 	if err := l.loadHolds(ctx); err != nil {
 		return s, err
 	}

@@ -153,11 +153,6 @@ func (l *loader) shouldDefer(entry queue.Entry) bool {
 	return true
 }
 
-// allowsNamespace reports whether the lock allows a queue.Entry.Namespace.
-func (l *loader) allowsNamespace(namespace string) bool {
-	return namespace == "" || l.State.Missing || protocol.Allows(l.Lock.Spec, l.Key.Namespace, namespace)
-}
-
 // loadRequest returns the current request of a Job or claim, or nil if it has none.
 func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
 	if req, done := l.requests[entry.UID]; done {

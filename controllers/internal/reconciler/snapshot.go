@@ -12,9 +12,7 @@ import (
 
 // snapshot is the input of one decision. Its Jobs and claims are read before the lock is written.
 type snapshot struct {
-	Key      types.NamespacedName
-	Lock     *v1alpha1.DistLock // nil if there is nothing to decide
-	State    protocol.State
+	lockSnapshot
 	Observed protocol.Observed
 	// HasUnread reports whether some waiters may be missing from Observed.Requests.
 	HasUnread bool
@@ -24,22 +22,16 @@ type snapshot struct {
 	jobsSnapshot
 	claimsSnapshot
 	multiLockSnapshot
-	missingLockSnapshot
 	Pause *v1alpha1.LockClaim // the claim that pauses the lock, if any
 	Hub   hubSnapshot
 }
 
 func newSnapshot(key types.NamespacedName) snapshot {
-	return snapshot{Key: key, jobsSnapshot: newJobsSnapshot(), claimsSnapshot: newClaimsSnapshot(), multiLockSnapshot: newMultiLockSnapshot()}
+	return snapshot{lockSnapshot: lockSnapshot{Key: key}, jobsSnapshot: newJobsSnapshot(), claimsSnapshot: newClaimsSnapshot(), multiLockSnapshot: newMultiLockSnapshot()}
 }
 
 func (s *snapshot) recheckAfter(delays ...time.Duration) {
 	s.RecheckAfter = protocol.Soonest(append(delays, s.RecheckAfter)...)
-}
-
-// checkEligible returns why the lock is never granted to a request, or nil.
-func (s *snapshot) checkEligible(r protocol.Request) error {
-	return s.State.CheckEligible(r, s.Key.Namespace)
 }
 
 // requester returns the Job or claim behind a ref, or nil if none was read.
