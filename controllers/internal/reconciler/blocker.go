@@ -56,7 +56,7 @@ func (t *blockerTracker) update(ctx context.Context, d *decision) (_ report.Bloc
 		recheck = left
 	}
 	for _, h := range d.Stored.Status.Holders { // a Job without a pod becomes a blocker after the grace period
-		if h.Ref != nil && d.Jobs[h.Ref.UID] != nil && d.Jobs[h.Ref.UID].Status.Active == 0 && len(d.PodsLeft[h.Ref.UID]) == 0 {
+		if h.Ref != nil && d.Jobs[h.Ref.UID] != nil && d.Jobs[h.Ref.UID].Status.Active == 0 && len(d.Pods[h.Ref.UID].Left) == 0 {
 			recheck = protocol.Soonest(recheck, diagnosis.Grace-d.Observed.Holds[h.Owner].Held)
 		}
 	}
@@ -102,8 +102,8 @@ func (t *blockerTracker) describeHolder(ctx context.Context, d *decision, h v1al
 	uid := h.Ref.UID
 	holder.Job = d.Jobs[uid]
 	holder.Claim = d.Claims[uid]
-	holder.Pods = d.PodsLeft[uid]
-	holder.LatePods = d.LatePods[uid]
+	holder.Pods = d.Pods[uid].Left
+	holder.LatePods = d.Pods[uid].LatePods
 	if holder.Job == nil || len(holder.Pods) > 0 {
 		return holder
 	}

@@ -23,36 +23,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
-// claimsSnapshot holds the LockClaims of a lock.
-type claimsSnapshot struct {
-	Claims         map[types.UID]*v1alpha1.LockClaim
-	ClaimsToDelete []*v1alpha1.LockClaim // their holders should have deleted them
-	ClaimsExpired  []expiredClaim        // they were not renewed
-	StartupsEnded  []endedStartup
-	sessionPods    map[types.UID]*v1alpha1.ObjectRef // by session: the pod that owns the claim of its heartbeat
-}
-
-func newClaimsSnapshot() claimsSnapshot {
-	return claimsSnapshot{Claims: map[types.UID]*v1alpha1.LockClaim{}, sessionPods: map[types.UID]*v1alpha1.ObjectRef{}}
-}
-
-// attributions returns each claim's attribution, by owner.
-func (s claimsSnapshot) attributions() map[string]v1alpha1.Attribution {
-	all := make(map[string]v1alpha1.Attribution, len(s.Claims))
-	for uid, c := range s.Claims {
-		all[protocol.ClaimOwner(uid)] = protocol.AttributionOf(c)
-	}
-	return all
-}
-
 // findClaim returns the referenced claim, or nil if it is gone or does not request the lock.
-func (l *loader) findClaim(ctx context.Context, ref *v1alpha1.ObjectRef) (*v1alpha1.LockClaim, error) {
-	claim, err := findOnce(ctx, l, l.Claims, ref)
-	if claim != nil && !slices.Contains(objects.LocksOfClaim(claim), l.Key) {
-		delete(l.Claims, claim.UID)
-		return nil, nil
+func (in *reader) findClaim(ctx context.Context, ref *v1alpha1.ObjectRef) (*v1alpha1.LockClaim, error) {
+	claim := &v1alpha1.LockClaim{}
+	found, err := in.find(ctx, ref, claim)
+	if !found || !slices.Contains(objects.LocksOfClaim(claim), in.key) {
+		return nil, err
 	}
-	return claim, err
+	return claim, nil
 }
 
 // liveClaim reads the referenced claim from the API server. It returns nil if the claim is gone.
@@ -64,22 +42,35 @@ func liveClaim(ctx context.Context, live client.Reader, ref *v1alpha1.ObjectRef,
 	return claim, nil
 }
 
-// loadClaimHold returns the facts about the hold of a claim.
-func (l *loader) loadClaimHold(ctx context.Context, h v1alpha1.Hold) (protocol.HoldFacts, error) {
-	claim, err := l.findClaim(ctx, h.Ref)
+// readClaim returns the claim of a hold and the facts about the hold.
+func (r *holdReader) readClaim(ctx context.Context, in *reader, lock lockSnapshot, h v1alpha1.Hold) (holder, error) {
+	claim, err := in.findClaim(ctx, h.Ref)
 	if err != nil {
-		return protocol.HoldFacts{}, err
+		return holder{}, err
 	}
-	facts := l.State.EvaluateClaimHold(h, claim, l.Key.Namespace)
-	facts.Work = l.requestOf(h.Ref).Once
+	facts := lock.State.EvaluateClaimHold(h, claim, lock.Key.Namespace)
 	if claim == nil {
-		facts.Done = l.tracker.SucceededWork(h.Ref.UID)
+		facts.Done = r.tracker.SucceededWork(h.Ref.UID)
+	} else {
+		facts.Work = objects.Claim{LockClaim: claim}.Request(lock.Lock.Spec).Once
 	}
-	return facts, nil
+	return holder{claim: claim, facts: facts}, nil
+}
+
+// loadClaim is like loadJob for a claim.
+func (l *loader) loadClaim(ctx context.Context, entry queue.Entry) (*v1alpha1.LockClaim, error) {
+	if claim := l.Claims[entry.UID]; claim != nil {
+		return claim, nil
+	}
+	claim, err := l.reader.findClaim(ctx, entry.Ref())
+	if claim != nil {
+		l.Claims[entry.UID] = claim
+	}
+	return claim, err
 }
 
 func (l *loader) requestOfClaim(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
-	claim, err := l.findClaim(ctx, entry.Ref())
+	claim, err := l.loadClaim(ctx, entry)
 	if err != nil || claim == nil || !protocol.ClaimWaits(claim) {
 		return nil, err
 	}

@@ -254,17 +254,17 @@ func kubeletEnded(pod *corev1.Pod) bool {
 
 // podOfHold returns the pod that a leased hold refers to, that owns its claim, or that owns its session. It returns
 // nil if there is none.
-func podOfHold(s *snapshot, h v1alpha1.Hold) *v1alpha1.ObjectRef {
+func (d *decision) podOfHold(h v1alpha1.Hold) *v1alpha1.ObjectRef {
 	if h.Ref == nil {
 		return nil
 	}
 	if h.Ref.Kind == "Pod" && h.Ref.APIVersion == "v1" {
 		return h.Ref
 	}
-	if claim := s.Claims[h.Ref.UID]; claim != nil {
+	if claim := d.Claims[h.Ref.UID]; claim != nil {
 		return objects.PodOfClaim(claim)
 	}
-	return s.sessionPods[h.Ref.UID]
+	return d.SessionPods[h.Ref.UID]
 }
 
 // podsToWatch returns the startupPods, and the pod of each leased hold if the lock has waiters.
@@ -275,7 +275,7 @@ func (d *decision) podsToWatch() map[holdKey]*watchedPod {
 			continue
 		}
 		holds[keyOf(h)] = nil
-		if pod := podOfHold(&d.snapshot, h); pod != nil {
+		if pod := d.podOfHold(h); pod != nil {
 			holds[keyOf(h)] = &watchedPod{key: types.NamespacedName{Namespace: d.Key.Namespace, Name: pod.Name}, uid: pod.UID}
 		}
 	}

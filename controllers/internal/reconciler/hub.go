@@ -168,7 +168,7 @@ func (w *hubWriter) renewHold(ctx context.Context, s *snapshot, h v1alpha1.Hold,
 		return err
 	}
 	lease := s.State.HubLeaseOf(h, facts.Unchanged, now)
-	if s.Hub.Err == nil && (!protocol.BacksHold(c, h.FencingToken, s.requestOf(h.Ref).RevokedToken) || lease.RenewalIsDue()) {
+	if s.Hub.Err == nil && (!protocol.BacksHold(c, h.FencingToken, s.requestOf(h.Ref, s.Lock.Spec).RevokedToken) || lease.RenewalIsDue()) {
 		renewed, err := renewHubClaim(ctx, s, h.Ref, h.FencingToken, now)
 		s.Hub.confirmed[h.Ref.UID] = renewed
 		switch {
@@ -195,7 +195,7 @@ func (w *hubWriter) renewHold(ctx context.Context, s *snapshot, h v1alpha1.Hold,
 // renewHubClaim renews a hub claim. It returns the claim if that still holds the lock with this token, and otherwise nil.
 func renewHubClaim(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, token int64, now time.Time) (*v1alpha1.LockClaim, error) {
 	renewed, err := s.Hub.Renew(ctx, protocol.NameAtHub(ref), now)
-	if err != nil || !protocol.BacksHold(renewed, token, s.requestOf(ref).RevokedToken) {
+	if err != nil || !protocol.BacksHold(renewed, token, s.requestOf(ref, s.Lock.Spec).RevokedToken) {
 		return nil, err
 	}
 	return renewed, nil

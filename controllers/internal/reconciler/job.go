@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -24,41 +22,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
-// jobsSnapshot has the Jobs of a lock, by UID.
-type jobsSnapshot struct {
-	Jobs             map[types.UID]*batchv1.Job
-	PodsLeft         map[types.UID][]corev1.Pod  // the pods that must terminate before the Job's hold ends
-	LatePods         map[types.UID]time.Duration // the remaining grace period of each deleted Job
-	Yielding         map[string]string           // why each yielding holder does so, by owner
-	HolderNotStarted bool                        // a holder has blocked waiters for too long without starting
-	BadRequests      []report.BadRequest
-	jobNamespaces    map[types.UID]string // of the Jobs outside the lock's namespace
-}
-
-func newJobsSnapshot() jobsSnapshot {
-	return jobsSnapshot{
-		Jobs: map[types.UID]*batchv1.Job{}, PodsLeft: map[types.UID][]corev1.Pod{}, LatePods: map[types.UID]time.Duration{}, jobNamespaces: map[types.UID]string{},
-		Yielding: map[string]string{},
-	}
-}
-
-// recordNamespace records the namespace of a referenced Job.
-func (s *snapshot) recordNamespace(ref *v1alpha1.ObjectRef) {
-	if namespace := protocol.NamespaceOf(ref, s.Key.Namespace); namespace != s.Key.Namespace {
-		s.jobNamespaces[ref.UID] = namespace
-	}
-}
-
-func (s *snapshot) namespaceOf(job types.UID) string {
-	if namespace, found := s.jobNamespaces[job]; found {
-		return namespace
-	}
-	return s.Key.Namespace
-}
-
 // findJob returns the referenced Job, or nil if it is gone.
-func (l *loader) findJob(ctx context.Context, ref *v1alpha1.ObjectRef) (*batchv1.Job, error) {
-	return findOnce(ctx, l, l.Jobs, ref)
+func (in *reader) findJob(ctx context.Context, ref *v1alpha1.ObjectRef) (*batchv1.Job, error) {
+	job := &batchv1.Job{}
+	if found, err := in.find(ctx, ref, job); err != nil || !found {
+		return nil, err
+	}
+	return job, nil
 }
 
 // liveJob reads the referenced Job from the API server. It returns nil if the Job is gone.
@@ -70,28 +40,33 @@ func liveJob(ctx context.Context, live client.Reader, ref *v1alpha1.ObjectRef, n
 	return jobspec.WithInheritedRequest(job), nil
 }
 
-// loadJobHold returns the facts about the hold of a Job, including the check of its pods.
-func (l *loader) loadJobHold(ctx context.Context, h v1alpha1.Hold) (protocol.HoldFacts, error) {
-	job, err := l.jobOfHold(ctx, h)
+// readJob returns the Job of a hold and the facts about the hold. It checks the Job's pods if the hold ends with them.
+func (r *holdReader) readJob(ctx context.Context, in *reader, lock lockSnapshot, h v1alpha1.Hold) (holder, error) {
+	job, err := jobOfHold(ctx, in, h)
 	if err != nil {
-		return protocol.HoldFacts{}, err
+		return holder{}, err
 	}
-	unrelated := job != nil && isUnrelated(job, l.Key)
-	if !isValidRef(h.Ref, l.Key.Namespace) || unrelated {
-		return protocol.HoldFacts{Ended: true, Idle: true}, nil
+	unrelated := job != nil && isUnrelated(job, lock.Key)
+	if !isValidRef(h.Ref, lock.Key.Namespace) || unrelated {
+		return holder{job: job, facts: protocol.HoldFacts{Ended: true, Idle: true}}, nil
 	}
-	state, allowed := l.stateOfHolder(h, job)
-	pin, store := l.pinnedRequest(h, state)
+	state, allowed := r.stateOfHolder(lock, h, job)
+	if !state.Deleted && !slices.Contains(objects.LocksOf(job), lock.Key) { // its changes no longer enqueue this lock
+		in.recheckAfter(PollInterval)
+	}
+	pin, store := r.pinnedRequest(lock.Lock, h, job, state)
 	state.Once = pin.Once
-	facts, endsWithPods := l.State.EvaluateJobHold(h, state, allowed)
+	facts, endsWithPods := lock.State.EvaluateJobHold(h, state, allowed)
 	facts.Work = pin.Once
 	if store {
 		facts.Pin = pin
 	}
-	if endsWithPods {
-		facts.Ended, err = l.podsEnded(ctx, h.Ref, state, &h)
+	if !endsWithPods {
+		return holder{job: job, facts: facts}, nil
 	}
-	return facts, err
+	pods, err := checkPods(ctx, in, r.index, h.Ref, state, &h)
+	facts.Ended = pods.Ended
+	return holder{job: job, facts: facts, pods: &pods}, err
 }
 
 // requestsLock reports whether a Job requests a lock. It also checks the pod template, in case the Job's annotation was
@@ -109,37 +84,34 @@ func isUnrelated(job *batchv1.Job, lock types.NamespacedName) bool {
 // pinnedRequest returns the request that a hold was granted for, and whether to store it in the lock. It falls back to
 // the Job's current request. For a started Job, an empty request is not stored, because older clients would remove it
 // on each renewal.
-func (l *loader) pinnedRequest(h v1alpha1.Hold, holder protocol.JobState) (pin v1alpha1.PinnedRequest, store bool) {
+func (r *holdReader) pinnedRequest(lock *v1alpha1.DistLock, h v1alpha1.Hold, job *batchv1.Job, state protocol.JobState) (pin v1alpha1.PinnedRequest, store bool) {
 	if h.Ref.APIVersion == v1alpha1.SeveralLocks { // it has neither work nor a group
 		return pin, false
 	}
-	if stored := protocol.PinnedIn(l.Lock.Status, h.Owner); stored.Owner != "" {
+	if stored := protocol.PinnedIn(lock.Status, h.Owner); stored.Owner != "" {
 		return stored, true
 	}
-	pin = l.tracker.Pinned(l.Lock.UID, h.Owner)
-	if pin.Owner == "" {
-		pin = l.requestOf(h.Ref).Pin()
+	pin = r.tracker.Pinned(lock.UID, h.Owner)
+	if pin.Owner == "" && job != nil {
+		pin = objects.Job{Job: job}.Request(lock.Spec).Pin()
 	}
-	if pin.Owner == "" && l.tracker.SucceededWork(h.Ref.UID) != "" { // the Job is gone
-		pin = v1alpha1.PinnedRequest{Owner: h.Owner, Once: l.tracker.SucceededWork(h.Ref.UID)}
+	if pin.Owner == "" && r.tracker.SucceededWork(h.Ref.UID) != "" { // the Job is gone
+		pin = v1alpha1.PinnedRequest{Owner: h.Owner, Once: r.tracker.SucceededWork(h.Ref.UID)}
 	}
-	return pin, pin.Once != "" || pin.Supersede != "" || holder.Pods == protocol.StoppedUntilResumed
+	return pin, pin.Once != "" || pin.Supersede != "" || state.Pods == protocol.StoppedUntilResumed
 }
 
 // stateOfHolder returns the state of a hold's Job, which may be nil, and whether the lock allows its request.
-func (l *loader) stateOfHolder(h v1alpha1.Hold, job *batchv1.Job) (state protocol.JobState, allowed bool) {
+func (r *holdReader) stateOfHolder(lock lockSnapshot, h v1alpha1.Hold, job *batchv1.Job) (state protocol.JobState, allowed bool) {
 	state = stateOf(job)
 	if state.Deleted {
-		if l.tracker.SucceededWork(h.Ref.UID) != "" { // the watch delivered that before the deletion
+		if r.tracker.SucceededWork(h.Ref.UID) != "" { // the watch delivered that before the deletion
 			state.Succeeded = true
 			state.WasGranted = true
 		}
 		return state, false
 	}
-	if !slices.Contains(objects.LocksOf(job), l.Key) { // its changes no longer enqueue this lock
-		l.recheckAfter(PollInterval)
-	}
-	return state, protocol.AllowsMode(l.Lock.Spec, l.Key.Namespace, job.Namespace, h.Mode) && request.FromJob(job).Invalid == nil
+	return state, protocol.AllowsMode(lock.Lock.Spec, lock.Key.Namespace, job.Namespace, h.Mode) && request.FromJob(job).Invalid == nil
 }
 
 // stateOf returns the state of a Job, which is nil if it is gone.
@@ -152,21 +124,32 @@ func stateOf(job *batchv1.Job) protocol.JobState {
 
 // jobOfHold returns the Job of a hold, or nil if it is gone. A cached Job that contradicts the hold may date from an
 // earlier hold, and is read again from the API server.
-func (l *loader) jobOfHold(ctx context.Context, h v1alpha1.Hold) (*batchv1.Job, error) {
-	job, err := l.findJob(ctx, h.Ref)
-	if err != nil || job == nil || h.RevokeTime != nil || !jobstate.Of(job).OutOfSync(h) {
-		return job, err
+func jobOfHold(ctx context.Context, in *reader, h v1alpha1.Hold) (*batchv1.Job, error) {
+	job, err := in.findJob(ctx, h.Ref)
+	if err != nil || job == nil {
+		return nil, err
 	}
-	delete(l.Jobs, job.UID)
-	l.recheckAfter(PollInterval) // the watch may be stalled
-	if job, err = liveJob(ctx, l.live, h.Ref, l.Key.Namespace); job != nil {
-		l.Jobs[job.UID] = job
+	if h.RevokeTime != nil || !jobstate.Of(job).OutOfSync(h) {
+		return job, nil
+	}
+	in.recheckAfter(PollInterval) // the watch may have stopped delivering events
+	return liveJob(ctx, in.live, h.Ref, in.key.Namespace)
+}
+
+// loadJob returns the Job of an entry, or nil if it is gone. A holder's Job is not read a second time.
+func (l *loader) loadJob(ctx context.Context, entry queue.Entry) (*batchv1.Job, error) {
+	if job := l.Jobs[entry.UID]; job != nil {
+		return job, nil
+	}
+	job, err := l.reader.findJob(ctx, entry.Ref())
+	if job != nil {
+		l.Jobs[entry.UID] = job
 	}
 	return job, err
 }
 
 func (l *loader) requestOfJob(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
-	job, err := l.findJob(ctx, entry.Ref())
+	job, err := l.loadJob(ctx, entry)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -15,35 +16,44 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// podsEnded performs the live reads that a Job's verdict asks for, and reports whether the verdict is Ended. h is the
-// Job's hold, or nil.
-func (l *loader) podsEnded(ctx context.Context, job *v1alpha1.ObjectRef, state protocol.JobState, h *v1alpha1.Hold) (bool, error) {
-	entry, _ := l.index.Find(l.Key, job.UID)
-	now := l.clock.Now()
+// podCheck is the final verdict on a Job's pods.
+type podCheck struct {
+	Ended    bool          // the Job has no pod that may run, and will get none
+	Left     []corev1.Pod  // one of the pods that must terminate first, if any was listed
+	LatePods time.Duration // the remaining grace period of a deleted Job
+}
+
+// checkPods performs the live reads that a Job's verdict asks for, and stores the verdict in the index's record of the
+// Job. h is the Job's hold, or nil.
+func checkPods(ctx context.Context, in *reader, index *queue.Index, job *v1alpha1.ObjectRef, state protocol.JobState, h *v1alpha1.Hold) (podCheck, error) {
+	entry, _ := index.Find(in.key, job.UID)
+	now := in.clock.Now()
 	var pods protocol.LivePods
+	var running []corev1.Pod
 	for {
 		var err error
 		switch v := entry.Job.Verdict(state, h, pods, now); v.Answer {
 		case protocol.ListPods:
+			running, err = listRunningPods(ctx, in, job, v.ListLimit)
 			pods.Listed = true
-			pods.MayRun, pods.Owned, err = l.listRunningPods(ctx, job.UID, v.ListLimit)
+			pods.MayRun, pods.Owned = countPods(running, job.UID)
 		case protocol.CountPods:
 			pods.Counted = &protocol.JobState{}
-			*pods.Counted, err = liveJobState(ctx, l.live, job, l.Key.Namespace)
+			*pods.Counted, err = liveJobState(ctx, in.live, job, in.key.Namespace)
 		case protocol.Blocks, protocol.Recheck, protocol.Ended:
-			l.recheckAfter(v.RecheckAfter)
-			l.LatePods[job.UID] = v.LatePods
-			l.learned.jobs = append(l.learned.jobs, jobFinding{job, func(r protocol.JobRecord) protocol.JobRecord {
+			in.recheckAfter(v.RecheckAfter)
+			in.learned.jobs = append(in.learned.jobs, jobFinding{job, func(r protocol.JobRecord) protocol.JobRecord {
 				return r.AfterVerdict(v.Answer, state, h, pods, now)
 			}})
-			return v.Answer == protocol.Ended, nil
+			return podCheck{Ended: v.Answer == protocol.Ended, Left: running[:min(len(running), 1)], LatePods: v.LatePods}, nil
 		}
 		if err != nil {
-			return false, err
+			return podCheck{}, err
 		}
 	}
 }
@@ -67,27 +77,31 @@ var mayRunSelector = fields.AndSelectors(
 	fields.OneTermNotEqualSelector("status.phase", string(corev1.PodSucceeded)),
 	fields.OneTermNotEqualSelector("status.phase", string(corev1.PodFailed)))
 
-// listRunningPods counts a Job's pods that may still run, from a live list, and how many of them the Job controls. It
-// can stop counting at limit. If a remaining pod is not watched, the lock is polled.
-func (l *loader) listRunningPods(ctx context.Context, job types.UID, limit int32) (mayRun, owned int32, err error) {
-	pods, err := listPods(ctx, l.live, l.namespaceOf(job), job, mayRunSelector, int64(limit))
+// listRunningPods returns a Job's pods that may still run, from a live list. It can stop at limit. If the first pod is
+// not watched, the lock is polled.
+func listRunningPods(ctx context.Context, in *reader, job *v1alpha1.ObjectRef, limit int32) ([]corev1.Pod, error) {
+	pods, err := listPods(ctx, in.live, protocol.NamespaceOf(job, in.key.Namespace), job.UID, mayRunSelector, int64(limit))
 	if err != nil || len(pods) == 0 {
-		return 0, 0, err
+		return nil, err
 	}
+	err = in.cache.Get(ctx, client.ObjectKeyFromObject(&pods[0]), &corev1.Pod{})
+	watchedForOtherLocks := err == nil && !slices.Contains(objects.LocksOf(&pods[0]), in.key)
+	if apierrors.IsNotFound(err) || watchedForOtherLocks {
+		in.recheckAfter(PollInterval)
+		return pods, nil
+	}
+	return pods, err
+}
+
+// countPods returns the number of pods, and how many of them a Job controls.
+func countPods(pods []corev1.Pod, job types.UID) (all, owned int32) {
 	for i := range pods {
-		mayRun++
+		all++
 		if owner := metav1.GetControllerOfNoCopy(&pods[i]); owner != nil && owner.UID == job {
 			owned++
 		}
 	}
-	l.PodsLeft[job] = pods[:1]
-	err = l.cache.Get(ctx, client.ObjectKeyFromObject(&pods[0]), &corev1.Pod{})
-	watchedForOtherLocks := err == nil && !slices.Contains(objects.LocksOf(&pods[0]), l.Key)
-	if apierrors.IsNotFound(err) || watchedForOtherLocks {
-		l.recheckAfter(PollInterval)
-		err = nil
-	}
-	return mayRun, owned, err
+	return all, owned
 }
 
 // hasRunningPods reports whether any of a Job's pods may still run, according to a live list.

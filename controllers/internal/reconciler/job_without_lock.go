@@ -57,19 +57,20 @@ func (l *loader) requestOfJobWithoutHold(ctx context.Context, entry queue.Entry,
 	if state.Deleted || state.Finished {
 		return l.requestOfEndedJob(ctx, entry, state)
 	}
-	ended, err := l.podsEnded(ctx, entry.Ref(), state, nil)
-	aboutToFinish := ended && state.Pods != protocol.StoppedUntilResumed
+	pods, err := checkPods(ctx, l.reader, l.r.memory.Index, entry.Ref(), state, nil)
+	l.Pods[entry.UID] = pods
+	aboutToFinish := pods.Ended && state.Pods != protocol.StoppedUntilResumed
 	if err != nil || aboutToFinish {
 		return nil, err
 	}
-	if !ended && !state.Stopped {
+	if !pods.Ended && !state.Stopped {
 		if err := l.confirmHasNoHold(ctx, live); err != nil {
 			return nil, err
 		}
 		l.learned.podsLeft(entry.Ref())
 	}
 	l.Jobs[entry.UID] = live
-	return l.annotatedRequest(live, !ended), nil
+	return l.annotatedRequest(live, !pods.Ended), nil
 }
 
 // confirmHasNoHold returns ErrStale if the lock has changed since the snapshot, because a running Job may now hold it.
@@ -92,7 +93,9 @@ func (l *loader) requestOfEndedJob(ctx context.Context, entry queue.Entry, state
 	if _, holds := l.State.Hold(owner); holds || !isValidRef(entry.Ref(), l.Key.Namespace) {
 		return nil, nil
 	}
-	if ended, err := l.podsEnded(ctx, entry.Ref(), state, nil); err != nil || ended {
+	pods, err := checkPods(ctx, l.reader, l.r.memory.Index, entry.Ref(), state, nil)
+	l.Pods[entry.UID] = pods
+	if err != nil || pods.Ended {
 		return nil, err
 	}
 	return l.blockingRequest(owner, entry.Ref()), nil

@@ -152,7 +152,7 @@ type startAge struct {
 // controller was down does not count.
 func (l *loader) startAge(h v1alpha1.Hold, job *batchv1.Job) (startAge, bool) {
 	notes := l.tracker.Notes(l.Lock.UID, h)
-	switch since := l.startTimeOf(h); {
+	switch since := startTimeOf(h, job); {
 	case !jobstate.Of(job).CanStart(), notes.Progress == protocol.Working:
 	case !since.IsZero():
 		return startAge{observed: l.Observed.Holds[h.Owner].Held, since: since}, true

@@ -10,7 +10,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
-	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -41,40 +40,6 @@ func (r *Reconciler) newLoader(key types.NamespacedName) *loader {
 }
 
 func (l *loader) recheckAfter(delay time.Duration) { l.reader.recheckAfter(delay) }
-
-// loadHolds loads the facts about each hold.
-func (l *loader) loadHolds(ctx context.Context) error {
-	l.loadCooldownAge(ctx)
-	l.Observed.WaitingCountAge = l.tracker.WaitingCountAge(l.Lock.UID)
-	l.Observed.Holds = make(map[string]protocol.HoldFacts, len(l.Lock.Status.Holders))
-	for _, h := range l.Lock.Status.Holders {
-		var facts protocol.HoldFacts
-		var err error
-		switch queue.KindOf(h.Ref) {
-		case queue.Job:
-			l.recordNamespace(h.Ref)
-			facts, err = l.loadJobHold(ctx, h)
-		case queue.Claim:
-			facts, err = l.loadClaimHold(ctx, h)
-		case queue.Other:
-			if protocol.InSession(h) {
-				facts, err = l.loadSessionHold(ctx, h)
-			}
-		}
-		l.flush()
-		if err != nil {
-			return err
-		}
-		facts.Ended = facts.Ended || l.podState(l.Key, keyOf(h)).ended
-		if l.State.LimitsHolds() {
-			facts.StartTime = l.startTimeOf(h)
-			l.backdate(ctx, h.FencingToken, facts.StartTime)
-		}
-		facts.Unchanged, facts.Held = l.tracker.HoldAge(l.Lock.UID, h.Owner)
-		l.Observed.Holds[h.Owner] = facts
-	}
-	return nil
-}
 
 // loadWaiters loads the requests, the pause, the claims that have expired, and the multi-lock requests that can advance.
 func (l *loader) loadWaiters(ctx context.Context) error {

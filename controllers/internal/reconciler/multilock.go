@@ -25,16 +25,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// multiLockSnapshot has the multi-lock requests that name a lock, by UID.
-type multiLockSnapshot struct {
-	MultiLocks map[types.UID]MultiLock // the requests that can advance
-	InHub      map[types.UID]string    // the hub lock that a request names, if any
-}
-
-func newMultiLockSnapshot() multiLockSnapshot {
-	return multiLockSnapshot{MultiLocks: map[types.UID]MultiLock{}, InHub: map[types.UID]string{}}
-}
-
 // lockSet holds the locks of a multi-lock request, in request order. A nonexistent lock has a Missing state. They may
 // share memory with the cache, and must not be modified.
 type lockSet struct {

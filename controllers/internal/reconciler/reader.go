@@ -133,22 +133,6 @@ func findLive(ctx context.Context, live client.Reader, namespace string, ref *v1
 	return true, nil
 }
 
-// findOnce is like find, but reuses an object that is already in the snapshot.
-func findOnce[T any, O interface {
-	*T
-	client.Object
-}](ctx context.Context, l *loader, loaded map[types.UID]O, ref *v1alpha1.ObjectRef) (O, error) {
-	if o := loaded[ref.UID]; o != nil {
-		return o, nil
-	}
-	o := O(new(T))
-	if found, err := l.find(ctx, ref, o); err != nil || !found {
-		return nil, err
-	}
-	loaded[ref.UID] = o
-	return o, nil
-}
-
 // liveRequester reads a Job or claim from the API server. It returns nil if the object is gone.
 func liveRequester(ctx context.Context, live client.Reader, ref *v1alpha1.ObjectRef, namespace string) (objects.Requester, error) {
 	requester, object := objects.NewRequester(queue.KindOf(ref))

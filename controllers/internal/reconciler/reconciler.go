@@ -63,6 +63,7 @@ type Reconciler struct {
 
 	// The stages of read.
 	locks *lockReader
+	holds *holdReader
 
 	// The writers, and the reports.
 	jobs       *jobWriter
@@ -89,6 +90,7 @@ func New(o Options) *Reconciler {
 		hubWorkers: newHubWorkers(),
 
 		locks: &lockReader{memory: m},
+		holds: &holdReader{index: m.Index, tracker: m.Tracker, pods: o.Pods},
 
 		jobs: jobs, claims: claims, requests: requests, reporter: reporter,
 		groups:     &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
@@ -169,9 +171,14 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 		return l.snapshot, err
 	}
 	l.Hub = l.readHub(ctx)
-	if err := l.loadHolds(ctx); err != nil {
+	ages := r.locks.readAges(ctx, l.reader, l.Lock)
+	holds, err := r.holds.read(ctx, l.reader, l.lockSnapshot, ages.TokenTimes)
+	if err != nil {
 		return s, err
 	}
+	l.Observed = protocol.Observed{Holds: holds.Facts, TokenTimes: ages.TokenTimes, CooldownAge: ages.CooldownAge, WaitingCountAge: ages.WaitingCountAge}
+	l.requesters = holds.requesters
+	l.SessionPods = holds.SessionPods
 	if l.snapshot, err = r.hubs.renewHolds(ctx, l.snapshot); err != nil {
 		return s, err
 	}
@@ -200,7 +207,7 @@ func (r *Reconciler) decide(ctx context.Context, key types.NamespacedName, sourc
 		next, effects = protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
 	}
 	r.metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)
-	next, untilTimesAreDue := addTokenTimes(ctx, r.server, &s, next)
+	next, untilTimesAreDue := addTokenTimes(ctx, r.server, s.State, next, s.Observed)
 	s.recheckAfter(untilTimesAreDue)
 	stored, err := storeStatus(ctx, r.cluster.Client, s.Lock, next.Attribute(s.attributions()))
 	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: stored != s.Lock}, r.metrics.CountConflict(err)

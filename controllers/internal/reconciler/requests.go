@@ -159,7 +159,6 @@ func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.
 		return req, nil
 	}
 	defer l.flush()
-	l.recordNamespace(entry.Ref())
 	var req *protocol.Request
 	var err error
 	switch entry.Kind {

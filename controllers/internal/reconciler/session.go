@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
@@ -34,37 +33,38 @@ func SessionsOf(o client.Object) (uids []string) {
 	return uids
 }
 
-// loadSessionHold returns the facts about a hold that is bound to a session.
+// readSession returns the facts about a hold that is bound to a session, and the pod that owns the session.
 //
 // A session is a lock that is acquired once, and ends when it has no holder. Its end must be confirmed by a live read:
 // once the expiry is stored, no renewal can succeed.
-func (l *loader) loadSessionHold(ctx context.Context, h v1alpha1.Hold) (facts protocol.HoldFacts, err error) {
+func (r *holdReader) readSession(ctx context.Context, in *reader, lock lockSnapshot, h v1alpha1.Hold) (holder, error) {
 	session := &v1alpha1.DistLock{}
-	found, err := l.find(ctx, h.Ref, session)
+	found, err := in.find(ctx, h.Ref, session)
 	if err == nil && found && len(session.Status.Holders) == 0 { // the cache may lag
-		found, err = findLive(ctx, l.live, l.Key.Namespace, h.Ref, session)
+		found, err = findLive(ctx, in.live, lock.Key.Namespace, h.Ref, session)
 	}
-	if err != nil || !found || len(session.Status.Holders) == 0 {
-		facts.SessionEnded = err == nil
-		return facts, err
+	if err != nil {
+		return holder{}, err
+	}
+	if !found || len(session.Status.Holders) == 0 {
+		return holder{facts: protocol.HoldFacts{SessionEnded: true}}, nil
 	}
 	heartbeat := session.Status.Holders[0]
-	facts.SessionLease = protocol.Lease(heartbeat)
-	facts.Revoked = l.tracker.RevokedFor(l.Lock.UID, h.Owner)
-	return facts, l.loadSessionPod(ctx, h.Ref.UID, heartbeat)
+	facts := protocol.HoldFacts{SessionLease: protocol.Lease(heartbeat), Revoked: r.tracker.RevokedFor(lock.Lock.UID, h.Owner)}
+	pod, err := findSessionPod(ctx, in, heartbeat)
+	return holder{facts: facts, sessionPod: pod}, err
 }
 
-// loadSessionPod records the pod that owns a session, which it finds through the session's LockClaim.
-func (l *loader) loadSessionPod(ctx context.Context, session types.UID, heartbeat v1alpha1.Hold) error {
+// findSessionPod returns the pod that owns the LockClaim of a session's heartbeat, or nil if there is none.
+func findSessionPod(ctx context.Context, in *reader, heartbeat v1alpha1.Hold) (*v1alpha1.ObjectRef, error) {
 	if queue.KindOf(heartbeat.Ref) != queue.Claim {
-		return nil
+		return nil, nil
 	}
 	claim := &v1alpha1.LockClaim{}
-	found, err := l.find(ctx, heartbeat.Ref, claim)
-	if found {
-		l.sessionPods[session] = objects.PodOfClaim(claim)
+	if found, err := in.find(ctx, heartbeat.Ref, claim); !found {
+		return nil, err
 	}
-	return err
+	return objects.PodOfClaim(claim), nil
 }
 
 // enqueueSessionLocks enqueues the locks that were held by an ended session. There may be thousands, so those without

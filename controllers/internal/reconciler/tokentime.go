@@ -5,62 +5,70 @@ import (
 	"slices"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
-// loadCooldownAge loads the age of the lock's cooldown, and the times of its tokens.
-func (l *loader) loadCooldownAge(ctx context.Context) {
-	l.Observed.TokenTimes = l.tracker.TokenTimes(l.Lock.UID)
-	if l.Lock.Status.ClosedSeconds > 0 {
-		l.backdate(ctx, l.Lock.Status.FencingToken, time.Time{})
+// lockAges is how long the parts of a lock's status have been unchanged. The fields are those of protocol.Observed.
+type lockAges struct {
+	TokenTimes      []v1alpha1.TokenTime
+	CooldownAge     time.Duration
+	WaitingCountAge time.Duration
+}
+
+// readAges returns a lock's ages. It first backdates a cooldown that began before this replica started.
+func (r *lockReader) readAges(ctx context.Context, in *reader, lock *v1alpha1.DistLock) lockAges {
+	t := r.memory.Tracker
+	times := t.TokenTimes(lock.UID)
+	if lock.Status.ClosedSeconds > 0 {
+		token := lock.Status.FencingToken
+		backdate(ctx, in, t, lock.UID, token, protocol.TimeOfToken(times, token))
 	}
-	l.Observed.CooldownAge = l.tracker.CooldownAge(l.Lock.UID)
+	return lockAges{TokenTimes: times, CooldownAge: t.CooldownAge(lock.UID), WaitingCountAge: t.WaitingCountAge(lock.UID)}
 }
 
 // startTimeOf returns a time shortly after the grant of a hold whose Job has started, and otherwise the zero time. Each
-// resume resets the Job's start time.
-func (l *loader) startTimeOf(h v1alpha1.Hold) time.Time {
-	if h.Ref == nil || l.Jobs[h.Ref.UID] == nil {
+// resume resets the Job's start time. The Job may be nil.
+func startTimeOf(h v1alpha1.Hold, job *batchv1.Job) time.Time {
+	if job == nil {
 		return time.Time{}
 	}
-	job := l.Jobs[h.Ref.UID]
 	if state := jobstate.Of(job); !state.Started || !state.WasResumedFor(h) {
 		return time.Time{}
 	}
 	return job.Status.StartTime.Add(time.Second) // it is truncated
 }
 
-// backdate finds the age of a token that was issued before this replica started, from its stored time or else from
-// start, which may be zero. After a failure the token appears younger, so no limit ends early.
-func (l *loader) backdate(ctx context.Context, token int64, start time.Time) {
-	if stored := protocol.TimeOfToken(l.Observed.TokenTimes, token); !stored.IsZero() {
-		start = stored
-	}
-	if start.IsZero() || !l.tracker.MissedStart(l.Lock.UID, token) {
+// backdate records in the tracker the age of a token that was issued before this replica started. issued is on the
+// control plane's clock, or zero if it is unknown. After a failure the token appears younger, so no limit ends early.
+func backdate(ctx context.Context, in *reader, t *tracker.Tracker, lock types.UID, token int64, issued time.Time) {
+	if issued.IsZero() || !t.MissedStart(lock, token) {
 		return
 	}
-	now, err := l.server.Time(ctx)
+	now, err := in.server.Time(ctx)
 	if err != nil {
 		log.FromContext(ctx).Error(err, "can't determine the age of a hold or cooldown; retrying soon")
-		l.recheckAfter(PollInterval)
+		in.recheckAfter(PollInterval)
 		return
 	}
-	l.learned.ages = append(l.learned.ages, tokenAge{l.Lock.UID, protocol.TokenAge{Token: token, Age: now.Sub(start)}})
-	l.flush()
+	in.learned.ages = append(in.learned.ages, tokenAge{lock, protocol.TokenAge{Token: token, Age: now.Sub(issued)}})
+	in.flush()
 }
 
 // addTokenTimes adds the times that a later replica needs to a decided state, and returns when more are due. A failure
 // does not delay the decision.
-func addTokenTimes(ctx context.Context, server *serverclock.Clock, s *snapshot, next protocol.State) (protocol.State, time.Duration) {
-	times := slices.Clone(s.Observed.TokenTimes)
-	due, after := next.TokensWithoutTime(s.State, s.Observed)
+func addTokenTimes(ctx context.Context, server *serverclock.Clock, before, next protocol.State, o protocol.Observed) (protocol.State, time.Duration) {
+	times := slices.Clone(o.TokenTimes)
+	due, after := next.TokensWithoutTime(before, o)
 	if len(due) == 0 {
-		return next.WithTokenTimes(s.State, times), after
+		return next.WithTokenTimes(before, times), after
 	}
 	now, err := server.Ask(ctx)
 	if err != nil {
@@ -70,5 +78,5 @@ func addTokenTimes(ctx context.Context, server *serverclock.Clock, s *snapshot, 
 	for _, token := range due {
 		times = append(times, token.TimeAt(now))
 	}
-	return next.WithTokenTimes(s.State, times), after
+	return next.WithTokenTimes(before, times), after
 }
