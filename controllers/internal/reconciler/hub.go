@@ -44,22 +44,14 @@ type hubSnapshot struct {
 	unrenewed map[types.UID]time.Duration       // by UID at the hub: the time since the last renewal
 	stops     map[string]string                 // why the hub stops each holder
 	responses map[string]diagnosis.Wait         // by owner: why the hub has not granted a request
+	recheck   time.Duration                     // the delay until a renewal or poll is due, or zero
 }
 
 // Available reports whether the lock has a hub that is available.
 func (h *hubSnapshot) Available() bool { return h.Hub != nil && h.Err == nil }
 
-// readHub returns this cluster's claims for a hub lock, from the hub's cache.
-func (l *loader) readHub(ctx context.Context) (h hubSnapshot) {
-	if l.Lock.Spec.Hub == nil {
-		return h
-	}
-	h.responses = map[string]diagnosis.Wait{}
-	h.Hub, h.Err = l.hubs.Get(l.Lock.Spec.Hub.Name)
-	if h.Hub != nil {
-		h.Claims, h.Err = h.Hub.Claims(ctx, l.Key)
-	}
-	return h
+func (h *hubSnapshot) recheckAfter(delay time.Duration) {
+	h.recheck = protocol.Soonest(h.recheck, delay)
 }
 
 // NewHubs returns the hubs whose kubeconfigs are in dir, with this cluster as their member.
@@ -105,153 +97,171 @@ type hubWriter struct {
 	requests *requestWriter
 }
 
-// renewHolds renews the holders' hub claims, and returns a snapshot with the results.
-func (w *hubWriter) renewHolds(ctx context.Context, s snapshot) (snapshot, error) {
-	if s.Lock.Spec.Hub == nil {
-		return s, nil
+// read returns this cluster's claims for a hub lock, from the hub's cache.
+func (w *hubWriter) read(ctx context.Context, lock lockSnapshot) (atHub hubSnapshot) {
+	if lock.Lock.Spec.Hub == nil {
+		return atHub
 	}
-	s.Hub.confirmed = map[types.UID]*v1alpha1.LockClaim{}
-	s.Hub.stops = map[string]string{}
-	s.Observed.Holds = maps.Clone(s.Observed.Holds)
-	if s.Hub.Available() {
-		s.Hub.unrenewed = w.tracker.ObserveHubClaims(s.Lock.UID, s.Hub.Claims)
+	atHub.Hub, atHub.Err = w.hubs.Get(lock.Lock.Spec.Hub.Name)
+	if atHub.Hub != nil {
+		atHub.Claims, atHub.Err = atHub.Hub.Claims(ctx, lock.Key)
 	}
-	for _, h := range s.Lock.Status.Holders {
-		facts := s.Observed.Holds[h.Owner]
-		if err := w.renewHold(ctx, &s, h, &facts); err != nil {
-			return s, err
-		}
-		s.Observed.Holds[h.Owner] = facts
-	}
-	return s, nil
+	return atHub
 }
 
-// syncWaiters returns a snapshot with the hub's responses to the waiters. It writes before the decision, because only
-// the renewal of a claim proves that the hub still grants it.
-func (w *hubWriter) syncWaiters(ctx context.Context, s snapshot) (snapshot, error) {
-	if s.Lock.Spec.Hub == nil {
-		return s, nil
+// renewHolds renews the holders' hub claims, and returns its arguments with the results. It records the claims'
+// renewals in the tracker.
+func (w *hubWriter) renewHolds(ctx context.Context, lock lockSnapshot, holds holdsSnapshot, atHub hubSnapshot) (holdsSnapshot, hubSnapshot, error) {
+	if lock.Lock.Spec.Hub == nil {
+		return holds, atHub, nil
 	}
-	s.Observed.Requests = slices.Clone(s.Observed.Requests)
-	s.Hub.confirmed = maps.Clone(s.Hub.confirmed)
-	for i := range s.Observed.Requests {
-		waiter := &s.Observed.Requests[i]
-		if _, holds := s.State.Hold(waiter.Owner); holds || waiter.Running || waiter.Ineligible || s.requester(waiter.Ref) == nil {
+	holds.Facts = maps.Clone(holds.Facts)
+	atHub.confirmed = map[types.UID]*v1alpha1.LockClaim{}
+	atHub.stops = map[string]string{}
+	if atHub.Available() {
+		atHub.unrenewed = w.tracker.ObserveHubClaims(lock.Lock.UID, atHub.Claims)
+	}
+	for _, h := range lock.Lock.Status.Holders {
+		revokedToken := holds.requestOf(h.Ref, lock.Lock.Spec).RevokedToken
+		facts, err := w.renewHold(ctx, lock.State, &atHub, h, holds.Facts[h.Owner], revokedToken)
+		if err != nil {
+			return holds, atHub, err
+		}
+		holds.Facts[h.Owner] = facts
+	}
+	return holds, atHub, nil
+}
+
+// syncWaiters returns the requests and the hub's state with the hub's responses to the waiters. It writes before the
+// decision, because only the renewal of a claim proves that the hub still grants it.
+func (w *hubWriter) syncWaiters(ctx context.Context, lock lockSnapshot, requests []protocol.Request, found requesters, atHub hubSnapshot) ([]protocol.Request, hubSnapshot, error) {
+	if lock.Lock.Spec.Hub == nil {
+		return requests, atHub, nil
+	}
+	requests = slices.Clone(requests)
+	atHub.confirmed = maps.Clone(atHub.confirmed)
+	atHub.responses = map[string]diagnosis.Wait{}
+	for i := range requests {
+		waiter := &requests[i]
+		requester := found.requester(waiter.Ref)
+		_, holds := lock.State.Hold(waiter.Owner)
+		waits := !holds && !waiter.Running && !waiter.Ineligible
+		if !waits || requester == nil {
 			continue
 		}
-		s.recheckAfter(hubPollInterval)
-		waiter.OnSemaphore = new(s.requester(waiter.Ref).Request(protocol.AnySemaphore()).Waiter)
-		if err := w.addResponse(ctx, &s, waiter); err != nil {
-			return s, err
+		atHub.recheckAfter(hubPollInterval)
+		waiter.OnSemaphore = new(requester.Request(protocol.AnySemaphore()).Waiter)
+		if err := w.addResponse(ctx, lock, &atHub, waiter, requester.Request(lock.Lock.Spec).RevokedToken); err != nil {
+			return requests, atHub, err
 		}
 	}
-	return s, nil
+	return requests, atHub, nil
 }
 
-// renewHold renews a hold's hub claim, and adds to its facts whether the hub ends it. While the hub is unavailable,
-// the hold continues, unless the lock sets a limit.
-func (w *hubWriter) renewHold(ctx context.Context, s *snapshot, h v1alpha1.Hold, facts *protocol.HoldFacts) error {
+// renewHold renews a hold's hub claim, and returns its facts with whether the hub ends it. While the hub is
+// unavailable, the hold continues, unless the lock sets a limit. revokedToken is that of the holder's request.
+func (w *hubWriter) renewHold(ctx context.Context, s protocol.State, atHub *hubSnapshot, h v1alpha1.Hold, facts protocol.HoldFacts, revokedToken int64) (protocol.HoldFacts, error) {
 	if queue.KindOf(h.Ref) == queue.Other {
-		return nil
+		return facts, nil
 	}
-	c := s.Hub.Claims[h.Ref.UID]
+	c := atHub.Claims[h.Ref.UID]
 	if facts.Ended {
-		w.recordWork(ctx, s, h.Ref, facts)
-		return nil
+		facts.Ended = atHub.recordWork(ctx, h.Ref, facts.Done) // the local hold is kept until that succeeds
+		return facts, nil
 	}
 	if h.RevokeTime != nil { // its pods may still run
-		w.renewIfDue(ctx, s, c)
-		return nil
+		w.renewIfDue(ctx, atHub, c)
+		return facts, nil
 	}
 	now, err := w.server.Time(ctx)
 	if err != nil {
-		return err
+		return facts, err
 	}
-	lease := s.State.HubLeaseOf(h, facts.Unchanged, now)
-	if s.Hub.Err == nil && (!protocol.BacksHold(c, h.FencingToken, s.requestOf(h.Ref, s.Lock.Spec).RevokedToken) || lease.RenewalIsDue()) {
-		renewed, err := renewHubClaim(ctx, s, h.Ref, h.FencingToken, now)
-		s.Hub.confirmed[h.Ref.UID] = renewed
+	lease := s.HubLeaseOf(h, facts.Unchanged, now)
+	if atHub.Err == nil && (!protocol.BacksHold(c, h.FencingToken, revokedToken) || lease.RenewalIsDue()) {
+		renewed, err := atHub.confirm(ctx, h.Ref, h.FencingToken, revokedToken, now)
+		atHub.confirmed[h.Ref.UID] = renewed
 		switch {
 		case err != nil:
-			s.Hub.Err = err
+			atHub.Err = err
 		case renewed != nil && lease.RenewalIsDue(): // storing every confirmation would wake this lock in a loop
 			facts.RenewedAtHub = now
 			lease.Age = 0
 		case renewed == nil:
 			facts.MustStop = true
-			s.Hub.stops[h.Owner] = fmt.Sprintf("hub %s no longer confirms the hold", s.Hub.Name)
+			atHub.stops[h.Owner] = fmt.Sprintf("hub %s no longer confirms the hold", atHub.Name)
 		}
 	}
 	if lease.HasExpired() {
 		facts.MustStop = true
-		s.Hub.stops[h.Owner] = fmt.Sprintf("this cluster has not reached hub %s for %s", s.Lock.Spec.Hub.Name, lease.Limit)
+		atHub.stops[h.Owner] = fmt.Sprintf("this cluster has not reached hub %s for %s", s.Spec.Hub.Name, lease.Limit)
 	}
 	if lease.Limit > 0 {
-		s.recheckAfter(max(lease.UntilRenewal(), PollInterval))
+		atHub.recheckAfter(max(lease.UntilRenewal(), PollInterval))
 	}
-	return nil
+	return facts, nil
 }
 
-// renewHubClaim renews a hub claim. It returns the claim if that still holds the lock with this token, and otherwise nil.
-func renewHubClaim(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, token int64, now time.Time) (*v1alpha1.LockClaim, error) {
-	renewed, err := s.Hub.Renew(ctx, protocol.NameAtHub(ref), now)
-	if err != nil || !protocol.BacksHold(renewed, token, s.requestOf(ref, s.Lock.Spec).RevokedToken) {
+// confirm renews a hub claim. It returns the claim if that still holds the lock with this token, and otherwise nil.
+func (h *hubSnapshot) confirm(ctx context.Context, ref *v1alpha1.ObjectRef, token, revokedToken int64, now time.Time) (*v1alpha1.LockClaim, error) {
+	renewed, err := h.Renew(ctx, protocol.NameAtHub(ref), now)
+	if err != nil || !protocol.BacksHold(renewed, token, revokedToken) {
 		return nil, err
 	}
 	return renewed, nil
 }
 
-// recordWork records successful work at the hub. The local hold is kept until that succeeds.
-func (w *hubWriter) recordWork(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, facts *protocol.HoldFacts) {
-	c := s.Hub.Claims[ref.UID]
+// recordWork records a holder's successful work, if there is any, at the hub. It reports false if it must be retried.
+func (h *hubSnapshot) recordWork(ctx context.Context, ref *v1alpha1.ObjectRef, work string) (done bool) {
+	c := h.Claims[ref.UID]
 	recorded := c != nil && protocol.ClaimIsDone(c)
-	if facts.Done == "" || recorded {
-		return
+	if work == "" || recorded {
+		return true
 	}
-	err := s.Hub.Err
+	err := h.Err
 	if err == nil {
-		err = s.Hub.MarkDone(ctx, protocol.NameAtHub(ref)) // the claim may not be cached yet
+		err = h.MarkDone(ctx, protocol.NameAtHub(ref)) // the claim may not be cached yet
 	}
 	if err != nil {
-		facts.Ended = false
-		s.recheckAfter(PollInterval)
+		h.recheckAfter(PollInterval)
 	}
+	return err == nil
 }
 
 // addResponse adds the hub's response to a request. A try-lock waits for the response, unless the hub is
 // unreachable.
-func (w *hubWriter) addResponse(ctx context.Context, s *snapshot, request *protocol.Request) error {
-	c, response := s.Hub.Claims[request.Ref.UID], &request.AtHub
+func (w *hubWriter) addResponse(ctx context.Context, lock lockSnapshot, atHub *hubSnapshot, req *protocol.Request, revokedToken int64) error {
+	c, response := atHub.Claims[req.Ref.UID], &req.AtHub
 	reason := reasonOf(c)
-	w.renewIfDue(ctx, s, c)
+	w.renewIfDue(ctx, atHub, c)
 	switch {
-	case errors.Is(s.Hub.Err, hub.ErrConnecting):
-		s.Hub.note(request, diagnosis.CauseHub, "%v", s.Hub.Err)
-	case s.Hub.Err != nil:
-		s.Hub.note(request, diagnosis.CauseHubUnavailable, "%v", s.Hub.Err)
+	case errors.Is(atHub.Err, hub.ErrConnecting):
+		atHub.note(req, diagnosis.CauseHub, "%v", atHub.Err)
+	case atHub.Err != nil:
+		atHub.note(req, diagnosis.CauseHubUnavailable, "%v", atHub.Err)
 	case reason == v1alpha1.ReasonAlreadyDone:
 		response.Done = true
-	case protocol.HoldsAtHub(c) && s.State.CheckHubToken(c.Status.FencingToken) != nil:
+	case protocol.HoldsAtHub(c) && lock.State.CheckHubToken(c.Status.FencingToken) != nil:
 		response.Token = c.Status.FencingToken // never granted, and a renewal would make the claim's deletion conflict
-	case protocol.HoldsAtHub(c) && s.State.CanServe(c, *request):
+	case protocol.HoldsAtHub(c) && lock.State.CanServe(c, *req):
 		now, err := w.server.Time(ctx)
 		if err != nil {
 			return err
 		}
-		renewed, err := renewHubClaim(ctx, s, request.Ref, c.Status.FencingToken, now)
+		renewed, err := atHub.confirm(ctx, req.Ref, c.Status.FencingToken, revokedToken, now)
 		if err != nil {
-			s.Hub.note(request, diagnosis.CauseHub, "%v", err)
+			atHub.note(req, diagnosis.CauseHub, "%v", err)
 		}
 		if renewed != nil {
-			s.Hub.confirmed[request.Ref.UID] = renewed
+			atHub.confirmed[req.Ref.UID] = renewed
 			response.Token = renewed.Status.FencingToken
 			response.HasSlots = renewed.Status.Slot != ""
 			response.ConfirmedAt = now
 		}
 	default:
-		s.Hub.noteClaim(request, s.Key, c, w.cluster.Clock.Now())
+		atHub.noteClaim(req, lock.Key, c, w.cluster.Clock.Now())
 	}
-	request.TimedOut = request.TimedOutAtHub(c, s.Hub.Hub != nil && s.Hub.Unreachable())
+	req.TimedOut = req.TimedOutAtHub(c, atHub.Hub != nil && atHub.Unreachable())
 	return nil
 }
 
@@ -274,16 +284,16 @@ func (h *hubSnapshot) note(r *protocol.Request, cause diagnosis.Cause, format st
 }
 
 // renewIfDue renews the hub claim of a waiter, or of a revoked hold that has not ended.
-func (w *hubWriter) renewIfDue(ctx context.Context, s *snapshot, c *v1alpha1.LockClaim) {
-	if c == nil || c.Spec.RenewSeconds == nil || !s.Hub.Available() {
+func (w *hubWriter) renewIfDue(ctx context.Context, atHub *hubSnapshot, c *v1alpha1.LockClaim) {
+	if c == nil || c.Spec.RenewSeconds == nil || !atHub.Available() {
 		return
 	}
-	s.recheckAfter(hubPollInterval)
-	if !protocol.ClaimRenewalIsDue(c, s.Hub.unrenewed[c.UID]) {
+	atHub.recheckAfter(hubPollInterval)
+	if !protocol.ClaimRenewalIsDue(c, atHub.unrenewed[c.UID]) {
 		return
 	}
 	if now, err := w.server.Time(ctx); err == nil {
-		_, _ = s.Hub.Renew(ctx, c.Name, now) // it is tried again soon
+		_, _ = atHub.Renew(ctx, c.Name, now) // it is tried again soon
 	}
 }
 
@@ -315,7 +325,7 @@ func confirmHoldAtHub(ctx context.Context, server *serverclock.Clock, d *decisio
 	if err != nil {
 		return "", err
 	}
-	renewed, err := renewHubClaim(ctx, &d.snapshot, h.Ref, h.FencingToken, now)
+	renewed, err := d.Hub.confirm(ctx, h.Ref, h.FencingToken, d.requestOf(h.Ref, d.Lock.Spec).RevokedToken, now)
 	if renewed == nil {
 		return "", staleError{err}
 	}

@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/hub"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -22,7 +21,6 @@ type loader struct {
 	jobsOfPods func(lock types.NamespacedName) map[types.UID]*v1alpha1.ObjectRef
 	tracker    trackerReader
 	scope      Scope
-	hubs       *hub.Hubs
 	podState   func(lock types.NamespacedName, hold holdKey) podState
 	revisions  *revisionMemory
 
@@ -35,7 +33,7 @@ func (r *Reconciler) newLoader(key types.NamespacedName) *loader {
 	m := r.memory
 	return &loader{
 		reader: r.newReader(key), r: r, index: m.Index, jobsOfPods: m.Pods.Jobs, tracker: m.Tracker, scope: r.scope,
-		hubs: r.hubs.hubs, podState: r.pods.state, revisions: &r.pods.revisions, snapshot: newSnapshot(key), requestSet: newRequestSet(),
+		podState: r.pods.state, revisions: &r.pods.revisions, snapshot: newSnapshot(key), requestSet: newRequestSet(),
 	}
 }
 

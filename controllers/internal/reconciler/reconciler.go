@@ -170,20 +170,23 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 	if l.lockSnapshot, err = r.locks.read(ctx, l.reader, source); err != nil || l.Lock == nil {
 		return l.snapshot, err
 	}
-	l.Hub = l.readHub(ctx)
+	l.Hub = r.hubs.read(ctx, l.lockSnapshot)
 	ages := r.locks.readAges(ctx, l.reader, l.Lock)
 	holds, err := r.holds.read(ctx, l.reader, l.lockSnapshot, ages.TokenTimes)
 	if err != nil {
 		return s, err
 	}
+	if holds, l.Hub, err = r.hubs.renewHolds(ctx, l.lockSnapshot, holds, l.Hub); err != nil {
+		return s, err
+	}
 	l.Observed = protocol.Observed{Holds: holds.Facts, TokenTimes: ages.TokenTimes, CooldownAge: ages.CooldownAge, WaitingCountAge: ages.WaitingCountAge}
 	l.requesters = holds.requesters
 	l.SessionPods = holds.SessionPods
-	if l.snapshot, err = r.hubs.renewHolds(ctx, l.snapshot); err != nil {
+	if err := l.loadWaiters(ctx); err != nil {
 		return s, err
 	}
-	err = l.loadWaiters(ctx)
-	l.snapshot.recheckAfter(l.recheck)
+	l.Observed.Requests, l.Hub, err = r.hubs.syncWaiters(ctx, l.lockSnapshot, l.Observed.Requests, l.requesters, l.Hub)
+	l.snapshot.recheckAfter(l.recheck, l.Hub.recheck)
 	return l.snapshot, err
 }
 
@@ -192,9 +195,6 @@ func (r *Reconciler) decide(ctx context.Context, key types.NamespacedName, sourc
 	s, err := r.read(ctx, key, source)
 	if err == nil && s.KeyToCreate != nil {
 		s, err = r.createKey(ctx, s)
-	}
-	if err == nil && s.Lock != nil {
-		s, err = r.hubs.syncWaiters(ctx, s)
 	}
 	if err != nil || s.Lock == nil {
 		return &decision{snapshot: s}, err
