@@ -28,19 +28,26 @@ func startupKey(c *v1alpha1.LockClaim) holdKey {
 	return holdKey{owner: protocol.ClaimOwner(c.UID), startup: c.Annotations[v1alpha1.UntilReadyAnnotation]}
 }
 
-// findEndedStartups finds the startup claims whose pods no longer need them.
-func (l *loader) findEndedStartups() {
-	for _, c := range queue.ByUID(l.Claims) {
-		pod := l.podState(l.Key, startupKey(c))
+// startupReader has the stages that judge startup claims by their pods.
+type startupReader struct {
+	index *queue.Index
+	pods  *HolderPodWatcher
+}
+
+// findEnded returns the startup claims whose pods no longer need them, and those that yield.
+func (r *startupReader) findEnded(in *reader, claims map[types.UID]*v1alpha1.LockClaim, yielding map[types.UID]bool) (ended []endedStartup) {
+	for _, c := range queue.ByUID(claims) {
+		pod := r.pods.state(in.key, startupKey(c))
 		why, left := protocol.EndOfStartup(c, pod.StartupPod)
-		l.recheckAfter(left)
-		if why == "" && l.yields.Holders[c.UID] {
+		in.recheckAfter(left)
+		if why == "" && yielding[c.UID] {
 			why = protocol.StartFailed
 		}
 		if why != "" {
-			l.StartupsEnded = append(l.StartupsEnded, endedStartup{c, why, pod.unprobed})
+			ended = append(ended, endedStartup{c, why, pod.unprobed})
 		}
 	}
+	return ended
 }
 
 // startupPods returns the pods of the startup claims that hold the lock or are in the stored queue, and of a limited

@@ -21,8 +21,6 @@ type loader struct {
 	jobsOfPods func(lock types.NamespacedName) map[types.UID]*v1alpha1.ObjectRef
 	tracker    trackerReader
 	scope      Scope
-	podState   func(lock types.NamespacedName, hold holdKey) podState
-	revisions  *revisionMemory
 
 	snapshot
 	requestSet
@@ -33,16 +31,16 @@ func (r *Reconciler) newLoader(key types.NamespacedName) *loader {
 	m := r.memory
 	return &loader{
 		reader: r.newReader(key), r: r, index: m.Index, jobsOfPods: m.Pods.Jobs, tracker: m.Tracker, scope: r.scope,
-		podState: r.pods.state, revisions: &r.pods.revisions, snapshot: newSnapshot(key), requestSet: newRequestSet(),
+		snapshot: newSnapshot(key), requestSet: newRequestSet(),
 	}
 }
 
 func (l *loader) recheckAfter(delay time.Duration) { l.reader.recheckAfter(delay) }
 
 // loadWaiters loads the requests, the pause, the claims that have expired, and the multi-lock requests that can advance.
-func (l *loader) loadWaiters(ctx context.Context) error {
+func (l *loader) loadWaiters(ctx context.Context, holds holdsSnapshot) error {
 	l.notePodsWithoutHold()
-	l.loadYields(ctx)
+	l.yields = l.r.startups.planYields(ctx, l.reader, l.lockSnapshot, holds)
 	for _, step := range []func(context.Context) error{l.loadRequests, l.loadPause, l.findEndedReservations} {
 		if err := step(ctx); err != nil {
 			return err
@@ -52,7 +50,7 @@ func (l *loader) loadWaiters(ctx context.Context) error {
 	maps.DeleteFunc(l.Jobs, func(_ types.UID, job *batchv1.Job) bool { return !requestsLock(job, l.Key) })
 	l.findYieldingJobs(ctx)
 	l.findExpiredClaims()
-	l.findEndedStartups()
+	l.StartupsEnded = l.r.startups.findEnded(l.reader, l.Claims, l.yields.Holders)
 	l.flush()
 	l.findUnusedGrants(ctx)
 	err := l.loadMultiLocks(ctx)

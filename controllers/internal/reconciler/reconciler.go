@@ -62,8 +62,9 @@ type Reconciler struct {
 	hubWorkers *hubWorkers
 
 	// The stages of read.
-	locks *lockReader
-	holds *holdReader
+	locks    *lockReader
+	holds    *holdReader
+	startups *startupReader
 
 	// The writers, and the reports.
 	jobs       *jobWriter
@@ -89,8 +90,9 @@ func New(o Options) *Reconciler {
 		cluster: c, memory: m, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
 		hubWorkers: newHubWorkers(),
 
-		locks: &lockReader{memory: m},
-		holds: &holdReader{index: m.Index, tracker: m.Tracker, pods: o.Pods},
+		locks:    &lockReader{memory: m},
+		holds:    &holdReader{index: m.Index, tracker: m.Tracker, pods: o.Pods},
+		startups: &startupReader{index: m.Index, pods: o.Pods},
 
 		jobs: jobs, claims: claims, requests: requests, reporter: reporter,
 		groups:     &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
@@ -182,7 +184,7 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 	l.Observed = protocol.Observed{Holds: holds.Facts, TokenTimes: ages.TokenTimes, CooldownAge: ages.CooldownAge, WaitingCountAge: ages.WaitingCountAge}
 	l.requesters = holds.requesters
 	l.SessionPods = holds.SessionPods
-	if err := l.loadWaiters(ctx); err != nil {
+	if err := l.loadWaiters(ctx, holds); err != nil {
 		return s, err
 	}
 	l.Observed.Requests, l.Hub, err = r.hubs.syncWaiters(ctx, l.lockSnapshot, l.Observed.Requests, l.requesters, l.Hub)

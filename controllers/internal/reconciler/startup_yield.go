@@ -31,37 +31,39 @@ const (
 // more pod of each can get a turn.
 const maxDisputes = 20
 
-// loadYields finds the failed starts that yield the lock, and the waiters that are passed over with them. It reads
-// nothing unless a start with --yield-on-failure has failed.
-func (l *loader) loadYields(ctx context.Context) {
-	holders := l.failedHolders()
+// planYields returns the failed starts that yield the lock, and the waiters that are passed over with them. It updates
+// the replica's memory of failed revisions. It reads nothing unless a start with --yield-on-failure has failed.
+func (r *startupReader) planYields(ctx context.Context, in *reader, lock lockSnapshot, holds holdsSnapshot) protocol.Yields {
+	revisions := &r.pods.revisions
+	holders := r.failedHolders(lock, holds.Claims)
 	for _, h := range holders {
-		l.revisions.markFailed(l.Key, h.Revision)
+		revisions.markFailed(lock.Key, h.Revision)
 	}
-	failed, known := l.revisions.recall(l.Key)
+	failed, known := revisions.recall(lock.Key)
 	if len(failed) == 0 {
-		return
+		return protocol.Yields{}
 	}
-	waiters, complete := l.readWaitingRevisions(ctx, failed, known)
-	l.revisions.rememberWaiters(l.Key, waiters)
-	l.yields = protocol.PlanYields(failed, holders, waiters)
-	if l.State.StaysFull(l.Observed.Holds) {
-		l.yields.PassedOver = nil // a replica that has missed the failure would keep restoring them to the stored queue
+	waiters, complete := r.readWaitingRevisions(ctx, in, lock, failed, known)
+	revisions.rememberWaiters(lock.Key, waiters)
+	yields := protocol.PlanYields(failed, holders, waiters)
+	if lock.State.StaysFull(holds.Facts) {
+		yields.PassedOver = nil // a replica that has missed the failure would keep restoring them to the stored queue
 	}
-	if l.yields.PassesOverAny(l.State.Status.Queue) && l.revisions.recordDispute(l.Lock) > maxDisputes {
-		l.revisions.forgetLock(l.Key)
-		l.yields.PassedOver = nil
+	if yields.PassesOverAny(lock.State.Status.Queue) && revisions.recordDispute(lock.Lock) > maxDisputes {
+		revisions.forgetLock(lock.Key)
+		yields.PassedOver = nil
 	}
 	if complete {
-		l.revisions.forget(l.Key, l.yields.Obsolete...)
+		revisions.forget(lock.Key, yields.Obsolete...)
 	}
+	return yields
 }
 
 // failedHolders returns the holders that have failed to start and may yield.
-func (l *loader) failedHolders() (holders []protocol.RevisionClaim) {
-	for uid, c := range queue.ByUID(l.Claims) {
-		_, holds := l.State.Hold(protocol.ClaimOwner(uid))
-		pod := l.podState(l.Key, startupKey(c))
+func (r *startupReader) failedHolders(lock lockSnapshot, claims map[types.UID]*v1alpha1.LockClaim) (holders []protocol.RevisionClaim) {
+	for uid, c := range queue.ByUID(claims) {
+		_, holds := lock.State.Hold(protocol.ClaimOwner(uid))
+		pod := r.pods.state(lock.Key, startupKey(c))
 		if holds && pod.mayYield {
 			holders = append(holders, protocol.RevisionClaim{UID: uid, Revision: pod.revision})
 		}
@@ -71,28 +73,28 @@ func (l *loader) failedHolders() (holders []protocol.RevisionClaim) {
 
 // readWaitingRevisions returns the waiting claims in the namespaces of the failed revisions, in queue order. It reads
 // the pods of those that are not known. If it leaves any for later, it reports false and schedules a reconcile.
-func (l *loader) readWaitingRevisions(ctx context.Context, failed protocol.FailedRevisions, known map[types.UID]protocol.Revision) ([]protocol.RevisionClaim, bool) {
+func (r *startupReader) readWaitingRevisions(ctx context.Context, in *reader, lock lockSnapshot, failed protocol.FailedRevisions, known map[types.UID]protocol.Revision) ([]protocol.RevisionClaim, bool) {
 	namespaces := sets.New[string]()
 	for workload := range failed {
 		namespaces.Insert(workload.Namespace)
 	}
 	var waiters []protocol.RevisionClaim
 	reads := 0
-	for _, e := range slices.Concat(l.index.WaitingAfter(l.Key, queue.Entry{}, math.MaxInt32), l.index.MultiLockWaiters(l.Key, math.MaxInt32)) {
-		if !l.mayBeWaitingPod(e) || !namespaces.Has(cmp.Or(e.Namespace, l.Key.Namespace)) {
+	for _, e := range slices.Concat(r.index.WaitingAfter(lock.Key, queue.Entry{}, math.MaxInt32), r.index.MultiLockWaiters(lock.Key, math.MaxInt32)) {
+		if !mayBeWaitingPod(lock, e) || !namespaces.Has(cmp.Or(e.Namespace, lock.Key.Namespace)) {
 			continue
 		}
 		revision, isKnown := known[e.UID]
 		if !isKnown {
 			if reads == maxRevisionReads {
-				l.recheckAfter(revisionReadPause)
+				in.recheckAfter(revisionReadPause)
 				return waiters, false
 			}
 			reads++
 			var err error
-			if revision, err = l.readRevision(ctx, e); err != nil { // the lock's other work must continue
+			if revision, err = readRevision(ctx, in, e); err != nil { // the lock's other work must continue
 				log.FromContext(ctx).Error(err, "Cannot read the pod of a waiting LockClaim", "claim", e.Name)
-				l.recheckAfter(PollInterval)
+				in.recheckAfter(PollInterval)
 				return waiters, false
 			}
 		}
@@ -102,21 +104,23 @@ func (l *loader) readWaitingRevisions(ctx context.Context, failed protocol.Faile
 }
 
 // mayBeWaitingPod reports whether an entry can be the claim of an init container that is waiting for this lock.
-func (l *loader) mayBeWaitingPod(e queue.Entry) bool {
-	_, holds := l.State.Hold(protocol.ClaimOwner(e.UID))
-	return e.Kind == queue.Claim && !e.Leased && !e.Interrupted && !holds && l.allowsNamespace(e.Namespace)
+func mayBeWaitingPod(lock lockSnapshot, e queue.Entry) bool {
+	_, holds := lock.State.Hold(protocol.ClaimOwner(e.UID))
+	isBoundClaim := e.Kind == queue.Claim && !e.Leased
+	waits := !e.Interrupted && !holds
+	return isBoundClaim && waits && lock.allowsNamespace(e.Namespace)
 }
 
 // readRevision returns the revision of a claim's pod. It returns the zero value if the claim has no pod that can start.
-func (l *loader) readRevision(ctx context.Context, e queue.Entry) (protocol.Revision, error) {
+func readRevision(ctx context.Context, in *reader, e queue.Entry) (protocol.Revision, error) {
 	claim := &v1alpha1.LockClaim{}
-	found, err := l.find(ctx, e.Ref(), claim)
+	found, err := in.find(ctx, e.Ref(), claim)
 	startup, isStartup := protocol.StartupOf(claim)
 	if !found || !isStartup {
 		return protocol.Revision{}, err
 	}
 	var pods corev1.PodList // the controller may list pods, but not get them
-	err = l.live.List(ctx, &pods, client.InNamespace(claim.Namespace), client.MatchingFields{metav1.ObjectNameField: startup.Pod})
+	err = in.live.List(ctx, &pods, client.InNamespace(claim.Namespace), client.MatchingFields{metav1.ObjectNameField: startup.Pod})
 	for i := range pods.Items {
 		pod := &pods.Items[i]
 		if pod.UID == startup.UID && pod.DeletionTimestamp == nil && !objects.IsTerminal(pod) {
