@@ -17,8 +17,8 @@ import (
 )
 
 // jobsWithoutHold returns the Jobs that do not hold a lock, although the watch shows a pod of theirs that may be running.
-func (l *loader) jobsWithoutHold(lock types.NamespacedName, s protocol.State) map[types.UID]*v1alpha1.ObjectRef {
-	jobs := l.jobsOfPods(lock)
+func jobsWithoutHold(pods *queue.Pods, lock types.NamespacedName, s protocol.State) map[types.UID]*v1alpha1.ObjectRef {
+	jobs := pods.Jobs(lock)
 	maps.DeleteFunc(jobs, func(_ types.UID, job *v1alpha1.ObjectRef) bool {
 		_, holds := s.Hold(protocol.JobOwner(job.Name, job.UID))
 		return holds || !protocol.Allows(s.Spec, lock.Namespace, protocol.NamespaceOf(job, lock.Namespace))
@@ -28,22 +28,10 @@ func (l *loader) jobsWithoutHold(lock types.NamespacedName, s protocol.State) ma
 
 // notePodsWithoutHold makes this decision judge the Job of each such pod, even if the replica has never seen the Job.
 func (l *loader) notePodsWithoutHold() {
-	for _, job := range l.jobsWithoutHold(l.Key, l.State) {
+	for _, job := range jobsWithoutHold(l.r.memory.Pods, l.Key, l.State) {
 		l.learned.jobs = append(l.learned.jobs, jobFinding{job, protocol.JobRecord.ObservePod})
 	}
 	l.flush()
-}
-
-// yieldToPodsWithoutHold keeps multi-lock requests from acquiring another lock that such a pod blocks. That lock's own
-// reconcile may not have stored the fact yet.
-func (l *loader) yieldToPodsWithoutHold() {
-	for _, m := range l.MultiLocks {
-		for i, lock := range m.Locks() {
-			if lock != l.Key && len(l.jobsWithoutHold(lock, m.States[i])) > 0 {
-				m.States[i].UnstoredWaiter = true // Observed.MultiLocks shares the states
-			}
-		}
-	}
 }
 
 // requestOfJobWithoutHold returns the request of a Job that may have pods according to the cache, from a live read. If

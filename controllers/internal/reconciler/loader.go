@@ -8,7 +8,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -16,11 +15,10 @@ import (
 // findings, which flush passes on.
 type loader struct {
 	*reader
-	r          *Reconciler
-	index      indexReader
-	jobsOfPods func(lock types.NamespacedName) map[types.UID]*v1alpha1.ObjectRef
-	tracker    trackerReader
-	scope      Scope
+	r       *Reconciler
+	index   indexReader
+	tracker trackerReader
+	scope   Scope
 
 	snapshot
 	requestSet
@@ -30,7 +28,7 @@ type loader struct {
 func (r *Reconciler) newLoader(key types.NamespacedName) *loader {
 	m := r.memory
 	return &loader{
-		reader: r.newReader(key), r: r, index: m.Index, jobsOfPods: m.Pods.Jobs, tracker: m.Tracker, scope: r.scope,
+		reader: r.newReader(key), r: r, index: m.Index, tracker: m.Tracker, scope: r.scope,
 		snapshot: newSnapshot(key), requestSet: newRequestSet(),
 	}
 }
@@ -53,7 +51,8 @@ func (l *loader) loadWaiters(ctx context.Context, holds holdsSnapshot) error {
 	l.StartupsEnded = l.r.startups.findEnded(l.reader, l.Claims, l.yields.Holders)
 	l.flush()
 	l.findUnusedGrants(ctx)
-	err := l.loadMultiLocks(ctx)
-	l.yieldToPodsWithoutHold()
+	multi, err := l.r.multiLocks.read(ctx, l.reader, l.lockSnapshot, l.Observed.Requests, l.requesters)
+	l.MultiLocks = multi.Requests
+	l.Observed.MultiLocks = multi.Facts
 	return err
 }

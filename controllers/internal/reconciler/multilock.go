@@ -38,74 +38,110 @@ type MultiLock struct {
 	lockSet
 }
 
-// loadMultiLocks reads the multi-lock requests that can advance: those that hold this lock, and the first waiter whose
-// locks are all free. One waiter is enough, because granting it triggers another reconcile.
-func (l *loader) loadMultiLocks(ctx context.Context) error {
-	holders, waiters := l.State.MultiLockCandidates(l.Observed.Requests)
-	for _, ref := range holders {
-		if _, err := l.loadMultiLock(ctx, ref); err != nil {
-			return err
-		}
-	}
-	for _, ref := range waiters {
-		if found, err := l.loadMultiLock(ctx, ref); found || err != nil {
-			return err
-		}
-	}
-	return nil
+// multiLockSnapshot has the multi-lock requests that can advance.
+type multiLockSnapshot struct {
+	Requests map[types.UID]MultiLock
+	Facts    []protocol.MultiLockFacts // they share their states with Requests
 }
 
-// loadMultiLock adds a request to the snapshot, and reports whether it can advance. It checks the cache first, and
-// confirms with live reads. The request is read before its locks, because it may have started and released some of
-// them.
-func (l *loader) loadMultiLock(ctx context.Context, ref *v1alpha1.ObjectRef) (found bool, err error) {
-	m := MultiLock{Requester: l.requester(ref)}
-	entry, watched := l.index.Find(l.Key, ref.UID)
+// multiLockReader is the stage that reads the other locks of multi-lock requests.
+type multiLockReader struct {
+	index *queue.Index
+	pods  *queue.Pods
+}
+
+// read returns the multi-lock requests that can advance: those that hold this lock, and the first waiter whose locks are
+// all free. One waiter is enough, because granting it triggers another reconcile.
+func (r *multiLockReader) read(ctx context.Context, in *reader, lock lockSnapshot, requests []protocol.Request, found requesters) (multiLockSnapshot, error) {
+	multi := multiLockSnapshot{Requests: map[types.UID]MultiLock{}}
+	holders, waiters := lock.State.MultiLockCandidates(requests)
+	for i, ref := range slices.Concat(holders, waiters) {
+		m, facts, err := r.readCandidate(ctx, in, ref, found.requester(ref))
+		if err != nil {
+			return multiLockSnapshot{}, err
+		}
+		if m == nil {
+			continue
+		}
+		multi.Requests[ref.UID] = *m
+		multi.Facts = append(multi.Facts, facts)
+		if isWaiter := i >= len(holders); isWaiter {
+			break
+		}
+	}
+	for _, m := range multi.Requests {
+		r.markBlockedByPods(lock.Key, m)
+	}
+	return multi, nil
+}
+
+// readCandidate returns a request with its locks, or nil unless it can advance. It checks the cache first, and confirms
+// with live reads. The request is read before its locks, because it may have started and released some of them.
+func (r *multiLockReader) readCandidate(ctx context.Context, in *reader, ref *v1alpha1.ObjectRef, cached objects.Requester) (*MultiLock, protocol.MultiLockFacts, error) {
+	var none protocol.MultiLockFacts
+	entry, watched := r.index.Find(in.key, ref.UID)
 	// If the request is not cached yet, earlier waiters may be missing too.
-	if !watched || m.Requester == nil || !m.AwaitsStart() {
-		return false, nil
+	if !watched || cached == nil || !cached.AwaitsStart() {
+		return nil, none, nil
 	}
-	now, err := l.server.Time(ctx)
+	now, err := in.server.Time(ctx)
 	if err != nil {
-		return false, err
+		return nil, none, err
 	}
+	set, err := r.readLocksFor(ctx, in, in.cache, cached.Locks(), ref.UID)
+	if err != nil || !r.factsOf(entry, cached, set, now).CanAdvance() {
+		return nil, none, err
+	}
+	live, err := liveRequester(ctx, in.live, ref, in.key.Namespace)
+	if live == nil || !live.AwaitsStart() {
+		return nil, none, err
+	}
+	set, err = r.readLocksFor(ctx, in, in.live, live.Locks(), ref.UID)
+	if err != nil {
+		return nil, none, err
+	}
+	facts := r.factsOf(entry, live, set, now)
+	if !facts.CanAdvance() {
+		return nil, none, nil
+	}
+	return &MultiLock{Requester: live, lockSet: set}, facts, nil
+}
+
+// factsOf returns the facts about a request and its locks. now is on the API server's clock.
+func (r *multiLockReader) factsOf(entry queue.Entry, requester objects.Requester, set lockSet, now time.Time) protocol.MultiLockFacts {
+	facts := protocol.MultiLockFacts{Locks: set.States, Request: requester.Request}
 	isDue := protocol.UntilReservation(entry.QueuedAt(), entry.ReservationDelay, now) == 0
-	facts := func() protocol.MultiLockFacts {
-		f := protocol.MultiLockFacts{Locks: m.States, Request: m.Request}
-		f.Reserves = isDue && l.canReserve(entry, m.Locks(), f)
-		return f
+	facts.Reserves = isDue && r.canReserve(entry, requester.Locks(), facts)
+	return facts
+}
+
+// markBlockedByPods keeps a request from acquiring another lock that a pod without a hold blocks. That lock's own
+// reconcile may not have stored the fact yet.
+func (r *multiLockReader) markBlockedByPods(own types.NamespacedName, m MultiLock) {
+	for i, lock := range m.Locks() {
+		if lock != own && len(jobsWithoutHold(r.pods, lock, m.States[i])) > 0 {
+			m.States[i].UnstoredWaiter = true
+		}
 	}
-	if m.lockSet, err = l.readLocksFor(ctx, l.cache, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
-		return false, err
-	}
-	if m.Requester, err = liveRequester(ctx, l.live, ref, l.Key.Namespace); err != nil || m.Requester == nil || !m.AwaitsStart() {
-		return false, err
-	}
-	if m.lockSet, err = l.readLocksFor(ctx, l.live, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
-		return false, err
-	}
-	l.MultiLocks[ref.UID] = m
-	l.Observed.MultiLocks = append(l.Observed.MultiLocks, facts())
-	return true, nil
 }
 
 // readLocksFor reads the locks of a multi-lock request, and marks those that an earlier request is waiting for.
-func (l *loader) readLocksFor(ctx context.Context, from client.Reader, names []types.NamespacedName, req types.UID) (lockSet, error) {
+func (r *multiLockReader) readLocksFor(ctx context.Context, in *reader, from client.Reader, names []types.NamespacedName, req types.UID) (lockSet, error) {
 	set, err := readLocks(ctx, from, names)
 	for i, s := range set.States {
-		set.States[i].UnstoredWaiter = len(s.Status.Queue) == 0 && l.hasEarlierWaiter(ctx, names[i], s, req)
+		set.States[i].UnstoredWaiter = len(s.Status.Queue) == 0 && r.hasEarlierWaiter(ctx, in, names[i], s, req)
 	}
 	return set, err
 }
 
 // hasEarlierWaiter reports whether the watch shows a waiter that precedes a multi-lock request. If that
 // waiter leaves, the event wakes its lock, whose reconcile advances the multi-lock request.
-func (l *loader) hasEarlierWaiter(ctx context.Context, lock types.NamespacedName, s protocol.State, req types.UID) bool {
-	for entry := range l.index.WaitingBefore(lock, req) {
+func (r *multiLockReader) hasEarlierWaiter(ctx context.Context, in *reader, lock types.NamespacedName, s protocol.State, req types.UID) bool {
+	for entry := range r.index.WaitingBefore(lock, req) {
 		if entry.Phase != queue.Waiting {
 			continue
 		}
-		waiter, cached := l.cachedWaiter(ctx, entry)
+		waiter, cached := in.cachedWaiter(ctx, entry)
 		if !cached {
 			return true
 		}
@@ -137,12 +173,12 @@ func (l *loader) addMultiLockRequests(ctx context.Context) error {
 	if len(multiLock) == 0 {
 		return nil
 	}
-	reserver, err := l.findReserver(ctx)
+	reserver, err := l.r.multiLocks.findReserver(ctx, l.reader)
 	if err != nil {
 		return err
 	}
 	if len(multiLock) == protocol.Limits.MultiLock {
-		multiLock = append(multiLock, l.multiLockBeyondLimit(ctx, reserver)...)
+		multiLock = append(multiLock, l.r.multiLocks.waitersBeyondLimit(ctx, l.reader, l.State, reserver)...)
 	}
 	for _, entry := range multiLock {
 		req, err := l.loadRequest(ctx, entry)
@@ -164,27 +200,29 @@ func (l *loader) addMultiLockRequests(ctx context.Context) error {
 	return nil
 }
 
-// multiLockBeyondLimit returns up to two multi-lock requests from beyond the first waiters: the one that reserves
+// waitersBeyondLimit returns up to two multi-lock requests from beyond the first waiters: the one that reserves
 // this lock, and the first whose locks are all free. It reads only caches.
-func (l *loader) multiLockBeyondLimit(ctx context.Context, reserver types.UID) (found []queue.Entry) {
-	if entry, known := l.index.Find(l.Key, reserver); known {
+func (r *multiLockReader) waitersBeyondLimit(ctx context.Context, in *reader, s protocol.State, reserver types.UID) (found []queue.Entry) {
+	if entry, known := r.index.Find(in.key, reserver); known {
 		found = append(found, entry)
 	}
-	if !l.State.HasRoom() { // its release triggers the next reconcile
+	if !s.HasRoom() { // its release triggers the next reconcile
 		return found
 	}
 	blocked := sets.New[string]()
-	for _, entry := range l.index.MultiLockWaiters(l.Key, math.MaxInt) {
-		waiter, cached := l.cachedWaiter(ctx, entry)
+	for _, entry := range r.index.MultiLockWaiters(in.key, math.MaxInt) {
+		waiter, cached := in.cachedWaiter(ctx, entry)
 		if !cached {
 			continue
 		}
 		req := waiter.Request(protocol.AnySemaphore())
 		kind := fmt.Sprint(entry.Locks, req.Mode, waiter.Request(v1alpha1.DistLockSpec{}).Mode)
-		if _, holds := l.State.Hold(req.Owner); holds || req.Invalid != nil || !waiter.AwaitsStart() || blocked.Has(kind) {
+		_, holds := s.Hold(req.Owner)
+		waits := !holds && req.Invalid == nil && waiter.AwaitsStart()
+		if !waits || blocked.Has(kind) {
 			continue
 		}
-		set, err := l.readLocksFor(ctx, l.cache, waiter.Locks(), entry.UID)
+		set, err := r.readLocksFor(ctx, in, in.cache, waiter.Locks(), entry.UID)
 		if err == nil && (protocol.MultiLockFacts{Locks: set.States, Request: waiter.Request}).CanAcquire() {
 			return append(found, entry)
 		}
@@ -194,32 +232,32 @@ func (l *loader) multiLockBeyondLimit(ctx context.Context, reserver types.UID) (
 }
 
 // findReserver returns the oldest Job or claim that reserves this lock next, or "". It reads only caches.
-func (l *loader) findReserver(ctx context.Context) (types.UID, error) {
-	now, err := l.server.Time(ctx)
+func (r *multiLockReader) findReserver(ctx context.Context, in *reader) (types.UID, error) {
+	now, err := in.server.Time(ctx)
 	if err != nil {
 		return "", err
 	}
-	waiters := l.index.MultiLockWaiters(l.Key, math.MaxInt)
+	waiters := r.index.MultiLockWaiters(in.key, math.MaxInt)
 	slices.SortFunc(waiters, queue.CompareAge)
 	for _, entry := range waiters {
 		left := protocol.UntilReservation(entry.QueuedAt(), entry.ReservationDelay, now)
 		// Once it is due, it can start or stop reserving without any event for this lock, so poll.
-		l.recheckAfter(cmp.Or(left, PollInterval))
+		in.recheckAfter(cmp.Or(left, PollInterval))
 		if left > 0 {
 			continue
 		}
-		waiter, cached := l.cachedWaiter(ctx, entry)
+		waiter, cached := in.cachedWaiter(ctx, entry)
 		if !cached {
 			continue
 		}
-		names := objects.LocksIn(l.Key.Namespace, entry.Locks)
-		set, err := readLocks(ctx, l.cache, names)
+		names := objects.LocksIn(in.key.Namespace, entry.Locks)
+		set, err := readLocks(ctx, in.cache, names)
 		if err != nil {
 			return "", err
 		}
 		facts := protocol.MultiLockFacts{Locks: set.States, Request: waiter.Request}
 		next := facts.NextToReserve()
-		if next >= 0 && names[next] == l.Key && l.canReserve(entry, names, facts) {
+		if next >= 0 && names[next] == in.key && r.canReserve(entry, names, facts) {
 			return entry.UID, nil
 		}
 	}
@@ -227,19 +265,19 @@ func (l *loader) findReserver(ctx context.Context) (types.UID, error) {
 }
 
 // canReserve applies CanReserve to a multi-lock request and its locks.
-func (l *loader) canReserve(entry queue.Entry, names []types.NamespacedName, facts protocol.MultiLockFacts) bool {
+func (r *multiLockReader) canReserve(entry queue.Entry, names []types.NamespacedName, facts protocol.MultiLockFacts) bool {
 	return facts.CanReserve(func(i int, uid types.UID) bool {
-		other, known := l.index.Find(names[i], uid)
+		other, known := r.index.Find(names[i], uid)
 		return known && other.Phase == queue.Waiting && queue.CompareAge(other, entry) < 0
 	})
 }
 
 // cachedWaiter returns an entry's Job or claim, which must not be modified, or false while its event is still being
 // processed.
-func (l *loader) cachedWaiter(ctx context.Context, entry queue.Entry) (objects.Requester, bool) {
-	key := types.NamespacedName{Namespace: cmp.Or(entry.Namespace, l.Key.Namespace), Name: entry.Name}
+func (in *reader) cachedWaiter(ctx context.Context, entry queue.Entry) (objects.Requester, bool) {
+	key := types.NamespacedName{Namespace: cmp.Or(entry.Namespace, in.key.Namespace), Name: entry.Name}
 	waiter, object := objects.NewRequester(entry.Kind)
-	err := l.cache.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	err := in.cache.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
 	return waiter, err == nil
 }
 

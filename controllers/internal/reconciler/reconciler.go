@@ -62,20 +62,21 @@ type Reconciler struct {
 	hubWorkers *hubWorkers
 
 	// The stages of read.
-	locks    *lockReader
-	holds    *holdReader
-	startups *startupReader
+	locks      *lockReader
+	holds      *holdReader
+	startups   *startupReader
+	multiLocks *multiLockReader
 
 	// The writers, and the reports.
-	jobs       *jobWriter
-	claims     *claimWriter
-	requests   *requestWriter
-	groups     *groupWriter
-	multiLocks *multiLockWriter
-	keys       *keyWriter
-	hubs       *hubWriter
-	blockers   *blockerTracker
-	reporter   *report.Reporter
+	jobs           *jobWriter
+	claims         *claimWriter
+	requests       *requestWriter
+	groups         *groupWriter
+	multiLockPlans *multiLockWriter
+	keys           *keyWriter
+	hubs           *hubWriter
+	blockers       *blockerTracker
+	reporter       *report.Reporter
 }
 
 // New returns a Reconciler.
@@ -83,6 +84,7 @@ func New(o Options) *Reconciler {
 	c, m := o.Cluster, o.Memory
 	reporter := &report.Reporter{Events: c.Events, Live: c.Live, Clock: c.Clock, Index: m.Index, Reported: m.Reported}
 	patcher := &JobPatcher{Cluster: c, Metrics: o.Metrics, Reported: m.Reported}
+	multiLocks := &multiLockReader{index: m.Index, pods: m.Pods}
 	jobs := &jobWriter{cluster: c, server: o.Server, index: m.Index, tracker: m.Tracker, patcher: patcher, reporter: reporter}
 	claims := &claimWriter{cluster: c, server: o.Server, memory: m, metrics: o.Metrics, reporter: reporter}
 	requests := &requestWriter{live: c.Live, index: m.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip}
@@ -90,16 +92,17 @@ func New(o Options) *Reconciler {
 		cluster: c, memory: m, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
 		hubWorkers: newHubWorkers(),
 
-		locks:    &lockReader{memory: m},
-		holds:    &holdReader{index: m.Index, tracker: m.Tracker, pods: o.Pods},
-		startups: &startupReader{index: m.Index, pods: o.Pods},
+		locks:      &lockReader{memory: m},
+		holds:      &holdReader{index: m.Index, tracker: m.Tracker, pods: o.Pods},
+		startups:   &startupReader{index: m.Index, pods: o.Pods},
+		multiLocks: multiLocks,
 
 		jobs: jobs, claims: claims, requests: requests, reporter: reporter,
-		groups:     &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
-		multiLocks: &multiLockWriter{cluster: c, reported: m.Reported, jobs: jobs, claims: claims, requests: requests},
-		keys:       &keyWriter{cluster: c, keys: m.Keys, index: m.Index, tracker: m.Tracker},
-		hubs:       &hubWriter{cluster: c, server: o.Server, hubs: o.Hubs, tracker: m.Tracker, requests: requests},
-		blockers:   &blockerTracker{cluster: c, tracker: m.Tracker},
+		groups:         &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
+		multiLockPlans: &multiLockWriter{cluster: c, reported: m.Reported, jobs: jobs, claims: claims, requests: requests},
+		keys:           &keyWriter{cluster: c, keys: m.Keys, index: m.Index, tracker: m.Tracker},
+		hubs:           &hubWriter{cluster: c, server: o.Server, hubs: o.Hubs, tracker: m.Tracker, requests: requests},
+		blockers:       &blockerTracker{cluster: c, tracker: m.Tracker},
 	}
 }
 
@@ -217,7 +220,7 @@ func (r *Reconciler) decide(ctx context.Context, key types.NamespacedName, sourc
 
 // applyAndReport applies a decision and reports it. It returns the delay until the next retry or report.
 func (r *Reconciler) applyAndReport(ctx context.Context, d *decision) (time.Duration, error) {
-	afterMultiLocks, multiLockErr := r.multiLocks.commit(ctx, d)
+	afterMultiLocks, multiLockErr := r.multiLockPlans.commit(ctx, d)
 	afterLockReport := r.reportLock(ctx, d)
 	r.pods.Follow(d.Key, d.podsToWatch()) //nolint:contextcheck // the watches outlive this reconcile
 	afterApply, applyErr := r.apply(ctx, d)
