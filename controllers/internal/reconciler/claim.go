@@ -58,33 +58,35 @@ func (r *holdReader) readClaim(ctx context.Context, in *reader, lock lockSnapsho
 }
 
 // loadClaim is like loadJob for a claim.
-func (l *loader) loadClaim(ctx context.Context, entry queue.Entry) (*v1alpha1.LockClaim, error) {
-	if claim := l.Claims[entry.UID]; claim != nil {
+func (s *queueScan) loadClaim(ctx context.Context, entry queue.Entry) (*v1alpha1.LockClaim, error) {
+	if claim := s.Claims[entry.UID]; claim != nil {
 		return claim, nil
 	}
-	claim, err := l.reader.findClaim(ctx, entry.Ref())
+	claim, err := s.in.findClaim(ctx, entry.Ref())
 	if claim != nil {
-		l.Claims[entry.UID] = claim
+		s.Claims[entry.UID] = claim
 	}
 	return claim, err
 }
 
-func (l *loader) requestOfClaim(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
-	claim, err := l.loadClaim(ctx, entry)
+func (s *queueScan) requestOfClaim(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
+	claim, err := s.loadClaim(ctx, entry)
 	if err != nil || claim == nil || !protocol.ClaimWaits(claim) {
 		return nil, err
 	}
-	request := objects.Claim{LockClaim: claim}.Request(l.Lock.Spec)
-	_, holds := l.State.Hold(request.Owner)
+	req := objects.Claim{LockClaim: claim}.Request(s.lock.Lock.Spec)
+	_, holds := s.lock.State.Hold(req.Owner)
 	// A multi-lock claim can lose a reservation and keep waiting. Its status shows whether it was granted.
-	if claim.Spec.LeaseDurationSeconds != nil && !request.MultiLock && !holds && (entry.Released || l.Lock.Status.LastGranted == request.Owner) {
-		l.noteFinishedClaim(claim)
+	statusIsSilent := claim.Spec.LeaseDurationSeconds != nil && !req.MultiLock
+	wasGranted := entry.Released || s.lock.Lock.Status.LastGranted == req.Owner
+	if statusIsSilent && wasGranted && !holds {
+		s.noteFinishedClaim(claim)
 		return nil, nil
 	}
-	if !request.TryLock && l.isFromLostMember(ctx, claim) { // a free lock is never skipped
-		request.Deferred = protocol.MemberLost
+	if !req.TryLock && checkMember(ctx, s.in, s.tracker, s.lock.Lock.Spec, claim) { // a free lock is never skipped
+		req.Deferred = protocol.MemberLost
 	}
-	return &request, nil
+	return &req, nil
 }
 
 // claimWriter updates the status of LockClaims, and deletes those that have ended.

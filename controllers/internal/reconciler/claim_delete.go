@@ -48,12 +48,12 @@ func (l *loader) findExpiredClaims() {
 
 // noteFinishedClaim notes that a leased claim's hold has ended, although its status does not say so. If the client
 // does not delete the claim, the controller does after claimDeletionGrace.
-func (l *loader) noteFinishedClaim(claim *v1alpha1.LockClaim) {
-	l.learned.released = append(l.learned.released, claim.UID)
-	if left := claimDeletionGrace - l.tracker.SinceEnded(claim.UID); left > 0 {
-		l.recheckAfter(left)
+func (s *queueScan) noteFinishedClaim(claim *v1alpha1.LockClaim) {
+	s.in.learned.released = append(s.in.learned.released, claim.UID)
+	if left := claimDeletionGrace - s.tracker.SinceEnded(claim.UID); left > 0 {
+		s.in.recheckAfter(left)
 	} else {
-		l.ClaimsToDelete = append(l.ClaimsToDelete, claim)
+		s.leftoverClaims = append(s.leftoverClaims, claim)
 	}
 }
 

@@ -25,29 +25,29 @@ import (
 
 // addTimedOut adds the requests whose wait has timed out, regardless of their position. Creation times come from the
 // API server, so they are compared with its clock.
-func (l *loader) addTimedOut(ctx context.Context) error {
-	now, fresh := l.server.Now()
-	due, next := l.index.TimedOut(l.Key, now)
+func (s *queueScan) addTimedOut(ctx context.Context) error {
+	now, fresh := s.in.server.Now()
+	due, next := s.index.TimedOut(s.lock.Key, now)
 	if !fresh && (len(due) > 0 || !next.IsZero()) {
 		var err error
-		if now, err = l.server.Ask(ctx); err != nil {
+		if now, err = s.in.server.Ask(ctx); err != nil {
 			return err
 		}
-		due, next = l.index.TimedOut(l.Key, now)
+		due, next = s.index.TimedOut(s.lock.Key, now)
 	}
 	if !next.IsZero() {
-		l.recheckAfter(next.Sub(now) + time.Millisecond)
+		s.in.recheckAfter(next.Sub(now) + time.Millisecond)
 	}
 	for _, entry := range due {
-		if l.shouldDefer(entry) {
+		if s.postpone(entry) {
 			continue
 		}
-		req, err := l.loadRequest(ctx, entry)
+		req, err := s.loadRequest(ctx, entry)
 		if err != nil {
 			return err
 		}
 		if req != nil {
-			req.TimedOut = l.State.MayTimeOut(*req)
+			req.TimedOut = s.lock.State.MayTimeOut(*req)
 		}
 	}
 	return nil

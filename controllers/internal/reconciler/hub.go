@@ -77,10 +77,10 @@ func locksHeldAt(ctx context.Context, cache client.Reader, name string) (held []
 
 // addHubRequests loads the requests that have a hub claim, regardless of their local position, because the hub may
 // have granted them.
-func (l *loader) addHubRequests(ctx context.Context) error {
-	for uid := range queue.ByUID(l.Hub.Claims) {
-		if entry, known := l.index.Find(l.Key, uid); known && !entry.Job.Gone {
-			if _, err := l.loadRequest(ctx, entry); err != nil {
+func (s *queueScan) addHubRequests(ctx context.Context, hubClaims map[types.UID]*v1alpha1.LockClaim) error {
+	for uid := range queue.ByUID(hubClaims) {
+		if entry, known := s.index.Find(s.lock.Key, uid); known && !entry.Job.Gone {
+			if _, err := s.loadRequest(ctx, entry); err != nil {
 				return err
 			}
 		}

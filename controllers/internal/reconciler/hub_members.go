@@ -11,25 +11,25 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // +kubebuilder:rbac:groups=coordination.k8s.io,resources=leases,resourceNames=distlock-member,verbs=get
 
-// isFromLostMember reports whether a claim comes from a member whose Lease has expired. Only
-// progress depends on the result, so a Lease that can't be read counts as valid.
-func (l *loader) isFromLostMember(ctx context.Context, c *v1alpha1.LockClaim) bool {
-	if !protocol.IsFromMember(c) || !protocol.Allows(l.Lock.Spec, l.Key.Namespace, c.Namespace) {
+// checkMember reports whether a claim comes from a member whose Lease has expired, and caches the result in the
+// tracker. Only progress depends on the result, so a Lease that can't be read counts as valid.
+func checkMember(ctx context.Context, in *reader, t *tracker.Tracker, spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) (lost bool) {
+	if !protocol.IsFromMember(c) || !protocol.Allows(spec, in.key.Namespace, c.Namespace) {
 		return false
 	}
-	status := memberStatus{namespace: c.Namespace}
-	status.lost, status.validFor = l.tracker.MemberStatus(c.Namespace)
-	if status.validFor <= 0 {
-		status = l.checkMember(ctx, c.Namespace)
-		l.learned.members = append(l.learned.members, status)
+	lost, validFor := t.MemberStatus(c.Namespace)
+	if validFor <= 0 {
+		lost, validFor = readMemberStatus(ctx, in, c.Namespace)
+		in.learned.members = append(in.learned.members, memberStatus{c.Namespace, lost, validFor})
 	}
-	l.recheckAfter(status.validFor)
-	return status.lost
+	in.recheckAfter(validFor)
+	return lost
 }
 
 // memberStatus is the result of checking a member's Lease, and how long the result can be reused.
@@ -39,20 +39,21 @@ type memberStatus struct {
 	validFor  time.Duration
 }
 
-func (l *loader) checkMember(ctx context.Context, namespace string) memberStatus {
-	left, known := l.memberLeaseLeft(ctx, namespace)
+// readMemberStatus reports whether a member's Lease has expired, and how long that result can be reused.
+func readMemberStatus(ctx context.Context, in *reader, namespace string) (lost bool, validFor time.Duration) {
+	left, known := memberLeaseLeft(ctx, in, namespace)
 	if left <= 0 {
-		return memberStatus{namespace: namespace, lost: known, validFor: PollInterval}
+		return known, PollInterval
 	}
-	return memberStatus{namespace: namespace, validFor: min(left, time.Minute)}
+	return false, min(left, time.Minute)
 }
 
 // memberLeaseLeft returns the time until a member's Lease expires, by this cluster's clock.
-func (l *loader) memberLeaseLeft(ctx context.Context, namespace string) (left time.Duration, known bool) {
-	now, err := l.server.Time(ctx)
+func memberLeaseLeft(ctx context.Context, in *reader, namespace string) (left time.Duration, known bool) {
+	now, err := in.server.Time(ctx)
 	lease := &coordinationv1.Lease{}
 	if err == nil {
-		err = l.live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: v1alpha1.MemberLease}, lease)
+		err = in.live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: v1alpha1.MemberLease}, lease)
 	}
 	if client.IgnoreNotFound(err) != nil {
 		log.FromContext(ctx).Error(err, "can't check whether a member cluster is lost", "member", namespace)
@@ -75,7 +76,7 @@ func (l *loader) findUnusedGrants(ctx context.Context) {
 		if h.Ref == nil {
 			continue
 		}
-		if c := l.Claims[h.Ref.UID]; c != nil && protocol.IsUnusedGrant(c) && l.isFromLostMember(ctx, c) {
+		if c := l.Claims[h.Ref.UID]; c != nil && protocol.IsUnusedGrant(c) && checkMember(ctx, l.reader, l.r.memory.Tracker, l.Lock.Spec, c) {
 			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, metrics.ByFault, "was granted but never used, and " + protocol.MemberLost})
 		}
 		l.flush()

@@ -137,58 +137,58 @@ func jobOfHold(ctx context.Context, in *reader, h v1alpha1.Hold) (*batchv1.Job, 
 }
 
 // loadJob returns the Job of an entry, or nil if it is gone. A holder's Job is not read a second time.
-func (l *loader) loadJob(ctx context.Context, entry queue.Entry) (*batchv1.Job, error) {
-	if job := l.Jobs[entry.UID]; job != nil {
+func (s *queueScan) loadJob(ctx context.Context, entry queue.Entry) (*batchv1.Job, error) {
+	if job := s.Jobs[entry.UID]; job != nil {
 		return job, nil
 	}
-	job, err := l.reader.findJob(ctx, entry.Ref())
+	job, err := s.in.findJob(ctx, entry.Ref())
 	if job != nil {
-		l.Jobs[entry.UID] = job
+		s.Jobs[entry.UID] = job
 	}
 	return job, err
 }
 
-func (l *loader) requestOfJob(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
-	job, err := l.loadJob(ctx, entry)
+func (s *queueScan) requestOfJob(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
+	job, err := s.loadJob(ctx, entry)
 	if err != nil {
 		return nil, err
 	}
 	f := stateOf(job)
 	if f.Deleted {
-		return l.requestOfEndedJob(ctx, entry, f)
+		return s.requestOfEndedJob(ctx, entry, f)
 	}
 	if f.Finished {
-		l.learned.finishedJobs = append(l.learned.finishedJobs, entry.UID)
+		s.in.learned.finishedJobs = append(s.in.learned.finishedJobs, entry.UID)
 	}
-	if f.Finished || !slices.Contains(objects.LocksOf(job), l.Key) {
-		if entry.Job.Evidence == protocol.PodsLeft && requestsLock(job, l.Key) {
-			return l.requestOfEndedJob(ctx, entry, f)
+	if f.Finished || !slices.Contains(objects.LocksOf(job), s.lock.Key) {
+		if entry.Job.Evidence == protocol.PodsLeft && requestsLock(job, s.lock.Key) {
+			return s.requestOfEndedJob(ctx, entry, f)
 		}
 		return nil, nil
 	}
-	if _, holds := l.State.Hold(objects.JobOwner(job)); !holds && entry.Job.NeedsVerdict(f) {
-		return l.requestOfJobWithoutHold(ctx, entry, job)
+	if _, holds := s.lock.State.Hold(objects.JobOwner(job)); !holds && entry.Job.NeedsVerdict(f) {
+		return s.requestOfJobWithoutHold(ctx, entry, job)
 	}
 	if f.Decided {
 		return nil, nil
 	}
-	return l.annotatedRequest(job, false), nil
+	return s.annotatedRequest(job, false), nil
 }
 
 // annotatedRequest returns the request in a Job's annotations, and records whether it is invalid. An invalid request
 // still blocks the lock while the Job may have pods.
-func (l *loader) annotatedRequest(job *batchv1.Job, running bool) *protocol.Request {
-	req := objects.Job{Job: job}.Request(l.Lock.Spec)
+func (s *queueScan) annotatedRequest(job *batchv1.Job, running bool) *protocol.Request {
+	req := objects.Job{Job: job}.Request(s.lock.Lock.Spec)
 	req.Running = running
 	err := req.Invalid
-	if why := l.checkEligible(req); errors.Is(why, protocol.ErrNoRemember) {
+	if why := s.lock.checkEligible(req); errors.Is(why, protocol.ErrNoRemember) {
 		err = fmt.Errorf("annotation %s: %w", v1alpha1.OnceAnnotation, why)
 	}
 	if err != nil {
-		l.BadRequests = append(l.BadRequests, report.BadRequest{Job: job, Err: err})
+		s.badRequests = append(s.badRequests, report.BadRequest{Job: job, Err: err})
 	}
 	if err != nil && running {
-		return l.blockingRequest(req.Owner, req.Ref)
+		return blockingRequest(s.lock.Lock.Spec, req.Owner, req.Ref)
 	}
 	return &req
 }

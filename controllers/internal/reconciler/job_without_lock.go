@@ -26,73 +26,75 @@ func jobsWithoutHold(pods *queue.Pods, lock types.NamespacedName, s protocol.Sta
 	return jobs
 }
 
-// notePodsWithoutHold makes this decision judge the Job of each such pod, even if the replica has never seen the Job.
-func (l *loader) notePodsWithoutHold() {
-	for _, job := range jobsWithoutHold(l.r.memory.Pods, l.Key, l.State) {
-		l.learned.jobs = append(l.learned.jobs, jobFinding{job, protocol.JobRecord.ObservePod})
+// notePodsWithoutHold marks the Job of each such pod in the index. The queue's stage then judges the Job, even if the
+// replica has never seen it.
+func (m *Memory) notePodsWithoutHold(lock lockSnapshot) {
+	var learned findings
+	for _, job := range jobsWithoutHold(m.Pods, lock.Key, lock.State) {
+		learned.jobs = append(learned.jobs, jobFinding{job, protocol.JobRecord.ObservePod})
 	}
-	l.flush()
+	m.record(lock.Key, learned)
 }
 
 // requestOfJobWithoutHold returns the request of a Job that may have pods according to the cache, from a live read. If
 // the Job has finished or was deleted since, its pods still block the lock.
-func (l *loader) requestOfJobWithoutHold(ctx context.Context, entry queue.Entry, job *batchv1.Job) (*protocol.Request, error) {
-	live, err := liveJob(ctx, l.live, protocol.JobRef(job.Name, job.UID), job.Namespace)
+func (s *queueScan) requestOfJobWithoutHold(ctx context.Context, entry queue.Entry, job *batchv1.Job) (*protocol.Request, error) {
+	live, err := liveJob(ctx, s.in.live, protocol.JobRef(job.Name, job.UID), job.Namespace)
 	if err != nil {
 		return nil, err
 	}
 	state := stateOf(live)
 	if state.Deleted || state.Finished {
-		return l.requestOfEndedJob(ctx, entry, state)
+		return s.requestOfEndedJob(ctx, entry, state)
 	}
-	pods, err := checkPods(ctx, l.reader, l.r.memory.Index, entry.Ref(), state, nil)
-	l.Pods[entry.UID] = pods
+	pods, err := checkPods(ctx, s.in, s.index, entry.Ref(), state, nil)
+	s.Pods[entry.UID] = pods
 	aboutToFinish := pods.Ended && state.Pods != protocol.StoppedUntilResumed
 	if err != nil || aboutToFinish {
 		return nil, err
 	}
 	if !pods.Ended && !state.Stopped {
-		if err := l.confirmHasNoHold(ctx, live); err != nil {
+		if err := confirmHasNoHold(ctx, s.in.live, s.lock, live); err != nil {
 			return nil, err
 		}
-		l.learned.podsLeft(entry.Ref())
+		s.in.learned.podsLeft(entry.Ref())
 	}
-	l.Jobs[entry.UID] = live
-	return l.annotatedRequest(live, !pods.Ended), nil
+	s.Jobs[entry.UID] = live
+	return s.annotatedRequest(live, !pods.Ended), nil
 }
 
 // confirmHasNoHold returns ErrStale if the lock has changed since the snapshot, because a running Job may now hold it.
 // A grant precedes the Job's start, so the Job must have been read first.
-func (l *loader) confirmHasNoHold(ctx context.Context, job *batchv1.Job) error {
+func confirmHasNoHold(ctx context.Context, live client.Reader, read lockSnapshot, job *batchv1.Job) error {
 	lock := &v1alpha1.DistLock{}
-	if err := l.live.Get(ctx, l.Key, lock); client.IgnoreNotFound(err) != nil {
-		return fmt.Errorf("reading DistLock %s: %w", l.Key, err)
+	if err := live.Get(ctx, read.Key, lock); client.IgnoreNotFound(err) != nil {
+		return fmt.Errorf("reading DistLock %s: %w", read.Key, err)
 	}
-	if lock.ResourceVersion != l.Lock.ResourceVersion {
-		return fmt.Errorf("checking DistLock %s for Job %s: %w", l.Key, job.Name, ErrStale)
+	if lock.ResourceVersion != read.Lock.ResourceVersion {
+		return fmt.Errorf("checking DistLock %s for Job %s: %w", read.Key, job.Name, ErrStale)
 	}
 	return nil
 }
 
 // requestOfEndedJob returns a request that blocks the lock while a Job without a hold can still have pods,
 // although it is deleted, finished, or no longer names the lock.
-func (l *loader) requestOfEndedJob(ctx context.Context, entry queue.Entry, state protocol.JobState) (*protocol.Request, error) {
+func (s *queueScan) requestOfEndedJob(ctx context.Context, entry queue.Entry, state protocol.JobState) (*protocol.Request, error) {
 	owner := protocol.JobOwner(entry.Name, entry.UID)
-	if _, holds := l.State.Hold(owner); holds || !isValidRef(entry.Ref(), l.Key.Namespace) {
+	if _, holds := s.lock.State.Hold(owner); holds || !isValidRef(entry.Ref(), s.lock.Key.Namespace) {
 		return nil, nil
 	}
-	pods, err := checkPods(ctx, l.reader, l.r.memory.Index, entry.Ref(), state, nil)
-	l.Pods[entry.UID] = pods
+	pods, err := checkPods(ctx, s.in, s.index, entry.Ref(), state, nil)
+	s.Pods[entry.UID] = pods
 	if err != nil || pods.Ended {
 		return nil, err
 	}
-	return l.blockingRequest(owner, entry.Ref()), nil
+	return blockingRequest(s.lock.Lock.Spec, owner, entry.Ref()), nil
 }
 
 // blockingRequest returns an Exclusive request for a Job that may have pods, and whose request is unknown.
-func (l *loader) blockingRequest(owner string, ref *v1alpha1.ObjectRef) *protocol.Request {
+func blockingRequest(spec v1alpha1.DistLockSpec, owner string, ref *v1alpha1.ObjectRef) *protocol.Request {
 	return &protocol.Request{
-		Waiter:  protocol.NewWaiter(l.Lock.Spec, owner, new(v1alpha1.Exclusive), nil, nil, ref),
+		Waiter:  protocol.NewWaiter(spec, owner, new(v1alpha1.Exclusive), nil, nil, ref),
 		Running: true,
 	}
 }

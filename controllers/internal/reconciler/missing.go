@@ -74,12 +74,16 @@ func (r *lockReader) explainMissing(ctx context.Context, in *reader) (lockSnapsh
 // reconcileOutOfScope treats a lock in a namespace that is not served, or does not exist, as missing for its waiters in
 // other namespaces: they are told why they wait, and time out. Its holders are left alone.
 func (r *Reconciler) reconcileOutOfScope(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
-	l := r.newLoader(key)
-	if err := l.loadGuests(ctx); err != nil {
+	in := r.newReader(key)
+	lock := missingLock(key)
+	lock.OutOfScope = true
+	guests, err := r.queue.readGuests(ctx, in, lock)
+	if err != nil {
 		return 0, err
 	}
-	_, effects := protocol.Decide(l.State, l.Observed, r.cluster.Clock.Now())
-	d := &decision{snapshot: l.snapshot, Effects: effects, Stored: l.Lock}
+	s := snapshot{lockSnapshot: lock, requesters: guests.requesters, Observed: protocol.Observed{Requests: guests.Requests}}
+	_, effects := protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
+	d := &decision{snapshot: s, Effects: effects, Stored: lock.Lock}
 	r.recordProblems(d)
 	errs := []error{r.claims.reportWaiting(ctx, d)}
 	for _, leaving := range effects.GaveUp {
@@ -88,41 +92,39 @@ func (r *Reconciler) reconcileOutOfScope(ctx context.Context, key types.Namespac
 	errs = append(errs, r.reporter.Report(ctx, d.view(), effects))
 	afterReasons := r.storeWaitReasons(ctx, d)
 	afterStale, err := splitStale(errs)
-	return protocol.Soonest(l.recheck, afterStale, afterReasons), err
+	return protocol.Soonest(in.recheck, afterStale, afterReasons), err
 }
 
-// loadGuests loads the waiters from served namespaces for a lock outside the scope.
-func (l *loader) loadGuests(ctx context.Context) error {
-	l.Lock = &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: l.Key.Namespace, Name: l.Key.Name}}
-	l.State.Missing = true
-	l.OutOfScope = true
-	for _, entry := range l.index.WaitingAfter(l.Key, queue.Entry{}, math.MaxInt32) {
-		if entry.Namespace == "" || !l.scope.Contains(entry.Namespace) {
+// readGuests returns the waiters from served namespaces for a lock outside the scope.
+func (r *queueReader) readGuests(ctx context.Context, in *reader, lock lockSnapshot) (waitersSnapshot, error) {
+	guests := waitersSnapshot{requesters: newRequesters()}
+	for _, entry := range r.index.WaitingAfter(lock.Key, queue.Entry{}, math.MaxInt32) {
+		if entry.Namespace == "" || !r.scope.Contains(entry.Namespace) {
 			continue
 		}
 		waiter, object := objects.NewRequester(entry.Kind)
-		err := l.get(ctx, types.NamespacedName{Namespace: entry.Namespace, Name: entry.Name}, object)
+		err := in.get(ctx, types.NamespacedName{Namespace: entry.Namespace, Name: entry.Name}, object)
 		if client.IgnoreNotFound(err) != nil {
-			return fmt.Errorf("reading the waiter %s/%s: %w", entry.Namespace, entry.Name, err)
+			return waitersSnapshot{}, fmt.Errorf("reading the waiter %s/%s: %w", entry.Namespace, entry.Name, err)
 		}
 		if object.GetUID() != entry.UID || !waiter.AwaitsStart() {
 			continue
 		}
 		switch o := object.(type) {
 		case *batchv1.Job:
-			l.Jobs[entry.UID] = o
+			guests.Jobs[entry.UID] = o
 		case *v1alpha1.LockClaim:
-			l.Claims[entry.UID] = o
+			guests.Claims[entry.UID] = o
 		}
-		timedOut, err := l.checkDeadline(ctx, entry.Deadline)
+		timedOut, err := in.checkDeadline(ctx, entry.Deadline)
 		if err != nil {
-			return err
+			return waitersSnapshot{}, err
 		}
-		req := waiter.Request(l.Lock.Spec)
-		req.TimedOut = timedOut && l.State.MayTimeOut(req)
-		l.Observed.Requests = append(l.Observed.Requests, req)
+		req := waiter.Request(lock.Lock.Spec)
+		req.TimedOut = timedOut && lock.State.MayTimeOut(req)
+		guests.Requests = append(guests.Requests, req)
 	}
-	return nil
+	return guests, nil
 }
 
 // missingLockWaiters returns the number of waiters if the lock does not exist, and zero otherwise.

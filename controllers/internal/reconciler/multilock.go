@@ -167,37 +167,39 @@ func readLocks(ctx context.Context, from client.Reader, names []types.Namespaced
 	return set, nil
 }
 
-// addMultiLockRequests adds the multi-lock requests. Only the one that reserves this lock blocks other waiters.
-func (l *loader) addMultiLockRequests(ctx context.Context) error {
-	multiLock := l.index.MultiLockWaiters(l.Key, protocol.Limits.MultiLock)
+// addMultiLockRequests adds the multi-lock requests. Only the one that reserves this lock blocks other waiters. It
+// returns the hub lock that each request names, if any.
+func (s *queueScan) addMultiLockRequests(ctx context.Context) (inHub map[types.UID]string, err error) {
+	multiLock := s.index.MultiLockWaiters(s.lock.Key, protocol.Limits.MultiLock)
 	if len(multiLock) == 0 {
-		return nil
+		return nil, nil
 	}
-	reserver, err := l.r.multiLocks.findReserver(ctx, l.reader)
+	reserver, err := s.multiLocks.findReserver(ctx, s.in)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if len(multiLock) == protocol.Limits.MultiLock {
-		multiLock = append(multiLock, l.r.multiLocks.waitersBeyondLimit(ctx, l.reader, l.State, reserver)...)
+		multiLock = append(multiLock, s.multiLocks.waitersBeyondLimit(ctx, s.in, s.lock.State, reserver)...)
 	}
+	inHub = map[types.UID]string{}
 	for _, entry := range multiLock {
-		req, err := l.loadRequest(ctx, entry)
+		req, err := s.loadRequest(ctx, entry)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		names := objects.LocksIn(l.Key.Namespace, entry.Locks)
-		set, err := readLocks(ctx, l.cache, names) // with a stale cache, the request at worst joins another queue
+		names := objects.LocksIn(s.lock.Key.Namespace, entry.Locks)
+		set, err := readLocks(ctx, s.in.cache, names) // with a stale cache, the request at worst joins another queue
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if i := slices.IndexFunc(set.States, func(s protocol.State) bool { return s.Spec.Hub != nil }); i >= 0 {
-			l.InHub[entry.UID] = names[i].Name
+		if i := slices.IndexFunc(set.States, func(other protocol.State) bool { return other.Spec.Hub != nil }); i >= 0 {
+			inHub[entry.UID] = names[i].Name
 		}
 		if req != nil && entry.UID == reserver {
 			*req = req.Queued()
 		}
 	}
-	return nil
+	return inHub, nil
 }
 
 // waitersBeyondLimit returns up to two multi-lock requests from beyond the first waiters: the one that reserves

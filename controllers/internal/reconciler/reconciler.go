@@ -66,6 +66,7 @@ type Reconciler struct {
 	holds      *holdReader
 	startups   *startupReader
 	multiLocks *multiLockReader
+	queue      *queueReader
 
 	// The writers, and the reports.
 	jobs           *jobWriter
@@ -96,6 +97,7 @@ func New(o Options) *Reconciler {
 		holds:      &holdReader{index: m.Index, tracker: m.Tracker, pods: o.Pods},
 		startups:   &startupReader{index: m.Index, pods: o.Pods},
 		multiLocks: multiLocks,
+		queue:      &queueReader{index: m.Index, tracker: m.Tracker, scope: o.Scope, multiLocks: multiLocks},
 
 		jobs: jobs, claims: claims, requests: requests, reporter: reporter,
 		groups:         &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
@@ -185,7 +187,6 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 		return s, err
 	}
 	l.Observed = protocol.Observed{Holds: holds.Facts, TokenTimes: ages.TokenTimes, CooldownAge: ages.CooldownAge, WaitingCountAge: ages.WaitingCountAge}
-	l.requesters = holds.requesters
 	l.SessionPods = holds.SessionPods
 	if err := l.loadWaiters(ctx, holds); err != nil {
 		return s, err

@@ -1,6 +1,8 @@
 package reconciler
 
 import (
+	"maps"
+
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -18,6 +20,11 @@ type requesters struct {
 
 func newRequesters() requesters {
 	return requesters{Jobs: map[types.UID]*batchv1.Job{}, Claims: map[types.UID]*v1alpha1.LockClaim{}, Pods: map[types.UID]podCheck{}}
+}
+
+// clone returns a copy that shares the objects, but not the maps.
+func (s requesters) clone() requesters {
+	return requesters{Jobs: maps.Clone(s.Jobs), Claims: maps.Clone(s.Claims), Pods: maps.Clone(s.Pods)}
 }
 
 // requester returns the Job or claim behind a ref, or nil if none was read.

@@ -3,128 +3,211 @@ package reconciler
 import (
 	"cmp"
 	"context"
+	"maps"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// requestSet caches the requests that one reconcile has read.
-type requestSet struct {
-	requests   map[types.UID]*protocol.Request // by Job or claim; nil if it no longer requests the lock
-	counted    map[types.UID]bool              // those that the index counts as waiting, from allowed namespaces
-	first      map[types.UID]bool              // those that every reconcile reads, because they are near the head of the queue
-	disallowed int                             // waiters from namespaces that the lock doesn't allow
-	contested  map[types.UID]bool              // the Jobs in Observed.Groups, which may leave the queue
+// waitersSnapshot has the requests that can affect a decision. The first three fields are those of protocol.Observed.
+type waitersSnapshot struct {
+	Requests    []protocol.Request
+	MoreWaiting int
+	Groups      [][]protocol.GroupMember
+
+	HasUnread      bool // some waiters may be missing from Requests
+	BadRequests    []report.BadRequest
+	InHub          map[types.UID]string  // the hub lock that a multi-lock request names, if any
+	LeftoverClaims []*v1alpha1.LockClaim // their clients should have deleted them
+	requesters                           // of the holders and the waiters
 }
 
-func newRequestSet() requestSet {
-	return requestSet{requests: map[types.UID]*protocol.Request{}, counted: map[types.UID]bool{}, first: map[types.UID]bool{}, contested: map[types.UID]bool{}}
+// queueReader is the stage that reads a lock's requests.
+type queueReader struct {
+	index      *queue.Index
+	tracker    *tracker.Tracker
+	scope      Scope
+	multiLocks *multiLockReader
 }
 
-// loadRequests loads the requests that can affect this decision: the holders, the stored queue, the first waiters, and
-// those that always need a check. The others are only counted.
-func (l *loader) loadRequests(ctx context.Context) error {
-	if err := l.addHoldersAndQueue(ctx); err != nil {
-		return err
+// read returns the requests of the holders, of the stored queue, of the first waiters, and those that always need a
+// check. It only counts the others. hubClaims are this cluster's claims at the lock's hub, and passedOver are the
+// startup claims to defer.
+//
+// It updates the replica's memory with what the watches may not have delivered yet: the verdicts on Jobs, and which
+// requests have ended.
+func (r *queueReader) read(
+	ctx context.Context, in *reader, lock lockSnapshot, holds holdsSnapshot, hubClaims map[types.UID]*v1alpha1.LockClaim, passedOver map[types.UID]bool,
+) (waitersSnapshot, error) {
+	s := &queueScan{
+		queueReader: r, in: in, lock: lock, passedOver: passedOver,
+		requesters: holds.clone(), requests: map[types.UID]*protocol.Request{}, counted: sets.New[types.UID](),
 	}
-	if err := l.confirmStoredOrder(ctx); err != nil {
-		return err
+	if err := s.addHoldersAndQueue(ctx); err != nil {
+		return waitersSnapshot{}, err
 	}
-	for _, entry := range l.index.NeedingCheck(l.Key) {
-		if l.shouldDefer(entry) {
-			continue
-		}
-		if _, err := l.loadRequest(ctx, entry); err != nil {
-			return err
-		}
+	if err := s.confirmStoredOrder(ctx); err != nil {
+		return waitersSnapshot{}, err
 	}
-	for _, add := range []func(context.Context) error{l.addMultiLockRequests, l.addHubRequests, l.addTimedOut, l.addQueueHead} {
-		if err := add(ctx); err != nil {
-			return err
-		}
+	if err := s.addNeedingCheck(ctx); err != nil {
+		return waitersSnapshot{}, err
 	}
-	for _, req := range queue.ByUID(l.requests) {
+	inHub, err := s.addMultiLockRequests(ctx)
+	if err != nil {
+		return waitersSnapshot{}, err
+	}
+	if err := s.addHubRequests(ctx, hubClaims); err != nil {
+		return waitersSnapshot{}, err
+	}
+	if err := s.addTimedOut(ctx); err != nil {
+		return waitersSnapshot{}, err
+	}
+	head, err := s.addQueueHead(ctx, holds.Facts)
+	if err != nil {
+		return waitersSnapshot{}, err
+	}
+
+	waiters := waitersSnapshot{
+		Requests: s.currentRequests(), Groups: head.groups,
+		BadRequests: s.badRequests, InHub: inHub, LeftoverClaims: s.leftoverClaims, requesters: s.requesters,
+	}
+	waiters.MoreWaiting, waiters.HasUnread = s.countMoreWaiting(waiters.Requests, head.first)
+	// A lock's status can name any Job. Ignore those that do not request the lock.
+	maps.DeleteFunc(waiters.Jobs, func(_ types.UID, job *batchv1.Job) bool { return !requestsLock(job, lock.Key) })
+	return waiters, nil
+}
+
+// queueScan is the working set of one queueReader.read. Each add method selects entries of the index, and passes them to
+// loadRequest, which reads each one once.
+type queueScan struct {
+	*queueReader
+	in         *reader
+	lock       lockSnapshot
+	passedOver map[types.UID]bool
+
+	requesters
+	requests       map[types.UID]*protocol.Request // by Job or claim; nil if it no longer requests the lock
+	counted        sets.Set[types.UID]             // those that the index counts as waiting, from allowed namespaces
+	disallowed     int                             // waiters from namespaces that the lock doesn't allow
+	badRequests    []report.BadRequest
+	leftoverClaims []*v1alpha1.LockClaim
+}
+
+// currentRequests returns the loaded requests that have not ended, in a fixed order.
+func (s *queueScan) currentRequests() (current []protocol.Request) {
+	for _, req := range queue.ByUID(s.requests) {
 		if req != nil {
-			l.Observed.Requests = append(l.Observed.Requests, *req)
+			current = append(current, *req)
 		}
 	}
-	l.countMoreWaiting()
-	return nil
+	return current
 }
 
-// countMoreWaiting counts the waiters that the decision does not. The total must not depend on which waiters were read
-// for a report, or each sweep would rewrite status.waiting. So a disallowed namespace never counts, and a request
-// far back in the queue always does.
-func (l *loader) countMoreWaiting() {
-	allowed, all := l.index.CountWaiting(l.Key, l.allowsNamespace)
-	more := allowed - len(l.counted)
-	for _, r := range l.Observed.Requests {
-		_, holds := l.State.Hold(r.Owner)
-		farBack := l.counted[r.Ref.UID] && !l.first[r.Ref.UID] && !holds && !r.Running && !r.TimedOut
-		if farBack && (r.Ineligible || l.State.ExceedsCapacity(r.Waiter)) {
+// countMoreWaiting counts the waiters that the decision does not, and reports whether any waiter was not read. first
+// are the requests that every reconcile reads.
+//
+// The total must not depend on which waiters were read for a report, or each sweep would rewrite status.waiting. So a
+// disallowed namespace never counts, and a request far back in the queue always does.
+func (s *queueScan) countMoreWaiting(requests []protocol.Request, first sets.Set[types.UID]) (more int, hasUnread bool) {
+	allowed, all := s.index.CountWaiting(s.lock.Key, s.lock.allowsNamespace)
+	more = allowed - len(s.counted)
+	for _, r := range requests {
+		_, holds := s.lock.State.Hold(r.Owner)
+		waits := !holds && !r.Running && !r.TimedOut
+		farBack := s.counted.Has(r.Ref.UID) && !first.Has(r.Ref.UID)
+		neverQueued := r.Ineligible || s.lock.State.ExceedsCapacity(r.Waiter)
+		if waits && farBack && neverQueued {
 			more++
 		}
 	}
-	l.Observed.MoreWaiting = max(more, 0)
-	l.HasUnread = all > len(l.counted)
+	return max(more, 0), all > len(s.counted)
 }
 
 // addHoldersAndQueue loads the requests of the holders and of the stored queue. A holder whose hold ends may request
 // the lock again.
-func (l *loader) addHoldersAndQueue(ctx context.Context) error {
-	for _, ref := range protocol.RefsIn(l.Lock.Status) {
+func (s *queueScan) addHoldersAndQueue(ctx context.Context) error {
+	for _, ref := range protocol.RefsIn(s.lock.Lock.Status) {
 		if queue.KindOf(ref) == queue.Other {
 			continue
 		}
-		entry, known := l.index.Find(l.Key, ref.UID)
+		entry, known := s.index.Find(s.lock.Key, ref.UID)
 		if !known {
 			entry = queue.EntryOf(ref)
 		}
-		if _, err := l.loadRequest(ctx, entry); err != nil {
+		if _, err := s.loadRequest(ctx, entry); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// addQueueHead adds the waiters that no other request may overtake (rule: order). It must be the last step that adds
-// requests. Watch events can arrive meanwhile, so it repeats until a pass adds nothing.
-func (l *loader) addQueueHead(ctx context.Context) error {
-	for {
-		before := len(l.requests)
-		if err := l.addGroups(ctx); err != nil {
+// addNeedingCheck loads the requests that every decision must check, regardless of their position.
+func (s *queueScan) addNeedingCheck(ctx context.Context) error {
+	for _, entry := range s.index.NeedingCheck(s.lock.Key) {
+		if s.postpone(entry) {
+			continue
+		}
+		if _, err := s.loadRequest(ctx, entry); err != nil {
 			return err
 		}
-		if err := l.addFirstWaiters(ctx); err != nil || len(l.requests) == before {
-			return err
+	}
+	return nil
+}
+
+// queueHead describes the waiters that no other request may overtake.
+type queueHead struct {
+	groups [][]protocol.GroupMember
+	first  sets.Set[types.UID] // the waiters that were read because they are near the head of the queue
+}
+
+// addQueueHead adds the waiters that no other request may overtake (rule: order). It must be the last step that adds
+// requests. Watch events can arrive meanwhile, so it repeats until a pass adds nothing.
+func (s *queueScan) addQueueHead(ctx context.Context, holds map[string]protocol.HoldFacts) (queueHead, error) {
+	first := sets.New[types.UID]()
+	contested := sets.New[types.UID]()
+	for {
+		before := len(s.requests)
+		groups, members, err := s.addGroups(ctx)
+		if err != nil {
+			return queueHead{}, err
+		}
+		contested.Insert(members...)
+		visited, err := s.addFirstWaiters(ctx, holds, contested)
+		first.Insert(visited...)
+		if err != nil || len(s.requests) == before {
+			return queueHead{groups: groups, first: first}, err
 		}
 	}
 }
 
 // addFirstWaiters loads waiters in order, until no later one could be granted the lock or fit into the stored queue.
-// An Exclusive request blocks all later grants.
-func (l *loader) addFirstWaiters(ctx context.Context) error {
+// An Exclusive request blocks all later grants. The contested Jobs may be superseded, so they block nothing.
+func (s *queueScan) addFirstWaiters(ctx context.Context, holds map[string]protocol.HoldFacts, contested sets.Set[types.UID]) (visited []types.UID, err error) {
 	var last queue.Entry
-	blocks := l.State.BlocksLaterRequests(l.Observed.Holds)
+	blocks := s.lock.State.BlocksLaterRequests(holds)
 	for wanted, blocked := 0, 0; blocked <= protocol.Limits.StoredQueue && wanted < protocol.Limits.StoredQueue+protocol.Limits.Holders; {
-		next := l.index.WaitingAfter(l.Key, last, protocol.Limits.StoredQueue)
+		next := s.index.WaitingAfter(s.lock.Key, last, protocol.Limits.StoredQueue)
 		if len(next) == 0 {
-			return nil
+			return visited, nil
 		}
 		for _, last = range next {
-			if !l.allowsNamespace(last.Namespace) {
+			if !s.lock.allowsNamespace(last.Namespace) {
 				continue // it is loaded only for reports and timeouts
 			}
-			l.first[last.UID] = true
-			req, err := l.loadRequest(ctx, last)
+			visited = append(visited, last.UID)
+			req, err := s.loadRequest(ctx, last)
 			if err != nil {
-				return err
+				return nil, err
 			}
-			if req == nil || l.contested[last.UID] || !blocks(*req) {
+			if req == nil || contested.Has(last.UID) || !blocks(*req) {
 				continue
 			}
 			wanted++
@@ -133,63 +216,67 @@ func (l *loader) addFirstWaiters(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
+	return visited, nil
 }
 
 // maxDisallowedReports limits how many waiters from disallowed namespaces get a report in one reconcile. Anyone can
 // create such waiters, and each report is a write that delays the next handover.
 const maxDisallowedReports = 2
 
-// shouldDefer reports whether to leave a waiter to a later reconcile, which it schedules.
-func (l *loader) shouldDefer(entry queue.Entry) bool {
-	if _, requests := l.requests[entry.UID]; requests || entry.Phase != queue.Waiting || entry.Released || entry.Job.MayHavePods() || l.allowsNamespace(entry.Namespace) {
+// postpone counts a waiter against maxDisallowedReports, if that applies to it. Beyond the limit, it schedules another
+// reconcile for the waiter, and reports true.
+func (s *queueScan) postpone(entry queue.Entry) (postponed bool) {
+	_, loaded := s.requests[entry.UID]
+	onlyWaits := entry.Phase == queue.Waiting && !entry.Released && !entry.Job.MayHavePods()
+	if loaded || !onlyWaits || s.lock.allowsNamespace(entry.Namespace) {
 		return false
 	}
-	l.disallowed++
-	if l.disallowed <= maxDisallowedReports {
+	s.disallowed++
+	if s.disallowed <= maxDisallowedReports {
 		return false
 	}
-	l.recheckAfter(100 * time.Millisecond)
+	s.in.recheckAfter(100 * time.Millisecond)
 	return true
 }
 
 // loadRequest returns the current request of a Job or claim, or nil if it has none.
-func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
-	if req, done := l.requests[entry.UID]; done {
+func (s *queueScan) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
+	if req, done := s.requests[entry.UID]; done {
 		return req, nil
 	}
-	defer l.flush()
+	defer s.in.flush()
 	var req *protocol.Request
 	var err error
 	switch entry.Kind {
 	case queue.Job:
-		req, err = l.requestOfJob(ctx, entry)
+		req, err = s.requestOfJob(ctx, entry)
 	case queue.Claim:
-		req, err = l.requestOfClaim(ctx, entry)
+		req, err = s.requestOfClaim(ctx, entry)
 	case queue.Other:
 	}
-	if err == nil && req == nil && l.Jobs[entry.UID] == nil && l.Claims[entry.UID] == nil {
-		l.learned.deleted = append(l.learned.deleted, entry.UID)
+	gone := req == nil && s.requester(entry.Ref()) == nil
+	if err == nil && gone {
+		s.in.learned.deleted = append(s.in.learned.deleted, entry.UID)
 	}
-	switch namespace := cmp.Or(entry.Namespace, l.Key.Namespace); {
+	switch namespace := cmp.Or(entry.Namespace, s.lock.Key.Namespace); {
 	case req == nil || req.Running:
-	case !l.scope.Contains(namespace):
+	case !s.scope.Contains(namespace):
 		req = nil // it leaves the stored queue
-	case l.scope.IsEntering(namespace):
+	case s.scope.IsEntering(namespace):
 		req = nil
-		l.recheckAfter(enteringPollInterval)
+		s.in.recheckAfter(enteringPollInterval)
 	}
 	if req != nil {
 		req.FirstVersion = entry.FirstVersion
 		req.Move = entry.Move()
-		req.Ineligible = l.checkEligible(*req) != nil
+		req.Ineligible = s.lock.checkEligible(*req) != nil
 	}
-	if req != nil && l.yields.PassedOver[entry.UID] {
+	if req != nil && s.passedOver[entry.UID] {
 		req.Deferred = protocol.RevisionFailed
 	}
-	l.requests[entry.UID] = req
-	if entry.IsActive() && entry.Locks == "" && l.allowsNamespace(entry.Namespace) {
-		l.counted[entry.UID] = true
+	s.requests[entry.UID] = req
+	if entry.IsActive() && entry.Locks == "" && s.lock.allowsNamespace(entry.Namespace) {
+		s.counted.Insert(entry.UID)
 	}
 	return req, err
 }
@@ -197,34 +284,34 @@ func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.
 // confirmStoredOrder rereads the positions of requests that contradict the stored queue. A lagging cache can
 // still show a Job's position from before its revocation or a change of its priority, and must not
 // reorder the queue (rule: order).
-func (l *loader) confirmStoredOrder(ctx context.Context) error {
+func (s *queueScan) confirmStoredOrder(ctx context.Context) error {
 	var previous *protocol.Request
-	for _, w := range l.Lock.Status.Queue {
-		if w.Ref == nil || l.requests[w.Ref.UID] == nil || l.requests[w.Ref.UID].Running {
+	for _, w := range s.lock.Lock.Status.Queue {
+		if w.Ref == nil || s.requests[w.Ref.UID] == nil || s.requests[w.Ref.UID].Running {
 			continue
 		}
-		requests := l.requests[w.Ref.UID]
-		if previous != nil && requests.JoinedBefore(*previous) {
-			if err := l.rereadPositions(ctx, previous, requests); err != nil {
+		req := s.requests[w.Ref.UID]
+		if previous != nil && req.JoinedBefore(*previous) {
+			if err := s.rereadPositions(ctx, previous, req); err != nil {
 				return err
 			}
 		}
-		previous = requests
+		previous = req
 	}
 	return nil
 }
 
-func (l *loader) rereadPositions(ctx context.Context, requests ...*protocol.Request) error {
+func (s *queueScan) rereadPositions(ctx context.Context, requests ...*protocol.Request) error {
 	for _, req := range requests {
-		if l.Jobs[req.Ref.UID] == nil && !req.FromMember { // the position of other claims is immutable
+		if s.Jobs[req.Ref.UID] == nil && !req.FromMember { // the position of other claims is immutable
 			continue
 		}
-		requester, err := liveRequester(ctx, l.live, req.Ref, l.Key.Namespace)
+		requester, err := liveRequester(ctx, s.in.live, req.Ref, s.lock.Key.Namespace)
 		if err != nil {
 			return err
 		}
 		if requester != nil {
-			live := requester.Request(l.Lock.Spec)
+			live := requester.Request(s.lock.Lock.Spec)
 			req.Since = live.Since
 			req.Ahead = live.Ahead
 		}

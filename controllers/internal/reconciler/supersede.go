@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	clientevents "k8s.io/client-go/tools/events"
 
@@ -17,25 +18,25 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// addGroups adds the Jobs that may supersede each other, whatever their position.
-func (l *loader) addGroups(ctx context.Context) error {
-	l.Observed.Groups = nil
-	for _, contenders := range l.index.ContestedGroups(l.Key) {
+// addGroups adds the Jobs that may supersede each other, whatever their position. It returns the groups that have
+// several Jobs, and all the Jobs that it found.
+func (s *queueScan) addGroups(ctx context.Context) (groups [][]protocol.GroupMember, members []types.UID, err error) {
+	for _, contenders := range s.index.ContestedGroups(s.lock.Key) {
 		var group []protocol.GroupMember
 		for _, entry := range contenders {
-			if _, err := l.loadRequest(ctx, entry); err != nil {
-				return err
+			if _, err := s.loadRequest(ctx, entry); err != nil {
+				return nil, nil, err
 			}
-			if job := l.Jobs[entry.UID]; job != nil && protocol.JobGroup(job) == entry.Group {
-				l.contested[entry.UID] = true
+			if job := s.Jobs[entry.UID]; job != nil && protocol.JobGroup(job) == entry.Group {
+				members = append(members, entry.UID)
 				group = append(group, protocol.GroupMember{Object: job, Request: request.FromJob(job), FirstVersion: entry.FirstVersion, JobState: jobstate.Of(job)})
 			}
 		}
 		if len(group) > 1 {
-			l.Observed.Groups = append(l.Observed.Groups, group)
+			groups = append(groups, group)
 		}
 	}
-	return nil
+	return groups, members, nil
 }
 
 // ownersInUnknownGroups returns the owners of grouped Jobs that the watch has not delivered yet. Other Jobs in their
