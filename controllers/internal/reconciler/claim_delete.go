@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -17,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -31,19 +33,46 @@ type expiredClaim struct {
 	Why    string
 }
 
-// findExpiredClaims finds the renewable claims that have expired.
-func (l *loader) findExpiredClaims() {
-	for _, c := range queue.ByUID(l.Claims) {
+// claimDeadlines is what the end times of a lock's claims imply.
+type claimDeadlines struct {
+	Pause             *v1alpha1.LockClaim // the claim that pauses the lock, if any
+	EndedPauses       []*v1alpha1.LockClaim
+	EndedReservations []expiredClaim
+}
+
+// readClaimDeadlines is the stage that compares the claims' end times with the API server's clock.
+func readClaimDeadlines(ctx context.Context, in *reader, lock lockSnapshot, claims map[types.UID]*v1alpha1.LockClaim) (d claimDeadlines, err error) {
+	d.Pause, d.EndedPauses, err = findPauses(ctx, in, lock.Lock, claims)
+	if err != nil {
+		return d, err
+	}
+	d.EndedReservations, err = findEndedReservations(ctx, in, claims)
+	return d, err
+}
+
+// renewalReader is the stage that finds the claims whose owners have stopped renewing them.
+type renewalReader struct {
+	tracker *tracker.Tracker
+}
+
+// findExpired returns the claims that were not renewed in time, and the grants that a lost member never used. It records
+// each claim's renewal and each member's status in the tracker.
+func (r *renewalReader) findExpired(ctx context.Context, in *reader, lock lockSnapshot, claims map[types.UID]*v1alpha1.LockClaim) (expired []expiredClaim) {
+	for _, c := range queue.ByUID(claims) {
 		if protocol.RenewalPeriod(c) == 0 || protocol.IsPause(c) {
 			continue
 		}
-		l.learned.renewable = append(l.learned.renewable, c)
-		if left := protocol.UntilClaimExpires(c, l.tracker.RenewalAge(c)); left > 0 {
-			l.recheckAfter(left)
-		} else {
-			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, metrics.ByFault, fmt.Sprintf("was not renewed within %.0f seconds", protocol.RenewalPeriod(c).Seconds())})
+		left := protocol.UntilClaimExpires(c, r.tracker.RenewalAge(c))
+		in.learned.renewable = append(in.learned.renewable, c)
+		if left > 0 {
+			in.recheckAfter(left)
+			continue
 		}
+		why := fmt.Sprintf("was not renewed within %.0f seconds", protocol.RenewalPeriod(c).Seconds())
+		expired = append(expired, expiredClaim{c, metrics.ByFault, why})
 	}
+	in.flush()
+	return append(expired, r.findUnusedGrants(ctx, in, lock, claims)...)
 }
 
 // noteFinishedClaim notes that a leased claim's hold has ended, although its status does not say so. If the client

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
@@ -15,20 +16,20 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// findEndedReservations finds the claims whose time limit has elapsed. The grant time is stored and comes from the API
+// findEndedReservations returns the claims whose time limit has elapsed. The grant time is stored and comes from the API
 // server's clock, so every replica computes the same end time.
-func (l *loader) findEndedReservations(ctx context.Context) error {
-	for _, c := range queue.ByUID(l.Claims) {
+func findEndedReservations(ctx context.Context, in *reader, claims map[types.UID]*v1alpha1.LockClaim) (ended []expiredClaim, err error) {
+	for _, c := range queue.ByUID(claims) {
 		end := protocol.HoldEnd(c)
-		passed, err := l.checkDeadline(ctx, end)
+		passed, err := in.checkDeadline(ctx, end)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if passed {
-			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, expiryAtEndTime(c), fmt.Sprintf("reached its end time, %s", diagnosis.TimeText(end))})
+			ended = append(ended, expiredClaim{c, expiryAtEndTime(c), fmt.Sprintf("reached its end time, %s", diagnosis.TimeText(end))})
 		}
 	}
-	return nil
+	return ended, nil
 }
 
 func expiryAtEndTime(c *v1alpha1.LockClaim) metrics.Expiry {

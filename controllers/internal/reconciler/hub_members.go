@@ -70,15 +70,20 @@ func memberLeaseLeft(ctx context.Context, in *reader, namespace string) (left ti
 	return renewed.Add(time.Duration(*lease.Spec.LeaseDurationSeconds) * time.Second).Sub(now), true
 }
 
-// findUnusedGrants marks for deletion each granted claim that a lost member never acknowledged.
-func (l *loader) findUnusedGrants(ctx context.Context) {
-	for _, h := range l.Lock.Status.Holders {
+// findUnusedGrants returns the granted claims that a lost member never acknowledged.
+func (r *renewalReader) findUnusedGrants(ctx context.Context, in *reader, lock lockSnapshot, claims map[types.UID]*v1alpha1.LockClaim) (unused []expiredClaim) {
+	for _, h := range lock.Lock.Status.Holders {
 		if h.Ref == nil {
 			continue
 		}
-		if c := l.Claims[h.Ref.UID]; c != nil && protocol.IsUnusedGrant(c) && checkMember(ctx, l.reader, l.r.memory.Tracker, l.Lock.Spec, c) {
-			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, metrics.ByFault, "was granted but never used, and " + protocol.MemberLost})
+		c := claims[h.Ref.UID]
+		if c == nil || !protocol.IsUnusedGrant(c) {
+			continue
 		}
-		l.flush()
+		if lost := checkMember(ctx, in, r.tracker, lock.Lock.Spec, c); lost {
+			unused = append(unused, expiredClaim{c, metrics.ByFault, "was granted but never used, and " + protocol.MemberLost})
+		}
+		in.flush()
 	}
+	return unused
 }

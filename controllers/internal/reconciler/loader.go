@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -34,17 +35,16 @@ func (l *loader) loadWaiters(ctx context.Context, holds holdsSnapshot) error {
 	l.Observed.Requests, l.Observed.MoreWaiting, l.Observed.Groups = waiters.Requests, waiters.MoreWaiting, waiters.Groups
 	l.HasUnread, l.BadRequests, l.InHub = waiters.HasUnread, waiters.BadRequests, waiters.InHub
 	l.ClaimsToDelete, l.requesters = waiters.LeftoverClaims, waiters.requesters
-	if err := l.loadPause(ctx); err != nil {
+	deadlines, err := readClaimDeadlines(ctx, l.reader, l.lockSnapshot, waiters.Claims)
+	if err != nil {
 		return err
 	}
-	if err := l.findEndedReservations(ctx); err != nil {
-		return err
-	}
+	l.Pause = deadlines.Pause
+	l.ClaimsToDelete = append(l.ClaimsToDelete, deadlines.EndedPauses...)
 	l.findYieldingJobs(ctx)
-	l.findExpiredClaims()
 	l.StartupsEnded = l.r.startups.findEnded(l.reader, l.Claims, yields.Holders)
-	l.flush()
-	l.findUnusedGrants(ctx)
+	expired := l.r.renewals.findExpired(ctx, l.reader, l.lockSnapshot, waiters.Claims)
+	l.ClaimsExpired = slices.Concat(deadlines.EndedReservations, expired)
 	multi, err := l.r.multiLocks.read(ctx, l.reader, l.lockSnapshot, l.Observed.Requests, l.requesters)
 	l.MultiLocks = multi.Requests
 	l.Observed.MultiLocks = multi.Facts

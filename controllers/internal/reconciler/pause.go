@@ -3,27 +3,30 @@ package reconciler
 import (
 	"context"
 
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// loadPause finds the claim that pauses the lock, and those whose duration has passed.
-func (l *loader) loadPause(ctx context.Context) error {
-	for _, c := range queue.ByUID(l.Claims) {
+// findPauses returns the claim that pauses the lock, if any, and the pauses whose duration has passed.
+func findPauses(ctx context.Context, in *reader, lock *v1alpha1.DistLock, claims map[types.UID]*v1alpha1.LockClaim) (active *v1alpha1.LockClaim, ended []*v1alpha1.LockClaim, err error) {
+	for _, c := range queue.ByUID(claims) {
 		if !protocol.IsPause(c) {
 			continue
 		}
-		if diagnosis.Pauses(c, l.Lock) {
-			l.Pause = c
+		if diagnosis.Pauses(c, lock) {
+			active = c
 		}
-		passed, err := l.checkDeadline(ctx, protocol.PauseEnd(c))
+		passed, err := in.checkDeadline(ctx, protocol.PauseEnd(c))
 		if err != nil {
-			return err
+			return nil, nil, err
 		}
 		if passed {
-			l.ClaimsToDelete = append(l.ClaimsToDelete, c)
+			ended = append(ended, c)
 		}
 	}
-	return nil
+	return active, ended, nil
 }

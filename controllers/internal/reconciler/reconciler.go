@@ -67,6 +67,7 @@ type Reconciler struct {
 	startups   *startupReader
 	multiLocks *multiLockReader
 	queue      *queueReader
+	renewals   *renewalReader
 
 	// The writers, and the reports.
 	jobs           *jobWriter
@@ -98,6 +99,7 @@ func New(o Options) *Reconciler {
 		startups:   &startupReader{index: m.Index, pods: o.Pods},
 		multiLocks: multiLocks,
 		queue:      &queueReader{index: m.Index, tracker: m.Tracker, scope: o.Scope, multiLocks: multiLocks},
+		renewals:   &renewalReader{tracker: m.Tracker},
 
 		jobs: jobs, claims: claims, requests: requests, reporter: reporter,
 		groups:         &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
