@@ -50,6 +50,12 @@ type hubSnapshot struct {
 // Available reports whether the lock has a hub that is available.
 func (h *hubSnapshot) Available() bool { return h.Hub != nil && h.Err == nil }
 
+// hasQueued reports whether the hub has found no room for a request.
+func (h *hubSnapshot) hasQueued(r protocol.Request) bool {
+	reason := reasonOf(h.Claims[r.Ref.UID])
+	return reason == v1alpha1.ReasonWaiting || reason == v1alpha1.ReasonLockHeld
+}
+
 func (h *hubSnapshot) recheckAfter(delay time.Duration) {
 	h.recheck = protocol.Soonest(h.recheck, delay)
 }

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -10,12 +11,13 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/podstart"
@@ -23,203 +25,128 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-const (
-	// startPollInterval is how often the pods of an overdue holder are read. The cache lacks their containers.
-	startPollInterval = 15 * time.Second
-	// notStartedAfter is when a holder counts as metrics.HolderNotStarted. The alert waits another five minutes.
-	notStartedAfter = 10 * time.Minute
-)
-
-// findYieldingJobs marks the holds that must end, or are ending, because their Jobs have not started (rule: yield).
-// After a failed read, the holder keeps the lock for now.
-func (l *loader) findYieldingJobs(ctx context.Context) {
-	blocksWaiter := sync.OnceValue(func() bool { return l.State.HoldsBlockWaiter(l.Observed, l.isQueuedAtHub) })
-	for _, h := range l.Lock.Status.Holders {
-		if h.Ref == nil || l.Jobs[h.Ref.UID] == nil || podstart.ShowsWork(l.Jobs[h.Ref.UID]) {
-			continue
-		}
-		yield, why, err := l.judgeStart(ctx, h, l.Jobs[h.Ref.UID], blocksWaiter())
-		if err != nil {
-			log.FromContext(ctx).Error(err, "can't determine whether a holder has started; retrying soon", "holder", h.Owner)
-			l.recheckAfter(PollInterval)
-			continue
-		}
-		if yield == protocol.NoYield {
-			continue
-		}
-		facts := l.Observed.Holds[h.Owner]
-		facts.Yield = yield
-		l.Observed.Holds[h.Owner] = facts
-		l.Yielding[h.Owner] = why
-		l.keepTryLocks(protocol.MaxWaitForYield - l.tracker.RevokedFor(l.Lock.UID, h.Owner))
-	}
+// jobYield is whether a holder yields, and why. The zero value means that it keeps the lock.
+type jobYield struct {
+	kind protocol.Yield
+	why  string // it continues the sentence "The hold was revoked, because"
 }
 
-func (l *loader) isQueuedAtHub(r protocol.Request) bool {
-	reason := reasonOf(l.Hub.Claims[r.Ref.UID])
-	return reason == v1alpha1.ReasonWaiting || reason == v1alpha1.ReasonLockHeld
+// startsSnapshot is the judgment of the holders whose Jobs have not started.
+type startsSnapshot struct {
+	Yields       map[string]jobYield // by owner
+	KeepTryLocks bool                // the try-locks wait for a yield
+	Overdue      bool                // a holder has blocked waiters for notStartedAfter
 }
 
-// keepTryLocks lets the try-locks wait for a yield, if there is time left.
-func (l *loader) keepTryLocks(left time.Duration) {
-	if left <= 0 {
-		return
+// applyTo returns the holds' facts and the requests as the yields change them.
+func (s startsSnapshot) applyTo(holds map[string]protocol.HoldFacts, requests []protocol.Request) (map[string]protocol.HoldFacts, []protocol.Request) {
+	if len(s.Yields) == 0 {
+		return holds, requests
 	}
-	l.recheckAfter(left)
-	for i, r := range l.Observed.Requests {
-		l.Observed.Requests[i] = r.AwaitingYield()
+	holds = maps.Clone(holds)
+	for owner, yield := range s.Yields {
+		facts := holds[owner]
+		facts.Yield = yield.kind
+		holds[owner] = facts
 	}
+	if s.KeepTryLocks {
+		requests = slices.Clone(requests)
+		for i, r := range requests {
+			requests[i] = r.AwaitingYield()
+		}
+	}
+	return holds, requests
 }
 
-// notStarted continues the sentence "The hold was revoked, because".
+// reasons returns why each yielding holder does so, by owner.
+func (s startsSnapshot) reasons() map[string]string {
+	reasons := make(map[string]string, len(s.Yields))
+	for owner, yield := range s.Yields {
+		reasons[owner] = yield.why
+	}
+	return reasons
+}
+
+// startReader is the stage that judges the holders whose Jobs have not started.
+type startReader struct {
+	index   *queue.Index
+	tracker *tracker.Tracker
+}
+
+// judge returns the holds that must end, or are ending, because their Jobs have not started (rule: yield). It records
+// each Job's progress in the tracker. After a failed read, the holder keeps the lock for now.
+func (r *startReader) judge(
+	ctx context.Context, in *reader, lock lockSnapshot, holds map[string]protocol.HoldFacts, waiters waitersSnapshot, atHub hubSnapshot,
+) startsSnapshot {
+	blocksWaiter := sync.OnceValue(func() bool {
+		return lock.State.HoldsBlockWaiter(protocol.Observed{Holds: holds, Requests: waiters.Requests}, atHub.hasQueued)
+	})
+	starts := startsSnapshot{Yields: map[string]jobYield{}}
+	for _, h := range lock.Lock.Status.Holders {
+		if h.Ref == nil {
+			continue
+		}
+		job := waiters.Jobs[h.Ref.UID]
+		if job == nil || podstart.ShowsWork(job) {
+			continue
+		}
+		yield := recordedYield(lock.State, h, job)
+		if yield.kind == protocol.NoYield {
+			start, err := r.readStart(ctx, in, lock, startingJob{hold: h, facts: holds[h.Owner], job: job, blocksWaiter: blocksWaiter()})
+			starts.Overdue = starts.Overdue || start.overdue
+			if err != nil {
+				log.FromContext(ctx).Error(err, "can't determine whether a holder has started; retrying soon", "holder", h.Owner)
+				in.recheckAfter(PollInterval)
+				continue
+			}
+			yield = yieldOf(lock.Lock.Spec, start)
+		}
+		if yield.kind == protocol.NoYield {
+			continue
+		}
+		starts.Yields[h.Owner] = yield
+		if left := protocol.MaxWaitForYield - r.tracker.RevokedFor(lock.Lock.UID, h.Owner); left > 0 {
+			starts.KeepTryLocks = true
+			in.recheckAfter(left)
+		}
+	}
+	return starts
+}
+
+// notStarted is a jobYield.why.
 const notStarted = "the Job has not started in time"
 
-// judgeStart returns whether a holder yields, and why. The lock does not store the cause of a revocation, so a revoked
-// hold is judged again until its Job records the yield.
-func (l *loader) judgeStart(ctx context.Context, h v1alpha1.Hold, job *batchv1.Job, blocksWaiter bool) (protocol.Yield, string, error) {
-	if yield := l.recordedYield(h, job); yield != protocol.NoYield {
-		return yield, notStarted, nil
+// yieldOf decides about a holder from the facts about its start. A run whose CronJob was corrected yields without a
+// waiter, and then fails at its next grant. With Forbid, it would otherwise keep the corrected CronJob from running.
+func yieldOf(spec v1alpha1.DistLockSpec, start startFacts) jobYield {
+	if !start.canYield() {
+		return jobYield{}
 	}
-	age, starting := l.startAge(h, job)
-	if !starting {
-		return protocol.NoYield, "", nil
+	if kind := protocol.YieldOf(spec, start.progress); start.timedOut && kind != protocol.NoYield {
+		return jobYield{kind, strings.TrimSuffix(notStarted+": "+start.detail, ": ")}
 	}
-	scheduled := request.IsScheduledRun(job)
-	blocksOrBlocked := blocksWaiter || h.RevokeTime != nil
-	timedOut := blocksOrBlocked && l.hasTimedOut(ctx, h, age, scheduled)
-	needsAlert := blocksWaiter && l.hasLasted(ctx, age, notStartedAfter)
-	mayBeRepaired := scheduled && hasYielded(l.index, l.Key, job) && l.hasLasted(ctx, age, startPollInterval)
-	if !timedOut && !needsAlert && !mayBeRepaired {
-		return protocol.NoYield, "", nil
+	if start.cronJob.edited {
+		return jobYield{protocol.YieldAndRequeue, "the Job has not started, and its CronJob has another pod spec"}
 	}
-	start, err := l.readStart(ctx, h, timedOut)
-	if err != nil || start.progress == protocol.Working {
-		return protocol.NoYield, "", err
-	}
-	l.HolderNotStarted = l.HolderNotStarted || needsAlert
-	return l.yieldOf(ctx, start, timedOut, mayBeRepaired)
+	return jobYield{}
 }
 
-// hasTimedOut reports whether a holder has used up its time to start. For a scheduled run, a shorter maxHoldSeconds
-// counts too. No run would otherwise reach the start timeout, and each one in a backlog would block the lock in turn.
-func (l *loader) hasTimedOut(ctx context.Context, h v1alpha1.Hold, age startAge, scheduled bool) bool {
-	timeout := protocol.StartTimeout(l.Lock.Spec, scheduled)
-	if scheduled && timeout > 0 && protocol.ExceedsMaxHold(l.Lock.Spec, l.Observed.Holds[h.Owner]) {
-		return true
-	}
-	return l.hasLasted(ctx, age, timeout)
-}
-
-// yieldOf decides about a holder that has not started. A run whose CronJob was corrected yields without a waiter, and
-// then fails at its next grant. With Forbid, it would otherwise keep the corrected CronJob from running.
-func (l *loader) yieldOf(ctx context.Context, start jobStart, timedOut, mayBeRepaired bool) (protocol.Yield, string, error) {
-	if start.job == nil || !start.progress.CanYield() {
-		return protocol.NoYield, "", nil
-	}
-	if yield := protocol.YieldOf(l.Lock.Spec, start.progress); timedOut && yield != protocol.NoYield {
-		return yield, strings.TrimSuffix(notStarted+": "+start.detail, ": "), nil
-	}
-	if !mayBeRepaired {
-		return protocol.NoYield, "", nil
-	}
-	change, err := readCronJobChange(ctx, l.live, start.job)
-	if err != nil || !change.edited {
-		return protocol.NoYield, "", err
-	}
-	return protocol.YieldAndRequeue, "the Job has not started, and its CronJob has another pod spec", nil
-}
-
-// recordedYield returns the yield that the lock or the Job already records for a revoked hold.
-func (l *loader) recordedYield(h v1alpha1.Hold, job *batchv1.Job) protocol.Yield {
-	hasTimeout := protocol.StartTimeout(l.Lock.Spec, false) > 0
+// recordedYield returns the yield that the lock or the Job already records for a revoked hold. The lock does not
+// store the cause of a revocation, so a revoked hold is judged again until its Job records the yield.
+func recordedYield(s protocol.State, h v1alpha1.Hold, job *batchv1.Job) jobYield {
+	hasTimeout := protocol.StartTimeout(s.Spec, false) > 0
 	switch {
 	case h.RevokeTime == nil:
-	case hasTimeout && l.State.FailReason(h) == v1alpha1.ReasonMaxHoldExceeded && !diagnosis.ExceededMaxHold(l.Lock.Spec, h):
-		return protocol.YieldAtTimeout
+	case hasTimeout && s.FailReason(h) == v1alpha1.ReasonMaxHoldExceeded && !diagnosis.ExceededMaxHold(s.Spec, h):
+		return jobYield{protocol.YieldAtTimeout, notStarted}
 	case request.FromJob(job).HasYielded() && jobstate.Of(job).WasRequeuedAfter(h):
-		return protocol.YieldAndRequeue
+		return jobYield{protocol.YieldAndRequeue, notStarted}
 	}
-	return protocol.NoYield
-}
-
-// startAge is how long a holder has been trying to start.
-type startAge struct {
-	observed time.Duration // by this replica
-	since    time.Time     // on the control plane's clock; zero if the Job could not be resumed
-}
-
-// startAge reports false unless a Job was resumed for a hold, or admission prevents that. So the time for which the
-// controller was down does not count.
-func (l *loader) startAge(h v1alpha1.Hold, job *batchv1.Job) (startAge, bool) {
-	notes := l.tracker.Notes(l.Lock.UID, h)
-	switch since := startTimeOf(h, job); {
-	case !jobstate.Of(job).CanStart(), notes.Progress == protocol.Working:
-	case !since.IsZero():
-		return startAge{observed: l.Observed.Holds[h.Owner].Held, since: since}, true
-	case !notes.RejectedSince.IsZero():
-		return startAge{observed: l.clock.Since(notes.RejectedSince)}, true
-	}
-	return startAge{}, false
-}
-
-// hasLasted reports whether a start has reached a limit, and otherwise schedules a reconcile for it. Zero means no
-// limit. It asks the API server's clock only when the local one says so, so a healthy start costs no request.
-func (l *loader) hasLasted(ctx context.Context, age startAge, limit time.Duration) bool {
-	estimate := age.observed
-	if !age.since.IsZero() {
-		now, _ := l.server.Now()
-		estimate = max(estimate, now.Sub(age.since))
-	}
-	switch {
-	case limit == 0:
-		return false
-	case estimate < limit:
-		l.recheckAfter(limit - estimate)
-		return false
-	case age.since.IsZero():
-		return true
-	}
-	passed, err := l.checkDeadline(ctx, age.since.Add(limit))
-	if err != nil {
-		log.FromContext(ctx).Error(err, "can't determine the age of a hold; retrying soon")
-		l.recheckAfter(PollInterval)
-	}
-	return passed
-}
-
-// jobStart is the progress of a holder. job is the whole Job, or nil if the progress is from an earlier read.
-type jobStart struct {
-	job      *batchv1.Job
-	progress protocol.Progress
-	detail   string
-}
-
-// readStart reads a holder's Job and pods from the API server. It reuses a recent result under which the hold continues.
-func (l *loader) readStart(ctx context.Context, h v1alpha1.Hold, timedOut bool) (start jobStart, err error) {
-	notes := l.tracker.Notes(l.Lock.UID, h)
-	validFor := startPollInterval - l.clock.Since(notes.ReadAt)
-	wouldYield := timedOut && protocol.YieldOf(l.Lock.Spec, notes.Progress) != protocol.NoYield
-	if validFor > 0 && !wouldYield && h.RevokeTime == nil {
-		l.recheckAfter(validFor)
-		return jobStart{progress: notes.Progress}, nil
-	}
-	if start.job, err = liveJob(ctx, l.live, h.Ref, l.Key.Namespace); start.job == nil {
-		return start, err
-	}
-	pods, err := listPods(ctx, l.live, start.job.Namespace, h.Ref.UID, fields.Everything(), 0)
-	if err != nil {
-		return start, err
-	}
-	start.progress, start.detail = podstart.ProgressOf(start.job, pods)
-	notes.Progress = start.progress
-	notes.ReadAt = l.clock.Now()
-	l.learned.holders = append(l.learned.holders, holderFinding{l.Lock.UID, h, notes})
-	l.recheckAfter(startPollInterval)
-	return start, nil
+	return jobYield{}
 }
 
 // hasYielded reports whether a run has yielded, or was waiting when another run of its CronJob did.
-func hasYielded(index indexReader, lock types.NamespacedName, run *batchv1.Job) bool {
+func hasYielded(index *queue.Index, lock types.NamespacedName, run *batchv1.Job) bool {
 	entry, _ := index.Find(lock, run.UID)
 	return request.FromJob(run).HasYielded() || run.CreationTimestamp.Unix() < entry.Move().To
 }

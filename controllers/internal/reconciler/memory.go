@@ -1,9 +1,6 @@
 package reconciler
 
 import (
-	"iter"
-	"time"
-
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -39,38 +36,7 @@ func NewMemory(c *Cluster) *Memory {
 	}
 }
 
-// indexReader is the read-only part of queue.Index that a loader uses.
-type indexReader interface {
-	AnyFrom(lock types.NamespacedName, wanted func(namespace string) bool) bool
-	ContestedGroups(lock types.NamespacedName) [][]queue.Entry
-	CountWaiting(lock types.NamespacedName, wanted func(namespace string) bool) (matching, all int)
-	Find(lock types.NamespacedName, uid types.UID) (queue.Entry, bool)
-	IsRequested(lock types.NamespacedName) bool
-	MultiLockWaiters(lock types.NamespacedName, n int) []queue.Entry
-	NeedingCheck(lock types.NamespacedName) []queue.Entry
-	TimedOut(lock types.NamespacedName, now time.Time) (due []queue.Entry, next time.Time)
-	WaitingAfter(lock types.NamespacedName, position queue.Entry, n int) []queue.Entry
-	WaitingBefore(lock types.NamespacedName, request types.UID) iter.Seq[queue.Entry]
-}
-
-// trackerReader is the read-only part of tracker.Tracker that a loader uses.
-type trackerReader interface {
-	CooldownAge(lock types.UID) time.Duration
-	HoldAge(lock types.UID, owner string) (unchanged, held time.Duration)
-	IsOutdated(l *v1alpha1.DistLock) bool
-	MemberStatus(namespace string) (lost bool, validFor time.Duration)
-	MissedStart(lock types.UID, token int64) bool
-	Notes(lock types.UID, h v1alpha1.Hold) tracker.HolderNotes
-	Pinned(lock types.UID, owner string) v1alpha1.PinnedRequest
-	RenewalAge(c *v1alpha1.LockClaim) time.Duration
-	RevokedFor(lock types.UID, owner string) time.Duration
-	SinceEnded(claim types.UID) time.Duration
-	SucceededWork(object types.UID) string
-	TokenTimes(lock types.UID) []v1alpha1.TokenTime
-	WaitingCountAge(lock types.UID) time.Duration
-}
-
-// findings is what a loader has learned that the watches may not have delivered yet.
+// findings is what the stages have learned that the watches may not have delivered yet.
 type findings struct {
 	lock         *v1alpha1.DistLock
 	ages         []tokenAge

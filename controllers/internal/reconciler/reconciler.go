@@ -1,8 +1,9 @@
 // Package reconciler reconciles one lock at a time: it reads a snapshot, lets package protocol decide, stores the
 // decision, applies it to Jobs and claims, and reports it.
 //
-// Each subject has a file with its reads and its writes. The reads are methods of loader, and the writes are methods of
-// the subject's writer, such as jobWriter. The package needs no manager, so the simulator can run it too.
+// Each subject has a file with its reads and its writes. The reads belong to stages, such as holdReader, which take
+// what they need and return what they found. Reconciler.read shows how they fit together. The writes are methods of the
+// subject's writer, such as jobWriter. The package needs no manager, so the simulator can run it too.
 package reconciler
 
 import (
@@ -68,6 +69,7 @@ type Reconciler struct {
 	multiLocks *multiLockReader
 	queue      *queueReader
 	renewals   *renewalReader
+	starts     *startReader
 
 	// The writers, and the reports.
 	jobs           *jobWriter
@@ -100,6 +102,7 @@ func New(o Options) *Reconciler {
 		multiLocks: multiLocks,
 		queue:      &queueReader{index: m.Index, tracker: m.Tracker, scope: o.Scope, multiLocks: multiLocks},
 		renewals:   &renewalReader{tracker: m.Tracker},
+		starts:     &startReader{index: m.Index, tracker: m.Tracker},
 
 		jobs: jobs, claims: claims, requests: requests, reporter: reporter,
 		groups:         &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
@@ -170,32 +173,6 @@ func (r *Reconciler) recordProblems(d *decision) {
 	r.metrics.SetProblem(d.Key, metrics.HolderNotStarted, d.HolderNotStarted)
 	hasBacklog := !d.State.Missing && r.memory.Index.LongestBacklog(d.Key) >= diagnosis.MinBacklog
 	r.metrics.SetProblem(d.Key, metrics.Backlog, hasBacklog)
-}
-
-// read loads a snapshot. It renews the holders' hub claims before it reads the waiters, so that a failing read can't
-// make the hub expire a holder.
-func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source lockSource) (s snapshot, err error) {
-	l := r.newLoader(key)
-	if l.lockSnapshot, err = r.locks.read(ctx, l.reader, source); err != nil || l.Lock == nil {
-		return l.snapshot, err
-	}
-	l.Hub = r.hubs.read(ctx, l.lockSnapshot)
-	ages := r.locks.readAges(ctx, l.reader, l.Lock)
-	holds, err := r.holds.read(ctx, l.reader, l.lockSnapshot, ages.TokenTimes)
-	if err != nil {
-		return s, err
-	}
-	if holds, l.Hub, err = r.hubs.renewHolds(ctx, l.lockSnapshot, holds, l.Hub); err != nil {
-		return s, err
-	}
-	l.Observed = protocol.Observed{Holds: holds.Facts, TokenTimes: ages.TokenTimes, CooldownAge: ages.CooldownAge, WaitingCountAge: ages.WaitingCountAge}
-	l.SessionPods = holds.SessionPods
-	if err := l.loadWaiters(ctx, holds); err != nil {
-		return s, err
-	}
-	l.Observed.Requests, l.Hub, err = r.hubs.syncWaiters(ctx, l.lockSnapshot, l.Observed.Requests, l.requesters, l.Hub)
-	l.snapshot.recheckAfter(l.recheck, l.Hub.recheck)
-	return l.snapshot, err
 }
 
 // decide reads a snapshot, decides, and stores the decision.

@@ -1,0 +1,117 @@
+package reconciler
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// read runs the stages that build a snapshot. Each takes what it needs and returns what it found. Where the order of
+// two steps matters and their arguments don't show it, a comment says why.
+func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source lockSource) (snapshot, error) {
+	in := r.newReader(key)
+	lock, err := r.locks.read(ctx, in, source)
+	if err != nil || lock.Lock == nil {
+		return snapshot{lockSnapshot: lock}, err
+	}
+	atHub := r.hubs.read(ctx, lock)
+	ages := r.locks.readAges(ctx, in, lock.Lock)
+
+	holds, err := r.holds.read(ctx, in, lock, ages.TokenTimes)
+	if err != nil {
+		return snapshot{}, err
+	}
+	// This precedes the waiters, so that a failure to read them can't make the hub expire a holder.
+	holds, atHub, err = r.hubs.renewHolds(ctx, lock, holds, atHub)
+	if err != nil {
+		return snapshot{}, err
+	}
+
+	r.memory.notePodsWithoutHold(lock) // the queue's stage finds these Jobs in the index
+	startupYields := r.startups.planYields(ctx, in, lock, holds)
+	waiters, err := r.queue.read(ctx, in, lock, holds, atHub.Claims, startupYields.PassedOver)
+	if err != nil {
+		return snapshot{}, err
+	}
+
+	deadlines, err := readClaimDeadlines(ctx, in, lock, waiters.Claims)
+	if err != nil {
+		return snapshot{}, err
+	}
+	starts := r.starts.judge(ctx, in, lock, holds.Facts, waiters, atHub)
+	holdFacts, requests := starts.applyTo(holds.Facts, waiters.Requests)
+	endedStartups := r.startups.findEnded(in, waiters.Claims, startupYields.Holders)
+	unrenewed := r.renewals.findExpired(ctx, in, lock, waiters.Claims)
+
+	multi, err := r.multiLocks.read(ctx, in, lock, requests, waiters.requesters)
+	if err != nil {
+		return snapshot{}, err
+	}
+	requests, atHub, err = r.hubs.syncWaiters(ctx, lock, requests, waiters.requesters, atHub)
+	if err != nil {
+		return snapshot{}, err
+	}
+
+	return snapshot{
+		lockSnapshot: lock,
+		requesters:   waiters.requesters,
+		Observed: protocol.Observed{
+			Requests:        requests,
+			MoreWaiting:     waiters.MoreWaiting,
+			Holds:           holdFacts,
+			MultiLocks:      multi.Facts,
+			Groups:          waiters.Groups,
+			CooldownAge:     ages.CooldownAge,
+			TokenTimes:      ages.TokenTimes,
+			WaitingCountAge: ages.WaitingCountAge,
+		},
+		Hub:              atHub,
+		RecheckAfter:     protocol.Soonest(in.recheck, atHub.recheck),
+		SessionPods:      holds.SessionPods,
+		Yielding:         starts.reasons(),
+		HolderNotStarted: starts.Overdue,
+		HasUnread:        waiters.HasUnread,
+		BadRequests:      waiters.BadRequests,
+		MultiLocks:       multi.Requests,
+		InHub:            waiters.InHub,
+		Pause:            deadlines.Pause,
+		ClaimsToDelete:   slices.Concat(waiters.LeftoverClaims, deadlines.EndedPauses),
+		ClaimsExpired:    slices.Concat(deadlines.EndedReservations, unrenewed),
+		StartupsEnded:    endedStartups,
+	}, nil
+}
+
+// snapshot is the input of one decision, and what the writers need to apply it. Its Jobs and claims are read before the
+// lock is written.
+type snapshot struct {
+	lockSnapshot
+	requesters
+	Observed protocol.Observed
+	Hub      hubSnapshot
+	// RecheckAfter is the delay until a change that no watch reports, such as a deadline. Zero means none.
+	RecheckAfter time.Duration
+
+	SessionPods      map[types.UID]*v1alpha1.ObjectRef // see holdsSnapshot
+	Yielding         map[string]string                 // why each yielding Job does so, by owner
+	HolderNotStarted bool                              // a holder has blocked waiters for too long without starting
+
+	HasUnread   bool // some waiters may be missing from Observed.Requests
+	BadRequests []report.BadRequest
+	MultiLocks  map[types.UID]MultiLock // the multi-lock requests that can advance
+	InHub       map[types.UID]string    // the hub lock that a multi-lock request names, if any
+
+	Pause          *v1alpha1.LockClaim   // the claim that pauses the lock, if any
+	ClaimsToDelete []*v1alpha1.LockClaim // ended pauses, and claims that their clients should have deleted
+	ClaimsExpired  []expiredClaim
+	StartupsEnded  []endedStartup
+}
+
+func (s *snapshot) recheckAfter(delay time.Duration) {
+	s.RecheckAfter = protocol.Soonest(s.RecheckAfter, delay)
+}
