@@ -65,7 +65,10 @@ func confirmHold(ctx context.Context, live client.Reader, server *serverclock.Cl
 	if lock.UID != d.Stored.UID || !hasActiveHold(lock, h.Owner, h.FencingToken) {
 		return "", ErrStale
 	}
-	return confirmHoldAtHub(ctx, server, d, h)
+	if d.Lock.Spec.Hub != nil {
+		return confirmHoldAtHub(ctx, server, d, h)
+	}
+	return protocol.SlotsOf(d.Stored.Status, h.Owner), nil
 }
 
 // hasActiveHold reports whether an owner has the hold with this token, and the hold was

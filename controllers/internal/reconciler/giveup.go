@@ -3,7 +3,6 @@ package reconciler
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -18,7 +17,6 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -152,23 +150,4 @@ func (w *jobWriter) deleteScheduledRun(ctx context.Context, d *decision, job *ba
 	w.cluster.Events.Eventf(objects.CronJobReference(job), d.view().LockSeenFrom(job.Namespace), corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s was %s",
 		job.Annotations[batchv1.CronJobScheduledTimestampAnnotation], job.Name, message)
 	return nil
-}
-
-// end makes the Job controller mark a Job as Failed or Complete, which requires a start time. The Job gets no pod,
-// even if it is resumed.
-func (w *jobWriter) end(ctx context.Context, job *batchv1.Job, how batchv1.JobConditionType, reason, message string) error {
-	serverTime, err := w.server.Time(ctx) // a Job that is started after its end would never finish
-	if err != nil {
-		return err
-	}
-	now := metav1.NewTime(serverTime)
-	ending := batchv1.JobCondition{
-		Type: how, Status: corev1.ConditionTrue, Reason: reason, Message: message, LastProbeTime: now, LastTransitionTime: now,
-	}
-	patch := append(objects.TestUnchanged(job, jobstate.Of(job).Suspended), objects.TestConditions(job), objects.Set("/status/conditions", append(slices.Clone(job.Status.Conditions), ending)))
-	patch = append(patch, clearWaitReason(job)...)
-	if job.Status.StartTime == nil {
-		patch = append(patch, objects.Set("/status/startTime", now))
-	}
-	return w.patcher.patchStatus(ctx, job, patch)
 }

@@ -103,6 +103,22 @@ type hubWriter struct {
 	requests *requestWriter
 }
 
+// isNeeded reports, from caches alone, whether a lock lives in a hub or still has claims at one.
+func (w *hubWriter) isNeeded(ctx context.Context, key types.NamespacedName) bool {
+	hubs := w.hubs.Except("")
+	if len(hubs) == 0 {
+		return false
+	}
+	lock := &v1alpha1.DistLock{}
+	if err := w.cluster.Client.Get(ctx, key, lock, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err == nil && lock.Spec.Hub != nil {
+		return true
+	}
+	return slices.ContainsFunc(hubs, func(h *hub.Hub) bool {
+		claims, _ := h.Claims(ctx, key) // an unreachable hub gets no requests
+		return len(claims) > 0
+	})
+}
+
 // read returns this cluster's claims for a hub lock, from the hub's cache.
 func (w *hubWriter) read(ctx context.Context, lock lockSnapshot) (atHub hubSnapshot) {
 	if lock.Lock.Spec.Hub == nil {
@@ -315,12 +331,9 @@ func messageOf(c *v1alpha1.LockClaim) string {
 	return meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition).Message
 }
 
-// confirmHoldAtHub returns the slots of a hold, separated by commas. For a hub lock, it verifies that the hub
-// confirmed the hold after the Job or claim was read.
+// confirmHoldAtHub verifies that the hub confirmed a hold after its Job or claim was read. It returns the slots that the
+// hub has assigned, separated by commas.
 func confirmHoldAtHub(ctx context.Context, server *serverclock.Clock, d *decision, h v1alpha1.Hold) (slots string, err error) {
-	if d.Lock.Spec.Hub == nil {
-		return protocol.SlotsOf(d.Stored.Status, h.Owner), nil
-	}
 	if d.Hub.Err != nil {
 		return "", ErrStale
 	}

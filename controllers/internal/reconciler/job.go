@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -17,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
 	"github.com/distlock-dev/distlock/internal/serverclock"
@@ -235,6 +238,20 @@ func (w *jobWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hold)
 	return nil
 }
 
+// start resumes a Job that holds its locks. If it fails an outdated run instead, it returns ErrStale.
+func (w *jobWriter) start(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold, slots string) error {
+	outdated, err := w.failIfOutdated(ctx, d, job)
+	if err != nil {
+		return err
+	}
+	err = w.resume(ctx, job, h, slots)
+	w.noteRejection(d, h, err)
+	if err == nil && outdated {
+		w.warnOutdated(job, "Started Job %s with an earlier pod spec of its CronJob. %s", job.Name, remedy.FailOutdatedRuns.Text())
+	}
+	return err
+}
+
 // resume starts a Job with its fencing token and slots. The patch fails if the Job has changed since it was read. A
 // revocation annotates the Job first, so a delayed resume is rejected.
 //
@@ -250,4 +267,23 @@ func (w *jobWriter) resume(ctx context.Context, job *batchv1.Job, h v1alpha1.Hol
 	}
 	return w.patcher.Patch(ctx, job, slices.Concat(objects.TestUnchanged(job, true), objects.SetPodHold(job, protocol.TokenText(h), slots), clearWaitReason(job),
 		objects.JobPatch{objects.MarkPodsGated(job), objects.Set("/spec/suspend", false)}))
+}
+
+// end makes the Job controller mark a Job as Failed or Complete, which requires a start time. The Job gets no pod,
+// even if it is resumed.
+func (w *jobWriter) end(ctx context.Context, job *batchv1.Job, how batchv1.JobConditionType, reason, message string) error {
+	serverTime, err := w.server.Time(ctx) // a Job that is started after its end would never finish
+	if err != nil {
+		return err
+	}
+	now := metav1.NewTime(serverTime)
+	ending := batchv1.JobCondition{
+		Type: how, Status: corev1.ConditionTrue, Reason: reason, Message: message, LastProbeTime: now, LastTransitionTime: now,
+	}
+	patch := append(objects.TestUnchanged(job, jobstate.Of(job).Suspended), objects.TestConditions(job), objects.Set("/status/conditions", append(slices.Clone(job.Status.Conditions), ending)))
+	patch = append(patch, clearWaitReason(job)...)
+	if job.Status.StartTime == nil {
+		patch = append(patch, objects.Set("/status/startTime", now))
+	}
+	return w.patcher.patchStatus(ctx, job, patch)
 }

@@ -46,32 +46,40 @@ func readCronJobChange(ctx context.Context, live client.Reader, run *batchv1.Job
 	return change, err
 }
 
-// start resumes a Job that holds its locks. If it fails an outdated run instead, it returns ErrStale. The CronJob is
-// read after the grant, so every change by the previous holder is visible.
-func (w *jobWriter) start(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold, slots string) (err error) {
-	var change cronJobChange
-	if request.IsScheduledRun(job) {
-		change, err = readCronJobChange(ctx, w.cluster.Live, job)
-	}
-	mustBeCurrent := request.FromJob(job).FailsIfOutdated
+// whyRunFails returns why a scheduled run fails as outdated at its grant, or "" if it starts. mustBeCurrent is true with
+// if-outdated: Fail, and yielded is the result of hasYielded.
+func whyRunFails(change cronJobChange, mustBeCurrent, yielded bool) string {
 	switch {
-	case err != nil && mustBeCurrent:
-		return err
-	case err != nil:
-		log.FromContext(ctx).Error(err, "can't determine whether a run is outdated; starting it", "job", job.Name)
 	case change.edited && mustBeCurrent:
-		return w.failOutdated(ctx, d, job, "the CronJob's pod spec was changed while the run was waiting")
+		return "the CronJob's pod spec was changed while the run was waiting"
 	case change.suspended && mustBeCurrent:
-		return w.failOutdated(ctx, d, job, "the CronJob was suspended while the run was waiting")
-	case change.edited && hasYielded(w.index, d.Key, job):
-		return w.failOutdated(ctx, d, job, "the CronJob's runs could not start, and its pod spec was changed since")
+		return "the CronJob was suspended while the run was waiting"
+	case change.edited && yielded:
+		return "the CronJob's runs could not start, and its pod spec was changed since"
 	}
-	err = w.resume(ctx, job, h, slots)
-	w.noteRejection(d, h, err)
-	if err == nil && change.edited {
-		w.warnOutdated(job, "Started Job %s with an earlier pod spec of its CronJob. %s", job.Name, remedy.FailOutdatedRuns.Text())
+	return ""
+}
+
+// failIfOutdated fails a scheduled run that must not start, and then returns ErrStale. Otherwise it reports whether the
+// run has an earlier pod spec than its CronJob. Call it after the grant, so that every change by the previous holder is
+// visible.
+func (w *jobWriter) failIfOutdated(ctx context.Context, d *decision, job *batchv1.Job) (outdated bool, err error) {
+	if !request.IsScheduledRun(job) {
+		return false, nil
 	}
-	return err
+	change, err := readCronJobChange(ctx, w.cluster.Live, job)
+	mustBeCurrent := request.FromJob(job).FailsIfOutdated
+	if err != nil && mustBeCurrent {
+		return false, err
+	}
+	if err != nil {
+		log.FromContext(ctx).Error(err, "can't determine whether a run is outdated; starting it", "job", job.Name)
+		return false, nil
+	}
+	if why := whyRunFails(change, mustBeCurrent, hasYielded(w.index, d.Key, job)); why != "" {
+		return true, w.failOutdated(ctx, d, job, why)
+	}
+	return change.edited, nil
 }
 
 func (w *jobWriter) failOutdated(ctx context.Context, d *decision, run *batchv1.Job, why string) error {

@@ -48,6 +48,24 @@ func (w *jobWriter) requeueRevoked(ctx context.Context, d *decision, job *batchv
 	return err
 }
 
+// maxRejection is how long admission can reject the updates of a revoked Job before the Job is failed through its
+// status. Without an update, its hold could never end.
+const maxRejection = time.Minute
+
+// noteRejection records the result of a holder's update. If that was a rejection, it returns how long those have lasted.
+func (w *jobWriter) noteRejection(d *decision, h v1alpha1.Hold, err error) (lasted time.Duration) {
+	notes := w.tracker.Notes(d.Stored.UID, h)
+	switch {
+	case err == nil:
+		notes.RejectedSince = time.Time{}
+	case isRejectedUpdate(err):
+		notes.RejectedSince = cmp.Or(notes.RejectedSince, w.cluster.Clock.Now())
+		lasted = w.cluster.Clock.Since(notes.RejectedSince)
+	}
+	w.tracker.SetNotes(d.Stored.UID, h, notes)
+	return lasted
+}
+
 // awaitCounting returns ErrStale if stopping a revoked Job now could discard work that has already succeeded.
 func (w *jobWriter) awaitCounting(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold) error {
 	if jobstate.Of(job).Token == "" && jobstate.Of(job).Stopped {
@@ -81,6 +99,14 @@ func (w *jobWriter) moveToEnd(lock types.NamespacedName) objects.PatchOp {
 		end = last.Add(time.Second) // the queue is ordered by the second
 	}
 	return objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, end.UTC().Format(metav1.RFC3339Micro))
+}
+
+// markMaxHold returns the operations that record in a Job that its hold has exceeded the lock's limit, if it has.
+func markMaxHold(lock *v1alpha1.DistLock, h v1alpha1.Hold) objects.JobPatch {
+	if !diagnosis.ExceededMaxHold(lock.Spec, h) {
+		return nil
+	}
+	return objects.JobPatch{objects.SetAnnotation(v1alpha1.MaxHoldAnnotation, diagnosis.MaxHoldMark(lock))}
 }
 
 // failureMessage explains the reason for which the lock's status says that a holder must fail.

@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -14,24 +13,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
-
-// maxRejection is how long admission can reject the updates of a revoked Job before the Job is failed through its
-// status. Without an update, its hold could never end.
-const maxRejection = time.Minute
-
-// noteRejection records the result of a holder's update. If that was a rejection, it returns how long those have lasted.
-func (w *jobWriter) noteRejection(d *decision, h v1alpha1.Hold, err error) (lasted time.Duration) {
-	notes := w.tracker.Notes(d.Stored.UID, h)
-	switch {
-	case err == nil:
-		notes.RejectedSince = time.Time{}
-	case isRejectedUpdate(err):
-		notes.RejectedSince = cmp.Or(notes.RejectedSince, w.cluster.Clock.Now())
-		lasted = w.cluster.Clock.Since(notes.RejectedSince)
-	}
-	w.tracker.SetNotes(d.Stored.UID, h, notes)
-	return lasted
-}
 
 // touchInterval exceeds the five minutes after which the Job controller stops expecting a pod whose creation it has missed.
 const touchInterval = 330 * time.Second

@@ -154,11 +154,3 @@ func clearWaitReason(job *batchv1.Job) objects.JobPatch {
 	}
 	return objects.JobPatch{objects.Remove(objects.SetAnnotation(v1alpha1.WaitingAnnotation, "").Path)}
 }
-
-// markMaxHold returns the operations that record in a Job that its hold has exceeded the lock's limit, if it has.
-func markMaxHold(lock *v1alpha1.DistLock, h v1alpha1.Hold) objects.JobPatch {
-	if !diagnosis.ExceededMaxHold(lock.Spec, h) {
-		return nil
-	}
-	return objects.JobPatch{objects.SetAnnotation(v1alpha1.MaxHoldAnnotation, diagnosis.MaxHoldMark(lock))}
-}

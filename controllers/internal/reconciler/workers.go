@@ -2,7 +2,6 @@ package reconciler
 
 import (
 	"context"
-	"slices"
 	"sync"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/fair"
-	"github.com/distlock-dev/distlock/controllers/internal/hub"
 )
 
 const (
@@ -81,20 +79,4 @@ func (h *hubWorkers) release(lock types.NamespacedName, wake func(types.Namespac
 		h.admitted.Insert(next)
 		wake(next)
 	}
-}
-
-// isNeeded reports, from caches alone, whether a lock lives in a hub or still has claims at one.
-func (w *hubWriter) isNeeded(ctx context.Context, key types.NamespacedName) bool {
-	hubs := w.hubs.Except("")
-	if len(hubs) == 0 {
-		return false
-	}
-	lock := &v1alpha1.DistLock{}
-	if err := w.cluster.Client.Get(ctx, key, lock, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err == nil && lock.Spec.Hub != nil {
-		return true
-	}
-	return slices.ContainsFunc(hubs, func(h *hub.Hub) bool {
-		claims, _ := h.Claims(ctx, key) // an unreachable hub gets no requests
-		return len(claims) > 0
-	})
 }
