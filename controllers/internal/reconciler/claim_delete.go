@@ -63,7 +63,7 @@ func (r *renewalReader) findExpired(ctx context.Context, in *reader, lock lockSn
 			continue
 		}
 		left := protocol.UntilClaimExpires(c, r.tracker.RenewalAge(c))
-		in.learned.renewable = append(in.learned.renewable, c)
+		r.tracker.ObserveRenewal(c)
 		if left > 0 {
 			in.recheckAfter(left)
 			continue
@@ -71,14 +71,14 @@ func (r *renewalReader) findExpired(ctx context.Context, in *reader, lock lockSn
 		why := fmt.Sprintf("was not renewed within %.0f seconds", protocol.RenewalPeriod(c).Seconds())
 		expired = append(expired, expiredClaim{c, metrics.ByFault, why})
 	}
-	in.flush()
 	return append(expired, r.findUnusedGrants(ctx, in, lock, claims)...)
 }
 
-// noteFinishedClaim notes that a leased claim's hold has ended, although its status does not say so. If the client
-// does not delete the claim, the controller does after claimDeletionGrace.
+// noteFinishedClaim records in the replica's memory that a leased claim's hold has ended, although its status does not
+// say so. If the client does not delete the claim, the controller does after claimDeletionGrace.
 func (s *queueScan) noteFinishedClaim(claim *v1alpha1.LockClaim) {
-	s.in.learned.released = append(s.in.learned.released, claim.UID)
+	s.index.MarkReleased(s.lock.Key, claim.UID)
+	s.tracker.MarkEnded(claim.UID)
 	if left := claimDeletionGrace - s.tracker.SinceEnded(claim.UID); left > 0 {
 		s.in.recheckAfter(left)
 	} else {

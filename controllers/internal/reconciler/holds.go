@@ -57,7 +57,6 @@ func (r *holdReader) read(ctx context.Context, in *reader, lock lockSnapshot, to
 	holds := holdsSnapshot{Facts: map[string]protocol.HoldFacts{}, SessionPods: map[types.UID]*v1alpha1.ObjectRef{}, requesters: newRequesters()}
 	for _, h := range lock.Lock.Status.Holders {
 		found, err := r.readHolder(ctx, in, lock, h)
-		in.flush()
 		if err != nil {
 			return holdsSnapshot{}, err
 		}

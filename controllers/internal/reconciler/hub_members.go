@@ -26,17 +26,10 @@ func checkMember(ctx context.Context, in *reader, t *tracker.Tracker, spec v1alp
 	lost, validFor := t.MemberStatus(c.Namespace)
 	if validFor <= 0 {
 		lost, validFor = readMemberStatus(ctx, in, c.Namespace)
-		in.learned.members = append(in.learned.members, memberStatus{c.Namespace, lost, validFor})
+		t.SetMemberStatus(c.Namespace, lost, validFor)
 	}
 	in.recheckAfter(validFor)
 	return lost
-}
-
-// memberStatus is the result of checking a member's Lease, and how long the result can be reused.
-type memberStatus struct {
-	namespace string
-	lost      bool
-	validFor  time.Duration
 }
 
 // readMemberStatus reports whether a member's Lease has expired, and how long that result can be reused.
@@ -83,7 +76,6 @@ func (r *renewalReader) findUnusedGrants(ctx context.Context, in *reader, lock l
 		if lost := checkMember(ctx, in, r.tracker, lock.Lock.Spec, c); lost {
 			unused = append(unused, expiredClaim{c, metrics.ByFault, "was granted but never used, and " + protocol.MemberLost})
 		}
-		in.flush()
 	}
 	return unused
 }

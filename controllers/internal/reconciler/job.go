@@ -161,7 +161,7 @@ func (s *queueScan) requestOfJob(ctx context.Context, entry queue.Entry) (*proto
 		return s.requestOfEndedJob(ctx, entry, f)
 	}
 	if f.Finished {
-		s.in.learned.finishedJobs = append(s.in.learned.finishedJobs, entry.UID)
+		defer s.index.Deactivate(s.lock.Key, entry.UID) // after the verdict, which needs the record of what the watch has shown
 	}
 	if f.Finished || !slices.Contains(objects.LocksOf(job), s.lock.Key) {
 		if entry.Job.Evidence == protocol.PodsLeft && requestsLock(job, s.lock.Key) {

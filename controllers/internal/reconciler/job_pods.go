@@ -47,9 +47,9 @@ func checkPods(ctx context.Context, in *reader, index *queue.Index, job *v1alpha
 			*pods.Counted, err = liveJobState(ctx, in.live, job, in.key.Namespace)
 		case protocol.Blocks, protocol.Recheck, protocol.Ended:
 			in.recheckAfter(v.RecheckAfter)
-			in.learned.jobs = append(in.learned.jobs, jobFinding{job, func(r protocol.JobRecord) protocol.JobRecord {
+			index.UpdateJob(in.key, job, func(r protocol.JobRecord) protocol.JobRecord {
 				return r.AfterVerdict(v.Answer, state, h, pods, now)
-			}})
+			})
 			return podCheck{Ended: v.Answer == protocol.Ended, Left: running[:min(len(running), 1)], LatePods: v.LatePods}, nil
 		}
 		if err != nil {

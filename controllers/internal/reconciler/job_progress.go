@@ -153,7 +153,7 @@ func (r *startReader) readProgress(ctx context.Context, in *reader, lock *v1alph
 	progress, detail := podstart.ProgressOf(job, pods)
 	notes.Progress = progress
 	notes.ReadAt = in.clock.Now()
-	in.learned.holders = append(in.learned.holders, holderFinding{lock.UID, h, notes})
+	r.tracker.SetNotes(lock.UID, h, notes)
 	in.recheckAfter(startPollInterval)
 	return jobProgress{job: job, progress: progress, detail: detail}, nil
 }

@@ -29,11 +29,9 @@ func jobsWithoutHold(pods *queue.Pods, lock types.NamespacedName, s protocol.Sta
 // notePodsWithoutHold marks the Job of each such pod in the index. The queue's stage then judges the Job, even if the
 // replica has never seen it.
 func (m *Memory) notePodsWithoutHold(lock lockSnapshot) {
-	var learned findings
 	for _, job := range jobsWithoutHold(m.Pods, lock.Key, lock.State) {
-		learned.jobs = append(learned.jobs, jobFinding{job, protocol.JobRecord.ObservePod})
+		m.Index.UpdateJob(lock.Key, job, protocol.JobRecord.ObservePod)
 	}
-	m.record(lock.Key, learned)
 }
 
 // requestOfJobWithoutHold returns the request of a Job that may have pods according to the cache, from a live read. If
@@ -57,7 +55,7 @@ func (s *queueScan) requestOfJobWithoutHold(ctx context.Context, entry queue.Ent
 		if err := confirmHasNoHold(ctx, s.in.live, s.lock, live); err != nil {
 			return nil, err
 		}
-		s.in.learned.podsLeft(entry.Ref())
+		s.index.UpdateJob(s.lock.Key, entry.Ref(), func(r protocol.JobRecord) protocol.JobRecord { return r.With(protocol.PodsLeft) })
 	}
 	s.Jobs[entry.UID] = live
 	return s.annotatedRequest(live, !pods.Ended), nil

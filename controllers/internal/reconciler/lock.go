@@ -74,8 +74,7 @@ func (r *lockReader) read(ctx context.Context, in *reader, source lockSource) (l
 	if err != nil {
 		return lockSnapshot{}, fmt.Errorf("reading DistLock %s: %w", in.key, err)
 	}
-	in.learned.lock = lock
-	in.flush()
+	r.memory.observeLock(lock)
 	state, err := protocol.StateOf(lock)
 	return lockSnapshot{Key: in.key, Lock: lock, State: state}, err
 }

@@ -17,8 +17,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Memory is what a replica remembers between reconciles. Watch events and the findings of each read update it. It is
-// safe for concurrent use.
+// Memory is what a replica remembers between reconciles. Watch events, the stages of read and the writers update it. It
+// is safe for concurrent use.
+//
+// A stage must record what it has learned about an object before it reads the next one. A late update can undo a watch
+// event, or miss an entry that the event has removed.
 type Memory struct {
 	Index    *queue.Index
 	Pods     *queue.Pods
@@ -33,74 +36,6 @@ func NewMemory(c *Cluster) *Memory {
 	return &Memory{
 		Index: queue.NewIndex(), Pods: &queue.Pods{}, Tracker: tracker.New(c.Clock), Keys: keys.NewIndex(),
 		Reported: events.NewDeduplicator(c.Leads), clock: c.Clock,
-	}
-}
-
-// findings is what the stages have learned that the watches may not have delivered yet.
-type findings struct {
-	lock         *v1alpha1.DistLock
-	ages         []tokenAge
-	holders      []holderFinding
-	renewable    []*v1alpha1.LockClaim
-	members      []memberStatus
-	jobs         []jobFinding
-	released     []types.UID // leased claims whose hold has ended
-	finishedJobs []types.UID
-	deleted      []types.UID // Jobs and claims that a live read did not find
-}
-
-type tokenAge struct {
-	lock types.UID
-	protocol.TokenAge
-}
-
-type holderFinding struct {
-	lock  types.UID
-	hold  v1alpha1.Hold
-	notes tracker.HolderNotes
-}
-
-// jobFinding is a change to the record of a Job.
-type jobFinding struct {
-	ref    *v1alpha1.ObjectRef
-	change func(protocol.JobRecord) protocol.JobRecord
-}
-
-// podsLeft notes that a Job may have pods without a hold.
-func (f *findings) podsLeft(job *v1alpha1.ObjectRef) {
-	f.jobs = append(f.jobs, jobFinding{job, func(r protocol.JobRecord) protocol.JobRecord { return r.With(protocol.PodsLeft) }})
-}
-
-// record stores the findings about a lock. Deletions come last, because a deleted Job stays in the index until its
-// pods have ended.
-func (m *Memory) record(lock types.NamespacedName, f findings) {
-	if f.lock != nil {
-		m.observeLock(f.lock)
-	}
-	for _, a := range f.ages {
-		m.Tracker.Backdate(a.lock, a.Token, a.Age)
-	}
-	for _, h := range f.holders {
-		m.Tracker.SetNotes(h.lock, h.hold, h.notes)
-	}
-	for _, c := range f.renewable {
-		m.Tracker.ObserveRenewal(c)
-	}
-	for _, status := range f.members {
-		m.Tracker.SetMemberStatus(status.namespace, status.lost, status.validFor)
-	}
-	for _, job := range f.jobs {
-		m.Index.UpdateJob(lock, job.ref, job.change)
-	}
-	for _, uid := range f.released {
-		m.Index.MarkReleased(lock, uid)
-		m.Tracker.MarkEnded(uid)
-	}
-	for _, uid := range f.finishedJobs {
-		m.Index.Deactivate(lock, uid)
-	}
-	for _, uid := range f.deleted {
-		m.Index.MarkDeleted(lock, uid, m.clock.Now())
 	}
 }
 

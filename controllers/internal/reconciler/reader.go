@@ -32,13 +32,10 @@ type reader struct {
 
 	lagging bool          // the cache is too slow to reflect this process's own writes
 	recheck time.Duration // the shortest delay that was passed to recheckAfter
-
-	learned    findings
-	onFindings func(lock types.NamespacedName, f findings)
 }
 
 func (r *Reconciler) newReader(key types.NamespacedName) *reader {
-	return &reader{key: key, cache: r.cluster.Client, live: r.cluster.Live, clock: r.cluster.Clock, server: r.server, onFindings: r.memory.record}
+	return &reader{key: key, cache: r.cluster.Client, live: r.cluster.Live, clock: r.cluster.Clock, server: r.server}
 }
 
 // recheckAfter schedules a reconcile for a change that no watch reports, such as a deadline. It ignores a delay that is
@@ -59,13 +56,6 @@ func (in *reader) checkDeadline(ctx context.Context, deadline time.Time) (passed
 	}
 	in.recheckAfter(deadline.Sub(now))
 	return !deadline.After(now), nil
-}
-
-// flush passes on the findings. Call it before reading the next object: a finding that is recorded late can undo a
-// watch event, or miss an entry that the event has removed.
-func (in *reader) flush() {
-	in.onFindings(in.key, in.learned)
-	in.learned = findings{}
 }
 
 // maxCacheLag is how long a read waits for the cache to reflect this process's writes before it uses the API server.

@@ -244,7 +244,6 @@ func (s *queueScan) loadRequest(ctx context.Context, entry queue.Entry) (*protoc
 	if req, done := s.requests[entry.UID]; done {
 		return req, nil
 	}
-	defer s.in.flush()
 	var req *protocol.Request
 	var err error
 	switch entry.Kind {
@@ -256,7 +255,8 @@ func (s *queueScan) loadRequest(ctx context.Context, entry queue.Entry) (*protoc
 	}
 	gone := req == nil && s.requester(entry.Ref()) == nil
 	if err == nil && gone {
-		s.in.learned.deleted = append(s.in.learned.deleted, entry.UID)
+		// This follows the verdict, because a deleted Job stays in the index until its pods have ended.
+		s.index.MarkDeleted(s.lock.Key, entry.UID, s.in.clock.Now())
 	}
 	switch namespace := cmp.Or(entry.Namespace, s.lock.Key.Namespace); {
 	case req == nil || req.Running:

@@ -58,8 +58,7 @@ func backdate(ctx context.Context, in *reader, t *tracker.Tracker, lock types.UI
 		in.recheckAfter(PollInterval)
 		return
 	}
-	in.learned.ages = append(in.learned.ages, tokenAge{lock, protocol.TokenAge{Token: token, Age: now.Sub(issued)}})
-	in.flush()
+	t.Backdate(lock, token, now.Sub(issued))
 }
 
 // addTokenTimes adds the times that a later replica needs to a decided state, and returns when more are due. A failure
