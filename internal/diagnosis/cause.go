@@ -19,7 +19,7 @@ const (
 	CauseQueued         Cause = "Queued"   // it has room, but an earlier waiter comes first
 	CauseCooldown       Cause = "Cooldown" // see Cooldown
 	CauseDeferred       Cause = "Deferred" // see protocol.Request.Deferred
-	CauseOutdated       Cause = "Outdated" // see protocol.ErrOutdated
+	CauseBehindParent   Cause = "Outdated" // see protocol.ErrBehindParent
 	CausePaused         Cause = "Paused"
 	CauseHub            Cause = "AtHub"   // the hub has queued the request
 	CauseGranted        Cause = "Granted" // the request holds it, but has not started
@@ -89,8 +89,8 @@ func (s Situation) Explain(r protocol.Request) Wait {
 		return Wait{Cause: CausePaused, Text: "it is " + PauseText(s.Pause)}
 	case r.Deferred != "":
 		return Wait{Cause: CauseDeferred, Text: r.Deferred}
-	case s.State.Outdated:
-		return Wait{Cause: CauseOutdated, Text: protocol.ErrOutdated.Error()}
+	case s.State.BehindParent:
+		return Wait{Cause: CauseBehindParent, Text: protocol.ErrBehindParent.Error()}
 	case s.Hub.Cause != "":
 		return s.Hub
 	case status.ClosedSeconds > 0:

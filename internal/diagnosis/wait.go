@@ -74,7 +74,7 @@ func (u *Usage) reported(j *batchv1.Job) Wait {
 	switch {
 	case !IsWaiting(j), namespace != u.Key.Namespace, name != u.Key.Name:
 		return Wait{}
-	case reason.Cause.IsHubProblem() && isLocal: // the reason is outdated, or the Job's author wrote it
+	case reason.Cause.IsHubProblem() && isLocal: // the reason is stale, or the Job's author wrote it
 		return Wait{}
 	case reason.Cause == CauseHubUnavailable:
 		return Wait{reason.Cause, reason.Message, remedy.CheckHub.Text()}

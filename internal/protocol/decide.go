@@ -301,10 +301,10 @@ func updateQueue(before, next State, waiting []Request, o Observed) (State, time
 		return before, 0
 	}
 	all := int32(min(len(waiting)+o.MoreWaiting, math.MaxInt32)) //nolint:gosec // bounded here
-	if before.Outdated {
+	if before.BehindParent {
 		waiting = nil
 	}
-	if equalExceptQueue(before.Status, next.Status) && !before.queuedModesAreStale() && !queueIsOutdated(before.Status.Queue, waiting) {
+	if equalExceptQueue(before.Status, next.Status) && !before.queuedModesAreStale() && !queueNeedsWrite(before.Status.Queue, waiting) {
 		if all == before.Status.Waiting {
 			return before, 0
 		}

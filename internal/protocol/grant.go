@@ -64,8 +64,8 @@ func (s State) checkRoom(r v1alpha1.Waiter) error {
 		return ErrMissing
 	case s.Deleted:
 		return ErrDeleted
-	case s.Outdated:
-		return ErrOutdated
+	case s.BehindParent:
+		return ErrBehindParent
 	case s.Spec.Hub != nil && s.hubToken == 0:
 		return ErrAtHub
 	case s.Status.ClosedSeconds > 0:

@@ -62,7 +62,7 @@ func (r JobRecord) ObserveDeletion(last JobState) JobRecord {
 }
 
 // ObservePod returns the record after the watch has shown a pod that may be running, although the Job has no hold. That
-// watch can lag, so it does not outdate the end of the hold of a Job that is judged anyway.
+// watch can lag, so it does not override the end of the hold of a Job that is judged anyway.
 func (r JobRecord) ObservePod() JobRecord {
 	if r.Evidence == HoldEnded && r.RequestsLock() {
 		return r
@@ -70,7 +70,7 @@ func (r JobRecord) ObservePod() JobRecord {
 	return r.With(PodsLeft)
 }
 
-// With returns the record with new evidence. A suspended Job requests the lock again, which outdates the end of its hold
+// With returns the record with new evidence. A suspended Job requests the lock again, which overrides the end of its hold
 // or its pods. The result is the same whichever of the two is observed first.
 func (r JobRecord) With(e PodEvidence) JobRecord {
 	requeued := r.Seen.Suspended && r.RequestsLock()

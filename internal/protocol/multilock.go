@@ -140,7 +140,7 @@ func (s State) RollBack(owner string, now time.Time) State {
 	return next.HandOver(now)
 }
 
-// PrecedesMultiLock reports whether a multi-lock request must yield to a single-lock waiter. That is so only if the
+// PrecedesMultiLock reports whether a multi-lock request must wait for a single-lock waiter. That is so only if the
 // lock's next decision will grant, queue or remove the waiter. namespace is the lock's namespace.
 func (s State) PrecedesMultiLock(r Request, namespace string) bool {
 	mayBeDeferred := r.sharesWork() || r.FromMember

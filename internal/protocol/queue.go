@@ -145,9 +145,9 @@ func queueOf(waiting []Request) []v1alpha1.Waiter {
 	return queue
 }
 
-// queueIsOutdated reports whether the stored queue needs a write of its own, because it has a departed waiter, is out
+// queueNeedsWrite reports whether the stored queue needs a write of its own, because it has a departed waiter, is out
 // of order, or is too short.
-func queueIsOutdated(stored []v1alpha1.Waiter, waiting []Request) bool {
+func queueNeedsWrite(stored []v1alpha1.Waiter, waiting []Request) bool {
 	if len(stored) > len(waiting) || len(stored) < min(MinStoredQueue(), len(waiting)) {
 		return true
 	}

@@ -68,7 +68,7 @@ const (
 	PodReady      StartupEnd = "PodReady"
 	PodTerminated StartupEnd = "PodTerminated"
 	PodDeleted    StartupEnd = "PodDeleted"
-	StartFailed   StartupEnd = "StartFailed" // see PlanYields
+	StartFailed   StartupEnd = "StartFailed" // see PlanStartupYields
 )
 
 const (

@@ -30,11 +30,11 @@ type RevisionClaim struct {
 	MultiLock bool
 }
 
-// RevisionFailed is the Request.Deferred of a waiter in Yields.PassedOver.
+// RevisionFailed is the Request.Deferred of a waiter in StartupYields.PassedOver.
 const RevisionFailed = "a pod of its revision has failed to start, so the pods of other revisions go first"
 
-// Yields says which startup claims make way for another revision of their workload.
-type Yields struct {
+// StartupYields says which startup claims make way for another revision of their workload.
+type StartupYields struct {
 	// Holders are the claims whose holds end.
 	Holders map[types.UID]bool
 	// PassedOver are the waiting claims to defer.
@@ -44,7 +44,7 @@ type Yields struct {
 }
 
 // PassesOverAny reports whether a stored queue has a waiter of PassedOver.
-func (y Yields) PassesOverAny(queue []v1alpha1.Waiter) bool {
+func (y StartupYields) PassesOverAny(queue []v1alpha1.Waiter) bool {
 	return slices.ContainsFunc(queue, func(w v1alpha1.Waiter) bool { return w.Ref != nil && y.PassedOver[w.Ref.UID] })
 }
 
@@ -53,12 +53,12 @@ func YieldsOnFailure(c *v1alpha1.LockClaim) bool {
 	return c.Annotations[v1alpha1.YieldOnFailureAnnotation] == "true"
 }
 
-// PlanYields decides which failed holders yield. Only a waiting pod of another revision of the same workload displaces
+// PlanStartupYields decides which failed holders yield. Only a waiting pod of another revision of the same workload displaces
 // one. Otherwise an outage of a shared dependency would release all pods, and they would then start concurrently.
 //
 // Multi-lock waiters keep their order, because one that is passed over may have reserved a lock that the other needs.
-func PlanYields(failed FailedRevisions, failedHolders, waiters []RevisionClaim) Yields {
-	y := Yields{Holders: map[types.UID]bool{}, PassedOver: map[types.UID]bool{}}
+func PlanStartupYields(failed FailedRevisions, failedHolders, waiters []RevisionClaim) StartupYields {
+	y := StartupYields{Holders: map[types.UID]bool{}, PassedOver: map[types.UID]bool{}}
 	waiting := revisionSet{}
 	queued := revisionSet{}
 	present := map[Revision]bool{}

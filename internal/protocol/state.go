@@ -28,8 +28,8 @@ var (
 	ErrDeleted = errors.New("the lock is being deleted")
 	// ErrMissing means that the lock does not exist.
 	ErrMissing = errors.New("the lock does not exist")
-	// ErrOutdated means that a per-key lock has not yet inherited a change to its parent.
-	ErrOutdated = errors.New("the lock grants nothing until it is free and has the spec.hub and spec.allowedNamespaces of its parent")
+	// ErrBehindParent means that a per-key lock has not yet inherited a change to its parent.
+	ErrBehindParent = errors.New("the lock grants nothing until it is free and has the spec.hub and spec.allowedNamespaces of its parent")
 	// ErrQueued means that other requests are ahead in the queue.
 	ErrQueued = errors.New("other requests are queued for the lock")
 	// ErrTooManyPermits means that the request exceeds the lock's capacity.
@@ -55,9 +55,10 @@ type State struct {
 	Deleted bool
 	// Missing means that the lock does not exist, so nothing is granted or written.
 	Missing bool
-	// Outdated means that a change from FollowParent can't be stored yet. Nothing is granted or queued for a handover.
-	Outdated bool
-	// UnstoredWaiter means that an earlier request is not yet in the stored queue. GrantAll yields to it.
+	// BehindParent means that a change from FollowParent can't be stored yet. Nothing is granted or queued for a
+	// handover.
+	BehindParent bool
+	// UnstoredWaiter means that an earlier request is not yet in the stored queue. GrantAll lets it go first.
 	UnstoredWaiter bool
 
 	key         types.NamespacedName // for messages

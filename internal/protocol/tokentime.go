@@ -103,15 +103,15 @@ func (s State) TokensWithoutTime(before State, o Observed) (due []TokenAge, next
 	return due, next
 }
 
-// WithTokenTimes returns s, which was decided from before, with the times of its current tokens. Outdated entries are
+// WithTokenTimes returns s, which was decided from before, with the times of its current tokens. Obsolete entries are
 // removed only by a write that is needed anyway.
 func (s State) WithTokenTimes(before State, times []v1alpha1.TokenTime) State {
 	times = CurrentTimes(s.Status, times)
 	isNew := func(t v1alpha1.TokenTime) bool {
 		return !TimeOfToken(s.Status.TokenTimes, t.FencingToken).Equal(t.Time.Time)
 	}
-	hasOutdated := len(s.Status.TokenTimes) > len(times)
-	if !slices.ContainsFunc(times, isNew) && (!hasOutdated || !s.Differs(before)) {
+	hasObsolete := len(s.Status.TokenTimes) > len(times)
+	if !slices.ContainsFunc(times, isNew) && (!hasObsolete || !s.Differs(before)) {
 		return s
 	}
 	next := s.clone()

@@ -30,7 +30,7 @@ const (
 )
 
 // unreachableAfter is how long probes must fail before a hub counts as unreachable. It exceeds the request timeout, to
-// tolerate short stalls.
+// tolerate short interruptions.
 const unreachableAfter = 10 * time.Second
 
 // Unreachable reports whether the hub has been unavailable for unreachableAfter.

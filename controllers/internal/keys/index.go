@@ -49,7 +49,7 @@ type Index struct {
 
 	mu           sync.Mutex
 	keys         map[types.NamespacedName]*list.Element // the element in idle, or nil
-	pending      sets.Set[types.NamespacedName]         // admitted, and not yet shown by the watch
+	pending      sets.Set[types.NamespacedName]         // added, and not yet shown by the watch
 	excess       sets.Set[types.NamespacedName]         // created by users beyond their namespace's share
 	perParent    map[types.NamespacedName]int
 	perNamespace map[string]int
@@ -173,9 +173,9 @@ func (x *Index) RetentionOf(key types.NamespacedName) time.Duration {
 	return retention
 }
 
-// Admit counts a new key, or returns why it must not be created. Call Cancel if the creation fails. A parent
+// TryAdd counts a new key, or returns why it must not be created. Call Cancel if the creation fails. A parent
 // gets half the share of a namespace, which leaves room for the namespace's other parents.
-func (x *Index) Admit(key types.NamespacedName) error {
+func (x *Index) TryAdd(key types.NamespacedName) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if _, counted := x.keys[key]; counted {
@@ -195,7 +195,7 @@ func (x *Index) Admit(key types.NamespacedName) error {
 // block the others.
 func (x *Index) free() int { return x.maxKeys() - len(x.keys) + len(x.excess) }
 
-// Cancel undoes Admit, unless the watch has shown the key.
+// Cancel undoes TryAdd, unless the watch has shown the key.
 func (x *Index) Cancel(key types.NamespacedName) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

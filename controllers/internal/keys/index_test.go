@@ -61,9 +61,9 @@ func TestPerKey_BacklogEvictedGradually(t *testing.T) {
 	}
 }
 
-// fill admits keys, without waiting for the watch, until one is rejected.
+// fill adds keys, without waiting for the watch, until one is rejected.
 func fill(x *Index, namespace string, parent func(n int) string) (n int) {
-	for n < 1000 && x.Admit(types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(parent(n), ".", n)}) == nil {
+	for n < 1000 && x.TryAdd(types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(parent(n), ".", n)}) == nil {
 		n++
 	}
 	return n
@@ -76,11 +76,11 @@ func TestAdmit_LimitsEachNamespaceAndParent(t *testing.T) {
 	many := fill(x, "a", func(n int) string { return fmt.Sprint("p", n) })
 	others := fill(x, "b", func(n int) string { return fmt.Sprint("p", n) })
 	if one != 181 || many != 9 || others != 10 {
-		t.Errorf("admitted %d keys of one parent, %d of other parents and %d in another namespace", one, many, others)
+		t.Errorf("added %d keys of one parent, %d of other parents and %d in another namespace", one, many, others)
 	}
 	x.Cancel(types.NamespacedName{Namespace: "b", Name: "p0.0"})
 	if last := fill(x, "c", func(int) string { return "orders" }); last != 1 {
-		t.Errorf("admitted %d keys after one creation failed", last)
+		t.Errorf("added %d keys after one creation failed", last)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestAdmit_ManualKeys(t *testing.T) {
 		x.Observe(key("a", n, "charge"))
 	}
 	if own, other := fill(x, "", func(int) string { return "b" }), fill(x, "other", func(int) string { return "b" }); own != 0 || other != 10 {
-		t.Errorf("admitted %d keys in their namespace and %d in another", own, other)
+		t.Errorf("added %d keys in their namespace and %d in another", own, other)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestAdmit_ManualKeysCreatedLater(t *testing.T) {
 		x.Observe(key("a", n, "charge"))
 	}
 	if own, other := fill(x, "", func(int) string { return "c" }), fill(x, "other", func(int) string { return "c" }); own != 0 || other == 0 {
-		t.Errorf("admitted %d keys in their namespace and %d in another", own, other)
+		t.Errorf("added %d keys in their namespace and %d in another", own, other)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestAdmit_ManualKeysFillLimit(t *testing.T) {
 		}
 	}
 	if own, other := fill(x, "", func(int) string { return "c" }), fill(x, "other", func(int) string { return "c" }); own != 0 || other == 0 {
-		t.Errorf("admitted %d keys in their namespace and %d in another", own, other)
+		t.Errorf("added %d keys in their namespace and %d in another", own, other)
 	}
 }
 
@@ -155,11 +155,11 @@ func TestAdmit_FullOfRecords(t *testing.T) {
 			x.Observe(key("a", n, "charge"))
 		}
 		next := types.NamespacedName{Name: "a.next"}
-		if err := x.Admit(next); err == nil || !strings.Contains(err.Error(), advice) {
+		if err := x.TryAdd(next); err == nil || !strings.Contains(err.Error(), advice) {
 			t.Fatalf("the error is %v", err)
 		}
 		follow(x)
-		if err := x.Admit(next); err != nil {
+		if err := x.TryAdd(next); err != nil {
 			t.Errorf("%s: %v", advice, err)
 		}
 	}

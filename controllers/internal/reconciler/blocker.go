@@ -79,7 +79,7 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 		return diagnosis.Blocker{Reason: diagnosis.ForHub}
 	case next.Cause.IsHubProblem():
 		return diagnosis.Blocker{Reason: diagnosis.ForHub, Detail: next.Text}
-	case next.Cause.NeedsIntervention(), next.Cause == diagnosis.CauseOutdated:
+	case next.Cause.NeedsIntervention(), next.Cause == diagnosis.CauseBehindParent:
 		return diagnosis.Blocker{Reason: diagnosis.ForRepair}
 	}
 	for _, h := range d.Stored.Status.Holders {

@@ -223,8 +223,8 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 	var err error
 	_, hubResponded := d.Hub.responses[req.Owner]
 	rejectionEnded := hubResponded && diagnosis.ClaimWaitReason(c).Cause == diagnosis.CauseHubRejected
-	outdated := shown != nil && shown.Message != message
-	if outdated && w.cluster.Leads() && (pauseMatters || wait.Cause == diagnosis.CauseHubRejected || rejectionEnded) {
+	messageChanged := shown != nil && shown.Message != message
+	if messageChanged && w.cluster.Leads() && (pauseMatters || wait.Cause == diagnosis.CauseHubRejected || rejectionEnded) {
 		err = w.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 	} else {
 		err = w.setNotGranted(ctx, c, reason, message)

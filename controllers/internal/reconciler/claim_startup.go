@@ -77,7 +77,7 @@ func (d *decision) startupPods() map[holdKey]*watchedPod {
 		isFirstInterrupted := isInterrupted && interrupted == 1
 		pods[startupKey(c)] = &watchedPod{
 			key: types.NamespacedName{Namespace: c.Namespace, Name: startup.Pod}, uid: startup.UID, run: startup.Run,
-			yields: protocol.YieldsOnFailure(c), optional: !holds && !isNext && !isFirstInterrupted,
+			yieldsOnFailure: protocol.YieldsOnFailure(c), optional: !holds && !isNext && !isFirstInterrupted,
 		}
 	}
 	return pods

@@ -48,15 +48,15 @@ type HolderPodWatcher struct {
 // optionalWatchLimit is the number of open watches from which a replica starts no optional ones.
 const optionalWatchLimit = 128
 
-// podWatchTime is the least time after which a watch is renewed, in case it has stalled. Jitter can double it.
+// podWatchTime is the least time after which a watch is renewed, in case it has gone silent. Jitter can double it.
 const podWatchTime = 5 * time.Minute
 
 type watchedPod struct {
-	key      types.NamespacedName
-	uid      types.UID
-	run      string // of a startup claim
-	yields   bool   // see protocol.YieldsOnFailure
-	optional bool   // the watch only lets a deleted pod leave the queue sooner
+	key             types.NamespacedName
+	uid             types.UID
+	run             string // of a startup claim
+	yieldsOnFailure bool   // see protocol.YieldsOnFailure
+	optional        bool   // the watch only lets a deleted pod leave the queue sooner
 }
 
 type podWatch struct {
@@ -203,7 +203,7 @@ func (p *HolderPodWatcher) observe(lock types.NamespacedName, w *podWatch, pod *
 	case pod != nil && pod.UID == w.uid:
 		w.podState = podState{StartupPod: objects.StartupPodOf(pod, w.run), revision: objects.RevisionOf(pod), unprobed: objects.UnprobedApplication(pod), ended: kubeletEnded(pod)}
 		w.Ready = w.Ready || before.Ready
-		w.mayYield = w.yields && w.Failed && !w.Ready && w.revision != protocol.Revision{}
+		w.mayYield = w.yieldsOnFailure && w.Failed && !w.Ready && w.revision != protocol.Revision{}
 	case !w.Gone:
 		w.Deleted = true
 		w.Gone = true

@@ -44,7 +44,7 @@ func (w *hubWriter) apply(ctx context.Context, d *decision) error {
 func (w *hubWriter) syncClaims(ctx context.Context, d *decision) []error {
 	var errs []error
 	waiting := make(map[types.UID]protocol.Request, len(d.Effects.Waiting))
-	keepsOrder := len(d.Yielding) == 0 // a new claim of a moved run would not pass an earlier run
+	keepsOrder := len(d.YieldingJobs) == 0 // a new claim of a moved run would not pass an earlier run
 	for _, req := range d.Effects.Waiting {
 		waiting[req.Ref.UID] = req
 		c := d.Hub.Claims[req.Ref.UID]
@@ -62,13 +62,13 @@ func (w *hubWriter) syncClaims(ctx context.Context, d *decision) []error {
 		if tooLow != nil && !d.hubHasReachedLocalToken() { // the hub needs a raise
 			d.Hub.BackOff(d.Key, w.cluster.Clock.Now().Add(hubBackoff), tooLow)
 		}
-		seconds, outdated := protocol.MoveAtHub(c, req)
+		seconds, mustMove := protocol.MoveAtHub(c, req)
 		switch {
 		case protocol.PredatesMove(c, req) && c.Status.FencingToken == 0:
 			errs = append(errs, d.Hub.Delete(ctx, c)) // it conflicts with a grant
 		case !waits || tooLow != nil || !d.State.CanServe(c, req):
 			errs = append(errs, w.release(ctx, d, uid, c))
-		case outdated && !req.Running:
+		case mustMove && !req.Running:
 			errs = append(errs, d.Hub.Move(ctx, c.Name, seconds))
 		}
 	}

@@ -33,7 +33,7 @@ func (w *jobWriter) requeueRevoked(ctx context.Context, d *decision, job *batchv
 	if err := w.moveRunsBack(ctx, d, job, h); err != nil {
 		return err
 	}
-	marks := slices.Concat(markMaxHold(d.Stored, h), markYield(job, d.Yielding[h.Owner] != ""))
+	marks := slices.Concat(markMaxHold(d.Stored, h), markYield(job, d.YieldingJobs[h.Owner] != ""))
 	err := w.patcher.Patch(ctx, job, append(slices.Concat(objects.TestUnchanged(job, f.Suspended), marks),
 		w.moveToEnd(d.Key),
 		objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, protocol.TokenText(h)),

@@ -166,7 +166,7 @@ func markYield(job *batchv1.Job, yields bool) objects.JobPatch {
 // moveRunsBack moves the waiting runs of a yielding holder's CronJob to the end of the queue, by marking the newest
 // (see protocol.Move). A rejection does not keep the holder from yielding.
 func (w *jobWriter) moveRunsBack(ctx context.Context, d *decision, holder *batchv1.Job, h v1alpha1.Hold) error {
-	if d.Yielding[h.Owner] == "" {
+	if d.YieldingJobs[h.Owner] == "" {
 		return nil
 	}
 	entry, found := w.index.NewestRun(d.Key, protocol.CronJobKey(holder))

@@ -64,7 +64,7 @@ func (r *lockReader) read(ctx context.Context, in *reader, source lockSource) (l
 	lock := &v1alpha1.DistLock{}
 	err := source(ctx, in, lock)
 	// A stale cache could return an old version, which would be mistaken for a new change.
-	stale := err == nil && r.memory.Tracker.IsOutdated(lock)
+	stale := err == nil && r.memory.Tracker.HasSeenNewer(lock)
 	if apierrors.IsNotFound(err) || stale {
 		err = in.live.Get(ctx, in.key, lock)
 	}

@@ -74,7 +74,7 @@ type keyRejectedError struct {
 // create creates a per-key lock and returns it. The error is a keyRejectedError if a limit or a policy prevents that.
 func (w *keyWriter) create(ctx context.Context, lock *v1alpha1.DistLock) (*v1alpha1.DistLock, error) {
 	key, created := client.ObjectKeyFromObject(lock), lock.DeepCopy()
-	if err := w.keys.Admit(key); err != nil {
+	if err := w.keys.TryAdd(key); err != nil {
 		return nil, keyRejectedError{err, true}
 	}
 	err := w.cluster.Client.Create(ctx, created)
@@ -130,7 +130,7 @@ func (w *keyWriter) rejectLeasedClaims(ctx context.Context, s snapshot) error {
 }
 
 // followParent copies a parent's changes to its per-key lock, and returns ErrStale if it did. If the lock can't be
-// updated yet, the returned snapshot is marked as outdated.
+// updated yet, the returned snapshot is marked as behind its parent.
 func (w *keyWriter) followParent(ctx context.Context, s snapshot, planned protocol.Effects) (snapshot, error) {
 	if protocol.ParentRef(s.Lock) == nil {
 		return s, nil
@@ -145,14 +145,14 @@ func (w *keyWriter) followParent(ctx context.Context, s snapshot, planned protoc
 		return s, err
 	}
 	if len(s.Lock.Status.Holders) > 0 && !equality.Semantic.DeepEqual(next.Spec.Hub, s.Lock.Spec.Hub) {
-		s.State.Outdated = true
+		s.State.BehindParent = true
 		return s, nil
 	}
 	switch err := w.update(ctx, next); {
 	case IsRejection(err):
 		log.FromContext(ctx).Error(err, "can't update a per-key lock from its parent; retrying soon", "lock", s.Key.String())
 		s.recheckAfter(PollInterval)
-		s.State.Outdated = true
+		s.State.BehindParent = true
 		return s, nil
 	case err != nil:
 		return s, fmt.Errorf("updating DistLock %s from its parent: %w", s.Key, err)

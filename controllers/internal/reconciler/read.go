@@ -74,7 +74,7 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 		Hub:              atHub,
 		RecheckAfter:     protocol.Soonest(in.recheck, atHub.recheck),
 		SessionPods:      holds.SessionPods,
-		Yielding:         starts.reasons(),
+		YieldingJobs:     starts.reasons(),
 		HolderNotStarted: starts.Overdue,
 		HasUnread:        waiters.HasUnread,
 		BadRequests:      waiters.BadRequests,
@@ -98,7 +98,7 @@ type snapshot struct {
 	RecheckAfter time.Duration
 
 	SessionPods      map[types.UID]*v1alpha1.ObjectRef // see holdsSnapshot
-	Yielding         map[string]string                 // why each yielding Job does so, by owner
+	YieldingJobs     map[string]string                 // why each yielding Job does so, by owner
 	HolderNotStarted bool                              // a holder has blocked waiters for too long without starting
 
 	HasUnread   bool // some waiters may be missing from Observed.Requests

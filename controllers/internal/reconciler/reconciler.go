@@ -120,7 +120,7 @@ const enteringPollInterval = 500 * time.Millisecond
 func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
 	inScope := r.scope.Contains(key.Namespace)
 	entering := inScope && r.scope.IsEntering(key.Namespace)
-	if inScope && !entering && r.hubs.isNeeded(ctx, key) && !r.hubWorkers.admit(key) {
+	if inScope && !entering && r.hubs.isNeeded(ctx, key) && !r.hubWorkers.tryAcquire(key) {
 		return 0, nil
 	}
 	defer r.hubWorkers.release(key, r.wake)
@@ -149,7 +149,7 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 		return 0, err
 	}
 	// A lock that has just moved to its hub must wait for a hub worker.
-	if d.Hub.Hub != nil && !r.hubWorkers.admit(key) {
+	if d.Hub.Hub != nil && !r.hubWorkers.tryAcquire(key) {
 		return 0, nil
 	}
 	r.recordProblems(d)
@@ -188,7 +188,7 @@ func (r *Reconciler) decide(ctx context.Context, key types.NamespacedName, sourc
 	if s, err = r.keys.followParent(ctx, s, effects); err != nil {
 		return nil, err
 	}
-	if s.State.Outdated {
+	if s.State.BehindParent {
 		next, effects = protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
 	}
 	r.metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)

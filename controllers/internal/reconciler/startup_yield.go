@@ -33,7 +33,7 @@ const maxDisputes = 20
 
 // planYields returns the failed starts that yield the lock, and the waiters that are passed over with them. It updates
 // the replica's memory of failed revisions. It reads nothing unless a start with --yield-on-failure has failed.
-func (r *startupReader) planYields(ctx context.Context, in *reader, lock lockSnapshot, holds holdsSnapshot) protocol.Yields {
+func (r *startupReader) planYields(ctx context.Context, in *reader, lock lockSnapshot, holds holdsSnapshot) protocol.StartupYields {
 	revisions := &r.pods.revisions
 	holders := r.failedHolders(lock, holds.Claims)
 	for _, h := range holders {
@@ -41,11 +41,11 @@ func (r *startupReader) planYields(ctx context.Context, in *reader, lock lockSna
 	}
 	failed, known := revisions.recall(lock.Key)
 	if len(failed) == 0 {
-		return protocol.Yields{}
+		return protocol.StartupYields{}
 	}
 	waiters, complete := r.readWaitingRevisions(ctx, in, lock, failed, known)
 	revisions.rememberWaiters(lock.Key, waiters)
-	yields := protocol.PlanYields(failed, holders, waiters)
+	yields := protocol.PlanStartupYields(failed, holders, waiters)
 	if lock.State.StaysFull(holds.Facts) {
 		yields.PassedOver = nil // a replica that has missed the failure would keep restoring them to the stored queue
 	}

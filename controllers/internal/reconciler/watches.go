@@ -66,7 +66,7 @@ func enqueueAll(q workQueue, locks []types.NamespacedName) {
 // OnLocks returns the handler for DistLock events.
 func (w *Watches) OnLocks() handler.EventHandler {
 	return watchOf(func(q workQueue, before, now *v1alpha1.DistLock) {
-		if !w.Memory.Tracker.IsOutdated(now) { // a live read may have returned a newer version
+		if !w.Memory.Tracker.HasSeenNewer(now) { // a live read may have returned a newer version
 			w.Memory.observeLock(now)
 		}
 		enqueue(q, client.ObjectKeyFromObject(now))

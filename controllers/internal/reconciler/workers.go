@@ -30,7 +30,7 @@ func (r *Reconciler) Classify(lock types.NamespacedName) fair.Class {
 		class.Namespace = lock.Namespace // only a missing lock counts against the requester's namespace
 	}
 	switch {
-	case r.hubWorkers.isAdmitted(lock):
+	case r.hubWorkers.hasPermit(lock):
 		class.Priority = 2
 	case r.memory.Index.IsRequested(lock) || r.memory.Keys.Evicting(lock):
 		class.Priority = 1
@@ -40,29 +40,29 @@ func (r *Reconciler) Classify(lock types.NamespacedName) fair.Class {
 
 // hubWorkers is a non-blocking semaphore for reconciles that send requests to a hub.
 type hubWorkers struct {
-	mu       sync.Mutex
-	admitted sets.Set[types.NamespacedName]
-	waiting  fair.Queue[types.NamespacedName]
+	mu        sync.Mutex
+	permitted sets.Set[types.NamespacedName]
+	waiting   fair.Queue[types.NamespacedName]
 }
 
 func newHubWorkers() *hubWorkers {
-	h := &hubWorkers{admitted: sets.New[types.NamespacedName]()}
+	h := &hubWorkers{permitted: sets.New[types.NamespacedName]()}
 	h.waiting.Classify = fair.ByNamespace
 	return h
 }
 
-func (h *hubWorkers) isAdmitted(lock types.NamespacedName) bool {
+func (h *hubWorkers) hasPermit(lock types.NamespacedName) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.admitted.Has(lock)
+	return h.permitted.Has(lock)
 }
 
-// admit reports whether a lock has a permit. If not, the lock is queued for one.
-func (h *hubWorkers) admit(lock types.NamespacedName) bool {
+// tryAcquire gives a lock a permit, unless it has one. If none is free, it queues the lock for one, and reports false.
+func (h *hubWorkers) tryAcquire(lock types.NamespacedName) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.admitted.Has(lock) || len(h.admitted) < maxHubWorkers {
-		h.admitted.Insert(lock)
+	if h.permitted.Has(lock) || len(h.permitted) < maxHubWorkers {
+		h.permitted.Insert(lock)
 		return true
 	}
 	h.waiting.Push(lock)
@@ -73,10 +73,10 @@ func (h *hubWorkers) admit(lock types.NamespacedName) bool {
 func (h *hubWorkers) release(lock types.NamespacedName, wake func(types.NamespacedName)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.admitted.Delete(lock)
-	if len(h.admitted) < maxHubWorkers && h.waiting.Len() > 0 {
+	h.permitted.Delete(lock)
+	if len(h.permitted) < maxHubWorkers && h.waiting.Len() > 0 {
 		next := h.waiting.Pop()
-		h.admitted.Insert(next)
+		h.permitted.Insert(next)
 		wake(next)
 	}
 }

@@ -112,7 +112,7 @@ func (r *Reporter) Granted(v View, h v1alpha1.Hold) {
 // Revoked records that the controller or an administrator has revoked a hold.
 func (r *Reporter) Revoked(v View, h v1alpha1.Hold) {
 	if queue.KindOf(h.Ref) == queue.Other || r.Reported.MarkIfNew(h.Ref.UID, events.Revoked) {
-		why := cmp.Or(v.HubStops[h.Owner], v.Yielding[h.Owner])
+		why := cmp.Or(v.HubStops[h.Owner], v.YieldingJobs[h.Owner])
 		if why == "" && diagnosis.ExceededMaxHold(v.Lock.Spec, h) {
 			why = fmt.Sprintf("it has reached spec.maxHoldSeconds (%d)", *v.Lock.Spec.MaxHoldSeconds)
 		}

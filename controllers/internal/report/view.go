@@ -31,8 +31,8 @@ type View struct {
 	// HubErr is why the lock's hub is unavailable. HubStops maps an owner to the reason why the hub ends its hold.
 	HubErr   error
 	HubStops map[string]string
-	// Yielding maps an owner to the reason why it yields.
-	Yielding map[string]string
+	// YieldingJobs maps an owner to the reason why it yields.
+	YieldingJobs map[string]string
 }
 
 // IsCrossNamespace reports whether a request is from outside the lock's namespace, where the holder is not disclosed.

@@ -159,8 +159,8 @@ func (t *Tracker) lock(uid types.UID) lockState {
 	return t.locks[uid]
 }
 
-// IsOutdated reports whether a newer version of a lock was seen.
-func (t *Tracker) IsOutdated(l *v1alpha1.DistLock) bool {
+// HasSeenNewer reports whether a newer version of a lock was seen.
+func (t *Tracker) HasSeenNewer(l *v1alpha1.DistLock) bool {
 	return objects.VersionOf(l) < t.lock(l.UID).newest
 }
 
