@@ -77,7 +77,8 @@ func (s State) Attribute(byOwner map[string]v1alpha1.Attribution) State {
 		if !given {
 			a = AttributionIn(s.Status, h.Owner)
 		}
-		if a != (v1alpha1.Attribution{}) && len(all) < v1alpha1.MaxAttributions && (h.Ref == nil || NamespaceOf(h.Ref, "") == "") {
+		inOwnNamespace := h.Ref == nil || NamespaceOf(h.Ref, "") == ""
+		if a != (v1alpha1.Attribution{}) && len(all) < v1alpha1.MaxAttributions && inOwnNamespace {
 			all = append(all, v1alpha1.HoldAttribution{Owner: h.Owner, Attribution: a})
 		}
 	}

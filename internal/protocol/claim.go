@@ -14,7 +14,8 @@ import (
 // ClaimWaits reports whether a LockClaim can still be waiting: it is not being deleted, has not held the lock, and has
 // not given up or finished.
 func ClaimWaits(c *v1alpha1.LockClaim) bool {
-	return c.DeletionTimestamp == nil && c.Status.FencingToken == 0 && !ClaimGaveUp(c) && !ClaimIsDone(c)
+	ended := c.DeletionTimestamp != nil || ClaimGaveUp(c) || ClaimIsDone(c)
+	return c.Status.FencingToken == 0 && !ended
 }
 
 // ClaimGaveUp reports whether a LockClaim has timed out, or found its work already done.

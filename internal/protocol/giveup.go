@@ -28,5 +28,6 @@ func (s State) GiveUpReason(r Request) string {
 func (r Request) TimedOutAtHub(c *v1alpha1.LockClaim, hubUnavailable bool) bool {
 	heldAtHub := c != nil && hasReason(c, v1alpha1.ReasonLockHeld)
 	responded := !r.AtHub.ConfirmedAt.IsZero() || heldAtHub
-	return r.TimedOut && (!r.TryLock || responded || hubUnavailable)
+	awaitsResponse := r.TryLock && !responded && !hubUnavailable
+	return r.TimedOut && !awaitsResponse
 }

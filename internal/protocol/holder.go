@@ -34,10 +34,12 @@ func (s State) evaluateUnstarted(h v1alpha1.Hold, u unstartedHolder) HoldFacts {
 // hold ends with its claim (rule: no orphans). namespace is the lock's.
 func (s State) EvaluateClaimHold(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace string) HoldFacts {
 	bound := h.LeaseDurationSeconds == nil
-	switch {
-	case c == nil:
+	if c == nil {
 		return HoldFacts{Ended: bound, Idle: bound && IsPauseHold(h)}
-	case bound && ClaimIsDone(c) && (c.Status.FencingToken != 0 || Allows(s.Spec, namespace, c.Namespace)):
+	}
+	mayRecordWork := c.Status.FencingToken != 0 || Allows(s.Spec, namespace, c.Namespace)
+	switch {
+	case bound && ClaimIsDone(c) && mayRecordWork:
 		return HoldFacts{Ended: true, Done: c.Spec.Once}
 	case c.Status.FencingToken != 0:
 		revokedAtOtherLock := IsMultiLock(c.Spec.LockName) && hasReason(c, v1alpha1.ReasonRevoked)

@@ -24,7 +24,8 @@ func BacksHold(c *v1alpha1.LockClaim, token, revoked int64) bool {
 
 // CanServe reports whether a waiting request can still acquire the lock through its hub claim.
 func (s State) CanServe(c *v1alpha1.LockClaim, r Request) bool {
-	return !IsWithdrawnAtHub(c, r.RevokedToken) && !HasEndedAtHub(c) && FitsAtHub(c, s.Spec) && !PredatesMove(c, r)
+	spent := IsWithdrawnAtHub(c, r.RevokedToken) || HasEndedAtHub(c)
+	return !spent && FitsAtHub(c, s.Spec) && !PredatesMove(c, r)
 }
 
 // PredatesMove reports whether a hub claim has a position from before a yield, and must be replaced.
@@ -78,7 +79,8 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 func MoveAtHub(c *v1alpha1.LockClaim, r Request) (seconds string, mustWrite bool) {
 	initial, known := aheadAnnotation(c, v1alpha1.InitialAheadAnnotation)
 	moved := r.Ahead.Truncate(time.Second) - initial
-	return strconv.Itoa(int(moved / time.Second)), known && ClaimWaits(c) && moved.Abs() <= request.MaxAhead && moved != movedAhead(c)
+	canMove := known && ClaimWaits(c) && moved.Abs() <= request.MaxAhead
+	return strconv.Itoa(int(moved / time.Second)), canMove && moved != movedAhead(c)
 }
 
 // movedAhead returns how far a member has moved its claim in the hub's queue.

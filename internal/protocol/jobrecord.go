@@ -129,7 +129,9 @@ func (r JobRecord) AfterVerdict(a Answer, j JobState, h *v1alpha1.Hold, pods Liv
 
 // RequestsLock reports whether the watch shows a Job that waits for the lock, or has yet to stop.
 func (r JobRecord) RequestsLock() bool {
-	return r.Watched && !r.Gone && r.Seen.IsActive() && (!r.Seen.Decided || !r.Seen.IsAtRest())
+	exists := r.Watched && !r.Gone
+	stoppedForGood := r.Seen.Decided && r.Seen.IsAtRest()
+	return exists && r.Seen.IsActive() && !stoppedForGood
 }
 
 // MayHavePods reports whether every decision about the lock must consider the Job, even after its deletion.

@@ -144,5 +144,6 @@ func (s State) RollBack(owner string, now time.Time) State {
 // lock's next decision will grant, queue or remove the waiter. namespace is the lock's namespace.
 func (s State) PrecedesMultiLock(r Request, namespace string) bool {
 	mayBeDeferred := r.sharesWork() || r.FromMember
-	return s.holdIndex(r.Owner) < 0 && s.CheckEligible(r, namespace) == nil && !s.ExceedsCapacity(r.Waiter) && !mayBeDeferred
+	grantable := s.CheckEligible(r, namespace) == nil && !s.ExceedsCapacity(r.Waiter)
+	return s.holdIndex(r.Owner) < 0 && grantable && !mayBeDeferred
 }

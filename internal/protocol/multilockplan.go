@@ -40,7 +40,12 @@ func (s State) MultiLockCandidates(requests []Request) (holders, waiters []*v1al
 	}
 	var free []Request
 	for _, r := range requests {
-		if r.MultiLock && !r.Ineligible && !r.Running && r.Deferred == "" && s.holdIndex(r.Owner) < 0 && s.checkRoom(r.Waiter) == nil {
+		if !r.MultiLock {
+			continue
+		}
+		skipped := r.Ineligible || r.Deferred != ""
+		waits := !r.Running && s.holdIndex(r.Owner) < 0
+		if waits && !skipped && s.checkRoom(r.Waiter) == nil {
 			free = append(free, r)
 		}
 	}

@@ -76,7 +76,8 @@ func (s State) deferDuplicates(ordered []Request, holds map[string]HoldFacts) []
 	ordered = slices.Clone(ordered)
 	for i, r := range ordered {
 		neverStarts := s.ExceedsCapacity(r.Waiter) && !r.Running
-		if !r.sharesWork() || r.Ineligible || r.Deferred != "" || neverStarts {
+		skipped := r.Ineligible || r.Deferred != ""
+		if !r.sharesWork() || skipped || neverStarts {
 			continue
 		}
 		if taken[r.Once] && !r.Running {

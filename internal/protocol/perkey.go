@@ -22,7 +22,8 @@ func ParentOf(name string) string {
 // token (see TokenToKeep).
 func LockForKey(parent *v1alpha1.DistLock, name string) *v1alpha1.DistLock {
 	before, err := StateOf(parent)
-	if err != nil || before.Deleted || !parent.Spec.PerKey || ParentOf(name) != parent.Name {
+	isParent := parent.Spec.PerKey && ParentOf(name) == parent.Name
+	if err != nil || before.Deleted || !isParent {
 		return nil
 	}
 	spec := *parent.Spec.DeepCopy()
@@ -54,7 +55,10 @@ func ParentRef(l *v1alpha1.DistLock) *metav1.OwnerReference {
 // IsIdle reports whether the lock can be deleted and recreated without loss: it has no holders,
 // waiters, cooldown or run-once records.
 func (s State) IsIdle() bool {
-	return !s.Missing && !s.Deleted && len(s.Status.Holders) == 0 && len(s.Status.Queue) == 0 && s.Status.ClosedSeconds == 0 && len(s.Status.Done) == 0
+	exists := !s.Missing && !s.Deleted
+	unused := len(s.Status.Holders) == 0 && len(s.Status.Queue) == 0
+	nothingToKeep := s.Status.ClosedSeconds == 0 && len(s.Status.Done) == 0
+	return exists && unused && nothingToKeep
 }
 
 // TokenToKeep returns the token that the parent must store, so that a recreated key starts above it. It returns zero

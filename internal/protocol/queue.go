@@ -120,7 +120,10 @@ func (s State) BlocksLaterRequests(holds map[string]HoldFacts) func(Request) boo
 	return func(r Request) bool {
 		_, isHolder := s.Hold(r.Owner)
 		leaves := r.TimedOut || next.HasDone(r.Once) || r.isAbandonedBy(expiredClient)
-		return !isHolder && !leaves && !r.Ineligible && r.Deferred == "" && !r.sharesWork() && !s.ExceedsCapacity(r.Waiter)
+		waits := !isHolder && !leaves
+		grantable := !r.Ineligible && !s.ExceedsCapacity(r.Waiter)
+		mayBeDeferred := r.Deferred != "" || r.sharesWork()
+		return waits && grantable && !mayBeDeferred
 	}
 }
 

@@ -34,7 +34,9 @@ var FailReasons = []string{v1alpha1.ReasonRevoked, v1alpha1.ReasonMaxHoldExceede
 // FailJob makes the Job behind a revoked hold fail with this reason instead of queueing again. It has
 // no effect on any other hold.
 func (s State) FailJob(owner, reason string) State {
-	if h, _ := s.Hold(owner); h.RevokeTime == nil || h.Ref == nil || h.Ref.Kind != "Job" || s.FailReason(h) != "" {
+	h, _ := s.Hold(owner)
+	isJob := h.Ref != nil && h.Ref.Kind == "Job"
+	if h.RevokeTime == nil || !isJob || s.FailReason(h) != "" {
 		return s
 	}
 	next := s.clone()

@@ -114,7 +114,9 @@ func (s State) Differs(before State) bool {
 // excludesOlderWriters reports whether the status has fields that older versions would drop. Such versions must not write the
 // lock.
 func excludesOlderWriters(spec v1alpha1.DistLockSpec) bool {
-	return spec.Remember > 0 || len(spec.Slots) > 0 || spec.MinFencingToken > 0 || spec.Hub != nil
+	storesMore := spec.Remember > 0 || len(spec.Slots) > 0
+	constrainsTokens := spec.MinFencingToken > 0 || spec.Hub != nil
+	return storesMore || constrainsTokens
 }
 
 // clone returns a copy of s with a deep copy of its status.

@@ -116,14 +116,16 @@ func (d *supersedePlanner) plan(group []GroupMember, now time.Time) Supersession
 		}
 		p.Older = append(p.Older, r.Owner)
 		h, holds := d.state.Hold(r.Owner)
-		if m.Stopped && !m.Decided && !r.Running && h.RevokeTime == nil {
+		waits := m.Stopped && !m.Decided && !r.Running
+		if waits && h.RevokeTime == nil {
 			p.Waiters = append(p.Waiters, r)
 			delete(d.requests, r.Owner)
 			continue
 		}
 		p.Blocked = p.Blocked || !holds
 		// Run-once work is never canceled, because it could succeed without being recorded.
-		if holds && newest.Request.CancelsRunning && !m.Decided && r.Once == "" && len(p.Annotations) == 0 {
+		cancelable := holds && !m.Decided && r.Once == ""
+		if cancelable && newest.Request.CancelsRunning && len(p.Annotations) == 0 {
 			d.revokeForSuccessor(newest, h, now)
 		}
 	}
@@ -165,7 +167,8 @@ func (d *supersedePlanner) awaitPredecessors(r Request, holds map[string]HoldFac
 	}
 	d.awaiting = append(d.awaiting, r.Owner)
 	older := d.state.Status.Holders[i]
-	r.awaitsPredecessor = !r.Running && older.Mode == v1alpha1.Shared && (r.Mode == v1alpha1.Shared || r.modeDependsOnHub())
+	mayBeShared := r.Mode == v1alpha1.Shared || r.modeDependsOnHub()
+	r.awaitsPredecessor = !r.Running && older.Mode == v1alpha1.Shared && mayBeShared
 	if r.awaitsPredecessor && d.state.Spec.Hub != nil {
 		r.Deferred = "Job/" + older.Ref.Name + ", which it supersedes, has yet to terminate"
 	}

@@ -47,7 +47,8 @@ func Validate(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus)
 	if len(after.Holders) > 1 && s.heldExclusively() {
 		return ErrNotExclusive
 	}
-	if len(spec.Slots) > 0 && len(after.Holders) > 0 && !s.heldExclusively() && s.permitsHeld() != int64(len(after.Slots)) {
+	heldShared := len(after.Holders) > 0 && !s.heldExclusively()
+	if len(spec.Slots) > 0 && heldShared && s.permitsHeld() != int64(len(after.Slots)) {
 		return ErrSlots
 	}
 	return validateHolds(spec, before, after)

@@ -167,7 +167,8 @@ func (r JobRecord) grace(j JobState, h *v1alpha1.Hold, pods LivePods) time.Durat
 // wasCreatingPods reports whether the watch last showed that a Job could get pods, and nothing has ruled that out since.
 func (r JobRecord) wasCreatingPods() bool {
 	releasedEarlier := r.FoundDeleted && r.Seen.WasGranted // by a previous replica, after the grace period
-	return r.Watched && !releasedEarlier && !r.Seen.Stopped && r.Evidence != HoldEnded && r.Evidence != PodsEnded
+	ruledOut := releasedEarlier || r.Evidence == HoldEnded || r.Evidence == PodsEnded
+	return r.Watched && !r.Seen.Stopped && !ruledOut
 }
 
 // hasAllPods reports whether every pod that a deleted Job can get has been observed. For a Job that was not resumed for
@@ -176,7 +177,8 @@ func (r JobRecord) wasCreatingPods() bool {
 func (r JobRecord) hasAllPods(h *v1alpha1.Hold, pods LivePods) bool {
 	resumed := h != nil && r.Seen.WasResumedFor(*h)
 	ranWithoutHold := r.Seen.Started && !resumed
-	return r.Seen.HasAllPods || ranWithoutHold || r.ListedAllPods || r.isFull(pods)
+	listedAll := r.ListedAllPods || r.isFull(pods)
+	return r.Seen.HasAllPods || ranWithoutHold || listedAll
 }
 
 // isFull reports whether a deleted Job has its maximum number of concurrent pods. Then no creation can be in flight:

@@ -56,7 +56,8 @@ func (t *blockerTracker) update(ctx context.Context, d *decision) (_ report.Bloc
 		recheck = left
 	}
 	for _, h := range d.Stored.Status.Holders { // a Job without a pod becomes a blocker after the grace period
-		if h.Ref != nil && d.Jobs[h.Ref.UID] != nil && d.Jobs[h.Ref.UID].Status.Active == 0 && len(d.Pods[h.Ref.UID].Left) == 0 {
+		isJob := h.Ref != nil && d.Jobs[h.Ref.UID] != nil
+		if isJob && d.Jobs[h.Ref.UID].Status.Active == 0 && len(d.Pods[h.Ref.UID].Left) == 0 {
 			recheck = protocol.Soonest(recheck, diagnosis.Grace-d.Observed.Holds[h.Owner].Held)
 		}
 	}

@@ -224,7 +224,8 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 	_, hubResponded := d.Hub.responses[req.Owner]
 	rejectionEnded := hubResponded && diagnosis.ClaimWaitReason(c).Cause == diagnosis.CauseHubRejected
 	messageChanged := shown != nil && shown.Message != message
-	if messageChanged && w.cluster.Leads() && (pauseMatters || wait.Cause == diagnosis.CauseHubRejected || rejectionEnded) {
+	messageMatters := pauseMatters || wait.Cause == diagnosis.CauseHubRejected || rejectionEnded
+	if messageChanged && messageMatters && w.cluster.Leads() {
 		err = w.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 	} else {
 		err = w.setNotGranted(ctx, c, reason, message)
@@ -245,7 +246,8 @@ func (w *claimWriter) setGrantedCondition(ctx context.Context, before, next *v1a
 		return nil
 	}
 	now := meta.FindStatusCondition(before.Status.Conditions, v1alpha1.GrantedCondition)
-	if now != nil && now.Status == status && now.Reason == reason && before.Status.FencingToken == next.Status.FencingToken {
+	sameCondition := now != nil && now.Status == status && now.Reason == reason
+	if sameCondition && before.Status.FencingToken == next.Status.FencingToken {
 		return nil
 	}
 	if reason == v1alpha1.ReasonTooManyPermits {

@@ -95,7 +95,8 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 		return err
 	}
 	w.recordGiveUp(d, req, reason)
-	if reason == v1alpha1.ReasonLockHeld && job != nil && isUnstartedScheduledRun(job) && !req.Ineligible && !d.State.Missing {
+	lockWasHeld := reason == v1alpha1.ReasonLockHeld && !req.Ineligible && !d.State.Missing
+	if lockWasHeld && job != nil && isUnstartedScheduledRun(job) {
 		w.onSkip(d.Stored, diagnosis.CronJobName(job, d.Key.Namespace), job.CreationTimestamp.Time)
 	}
 	return nil

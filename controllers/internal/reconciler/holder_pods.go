@@ -203,7 +203,8 @@ func (p *HolderPodWatcher) observe(lock types.NamespacedName, w *podWatch, pod *
 	case pod != nil && pod.UID == w.uid:
 		w.podState = podState{StartupPod: objects.StartupPodOf(pod, w.run), revision: objects.RevisionOf(pod), unprobed: objects.UnprobedApplication(pod), ended: kubeletEnded(pod)}
 		w.Ready = w.Ready || before.Ready
-		w.mayYield = w.yieldsOnFailure && w.Failed && !w.Ready && w.revision != protocol.Revision{}
+		failedToStart := w.Failed && !w.Ready
+		w.mayYield = w.yieldsOnFailure && failedToStart && w.revision != protocol.Revision{}
 	case !w.Gone:
 		w.Deleted = true
 		w.Gone = true

@@ -78,7 +78,8 @@ func (w *hubWriter) syncClaims(ctx context.Context, d *decision) []error {
 // createClaim creates the hub claim of a local waiter.
 func (w *hubWriter) createClaim(ctx context.Context, d *decision, req protocol.Request) error {
 	// Another replica may have withdrawn a token that was too low before this one saw it.
-	if req.RevokedToken != 0 && req.RevokedToken < d.State.Status.FencingToken && !d.hubHasReachedLocalToken() && !w.tracker.TakeRetry(req.Ref.UID, hubBackoff) {
+	wasTooLow := req.RevokedToken != 0 && req.RevokedToken < d.State.Status.FencingToken
+	if wasTooLow && !d.hubHasReachedLocalToken() && !w.tracker.TakeRetry(req.Ref.UID, hubBackoff) {
 		return nil
 	}
 	now, err := w.server.Time(ctx)
@@ -163,7 +164,9 @@ func (w *hubWriter) readRequester(ctx context.Context, lock types.NamespacedName
 // deleteAtHub deletes a hub claim. If its run-once work has succeeded, it first marks the claim as done, and deletes
 // it only after the hub has recorded that.
 func deleteAtHub(ctx context.Context, d *decision, h *hub.Hub, c *v1alpha1.LockClaim) error {
-	if c.Status.FencingToken == 0 || protocol.HasEndedAtHub(c) || d.Stored == nil || !(protocol.State{Status: d.Stored.Status}).HasDone(c.Spec.Once) {
+	holds := c.Status.FencingToken != 0 && !protocol.HasEndedAtHub(c)
+	succeeded := d.Stored != nil && protocol.State{Status: d.Stored.Status}.HasDone(c.Spec.Once)
+	if !holds || !succeeded {
 		return h.Delete(ctx, c)
 	}
 	if protocol.ClaimIsDone(c) {

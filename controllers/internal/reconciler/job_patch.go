@@ -54,7 +54,8 @@ func (p *JobPatcher) handleError(ctx context.Context, job *batchv1.Job, err erro
 	if apierrors.IsInvalid(err) {
 		// The API server reports a failed test and an admission rejection in the same way.
 		live, readErr := liveJob(ctx, p.Cluster.Live, protocol.JobRef(job.Name, job.UID), job.Namespace)
-		if readErr != nil || live == nil || !objects.SameForPatch(live, job) || isTemplateStillImmutable(job, err) {
+		unchanged := readErr == nil && live != nil && objects.SameForPatch(live, job)
+		if !unchanged || isTemplateStillImmutable(job, err) {
 			return staleError{err}
 		}
 	}

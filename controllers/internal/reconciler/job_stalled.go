@@ -50,7 +50,8 @@ func (w *jobWriter) touchPodless(ctx context.Context, d *decision) (recheck time
 func awaitsJobController(job *batchv1.Job, h v1alpha1.Hold) bool {
 	state := jobstate.Of(job)
 	scaledToZero := ptr.Deref(job.Spec.Parallelism, 1) == 0 && !state.Suspended
-	return state.WasResumedFor(h) && state.Pods == protocol.MayStartPods && job.Status.Active == 0 && !scaledToZero
+	mayStartPods := state.WasResumedFor(h) && state.Pods == protocol.MayStartPods
+	return mayStartPods && job.Status.Active == 0 && !scaledToZero
 }
 
 // touch reports false if it should be retried soon.

@@ -105,8 +105,8 @@ func (in *reader) find(ctx context.Context, ref *v1alpha1.ObjectRef, o client.Ob
 
 // isValidRef reports whether a reference is well formed. A lock's status can be written manually.
 func isValidRef(ref *v1alpha1.ObjectRef, lockNamespace string) bool {
-	return ref.UID != "" && len(validation.IsValidLabelValue(string(ref.UID))) == 0 &&
-		len(validation.IsDNS1123Label(protocol.NamespaceOf(ref, lockNamespace))) == 0
+	validUID := ref.UID != "" && len(validation.IsValidLabelValue(string(ref.UID))) == 0
+	return validUID && len(validation.IsDNS1123Label(protocol.NamespaceOf(ref, lockNamespace))) == 0
 }
 
 // findLive reads the referenced object from the API server, and reports whether it exists.

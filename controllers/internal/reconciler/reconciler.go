@@ -120,7 +120,8 @@ const enteringPollInterval = 500 * time.Millisecond
 func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
 	inScope := r.scope.Contains(key.Namespace)
 	entering := inScope && r.scope.IsEntering(key.Namespace)
-	if inScope && !entering && r.hubs.isNeeded(ctx, key) && !r.hubWorkers.tryAcquire(key) {
+	needsHub := inScope && !entering && r.hubs.isNeeded(ctx, key)
+	if needsHub && !r.hubWorkers.tryAcquire(key) {
 		return 0, nil
 	}
 	defer r.hubWorkers.release(key, r.wake)

@@ -98,7 +98,8 @@ func (d *decision) waitingJob(req protocol.Request) *batchv1.Job {
 	_, holds := protocol.State{Status: d.Stored.Status}.Hold(req.Owner)
 	gaveUp := slices.ContainsFunc(d.Effects.GaveUp, func(other protocol.Request) bool { return other.Owner == req.Owner })
 	starts := holds && req.Ref.APIVersion != v1alpha1.SeveralLocks
-	if job == nil || !diagnosis.IsWaiting(job) || req.Running || gaveUp || starts {
+	waited := job != nil && diagnosis.IsWaiting(job) && !req.Running
+	if !waited || gaveUp || starts {
 		return nil
 	}
 	return job
@@ -128,6 +129,8 @@ func isDue(reason diagnosis.WaitReason, job *batchv1.Job, req protocol.Request, 
 	stored := diagnosis.WaitReasonOf(job)
 	waited := now.Sub(req.Since)
 	atHub := reason.Cause.IsHubProblem()
+	sameCause := stored.Cause == reason.Cause && stored.Lock == reason.Lock
+	quotesError := atHub || reason.Cause == diagnosis.CauseKeyNotCreated
 	switch {
 	case reason.Cause == "":
 		return false
@@ -135,7 +138,7 @@ func isDue(reason diagnosis.WaitReason, job *batchv1.Job, req protocol.Request, 
 		return waited >= diagnosis.Grace
 	case stored.Cause == "":
 		return reason.Cause.NeedsIntervention() || waited >= waitReasonDelay
-	case stored.Cause == reason.Cause && stored.Lock == reason.Lock && (atHub || reason.Cause == diagnosis.CauseKeyNotCreated):
+	case sameCause && quotesError:
 		return false // the text of an error can change with each attempt
 	}
 	return reason.String() != job.Annotations[v1alpha1.WaitingAnnotation]

@@ -71,7 +71,8 @@ func (w *Watches) OnLocks() handler.EventHandler {
 		}
 		enqueue(q, client.ObjectKeyFromObject(now))
 		enqueueAll(q, w.Memory.Keys.Observe(now))
-		edited := before != nil && before.Generation != now.Generation && (before.Spec.PerKey || now.Spec.PerKey)
+		specChanged := before != nil && before.Generation != now.Generation
+		edited := specChanged && (before.Spec.PerKey || now.Spec.PerKey)
 		newParent := now.Spec.PerKey && before == nil
 		if newParent || edited {
 			w.enqueueRequestedKeys(q, now)
