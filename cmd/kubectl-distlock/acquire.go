@@ -184,6 +184,10 @@ func printGrant(c *cli.Cluster, claim *v1alpha1.LockClaim) {
 var errLapsed = errors.New("the claim was not renewed in time")
 
 // acquire returns the granted claim. On an error, it returns the claim that the caller must delete, if any.
+//
+// Unlike run, it does not use package lock, whose holds last only while a process renews their lease. This hold must
+// outlive the plugin, so it is bound to a LockClaim: the controller grants it, and it lasts until the claim is deleted
+// or --for has elapsed. The claim is renewed only while it waits, so that a killed plugin leaves the queue.
 func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names string) (*v1alpha1.LockClaim, error) {
 	for _, name := range protocol.LockNames(names) {
 		if l, err := c.LockToAcquire(ctx, name); err == nil {

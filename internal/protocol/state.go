@@ -1,6 +1,9 @@
 // Package protocol implements the rules of a lock: grants, the ends of holds, and fencing tokens. Its functions map
-// the state that was read to the state to store. They do no I/O and read no clock. Wall times are only recorded, and
-// never affect a decision.
+// the state that was read to the state to store. They do no I/O and read no clock.
+//
+// Leases, hold limits and cooldowns are judged by durations on the caller's monotonic clock. Wall times affect the order
+// of requests and of a multi-lock request's reservations, and when a wait or a pause ends. Safety depends on them only
+// in HubLeaseOf and HoldEnd, which must be used with the API server's clock.
 //
 // Store a new state only over the version that it was derived from (rule: one way to write). After a conflict, read
 // and decide again. Fencing depends on every caller doing so: see State.nextToken.
