@@ -21,16 +21,25 @@ type implementation struct {
 // distLock returns DistLock, whose acquisitions have the given options.
 func (s *testbed) distLock(label string, options ...lock.Option) implementation {
 	return implementation{label, func(ctx context.Context, namespace string) (locker, error) {
-		c, err := lock.NewClient(s.Config(), lock.Namespace(namespace))
+		c, err := s.newClient(ctx, namespace)
 		if err != nil {
 			return nil, err
 		}
-		context.AfterFunc(ctx, func() { _ = c.Close(ctx) })
 		return func(ctx context.Context) (func(context.Context) error, error) {
 			h, err := c.Acquire(ctx, lockName, options...)
 			return h.Release, err
 		}, nil
 	}}
+}
+
+// newClient returns a client that is closed when ctx ends.
+func (s *testbed) newClient(ctx context.Context, namespace string) (*lock.Client, error) {
+	c, err := lock.NewClient(s.Config(), lock.Namespace(namespace))
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { _ = c.Close(ctx) })
+	return c, nil
 }
 
 func (s *testbed) etcd() implementation {

@@ -27,22 +27,27 @@ import (
 
 // phases are the measurements. Each gets its own testbed.
 var phases = map[string]func(context.Context, *testbed) error{
-	"client":   measureUncontended,
-	"handover": measureHandover,
-	"hot":      measureHot,
-	"overload": measureOverload,
-	"rounds":   measureRounds,
-	"kueue":    measureKueue,
-	"gate":     measureGate,
-	"policies": measurePolicies,
-	"size":     measureSize,
-	"scale":    measureScale,
-	"kills":    measureKills,
+	"client":             measureUncontended,
+	"handover":           measureHandover,
+	"hot":                measureHot,
+	"overload":           measureOverload,
+	"mutex":              measureMutex,
+	"semaphore":          measureSemaphore,
+	"semaphore-overload": measureSemaphoreOverload,
+	"keys":               measureNewKeys,
+	"rounds":             measureRounds,
+	"kueue":              measureKueue,
+	"gate":               measureGate,
+	"policies":           measurePolicies,
+	"size":               measureSize,
+	"scale":              measureScale,
+	"kills":              measureKills,
 }
 
 var (
-	only    = flag.String("only", "client,handover,hot,overload,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there is also kueue, which builds Kueue")
-	samples = flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
+	only       = flag.String("only", "client,handover,hot,overload,mutex,semaphore,semaphore-overload,keys,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there is also kueue, which builds Kueue")
+	samples    = flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
+	slowWrites = flag.Bool("slow-writes", false, "make etcd's writes take 15 to 40 ms, and 1% of them 300 ms; leaves out Redis and ZooKeeper")
 )
 
 func main() {

@@ -37,7 +37,7 @@ func (r *results) record(row, column string, sample float64) {
 // print prints the median of each figure with its 95% confidence interval, as benchstat computes them.
 func (r *results) print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	_, _ = fmt.Fprintf(w, "%d CPUs, %s/%s, %s, Kubernetes %s; -n %d\n", runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version(), r.kubernetes, *samples)
+	_, _ = fmt.Fprintf(w, "%d CPUs, %s/%s, %s, Kubernetes %s; -n %d -slow-writes=%t\n", runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version(), r.kubernetes, *samples, *slowWrites)
 	for _, c := range r.cells {
 		summary := benchmath.AssumeNothing.Summary(benchmath.NewSample(r.series[c], &benchmath.DefaultThresholds), 0.95)
 		_, _ = fmt.Fprintf(w, "%s\t%s\t%.2f\t± %s\tn=%d\n", c.row, c.column, summary.Center, summary.PctRangeString(), len(r.series[c]))

@@ -110,7 +110,7 @@ func (s *testbed) connectElection(_ context.Context, namespace string) (locker, 
 
 // connectEtcd uses etcd's mutex directly in the API server's etcd, without authentication.
 func (s *testbed) connectEtcd(ctx context.Context, namespace string) (locker, error) {
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{s.EtcdURL()}, Context: ctx, Logger: zap.NewNop()})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{s.etcdURL}, Context: ctx, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, err
 	}

@@ -31,6 +31,10 @@ var (
 // startPeerServers returns the locks whose servers could be started. The servers stop with the testbed.
 func (s *testbed) startPeerServers(ctx context.Context, peers ...peerServer) (started []implementation) {
 	for _, p := range peers {
+		if *slowWrites {
+			progressf("skipping %s: its writes can't be delayed", p.label)
+			continue
+		}
 		address, err := s.startPeerServer(ctx, p)
 		if err != nil {
 			progressf("skipping %s: %v", p.label, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/test/framework/slowetcd"
 )
 
 // testbed is a control plane on which DistLock is installed and its controller runs, with a namespace for the
@@ -23,24 +24,39 @@ type testbed struct {
 	*results
 	controller *faults.Replica
 	namespace  string
+	etcdURL    string         // with the same latency as for the API server
 	cleanups   []func() error // what stop calls, in reverse order
 }
 
 // newTestbed starts a testbed. awaitQuiet needs the request log, which would distort a profile.
 func newTestbed(ctx context.Context, r *results, logRequests bool) (*testbed, error) {
+	s := &testbed{results: r}
 	e, err := env.Start(ctx, func(o *cluster.Options) {
+		o.EtcdProxy = s.delayWrites
 		if logRequests {
 			o.APIServerArgs = []string{"--vmodule=httplog=3"}
 		}
 	})
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, s.stop())
 	}
-	s := &testbed{Env: e, results: r, cleanups: []func() error{e.Stop}}
+	s.Env = e
+	s.cleanups = append(s.cleanups, e.Stop)
 	if err := s.setUp(ctx); err != nil {
 		return nil, errors.Join(err, s.stop())
 	}
 	return s, nil
+}
+
+// delayWrites returns the URL at which etcd has the requested latency.
+func (s *testbed) delayWrites(etcd string) string {
+	s.etcdURL = etcd
+	if *slowWrites {
+		proxy := slowetcd.Start(etcd)
+		s.etcdURL = proxy.URL
+		s.cleanups = append(s.cleanups, proxy.Stop)
+	}
+	return s.etcdURL
 }
 
 func (s *testbed) setUp(ctx context.Context) error {

@@ -57,6 +57,8 @@ type Options struct {
 	PodSeed uint64
 	// Fsync makes etcd wait for the disk after each write, as on a real cluster.
 	Fsync bool
+	// EtcdProxy, unless it is nil, gets the URL of etcd and returns the one that the API server uses instead.
+	EtcdProxy func(etcd string) string
 	// Scheduler is the directory of a kube-scheduler (assets.EnsureNode). With it, the control plane starts without a
 	// node, and real nodes can join.
 	Scheduler string
@@ -160,7 +162,11 @@ func (c *Cluster) prepareIn(ctx context.Context, o Options) error {
 		return err
 	}
 	c.Etcd = c.etcd("etcd", c.EtcdURL(), o.EtcdArgs...)
-	c.APIServer = c.apiServer("kube-apiserver", c.port, c.EtcdURL(), c.apiServerReady)
+	etcd := c.EtcdURL()
+	if o.EtcdProxy != nil {
+		etcd = o.EtcdProxy(etcd)
+	}
+	c.APIServer = c.apiServer("kube-apiserver", c.port, etcd, c.apiServerReady)
 	if o.NoControllerManager {
 		return nil
 	}

@@ -31,6 +31,15 @@ func (d *Rand) OneIn(n int) bool { return d.IntN(n) == 0 }
 // Duration returns a duration below upTo.
 func (d *Rand) Duration(upTo time.Duration) time.Duration { return time.Duration(d.IntN(int(upTo))) }
 
+// SlowWrite returns the time that a replicated etcd on network disks adds to a write. With the 3 ms of a local
+// control plane, a write then takes 15 to 40 ms, and one in a hundred takes 300 ms.
+func (d *Rand) SlowWrite() time.Duration {
+	if d.OneIn(100) {
+		return 297 * time.Millisecond
+	}
+	return 12*time.Millisecond + d.Duration(25*time.Millisecond)
+}
+
 // Pause waits. It returns false if ctx has ended.
 func Pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
