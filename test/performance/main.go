@@ -85,7 +85,7 @@ func run(chosen []string) (err error) {
 }
 
 func measure(ctx context.Context, phase string, r *results) (err error) {
-	s, err := newTestbed(ctx, r, phase != "policies")
+	s, err := newTestbed(ctx, r, slices.Contains(phasesWithRequestLog, phase))
 	if err != nil {
 		return err
 	}
@@ -99,3 +99,6 @@ func measure(ctx context.Context, phase string, r *results) (err error) {
 func progressf(format string, args ...any) {
 	_, _ = fmt.Fprintf(os.Stderr, "bench: "+format+"\n", args...)
 }
+
+// phasesWithRequestLog call awaitQuiet. The log would slow the others.
+var phasesWithRequestLog = []string{"rounds", "kueue", "gate", "size", "scale", "kills"}

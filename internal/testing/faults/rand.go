@@ -33,11 +33,11 @@ func (d *Rand) Duration(upTo time.Duration) time.Duration { return time.Duration
 
 // SlowWrite returns the time that a replicated etcd on network disks adds to a write. With the 3 ms of a local
 // control plane, a write then takes 15 to 40 ms, and one in a hundred takes 300 ms.
-func (d *Rand) SlowWrite() time.Duration {
-	if d.OneIn(100) {
+func SlowWrite(random interface{ IntN(n int) int }) time.Duration {
+	if random.IntN(100) == 0 {
 		return 297 * time.Millisecond
 	}
-	return 12*time.Millisecond + d.Duration(25*time.Millisecond)
+	return 12*time.Millisecond + time.Duration(random.IntN(int(25*time.Millisecond)))
 }
 
 // Pause waits. It returns false if ctx has ended.

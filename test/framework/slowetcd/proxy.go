@@ -22,7 +22,7 @@ import (
 // maxStreams exceeds the concurrent requests of an API server.
 const maxStreams = 10_000
 
-// Proxy forwards gRPC requests to etcd, and delays each write by faults.Rand.SlowWrite. Like the Raft log, it keeps
+// Proxy forwards gRPC requests to etcd, and delays each write by faults.SlowWrite. Like the Raft log, it keeps
 // the order of the writes to one key. Reads and watches are not delayed.
 type Proxy struct {
 	// URL is the proxy's address, on loopback.
@@ -71,12 +71,12 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		previous, done := p.enqueue(comparedKey(body))
 		defer done()
-		faults.Pause(r.Context(), p.random.SlowWrite())
+		faults.Pause(r.Context(), faults.SlowWrite(p.random))
 		if previous != nil {
 			<-previous
 		}
 	case "Put", "DeleteRange", "LeaseGrant", "LeaseRevoke":
-		faults.Pause(r.Context(), p.random.SlowWrite())
+		faults.Pause(r.Context(), faults.SlowWrite(p.random))
 	}
 	p.etcd.ServeHTTP(w, r)
 }
