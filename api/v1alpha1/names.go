@@ -77,6 +77,10 @@ const (
 	YieldOnFailureAnnotation = "distlock.dev/yield-on-failure"
 )
 
+// ReleasedTokenAnnotation on a LockClaim with a lease is a decimal fencing token. The holder sets it when its work has
+// ended, and the controller then releases the claim's hold with that token. Deleting the claim does not end the hold.
+const ReleasedTokenAnnotation = "distlock.dev/released-token" //nolint:gosec // the name of an annotation
+
 // Annotations of any LockClaim that describe its creator. No lock decision depends on them.
 const (
 	// UserAnnotation is Attribution.User. The policy distlock-check-claims verifies it.

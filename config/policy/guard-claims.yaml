@@ -37,6 +37,14 @@ spec:
     messageExpression: >
       'spec.client: in this namespace, it must begin with ' + variables.pod + ', the UID of the pod, or be omitted'
     reason: Forbidden
+  # The annotation ends a hold, which guard-holds reserves for the holder's pod.
+  - expression: >
+      variables.pod != '' || object == null || oldObject == null
+      || object.metadata.?annotations[?'distlock.dev/released-token'] == oldObject.metadata.?annotations[?'distlock.dev/released-token']
+    message: >-
+      metadata.annotations[distlock.dev/released-token]: in this namespace, only the holder's pod can release a hold; changing
+      other holds requires the verb oversee on distlocks
+    reason: Forbidden
   # Outside a pod, the caller could not renew the hold and would lose it while working.
   - expression: variables.pod != '' || oldObject != null || !has(object.spec.leaseDurationSeconds)
     message: >-

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -32,6 +33,21 @@ func hasReason(c *v1alpha1.LockClaim, reasons ...string) bool {
 
 // ClaimIsDone reports whether a LockClaim's holder has marked its work as successful.
 func ClaimIsDone(c *v1alpha1.LockClaim) bool { return c.Annotations[v1alpha1.DoneAnnotation] == "true" }
+
+// ReleasedToken returns the token of the leased hold that a LockClaim's holder has released, or zero.
+func ReleasedToken(c *v1alpha1.LockClaim) int64 {
+	token, err := strconv.ParseInt(c.Annotations[v1alpha1.ReleasedTokenAnnotation], 10, 64)
+	if err != nil || c.Spec.LeaseDurationSeconds == nil {
+		return 0
+	}
+	return max(token, 0)
+}
+
+// ClaimReleases reports whether a LockClaim states the release of its hold.
+func ClaimReleases(c *v1alpha1.LockClaim, h v1alpha1.Hold) bool {
+	token := ReleasedToken(c)
+	return token != 0 && token == h.FencingToken
+}
 
 // ClaimWaiter returns a LockClaim's request as a Waiter.
 func ClaimWaiter(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) v1alpha1.Waiter {

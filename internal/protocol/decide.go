@@ -32,6 +32,8 @@ type Observed struct {
 	TokenTimes []v1alpha1.TokenTime
 	// WaitingCountAge is the time since status.waiting last changed.
 	WaitingCountAge time.Duration
+	// Turnover is how quickly the lock is changing hands.
+	Turnover Turnover
 }
 
 // HoldFacts is an observer's knowledge of a hold. With the zero value, the hold continues.
@@ -43,7 +45,7 @@ type HoldFacts struct {
 	// StartTime is when the hold's Job started, on the control plane's clock, or zero.
 	StartTime time.Time
 	// Ended means that the hold's Job, LockClaim or pod has ended (rules: pods before the next, no orphans). This
-	// requires live reads for a bound hold, and the kubelet's report for a leased one.
+	// requires live reads for a bound hold. A leased one needs the kubelet's report, or its holder's release.
 	Ended bool
 	// SessionEnded means that the hold's session has ended.
 	SessionEnded bool
@@ -128,8 +130,8 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 	e.recordGrants(s.Spec, grants)
 
 	next = grants.state.pinRequests(o, grants.granted)
-	next, countDue := updateQueue(s, next, grants.waiting, o)
-	e.requeueWithin(countDue)
+	next, queueDue := updateQueue(s, next, grants.waiting, o, now)
+	e.requeueWithin(queueDue)
 
 	e.MultiLocks = planMultiLocks(s, next, o.MultiLocks, e.MultiLockReady, now)
 	return next, e
@@ -295,8 +297,8 @@ func evaluateHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (hol
 const maxWaitingCountLag = 3 * time.Second
 
 // updateQueue updates the stored queue and the waiter count, unless that would need a write that can wait. In that case
-// it returns the time until the count must be written.
-func updateQueue(before, next State, waiting []Request, o Observed) (State, time.Duration) {
+// it returns the time until the write is due.
+func updateQueue(before, next State, waiting []Request, o Observed, now time.Time) (State, time.Duration) {
 	if before.Missing {
 		return before, 0
 	}
@@ -304,12 +306,20 @@ func updateQueue(before, next State, waiting []Request, o Observed) (State, time
 	if before.BehindParent {
 		waiting = nil
 	}
-	if equalExceptQueue(before.Status, next.Status) && !before.queuedModesAreStale() && !queueNeedsWrite(before.Status.Queue, waiting) {
-		if all == before.Status.Waiting {
+	stored := before.Status.Queue
+	queueIsValid := !before.queuedModesAreStale() && queueIsPrefix(stored, waiting)
+	if queueIsValid && equalExceptQueue(before.Status, next.Status) {
+		var delay time.Duration
+		switch {
+		case len(stored) < min(MinStoredQueue(), len(waiting)):
+			delay = o.Turnover.appendDelay(len(stored), int(all), now)
+		case all != before.Status.Waiting:
+			delay = maxWaitingCountLag - o.WaitingCountAge
+		default:
 			return before, 0
 		}
-		if left := maxWaitingCountLag - o.WaitingCountAge; left > 0 {
-			return before, left
+		if delay > 0 {
+			return before, delay
 		}
 	}
 	next = next.clone()

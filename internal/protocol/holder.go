@@ -31,7 +31,8 @@ func (s State) evaluateUnstarted(h v1alpha1.Hold, u unstartedHolder) HoldFacts {
 }
 
 // EvaluateClaimHold returns the facts about the hold of a LockClaim, which is nil if it is gone. A bound
-// hold ends with its claim (rule: no orphans). namespace is the lock's.
+// hold ends with its claim (rule: no orphans). A leased hold does not, because its holder would keep working. It ends
+// when the claim names its token as released. namespace is the lock's.
 func (s State) EvaluateClaimHold(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace string) HoldFacts {
 	bound := h.LeaseDurationSeconds == nil
 	if c == nil {
@@ -39,6 +40,8 @@ func (s State) EvaluateClaimHold(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespa
 	}
 	mayRecordWork := c.Status.FencingToken != 0 || Allows(s.Spec, namespace, c.Namespace)
 	switch {
+	case ClaimReleases(c, h):
+		return HoldFacts{Ended: true}
 	case bound && ClaimIsDone(c) && mayRecordWork:
 		return HoldFacts{Ended: true, Done: c.Spec.Once}
 	case c.Status.FencingToken != 0:

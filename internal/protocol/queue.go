@@ -148,18 +148,17 @@ func queueOf(waiting []Request) []v1alpha1.Waiter {
 	return queue
 }
 
-// queueNeedsWrite reports whether the stored queue needs a write of its own, because it has a departed waiter, is out
-// of order, or is too short.
-func queueNeedsWrite(stored []v1alpha1.Waiter, waiting []Request) bool {
-	if len(stored) > len(waiting) || len(stored) < min(MinStoredQueue(), len(waiting)) {
-		return true
+// queueIsPrefix reports whether the stored queue has only the first waiters, in their order.
+func queueIsPrefix(stored []v1alpha1.Waiter, waiting []Request) bool {
+	if len(stored) > len(waiting) {
+		return false
 	}
 	for i, w := range stored {
 		if !equality.Semantic.DeepEqual(w, waiting[i].Waiter) {
-			return true
+			return false
 		}
 	}
-	return false
+	return true
 }
 
 // PositionIn returns an owner's one-based position in the stored queue, or 0 if it is absent, and the number of

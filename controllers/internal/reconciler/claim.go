@@ -18,13 +18,17 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
 // findClaim returns the referenced claim, or nil if it is gone or does not request the lock.
-func (in *reader) findClaim(ctx context.Context, ref *v1alpha1.ObjectRef) (*v1alpha1.LockClaim, error) {
+func (in *reader) findClaim(ctx context.Context, ref *v1alpha1.ObjectRef, seen *tracker.Tracker) (*v1alpha1.LockClaim, error) {
+	if seen.IsDeleted(ref.UID) {
+		return nil, nil
+	}
 	claim := &v1alpha1.LockClaim{}
 	found, err := in.find(ctx, ref, claim)
 	if !found || !slices.Contains(objects.LocksOfClaim(claim), in.key) {
@@ -44,7 +48,7 @@ func liveClaim(ctx context.Context, live client.Reader, ref *v1alpha1.ObjectRef,
 
 // readClaim returns the claim of a hold and the facts about the hold.
 func (r *holdReader) readClaim(ctx context.Context, in *reader, lock lockSnapshot, h v1alpha1.Hold) (holder, error) {
-	claim, err := in.findClaim(ctx, h.Ref)
+	claim, err := in.findClaim(ctx, h.Ref, r.tracker)
 	if err != nil {
 		return holder{}, err
 	}
@@ -62,7 +66,7 @@ func (s *queueScan) loadClaim(ctx context.Context, entry queue.Entry) (*v1alpha1
 	if claim := s.Claims[entry.UID]; claim != nil {
 		return claim, nil
 	}
-	claim, err := s.in.findClaim(ctx, entry.Ref())
+	claim, err := s.in.findClaim(ctx, entry.Ref(), s.tracker)
 	if claim != nil {
 		s.Claims[entry.UID] = claim
 	}
@@ -79,7 +83,8 @@ func (s *queueScan) requestOfClaim(ctx context.Context, entry queue.Entry) (*pro
 	// A multi-lock claim can lose a reservation and keep waiting. Its status shows whether it was granted.
 	statusIsSilent := claim.Spec.LeaseDurationSeconds != nil && !req.MultiLock
 	wasGranted := entry.Released || s.lock.Lock.Status.LastGranted == req.Owner
-	if statusIsSilent && wasGranted && !holds {
+	holdHasEnded := statusIsSilent && wasGranted && !holds
+	if holdHasEnded || protocol.ReleasedToken(claim) != 0 {
 		s.noteFinishedClaim(claim)
 		return nil, nil
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -68,7 +69,7 @@ func (r *Reconciler) createKey(ctx context.Context, s snapshot) (snapshot, error
 // keyRejectedError is why a per-key lock can't be created now.
 type keyRejectedError struct {
 	error
-	atLimit bool // the controller's key limit was reached; otherwise the API server rejected the lock
+	atLimit bool // the controller's key limit or a quota was reached; otherwise a policy rejected the lock
 }
 
 // create creates a per-key lock and returns it. The error is a keyRejectedError if a limit or a policy prevents that.
@@ -86,6 +87,9 @@ func (w *keyWriter) create(ctx context.Context, lock *v1alpha1.DistLock) (*v1alp
 	switch {
 	case apierrors.IsAlreadyExists(err):
 		return nil, ErrStale
+	case apierrors.IsForbidden(err) && strings.Contains(err.Error(), "exceeded quota"): // as the quota's admission plugin words it
+		return nil, keyRejectedError{fmt.Errorf("%w; a key counts until it has been idle for %s, so raise the ResourceQuota, or lower --key-retention",
+			err, w.keys.RetentionOf(key)), true}
 	case IsRejection(err):
 		log.FromContext(ctx).Error(err, "can't create a per-key lock; retrying soon", "lock", key.String())
 		return nil, keyRejectedError{err, false}
@@ -110,7 +114,7 @@ func (w *keyWriter) handleRejection(ctx context.Context, s snapshot, rejection k
 	return s, err
 }
 
-// rejectLeasedClaims reports the key limit to leased claims, so that applications fail quickly. Jobs and
+// rejectLeasedClaims reports a limit on keys to leased claims, so that applications fail quickly. Jobs and
 // other claims wait for the lock.
 func (w *keyWriter) rejectLeasedClaims(ctx context.Context, s snapshot) error {
 	for _, claim := range queue.ByUID(s.Claims) {

@@ -70,6 +70,7 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 			CooldownAge:     ages.CooldownAge,
 			TokenTimes:      ages.TokenTimes,
 			WaitingCountAge: ages.WaitingCountAge,
+			Turnover:        ages.Turnover,
 		},
 		Hub:              atHub,
 		RecheckAfter:     protocol.Soonest(in.recheck, atHub.recheck),

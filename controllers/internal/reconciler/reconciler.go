@@ -9,6 +9,7 @@ package reconciler
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -61,6 +62,7 @@ type Reconciler struct {
 	sleep      func(time.Duration)
 	wake       func(types.NamespacedName)
 	hubWorkers *hubWorkers
+	gaps       gaps
 
 	// The stages of read.
 	locks      *lockReader
@@ -132,6 +134,9 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 		r.pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
 		return r.reconcileOutOfScope(ctx, key)
 	}
+	if left := r.gaps.take(key, r.cluster.Clock.Now()); left > 0 {
+		return left, nil
+	}
 	after, err := r.reconcile(ctx, key)
 	r.metrics.SetProblem(key, metrics.ReconcileFailing, err != nil)
 	if lock := (&v1alpha1.DistLock{}); IsRejection(err) && !errors.Is(err, errJobUpdate) && r.cluster.Client.Get(ctx, key, lock, client.DisableReadYourWritesConsistency) == nil {
@@ -142,6 +147,9 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 
 func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
 	d, err := r.decide(ctx, key, fromCache)
+	if isStale(err) && r.leavesRetryToLeader(d) {
+		return staleRetryDelay, nil
+	}
 	for retries := conflictBackoff; isStale(err) && retries.Steps > 0; {
 		r.sleep(retries.Step())
 		d, err = r.decide(ctx, key, fromServer) // after a conflict the cache may lag
@@ -165,6 +173,15 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 	}
 	untilIdle, err := r.keys.deleteIfIdle(ctx, d)
 	return protocol.Soonest(d.Effects.RequeueAfter, d.RecheckAfter, afterMove, afterApply, untilIdle), err
+}
+
+// leavesRetryToLeader reports whether a follower gives up after a conflict, until the next watch event. A busy Shared lock
+// always has pending changes, so its retries would make it a second writer and fill the leader's gaps. d may be nil.
+func (r *Reconciler) leavesRetryToLeader(d *decision) bool {
+	if r.cluster.Leads() || d == nil || d.Lock == nil {
+		return false
+	}
+	return slices.ContainsFunc(d.Lock.Status.Holders, protocol.IsSharedLease)
 }
 
 // recordProblems updates the metrics for the problems that a decision shows, also about a missing lock.
@@ -195,7 +212,12 @@ func (r *Reconciler) decide(ctx context.Context, key types.NamespacedName, sourc
 	r.metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)
 	next, untilTimesAreDue := addTokenTimes(ctx, r.server, s.State, next, s.Observed)
 	s.recheckAfter(untilTimesAreDue)
+	began := r.cluster.Clock.Now()
 	stored, err := storeStatus(ctx, r.cluster.Client, s.Lock, next.Attribute(s.attributions()))
+	if stored != s.Lock {
+		gap := protocol.GapAfterWrite(stored.Status.Holders, s.Observed.Holds, r.cluster.Clock.Since(began))
+		r.gaps.begin(key, r.cluster.Clock.Now(), gap)
+	}
 	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: stored != s.Lock}, r.metrics.CountConflict(err)
 }
 

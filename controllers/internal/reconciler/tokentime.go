@@ -21,6 +21,7 @@ type lockAges struct {
 	TokenTimes      []v1alpha1.TokenTime
 	CooldownAge     time.Duration
 	WaitingCountAge time.Duration
+	Turnover        protocol.Turnover
 }
 
 // readAges returns a lock's ages. It first backdates a cooldown that began before this replica started.
@@ -31,7 +32,7 @@ func (r *lockReader) readAges(ctx context.Context, in *reader, lock *v1alpha1.Di
 		token := lock.Status.FencingToken
 		backdate(ctx, in, t, lock.UID, token, protocol.TimeOfToken(times, token))
 	}
-	return lockAges{TokenTimes: times, CooldownAge: t.CooldownAge(lock.UID), WaitingCountAge: t.WaitingCountAge(lock.UID)}
+	return lockAges{TokenTimes: times, CooldownAge: t.CooldownAge(lock.UID), WaitingCountAge: t.WaitingCountAge(lock.UID), Turnover: t.Turnover(lock.UID)}
 }
 
 // startTimeOf returns a time shortly after the grant of a hold whose Job has started, and otherwise the zero time. Each

@@ -105,10 +105,14 @@ func (w *Watches) OnClaims() handler.EventHandler {
 		}
 		enqueueAll(q, objects.LocksOfClaim(now))
 	}, func(q workQueue, last *v1alpha1.LockClaim, _ bool) {
-		if !objects.IsOutOfScope(last) {
-			w.Memory.forgetRequester(last)
+		defer enqueueAll(q, objects.LocksOfClaim(last))
+		if objects.IsOutOfScope(last) {
+			return
 		}
-		enqueueAll(q, objects.LocksOfClaim(last))
+		w.Memory.forgetRequester(last)
+		if last.Spec.LeaseDurationSeconds != nil {
+			w.Memory.Tracker.RecordDeletion(last.UID)
+		}
 	})
 }
 

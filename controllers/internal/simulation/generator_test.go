@@ -17,10 +17,10 @@ import (
 var features = append([]string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
 	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work", "small-limits",
-	"supersede", "cancel", "minToken", "lease", "renew", "eviction", "before-1.36", "startup", "disturb-pod",
+	"supersede", "cancel", "minToken", "lease", "through-claim", "renew", "eviction", "before-1.36", "startup", "disturb-pod",
 	"scheduled", "unstartable", "startTimeout",
 	"raise", "revoke", "fail", "maintenance", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
-	"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
+	"slow-writes", "delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
 }, jobFeatures...)
 
 // reordering lists the features under which a waiter can legitimately lose its position.
@@ -106,6 +106,7 @@ func randomSchedule(w *world) sets.Set[string] {
 	}
 	g.createLocks()
 	w.monitorProgress()
+	w.slowWrites = g.use("slow-writes", 1)
 	g.degradeNetwork()
 	requests, window := 3+w.rand.IntN(8), pick(w, 100*time.Millisecond, 5*time.Second, 30*time.Second)
 	if g.sparse {
@@ -220,6 +221,7 @@ func (g *generator) submitRequest() {
 	if r.kind == program && g.use("lease", 0.5) {
 		r.leaseSeconds = pick[int32](w, 3, 30)
 	}
+	r.throughClaim = r.kind == program && g.use("through-claim", 0.5)
 	if r.kind == claim && g.use("renew", 0.3) {
 		r.renewSeconds = 30
 	}

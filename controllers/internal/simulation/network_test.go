@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
 
 // connection is one process's client for one API server. Sending a request, executing it and
@@ -45,6 +46,9 @@ func (c *connection) call(ctx context.Context, written client.Object, execute fu
 		return context.DeadlineExceeded
 	}
 	arrival := w.latency()
+	if w.slowWrites && written != nil {
+		arrival += faults.SlowWrite(w.rand)
+	}
 	if w.extraDelay != nil {
 		arrival += w.extraDelay(c, written)
 	}

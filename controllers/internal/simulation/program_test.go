@@ -7,6 +7,7 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -70,8 +71,10 @@ func (a *attempt) change(name string, transition func(protocol.State) (protocol.
 
 // acquire reports whether the program was granted its locks.
 func (a *attempt) acquire() bool {
-	for w := a.cluster.world; ; w.sleep(pollInterval) {
-		if !protocol.IsMultiLock(a.locks) && a.try() || a.done {
+	for w, first := a.cluster.world, true; ; w.sleep(pollInterval) {
+		triesDirectly := !protocol.IsMultiLock(a.locks) && (!first || !a.usesClaim())
+		first = false
+		if triesDirectly && a.try() || a.done {
 			return true
 		}
 		if a.claim.UID == "" {
@@ -141,7 +144,30 @@ func (a *attempt) work() string {
 	return aborted
 }
 
+// usesClaim reports whether the program leaves its grant and release to the controller for a moment.
+func (a *attempt) usesClaim() bool {
+	return a.throughClaim && a.once == "" && !protocol.IsMultiLock(a.locks)
+}
+
+// stateRelease names the token in the claim, and gives the controller time to release the hold.
+func (a *attempt) stateRelease() {
+	w := a.cluster.world
+	for range 3 {
+		if a.api.Get(w.ctx, client.ObjectKeyFromObject(a.claim), a.claim) != nil {
+			return
+		}
+		metav1.SetMetaDataAnnotation(&a.claim.ObjectMeta, v1alpha1.ReleasedTokenAnnotation, fmt.Sprint(a.token))
+		if a.api.Update(w.ctx, a.claim) == nil {
+			w.sleep(pollInterval)
+			return
+		}
+	}
+}
+
 func (a *attempt) release(success bool) {
+	if a.usesClaim() && a.token != 0 {
+		a.stateRelease()
+	}
 	for _, name := range protocol.LockNames(a.locks) {
 		s, _ := a.change(name, func(s protocol.State) (protocol.State, error) {
 			next, err := s.Release(a.owner, a.token, 0, time.Now())

@@ -43,6 +43,7 @@ type request struct {
 	deletesClaimEarly bool          // deletes its claim without waiting until the work is recorded
 
 	leaseSeconds int32 // of a program
+	throughClaim bool  // the program takes its lock for busy, and leaves a Shared grant and release to the controller
 	renewSeconds int32 // of a claim
 	scheduled    bool  // owned by a CronJob, so the controller deletes it if it is superseded
 	deleted      bool  // by an administrator

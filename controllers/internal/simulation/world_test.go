@@ -53,6 +53,7 @@ type world struct {
 
 	partitionedUntil    time.Duration // between the local cluster and the hub
 	delayRate, lossRate float64
+	slowWrites          bool
 	gateOutageRate      float64 // of the webhook calls for a pod's status
 	followerDelay       time.Duration
 	events              chan string // receives the recorded events, unless it is nil

@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
+	"k8s.io/utils/lru"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/fair"
@@ -19,20 +20,22 @@ import (
 type Tracker struct {
 	clock clock.PassiveClock
 
-	mu         sync.Mutex
-	locks      map[types.UID]lockState
-	renewals   map[types.UID]renewal // of claims
-	finished   finishedWork
-	retried    map[types.UID]time.Time
-	members    map[string]memberStatus // by namespace
-	holdCounts map[types.UID]int       // of Jobs, claims and sessions
-	claimEnds  map[types.UID]time.Time
+	mu            sync.Mutex
+	locks         map[types.UID]lockState
+	renewals      map[types.UID]renewal // of claims
+	finished      finishedWork
+	retried       map[types.UID]time.Time
+	members       map[string]memberStatus // by namespace
+	holdCounts    map[types.UID]int       // of Jobs, claims and sessions
+	claimEnds     map[types.UID]time.Time
+	deletedClaims *lru.Cache // of UIDs
 }
 
 type lockState struct {
 	newest     int64                // resourceVersion
 	holds      map[string]holdState // by owner
 	cooldown   protocol.ObservedCooldown[time.Time]
+	turnover   protocol.Turnover
 	waiting    int32     // status.waiting
 	countSince time.Time // when this value was first seen
 	usedAt     time.Time // the last request or change
@@ -62,14 +65,15 @@ type blockerState struct {
 // New returns an empty Tracker.
 func New(c clock.PassiveClock) *Tracker {
 	return &Tracker{
-		clock:      c,
-		locks:      map[types.UID]lockState{},
-		renewals:   map[types.UID]renewal{},
-		finished:   finishedWork{work: map[types.UID]string{}},
-		retried:    map[types.UID]time.Time{},
-		members:    map[string]memberStatus{},
-		holdCounts: map[types.UID]int{},
-		claimEnds:  map[types.UID]time.Time{},
+		clock:         c,
+		locks:         map[types.UID]lockState{},
+		renewals:      map[types.UID]renewal{},
+		finished:      finishedWork{work: map[types.UID]string{}},
+		retried:       map[types.UID]time.Time{},
+		members:       map[string]memberStatus{},
+		holdCounts:    map[types.UID]int{},
+		claimEnds:     map[types.UID]time.Time{},
+		deletedClaims: lru.New(maxDeletedClaims),
 	}
 }
 
@@ -115,6 +119,7 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 	}
 	seen.tokenTimes = protocol.CurrentTimes(l.Status, seen.tokenTimes, l.Status.TokenTimes)
 	seen.cooldown = seen.cooldown.Observe(l.Status, now)
+	seen.turnover = seen.turnover.Observe(l.Status, now)
 	if !known || seen.waiting != l.Status.Waiting {
 		seen.waiting = l.Status.Waiting
 		seen.countSince = now
@@ -193,6 +198,9 @@ func (t *Tracker) CooldownAge(lock types.UID) time.Duration {
 func (t *Tracker) WaitingCountAge(lock types.UID) time.Duration {
 	return t.since(t.lock(lock).countSince)
 }
+
+// Turnover returns how quickly a lock is changing hands.
+func (t *Tracker) Turnover(lock types.UID) protocol.Turnover { return t.lock(lock).turnover }
 
 // MarkUsed records that a lock is held or requested now. Every change of the lock counts as a use too.
 func (t *Tracker) MarkUsed(lock types.UID) {

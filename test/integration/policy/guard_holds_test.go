@@ -333,6 +333,25 @@ func TestGuardClaims_PodManagesOnlyOwnClaims(t *testing.T) {
 	expect(t, newCaller(t, ns, "overseer", holder, overseerRole).Create(t.Context(), newClaim(ns, "other", new(int32(15)))), "")
 }
 
+// Only a claim's pod or an overseer can state its release.
+func TestGuardClaims_OnlyPodStatesRelease(t *testing.T) {
+	ns := guardedNamespace(t)
+	me, other, person := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder), newCaller(t, ns, "", holder)
+	claim := newClaim(ns, "a-"+string(me.pod.UID), new(int32(15)))
+	fixture.Must(t, me.Create(t.Context(), claim))
+	annotate := func(c *caller, key, value string) error {
+		patch := fmt.Appendf(nil, `{"metadata": {"annotations": {%q: %q}}}`, key, value)
+		return c.Patch(t.Context(), claim.DeepCopy(), client.RawPatch(types.MergePatchType, patch))
+	}
+	const releaseRule = "only the holder's pod can release a hold"
+	expect(t, annotate(person, v1alpha1.ReleasedTokenAnnotation, "7"), releaseRule)
+	expect(t, annotate(other, v1alpha1.ReleasedTokenAnnotation, "7"), "a pod can change only its own LockClaims")
+	expect(t, annotate(me, v1alpha1.ReleasedTokenAnnotation, "7"), "")
+	expect(t, annotate(person, v1alpha1.ReleasedTokenAnnotation, "8"), releaseRule)
+	expect(t, annotate(person, "example.com/note", "unrelated"), "")
+	expect(t, annotate(newCaller(t, ns, "", holder, overseerRole), v1alpha1.ReleasedTokenAnnotation, "8"), "")
+}
+
 // Outside a pod, no caller owns a hold.
 func TestGuardHolds_CallerOutsidePodMustUseClaim(t *testing.T) {
 	ns := guardedNamespace(t)
