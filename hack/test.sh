@@ -50,7 +50,7 @@ compat)
   ;;
 all)
   # make faults, make e2e and make test-ecosystem run the other suites.
-  flags=(-skip=TestLinearizability_UnderAllFaults "${flags[@]}")
+  flags=(-skip='TestLinearizability_UnderAllFaults|TestBusySemaphore_' "${flags[@]}")
   slowest=(./e2e/upgrade ./chaos/restart ./integration/tenants ./chaos/adoption ./integration/jobs ./chaos/fleet) # they start first
   suites=$(go list -C test "${slowest[@]}" ./... | grep -v -e '/e2e/containers$' -e '/ecosystem')
   # gotestsum reports any other output as an error.

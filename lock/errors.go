@@ -47,7 +47,7 @@ var (
 	// ErrNotMade means that the controller did not create a per-key lock in time. The error also
 	// matches ErrUnavailable.
 	ErrNotMade = lockerr.ErrNotMade
-	// ErrTooManyKeys means that the controller has reached its limit of per-key locks.
+	// ErrTooManyKeys means that the controller has reached its limit of per-key locks, or a ResourceQuota allows no more.
 	ErrTooManyKeys = lockerr.ErrTooManyKeys
 )
 

@@ -30,7 +30,7 @@ func Wait(d time.Duration) Option {
 
 // Lease overrides the lock's spec.leaseDurationSeconds, in whole seconds from 3 seconds to one
 // hour. A shorter lease frees the lock sooner after a crash and detects revocation sooner. A
-// longer lease survives longer stalls. To limit write contention, a Shared hold gets at least
+// longer lease survives longer pauses and outages. To limit write contention, a Shared hold gets at least
 // 1.5 seconds per existing holder.
 func Lease(d time.Duration) Option {
 	return func(o *options) error {

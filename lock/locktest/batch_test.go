@@ -12,6 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/load"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -158,6 +159,36 @@ func TestBatch_LeavesGapsForRenewals(t *testing.T) {
 			return err
 		}))
 		wantNoErrors(t, concurrently(holds, causeOf))
+	})
+}
+
+// One caller in a loop has no streak of combined writes, and still lets a more distant holder renew.
+func TestBatch_LeavesGapForLateRenewal(t *testing.T) {
+	simulate(t, "one caller", func(t *testing.T, s *locktest.Server) {
+		s.Apply("a", v1alpha1.DistLockSpec{Capacity: new(int32(10)), LeaseDurationSeconds: 3})
+		busy, w := wiredClient(t, s)
+		other, otherWire := wiredClient(t, s)
+		h := acquireEach(t, other, []string{"a"})[0]
+		w.delay(10 * time.Millisecond)
+		otherWire.delay(60 * time.Millisecond)
+		for began := time.Now(); time.Since(began) < 7*time.Second; {
+			fixture.Must(t, busy.Do(t.Context(), "a", nothing))
+		}
+		fixture.Must(t, causeOf(h))
+	})
+}
+
+// A client whose goroutines pass a mutex to each other lets the controller queue another client's waiter.
+func TestBatch_LeavesGapForController(t *testing.T) {
+	simulate(t, "mutex", func(t *testing.T, s *locktest.Server) {
+		s.SetLatency(locktest.Latency{Lag: 5 * time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond }})
+		w := &load.Workload{Clients: []*lock.Client{s.Client()}, Lock: "a", Timeout: time.Minute, Period: 8 * time.Second}
+		done := background(func() error { return w.Loop(t.Context(), 5).Err })
+		advance(4 * time.Second)
+		if err := s.Client().Do(t.Context(), "a", nothing, lock.Wait(2*time.Second)); err != nil {
+			t.Error(err)
+		}
+		fixture.Must(t, <-done)
 	})
 }
 

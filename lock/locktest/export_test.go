@@ -1,6 +1,9 @@
 package locktest
 
-import "time"
+import "github.com/distlock-dev/distlock/lock/internal/memory"
 
-// SetLag delays the controller and status.waiting, as in a real cluster.
-func (s *Server) SetLag(d time.Duration) { s.cluster.SetLag(d) }
+// Latency imitates the timing of a real cluster.
+type Latency = memory.Latency
+
+// SetLatency changes the cluster's timing.
+func (s *Server) SetLatency(l Latency) { s.cluster.SetLatency(l) }

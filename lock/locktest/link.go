@@ -25,18 +25,28 @@ func newLink(next http.RoundTripper) *link { return &link{next: next, streams: s
 
 // RoundTrip implements http.RoundTripper.
 func (l *link) RoundTrip(req *http.Request) (*http.Response, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.cuts > 0 {
+	if l.isCut() {
 		return nil, errOutage
 	}
 	response, err := l.next.RoundTrip(req)
-	if err == nil {
-		s := &stream{response.Body, l}
-		l.streams.Insert(s)
-		response.Body = s
+	if err != nil {
+		return nil, err
 	}
-	return response, err
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cuts > 0 { // the cut has missed this watch
+		_ = response.Body.Close()
+	}
+	s := &stream{response.Body, l}
+	l.streams.Insert(s)
+	response.Body = s
+	return response, nil
+}
+
+func (l *link) isCut() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.cuts > 0
 }
 
 // cut fails new requests and ends the watches. Cuts can overlap.

@@ -3,7 +3,6 @@ package locktest_test
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
@@ -18,24 +18,43 @@ import (
 
 const saleTimeout, saleWork = 2 * time.Second, 50 * time.Millisecond
 
-// sale is demand for the lock a, on a cluster with seeded latency and a lagging controller.
+// costPerByte is the API server's CPU time for a write. It amounts to half a millisecond per holder.
+const costPerByte = 1200 * time.Nanosecond
+
+// profile is the timing of a cluster's writes.
+type profile string
+
+const (
+	// slowWrites take 15 to 40 ms, and one in a hundred takes 300 ms, as with a replicated etcd on network disks.
+	slowWrites profile = "slow writes"
+	// fastWrites take about 6 ms, as on a local control plane.
+	fastWrites profile = "fast writes"
+)
+
+// sale is demand for the lock a, on a cluster with seeded latency.
 type sale struct {
 	t       *testing.T
 	kind    string
 	servers []*locktest.Server
 	holders []holder
 	cpus    chan struct{} // two per API server, so that needless requests delay the others
+	random  *faults.Rand
 	work    time.Duration
 	calls   sync.WaitGroup
 
 	requests, conflicts, claims, served, failed atomic.Int64
-
-	mu     sync.Mutex
-	random *rand.Rand
 }
 
 func newSale(t *testing.T, s *locktest.Server, kind string, clients int) *sale {
-	l := &sale{t: t, kind: kind, servers: []*locktest.Server{s}, work: saleWork, random: rand.New(rand.NewPCG(1, uint64(clients)))}
+	return slowWrites.newSale(t, s, kind, clients)
+}
+
+func (p profile) newSale(t *testing.T, s *locktest.Server, kind string, clients int) *sale {
+	l := &sale{t: t, kind: kind, servers: []*locktest.Server{s}, work: saleWork, random: faults.NewRand(1, uint64(clients))}
+	latency := locktest.Latency{Lag: 2 * time.Millisecond, Write: func() time.Duration { return faults.SlowWrite(l.random) }}
+	if p == fastWrites {
+		latency.Write = func() time.Duration { return 3 * time.Millisecond }
+	}
 	switch kind {
 	case "semaphore":
 		s.Apply("a", v1alpha1.DistLockSpec{Capacity: new(int32(3))})
@@ -47,7 +66,7 @@ func newSale(t *testing.T, s *locktest.Server, kind string, clients int) *sale {
 	for range clients {
 		h := holder{kind: kind}
 		for _, server := range l.servers {
-			server.SetLag(15 * time.Millisecond)
+			server.SetLatency(latency)
 			h.clients = append(h.clients, faultyClient(t, server, l.pass))
 		}
 		if kind == "quorum" {
@@ -60,11 +79,7 @@ func newSale(t *testing.T, s *locktest.Server, kind string, clients int) *sale {
 	return l
 }
 
-func (l *sale) upTo(d time.Duration) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return upTo(l.random, d)
-}
+func (l *sale) upTo(d time.Duration) time.Duration { return l.random.Duration(d) }
 
 func (l *sale) pass(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 	l.requests.Add(1)
@@ -73,7 +88,7 @@ func (l *sale) pass(next http.RoundTripper, req *http.Request) (*http.Response, 
 	}
 	cost := time.Millisecond + l.upTo(2*time.Millisecond)
 	if req.Method != http.MethodGet {
-		cost += 4 * time.Millisecond
+		cost += time.Millisecond + time.Duration(req.ContentLength)*costPerByte
 	}
 	l.cpus <- struct{}{}
 	advance(cost)
@@ -140,24 +155,28 @@ func (l *sale) arrive(perSecond float64, d time.Duration) (calls int) {
 // right error, and requests succeed again soon after the overload.
 func TestOverload_ServesCapacity_Slow(t *testing.T) {
 	for _, c := range []struct {
+		writes          profile
 		kind            string
 		clients, factor int
 		requestsPerCall float64 // at most
 	}{
-		{"mutex", 3, 2, 4},
-		{"mutex", 3, 10, 1},
-		{"mutex", 50, 2, 6},
-		{"mutex", 50, 10, 2},
-		{"mutex", 500, 4, 6},
-		{"semaphore", 50, 4, 4},
-		{"turn", 500, 4, 6},
-		{"multi", 3, 10, 3},
-		{"multi", 50, 4, 9},
-		{"quorum", 3, 10, 3},
+		{writes: slowWrites, kind: "mutex", clients: 3, factor: 10, requestsPerCall: 1},
+		{writes: slowWrites, kind: "mutex", clients: 50, factor: 2, requestsPerCall: 6},
+		{writes: slowWrites, kind: "semaphore", clients: 50, factor: 4, requestsPerCall: 4},
+		{writes: fastWrites, kind: "mutex", clients: 3, factor: 2, requestsPerCall: 4},
+		{writes: fastWrites, kind: "mutex", clients: 3, factor: 10, requestsPerCall: 1},
+		{writes: fastWrites, kind: "mutex", clients: 50, factor: 2, requestsPerCall: 6},
+		{writes: fastWrites, kind: "mutex", clients: 50, factor: 10, requestsPerCall: 2},
+		{writes: fastWrites, kind: "mutex", clients: 500, factor: 4, requestsPerCall: 6},
+		{writes: fastWrites, kind: "semaphore", clients: 50, factor: 4, requestsPerCall: 4},
+		{writes: fastWrites, kind: "turn", clients: 500, factor: 4, requestsPerCall: 6},
+		{writes: fastWrites, kind: "multi", clients: 3, factor: 10, requestsPerCall: 3},
+		{writes: fastWrites, kind: "multi", clients: 50, factor: 4, requestsPerCall: 9},
+		{writes: fastWrites, kind: "quorum", clients: 3, factor: 10, requestsPerCall: 3},
 	} {
-		simulate(t, fmt.Sprintf("%s/%d clients/%dx", c.kind, c.clients, c.factor), func(t *testing.T, s *locktest.Server) {
+		simulate(t, fmt.Sprintf("%s/%s/%d clients/%dx", c.writes, c.kind, c.clients, c.factor), func(t *testing.T, s *locktest.Server) {
 			const period = 8 * time.Second
-			l := newSale(t, s, c.kind, c.clients)
+			l := c.writes.newSale(t, s, c.kind, c.clients)
 			capacity := l.capacity(6)
 			l.arrive(capacity*float64(c.factor), 2*saleTimeout)
 			l.served.Store(0)
@@ -165,8 +184,12 @@ func TestOverload_ServesCapacity_Slow(t *testing.T) {
 			calls := l.arrive(capacity*float64(c.factor), period)
 			share, cost := float64(l.served.Load())/period.Seconds()/capacity, float64(l.requests.Load())/float64(calls)
 			t.Logf("%s served %.0f%% of %.1f sections per second, with %.1f requests per call", t.Name(), 100*share, capacity, cost)
-			if share < 0.8 || cost > c.requestsPerCall {
-				t.Errorf("want at least 80%%, with at most %.0f requests per call", c.requestsPerCall)
+			wantShare := 0.8
+			if c.writes == slowWrites { // each write of 300 ms costs 4% of the period, and the capacity varies with them too
+				wantShare = 0.65
+			}
+			if share < wantShare || cost > c.requestsPerCall {
+				t.Errorf("want at least %.0f%%, with at most %.0f requests per call", 100*wantShare, c.requestsPerCall)
 			}
 			recovery := 2 * saleTimeout
 			if c.kind == "multi" { // a client rests for up to three timeouts after its last one
@@ -182,10 +205,10 @@ func TestOverload_ServesCapacity_Slow(t *testing.T) {
 	}
 }
 
-// Ten permits serve at least seven times as much as one.
+// With fast writes, ten permits serve at least seven times as much as one.
 func TestSemaphore_ScalesWithPermits(t *testing.T) {
 	simulate(t, "three clients", func(t *testing.T, s *locktest.Server) {
-		l := newSale(t, s, "mutex", 3)
+		l := fastWrites.newSale(t, s, "mutex", 3)
 		mutex := l.capacity(6)
 		s.Apply("a", v1alpha1.DistLockSpec{Capacity: new(int32(10))})
 		l.claims.Store(0)

@@ -2,78 +2,73 @@ package acquire
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/watches"
 )
 
-// waiter adapts the wait loop to a single-lock or multi-lock request. The methods that return only an
-// error return nil once the request is granted, and an error that satisfies mustWait to continue.
+// waiter adapts the wait in the queue to a single-lock or multi-lock request.
 type waiter interface {
+	// subscribe returns nil if the request polls for now.
 	subscribe(ctx context.Context) (*watches.Subscription, error)
+	// wantsWatch reports whether subscribe would return a subscription.
+	wantsWatch() bool
 	// resync catches up on what happened before the subscription.
-	resync(ctx context.Context) error
-	observe(ctx context.Context, lock *v1alpha1.DistLock) error
-	poll(ctx context.Context) error
+	resync(ctx context.Context) outcome
+	observe(ctx context.Context, lock *v1alpha1.DistLock) outcome
+	poll(ctx context.Context) outcome
 	// nextPoll returns the monotonic time at which to poll.
 	nextPoll() time.Duration
 }
 
-// errResubscribe makes the wait loop replace its subscription.
-var errResubscribe = fmt.Errorf("%w: the watch has ended", errPending)
-
-// await waits until a queued request is granted. The watch normally delivers the grant, and polling
+// await waits until a request with a claim has a final outcome. The watch normally delivers the grant, and polling
 // finds what the watch missed (rule: progress).
-func await(ctx context.Context, r *request, w waiter) error {
+func await(ctx context.Context, r *request, w waiter) outcome {
 	watched := false
 	for loop := retry.NewLoop(); ctx.Err() == nil; loop.Sleep(ctx) {
 		var err error
 		r.sub, err = w.subscribe(ctx)
 		rejectedAtOnce := !watched && retry.Rejected(err)
 		if loop.Permanent(err, r.backend.Now().Mono) || rejectedAtOnce {
-			return err
+			return outcomeOf(err)
 		}
 		watched = watched || err == nil
-		outcome := w.resync(ctx)
-		for err == nil && r.keepsWaiting(outcome) && !errors.Is(outcome, errResubscribe) {
-			outcome = awaitChange(ctx, r, w)
+		o := w.resync(ctx)
+		for watching := err == nil; r.proceed(o) && watching; {
+			o, watching = awaitChange(ctx, r, w)
 		}
-		if !r.keepsWaiting(outcome) {
-			return outcome
+		if r.isFinal(o) {
+			return o
 		}
 		r.sub.Close()
 	}
-	return ctx.Err()
+	return outcomeOf(ctx.Err())
 }
 
-func awaitChange(ctx context.Context, r *request, w waiter) error {
+// awaitChange takes one step. watching is false if the request needs a new subscription.
+func awaitChange(ctx context.Context, r *request, w waiter) (_ outcome, watching bool) {
 	select {
 	case <-ctx.Done():
-		return ctx.Err()
+		return outcomeOf(ctx.Err()), true
 	case lock, ok := <-r.sub.Versions():
 		if !ok {
-			return errResubscribe
+			return outcome{state: pending}, false
 		}
-		return w.observe(ctx, lock)
+		return w.observe(ctx, lock), true
 	case <-time.After(w.nextPoll() - r.backend.Now().Mono):
-		return w.poll(ctx)
+		o := w.poll(ctx)
+		return o, r.sub != nil || !w.wantsWatch()
 	}
 }
 
-// keepsWaiting reports whether the request continues after an outcome, and reports contention.
-func (r *request) keepsWaiting(outcome error) bool {
-	if !mustWait(outcome) {
+// proceed returns false if an outcome is final. Otherwise it tells the caller if the request is waiting for others.
+func (r *request) proceed(o outcome) bool {
+	if r.isFinal(o) {
 		return false
 	}
-	if errors.Is(outcome, lockerr.ErrHeld) {
-		if r.options.NoWait {
-			return false
-		}
+	if o.state == blocked {
 		r.progress.Queued()
 	}
 	return true

@@ -1,11 +1,11 @@
 package acquire
 
 import (
-	"cmp"
 	"context"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/view"
@@ -20,7 +20,7 @@ const (
 	maxStandby = 500 * time.Millisecond
 )
 
-// awaitRefill yields to the controller if the lock is free only because its stored queue has run
+// awaitRefill waits for the controller if the lock is free only because its stored queue has run
 // empty. A client that acquired it in a loop would overtake the remaining waiters, and make every
 // refill conflict (rule: order). During a controller outage, only the first request is delayed.
 func (s *single) awaitRefill(ctx context.Context) {
@@ -45,55 +45,80 @@ func (s *single) awaitRefill(ctx context.Context) {
 	}
 }
 
-// followsLocalWaiter reports whether the request can join the queue without reading the lock: the
-// client has just seen it held, and already has a waiter that is served first (rule: order).
-func (s *single) followsLocalWaiter(ctx context.Context) bool {
+// followsLocalWaiter reports whether the client has just seen the lock held, and already has a waiter that is served
+// first (rule: order).
+func (s *single) followsLocalWaiter() bool {
 	lock := s.view.Recent(maxContentionAge)
-	return lock != nil && s.request.backend.Watches.HasWaiter(lock) && s.mustWaitFor(ctx, lock)
+	return lock != nil && s.request.backend.Watches.HasWaiter(lock)
 }
 
-// isKnownBusy reports whether the request can wait in the client without reading the lock.
-func (s *single) isKnownBusy(ctx context.Context) bool {
-	lock := s.view.Recent(maxContentionAge)
-	if lock != nil && s.mayStandBy(lock) {
-		return s.mustWaitFor(ctx, lock)
-	}
-	lock = s.view.Latest()
-	if lock == nil || len(lock.Status.Holders) == 0 {
-		return false
+// recentVersion returns a cached version on which the request can wait without reading the lock, or nil.
+func (s *single) recentVersion() *v1alpha1.DistLock {
+	lock := s.view.Latest()
+	switch o := s.request.options; {
+	case lock == nil, o.NoWait, o.Once != "":
+		return nil
+	case s.followsLocalWaiter(), s.mayStandBy(lock), s.prefersClaim(lock):
+		if recent := s.view.Recent(maxContentionAge); recent != nil {
+			return recent
+		}
 	}
 	interval := s.request.backend.Line(lock.Name).ReadInterval()
-	return interval > 0 && s.view.Confirmed(interval) != nil && s.mustWaitFor(ctx, lock)
+	if interval == 0 || len(lock.Status.Holders) == 0 {
+		return nil
+	}
+	return s.view.Confirmed(interval)
+}
+
+// tryOnce is the request's first attempt. It sends no request if a recent version shows that it must wait.
+func (s *single) tryOnce(ctx context.Context) outcome {
+	if s.followsRequestForNewKey() {
+		return s.trackCreation(ctx, outcomeOf(lockerr.NoLock(s.request.backend.Namespace, s.view.Name)))
+	}
+	if lock := s.recentVersion(); lock != nil {
+		d := s.decide(lock)
+		hasRoom := d.denied == nil && d.expired == nil
+		if d.next == nil || hasRoom && s.leaveToController(ctx, lock) {
+			if o := s.report(ctx, lock, d.denied); o.canWait() {
+				s.seen = lock
+				s.skipResync = s.followsLocalWaiter()
+				return o
+			}
+		}
+	}
+	return s.trackCreation(ctx, s.try(ctx))
 }
 
 // mayStandBy reports whether one of the client's own releases will probably make room for the request soon.
 func (s *single) mayStandBy(lock *v1alpha1.DistLock) bool {
 	_, waiting := protocol.PositionIn(lock.Status, "")
 	pace := s.view.Pace()
-	return pace > 0 && time.Duration(waiting+1)*pace < maxStandby && s.request.options.Ahead == nil && s.view.ExpectsRelease(maxStandby)
+	return !s.prefersClaim(lock) && pace > 0 && time.Duration(waiting+1)*pace < maxStandby && s.request.options.Ahead == nil && s.view.ExpectsRelease(maxStandby)
 }
 
 // standBy lets a release of this client grant the request in the same write, which needs no claim. Like
 // any direct request, it goes after the stored queue.
-func (s *single) standBy(ctx context.Context) error {
+func (s *single) standBy(ctx context.Context) outcome {
 	lock := s.view.Latest()
-	if lock == nil || s.creation != nil {
-		return errPending
+	if lock == nil || s.creation != nil || s.prefersClaim(lock) {
+		return outcome{state: pending}
 	}
 	if s.decide(lock).denied == nil && lock.Status.Waiting == 0 { // it has become free
 		return s.trackCreation(ctx, s.try(ctx))
 	}
 	if !s.mayStandBy(lock) {
-		return errPending
+		return outcome{state: pending}
 	}
 	s.leaseStart = s.now()
-	switch done, err := s.write(ctx, view.Standby, decision{}); {
-	case done:
-		return err
+	switch result, _ := s.write(ctx, view.Standby, decision{}); {
+	case result == stored:
+		return outcome{state: granted}
 	case s.outcomeUnknown:
 		return s.trackCreation(ctx, s.tryLive(ctx, s.now()))
+	case ctx.Err() != nil:
+		return outcomeOf(ctx.Err())
 	}
-	return cmp.Or(ctx.Err(), errPending)
+	return outcome{state: pending}
 }
 
 // standbyTime returns how long a request may stand by, which leaves it time for the queue.
@@ -102,16 +127,4 @@ func standbyTime(ctx context.Context) time.Duration {
 		return min(maxStandby, time.Until(deadline)/4)
 	}
 	return maxStandby
-}
-
-// mustWaitFor reports whether a cached version is enough to make the request wait, and records that.
-func (s *single) mustWaitFor(ctx context.Context, lock *v1alpha1.DistLock) bool {
-	if o := s.request.options; o.NoWait || o.Once != "" {
-		return false
-	}
-	if d := s.decide(lock); d.next != nil || !mustWait(s.report(ctx, lock, d.denied)) {
-		return false
-	}
-	s.seen = lock
-	return true
 }

@@ -35,13 +35,13 @@ func (t *target) decideOn(lock *v1alpha1.DistLock, before protocol.State) decisi
 	if !t.guarded {
 		state, expired = t.view.ExpireOrOpen(before)
 	}
-	granted, denied := state.Acquire(w, now)
+	next, denied := state.Acquire(w, now)
 	switch {
 	case denied == nil:
 		if a := t.request.attribution; a != (v1alpha1.Attribution{}) {
-			granted = granted.Attribute(map[string]v1alpha1.Attribution{w.Owner: a})
+			next = next.Attribute(map[string]v1alpha1.Attribution{w.Owner: a})
 		}
-		return decision{next: &granted, expired: expired}
+		return decision{next: &next, expired: expired}
 	case errors.Is(denied, protocol.ErrTooManyPermits):
 		denied = lockerr.Invalid("%s: %d: DistLock %s has only %d: request fewer, or %s",
 			lockerr.Permits, w.Permits, lockerr.LockName(lock.Name), *lock.Spec.Permits(), remedy.RaiseCapacity(lock.Spec))

@@ -52,51 +52,52 @@ type multi struct {
 	contended     *clock.Instant // when other holders were last observed
 }
 
-func (m *multi) obtain(ctx context.Context) error {
+func (m *multi) obtain(ctx context.Context) outcome {
 	after := m.backend.Now()
 	after.Mono -= m.backend.Line(m.name()).ReadInterval()
-	if outcome := m.survey(ctx, after); !m.keepsWaiting(outcome) {
-		return outcome
+	if o := m.survey(ctx, after); !m.proceed(o) {
+		return o
 	}
 	began := time.Now()
-	if outcome := m.awaitAdmission(ctx, m.survey); !mustWait(outcome) {
-		return outcome
+	if o := m.waitOutside(ctx, m.survey); !o.canWait() {
+		return o
 	}
 	m.backdate(time.Since(began))
 	if err := m.enqueue(ctx, v1alpha1.DistLockSpec{}); err != nil {
-		return err
+		return outcomeOf(err)
 	}
-	if err := await(ctx, m.request, m); err != nil {
-		return err
+	if o := await(ctx, m.request, m); o.state != granted {
+		return o
 	}
 	m.progress.BlockedBy(nil)
 	for _, t := range m.targets {
 		read, err := t.read(ctx, t.now())
 		if err != nil && !errors.Is(err, lockerr.ErrNoLock) {
-			return err
+			return outcomeOf(err)
 		}
 		if err != nil || !t.findGrant(read.Lock) {
-			return fmt.Errorf("DistLock %s: %w: it ended before the client observed it", lockerr.LockName(t.view.Name), lockerr.ErrLost)
+			return outcomeOf(fmt.Errorf("DistLock %s: %w: it ended before the client observed it", lockerr.LockName(t.view.Name), lockerr.ErrLost))
 		}
 	}
-	return nil
+	return outcome{state: granted}
 }
 
 // survey reads the locks to learn what the request is waiting for, or why it can never be granted. It
 // shares reads that were sent after the given instant.
-func (m *multi) survey(ctx context.Context, after clock.Instant) error {
+func (m *multi) survey(ctx context.Context, after clock.Instant) outcome {
 	var held error
 	missing := false
 	for _, t := range m.targets {
-		outcome := t.inspect(ctx, after)
-		if errors.Is(outcome, lockerr.ErrNoLock) {
-			missing, outcome = true, t.expectKey(ctx, outcome, m.claim == nil)
+		o := t.inspect(ctx, after)
+		if errors.Is(o.err, lockerr.ErrNoLock) {
+			missing = true
+			o = t.expectKey(ctx, o.err, m.claim == nil)
 		}
-		if !mustWait(outcome) {
-			return outcome
+		if !o.canWait() {
+			return o
 		}
-		if held == nil && errors.Is(outcome, lockerr.ErrHeld) {
-			held = outcome
+		if held == nil {
+			held = o.err
 		}
 		if held != nil && m.ticket != nil { // the first survey has validated the other locks
 			break
@@ -106,22 +107,22 @@ func (m *multi) survey(ctx context.Context, after clock.Instant) error {
 	case held != nil:
 		m.contended = &now
 		m.progress.BlockedBy(held)
-		return held
+		return outcomeOf(held)
 	case !missing && m.contended == nil && m.targets[0].view.Rivals() > 1: // probably between two holders
 		m.contended = &now
 		m.progress.BlockedBy(fmt.Errorf("acquiring DistLocks %s: %w", lockerr.LockName(m.name()), lockerr.ErrBusy))
 	case !missing && (m.contended == nil || now.Observed(*m.contended) > max(controllerDelay, 2*m.interval())):
 		m.progress.BlockedBy(fmt.Errorf("DistLocks %s are free but were not granted: %w", lockerr.LockName(m.name()), lockerr.ErrNoController))
 	}
-	return errPending
+	return outcome{state: pending}
 }
 
 // inspect reads a lock without writing. A grant to another request since the last read counts as
 // contention, because a busy lock can be free at every read.
-func (t *target) inspect(ctx context.Context, after clock.Instant) error {
+func (t *target) inspect(ctx context.Context, after clock.Instant) outcome {
 	read, err := t.read(ctx, after)
 	if err != nil {
-		return err
+		return outcomeOf(err)
 	}
 	before, lock := t.seen, read.Lock
 	t.seen = lock
@@ -137,18 +138,20 @@ func (m *multi) subscribe(ctx context.Context) (*watches.Subscription, error) {
 	return m.backend.Watches.Subscribe(ctx, m.targets[len(m.targets)-1].view.Name, m.waiter(v1alpha1.DistLockSpec{}))
 }
 
-func (m *multi) resync(ctx context.Context) error { return m.checkClaim(ctx, positionDelay) }
+func (m *multi) wantsWatch() bool { return true }
 
-func (m *multi) observe(ctx context.Context, lock *v1alpha1.DistLock) error {
+func (m *multi) resync(ctx context.Context) outcome { return m.checkClaim(ctx, positionDelay) }
+
+func (m *multi) observe(ctx context.Context, lock *v1alpha1.DistLock) outcome {
 	if view.HoldOf(lock, m.owner) == nil {
-		return errPending
+		return outcome{state: pending}
 	}
 	return m.checkClaim(ctx, 10*time.Millisecond)
 }
 
-func (m *multi) poll(ctx context.Context) error {
-	if outcome := m.checkClaim(ctx, 2*m.delay); !mustWait(outcome) || m.delay < positionDelay {
-		return outcome
+func (m *multi) poll(ctx context.Context) outcome {
+	if o := m.checkClaim(ctx, 2*m.delay); !o.canWait() || m.delay < positionDelay {
+		return o
 	}
 	after := m.backend.Now()
 	after.Mono -= positionDelay
@@ -156,13 +159,16 @@ func (m *multi) poll(ctx context.Context) error {
 }
 
 // checkClaim reads the claim, and schedules the next poll after the given delay.
-func (m *multi) checkClaim(ctx context.Context, delay time.Duration) error {
-	if err := m.refreshClaim(ctx); err != nil || m.claim.Status.FencingToken != 0 {
-		return err
+func (m *multi) checkClaim(ctx context.Context, delay time.Duration) outcome {
+	if err := m.refreshClaim(ctx); err != nil {
+		return outcomeOf(err)
+	}
+	if m.claim.Status.FencingToken != 0 {
+		return outcome{state: granted}
 	}
 	m.delay = min(delay, m.interval())
 	m.pollAt = m.backend.Now().Mono + wait.Jitter(m.delay, 0.3)
-	return errPending
+	return outcome{state: pending}
 }
 
 func (m *multi) interval() time.Duration {

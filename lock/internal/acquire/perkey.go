@@ -1,7 +1,6 @@
 package acquire
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,64 +12,124 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/overload"
 )
+
+// patientMisses is how many reads must find no lock before a request also reads its claim and the parent, in case
+// the controller has rejected the key. Those reads would slow a controller that is merely busy.
+const patientMisses = 3
 
 // creation is the wait for the controller to create a per-key lock and grant it. The watch delivers
 // a grant to this client. Polling detects a grant to another client, and a rejection.
 type creation struct {
+	pass   *overload.Pass // nil until the request is about to create its claim
 	delays wait.Backoff
 	misses int // reads that did not find the lock
 }
 
-// trackCreation turns ErrNoLock into errPending if the controller creates the lock on demand. It
+// newKeys returns the client's requests for new keys of the same parent.
+func (s *single) newKeys() *overload.NewKeys {
+	return s.request.backend.NewKeys(protocol.ParentOf(s.view.Name))
+}
+
+// followsRequestForNewKey reports whether an earlier request of this client is waiting to have the key created. A
+// later one must not pass it (rule: order).
+func (s *single) followsRequestForNewKey() bool {
+	return protocol.ParentOf(s.view.Name) != "" && s.newKeys().IsAwaited(s.view.Name)
+}
+
+// trackCreation lets a request wait for a missing lock if the controller creates that on demand. It
 // returns any other outcome of an attempt unchanged.
-func (s *single) trackCreation(ctx context.Context, outcome error) error {
-	if errors.Is(outcome, lockerr.ErrHeld) {
-		s.creation = nil
+func (s *single) trackCreation(ctx context.Context, o outcome) outcome {
+	if o.state == granted || errors.Is(o.err, lockerr.ErrHeld) {
+		s.endCreation(true)
 	}
-	if !errors.Is(outcome, lockerr.ErrNoLock) {
-		return outcome
+	if !errors.Is(o.err, lockerr.ErrNoLock) {
+		return o
 	}
 	if s.creation == nil {
 		s.creation = &creation{delays: wait.Backoff{Duration: 100 * time.Millisecond, Factor: 2, Jitter: 0.3, Steps: 5}}
 	}
 	s.creation.misses++
-	overdue := s.creation.misses > 2
-	outcome = s.expectKey(ctx, outcome, !overdue)
-	if overdue && s.request.claim != nil && mustWait(outcome) {
-		return cmp.Or(s.request.refreshClaim(ctx), outcome)
+	overdue := s.creation.misses > patientMisses
+	o = s.expectKey(ctx, o.err, !overdue)
+	if overdue && s.request.claim != nil && o.canWait() {
+		if err := s.request.refreshClaim(ctx); err != nil {
+			return outcomeOf(err)
+		}
 	}
-	return outcome
+	return o
+}
+
+// awaitTurnToCreate waits until the client may have another key created. It returns at once for an existing lock.
+func (s *single) awaitTurnToCreate(ctx context.Context) error {
+	if s.creation == nil {
+		return nil
+	}
+	s.creation.pass = s.newKeys().Join(s.view.Name, !s.request.deadline(ctx).IsZero())
+	if !retry.Await(ctx, s.creation.pass.MayQueue()) {
+		return ctx.Err()
+	}
+	return nil
+}
+
+// explainCreation blames a timeout on other requests if the controller has created their keys meanwhile.
+func (s *single) explainCreation(ctx context.Context, began time.Time) {
+	if ctx.Err() != nil && s.creation != nil && s.newKeys().CreatedSince(began) {
+		s.request.progress.BlockedBy(fmt.Errorf("creating DistLock %s: %w", lockerr.LockName(s.view.Name), lockerr.ErrBusy))
+	}
+}
+
+// endCreation makes room for another new key. created means that this one exists.
+func (s *single) endCreation(created bool) {
+	if s.creation != nil && s.creation.pass != nil {
+		s.creation.pass.Leave(created)
+	}
+	s.creation = nil
+}
+
+// awaitNewKey is the only wait of a try-lock.
+func (s *single) awaitNewKey(ctx context.Context) outcome {
+	r := s.request
+	bounded, cancel := context.WithTimeout(ctx, protocol.Soonest(r.options.Wait, retry.RequestTimeout))
+	defer cancel()
+	o := s.waitInQueue(bounded, time.Now())
+	if o.err != nil && ctx.Err() == nil {
+		o.err = r.progress.Explain(bounded, r.backend, s.view.Name, o.err)
+	}
+	return o
 }
 
 // expectKey handles a lock that does not exist. If it is a per-key lock that can serve the request,
-// expectKey sets t.seen to the lock that the controller will create, and returns errPending or
-// ErrHeld. A cached parent can only confirm a request, never fail it.
-func (t *target) expectKey(ctx context.Context, missing error, useCache bool) error {
+// expectKey sets t.seen to the lock that the controller will create, and the request can wait. A cached parent
+// can only confirm a request, never fail it.
+func (t *target) expectKey(ctx context.Context, missing error, useCache bool) outcome {
 	r, name := t.request, protocol.ParentOf(t.view.Name)
 	if name == "" {
-		return missing
+		return outcomeOf(missing)
 	}
 	parent := r.backend.View(name)
-	if cached := parent.Latest(); useCache && cached != nil && errors.Is(t.predictKey(ctx, cached, missing), errPending) {
-		return errPending
+	if cached := parent.Latest(); useCache && cached != nil {
+		if o := t.predictKey(ctx, cached, missing); o.state == pending {
+			return o
+		}
 	}
 	read, err := (&target{request: r, view: parent}).read(ctx, t.now())
 	switch {
 	case errors.Is(err, lockerr.ErrNoLock):
-		return missing
+		return outcomeOf(missing)
 	case retry.Rejected(err):
-		return fmt.Errorf("%w; the parent cannot be read: %w", missing, err)
+		return outcomeOf(fmt.Errorf("%w; the parent cannot be read: %w", missing, err))
 	case err != nil:
-		return err
+		return outcomeOf(err)
 	}
 	return t.predictKey(ctx, read.Lock, missing)
 }
 
-func (t *target) predictKey(ctx context.Context, parent *v1alpha1.DistLock, missing error) error {
+func (t *target) predictKey(ctx context.Context, parent *v1alpha1.DistLock, missing error) outcome {
 	future := protocol.LockForKey(parent, t.view.Name)
 	if future == nil {
-		return missing
+		return outcomeOf(missing)
 	}
 	future.ResourceVersion = "1" // older than any stored version
 	if t.seen == nil {

@@ -18,15 +18,6 @@ import (
 // exceeds the backoff after a conflict.
 const MaxResponseTime = 1500 * time.Millisecond
 
-// errPending means that a request must keep waiting although no other holder blocks it.
-var errPending = errors.New("the grant is pending")
-
-// mustWait reports whether a request can still be granted by waiting.
-func mustWait(err error) bool {
-	heldByOther := errors.Is(err, lockerr.ErrHeld) && !errors.Is(err, lockerr.ErrNested)
-	return errors.Is(err, errPending) || heldByOther
-}
-
 // Progress records why a request has not been granted, so that a timeout reports only what was
 // observed. The zero value is ready to use. It is safe for concurrent use.
 type Progress struct {

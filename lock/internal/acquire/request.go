@@ -1,6 +1,8 @@
 // Package acquire obtains grants: directly if a lock is free, and otherwise through a LockClaim.
 //
-// A request has one target per lock. await is the only wait loop, and request.withdraw the only cleanup.
+// A request has one target per lock, and single.obtain and multi.obtain list its steps. It can wait in the client
+// (waitOutside, standBy and awaitTurnToCreate), for a batch (View.Commit), and with a claim (await). Each step returns an
+// outcome. request.withdraw is the only cleanup.
 package acquire
 
 import (
@@ -20,9 +22,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
-	"github.com/distlock-dev/distlock/lock/internal/admission"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
+	"github.com/distlock-dev/distlock/lock/internal/overload"
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 	"github.com/distlock-dev/distlock/lock/internal/watches"
 )
@@ -36,7 +38,7 @@ type request struct {
 	attribution v1alpha1.Attribution
 	targets     []*target
 	sub         *watches.Subscription
-	ticket      *admission.Ticket // set once the request has to wait
+	ticket      *overload.Ticket // set once the request has to wait
 
 	claimName    string              // set once the claim might exist
 	claim        *v1alpha1.LockClaim // set once it is known to exist
@@ -59,9 +61,9 @@ func (r *request) name() string {
 	return strings.Join(names, ",")
 }
 
-// run calls obtain and starts a lease on each target. On failure or panic, it withdraws the request.
-func (r *request) run(ctx context.Context, obtain func(context.Context) error) (leases []*lease.Lease, err error) {
-	granted := false
+// run calls obtain, which returns a final outcome, and starts a lease on each target. On failure or panic, it withdraws the request.
+func (r *request) run(ctx context.Context, obtain func(context.Context) outcome) (leases []*lease.Lease, err error) {
+	succeeded := false
 	r.attribution = attribution.FromContext(ctx)
 	r.attribution.Reason = cmp.Or(r.options.Reason, r.attribution.Reason)
 	r.attribution.Link = cmp.Or(r.options.Link, r.attribution.Link)
@@ -70,11 +72,11 @@ func (r *request) run(ctx context.Context, obtain func(context.Context) error) (
 		if r.ticket != nil {
 			r.ticket.Leave()
 		}
-		if !granted {
+		if !succeeded {
 			r.withdraw(ctx, leases)
 		}
 	}()
-	err = obtain(ctx)
+	err = obtain(ctx).err
 	for i := 0; err == nil && i < len(r.targets); i++ {
 		var l *lease.Lease
 		if l, err = r.targets[i].startLease(ctx); err == nil {
@@ -87,7 +89,7 @@ func (r *request) run(ctx context.Context, obtain func(context.Context) error) (
 	if err != nil {
 		return leases, r.progress.Explain(ctx, r.backend, r.name(), err)
 	}
-	granted = true
+	succeeded = true
 	if last := len(leases) - 1; r.sub != nil && r.targets[last].granted.Mode == v1alpha1.Exclusive { // Shared would see every renewal
 		leases[last].Follow(r.sub)
 		r.sub = nil

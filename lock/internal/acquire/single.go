@@ -57,7 +57,7 @@ func Requeue(ctx context.Context, b *backend.Backend, name string, o Options, p 
 		return nil, lockerr.ErrLost
 	}
 	s.onQueued = queued
-	leases, err := s.request.run(ctx, s.wait)
+	leases, err := s.request.run(ctx, func(ctx context.Context) outcome { return s.waitInQueue(ctx, time.Now()) })
 	if err != nil {
 		return nil, err
 	}
@@ -79,143 +79,155 @@ func newSingle(b *backend.Backend, name string, o Options, p *Progress) *single 
 	return &single{target: newRequest(b, o, p, name).targets[0], onQueued: func() {}}
 }
 
-func (s *single) obtain(ctx context.Context) error {
+// obtain has the steps of a request, in order. Each returns a final outcome, or lets the request proceed.
+func (s *single) obtain(ctx context.Context) outcome {
 	r := s.request
+	defer s.endCreation(false)
 	s.awaitRefill(ctx)
-	s.skipResync = s.followsLocalWaiter(ctx)
-	outcome := lockerr.ErrHeld
-	if !s.skipResync && !s.isKnownBusy(ctx) {
-		outcome = s.trackCreation(ctx, s.try(ctx))
+	if o := s.tryOnce(ctx); !r.proceed(o) {
+		return o
 	}
-	if !r.keepsWaiting(outcome) {
-		return outcome
+	if r.options.NoWait {
+		return s.awaitNewKey(ctx)
 	}
-	if !r.options.NoWait {
-		return s.waitInLine(ctx)
-	}
-	bounded, cancel := context.WithTimeout(ctx, protocol.Soonest(r.options.Wait, retry.RequestTimeout))
-	defer cancel()
-	outcome = s.wait(bounded)
-	if outcome != nil && ctx.Err() == nil {
-		return r.progress.Explain(bounded, r.backend, s.view.Name, outcome)
-	}
-	return outcome
-}
-
-// waitInLine waits in the client for as long as that is better, and then in the lock's queue.
-func (s *single) waitInLine(ctx context.Context) error {
 	began := time.Now()
-	if outcome := s.request.awaitAdmission(ctx, s.pollOutside); !mustWait(outcome) {
-		return outcome
+	if o := r.waitOutside(ctx, s.pollOutside); !o.canWait() {
+		return o
 	}
-	if outcome := s.standBy(ctx); !mustWait(outcome) {
-		return outcome
+	if o := s.standBy(ctx); !o.canWait() {
+		return o
 	}
-	s.request.backdate(time.Since(began))
-	s.skipResync = s.skipResync && time.Since(began) < maxContentionAge
-	return s.wait(ctx)
+	o := s.waitInQueue(ctx, began)
+	if s.isRejectedWithRoom(o) {
+		s.view.AvoidClaims()
+		return outcomeOf(fmt.Errorf("%w: %w", lockerr.ErrLost, o.err)) // the next request writes directly
+	}
+	return o
 }
 
-func (s *single) pollOutside(ctx context.Context, after clock.Instant) error {
-	outcome := s.tryLive(ctx, after)
-	if r := s.request; r.options.OnWait != nil && mustWait(outcome) {
+// isRejectedWithRoom reports whether a request has failed only because it preferred a claim to a direct write, for
+// example because a quota limits claims.
+func (s *single) isRejectedWithRoom(o outcome) bool {
+	return retry.Rejected(o.err) && !s.leftToController.IsZero() && s.view.PrefersClaims()
+}
+
+func (s *single) pollOutside(ctx context.Context, after clock.Instant) outcome {
+	o := s.tryLive(ctx, after)
+	if r := s.request; r.options.OnWait != nil && o.canWait() {
 		(*r.options.OnWait)(s.seen, r.owner)
 	}
-	return s.trackCreation(ctx, outcome)
+	return s.trackCreation(ctx, o)
 }
 
-func (s *single) wait(ctx context.Context) error {
-	s.disruptions = s.request.backend.Watches.Disruptions()
-	if err := s.request.enqueue(ctx, s.seen.Spec); err != nil {
-		return err
+// waitInQueue creates a claim, as of the time at which the request began to wait, and waits for its grant.
+func (s *single) waitInQueue(ctx context.Context, began time.Time) outcome {
+	r := s.request
+	defer s.explainCreation(ctx, began)
+	if err := s.awaitTurnToCreate(ctx); err != nil {
+		return outcomeOf(err)
 	}
-	return await(ctx, s.request, s)
+	r.backdate(time.Since(began))
+	s.skipResync = s.skipResync && time.Since(began) < maxContentionAge
+	s.disruptions = r.backend.Watches.Disruptions()
+	if err := r.enqueue(ctx, s.seen.Spec); err != nil {
+		return outcomeOf(err)
+	}
+	if s.creation != nil {
+		s.creation.pass.Queued()
+	}
+	if !s.leftToController.IsZero() { // the controller's time starts with the claim
+		s.leftToController = time.Now().Add(lease.ControllerWait(ctx, r.options.leaseOn(s.seen.Spec), s.now().Observed(s.leaseStart)))
+	}
+	return await(ctx, r, s)
 }
+
+// wantsWatch is false for a new key if a namespace-wide watch would first deliver every key.
+func (s *single) wantsWatch() bool { return s.creation == nil || !s.request.backend.Watches.Full() }
 
 func (s *single) subscribe(ctx context.Context) (*watches.Subscription, error) {
-	pool := s.request.backend.Watches
-	if s.creation != nil && pool.Full() { // a namespace-wide watch would first deliver every key
+	if !s.wantsWatch() {
 		return nil, nil
 	}
 	w := s.request.waiter(s.seen.Spec)
 	if s.request.options.NoWait { // like a Shared waiter, it must see the grants to others
 		w.Mode = v1alpha1.Shared
 	}
-	return pool.Subscribe(ctx, s.view.Name, w)
+	return s.request.backend.Watches.Subscribe(ctx, s.view.Name, w)
 }
 
-func (s *single) resync(ctx context.Context) error {
+func (s *single) resync(ctx context.Context) outcome {
 	defer s.onQueued()
-	outcome := errPending
-	viewIsCurrent := s.skipResync && s.request.sub.Complete()
+	o := outcome{state: pending}
+	seesEveryVersion := s.request.waiter(s.seen.Spec).Mode == v1alpha1.Shared && s.view.PrefersClaims()
+	viewIsCurrent := (s.skipResync || seesEveryVersion) && s.request.sub.Complete()
 	skip := viewIsCurrent || s.creation != nil // a key that was just requested does not exist yet
 	if !skip || s.pollAt != 0 {
-		outcome = s.trackCreation(ctx, s.tryLive(ctx, s.now()))
+		o = s.trackCreation(ctx, s.tryLive(ctx, s.now()))
 	}
 	s.schedule(wait.Jitter(s.interval(), 0.3))
-	if mustWait(outcome) && !s.reportPosition() {
+	if o.canWait() && !s.reportPosition() {
 		s.schedule(positionDelay)
 	}
-	return outcome
+	return o
 }
 
-func (s *single) observe(ctx context.Context, lock *v1alpha1.DistLock) error {
+func (s *single) observe(ctx context.Context, lock *v1alpha1.DistLock) outcome {
 	s.view.Observe(lock)
 	if s.findGrant(lock) {
+		s.endCreation(true)
 		return s.checkGrant(lock)
 	}
 	if s.request.options.NoWait {
 		return s.report(ctx, lock, s.decide(lock).denied)
 	}
 	s.reportPosition()
-	return errPending
+	return outcome{state: pending}
 }
 
-// checkGrant returns ErrLost if a lagging watch delivers a hold that a live read has shown to be gone.
-func (s *single) checkGrant(lock *v1alpha1.DistLock) error {
+// checkGrant fails with ErrLost if a lagging watch delivers a hold that a live read has shown to be gone.
+func (s *single) checkGrant(lock *v1alpha1.DistLock) outcome {
 	read := s.view.LastRead() // possibly by another request
 	if read != nil && read.Sent.Mono > s.leaseStart.Mono && view.HoldOf(read.Lock, s.request.owner) == nil {
 		s.leaseStart = read.Sent
 		s.seen = read.Lock
 	}
 	if view.IsOlder(lock, s.seen) {
-		return fmt.Errorf("%w: it ended before the client observed it", lockerr.ErrLost)
+		return outcomeOf(fmt.Errorf("%w: it ended before the client observed it", lockerr.ErrLost))
 	}
-	return nil
+	return outcome{state: granted}
 }
 
 // poll reads the lock, unless another request has just done so. Each read also moves the start of the
 // future lease forward (rule: the holder stops first).
-func (s *single) poll(ctx context.Context) error {
+func (s *single) poll(ctx context.Context) outcome {
 	after, interval := s.now(), s.interval()
-	if s.yieldsPoll() {
-		s.schedule(wait.Jitter(interval/4, 0.3))
-		return errPending
+	if s.postponesPoll() {
+		s.pollAt = s.now().Mono + wait.Jitter(interval/4, 0.3)
+		return outcome{state: pending}
 	}
-	if s.creation == nil && (s.request.options.OnWait == nil || s.polls > 0) {
+	firstReport := s.request.options.OnWait != nil && s.polls == 0
+	if s.creation == nil && !firstReport && s.leftToController.IsZero() {
 		after.Mono -= interval
 	}
-	outcome := s.trackCreation(ctx, s.tryLive(ctx, after))
-	if !s.request.keepsWaiting(outcome) {
-		return outcome
-	}
-	if s.creation == nil && s.request.sub == nil {
-		return errResubscribe
+	o := s.trackCreation(ctx, s.tryLive(ctx, after))
+	if s.request.isFinal(o) {
+		return o
 	}
 	s.polls++
 	if err := s.checkClaim(ctx); err != nil {
-		return err
+		return outcomeOf(err)
 	}
 	s.reportPosition()
 	s.schedule(max(wait.Jitter(interval, 0.3)-s.now().Observed(s.leaseStart), interval/4))
-	return outcome
+	return o
 }
 
-// yieldsPoll reports whether a poll is postponed because it would wait for other requests. It would then
-// delay them, and keep this request from seeing its grant. The watch is trusted for two leases.
-func (s *single) yieldsPoll() bool {
+// postponesPoll reports whether a poll would wait for other requests. It would then delay them, and keep this request
+// from seeing its grant. The watch is trusted for two leases.
+func (s *single) postponesPoll() bool {
 	r := s.request
-	return r.sub != nil && s.creation == nil && r.backend.Requests.Queue.Full() && s.now().Observed(s.leaseStart) < 2*r.options.leaseOn(s.seen.Spec)
+	watchIsTrusted := r.sub != nil && s.now().Observed(s.leaseStart) < 2*r.options.leaseOn(s.seen.Spec)
+	return watchIsTrusted && s.creation == nil && r.backend.Requests.Queue.Full()
 }
 
 // interval is the time between polls. With jitter, it is at most a third of the lease.
@@ -231,7 +243,7 @@ func (s *single) schedule(delay time.Duration) {
 	if s.creation != nil {
 		delay = s.creation.delays.Step()
 	}
-	s.pollAt = s.now().Mono + delay
+	s.pollAt = s.now().Mono + protocol.Soonest(delay, time.Until(s.leftToController))
 }
 
 func (s *single) nextPoll() time.Duration { return s.pollAt }

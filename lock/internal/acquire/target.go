@@ -3,7 +3,8 @@ package acquire
 import (
 	"cmp"
 	"context"
-	"errors"
+	"fmt"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -29,22 +30,26 @@ type target struct {
 
 	outcomeUnknown bool // a write based on seen might have been stored, or still be
 	guarded        bool // a policy lets only the controller expire holds and end cooldowns
-	wasFree        bool // at the last live read
+
+	// leftToController is when the request stops waiting for the controller to grant a lock that has room, or zero.
+	leftToController time.Time
 }
 
 func (t *target) now() clock.Instant { return t.request.backend.Now() }
 
 // try acquires the lock if it is free. It skips the read if the cached version allows a grant.
-func (t *target) try(ctx context.Context) error {
+func (t *target) try(ctx context.Context) outcome {
 	t.leaseStart = t.now()
-	if lock := t.view.Latest(); lock != nil {
+	if lock := t.view.Latest(); lock != nil && !t.prefersClaim(lock) {
 		if d := t.decide(lock); d.denied == nil && d.expired == nil {
-			done, err := t.write(ctx, view.Grant, d)
-			if done {
-				return err
-			}
-			if errors.Is(err, errSuperseded) { // the batch can have read the lock
+			switch result, err := t.write(ctx, view.Grant, d); result {
+			case stored:
+				return outcome{state: granted}
+			case rejected:
+				return outcomeOf(err)
+			case superseded: // the batch can have read the lock
 				return t.tryLive(ctx, t.leaseStart)
+			case unsuccessful, leftAlone:
 			}
 		}
 	}
@@ -53,25 +58,25 @@ func (t *target) try(ctx context.Context) error {
 
 // tryLive is try with a live read sent after the given instant. It rereads until the outcome of its
 // writes is known (rule: lost replies).
-func (t *target) tryLive(ctx context.Context, after clock.Instant) error {
+func (t *target) tryLive(ctx context.Context, after clock.Instant) outcome {
 	for delays := retry.Backoff(); ; {
 		read, err := t.read(ctx, after)
 		if err != nil {
-			return err
+			return outcomeOf(err)
 		}
 		if t.findGrant(read.Lock) {
-			return nil
+			return outcome{state: granted}
 		}
 		t.leaseStart = read.Sent // the hold did not exist yet
 		t.outcomeUnknown = t.outcomeUnknown && t.seen.ResourceVersion == read.Lock.ResourceVersion
 		t.seen = read.Lock
-		done, err := t.tryFrom(ctx, read.Lock)
+		o, result := t.tryFrom(ctx, read.Lock)
 		// A delayed batch can still grant a version that is held, and a claim would change the owner.
-		unsettled := t.outcomeUnknown && t.request.claim == nil && mustWait(err)
-		if done && !unsettled {
-			return err
+		unsettled := t.outcomeUnknown && t.request.claim == nil && o.canWait()
+		if result.isSettled() && !unsettled {
+			return o
 		}
-		if !errors.Is(err, errSuperseded) || !view.IsOlder(read.Lock, cmp.Or(t.view.Latest(), read.Lock)) {
+		if result != superseded || !view.IsOlder(read.Lock, cmp.Or(t.view.Latest(), read.Lock)) {
 			after = t.now()
 			retry.Sleep(ctx, delays.Step()/4)
 		}
@@ -79,41 +84,67 @@ func (t *target) tryLive(ctx context.Context, after clock.Instant) error {
 }
 
 // tryFrom is one attempt from one version. A request that must wait still stores a due expiry or
-// handover. done is false if the lock must be reread.
-func (t *target) tryFrom(ctx context.Context, lock *v1alpha1.DistLock) (done bool, err error) {
+// handover. The outcome counts only if the result is settled.
+func (t *target) tryFrom(ctx context.Context, lock *v1alpha1.DistLock) (outcome, writeResult) {
 	d := t.decide(lock)
 	if d.denied != nil {
-		t.wasFree = false
+		t.leftToController = time.Time{}
 	}
 	plainGrant := d.next != nil && d.denied == nil && d.expired == nil
-	deferred := plainGrant && t.defersToController()
-	if d.next == nil || deferred {
-		return true, t.report(ctx, lock, d.denied)
+	if d.next == nil || plainGrant && t.leaveToController(ctx, lock) {
+		return t.report(ctx, lock, d.denied), leftAlone
 	}
 	t.request.backend.Requests.DeleteClaimOf(ctx, d.expired)
-	done, err = t.write(ctx, view.Grant, d)
-	if done && err == nil && t.granted == nil { // the write granted the lock to others
-		err = t.report(ctx, cmp.Or(t.view.Latest(), lock), d.denied)
+	result, err := t.write(ctx, view.Grant, d)
+	switch {
+	case result == rejected:
+		return outcomeOf(err), result
+	case !result.isSettled():
+		return outcome{state: pending}, result
+	case t.granted == nil: // the write granted the lock to others
+		return t.report(ctx, cmp.Or(t.view.Latest(), lock), d.denied), result
 	}
-	return done, err
+	if plainGrant && t.request.claim != nil { // the controller should have done this
+		t.view.AvoidClaims()
+	}
+	return outcome{state: granted}, result
 }
 
-// defersToController reports whether a queued request leaves a free lock to the controller, which
-// grants it in order. A lock that is free at two consecutive reads has no controller.
-func (t *target) defersToController() bool {
-	first := !t.wasFree
-	t.wasFree = true
-	return t.request.claim != nil && first
+// prefersClaim reports whether the request should create a claim even if the lock has room.
+func (t *target) prefersClaim(lock *v1alpha1.DistLock) bool {
+	r := t.request
+	if r.options.NoWait || r.claim != nil || t.outcomeUnknown {
+		return false
+	}
+	return r.waiter(lock.Spec).Mode == v1alpha1.Shared && t.view.PrefersClaims()
 }
 
-// report turns the reason why a version was not granted into the request's error and progress.
-func (t *target) report(ctx context.Context, lock *v1alpha1.DistLock, denied error) error {
-	if !protocol.IsContention(denied) {
-		return cmp.Or(denied, errPending)
+// leaveToController decides whether a request lets the controller grant a lock that has room, which it does in order
+// and together with other changes. It starts a timer, after which the request assumes that there is no controller.
+func (t *target) leaveToController(ctx context.Context, lock *v1alpha1.DistLock) bool {
+	r := t.request
+	if r.claim == nil && !t.prefersClaim(lock) {
+		return false
+	}
+	r.progress.BlockedBy(fmt.Errorf("acquiring DistLock %s: %w", lockerr.LockName(lock.Name), lockerr.ErrBusy))
+	if r.claim == nil || t.leftToController.IsZero() {
+		t.leftToController = time.Now().Add(lease.ControllerWait(ctx, r.options.leaseOn(lock.Spec), 0))
+		return true
+	}
+	return time.Now().Before(t.leftToController)
+}
+
+// report turns the reason why a version was not granted, which may be nil, into the request's outcome and progress.
+func (t *target) report(ctx context.Context, lock *v1alpha1.DistLock, denied error) outcome {
+	switch {
+	case denied == nil:
+		return outcome{state: pending}
+	case !protocol.IsContention(denied):
+		return outcomeOf(denied)
 	}
 	r, held := t.request, lockerr.Held(lock, denied)
 	r.progress.BlockedBy(held)
-	return cmp.Or(CheckNested(ctx, r.backend, lock, r.owner, r.options), error(held))
+	return outcomeOf(cmp.Or(CheckNested(ctx, r.backend, lock, r.owner, r.options), error(held)))
 }
 
 // read reads the lock. It retries through an outage only if the request is queued or might hold the lock.
@@ -141,13 +172,13 @@ func (t *target) read(ctx context.Context, after clock.Instant) (*view.Snapshot,
 
 // findGrant reports whether a version of the lock has the request's hold, and records it.
 func (t *target) findGrant(lock *v1alpha1.DistLock) bool {
-	granted := view.HoldOf(lock, t.request.owner)
-	if granted != nil {
-		t.granted = granted
-		t.slot = protocol.SlotsOf(lock.Status, granted.Owner)
+	h := view.HoldOf(lock, t.request.owner)
+	if h != nil {
+		t.granted = h
+		t.slot = protocol.SlotsOf(lock.Status, h.Owner)
 		t.outcomeUnknown = false
 	}
-	return granted != nil
+	return h != nil
 }
 
 func (t *target) startLease(ctx context.Context) (*lease.Lease, error) {

@@ -18,8 +18,24 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
-// errSuperseded means that a decision does not apply to the state that its batch has reached.
-var errSuperseded = errors.New("the lock has changed")
+// writeResult is what has become of a request's write.
+type writeResult int
+
+const (
+	// stored means that the lock has the change.
+	stored writeResult = iota
+	// leftAlone means that there is nothing that the client may write.
+	leftAlone
+	// rejected means that the request must fail.
+	rejected
+	// superseded means that the view shows why the request must decide again.
+	superseded
+	// unsuccessful means that the request must read the lock and decide again.
+	unsuccessful
+)
+
+// isSettled reports whether the request need not decide again.
+func (r writeResult) isSettled() bool { return r != superseded && r != unsuccessful }
 
 // proposal is the part of a write that a request is responsible for.
 type proposal struct {
@@ -28,9 +44,8 @@ type proposal struct {
 	sent   clock.Instant
 }
 
-// write stores a decision, as the next batch allows. done is false if the request must decide again, and
-// err is then errSuperseded if the view already shows why.
-func (t *target) write(ctx context.Context, kind view.Kind, intended decision) (done bool, err error) {
+// write stores a decision, as the next batch allows. The error is nil unless the write was rejected.
+func (t *target) write(ctx context.Context, kind view.Kind, intended decision) (writeResult, error) {
 	r, known, began := t.request, t.view.Version(), time.Now()
 	var p proposal
 	result := t.view.Commit(ctx, view.Change{
@@ -38,7 +53,7 @@ func (t *target) write(ctx context.Context, kind view.Kind, intended decision) (
 		Apply: func(lock *v1alpha1.DistLock, s protocol.State) (protocol.State, error) {
 			d := t.decideOn(lock, s)
 			if !t.mayWrite(lock, s, d, intended) {
-				return s, errSuperseded
+				return s, view.ErrNotWritten
 			}
 			p = proposal{lock, d.next.Status, t.now()}
 			return *d.next, nil
@@ -49,27 +64,24 @@ func (t *target) write(ctx context.Context, kind view.Kind, intended decision) (
 		t.seen = p.base
 		t.outcomeUnknown = result.Uncertain
 	}
-	switch err = result.Err; {
+	switch err := result.Err; {
 	case err == nil:
 		t.leaseStart = p.sent
 		t.findGrant(result.Stored)
-		return true, nil
-	case errors.Is(err, errSuperseded), errors.Is(err, view.ErrNotWritten):
-		return false, errSuperseded
+		return stored, nil
+	case errors.Is(err, view.ErrNotWritten):
+		return superseded, nil
 	case apierrors.IsConflict(err), transport.NotSent(err): // an earlier write of this request might still be stored
-		return false, nil
 	case ctx.Err() != nil:
 		if result.Uncertain {
 			r.progress.unblock(began)
 		}
-		return false, nil
 	case !retry.Rejected(err):
 		r.progress.BlockedBy(fmt.Errorf("writing DistLock %s: %w", lockerr.LockName(t.view.Name), lockerr.Unavailable(err)))
-		return false, nil
-	case kind == view.Standby: // the rejection can concern another change
-		return false, nil
+	case kind != view.Standby: // otherwise the rejection can concern another change
+		return t.handleRejection(err, p, known)
 	}
-	return t.handleRejection(err, p, known)
+	return unsuccessful, nil
 }
 
 // mayWrite reports whether d, which was decided on the state s of a batch, can replace the intended decision.
@@ -81,6 +93,8 @@ func (t *target) mayWrite(lock *v1alpha1.DistLock, s protocol.State, d, intended
 		return false
 	case d.expired != nil: // the claim of that hold must have been deleted
 		return intended.expired != nil && intended.expired.Owner == d.expired.Owner
+	case d.denied == nil && t.prefersClaim(lock): // an earlier round has lost a race
+		return false
 	case d.denied == nil && int(s.Status.Waiting) > len(s.Status.Queue): // a release makes room for those waiters (rule: order)
 		return intended.next != nil && t.decide(lock).denied == nil
 	}
@@ -88,20 +102,20 @@ func (t *target) mayWrite(lock *v1alpha1.DistLock, s protocol.State, d, intended
 }
 
 // handleRejection is the end of write if the API server has rejected it. known is the view's earlier Version.
-func (t *target) handleRejection(err error, p proposal, known int64) (done bool, _ error) {
+func (t *target) handleRejection(err error, p proposal, known int64) (writeResult, error) {
 	r := t.request
 	switch {
 	case apierrors.IsNotFound(err):
 		t.outcomeUnknown = false
 		t.view.ObserveMissing(known)
-		return true, lockerr.NoLock(r.backend.Namespace, t.view.Name)
+		return rejected, lockerr.NoLock(r.backend.Namespace, t.view.Name)
 	case retry.DeniedByPolicy(err) && !t.guarded: // it can still acquire a free lock
 		t.guarded = true
-		return false, nil
+		return unsuccessful, nil
 	case retry.DeniedByPolicy(err) && r.claim != nil: // the controller grants the lock
-		return true, nil
+		return leftAlone, nil
 	case apierrors.IsInvalid(err):
 		err = remedy.ExplainInvalid(p.status, err)
 	}
-	return true, fmt.Errorf("writing DistLock %s: %w", lockerr.LockName(t.view.Name), err)
+	return rejected, fmt.Errorf("writing DistLock %s: %w", lockerr.LockName(t.view.Name), err)
 }

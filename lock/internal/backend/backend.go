@@ -59,7 +59,8 @@ type Backend struct {
 
 	mu      sync.Mutex
 	views   *lru.Cache // of *view.View, by lock name
-	lines   *lru.Cache // of *admission.Line
+	lines   *lru.Cache // of *overload.Line
+	newKeys *lru.Cache // of *overload.NewKeys, by parent
 	stored  map[*hold.Hold]Role
 	running sets.Set[*hold.Hold] // holds with a running callback
 }
@@ -68,7 +69,7 @@ type Backend struct {
 func New(config Config) (*Backend, error) {
 	b := &Backend{
 		Config: config, ID: config.Identity.NewClientID(), Domain: config.REST.Host + " " + config.Namespace, Inherited: enclosing.FromEnv(config.Identity.Namespace),
-		closing: make(chan struct{}, 1), views: lru.New(cachedViews), lines: lru.New(cachedViews),
+		closing: make(chan struct{}, 1), views: lru.New(cachedViews), lines: lru.New(cachedViews), newKeys: lru.New(cachedViews),
 		stored: map[*hold.Hold]Role{}, running: sets.New[*hold.Hold](),
 	}
 	b.Lifetime, b.endLifetime = context.WithCancel(context.Background())
@@ -110,7 +111,7 @@ func (b *Backend) whileOpen(f func()) error {
 	return nil
 }
 
-// Begin admits an acquisition unless the client is closed or ctx has ended. The returned context also
+// Begin starts an acquisition unless the client is closed or ctx has ended. The returned context also
 // ends on Close, and after the timeout if that is positive. Close waits until done is called.
 func (b *Backend) Begin(ctx context.Context, timeout time.Duration) (_ context.Context, done func(), _ error) {
 	if err := b.whileOpen(b.tasks.add); err != nil {

@@ -80,7 +80,7 @@ func (b *Backend) drain(ctx context.Context, hasDeadline bool) error {
 	defer cancel(nil)
 	released := make(chan struct{}, 1)
 	if !hasDeadline {
-		go b.cancelIfStalled(ctx, released, cancel)
+		go b.cancelWithoutProgress(ctx, released, cancel)
 	}
 	ordinary, heartbeats := b.endHolds()
 	err := hold.Each(ordinary, func(h *hold.Hold) error {
@@ -104,7 +104,7 @@ func (b *Backend) drain(ctx context.Context, hasDeadline bool) error {
 	return err
 }
 
-func (b *Backend) cancelIfStalled(ctx context.Context, released <-chan struct{}, cancel context.CancelCauseFunc) {
+func (b *Backend) cancelWithoutProgress(ctx context.Context, released <-chan struct{}, cancel context.CancelCauseFunc) {
 	for {
 		select {
 		case <-ctx.Done():

@@ -7,23 +7,35 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/lock/internal/admission"
+	"github.com/distlock-dev/distlock/lock/internal/overload"
 )
 
 // Line returns the client's waiting requests for a lock, or for several locks separated by commas.
-func (b *Backend) Line(requested string) *admission.Line {
+func (b *Backend) Line(requested string) *overload.Line {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if known, ok := b.lines.Get(requested); ok {
-		return known.(*admission.Line)
+		return known.(*overload.Line)
 	}
-	line := admission.NewLine(func() admission.Load { return b.loadOf(requested) }, protocol.IsMultiLock(requested))
+	line := overload.NewLine(func() overload.Load { return b.loadOf(requested) }, protocol.IsMultiLock(requested))
 	b.lines.Add(requested, line)
 	return line
 }
 
+// NewKeys returns the client's requests for the keys of a parent that do not exist yet.
+func (b *Backend) NewKeys(parent string) *overload.NewKeys {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if known, ok := b.newKeys.Get(parent); ok {
+		return known.(*overload.NewKeys)
+	}
+	keys := overload.NewNewKeys()
+	b.newKeys.Add(parent, keys)
+	return keys
+}
+
 // loadOf returns the load of the requested lock that has the most waiters.
-func (b *Backend) loadOf(requested string) (load admission.Load) {
+func (b *Backend) loadOf(requested string) (load overload.Load) {
 	for _, name := range protocol.LockNames(requested) {
 		v := b.View(name)
 		lock := v.Latest()
@@ -34,10 +46,10 @@ func (b *Backend) loadOf(requested string) (load admission.Load) {
 		if waiting < load.Waiting {
 			continue
 		}
-		load = admission.Load{Waiting: waiting, Rivals: v.Rivals(), Pace: v.Pace(), Outdated: v.Confirmed(admission.SlowPace/2) == nil}
-		stall := v.LastStall()
-		load.Stalled = stall.Seen
-		load.UsualPace = stall.UsualHold / time.Duration(max(ptr.Deref(lock.Spec.Permits(), 1), 1))
+		load = overload.Load{Waiting: waiting, Rivals: v.Rivals(), Pace: v.Pace(), Unconfirmed: v.Confirmed(overload.SlowPace/2) == nil}
+		long := v.LastLongHold()
+		load.LongHold = long.Seen
+		load.UsualPace = long.UsualHold / time.Duration(max(ptr.Deref(lock.Spec.Permits(), 1), 1))
 		for _, w := range lock.Status.Queue {
 			if w.Ref != nil && w.Ref.APIVersion == v1alpha1.SeveralLocks {
 				load.MultiLockWaits = true

@@ -99,16 +99,18 @@ func (q *queue) run() {
 				<-last.released
 			}
 			free = true
-			if !q.mustYield(last.lease) {
+			if !q.mustLetOthersIn(last.lease) {
 				last = nil
 			}
 		}
 	}
 }
 
-// mustYield reports whether the client has had the lock almost continuously for one lease. Without a
+// mustLetOthersIn reports whether the client has had the lock almost continuously for one lease. Without a
 // controller, the lock does not show its waiters, so they must find it free for a while.
-func (q *queue) mustYield(l *lease.Lease) bool { return q.backend.Now().Elapsed(q.since) > l.Duration }
+func (q *queue) mustLetOthersIn(l *lease.Lease) bool {
+	return q.backend.Now().Elapsed(q.since) > l.Duration
+}
 
 // beginRequest returns a context that ends when the last waiter leaves. If there are no waiters, it
 // returns nil, and removes the queue if it holds nothing.
@@ -215,7 +217,7 @@ func (q *queue) canContinue(l *lease.Lease, sliceStart *clock.Instant) bool {
 	ctx, cancel := context.WithTimeout(l.Hold.Lifetime(), l.HedgeDelay())
 	defer cancel()
 	if sliceEnded {
-		if q.mustYield(l) || !uncontended(lock) || l.Hold.Check(ctx) != nil || !uncontended(l.View.Latest()) {
+		if q.mustLetOthersIn(l) || !uncontended(lock) || l.Hold.Check(ctx) != nil || !uncontended(l.View.Latest()) {
 			return false
 		}
 		*sliceStart = q.backend.Now()

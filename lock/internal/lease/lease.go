@@ -67,6 +67,8 @@ type Lease struct {
 	unconfirmedReleases        atomic.Int32 // attempts that might have been stored
 	releaseClaim, retryRelease sync.Once
 	deletingClaim, claimGone   atomic.Bool
+	claimTried                 atomic.Bool // releaseThroughClaim was called
+	releaseStated              atomic.Bool // the claim names the hold as released
 
 	mu       sync.Mutex
 	start    clock.Instant // when the last successful renewal was sent
@@ -161,7 +163,7 @@ func (l *Lease) RaiseToken(ctx context.Context, token int64) error {
 		return nil
 	}
 	for loop := retry.NewLoop(); ; {
-		err := l.hedge(ctx, retry.Backoff(), func(ctx context.Context, conn *transport.Conn) error {
+		err := l.hedge(ctx, stepsOf(retry.Backoff()), func(ctx context.Context, conn *transport.Conn) error {
 			return l.update(ctx, conn, func(s protocol.State) (protocol.State, error) { return s.Mark(l.Hold.Owner, l.Hold.Token, token) })
 		})
 		if retry.After(err) == 0 { // only a throttled write is retried

@@ -23,8 +23,11 @@ func (l *Lease) Release(ctx context.Context) error {
 	l.renewing <- struct{}{} // the end of the hold has canceled the renewal
 	<-l.renewing
 	err := l.release(ctx)
-	l.releaseClaim.Do(l.deleteClaim) // also if the hold is left to expire
-	if err == nil || errors.Is(err, lockerr.ErrNotHeld) {
+	ended := err == nil || errors.Is(err, lockerr.ErrNotHeld)
+	if ended || !l.releaseStated.Load() { // also if the hold is left to expire, unless the controller can still release it
+		l.releaseClaim.Do(l.deleteClaim)
+	}
+	if ended {
 		b.Untrack(l.Hold)
 		return err
 	}
@@ -84,9 +87,15 @@ func (l *Lease) sendRelease(ctx context.Context) error {
 	resume := l.backend.Watches.Pause(l.View, l.HedgeDelay()/4)
 	defer resume()
 	for loop := retry.NewLoop(); ; {
+		if l.releasesThroughClaim() && l.releaseThroughClaim(ctx) {
+			return nil
+		}
 		began, delays := l.backend.Now(), retry.Backoff()
 		delays.Duration /= 10 // waiters are blocked
-		err := l.hedge(ctx, delays, l.releaseOnce)
+		err := l.hedge(ctx, stepsOf(delays), l.releaseOnce)
+		if errors.Is(err, view.ErrNotWritten) { // the lock has turned out to be busy
+			continue
+		}
 		if err == nil || errors.Is(err, protocol.ErrNotHeld) || loop.Permanent(err, began.Mono) {
 			return err
 		}
@@ -97,22 +106,6 @@ func (l *Lease) sendRelease(ctx context.Context) error {
 	}
 }
 
-// deleteClaim deletes the request's claim in the background, unless it is gone or being deleted.
-func (l *Lease) deleteClaim() {
-	b := l.backend
-	if l.claim == nil || l.claimGone.Load() || !l.deletingClaim.CompareAndSwap(false, true) {
-		return
-	}
-	b.Go(func() {
-		defer l.deletingClaim.Store(false)
-		<-b.Cleanup(b.Lifetime, backend.CleanupTimeout, func(ctx context.Context) error {
-			err := b.Requests.DeleteClaim(ctx, l.claim.Name, l.claim.UID)
-			l.claimGone.Store(err == nil)
-			return err
-		})
-	})
-}
-
 // releaseOnce is one attempt. If the hold is gone and an earlier attempt might have been stored, that
 // attempt counts as the release (rule: lost replies).
 func (l *Lease) releaseOnce(ctx context.Context, conn *transport.Conn) error {
@@ -121,8 +114,11 @@ func (l *Lease) releaseOnce(ctx context.Context, conn *transport.Conn) error {
 	result := l.View.Commit(ctx, view.Change{
 		Kind: view.Release, Conn: conn, Timeout: 3 * l.HedgeDelay(),
 		Apply: func(lock *v1alpha1.DistLock, s protocol.State) (protocol.State, error) {
+			if l.releasesThroughClaim() {
+				return s, view.ErrNotWritten
+			}
 			next, err := s.Release(l.Hold.Owner, l.Hold.Token, sent.Observed(l.Acquired), sent.Wall)
-			if err != nil && errors.Is(l.LossIn(lock), lockerr.ErrLost) {
+			if err != nil && l.isGoneIn(lock) {
 				return s, err
 			}
 			// After any other error, an earlier attempt in this batch has removed the hold.
@@ -133,6 +129,9 @@ func (l *Lease) releaseOnce(ctx context.Context, conn *transport.Conn) error {
 		Refused: func() { l.unconfirmedReleases.Add(-1) },
 	})
 	err := notHeldIfMissing(result.Err)
+	if err == nil && l.releaseStated.Load() { // the controller should have done this
+		l.View.AvoidClaims()
+	}
 	recorded := err == nil && written.HasDone(work)
 	if errors.Is(err, protocol.ErrNotHeld) {
 		l.backend.Watches.RecordDisruption()

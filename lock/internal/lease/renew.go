@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -79,7 +80,7 @@ func (l *Lease) nextRenewal() time.Duration {
 	if l.stored != l.Duration { // spread out holds that joined a session together
 		return l.start.Mono + wait.Jitter(l.stored/3, 1)
 	}
-	return l.start.Mono + l.Duration/3
+	return l.start.Mono + protocol.RenewalInterval(l.Duration)
 }
 
 // nextAttempt returns the monotonic time of the renewal that follows a failure, given the number of
@@ -126,12 +127,11 @@ func (l *Lease) Confirm(ctx context.Context) error {
 // renew renews the hold, and binds it to the session unless that is nil. Errors other than ErrLost and
 // ErrRevoked can be retried.
 func (l *Lease) renew(ctx context.Context, join Session) error {
-	delays := retry.Backoff()
-	if l.granted.Mode == v1alpha1.Shared { // on a busy semaphore, several attempts can conflict
-		delays.Duration /= 4
-		delays.Cap = l.Duration / 30
+	delayAfter := stepsOf(retry.Backoff())
+	if l.granted.Mode == v1alpha1.Shared {
+		delayAfter = l.sharedRetryDelay
 	}
-	err := l.hedge(ctx, delays, func(ctx context.Context, conn *transport.Conn) error {
+	err := l.hedge(ctx, delayAfter, func(ctx context.Context, conn *transport.Conn) error {
 		sent := l.backend.Now()
 		err := l.update(ctx, conn, func(s protocol.State) (protocol.State, error) {
 			if join != nil {
@@ -148,6 +148,13 @@ func (l *Lease) renew(ctx context.Context, join Session) error {
 		l.stopJoining()
 	}
 	return l.describe("renewing", err)
+}
+
+// sharedRetryDelay spreads the renewals of a busy lock. Several attempts can conflict there, and each costs the API
+// server about as much as a successful one, so the delay grows with the duration of an attempt.
+func (l *Lease) sharedRetryDelay(took time.Duration) time.Duration {
+	const attemptsApart, attemptsLeft = 6, 4
+	return l.Duration/1000 + rand.N(1+max(min(attemptsApart*took, l.Remaining()/attemptsLeft), 0))
 }
 
 func (l *Lease) recordRenewal(sent clock.Instant, bound bool) {

@@ -20,18 +20,27 @@ import (
 // HedgeDelay is how long a write waits for a response before it starts another attempt.
 func (l *Lease) HedgeDelay() time.Duration { return min(l.Duration/5, retry.RequestTimeout/2) }
 
+// retryPolicy returns the delay before the attempt that follows a failed one of this duration.
+type retryPolicy func(took time.Duration) time.Duration
+
+func stepsOf(delays wait.Backoff) retryPolicy {
+	return func(time.Duration) time.Duration { return delays.Step() }
+}
+
 // hedge runs attempts until one succeeds or finds the hold gone or revoked, for at most one lease. It
 // retries conflicts. If a response is late, it starts another attempt on a new connection and keeps
 // waiting for the first, because the API server might only be slow. It returns any other error once no
 // attempt is in flight.
-func (l *Lease) hedge(ctx context.Context, delays wait.Backoff, attempt func(context.Context, *transport.Conn) error) error {
+func (l *Lease) hedge(ctx context.Context, delayAfter retryPolicy, attempt func(context.Context, *transport.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*l.HedgeDelay())
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
 	var last atomic.Pointer[transport.Conn] // nil until the latest attempt has started
 	results, inFlight := make(chan error), 0
+	var began time.Time // of the latest attempt
 	start := func(delay time.Duration) {
+		began = time.Now().Add(delay)
 		inFlight++
 		last.Store(nil)
 		running.Go(func() {
@@ -54,7 +63,7 @@ func (l *Lease) hedge(ctx context.Context, delays wait.Backoff, attempt func(con
 			if err == nil || gone || lastAttemptFailed {
 				return err
 			}
-			start(max(delays.Step(), retry.After(err)))
+			start(max(delayAfter(max(time.Since(began), 0)), retry.After(err)))
 		case <-time.After(l.HedgeDelay()):
 			l.backend.Renewals.Replace(last.Load()) //nolint:contextcheck // a connection outlives the request
 			start(0)

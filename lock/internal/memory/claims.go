@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -54,6 +55,19 @@ func (c *Cluster) createClaim(created *v1alpha1.LockClaim) (*v1alpha1.LockClaim,
 		c.dirty.Insert(l.lock)
 	}
 	return created, nil
+}
+
+func (c *Cluster) annotateClaim(name string, annotations map[string]string) (*v1alpha1.LockClaim, error) {
+	stored := c.claims[name]
+	if stored == nil {
+		return nil, apierrors.NewNotFound(claimResource, name)
+	}
+	for key, value := range annotations {
+		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, key, value)
+	}
+	c.stamp("LockClaim", &stored.TypeMeta, &stored.ObjectMeta)
+	c.dirty.Insert(protocol.LockNames(stored.Spec.LockName)...)
+	return stored.DeepCopy(), nil
 }
 
 // stopWaiting removes a claim, which may be nil, from its lines. It never queues again.

@@ -40,17 +40,20 @@ type Cluster struct {
 	dirty    sets.Set[string]            // locks to reconcile
 	bound    map[string]sets.Set[string] // by session, the locks that might have a hold in it
 	paused   bool
-	lag      time.Duration
+	latency  Latency
 	lagging  bool // the controller is about to run
 }
 
 // entry is a lock and the controller's observations of it.
 type entry struct {
-	lock     *v1alpha1.DistLock
-	holds    map[string]protocol.ObservedHold[time.Time]
-	cooldown protocol.ObservedCooldown[time.Time]
-	timer    *time.Timer
-	counted  time.Time // when status.waiting last changed; zero without a lag, which keeps it exact
+	lock      *v1alpha1.DistLock
+	holds     map[string]protocol.ObservedHold[time.Time]
+	cooldown  protocol.ObservedCooldown[time.Time]
+	turnover  protocol.Turnover // zero without a lag, which keeps the stored queue complete
+	timer     *time.Timer
+	lastWrite time.Time // when the newest write takes effect
+	writing   bool      // the controller is writing, or leaving a gap
+	counted   time.Time // when status.waiting last changed; zero without a lag, which keeps it exact
 }
 
 // New returns an empty Cluster.
@@ -67,16 +70,13 @@ func (c *Cluster) transact(f func()) {
 	defer c.mu.Unlock()
 	f()
 	switch {
-	case c.lag == 0:
+	case c.latency.Lag == 0:
 		c.reconcileAll()
 	case !c.lagging && !c.paused && c.dirty.Len() > 0:
 		c.lagging = true
-		time.AfterFunc(c.lag, func() { c.transact(c.reconcileAll) })
+		c.after(c.latency.Lag, c.reconcileAll)
 	}
 }
-
-// SetLag makes the controller react after a delay, and update status.waiting as rarely as the real one.
-func (c *Cluster) SetLag(d time.Duration) { c.transact(func() { c.lag = d }) }
 
 func (c *Cluster) reconcileAll() {
 	c.lagging = false
@@ -182,7 +182,7 @@ func (c *Cluster) commit(next *v1alpha1.DistLock) {
 	c.stamp("DistLock", &next.TypeMeta, &next.ObjectMeta)
 	e := cmp.Or(c.locks[next.Name], &entry{})
 	c.notifyWatchers(e.lock, next)
-	if c.lag > 0 && e.lock != nil && e.lock.Status.Waiting != next.Status.Waiting {
+	if c.latency.Lag > 0 && e.lock != nil && e.lock.Status.Waiting != next.Status.Waiting {
 		e.counted = time.Now()
 	}
 	c.locks[next.Name] = e

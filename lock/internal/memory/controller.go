@@ -19,6 +19,9 @@ func (c *Cluster) observe(e *entry) {
 	}
 	e.holds = holds
 	e.cooldown = e.cooldown.Observe(status, now)
+	if c.latency.Lag > 0 {
+		e.turnover = e.turnover.Observe(status, now)
+	}
 	for _, h := range status.Holders {
 		switch {
 		case protocol.InSession(h):
@@ -54,17 +57,24 @@ func firstWaiters(s protocol.State, waiting []*claim) []*claim {
 	return waiting
 }
 
+// decision is the controller's plan for a lock.
+type decision struct {
+	next    protocol.State
+	effects protocol.Effects
+	holds   map[string]protocol.HoldFacts
+}
+
 // decide takes time independent of the number of waiters, unless a hold expires.
-func (c *Cluster) decide(e *entry) (protocol.State, protocol.Effects) {
+func (c *Cluster) decide(e *entry) decision {
 	s, waiting := c.state(e.lock.Name), c.waiting[line{lock: e.lock.Name}]
 	first := firstWaiters(s, waiting)
 	o := c.gather(e, first)
 	o.MoreWaiting = len(waiting) - len(first)
 	next, effects := protocol.Decide(s, o, time.Now())
 	if len(effects.Expired) > 0 { // that also ends the other claims of its client, wherever they are
-		return protocol.Decide(s, c.gather(e, slices.Concat(waiting, c.waiting[line{e.lock.Name, true}])), time.Now())
+		next, effects = protocol.Decide(s, c.gather(e, slices.Concat(waiting, c.waiting[line{e.lock.Name, true}])), time.Now())
 	}
-	return next, effects
+	return decision{next: next, effects: effects, holds: o.Holds}
 }
 
 func (c *Cluster) reconcile(name string) {
@@ -77,8 +87,21 @@ func (c *Cluster) reconcile(name string) {
 		}
 		return
 	}
-	next, effects := c.decide(e)
-	c.store(name, next.Status)
+	if e.writing {
+		return
+	}
+	d := c.decide(e)
+	if c.latency.Write != nil && d.next.Differs(c.state(name)) {
+		c.storeSlowly(e, d)
+		return
+	}
+	c.apply(e, d)
+}
+
+// apply stores a decision, and performs its effects.
+func (c *Cluster) apply(e *entry, d decision) {
+	name, effects := e.lock.Name, d.effects
+	c.store(name, d.next.Status)
 	for _, h := range effects.Expired {
 		if h.Ref != nil && h.Ref.Kind == "LockClaim" {
 			_, _ = c.deleteClaim(h.Ref.Name)
@@ -96,7 +119,7 @@ func (c *Cluster) reconcile(name string) {
 		e.timer.Stop()
 	}
 	if effects.RequeueAfter > 0 {
-		e.timer = time.AfterFunc(effects.RequeueAfter, func() { c.transact(func() { c.dirty.Insert(name) }) })
+		e.timer = c.after(effects.RequeueAfter, func() { c.dirty.Insert(name) })
 	}
 }
 
@@ -106,6 +129,7 @@ func heldExclusively(l *v1alpha1.DistLock) bool {
 
 func (c *Cluster) gather(e *entry, waiting []*claim) protocol.Observed {
 	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}, CooldownAge: time.Since(e.cooldown.First), WaitingCountAge: time.Since(e.counted)}
+	o.Turnover = e.turnover
 	for _, claim := range waiting {
 		o.Requests = append(o.Requests, protocol.Request{
 			Waiter: protocol.ClaimWaiter(e.lock.Spec, claim.LockClaim), Since: claim.CreationTimestamp.Time, FirstVersion: claim.created,
@@ -121,6 +145,9 @@ func (c *Cluster) gather(e *entry, waiting []*claim) protocol.Observed {
 		if protocol.IsPauseHold(h) {
 			facts.Idle = true
 			facts.Ended = c.claims[h.Ref.Name] == nil
+		}
+		if h.Ref != nil && c.claims[h.Ref.Name] != nil && protocol.ClaimReleases(c.claims[h.Ref.Name].LockClaim, h) {
+			facts.Ended = true
 		}
 		if protocol.InSession(h) {
 			heartbeats := c.state(h.Ref.Name).Status.Holders

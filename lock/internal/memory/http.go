@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -29,6 +30,11 @@ func (c *Cluster) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	var delay time.Duration
+	c.transact(func() { delay = c.delayOf(req, body) })
+	if delay > 0 {
+		<-time.After(delay) // a write that has arrived is stored even if its caller leaves
 	}
 	var result any
 	c.transact(func() { result, err = c.serve(req, body) })
@@ -75,6 +81,10 @@ func (c *Cluster) serve(req *http.Request, body []byte) (any, error) {
 		return c.getClaim(name)
 	case "POST lockclaims":
 		return decoded(body, c.createClaim)
+	case "PATCH lockclaims":
+		return decoded(body, func(patch *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
+			return c.annotateClaim(name, patch.Annotations)
+		})
 	case "DELETE lockclaims":
 		return c.deleteClaim(name)
 	}

@@ -104,7 +104,7 @@ func (s *session) Remaining() time.Duration {
 	return clock.Remaining(s.heartbeat.Duration, s.leaseStart, s.backend.Now())
 }
 
-// monitor ends all members when the session ends. It reconnects a watch that has stalled.
+// monitor ends all members when the session ends. It reconnects a watch that has fallen silent.
 func (s *session) monitor() {
 	heartbeat, duration := s.heartbeat.Hold, s.heartbeat.Duration
 	for lastReset := (clock.Instant{}); heartbeat.Active(); {
@@ -191,7 +191,7 @@ func (s *session) list(ctx context.Context) (string, error) {
 }
 
 // observe ends a member if this version of its lock requires it, and returns the resourceVersion. gone
-// means that the lock was deleted or granted to another client; its content is then outdated.
+// means that the lock was deleted or granted to another client; its content is then stale.
 func (s *session) observe(lock *v1alpha1.DistLock, gone bool) int64 {
 	version, err := strconv.ParseInt(lock.ResourceVersion, 10, 64)
 	if err != nil {

@@ -3,6 +3,7 @@ package transport
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -36,6 +37,11 @@ func NotSent(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	dialFailed := ok && op.Op == "dial"
 	return dialFailed || errors.Is(err, errNotSent)
+}
+
+// Refused reports whether a failed write is certain never to be stored.
+func Refused(err error) bool {
+	return retry.Rejected(err) || apierrors.IsConflict(err) || apierrors.IsTooManyRequests(err) || NotSent(err)
 }
 
 // request disables client-go's retries, which would turn a stored write into a conflict and make
@@ -173,6 +179,17 @@ func (c *Conn) CreateClaim(ctx context.Context, claim *v1alpha1.LockClaim) (*v1a
 func (c *Conn) GetClaim(ctx context.Context, name string) (*v1alpha1.LockClaim, error) {
 	claim := &v1alpha1.LockClaim{}
 	return claim, c.send(ctx, retry.RequestTimeout, c.request(http.MethodGet, claims).Name(name), claim)
+}
+
+// AnnotateClaim sets one annotation of a claim, and returns the claim as stored.
+func (c *Conn) AnnotateClaim(ctx context.Context, name, key, value string, timeout time.Duration) (*v1alpha1.LockClaim, error) {
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": map[string]string{key: value}}})
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errNotSent, err)
+	}
+	stored := &v1alpha1.LockClaim{}
+	request := c.request(http.MethodPatch, claims).Name(name).SetHeader("Content-Type", string(types.MergePatchType))
+	return stored, c.send(ctx, timeout, request.Body(patch), stored)
 }
 
 // DeleteClaim deletes the claim with this UID if it still exists.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -26,8 +27,8 @@ const (
 	maxRounds = 4
 )
 
-// ErrNotWritten means that a change that was standing by has not become part of a write.
-var ErrNotWritten = errors.New("no release has made room")
+// ErrNotWritten means that a change has not become part of a write, because it did not apply to the lock's state.
+var ErrNotWritten = errors.New("the lock has changed, or has no room")
 
 // Kind determines a change's position in a batch.
 type Kind int
@@ -94,10 +95,11 @@ func (m *member) end(err error) {
 
 // batcher has the changes to one lock that wait for the write in flight.
 type batcher struct {
-	mu      sync.Mutex
-	pending []*member
-	busy    bool
-	rhythm  rhythm
+	mu          sync.Mutex
+	pending     []*member
+	busy        bool
+	rhythm      rhythm
+	pausedUntil time.Time
 }
 
 // Commit stores a change in one write with the other pending changes, so that a client does not conflict
@@ -121,6 +123,9 @@ func (v *View) Commit(ctx context.Context, c Change) Result {
 	retry.Await(ctx, m.done)
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if !m.ended && time.Since(b.pausedUntil) < maxBatchWait { // the client's own pause has used the time
+		m.result.Delayed = time.Now()
+	}
 	m.end(ctx.Err())
 	return m.result
 }
@@ -145,27 +150,43 @@ func (v *View) startBatchLocked() {
 		return
 	}
 	b.busy = true
-	pause := b.rhythm.pause(len(b.pending) > 1, v.renewalOverdue())
-	if v.hasSeveralHolds() {
-		pause = max(pause, gatherTime)
-	}
 	unblock := sync.OnceFunc(func() { b.busy = false })
-	admitNext := func() { // a slow batch calls it twice, because it can return changes to pending
+	startNext := func() { // a slow batch calls it twice, because it can return changes to pending
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		unblock()
 		v.startBatchLocked()
 	}
-	go func() {
-		defer admitNext()
-		defer time.AfterFunc(maxBatchWait, admitNext).Stop()
-		if pause > 0 {
-			<-time.After(pause)
+	var gather time.Duration
+	if v.hasSeveralHolds() {
+		gather = gatherTime
+	}
+	v.startRoundLocked(1, gather, startNext)
+}
+
+// startRoundLocked starts a batch's round after a delay, or later if the rhythm requires it. After its last round, the
+// batch calls startNext. No goroutine waits meanwhile, because the callers can leave and the client can be closed.
+func (v *View) startRoundLocked(round int, delay time.Duration, startNext func()) {
+	b := &v.batcher
+	run := func() {
+		stuck := time.AfterFunc(maxBatchWait, startNext)
+		again := v.runRound(round == maxRounds)
+		stuck.Stop()
+		if !again {
+			startNext()
+			return
 		}
-		for round, again := 1, true; again; round++ {
-			again = v.runRound(round == maxRounds)
-		}
-	}()
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		v.startRoundLocked(round+1, 0, startNext)
+	}
+	delay = max(delay, b.rhythm.pause(time.Now(), len(b.pending) > 1, v.renewalOverdue(), rand.Float64()))
+	if delay == 0 {
+		go run()
+		return
+	}
+	b.pausedUntil = time.Now().Add(delay)
+	time.AfterFunc(delay, run)
 }
 
 // runRound makes one attempt to store the pending changes. It reports whether they need another.
@@ -176,7 +197,8 @@ func (v *View) runRound(last bool) (again bool) {
 		return false
 	}
 	lock := v.Latest()
-	if v.IsStale(lock) || v.hasOtherWriters() {
+	mustRead := v.IsStale(lock) || v.hasOtherWriters()
+	if mustRead {
 		read, err := send(batch, v.fetch)
 		if err != nil {
 			b.fail(batch, err)
@@ -185,6 +207,7 @@ func (v *View) runRound(last bool) (again bool) {
 		batch = b.take(batch) // first, so that the version has every hold that the batch releases
 		lock = cmp.Or(v.Latest(), read.Lock)
 	}
+	wasCurrent := mustRead || time.Since(v.lastResponse()) < justObserved
 	next, written := b.apply(batch, lock)
 	var stored *v1alpha1.DistLock
 	var err error
@@ -197,7 +220,12 @@ func (v *View) runRound(last bool) (again bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(written) > 0 && (err == nil || apierrors.IsConflict(err)) {
-		b.recordResponse(batch, began)
+		lostRace := err != nil && wasCurrent && len(lock.Status.Holders) >= busyHolds
+		if lostRace {
+			v.recordLostRace()
+		}
+		b.rhythm = b.rhythm.after(began, time.Now(), lostRace)
+		b.recordResponse(batch)
 	}
 	again = apierrors.IsConflict(err) && !last
 	for _, m := range written {
@@ -275,8 +303,7 @@ func (b *batcher) apply(batch []*member, lock *v1alpha1.DistLock) (state protoco
 }
 
 // recordResponse records that a write has succeeded or lost against another.
-func (b *batcher) recordResponse(batch []*member, began time.Time) {
-	b.rhythm.record(began)
+func (b *batcher) recordResponse(batch []*member) {
 	for _, m := range slices.Concat(batch, b.pending) {
 		m.result.Delayed = time.Now()
 	}
@@ -288,7 +315,7 @@ func (m *member) settle(stored *v1alpha1.DistLock, err error, again, combined bo
 	if m.ended {
 		return
 	}
-	refused := retry.Rejected(err) || apierrors.IsConflict(err) || apierrors.IsTooManyRequests(err) || transport.NotSent(err)
+	refused := transport.Refused(err)
 	m.result.Uncertain = err != nil && !refused
 	if refused && m.Refused != nil {
 		m.Refused()

@@ -29,7 +29,7 @@ func (v *View) forgetEndedOwnersLocked() {
 		_, holds := v.holds[h.owner]
 		if !holds {
 			v.released = time.Now()
-			v.stalls.recordHold(time.Since(h.since))
+			v.longHolds.recordHold(time.Since(h.since))
 		}
 		return !holds
 	})

@@ -3,44 +3,64 @@ package view
 import (
 	"time"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 const (
-	// maxStreak is how long batches follow each other without a gap.
+	// maxStreak is how long batches with several changes follow each other without a gap. It bounds how long the
+	// controller can't queue another client's waiter.
 	maxStreak = 500 * time.Millisecond
-	// A gap lasts as long as gapWrites writes, which is enough for another writer to read and write.
-	gapWrites = 4
-	maxGap    = maxBatchWait / 2
-	// maxGapGrowth limits how much a dead holder slows the others until it expires.
-	maxGapGrowth = 4
+	// readAndWrite is how many of this client's writes last long enough for another writer to read and write.
+	readAndWrite = 4
+	// The backoff's window is at most maxWindow, or maxWindowWrites writes if those take longer. That keeps dozens of
+	// clients from saturating the API server with conflicts.
+	maxWindow, maxWindowWrites = 3 * time.Second, 20
 )
 
-// rhythm leaves gaps between batches. A writer that must read first always loses against one that writes
-// continuously, so without gaps no hold could be renewed, and the controller could not queue a waiter.
+// rhythm spaces a client's direct writes to one lock. It reads no clock.
+//
+// A writer that must read first always loses against one that writes continuously, so the client leaves gaps for
+// renewals and for the controller. After it has lost a race against other Shared holders, it also backs off. That costs
+// little throughput, because the next write then has more changes.
 type rhythm struct {
 	streakBegan, lastWrite time.Time
-	gap                    time.Duration
+	took                   time.Duration // the last write
+	window                 time.Duration // over which the next write is spread
 }
 
-// record notes a write that has just been answered.
-func (r *rhythm) record(began time.Time) {
-	if began.Sub(r.lastWrite) >= r.gap {
+// after returns the rhythm after a write that has just been answered.
+func (r rhythm) after(began, now time.Time, lostRace bool) rhythm {
+	idle := began.Sub(r.lastWrite)
+	if idle >= r.gap() {
 		r.streakBegan = began
 	}
-	r.lastWrite = time.Now()
-	r.gap = min(gapWrites*time.Since(began), maxGap)
+	if idle > r.window+busyMemory {
+		r.window = 0
+	}
+	r.lastWrite = now
+	r.took = now.Sub(began)
+	if lostRace {
+		longest := max(maxWindow, maxWindowWrites*r.took)
+		r.window = min(max(2*r.window, readAndWrite*r.took), longest)
+	} else {
+		r.window = r.window * 3 / 4
+	}
+	return r
 }
 
-// pause returns how long the next batch must wait. combined means that it has several changes. The gaps
-// grow while a renewal is overdue.
-func (r *rhythm) pause(combined bool, overdue time.Duration) time.Duration {
-	longStreak := combined && time.Since(r.streakBegan) > maxStreak
-	if !longStreak && overdue == 0 {
-		return 0
+func (r rhythm) gap() time.Duration { return min(readAndWrite*r.took, protocol.MaxGap) }
+
+// pause returns how long the next write must wait, which can be negative. combined means that it has several
+// changes, overdue is the result of renewalOverdue, and random is in [0, 1).
+func (r rhythm) pause(now time.Time, combined bool, overdue time.Duration, random float64) time.Duration {
+	pause := time.Duration(random * float64(r.window))
+	if combined && now.Sub(r.streakBegan) > maxStreak {
+		pause = max(pause, r.gap())
 	}
-	return min(r.gap+overdue, maxGapGrowth*r.gap, maxGap) - time.Since(r.lastWrite)
+	if overdue > 0 {
+		pause = max(pause, protocol.Gap(r.took, overdue))
+	}
+	return pause - now.Sub(r.lastWrite)
 }
 
 // renewalOverdue returns for how long a Shared holder, of any client, has probably been trying to renew, or zero.
@@ -52,10 +72,7 @@ func (v *View) renewalOverdue() (longest time.Duration) {
 	}
 	now := v.now()
 	for _, h := range v.lock.Status.Holders {
-		lease, unchanged := protocol.Lease(h), now.Observed(v.holds[h.Owner].Changed)
-		if h.Mode == v1alpha1.Shared && unchanged < lease {
-			longest = max(longest, unchanged-lease/3)
-		}
+		longest = max(longest, protocol.RenewalOverdue(h, now.Observed(v.holds[h.Owner].Changed)))
 	}
 	return longest
 }

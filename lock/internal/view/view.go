@@ -11,6 +11,7 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
@@ -43,7 +44,8 @@ type View struct {
 	holds     map[string]protocol.ObservedHold[clock.Instant]
 	cooldown  protocol.ObservedCooldown[clock.Instant]
 	pace      pace
-	stalls    stallDetector
+	longHolds longHoldDetector
+	route     route
 	moved     time.Time            // when a handover was last observed
 	rivals    map[string]time.Time // when each other client was last seen
 	responded time.Time            // when any version was last observed
@@ -129,7 +131,7 @@ func (v *View) observe(l *v1alpha1.DistLock, known int64) {
 		v.cooldown = protocol.ObservedCooldown[clock.Instant]{}
 	}
 	if version >= v.version {
-		v.stalls.observe(l.Status)
+		v.longHolds.observe(l.Status, time.Now())
 	}
 	if version <= v.version {
 		return
@@ -141,6 +143,9 @@ func (v *View) observe(l *v1alpha1.DistLock, known int64) {
 	}
 	if len(l.Status.Queue) > 0 {
 		v.Unattended.Store(false)
+	}
+	if l.Status.LastClient != v.client && looksBusy(l.Status, time.Now()) {
+		v.route = v.route.afterBusy(time.Now())
 	}
 	v.observePaceLocked(l, now.Observed(v.observed))
 	v.cooldown = v.cooldown.Observe(l.Status, now)
@@ -242,9 +247,9 @@ func (v *View) ExpireOrOpen(s protocol.State) (protocol.State, *v1alpha1.Hold) {
 }
 
 // IsOlder reports whether version a precedes b. It is false if either has no integer resourceVersion.
-func IsOlder(a, b *v1alpha1.DistLock) bool {
-	first, errA := strconv.ParseInt(a.ResourceVersion, 10, 64)
-	second, errB := strconv.ParseInt(b.ResourceVersion, 10, 64)
+func IsOlder(a, b metav1.Object) bool {
+	first, errA := strconv.ParseInt(a.GetResourceVersion(), 10, 64)
+	second, errB := strconv.ParseInt(b.GetResourceVersion(), 10, 64)
 	return errA == nil && errB == nil && first < second
 }
 

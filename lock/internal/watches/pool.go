@@ -121,7 +121,16 @@ func (p *Pool) join(t topic, sub *Subscription) {
 	}
 	s.subscribers.Insert(sub)
 	sub.stream = s
-	sub.complete = sub.owner != "" && t.lock != "" && (s.newest == nil || s.newest.Status.LastGranted != sub.owner)
+	switch {
+	case t.lock == "": // newest can be of another lock
+	case s.newest == nil:
+		sub.complete = true
+	case sub.owner == "":
+		sub.versions <- s.newest
+		sub.complete = true
+	default:
+		sub.complete = s.newest.Status.LastGranted != sub.owner
+	}
 }
 
 // Pause suspends the Exclusive watch of a lock while the client releases it to another client, which
@@ -162,7 +171,8 @@ func (sub *Subscription) Versions() <-chan *v1alpha1.DistLock {
 }
 
 // Complete reports whether the subscription delivers the waiter's grant even if that was stored before
-// Subscribe. Otherwise, the waiter must read the lock once.
+// Subscribe. A Shared subscription then begins with a version from before Subscribe returned, and omits no later one.
+// Otherwise, the waiter must read the lock once.
 func (sub *Subscription) Complete() bool { return sub != nil && sub.complete }
 
 // Close ends the subscription, and the watch if it has no other subscribers. It is idempotent.

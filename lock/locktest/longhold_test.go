@@ -11,11 +11,11 @@ import (
 )
 
 // One long hold is no overload. A request that outlasts it is served, in its order.
-func TestStall_QueueServesLaterRequests(t *testing.T) {
-	const spacing = 80 * time.Millisecond // 70% of the capacity
+func TestLongHold_QueueServesLaterRequests(t *testing.T) {
+	const spacing = 120 * time.Millisecond // 70% of the capacity
 	for _, kind := range []string{"mutex", "semaphore"} {
-		for _, stall := range []time.Duration{1500 * time.Millisecond, 3 * time.Second, 8 * time.Second} {
-			simulate(t, fmt.Sprint(kind, "/", stall), func(t *testing.T, s *locktest.Server) {
+		for _, hold := range []time.Duration{1500 * time.Millisecond, 3 * time.Second, 8 * time.Second} {
+			simulate(t, fmt.Sprint(kind, "/", hold), func(t *testing.T, s *locktest.Server) {
 				l := newSale(t, s, kind, 3)
 				for client := range l.holders {
 					l.call(client)
@@ -23,10 +23,10 @@ func TestStall_QueueServesLaterRequests(t *testing.T) {
 				held, err := s.Client().Acquire(t.Context(), "a", lock.Exclusive())
 				fixture.Must(t, err)
 				released := background(func() error {
-					advance(stall)
+					advance(hold)
 					return held.Release(t.Context())
 				})
-				served := make([]time.Time, (stall+2*saleTimeout)/spacing)
+				served := make([]time.Time, (hold+2*saleTimeout)/spacing)
 				for i := range served {
 					l.calls.Go(func() {
 						if l.call(i, lock.Wait(saleTimeout)) {
@@ -39,7 +39,7 @@ func TestStall_QueueServesLaterRequests(t *testing.T) {
 				fixture.Must(t, <-released)
 
 				const resolution = int(time.Second/spacing) + 1
-				firstInTime := max(int((stall-saleTimeout)/spacing)+3, 0)
+				firstInTime := max(int((hold-saleTimeout)/spacing)+3, 0)
 				for i := firstInTime; i < len(served); i++ {
 					arrival := time.Duration(i) * spacing
 					if served[i].IsZero() {
@@ -54,7 +54,7 @@ func TestStall_QueueServesLaterRequests(t *testing.T) {
 }
 
 // A client with very short holds does not flood the queue while another holder keeps the lock.
-func TestStall_BoundsClaims(t *testing.T) {
+func TestLongHold_BoundsClaims(t *testing.T) {
 	for name, c := range map[string]struct {
 		callsPerSecond  float64
 		after           time.Duration

@@ -12,9 +12,9 @@ import (
 )
 
 // A long queue keeps no request out that it serves in time.
-func TestAdmission_LongQueueThatMoves(t *testing.T) {
+func TestOutside_LongQueueThatMoves(t *testing.T) {
 	simulate(t, "twenty waiters", func(t *testing.T, s *locktest.Server) {
-		l := newSale(t, s, "mutex", 21)
+		l := fastWrites.newSale(t, s, "mutex", 21)
 		l.loop(20, 10*time.Second)
 		advance(2 * time.Second)
 		for range 5 {
@@ -27,7 +27,7 @@ func TestAdmission_LongQueueThatMoves(t *testing.T) {
 }
 
 // Requests with more time or with priority are served while the others fail.
-func TestAdmission_OtherRequestsDuringOverload(t *testing.T) {
+func TestOutside_OtherRequestsDuringOverload(t *testing.T) {
 	for name, opts := range map[string][]lock.Option{
 		"no timeout": nil, "long timeout": {lock.Wait(time.Minute)}, "priority": {lock.Wait(saleTimeout), lock.Ahead(time.Minute)},
 	} {
@@ -45,7 +45,7 @@ func TestAdmission_OtherRequestsDuringOverload(t *testing.T) {
 }
 
 // A request that has waited outside the queue joins it as of its arrival.
-func TestAdmission_KeepsArrivalOrder(t *testing.T) {
+func TestOutside_KeepsArrivalOrder(t *testing.T) {
 	simulate(t, "the crowd leaves", func(t *testing.T, s *locktest.Server) {
 		held, crowd := s.Hold("a"), s.Client()
 		for range 50 {
@@ -76,7 +76,7 @@ func TestAdmission_KeepsArrivalOrder(t *testing.T) {
 }
 
 // A request outside the queue does not sleep through the rest of its timeout while the lock is free.
-func TestAdmission_FreeShortlyBeforeTimeout(t *testing.T) {
+func TestOutside_FreeShortlyBeforeTimeout(t *testing.T) {
 	simulate(t, "readers behind a writer", func(t *testing.T, s *locktest.Server) {
 		writer := s.Hold("a")
 		var readers []<-chan error
@@ -130,7 +130,7 @@ func TestTimeout_OnlyConflicts(t *testing.T) {
 func TestTimeout_DuringHandover(t *testing.T) {
 	for _, kind := range []string{"mutex", "turn"} {
 		simulate(t, kind, func(t *testing.T, s *locktest.Server) {
-			l := newSale(t, s, kind, 3)
+			l := fastWrites.newSale(t, s, kind, 3) // a single slow write can outlast these timeouts
 			for i := range 300 {
 				l.calls.Go(func() { l.call(i, lock.Wait(60*time.Millisecond+l.upTo(200*time.Millisecond))) })
 				advance(l.upTo(60 * time.Millisecond))

@@ -11,41 +11,41 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	requests "github.com/distlock-dev/distlock/internal/request"
-	"github.com/distlock-dev/distlock/lock/internal/admission"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
+	"github.com/distlock-dev/distlock/lock/internal/overload"
 )
 
 // maxOutsideInterval bounds the time between the polls of a request outside the queue.
 const maxOutsideInterval = time.Second
 
-// awaitAdmission waits outside the queue while the request would time out in it. It returns errPending
-// once the request may queue, and otherwise its outcome. poll tries the request with reads that were sent
+// waitOutside waits outside the queue while the request would time out in it. Its outcome is pending
+// once the request may queue, and otherwise final. poll tries the request with reads that were sent
 // after the given instant, so that all requests of the client share them.
-func (r *request) awaitAdmission(ctx context.Context, poll func(context.Context, clock.Instant) error) error {
+func (r *request) waitOutside(ctx context.Context, poll func(context.Context, clock.Instant) outcome) outcome {
 	deadline := r.deadline(ctx)
 	line := r.backend.Line(r.name())
 	r.ticket = line.Join(deadline, ptr.Deref(r.options.Ahead, 0))
-	interval := min(admission.SlowPace, max(time.Until(deadline)/4, maxContentionAge/4))
+	interval := min(overload.SlowPace, max(time.Until(deadline)/4, maxContentionAge/4))
 	margin := interval // one poll comes this long before the deadline, in case the lock has become free
 	for ; ; interval = min(2*interval, maxOutsideInterval) {
 		after, before := r.backend.Now(), r.targets[0].view.Version()
 		asleep := after
 		select {
-		case <-r.ticket.Admitted():
-			return errPending
+		case <-r.ticket.MayQueue():
+			return outcome{state: pending}
 		case <-ctx.Done():
-			return ctx.Err()
+			return outcomeOf(ctx.Err())
 		case <-time.After(protocol.Soonest(wait.Jitter(interval, 0.3), time.Until(deadline)-margin)):
 		}
 		if len(r.targets) > 1 || r.targets[0].view.Pace() > 0 { // otherwise the estimate needs this read
 			after.Mono = min(after.Mono, r.backend.Now().Mono-line.ReadInterval())
 		}
-		outcome := poll(ctx, after)
-		if errors.Is(outcome, lockerr.ErrUnavailable) { // like a queued request, it waits through an outage
+		o := poll(ctx, after)
+		if errors.Is(o.err, lockerr.ErrUnavailable) { // like a queued request, it waits through an outage
 			continue
 		}
-		if !r.keepsWaiting(outcome) {
-			return outcome
+		if !r.proceed(o) {
+			return o
 		}
 		if now := r.deadline(ctx); !now.Equal(deadline) {
 			deadline = now
@@ -54,7 +54,7 @@ func (r *request) awaitAdmission(ctx context.Context, poll func(context.Context,
 		}
 		read := r.targets[0].view.LastRead()
 		unchanged := read != nil && read.Sent.Mono > asleep.Mono && r.targets[0].view.Version() == before
-		line.Review(unchanged && errors.Is(outcome, errPending))
+		line.Review(unchanged && o.state == pending)
 	}
 }
 

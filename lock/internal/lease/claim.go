@@ -1,0 +1,140 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/backend"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
+	"github.com/distlock-dev/distlock/lock/internal/view"
+	"github.com/distlock-dev/distlock/lock/internal/watches"
+)
+
+const (
+	// minControllerWait is how long a client waits for the controller to store a change that the client could write
+	// itself. It covers a follower replica's delay, a gap and a slow write.
+	minControllerWait = time.Second
+	// controllerWrites is how many of the client's own writes the controller may take on a slow API server. Direct
+	// writes would only slow that further.
+	controllerWrites = 20
+)
+
+// ControllerWait returns how long a client leaves a grant or release to the controller, after a write to its claim
+// that took the given time. The rest of the lease and of the caller's time remains for a direct write, in case the
+// controller is down or too old.
+func ControllerWait(ctx context.Context, lease, took time.Duration) time.Duration {
+	wait := min(max(minControllerWait, controllerWrites*took), lease/5)
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(wait, time.Until(deadline)/2)
+	}
+	return wait
+}
+
+// releasesThroughClaim reports whether to leave the release to the controller. Run-once work is always Exclusive, so
+// its record is always written directly. A multi-lock claim can't name one of its holds.
+func (l *Lease) releasesThroughClaim() bool {
+	if l.claim == nil || l.claimGone.Load() || l.claimTried.Load() || protocol.IsMultiLock(l.claim.Spec.LockName) {
+		return false
+	}
+	return l.granted.Mode == v1alpha1.Shared && l.View.PrefersClaims()
+}
+
+// releaseThroughClaim states the release in the claim, and reports whether the lock has shown it in time. Otherwise
+// the caller must release directly, which also finds out whether the hold had ended before.
+func (l *Lease) releaseThroughClaim(ctx context.Context) (released bool) {
+	l.claimTried.Store(true)
+	sub, held := l.watchHold(ctx)
+	defer sub.Close()
+	if held == nil {
+		return false
+	}
+	began := time.Now()
+	claim := l.stateRelease(ctx)
+	if claim == nil {
+		return false
+	}
+	timeout := time.After(ControllerWait(ctx, l.Duration, time.Since(began)))
+	for {
+		select {
+		case lock, ok := <-sub.Versions():
+			if !ok {
+				return false
+			}
+			l.View.Observe(lock)
+			if view.IsOlder(lock, held) || !l.isGoneIn(lock) {
+				continue
+			}
+			if view.IsOlder(lock, claim) { // the hold was removed before the holder released it
+				l.unconfirmedReleases.Add(-1)
+				return false
+			}
+			return true
+		case <-timeout:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// watchHold returns a version that has the hold, and a subscription that delivers the next one without it. held is nil
+// if the hold is gone or a request has failed.
+func (l *Lease) watchHold(ctx context.Context) (_ *watches.Subscription, held *v1alpha1.DistLock) {
+	ctx, cancel := context.WithTimeout(transport.Urgent(ctx), ControllerWait(ctx, l.Duration, 0))
+	defer cancel()
+	sub, err := l.backend.Watches.Subscribe(ctx, l.View.Name, v1alpha1.Waiter{Mode: v1alpha1.Shared})
+	if err == nil && !sub.Complete() {
+		_, err = l.View.Read(ctx, l.backend.Now())
+	}
+	held = l.View.Latest()
+	if err != nil || held == nil || l.isGoneIn(held) {
+		return sub, nil
+	}
+	return sub, held
+}
+
+func (l *Lease) isGoneIn(lock *v1alpha1.DistLock) bool {
+	return errors.Is(l.LossIn(lock), lockerr.ErrLost)
+}
+
+// stateRelease names the hold's token in the claim. It returns the stored claim, or nil after a failure.
+func (l *Lease) stateRelease(ctx context.Context) *v1alpha1.LockClaim {
+	conn, done := l.backend.Renewals.Reserve()
+	defer done()
+	claim, err := conn.AnnotateClaim(ctx, l.claim.Name, v1alpha1.ReleasedTokenAnnotation, strconv.FormatInt(l.Hold.Token, 10), l.HedgeDelay())
+	if !transport.Refused(err) {
+		l.unconfirmedReleases.Add(1)
+	}
+	if retry.Rejected(err) && !apierrors.IsNotFound(err) {
+		l.View.AvoidClaims()
+	}
+	if err != nil {
+		return nil
+	}
+	l.releaseStated.Store(true)
+	return claim
+}
+
+// deleteClaim deletes the request's claim in the background, unless it is gone or being deleted.
+func (l *Lease) deleteClaim() {
+	b := l.backend
+	if l.claim == nil || l.claimGone.Load() || !l.deletingClaim.CompareAndSwap(false, true) {
+		return
+	}
+	b.Go(func() {
+		defer l.deletingClaim.Store(false)
+		<-b.Cleanup(b.Lifetime, backend.CleanupTimeout, func(ctx context.Context) error {
+			err := b.Requests.DeleteClaim(ctx, l.claim.Name, l.claim.UID)
+			l.claimGone.Store(err == nil)
+			return err
+		})
+	})
+}

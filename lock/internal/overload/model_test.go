@@ -1,0 +1,72 @@
+package overload
+
+import (
+	"testing"
+	"time"
+)
+
+var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+
+const ms = time.Millisecond
+
+func withTimeout(d time.Duration) request { return request{deadline: noon.Add(d), timeout: d} }
+
+// timeOut returns a history in which a request with a timeout of two seconds has timed out in the queue some time ago.
+func timeOut(ago time.Duration, load Load) func(*model) {
+	return func(m *model) {
+		m.queued++
+		m.endInQueue(request{deadline: noon.Add(-ago), timeout: 2 * time.Second}, 2*time.Second, load, noon.Add(-ago))
+	}
+}
+
+// Each row says how many of a hundred equal requests join the queue after one observation.
+func TestModel_Table(t *testing.T) {
+	short, long := withTimeout(2*time.Second), withTimeout(time.Minute)
+	urgent := short
+	urgent.aheadSeconds = 60
+	duringLongHold := Load{Pace: time.Second, LongHold: noon, UsualPace: 100 * ms}
+	for name, c := range map[string]struct {
+		multiLock bool
+		history   func(*model)
+		load      Load
+		request   request
+		want      int
+	}{
+		"as many as fit":              {load: Load{Pace: 100 * ms}, request: short, want: 20},
+		"behind other waiters":        {load: Load{Pace: 100 * ms, Others: 15}, request: short, want: 5},
+		"hopeless":                    {load: Load{Pace: 100 * ms, Waiting: 30}, request: short},
+		"a slow lock keeps its order": {load: Load{Pace: time.Hour}, request: long, want: 100},
+		"unknown pace":                {request: short, want: 8},
+		"unknown pace among rivals":   {load: Load{Rivals: 3}, request: short, want: 2},
+		"margin among many rivals":    {load: Load{Pace: 100 * ms, Rivals: manyRivals}, request: short, want: 13},
+		"no time, but an idle lock":   {load: Load{Pace: 100 * ms}, request: withTimeout(ms), want: 1},
+		"priority":                    {load: Load{Pace: 100 * ms, Waiting: 30}, request: urgent, want: 100},
+
+		"overloaded":                   {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms}, request: short, want: 1},
+		"overloaded, long queue":       {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms, Waiting: 8}, request: short},
+		"overloaded, old observation":  {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms, Unconfirmed: true}, request: short},
+		"overloaded for another class": {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms}, request: long, want: 100},
+		"overload has ended":           {history: timeOut(6*time.Second, Load{}), load: Load{Pace: 100 * ms}, request: short, want: 20},
+
+		"long hold":                  {load: duringLongHold, request: short, want: 20},
+		"timeout during a long hold": {history: timeOut(0, duringLongHold), load: duringLongHold, request: short, want: 20},
+		"long hold after short ones": {load: Load{Pace: time.Second, LongHold: noon, UsualPace: ms}, request: short, want: 40},
+		"multi-lock, resting":        {multiLock: true, history: timeOut(time.Second, Load{}), load: Load{Rivals: 5}, request: short},
+		"multi-lock, rested":         {multiLock: true, history: timeOut(4*time.Second, Load{}), load: Load{Rivals: 5}, request: short, want: 1},
+		"multi-lock, few rivals":     {multiLock: true, history: timeOut(time.Second, Load{}), load: Load{Rivals: 2}, request: short, want: 1},
+		"multi-lock, behind another": {multiLock: true, history: timeOut(time.Second, Load{}), load: Load{MultiLockWaits: true}, request: short},
+	} {
+		m := newModel(c.multiLock, func() float64 { return 0.5 })
+		if c.history != nil {
+			c.history(m)
+		}
+		const requests = 100
+		round := m.beginRound(c.request, c.load, noon)
+		for i := range requests {
+			round.tryQueue(c.request, i == requests-1)
+		}
+		if m.queued != c.want {
+			t.Errorf("%s: %d requests have joined the queue, want %d", name, m.queued, c.want)
+		}
+	}
+}

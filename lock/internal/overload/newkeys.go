@@ -1,0 +1,201 @@
+package overload
+
+import (
+	"container/list"
+	"sync"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+const (
+	// A client has between one and maxCreations keys of a parent created at a time, and starts with initialCreations.
+	// The maximum leaves room for its other requests and watches.
+	initialCreations, maxCreations = 8, 32
+	// slowCreation is the least duration of a creation that counts as a sign of a backlog in the controller.
+	slowCreation = 500 * time.Millisecond
+	// stuckCreation is how long a key that is never created can delay the others.
+	stuckCreation = 10 * time.Second
+)
+
+// creationLimit is how many keys a client may have created at a time. It shrinks while creations are slow, so that
+// the controller's backlog stays short however many clients there are.
+type creationLimit struct {
+	keys    float64
+	fastest time.Duration // a distant client is slow without any backlog
+}
+
+// after returns the limit after a creation of this duration has succeeded or was abandoned.
+func (l creationLimit) after(took time.Duration, created bool) creationLimit {
+	switch {
+	case took > max(slowCreation, 2*l.fastest):
+		l.keys = max(l.keys*3/4, 1)
+	case created:
+		l.keys = min(l.keys+1/l.keys, maxCreations)
+	}
+	if created {
+		l.fastest = protocol.Soonest(l.fastest, took)
+	}
+	return l
+}
+
+// NewKeys has one client's requests for the keys of one parent that do not exist yet. It is safe for concurrent use.
+//
+// It serves the newest key first, because under overload the oldest would time out before it exists. Requests without a
+// deadline never would, so they go before those, in FIFO order. The requests for one key create their claims in order.
+type NewKeys struct {
+	mu          sync.Mutex
+	limit       creationLimit
+	creating    int
+	lastCreated time.Time
+	keys        map[string]*newKey
+	patient     list.List // of *newKey, oldest first
+	hurried     list.List // of *newKey, newest first
+}
+
+// newKey is a key that is being created or waits for that.
+type newKey struct {
+	name     string
+	unqueued []*Pass // the requests that have no claim yet, in FIFO order
+	unlist   func()  // removes it from patient or hurried
+	patient  bool    // one of its requests has had no deadline
+	began    time.Time
+	timer    *time.Timer // nil until its creation begins
+	ended    bool
+}
+
+// Pass is a request's place in NewKeys.
+type Pass struct {
+	gate     *NewKeys
+	key      *newKey
+	mayQueue chan struct{}
+	open     func() // idempotent
+}
+
+// NewNewKeys returns a NewKeys without requests.
+func NewNewKeys() *NewKeys {
+	return &NewKeys{limit: creationLimit{keys: initialCreations}, keys: map[string]*newKey{}}
+}
+
+// IsAwaited reports whether a request for the key has no claim yet. A later one must then Join behind it.
+func (g *NewKeys) IsAwaited(name string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	k := g.keys[name]
+	return k != nil && len(k.unqueued) > 0
+}
+
+// CreatedSince reports whether the controller has created any of the keys since the given time.
+func (g *NewKeys) CreatedSince(t time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.lastCreated.After(t)
+}
+
+// Join adds a request for a key. The caller must call Leave.
+func (g *NewKeys) Join(name string, hasDeadline bool) *Pass {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	k := g.keys[name]
+	if k == nil {
+		k = &newKey{name: name, unlist: func() {}}
+		g.keys[name] = k
+	}
+	if k.timer == nil && !k.patient {
+		g.enlist(k, hasDeadline)
+	}
+	p := &Pass{gate: g, key: k, mayQueue: make(chan struct{})}
+	p.open = sync.OnceFunc(func() { close(p.mayQueue) })
+	k.unqueued = append(k.unqueued, p)
+	g.dispatch(k)
+	return p
+}
+
+// enlist gives a key the position of its newest request.
+func (g *NewKeys) enlist(k *newKey, hasDeadline bool) {
+	k.unlist()
+	k.patient = !hasDeadline
+	if hasDeadline {
+		e := g.hurried.PushFront(k)
+		k.unlist = func() { g.hurried.Remove(e) }
+		return
+	}
+	e := g.patient.PushBack(k)
+	k.unlist = func() { g.patient.Remove(e) }
+}
+
+// MayQueue is closed when the request may create its claim.
+func (p *Pass) MayQueue() <-chan struct{} { return p.mayQueue }
+
+// Queued lets the next request for the same key create its claim. Call it once the claim exists.
+func (p *Pass) Queued() {
+	g := p.gate
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	p.dequeue()
+	g.dispatch(p.key)
+}
+
+// Leave ends a request's wait for its key. created means that the key now exists. It is idempotent.
+func (p *Pass) Leave(created bool) {
+	g, k := p.gate, p.key
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	p.dequeue()
+	if created || len(k.unqueued) == 0 {
+		g.end(k, created)
+	}
+	g.dispatch(k)
+}
+
+func (p *Pass) dequeue() {
+	p.key.unqueued = withoutOldest(p.key.unqueued, p)
+}
+
+// end frees a key's share of the limit.
+func (g *NewKeys) end(k *newKey, created bool) {
+	if k.ended {
+		return
+	}
+	k.ended = true
+	k.unlist()
+	if k.timer == nil {
+		return
+	}
+	k.timer.Stop()
+	g.creating--
+	g.limit = g.limit.after(time.Since(k.began), created)
+	if created {
+		g.lastCreated = time.Now()
+	}
+}
+
+// dispatch lets the next request of a key that has changed create its claim, and begins further keys up to the limit.
+func (g *NewKeys) dispatch(changed *newKey) {
+	switch hasRequests := len(changed.unqueued) > 0; {
+	case hasRequests && changed.timer != nil:
+		changed.unqueued[0].open()
+	case !hasRequests && changed.ended && g.keys[changed.name] == changed:
+		delete(g.keys, changed.name)
+	}
+	for g.creating < int(g.limit.keys) && g.patient.Len()+g.hurried.Len() > 0 {
+		next := g.patient.Front()
+		if next == nil {
+			next = g.hurried.Front()
+		}
+		g.begin(next.Value.(*newKey))
+	}
+}
+
+func (g *NewKeys) begin(k *newKey) {
+	g.creating++
+	k.unlist()
+	k.began = time.Now()
+	k.timer = time.AfterFunc(stuckCreation, func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.end(k, false)
+		g.dispatch(k)
+	})
+	k.unqueued[0].open()
+}

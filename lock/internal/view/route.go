@@ -1,0 +1,88 @@
+package view
+
+import (
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+const (
+	// busyHolds is the number of holds from which a lock can be busy. With fewer, conflicts are few and cheap, and
+	// cost less time than a claim.
+	busyHolds = 4
+	// A lock is busy if that many holds were granted within busyWindow. At that rate, many direct writes would overlap.
+	busyWindow = 500 * time.Millisecond
+	// busyMemory is how long a lock counts as busy after the last sign of that. It bridges the lulls between requests.
+	busyMemory = 5 * time.Second
+	// After a claim has not worked, a client writes directly for a time between these. The first is short, because the
+	// controller may only have been slow, and direct writes slow it further. It then doubles, because each retry can
+	// cost the callers a second.
+	minDirectTime, maxDirectTime = 2 * time.Second, 30 * time.Second
+)
+
+// route decides how a client acquires and releases Shared holds.
+//
+// A direct write is the fastest way, until other clients write at the same time. Most writes then conflict, and so do
+// the renewals. Claims conflict with nothing, and the controller stores all pending changes in one write. So a client
+// that meets other writers switches to claims until the lock is quiet.
+type route struct {
+	busyUntil, directUntil time.Time
+	directTime             time.Duration // of the last period of direct writes
+}
+
+func (r route) isThroughClaims(now time.Time) bool {
+	return now.Before(r.busyUntil) && !now.Before(r.directUntil)
+}
+
+// afterBusy returns the route after a sign of other writers.
+func (r route) afterBusy(now time.Time) route {
+	r.busyUntil = now.Add(busyMemory)
+	return r
+}
+
+// afterFailedClaim returns the route after the controller has not acted on a claim, or the API server has rejected one.
+func (r route) afterFailedClaim(now time.Time) route {
+	switch {
+	case now.Before(r.directUntil): // the claim is from before this period
+		return r
+	case now.Sub(r.directUntil) > maxDirectTime:
+		r.directTime = minDirectTime
+	default:
+		r.directTime = min(2*r.directTime, maxDirectTime)
+	}
+	r.directUntil = now.Add(r.directTime)
+	return r
+}
+
+// looksBusy reports whether a version of a lock shows frequent Shared grants. It compares the clocks of different
+// machines, so it is only a hint that spares a client its first lost race.
+func looksBusy(status v1alpha1.DistLockStatus, now time.Time) bool {
+	recent := 0
+	for _, h := range status.Holders {
+		if now.Sub(h.AcquireTime.Time).Abs() < busyWindow {
+			recent++
+		}
+	}
+	return recent >= busyHolds
+}
+
+// PrefersClaims reports whether the client should leave its Shared grants and releases to the controller.
+func (v *View) PrefersClaims() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.route.isThroughClaims(time.Now())
+}
+
+// AvoidClaims makes the client write directly for a while, because the controller has not acted on a claim, or the
+// API server has rejected one.
+func (v *View) AvoidClaims() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.route = v.route.afterFailedClaim(time.Now())
+}
+
+func (v *View) recordLostRace() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.route = v.route.afterBusy(time.Now())
+}

@@ -1,0 +1,40 @@
+package view
+
+import (
+	"testing"
+	"time"
+)
+
+// A client uses claims while it meets other writers, except for a growing period after each claim that has failed.
+func TestRoute_Table(t *testing.T) {
+	type event struct {
+		at    time.Duration
+		apply func(route, time.Time) route
+	}
+	busy := func(seconds time.Duration) event { return event{seconds * time.Second, route.afterBusy} }
+	failed := func(seconds time.Duration) event { return event{seconds * time.Second, route.afterFailedClaim} }
+	for name, c := range map[string]struct {
+		events     []event
+		at         time.Duration
+		wantClaims bool
+	}{
+		"quiet":                    {},
+		"busy":                     {events: []event{busy(0)}, at: 4 * time.Second, wantClaims: true},
+		"quiet again":              {events: []event{busy(0)}, at: 5 * time.Second},
+		"still busy":               {events: []event{busy(0), busy(4)}, at: 8 * time.Second, wantClaims: true},
+		"failed claim":             {events: []event{busy(0), failed(0)}, at: time.Second},
+		"retry":                    {events: []event{busy(0), failed(0)}, at: 2 * time.Second, wantClaims: true},
+		"failures of one period":   {events: []event{busy(0), failed(0), failed(1)}, at: 2 * time.Second, wantClaims: true},
+		"failed retry":             {events: []event{failed(0), failed(3), busy(5)}, at: 6 * time.Second},
+		"failure after a recovery": {events: []event{failed(0), failed(3), failed(60), busy(60)}, at: 62 * time.Second, wantClaims: true},
+	} {
+		var r route
+		start := time.Unix(1_800_000_000, 0)
+		for _, e := range c.events {
+			r = e.apply(r, start.Add(e.at))
+		}
+		if got := r.isThroughClaims(start.Add(c.at)); got != c.wantClaims {
+			t.Errorf("%s: through claims: %t, want %t", name, got, c.wantClaims)
+		}
+	}
+}

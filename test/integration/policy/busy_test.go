@@ -1,0 +1,65 @@
+package policy
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// losingTransport loses every race for a lock, so only the controller can store its client's changes.
+type losingTransport struct {
+	next    http.RoundTripper
+	patches *atomic.Int64
+}
+
+func (l losingTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.Method == http.MethodPatch {
+		l.patches.Add(1)
+	}
+	if req.Method != http.MethodPut {
+		return l.next.RoundTrip(req)
+	}
+	const conflict = `{"apiVersion": "v1", "kind": "Status", "status": "Failure", "reason": "Conflict", "code": 409}`
+	header := http.Header{"Content-Type": {"application/json"}}
+	return &http.Response{StatusCode: http.StatusConflict, Header: header, Body: io.NopCloser(strings.NewReader(conflict)), Request: req}, nil
+}
+
+// Under hold ownership, a pod acquires and releases a busy lock's slot through its claim.
+func TestGuardClaims_ClientOfBusyLock(t *testing.T) {
+	ns := guardedNamespace(t)
+	me := newCaller(t, ns, "me", holder)
+	startController(t, ns)
+	const bystanders = 4 // a lock with fewer holders is never busy
+	slots := stored(t, ns, v1alpha1.DistLockSpec{Slots: strings.Fields("a b c d e"), LeaseDurationSeconds: 600}, nil, nil)
+	others, err := lock.NewClient(adminConfig, lock.Namespace(ns))
+	fixture.Must(t, err)
+	defer func() { fixture.Must(t, others.Close(t.Context())) }()
+	for range bystanders {
+		_, err := others.Acquire(t.Context(), slots.Name)
+		fixture.Must(t, err)
+	}
+	var patches atomic.Int64
+	me.config.Wrap(func(next http.RoundTripper) http.RoundTripper { return losingTransport{next, &patches} })
+	locks, err := lock.NewClient(me.config, lock.Namespace(ns))
+	fixture.Must(t, err)
+	defer func() { fixture.Must(t, locks.Close(t.Context())) }()
+
+	var slot string
+	fixture.Must(t, locks.Do(t.Context(), slots.Name, func(_ context.Context, h *lock.Hold) error {
+		slot = h.Slot()
+		return nil
+	}, lock.Wait(fixture.Timeout)))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(slots), slots))
+	if slot == "" || patches.Load() != 1 || len(slots.Status.Holders) != bystanders {
+		t.Errorf("slot %q, %d patches, and then holders %v", slot, patches.Load(), slots.Status.Holders)
+	}
+}
