@@ -39,6 +39,8 @@ type Conn struct {
 	dialer    *dialer
 	dialing   chan struct{} // held by the request that opens the connection
 	onTimeout func(*Conn)
+	silence   silence
+	restart   restart
 	reserved  int // streams; guarded by Rotating.mu
 }
 
@@ -67,8 +69,10 @@ func (c *Conn) admit(ctx context.Context, timeout time.Duration) (trace *httptra
 	if err := c.Queue.Enter(ctx, timeout); err != nil {
 		return nil, nil, err
 	}
+	admitted := time.Now()
+	finish := func(err error) { c.finish(ctx, admitted, err) }
 	if c.dialer.up.Load() {
-		return &httptrace.ClientTrace{}, c.finish, nil
+		return &httptrace.ClientTrace{}, finish, nil
 	}
 	if err := enter(ctx, c.dialing, time.After(timeout)); err != nil {
 		c.Queue.Leave(false)
@@ -85,7 +89,7 @@ func (c *Conn) admit(ctx context.Context, timeout time.Duration) (trace *httptra
 		c.dialer.up.Store(true)
 		admitNext()
 	}
-	return &httptrace.ClientTrace{GotConn: connected}, func(err error) { c.finish(err); admitNext() }, nil
+	return &httptrace.ClientTrace{GotConn: connected}, func(err error) { finish(err); admitNext() }, nil
 }
 
 func enter(ctx context.Context, semaphore chan<- struct{}, expired <-chan time.Time) error {
@@ -102,7 +106,14 @@ func enter(ctx context.Context, semaphore chan<- struct{}, expired <-chan time.T
 	}
 }
 
-func (c *Conn) finish(err error) {
+// finish records the result of a request.
+func (c *Conn) finish(ctx context.Context, admitted time.Time, err error) {
+	abandoned := err != nil && ctx.Err() != nil
+	if !abandoned {
+		c.silence.end()
+	} else if c.silence.extend(admitted) {
+		c.onTimeout(c)
+	}
 	if err == nil || retry.IsResponse(err) {
 		c.dialer.up.Store(true)
 	}

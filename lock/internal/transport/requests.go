@@ -76,26 +76,35 @@ func (c *Conn) sendOnce(ctx context.Context, timeout time.Duration, request *res
 		c.onTimeout(c)
 		err = cmp.Or(c.endpoint.credentials.stalled(), err)
 	}
-	err = translate(ctx, err)
+	err = c.translate(ctx, err)
 	done(err)
 	return err
 }
 
 // translate returns the error that the rest of the client acts on.
-func translate(ctx context.Context, err error) error {
+func (c *Conn) translate(ctx context.Context, err error) error {
+	if err != nil && ctx.Err() != nil { // net/http returns the context's cause, which can be any error of the caller
+		return ctx.Err()
+	}
+	starting := c.restart.observe(err)
 	switch {
 	case err == nil:
 		return nil
-	case ctx.Err() != nil: // net/http returns the context's cause, which can be any error of the caller
-		return ctx.Err()
 	case apierrors.IsNotFound(err) && apierrors.IsUnexpectedServerError(err):
 		return errors.New("the server does not serve DistLocks: either the CRDs are not installed, or it is not the API server")
 	case apierrors.IsUnauthorized(err): // credentials expire and are refreshed, and authenticators fail
 		return lockerr.Unavailable(err)
-	case apierrors.IsForbidden(err) && strings.Contains(err.Error(), " cannot "): // as RBAC words it, unlike a policy or a quota
+	case deniedByRBAC(err) && starting:
+		return lockerr.Unavailable(err)
+	case deniedByRBAC(err):
 		return fmt.Errorf("%w; bind the ClusterRole distlock-holder-role to that user in the lock's namespace", err)
 	}
 	return err
+}
+
+// deniedByRBAC recognizes RBAC's wording, which differs from that of a policy or a quota.
+func deniedByRBAC(err error) bool {
+	return apierrors.IsForbidden(err) && strings.Contains(err.Error(), " cannot ")
 }
 
 // GetLock reads a lock.
@@ -124,7 +133,7 @@ func (c *Conn) WatchLocks(ctx context.Context, o metav1.ListOptions) (watch.Inte
 	ctx, cancel := context.WithCancel(ctx)
 	timeout := time.AfterFunc(retry.RequestTimeout, cancel)
 	w, err := c.listRequest(o).Watch(httptrace.WithClientTrace(ctx, trace))
-	err = translate(ctx, err)
+	err = c.translate(ctx, err)
 	done(err)
 	if !timeout.Stop() {
 		if err == nil {

@@ -7,6 +7,7 @@ package watches
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -99,7 +100,8 @@ func (p *Pool) Subscribe(ctx context.Context, lock string, w v1alpha1.Waiter) (*
 		return sub, nil
 	}
 	sub.Close()
-	if sub.stream.topic.lock == "" && apierrors.IsForbidden(err) {
+	lacksPermission := apierrors.IsForbidden(err) && !errors.Is(err, lockerr.ErrUnavailable)
+	if sub.stream.topic.lock == "" && lacksPermission {
 		p.wideForbidden.Store(true)
 		return p.Subscribe(ctx, lock, w)
 	}
