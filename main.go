@@ -2,7 +2,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -15,15 +14,9 @@ import (
 	"time"
 
 	"go.uber.org/zap/zapcore"
-	authenticationv1 "k8s.io/api/authentication/v1"
-	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/types"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
-	"k8s.io/apiserver/pkg/authentication/serviceaccount"
-	"k8s.io/client-go/kubernetes"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
@@ -37,8 +30,8 @@ import (
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/controllers"
+	"github.com/distlock-dev/distlock/internal/bootstrap"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/gate"
 	"github.com/distlock-dev/distlock/internal/kubeconfig"
@@ -130,11 +123,18 @@ func runWithShutdownTimeout(ctx context.Context, run func() error) error {
 }
 
 func run(ctx context.Context, o options) error {
+	if err := detectSilentServers(); err != nil {
+		return err
+	}
 	config, err := ctrl.GetConfig()
 	if err != nil {
 		return kubeconfig.Explain(clientcmd.NewDefaultClientConfigLoadingRules(), err, "--kubeconfig")
 	}
-	self, err := identity(ctx, config)
+	config.QPS = -1 // rely on API Priority and Fairness; a client-side limit would delay grants
+	c, err := bootstrap.Await(ctx, config, o.probeAddr)
+	if ctx.Err() != nil {
+		return nil // the replica was told to stop
+	}
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func run(ctx context.Context, o options) error {
 	r.HubsDir = o.hubs
 	r.MaxKeys = o.maxKeys
 	r.KeyRetention = o.keyRetention
-	mgr, err := newManager(config, o, self.Namespace, r.CacheOptions())
+	mgr, err := newManager(config, o, c, r.CacheOptions())
 	if err != nil {
 		return err
 	}
@@ -152,11 +152,11 @@ func run(ctx context.Context, o options) error {
 	if err := metrics.Registry.Register(r.Metrics()); err != nil {
 		return err
 	}
-	policies, err := r.WatchPolicies(ctx, mgr, self)
+	policies, err := r.WatchPolicies(ctx, mgr, c.Self)
 	if err != nil {
 		return err
 	}
-	webhook, err := gate.AddTo(ctx, mgr, self.Namespace, o.webhookAddr)
+	webhook, err := gate.AddTo(ctx, mgr, c.Self.Namespace, o.webhookAddr)
 	if err != nil {
 		return err
 	}
@@ -169,51 +169,27 @@ func run(ctx context.Context, o options) error {
 	return mgr.Start(ctx)
 }
 
-// identity returns the subject of the controller's events: its pod, or else its service account. It fails
-// unless the policies let that account start Jobs, so a second installation in another namespace does
-// not grant locks to Jobs that it cannot start.
-func identity(ctx context.Context, config *rest.Config) (*corev1.ObjectReference, error) {
-	c, err := kubernetes.NewForConfig(config)
-	if err != nil {
-		return nil, err
+// detectSilentServers makes client-go drop a connection after eight seconds without a response to its pings, instead
+// of 45. That is within the time that the leader has to renew its Lease. client-go has no other setting for this.
+func detectSilentServers() error {
+	for name, seconds := range map[string]string{"HTTP2_READ_IDLE_TIMEOUT_SECONDS": "3", "HTTP2_PING_TIMEOUT_SECONDS": "5"} {
+		if os.Getenv(name) != "" {
+			continue
+		}
+		if err := os.Setenv(name, seconds); err != nil {
+			return err
+		}
 	}
-	review, err := c.AuthenticationV1().SelfSubjectReviews().Create(ctx, &authenticationv1.SelfSubjectReview{}, metav1.CreateOptions{})
-	if err != nil {
-		return nil, fmt.Errorf("looking up the controller's identity: %w", err)
-	}
-	user := review.Status.UserInfo
-	policies, err := c.AdmissionregistrationV1().ValidatingAdmissionPolicies().List(ctx, metav1.ListOptions{FieldSelector: "metadata.name=distlock-guard-jobs"})
-	if apierrors.IsForbidden(err) {
-		return nil, fmt.Errorf("the controller lacks permissions; check whether DistLock was reinstalled in another namespace: %w", err)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("looking up which controller may start Jobs: %w", err)
-	}
-	trusted := v1alpha1.ControllerUser
-	if len(policies.Items) > 0 {
-		trusted = cmp.Or(policy.Controller(&policies.Items[0]), trusted)
-	}
-	namespace, name, err := serviceaccount.SplitUsername(user.Username)
-	untrusted := len(policies.Items) > 0 && user.Username != trusted
-	if err != nil || name != v1alpha1.ControllerServiceAccount || untrusted {
-		return nil, fmt.Errorf("running as %q, but DistLock's policies in this cluster let only %q start Jobs. Use a kubeconfig of that service account. If this is a second installation, remove one of them: they share the policies and locks", user.Username, trusted)
-	}
-	self := &corev1.ObjectReference{APIVersion: "v1", Kind: "ServiceAccount", Namespace: namespace, Name: name, UID: types.UID(user.UID)}
-	if pod, uid := user.Extra["authentication.kubernetes.io/pod-name"], user.Extra["authentication.kubernetes.io/pod-uid"]; len(pod) == 1 && len(uid) == 1 {
-		self.Kind = "Pod"
-		self.Name = pod[0]
-		self.UID = types.UID(uid[0])
-	}
-	return self, nil
+	return nil
 }
 
-func newManager(config *rest.Config, o options, namespace string, caches cache.Options) (manager.Manager, error) {
+func newManager(config *rest.Config, o options, c bootstrap.Cluster, caches cache.Options) (manager.Manager, error) {
 	scheme := runtime.NewScheme()
 	utilruntime.Must(clientgoscheme.AddToScheme(scheme))
 	utilruntime.Must(v1alpha1.AddToScheme(scheme))
-	config.QPS = -1 // rely on API Priority and Fairness; a client-side limit would delay grants
 	return ctrl.NewManager(config, ctrl.Options{
 		Scheme:                        scheme,
+		MapperProvider:                func(*rest.Config, *http.Client) (meta.RESTMapper, error) { return c.Kinds, nil },
 		Cache:                         caches,
 		Client:                        controllers.ClientOptions(),
 		Metrics:                       metricsOptions(o),
@@ -221,7 +197,7 @@ func newManager(config *rest.Config, o options, namespace string, caches cache.O
 		LeaderElection:                o.leaderElect,
 		LeaderElectionConfig:          withOwnConnection(config),
 		LeaderElectionID:              diagnosis.LeaderLease,
-		LeaderElectionNamespace:       namespace,
+		LeaderElectionNamespace:       c.Self.Namespace,
 		LeaderElectionReleaseOnCancel: true, // the process exits when the manager does
 	})
 }
