@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/keys"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
+	"github.com/distlock-dev/distlock/controllers/internal/reconnect"
 	"github.com/distlock-dev/distlock/controllers/internal/scope"
 )
 
@@ -56,6 +57,7 @@ type Reconciler struct {
 	metrics   *metrics.Collector
 	queue     *lockQueue // nil until the controller starts
 	scope     *scope.Scope
+	caches    reconnect.Caches
 	histories *history.Recorder
 	scanner   *adoption.Scanner // nil without WatchPolicies
 }

@@ -72,7 +72,7 @@ func (r *Reconciler) CacheOptions() cache.Options {
 	if marked, err := labels.NewRequirement(v1alpha1.GatedLabel, selection.Exists, nil); err == nil { // it is valid
 		gated = gated.Add(*marked)
 	}
-	return cache.Options{NewInformer: r.scope.NewInformer, DefaultTransform: policies.StripOther, ByObject: map[client.Object]cache.ByObject{
+	return cache.Options{NewInformer: r.caches.Track(r.scope.NewInformer), DefaultTransform: policies.StripOther, ByObject: map[client.Object]cache.ByObject{
 		&batchv1.Job{}:        {Label: gated, Transform: r.memory.Transform},
 		&corev1.Pod{}:         {Label: gated, Transform: r.memory.Transform},
 		&v1alpha1.LockClaim{}: {Transform: r.memory.Transform},

@@ -169,7 +169,8 @@ func TestWatch_RelistKeepsOrder_Slow(t *testing.T) {
 func (n *network) expireWatches(t *testing.T, resource string) (unblock func()) {
 	t.Helper()
 	reached, unblock := n.block(func(req *http.Request) bool {
-		return req.Method == http.MethodGet && resourceOf(req) == resource && !resumesWatch(req)
+		asksForVersion := req.URL.Query().Get("limit") == "1"
+		return req.Method == http.MethodGet && resourceOf(req) == resource && !resumesWatch(req) && !asksForVersion
 	})
 	t.Cleanup(unblock)
 	var onResponse atomic.Bool

@@ -1,4 +1,5 @@
-// Package retry is the retry policy of the Go client and the plugin: which API errors are temporary, and for how long.
+// Package retry is the retry policy of the Go client, the plugin and the controller's watches: which API errors are
+// temporary, and for how long.
 package retry
 
 import (

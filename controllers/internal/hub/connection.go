@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/reconnect"
 )
 
 // Connection is the transport to a hub's API server.
@@ -63,7 +64,9 @@ func dial(kubeconfig []byte, dir string) (Connection, error) {
 	}
 	c := Connection{Namespace: namespace}
 	c.Watch = func(ctx context.Context, changed func(before, after *v1alpha1.LockClaim)) (client.Reader, func() bool, error) {
-		claims, err := cache.New(config, cache.Options{Scheme: scheme, Mapper: mapper, DefaultNamespaces: map[string]cache.Config{namespace: {}}})
+		claims, err := cache.New(config, cache.Options{
+			Scheme: scheme, Mapper: mapper, DefaultNamespaces: map[string]cache.Config{namespace: {}}, NewInformer: reconnect.NewInformer,
+		})
 		if err != nil {
 			return nil, nil, err
 		}

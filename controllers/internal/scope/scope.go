@@ -13,14 +13,15 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
-	"k8s.io/client-go/metadata/metadatainformer"
 	"k8s.io/client-go/rest"
 	toolscache "k8s.io/client-go/tools/cache"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/config/policy"
+	"github.com/distlock-dev/distlock/controllers/internal/reconnect"
 )
 
 // +kubebuilder:rbac:groups="",resources=namespaces,verbs=list;watch
@@ -113,8 +114,8 @@ func (s *Scope) Follow(ctx context.Context, config *rest.Config) error {
 		s.setSelector(selector)
 	}
 	_, bindings := toolscache.NewInformerWithOptions(toolscache.InformerOptions{
-		ListerWatcher: toolscache.NewListWatchFromClient(api.AdmissionregistrationV1().RESTClient(), "validatingadmissionpolicybindings", "",
-			fields.OneTermEqualSelector(metav1.ObjectNameField, policy.ScopeBinding)),
+		ListerWatcher: reconnect.Promptly(toolscache.NewListWatchFromClient(api.AdmissionregistrationV1().RESTClient(), "validatingadmissionpolicybindings", "",
+			fields.OneTermEqualSelector(metav1.ObjectNameField, policy.ScopeBinding))),
 		ObjectType: &admissionregistrationv1.ValidatingAdmissionPolicyBinding{},
 		Handler:    toolscache.ResourceEventHandlerFuncs{AddFunc: update, UpdateFunc: func(_, o any) { update(o) }},
 	})
@@ -129,7 +130,13 @@ func (s *Scope) Follow(ctx context.Context, config *rest.Config) error {
 
 // watchNamespaces returns when the existing namespaces are known.
 func (s *Scope) watchNamespaces(ctx context.Context, api metadata.Interface) {
-	informer := metadatainformer.NewFilteredMetadataInformer(api, corev1.SchemeGroupVersion.WithResource("namespaces"), "", 0, nil, nil).Informer()
+	namespaces := api.Resource(corev1.SchemeGroupVersion.WithResource("namespaces"))
+	informer := reconnect.NewInformer(&toolscache.ListWatch{
+		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+			return namespaces.List(ctx, o)
+		},
+		WatchFuncWithContext: namespaces.Watch,
+	}, &metav1.PartialObjectMetadata{}, 0, nil)
 	_ = informer.SetTransform(func(o any) (any, error) { // fails only after the start
 		m := o.(*metav1.PartialObjectMetadata)
 		m.Annotations = nil

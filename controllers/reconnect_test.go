@@ -1,0 +1,57 @@
+package controllers_test
+
+import (
+	"net/http"
+	"testing"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// A waiter is deleted while its watch is broken. The next watch is open but has not delivered the deletion when the
+// lock becomes free.
+func TestReconnect_NoGrantToDeletedRequest(t *testing.T) {
+	t.Parallel()
+	for resource, request := range map[string]func(t *testing.T, ns string) client.Object{
+		"lockclaims": func(t *testing.T, ns string) client.Object {
+			t.Helper()
+			return claimOn(t, ns, "gone", "nightly", new(int32(3600)))
+		},
+		"jobs": func(t *testing.T, ns string) client.Object {
+			t.Helper()
+			return jobOn(t, ns, "gone", "nightly")
+		},
+	} {
+		t.Run(resource, func(t *testing.T) {
+			t.Parallel()
+			ns := namespace(t)
+			c := startController(t, ns)
+			newHolder(t, ns, "nightly", 3600)
+			gone := request(t, ns)
+			l := untilQueued(t, ns, "nightly", 1)
+
+			reached, unblock := c.block(func(req *http.Request) bool { return resourceOf(req) == resource && req.URL.Query().Has("watch") })
+			t.Cleanup(unblock)
+			c.mu.Lock()
+			for _, body := range c.open[resource] {
+				body.end()
+			}
+			c.mu.Unlock()
+			await(t, reached, "a new watch on "+resource)
+			c.watchMutex(resource).Lock()
+			t.Cleanup(c.watchMutex(resource).Unlock)
+			fixture.Must(t, admin.Delete(t.Context(), gone, client.PropagationPolicy("Background")))
+			unblock()
+
+			// Another replica has removed the waiter, and the holder has released the lock.
+			token := l.Status.FencingToken
+			fixture.Must(t, admin.Status().Patch(t.Context(), l, client.RawPatch("application/merge-patch+json", []byte(`{"status":{"holders":null,"queue":null}}`))))
+			l = untilLock(t, ns, "nightly", "reconciled", func(l *v1alpha1.DistLock) bool { return l.Status.Waiting == 0 })
+			if l.Status.FencingToken != token {
+				t.Errorf("the lock was granted: %+v", l.Status)
+			}
+		})
+	}
+}
