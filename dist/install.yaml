@@ -4585,6 +4585,70 @@ kind: FlowSchema
 metadata:
   labels:
     app.kubernetes.io/name: distlock
+  name: distlock
+spec:
+  distinguisherMethod:
+    type: ByUser
+  matchingPrecedence: 8000
+  priorityLevelConfiguration:
+    name: distlock
+  rules:
+  - nonResourceRules:
+    - nonResourceURLs:
+      - '*'
+      verbs:
+      - get
+    resourceRules:
+    - apiGroups:
+      - '*'
+      namespaces:
+      - distlock-system
+      resources:
+      - '*'
+      verbs:
+      - '*'
+    - apiGroups:
+      - '*'
+      clusterScope: true
+      namespaces:
+      - '*'
+      resources:
+      - '*'
+      verbs:
+      - '*'
+    subjects:
+    - kind: ServiceAccount
+      serviceAccount:
+        name: distlock-controller-manager
+        namespace: distlock-system
+  - resourceRules:
+    - apiGroups:
+      - distlock.dev
+      namespaces:
+      - '*'
+      resources:
+      - distlocks
+      - distlocks/status
+      - lockclaims
+      - lockclaims/status
+      verbs:
+      - get
+      - list
+      - watch
+      - create
+      - update
+      - patch
+      - delete
+    subjects:
+    - group:
+        name: system:authenticated
+      kind: Group
+---
+apiVersion: flowcontrol.apiserver.k8s.io/v1
+kind: FlowSchema
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
   name: distlock-leader-election
 spec:
   distinguisherMethod:
@@ -4609,3 +4673,21 @@ spec:
       serviceAccount:
         name: distlock-controller-manager
         namespace: distlock-system
+---
+apiVersion: flowcontrol.apiserver.k8s.io/v1
+kind: PriorityLevelConfiguration
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock
+spec:
+  limited:
+    lendablePercent: 50
+    limitResponse:
+      queuing:
+        handSize: 6
+        queueLengthLimit: 50
+        queues: 128
+      type: Queue
+    nominalConcurrencyShares: 30
+  type: Limited

@@ -39,6 +39,11 @@ topologySpreadConstraints: # the labelSelector is added
 podDisruptionBudget:
   enabled: true
 
+# Gives requests for locks their own share of the API server, so that other workloads cannot delay renewals. See
+# docs/operations/shared-clusters.md.
+priorityLevel:
+  enabled: true
+
 labels: {}         # for every object
 podLabels: {}      # for the controller's pods
 podAnnotations: {} # for the controller's pods

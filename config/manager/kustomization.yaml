@@ -7,3 +7,4 @@ resources:
 - disruption_budget.yaml
 - metrics_service.yaml
 - flow_schema.yaml
+- priority_level.yaml

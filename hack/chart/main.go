@@ -19,6 +19,9 @@ const chart = "charts/distlock"
 // handwritten lists the kinds whose templates are not generated.
 var handwritten = []string{"Namespace", "Deployment", "PodDisruptionBudget"}
 
+// priorityLevelEnabled is also true if the value is missing, as after helm upgrade --reuse-values.
+const priorityLevelEnabled = `ne (toString (.Values.priorityLevel).enabled) "false"`
+
 func main() {
 	if err := write(); err != nil {
 		fmt.Fprintln(os.Stderr, "chart:", err)
@@ -49,15 +52,19 @@ func write() error {
 	}
 	isCRD := func(document string) bool { return kind(document) == "CustomResourceDefinition" }
 	isPolicy := func(document string) bool { return strings.Contains(kind(document), "AdmissionPolicy") }
+	isPriorityLevel := func(document string) bool {
+		return strings.Contains(document, "apiVersion: flowcontrol.") && strings.Contains(document, "\n  name: distlock\n")
+	}
 	both := without(newer, func(d string) bool { return !slices.Contains(older, d) })
 	for file, text := range map[string]string{
-		"crds.yaml":         templates("", without(both, func(d string) bool { return !isCRD(d) })),
-		"roles.yaml":        templates("", without(both, func(d string) bool { return isCRD(d) || isPolicy(d) })),
-		"policies.yaml":     templates("", without(both, func(d string) bool { return !isPolicy(d) })),
-		"gate-policy.yaml":  templates(`include "distlock.gate.policy" .`, without(newer, func(d string) bool { return slices.Contains(older, d) })),
-		"gate-webhook.yaml": templates(`include "distlock.gate.webhook" .`, without(older, func(d string) bool { return slices.Contains(newer, d) })),
-		"alerts.yaml":       templates(".Values.alerts.enabled", alerts),
-		"monitor.yaml":      templates(".Values.serviceMonitor.enabled", monitor),
+		"crds.yaml":           templates("", without(both, func(d string) bool { return !isCRD(d) })),
+		"roles.yaml":          templates("", without(both, func(d string) bool { return isCRD(d) || isPolicy(d) || isPriorityLevel(d) })),
+		"priority-level.yaml": templates(priorityLevelEnabled, without(both, func(d string) bool { return !isPriorityLevel(d) })),
+		"policies.yaml":       templates("", without(both, func(d string) bool { return !isPolicy(d) })),
+		"gate-policy.yaml":    templates(`include "distlock.gate.policy" .`, without(newer, func(d string) bool { return slices.Contains(older, d) })),
+		"gate-webhook.yaml":   templates(`include "distlock.gate.webhook" .`, without(older, func(d string) bool { return slices.Contains(newer, d) })),
+		"alerts.yaml":         templates(".Values.alerts.enabled", alerts),
+		"monitor.yaml":        templates(".Values.serviceMonitor.enabled", monitor),
 	} {
 		if err := os.WriteFile(filepath.Join(chart, "templates", "generated", file), []byte(text), 0o644); err != nil {
 			return err

@@ -123,9 +123,18 @@ func TestChart_EachValueTakesEffect(t *testing.T) {
 	if digest := "sha256:" + strings.Repeat("0", 64); !strings.Contains(rendered("--set=image.tag=v1,image.digest="+digest), `distlock@`+digest+`"`) {
 		t.Error("a digest does not count")
 	}
-	without := rendered("--set=podDisruptionBudget.enabled=false,gate=webhook,webhook.port=10250")
+	without := rendered("--set=podDisruptionBudget.enabled=false,priorityLevel.enabled=false,gate=webhook,webhook.port=10250")
 	if strings.Contains(without, "PodDisruptionBudget") || !strings.Contains(without, "targetPort: 10250") || !strings.Contains(without, "--webhook-bind-address=:10250") {
 		t.Errorf("renders\n%s", without)
+	}
+	// helm upgrade --reuse-values omits the default of a new value, as null does.
+	for manifests, want := range map[string]bool{without: false, plain: true, rendered("--set=priorityLevel=null"): true} {
+		all := objects(t, manifests)
+		for _, name := range []string{"PriorityLevelConfiguration/distlock", "FlowSchema/distlock"} {
+			if got := all[name] != nil; got != want {
+				t.Errorf("%s is rendered: %t, want %t", name, got, want)
+			}
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package install
 
 import (
 	"context"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,10 +30,16 @@ func TestInstall_OtherNamespace(t *testing.T) {
 	fixture.Must(t, testEnv.AwaitPolicies(t.Context()))
 	t.Cleanup(func() { fixture.Must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests
 
+	controllerConfig, err := testEnv.ServiceAccountConfig(t.Context(), elsewhere, v1alpha1.ControllerServiceAccount)
+	fixture.Must(t, err)
+	awaitLevel(t, controllerConfig, http.MethodGet, "/apis/batch/v1/namespaces/shop/jobs/any", "distlock")
+
 	awaitPermissions(t, v1alpha1.ControllerNamespace, false)
-	if log := startController(t, v1alpha1.ControllerNamespace).Log(); !strings.Contains(log, "installed in another namespace") {
+	old := startController(t, v1alpha1.ControllerNamespace)
+	if log := old.Log(); !strings.Contains(log, "installed in another namespace") {
 		t.Errorf("the controller of the old namespace does not explain its missing permissions:\n%s", log)
 	}
+	fixture.Must(t, old.Stop())
 	testEnv.Shell(t, tree, elsewhere, "kubectl create clusterrolebinding second --clusterrole=distlock-manager-role --serviceaccount=distlock-system:distlock-controller-manager")
 	awaitPermissions(t, v1alpha1.ControllerNamespace, true)
 	if log := startController(t, v1alpha1.ControllerNamespace).Log(); !strings.Contains(log, "system:serviceaccount:locks:distlock-controller-manager") {
@@ -62,14 +69,14 @@ func awaitPermissions(t *testing.T, namespace string, want bool) {
 }
 
 // startController starts the controller with the service account of a namespace. It returns when the controller has
-// begun to work, or has ended.
+// begun to work, has reported that it lacks permissions, or has ended.
 func startController(t *testing.T, namespace string) *faults.Replica {
 	t.Helper()
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), namespace, v1alpha1.ControllerServiceAccount)
 	fixture.Must(t, err)
 	r := faults.StartReplica(t, testEnv.Cluster, faults.ReplicaOptions{Kubeconfig: kubeconfig, Once: true})
 	fixture.Until(t, "the controller leads or has ended", func() bool {
-		return r.Process().Exited() || strings.Contains(r.Log(), "uccessfully acquired lease")
+		return r.Process().Exited() || strings.Contains(r.Log(), "uccessfully acquired lease") || strings.Contains(r.Log(), "lacks permissions")
 	})
 	return r
 }
