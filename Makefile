@@ -187,6 +187,11 @@ bench: ## Benchmark DistLock and its alternatives. BENCH_ARGS='-n 20 -only clien
 soak: ## Run 200 CronJobs for 30 minutes under faults. SOAK_ARGS=-soak.time=2m shortens it.
 	@$(with_control_plane) && go test -C test ./chaos/soak -count 1 -timeout 0 -v -soak.time=30m -soak.kill=1m -soak.calm=6m -soak.locks=20 -soak.cronjobs=200 $(SOAK_ARGS)
 
+.PHONY: recovery
+recovery: KUBERNETES ?= newest
+recovery: ## Measure the recovery from API server faults and floods, in about six minutes. RECOVERY_ARGS are flags for go test.
+	@$(with_control_plane) && go test -C test ./chaos/recovery -count 1 -timeout 20m -v $(RECOVERY_ARGS)
+
 .PHONY: faults
 faults: ## Check linearizability under random faults. Example: FAULTS_ARGS='-faults.time=10m -faults.seed=7'.
 	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql || echo "faults: without PostgreSQL, so NOTHING is checked" >&2

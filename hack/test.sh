@@ -49,10 +49,10 @@ compat)
   run test ./integration/policy ./integration/jobs
   ;;
 all)
-  # make faults, make e2e and make test-ecosystem run the other suites.
+  # make faults, make recovery, make e2e and make test-ecosystem run the other suites.
   flags=(-skip=TestLinearizability_UnderAllFaults "${flags[@]}")
   slowest=(./e2e/upgrade ./chaos/restart ./integration/tenants ./chaos/adoption ./integration/jobs ./chaos/fleet) # they start first
-  suites=$(go list -C test "${slowest[@]}" ./... | grep -v -e '/e2e/containers$' -e '/ecosystem')
+  suites=$(go list -C test "${slowest[@]}" ./... | grep -v -e '/e2e/containers$' -e '/ecosystem' -e '/chaos/recovery$')
   # gotestsum reports any other output as an error.
   output=$(hack/oldest-client-go.sh 2>&1) || { echo "$output" >&2; failed=1; }
   compile # real-time tests miss their leases while the compiler occupies every core

@@ -26,6 +26,8 @@ type Program struct {
 	Args, Env     []string
 	// Once leaves the process ended when it exits.
 	Once bool
+	// RestartDelay returns the delay before each restart. The default is one second.
+	RestartDelay func() time.Duration
 
 	mu     sync.Mutex
 	proc   *process.Process
@@ -71,7 +73,7 @@ func (p *Program) keep(ctx context.Context, proc *process.Process) (err error) {
 		again := false
 		select {
 		case <-proc.Done():
-			again = !p.Once && Pause(ctx, restartDelay)
+			again = !p.Once && Pause(ctx, p.nextDelay())
 		case <-ctx.Done():
 		}
 		if !again {
@@ -81,6 +83,13 @@ func (p *Program) keep(ctx context.Context, proc *process.Process) (err error) {
 		proc, err = p.start()
 	}
 	return err
+}
+
+func (p *Program) nextDelay() time.Duration {
+	if p.RestartDelay == nil {
+		return restartDelay
+	}
+	return p.RestartDelay()
 }
 
 func (p *Program) start() (*process.Process, error) {
