@@ -38,9 +38,23 @@ func inEachLanguage(t *testing.T, test func(t *testing.T, program []string)) {
 			if _, err := exec.LookPath(program[0]); err != nil {
 				suite.MissingTool(t, program[0], "add it to PATH")
 			}
+			if program[0] == "java" {
+				program = []string{"java", "-cp", compileJavaClient(t), program[1]}
+			}
 			test(t, program)
 		})
 	}
+}
+
+// compileJavaClient returns the class path that the Java example needs.
+func compileJavaClient(t *testing.T) string {
+	t.Helper()
+	classes := t.TempDir()
+	out, err := exec.CommandContext(t.Context(), "javac", "-d", classes, "../clients/java/DistLock.java").CombinedOutput()
+	if err != nil {
+		t.Fatal(err, string(out))
+	}
+	return classes
 }
 
 // store is the resource that the examples write to. It rejects a token below the highest one that it has seen.

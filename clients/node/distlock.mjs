@@ -1,0 +1,330 @@
+// Holds DistLocks through `kubectl distlock agent`. See docs/tasks/agent.md in the DistLock repository.
+//
+//   await distlock.hold("orders", { key: orderId, waitSeconds: 30 }, ({ token, signal }) => charge(orderId, token, signal));
+//
+// The agent keeps the lock for as long as one connection stays open, so only the end of the callback closes it.
+import { AsyncLocalStorage } from "node:async_hooks";
+import net from "node:net";
+import { setImmediate, setTimeout as sleep } from "node:timers/promises";
+
+// All durations are in seconds.
+const POLL = 0.1; // how often a connection is read
+const AGENT_TIMEOUT = 30; // how long the agent can take to respond, beyond the requested wait
+const MAX_SILENCE = 5; // a working agent sends a line at least every three seconds
+const MIN_PATIENCE = 0.3; // for a confirmation; the next holder starts at least 0.6 seconds after the deadline
+
+/** The base of all errors. */
+export class LockError extends Error {
+  /** @param {string} message */
+  constructor(message, lock = "") {
+    super(message);
+    this.name = new.target.name;
+    /** The requested name, which tells a nested request's error apart. */
+    this.lock = lock;
+  }
+}
+/** The lock is held, by others or by an enclosing callback. The callback has not run. */
+export class Busy extends LockError {}
+/** The agent or the cluster is unavailable or overloaded. The callback has not run. */
+export class Unavailable extends LockError {}
+/** The request is invalid or not permitted, or the lock does not exist. The callback has not run. */
+export class Invalid extends LockError {}
+/** The work named by `once` has already succeeded. The callback has not run. */
+export class AlreadyDone extends LockError {}
+/** The hold has ended early, so another holder might have overlapped the callback. */
+export class Lost extends LockError {}
+/** The callback has succeeded, but its `once` record is not known to be stored, so the work can run again. */
+export class NotRecorded extends LockError {}
+
+/**
+ * @typedef {object} Options The options of the agent's API, and a signal.
+ * @property {number} [waitSeconds] The default is to wait indefinitely.
+ * @property {number} [leaseSeconds]
+ * @property {number} [aheadSeconds]
+ * @property {"Exclusive" | "Shared"} [mode]
+ * @property {number} [permits]
+ * @property {string} [key]
+ * @property {string} [once]
+ * @property {boolean} [reentrant]
+ * @property {string} [reason]
+ * @property {string} [link]
+ * @property {AbortSignal} [signal] Ends the wait, or asks the callback to stop. It never releases a lock in use.
+ */
+
+/**
+ * @typedef {object} Hold One acquisition of a lock.
+ * @property {bigint} token The fencing token. Send it with every write.
+ * @property {string} slot The comma-separated slots, if the lock has any.
+ * @property {AbortSignal} signal Aborted after a loss, or with the caller's signal. A blocked event loop delays it.
+ * @property {() => Promise<void>} check Rejects with Lost unless the lock is still held. Past the deadline, it waits
+ * for the agent's confirmation.
+ */
+
+/** @type {AsyncLocalStorage<Holder>} */
+const innermost = new AsyncLocalStorage();
+
+/**
+ * Holds a lock, or several comma-separated ones, until the callback has settled, and returns its result.
+ * @template T
+ * @param {string} lock
+ * @param {Options} options
+ * @param {(hold: Hold) => T | PromiseLike<T>} work
+ * @returns {Promise<T>}
+ */
+export async function hold(lock, { signal, ...options }, work) {
+  const holder = await acquire(lock, options, signal);
+  const cancel = () => holder.stop.abort(signal?.reason);
+  signal?.addEventListener("abort", cancel);
+  let succeeded = false;
+  try {
+    await holder.check().catch((error) => { // the process might have been paused since the grant
+      throw new Unavailable(error.message, lock);
+    });
+    signal?.throwIfAborted();
+    holder.watch().catch(() => {}); // the signal reports the loss
+    const held = { token: holder.token, slot: holder.slot, signal: holder.stop.signal, check: () => holder.check() };
+    const result = await innermost.run(holder, work, held);
+    const canceled = signal?.aborted;
+    await holder.check();
+    if (options.once && canceled) throw new NotRecorded("the callback returned after its signal was aborted", lock);
+    succeeded = true;
+    return result;
+  } finally {
+    signal?.removeEventListener("abort", cancel);
+    await holder.release(succeeded, succeeded && Boolean(options.once));
+  }
+}
+
+/** @type {(lock: string, options: Options, signal?: AbortSignal) => Promise<Holder>} */
+async function acquire(lock, options, signal) {
+  signal?.throwIfAborted();
+  if (typeof lock !== "string") throw new Invalid(`lock: ${lock}: must be a string`);
+  let outer = innermost.getStore();
+  while (outer?.ended) outer = outer.outer; // a task can outlive the callback that started it
+  // The agent rejects a null key. If an undefined key were omitted, the request would lock the parent.
+  const body = JSON.stringify({ ...options, within: outer?.id }, (_, value) => value ?? null);
+  const patience = Math.max(options.waitSeconds ?? Infinity, 0) + AGENT_TIMEOUT;
+  const stream = new Request("POST", "/v1/locks/" + encodeURIComponent(lock).replaceAll(".", "%2E"), patience, body);
+  const { status, line } = await stream.response({ signal });
+  if (status === 200) return new Holder(lock, stream, line, outer);
+  stream.close();
+  signal?.throwIfAborted();
+  if (status === 204) throw new AlreadyDone(`the work "${options.once}" has already succeeded`, lock);
+  if (status <= 0) throw new Unavailable(`no response from the agent: ${line.error}`, lock);
+  const kinds = { 408: Unavailable, 409: Busy, 410: Lost, 502: Unavailable, 503: Unavailable };
+  throw new (kinds[/** @type {keyof kinds} */ (status)] ?? Invalid)(line.error, lock);
+}
+
+/** Tracks whether a lock is still held. */
+class Holder {
+  stop = new AbortController();
+  ended = false;
+  loss = "";
+  silentAt = new Time();
+  /** @type {Promise<void> | undefined} */
+  confirming;
+
+  /** @param {string} lock @param {Request} stream @param {Line} first @param {Holder} [outer] */
+  constructor(lock, stream, first, outer) {
+    this.lock = lock;
+    this.stream = stream;
+    this.outer = outer;
+    this.id = first.id;
+    this.token = BigInt(first.token);
+    this.slot = first.slot;
+    this.deadline = first.sentAfter;
+    this.extend(first, true);
+  }
+
+  async check() {
+    await this.readLines();
+    while (!this.ended && !this.loss && this.deadline.left() <= 0) {
+      this.confirming ??= this.confirm().finally(() => (this.confirming = undefined));
+      await this.confirming;
+      await this.readLines();
+    }
+    if (this.ended) throw new Lost("the lock was released when its callback ended", this.lock);
+    if (!this.loss) return;
+    const error = new Lost(`the lock was lost: ${this.loss}`, this.lock);
+    this.stop.abort(error);
+    throw error;
+  }
+
+  async watch() {
+    for (;;) {
+      await sleep(POLL * 1000);
+      await this.check();
+    }
+  }
+
+  async readLines() {
+    await this.stream.poll();
+    for (const line of this.stream.lines.splice(0)) {
+      this.loss ||= line.lost;
+      this.extend(line, false);
+    }
+    this.loss ||= this.stream.failure;
+  }
+
+  /** @param {Line} line @param {boolean} restore */
+  extend(line, restore) {
+    this.silentAt = new Time().plus(Math.min(line.validForSeconds, MAX_SILENCE));
+    const promised = line.sentAfter.plus(line.validForSeconds);
+    const mayExtend = restore || this.deadline.left() > 0;
+    if (mayExtend && promised.left() > this.deadline.left()) this.deadline = promised;
+  }
+
+  /** Asks the agent. A silent agent gets little time, so that the loss is reported before a successor starts. */
+  async confirm() {
+    const request = new Request("GET", `/v1/holds/${this.id}`, MIN_PATIENCE);
+    const { status, line } = await request.response({ keepWaiting: () => this.agentIsWorking() });
+    request.close();
+    if (status === 200) return this.extend(line, true);
+    if (status === DISCONNECTED) { // the agent drops a connection if the event loop blocks before the request is sent
+      await sleep(POLL * 1000);
+      if (await this.agentIsWorking()) return;
+    }
+    this.loss ||= line.error;
+  }
+
+  async agentIsWorking() {
+    await this.readLines();
+    return !this.loss && this.silentAt.left() > 0;
+  }
+
+  /** @param {boolean} succeeded @param {boolean} record */
+  async release(succeeded, record) {
+    this.ended = true;
+    try {
+      if (this.loss && !succeeded) return; // the agent might not respond, and closing the stream is enough
+      const request = new Request("DELETE", `/v1/holds/${this.id}${record ? "?done=true" : ""}`, AGENT_TIMEOUT);
+      const { status, line } = await request.response();
+      request.close();
+      if (succeeded && status === 410) throw new Lost(`the lock was lost: ${line.error}`, this.lock);
+      if (record && status !== 204) throw new NotRecorded(`the work might not be recorded: ${line.error}`, this.lock);
+    } finally {
+      this.stream.close();
+    }
+  }
+}
+
+/** A time on two clocks, because the monotonic one stops during a suspend and the wall clock can be set back. */
+class Time {
+  constructor(monotonic = performance.now(), wall = Date.now()) {
+    this.monotonic = monotonic;
+    this.wall = wall;
+  }
+
+  /** @param {number} seconds */
+  plus(seconds) {
+    return new Time(this.monotonic + seconds * 1000, this.wall + seconds * 1000);
+  }
+
+  left() {
+    return Math.min(this.monotonic - performance.now(), this.wall - Date.now()) / 1000;
+  }
+}
+
+/** A line from the agent. Each kind of line sets only some fields. */
+class Line {
+  id = "";
+  token = "";
+  slot = "";
+  validForSeconds = 0;
+  lost = "";
+  error = "";
+  sentAfter = new Time();
+
+  /** @param {Partial<Line>} fields */
+  constructor(fields) {
+    Object.assign(this, fields);
+  }
+}
+
+// The statuses of a request without a response.
+const DISCONNECTED = 0;
+const GAVE_UP = -1;
+
+/** An HTTP/1.0 request. An HTTP library would hide when a line arrived, and might use a proxy or a timeout. */
+class Request {
+  /** @type {Line[]} */
+  lines = [];
+  status = 0;
+  inBody = false;
+  failure = "";
+  buffer = "";
+  emptyAt = new Time(); // every line that has not been received was sent after this time
+  wake = () => {};
+
+  /** @param {string} method @param {string} path @param {number} patience */
+  constructor(method, path, patience, body = "") {
+    const address = process.env.DISTLOCK_AGENT || "127.0.0.1:7717";
+    const [, host, port] = /^([^:]*):(\d+)$/.exec(address) ?? [];
+    if (!(Number(port) < 65536)) throw new Invalid(`DISTLOCK_AGENT: "${address}": must be a host and a port, such as 127.0.0.1:7717`);
+    const secret = process.env.DISTLOCK_AGENT_SECRET ?? "";
+    if (/[\r\n]/.test(secret)) throw new Invalid("DISTLOCK_AGENT_SECRET: contains a line break: remove it, also for the agent");
+    const head = `${method} ${path} HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer ${secret}\r\n`;
+    this.patience = patience; // counts down only while waiting, so a blocked event loop does not use it up
+    this.socket = net.connect(Number(port), host).setEncoding("utf8");
+    this.socket.on("data", (text) => this.receive(String(text)));
+    this.socket.on("error", (error) => this.fail(error.message));
+    this.socket.on("end", () => this.fail("the agent has closed the connection"));
+    this.socket.write(`${head}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`);
+  }
+
+  /** @param {string} text */
+  receive(text) {
+    const complete = (this.buffer + text).split("\n");
+    this.buffer = complete.pop() ?? "";
+    try {
+      for (const line of complete) {
+        if (this.inBody) this.lines.push(new Line({ ...JSON.parse(line), sentAfter: this.emptyAt }));
+        this.status ||= Number(line.slice(9, 12));
+        this.inBody ||= line === "\r";
+      }
+    } catch (error) {
+      this.fail(String(error));
+    }
+    this.wake();
+  }
+
+  /** @param {string} reason */
+  fail(reason) {
+    this.failure ||= reason || "the connection has failed";
+    this.wake();
+  }
+
+  /** Lets the event loop deliver everything that has arrived. It reads its sockets between two immediates. */
+  async poll() {
+    const before = new Time();
+    await setImmediate();
+    await setImmediate();
+    if (!this.buffer) this.emptyAt = before;
+  }
+
+  /**
+   * Waits for the status and the first line of the body. `keepWaiting` can extend the patience.
+   * @param {{ signal?: AbortSignal, keepWaiting?: () => Promise<boolean> }} options
+   */
+  async response({ signal, keepWaiting } = {}) {
+    const withoutBody = (/** @type {number} */ status, error = "") => ({ status, line: new Line({ error }) });
+    for (;;) {
+      const mayWait = this.patience > 0 || (await keepWaiting?.());
+      await this.poll();
+      const line = this.lines.shift();
+      if (line) return { status: this.status, line };
+      if (this.status === 204) return withoutBody(204);
+      if (this.failure) return withoutBody(DISCONNECTED, this.failure);
+      if (!mayWait || signal?.aborted) return withoutBody(GAVE_UP, "the agent has not responded in time");
+      this.patience -= POLL;
+      await new Promise((resolve) => {
+        this.wake = () => resolve(undefined);
+        setTimeout(this.wake, POLL * 1000).unref();
+      });
+    }
+  }
+
+  close() {
+    this.socket.destroy();
+  }
+}
