@@ -1,0 +1,89 @@
+package clients
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// process is an agent, or a driver: a program in testdata that runs one command per line with a client.
+//
+//	hold LOCK [OPTION=VALUE...]  acquires the lock, logs and prints "held TOKEN SLOT", and runs the following commands in
+//	                             its block; then prints "ok", "failed", "canceled", or the client's error and its message
+//	end, fail                    ends the block normally, or with an error of its own
+//	write                        checks the hold, and logs and prints "written", or prints "Lost"
+//	await-loss                   prints "notified" once the client has reported a loss on its own
+//	block SECONDS                keeps the whole runtime busy, if the language allows that
+//	cancel                       cancels the block without an exception (Node and Java)
+//	cancel-soon                  cancels the next request after a second
+//	advance-clock                advances only the wall clock by a day, as a suspend does (Python and Node)
+type process struct {
+	t     *testing.T
+	cmd   *exec.Cmd
+	input io.Writer
+	lines chan string
+}
+
+func start(t *testing.T, command []string, environment ...string) *process {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
+	cmd.Env = append(os.Environ(), environment...)
+	cmd.Stderr = t.Output()
+	input, err := cmd.StdinPipe()
+	fixture.Must(t, err)
+	output, err := cmd.StdoutPipe()
+	fixture.Must(t, err)
+	fixture.Must(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it
+	p := &process{t: t, cmd: cmd, input: input, lines: make(chan string, 100)}
+	go func() {
+		defer close(p.lines)
+		for scanner := bufio.NewScanner(output); scanner.Scan(); {
+			p.lines <- scanner.Text()
+		}
+	}()
+	return p
+}
+
+// send writes commands at once, so that the driver's event loop need not run between them.
+func (p *process) send(commands ...string) {
+	p.t.Helper()
+	_, err := fmt.Fprintln(p.input, strings.Join(commands, "\n"))
+	fixture.Must(p.t, err)
+}
+
+// expect returns the rest of the next line, which must start with a prefix.
+func (p *process) expect(prefix string) string {
+	p.t.Helper()
+	select {
+	case line := <-p.lines:
+		rest, found := strings.CutPrefix(line, prefix)
+		if !found {
+			p.t.Fatalf("printed %q, want %q", line, prefix)
+		}
+		return strings.TrimSpace(rest)
+	case <-time.After(fixture.Timeout):
+		p.t.Fatalf("never printed %q", prefix)
+		return ""
+	}
+}
+
+// do is send followed by expect.
+func (p *process) do(command, prefix string) string {
+	p.t.Helper()
+	p.send(command)
+	return p.expect(prefix)
+}
+
+func (p *process) signal(signal syscall.Signal) {
+	p.t.Helper()
+	fixture.Must(p.t, p.cmd.Process.Signal(signal))
+}

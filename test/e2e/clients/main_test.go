@@ -1,0 +1,59 @@
+// Package clients runs the Python, Node and Java clients against the real agent.
+package clients
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/go-logr/logr"
+	ctrl "sigs.k8s.io/controller-runtime"
+
+	"github.com/distlock-dev/distlock/internal/testing/build"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
+)
+
+var (
+	testEnv *env.Env
+	plugin  string
+)
+
+func TestMain(m *testing.M) {
+	ctrl.SetLogger(logr.Discard())
+	os.Exit(env.Main(m, func(ctx context.Context, e *env.Env) (err error) {
+		testEnv = e
+		plugin, err = build.Plugin()
+		if err != nil {
+			return err
+		}
+		controller, err := faults.NewReplica(ctx, e.Cluster, faults.ReplicaOptions{Once: true, Flags: []string{"--leader-elect=false"}})
+		if err != nil {
+			return err
+		}
+		return controller.Start(ctx) // it ends with this process
+	}))
+}
+
+func requireProgram(t *testing.T, program string) {
+	t.Helper()
+	_, err := exec.LookPath(program)
+	if err != nil {
+		suite.MissingTool(t, program, "run make test-tools")
+	}
+}
+
+// run returns the output of a command, which must succeed.
+func run(t *testing.T, dir string, environment []string, command ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), environment...)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%q: %v\n%s", command, err, out)
+	}
+	return string(out)
+}

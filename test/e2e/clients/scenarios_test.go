@@ -1,0 +1,336 @@
+package clients
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+const (
+	// shortLease is in seconds. pastLease outlasts every deadline under it.
+	shortLease = 6
+	pastLease  = 7
+	// endlessLease rules out that an expiry is what frees a lock.
+	endlessLease = 3600
+)
+
+var (
+	expiring    = v1alpha1.DistLockSpec{LeaseDurationSeconds: shortLease, Remember: 10}
+	endless     = v1alpha1.DistLockSpec{LeaseDurationSeconds: endlessLease, Remember: 10}
+	blockAWhile = "block " + strconv.Itoa(pastLease)
+)
+
+// scenario runs with each client.
+type scenario struct {
+	name string
+	spec v1alpha1.DistLockSpec
+	// holds is the number of exclusive holds that the shared log must show. It is 0 if holds may overlap.
+	holds int
+	// except is a language to which the scenario does not apply, and why.
+	except, because string
+	play            func(s *scene)
+}
+
+var scenarios = []scenario{
+	{name: "Contention", spec: endless, holds: 25, play: func(s *scene) {
+		var clients []*process
+		for range 5 {
+			p := s.client()
+			p.send(slices.Repeat([]string{"hold ledger", "write", "write", "end"}, 5)...)
+			clients = append(clients, p)
+		}
+		for _, p := range clients {
+			for _, line := range slices.Repeat([]string{"held", "written", "written", "ok"}, 5) {
+				p.expect(line)
+			}
+		}
+	}},
+	{name: "HolderKilled", spec: endless, holds: 2, play: func(s *scene) {
+		holder := s.holder()
+		next := s.waiter()
+		holder.signal(syscall.SIGKILL)
+		next.expect("held")
+		next.do("write", "written")
+	}},
+	{name: "AgentKilled", spec: expiring, holds: 2, play: func(s *scene) {
+		holder := s.holder()
+		waiter := s.waiter()
+		s.agent.signal(syscall.SIGKILL)
+		holder.do("await-loss", "notified")
+		waiter.expect("Unavailable")
+		waiter.do("hold ledger", "Unavailable")
+		s.startAgent()
+		s.holder()
+		holder.do("write", "Lost")
+		holder.do("end", "Lost")
+	}},
+	{name: "AgentPaused", spec: expiring, holds: 2, play: func(s *scene) {
+		holder := s.holder()
+		holder.send("await-loss")
+		s.agent.signal(syscall.SIGSTOP)
+		s.startAgent()
+		s.holder()
+		if len(holder.lines) == 0 {
+			s.Error("the next holder has started before the loss was reported")
+		}
+		holder.expect("notified")
+		holder.do("write", "Lost")
+		holder.do("fail", "failed") // its own error wins
+	}},
+	{name: "AgentStopping", spec: endless, holds: 1, play: func(s *scene) {
+		holder := s.holder()
+		s.agent.signal(syscall.SIGTERM)
+		holder.do("await-loss", "notified")
+		holder.do("end", "Lost the lock was lost: the agent is shutting down")
+	}},
+	{name: "Revoked", spec: v1alpha1.DistLockSpec{LeaseDurationSeconds: 15}, holds: 2, play: func(s *scene) {
+		holder := s.holder()
+		next := s.client()
+		next.do("hold ledger waitSeconds=0", "Busy") // so that its start does not use up the revoked lease
+		s.revoke()
+		holder.do("await-loss", "notified")
+		next.do("hold ledger waitSeconds=0", "Busy") // the client keeps the lock until its block ends
+		holder.do("write", "Lost")
+		holder.do("end", "Lost")
+		next.do("hold ledger", "held")
+	}},
+	{name: "HolderBlocked", spec: expiring, holds: 2, play: func(s *scene) {
+		holder := s.holder("once=work")
+		next := s.waiter()
+		holder.send(blockAWhile, "write")
+		holder.expect("written")
+		holder.send(blockAWhile, "end")
+		holder.expect("ok")
+		next.expect("held")
+		holder.do("hold ledger once=work", "AlreadyDone")
+	}},
+	{name: "HolderPaused_SlowConfirmation", spec: expiring, holds: 2, play: func(s *scene) {
+		var confirmations atomic.Int32
+		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
+			if r.Method == http.MethodGet {
+				// The agent closes the first connection, as it does if the client has paused before sending its request.
+				if confirmations.Add(1) == 1 && s.driver[0] != "java" {
+					panic(http.ErrAbortHandler)
+				}
+				time.Sleep(pastLease * time.Second)
+			}
+			agent.ServeHTTP(w, r)
+		})
+		holder := s.holder()
+		next := s.waiter()
+		pause(holder)
+		holder.do("write", "written")
+		if confirmations.Load() == 0 {
+			s.Error("the hold was restored without a confirmation")
+		}
+		holder.do("end", "ok")
+		next.expect("held")
+	}},
+	{name: "HolderPaused_NoConfirmation", spec: expiring, holds: 2, play: func(s *scene) {
+		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
+			if r.Method == http.MethodGet {
+				http.Error(w, `{"error":"no API server"}`, http.StatusBadGateway)
+				return
+			}
+			agent.ServeHTTP(w, r)
+		})
+		holder := s.holder()
+		pause(holder)
+		holder.do("write", "Lost the lock was lost: no API server")
+		next := s.client()
+		next.do("hold ledger waitSeconds=0", "Busy") // a client's own timer never releases the lock
+		holder.do("end", "Lost")
+		next.do("hold ledger", "held")
+	}},
+	{name: "HolderPaused_BufferedLines", spec: expiring, holds: 2, play: func(s *scene) {
+		holder := s.holder()
+		holder.signal(syscall.SIGSTOP)
+		time.Sleep(2 * time.Second) // for the agent to send a line
+		s.agent.signal(syscall.SIGSTOP)
+		s.startAgent()
+		s.holder()
+		holder.send("write", "end")
+		holder.signal(syscall.SIGCONT)
+		holder.expect("Lost")
+		holder.expect("Lost")
+	}},
+	{name: "WaiterPaused_BufferedGrant", spec: expiring, holds: 2, play: func(s *scene) {
+		holder := s.holder()
+		waiter := s.waiter()
+		waiter.signal(syscall.SIGSTOP)
+		holder.do("end", "ok")
+		s.AwaitLock("ledger", "granted again", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+		time.Sleep(time.Second) // for the agent to send the grant
+		s.agent.signal(syscall.SIGSTOP)
+		s.startAgent()
+		s.holder()
+		waiter.signal(syscall.SIGCONT)
+		waiter.expect("Unavailable")
+	}},
+	{name: "MachineSuspended", spec: endless, holds: 1, except: "java", because: "its clock cannot be replaced", play: func(s *scene) {
+		holder := s.holder()
+		holder.send("advance-clock")
+		holder.do("write", "written")
+		s.agent.signal(syscall.SIGSTOP)
+		holder.send("advance-clock")
+		holder.do("write", "Lost")
+	}},
+	{name: "Busy", spec: endless, holds: 2, play: func(s *scene) {
+		holder := s.holder()
+		other := s.client()
+		other.do("hold ledger waitSeconds=0", "Busy")
+		other.do("hold ledger waitSeconds=3", "Busy")
+		other.send("cancel-soon")
+		other.do("hold ledger", "canceled")
+		s.AwaitLock("ledger", "without waiters", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 0 })
+		holder.do("end", "ok")
+		other.do("hold ledger waitSeconds=0", "held")
+	}},
+	{name: "Invalid", spec: v1alpha1.DistLockSpec{PerKey: true}, holds: 1, play: func(s *scene) {
+		p := s.client()
+		for _, request := range []string{"missing", "..", "ledger?x", "ledger/../ledger", "ledger leaseSeconds=1"} {
+			p.do("hold "+request, "Invalid")
+		}
+		p.do("hold ledger key=null", "Invalid key: null: must be a string")
+		s.client("DISTLOCK_AGENT_SECRET=wrong").do("hold ledger", "Invalid Authorization")
+		s.client(secret+"\n").do("hold ledger", "Invalid DISTLOCK_AGENT_SECRET")
+		s.client("DISTLOCK_AGENT=http://"+s.address).do("hold ledger", `Invalid DISTLOCK_AGENT`)
+		p.do("hold ledger key=a", "held")
+	}},
+	{name: "Options", spec: v1alpha1.DistLockSpec{Slots: []string{"a", "b"}, MinFencingToken: 1<<53 + 1}, holds: 1, play: func(s *scene) {
+		const reason = `"naïve"<\$1>🔒`
+		got := s.client().do("hold ledger mode=Shared permits=2 leaseSeconds=77 aheadSeconds=5 link=https://example.com/ reason="+reason, "held")
+		lock := s.AwaitLock("ledger", "attributed", func(l *v1alpha1.DistLock) bool { return len(l.Status.Attributions) == 1 })
+		hold := lock.Status.Holders[0]
+		want := strconv.FormatInt(hold.FencingToken, 10) + " a,b"
+		if got != want || int64(float64(hold.FencingToken)) == hold.FencingToken {
+			s.Errorf("holds %q, want %q, with a token that a float would round", got, want)
+		}
+		if hold.Mode != v1alpha1.Shared || ptr.Deref(hold.LeaseDurationSeconds, 0) != 77 {
+			s.Errorf("stored %+v", hold)
+		}
+		attribution := lock.Status.Attributions[0]
+		if attribution.Reason != reason || attribution.Link != "https://example.com/" {
+			s.Errorf("stored %+v", attribution)
+		}
+	}},
+	{name: "ProxyInEnvironment", spec: endless, holds: 1, play: func(s *scene) {
+		proxy := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { s.Error("the proxy was used") }))
+		s.Cleanup(proxy.Close)
+		_, port, _ := strings.Cut(proxy.Listener.Addr().String(), ":")
+		java := "JAVA_TOOL_OPTIONS=-Dhttp.nonProxyHosts= -Dhttp.proxyHost=127.0.0.1 -Dhttp.proxyPort=" + port + " -DsocksProxyHost=127.0.0.1 -DsocksProxyPort=" + port
+		p := s.client("http_proxy="+proxy.URL, "HTTP_PROXY="+proxy.URL, "no_proxy=", "NO_PROXY=", "NODE_USE_ENV_PROXY=1", java)
+		p.do("hold ledger", "held")
+		p.do("end", "ok")
+	}},
+	{name: "Nested", spec: endless, play: func(s *scene) {
+		s.CreateLock("other")
+		p := s.client()
+		token := p.do("hold ledger", "held")
+		p.do("hold other", "held")
+		p.do("hold ledger", "Busy") // it would wait forever
+		p.do("end", "ok")
+		p.do("hold ledger", "Busy")
+		p.do("hold ledger reentrant=true", "held "+token)
+		p.do("end", "ok")
+		p.do("write", "written")
+		p.do("end", "ok")
+		p.do("hold ledger", "held")
+	}},
+	{name: "RunOnce_FailsThenSucceeds", spec: endless, holds: 2, play: func(s *scene) {
+		p := s.holder("once=work")
+		p.do("fail", "failed")
+		p.do("hold ledger once=work", "held")
+		p.do("end", "ok")
+		s.client().do("hold ledger once=work", "AlreadyDone")
+	}},
+	{name: "RunOnce_Revoked", spec: expiring, holds: 2, play: func(s *scene) {
+		p := s.holder("once=work")
+		s.revoke()
+		p.do("await-loss", "notified")
+		p.do("end", "Lost")
+		p.do("hold ledger once=work", "held")
+	}},
+	{name: "RunOnce_Canceled", spec: endless, holds: 2, except: "python3", because: "it cancels with an exception", play: func(s *scene) {
+		p := s.holder("once=work")
+		p.send("cancel")
+		p.do("write", "written")
+		s.client().do("hold ledger waitSeconds=0", "Busy")
+		p.do("end", "NotRecorded")
+		p.do("hold ledger once=work waitSeconds=0", "held")
+	}},
+	{name: "ReleaseResponseLost", spec: endless, holds: 2, play: func(s *scene) {
+		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
+			if r.Method == http.MethodDelete {
+				agent.ServeHTTP(httptest.NewRecorder(), r)
+				panic(http.ErrAbortHandler)
+			}
+			agent.ServeHTTP(w, r)
+		})
+		p := s.holder()
+		p.do("end", "ok")
+		p.do("hold ledger once=work", "held")
+		p.do("end", "NotRecorded")
+		p.do("hold ledger once=work", "AlreadyDone")
+	}},
+	{name: "ReleaseFindsLoss", spec: endless, holds: 1, play: func(s *scene) {
+		p := s.holder()
+		lock := s.AwaitLock("ledger", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+		lock.Status.Holders = nil
+		fixture.Must(s, testEnv.Client().Status().Update(s.Context(), lock))
+		p.do("end", "Lost")
+	}},
+}
+
+// pause stops a process until its deadline has passed.
+func pause(p *process) {
+	p.signal(syscall.SIGSTOP)
+	time.Sleep(pastLease * time.Second)
+	p.signal(syscall.SIGCONT)
+}
+
+// All clients behave alike, and none lets a holder write after its successor has started.
+func TestClients_Scenarios(t *testing.T) {
+	classes := t.TempDir()
+	compile := sync.OnceValue(func() error {
+		return exec.CommandContext(t.Context(), "javac", "-d", classes, "../../../clients/java/DistLock.java", "testdata/Driver.java").Run()
+	})
+	drivers := [][]string{
+		{"python3", "-B", "testdata/driver.py"},
+		{"node", "testdata/driver.mjs"},
+		{"java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Driver"},
+	}
+	for _, scenario := range scenarios {
+		for _, driver := range drivers {
+			t.Run(scenario.name+"/"+driver[0], func(t *testing.T) {
+				t.Parallel()
+				if driver[0] == scenario.except {
+					t.Skip("does not apply, because " + scenario.because)
+				}
+				requireProgram(t, driver[0])
+				if driver[0] == "java" {
+					requireProgram(t, "javac")
+					fixture.Must(t, compile())
+				}
+				s := newScene(t, driver, scenario.spec)
+				scenario.play(s)
+				if scenario.holds > 0 {
+					s.checkLog(scenario.holds)
+				}
+			})
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package clients
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+const secret = "DISTLOCK_AGENT_SECRET=a secret of the tests"
+
+// scene is a namespace with the lock "ledger" and an agent, for the drivers of one language.
+type scene struct {
+	*testing.T
+	fixture.Workspace
+	driver     []string
+	kubeconfig string
+	log        string // shared by the drivers
+	agent      *process
+	address    string // of the agent that new drivers use
+}
+
+func newScene(t *testing.T, driver []string, spec v1alpha1.DistLockSpec) *scene {
+	t.Helper()
+	namespace, dir := testEnv.Namespace(t), t.TempDir()
+	s := &scene{
+		T: t, Workspace: fixture.In(t, testEnv.Client(), namespace), driver: driver,
+		kubeconfig: filepath.Join(dir, "kubeconfig"), log: filepath.Join(dir, "log"),
+	}
+	fixture.Must(t, testEnv.KubeconfigIn(namespace, s.kubeconfig))
+	fixture.Must(t, os.WriteFile(s.log, nil, 0o600))
+	s.CreateLock("ledger", fixture.Spec(spec))
+	s.startAgent()
+	return s
+}
+
+// startAgent starts an agent, which later drivers use.
+func (s *scene) startAgent() {
+	s.agent = start(s.T, []string{plugin, "agent", "--port", "0"}, secret, "KUBECONFIG="+s.kubeconfig)
+	words := strings.Fields(s.agent.expect("serving"))
+	s.address = words[len(words)-1]
+}
+
+// intercept passes the requests of later drivers through a handler, which can forward them to the agent.
+func (s *scene) intercept(handle func(w http.ResponseWriter, r *http.Request, agent http.Handler)) {
+	agent := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.address})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handle(w, r, agent) }))
+	s.Cleanup(server.Close)
+	s.address = server.Listener.Addr().String()
+}
+
+func (s *scene) client(environment ...string) *process {
+	defaults := []string{secret, "DISTLOCK_AGENT=" + s.address, "LOG=" + s.log, "PYTHONPATH=../../../clients/python"}
+	return start(s.T, s.driver, append(defaults, environment...)...)
+}
+
+// holder returns a driver that holds the lock.
+func (s *scene) holder(options ...string) *process {
+	s.Helper()
+	p := s.client()
+	p.do(strings.Join(append([]string{"hold ledger"}, options...), " "), "held")
+	return p
+}
+
+// waiter returns a driver that is queued for the lock.
+func (s *scene) waiter() *process {
+	s.Helper()
+	p := s.client()
+	p.send("hold ledger")
+	s.AwaitLock("ledger", "requested", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) > 0 })
+	return p
+}
+
+func (s *scene) revoke() {
+	s.Helper()
+	run(s.T, "", []string{"KUBECONFIG=" + s.kubeconfig}, plugin, "revoke", "ledger")
+}
+
+// checkLog verifies that each holder has a greater token than the previous one, and that only the latest holder writes.
+func (s *scene) checkLog(wantHolds int) {
+	s.Helper()
+	log, err := os.ReadFile(s.log)
+	fixture.Must(s, err)
+	var latest int64
+	holds := 0
+	for line := range strings.Lines(string(log)) {
+		var event string
+		var token int64
+		_, err := fmt.Sscan(line, &event, &token)
+		fixture.Must(s, err)
+		switch {
+		case event == "enter" && token > latest:
+			latest = token
+			holds++
+		case event != "write" || token != latest:
+			s.Fatalf("%q follows the token %d in\n%s", line, latest, log)
+		}
+	}
+	if holds != wantHolds {
+		s.Errorf("%d holds, want %d:\n%s", holds, wantHolds, log)
+	}
+}

@@ -1,0 +1,75 @@
+// Runs the commands on standard input with the Node client. driver_test.go describes them.
+import { once } from "node:events";
+import { appendFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+import * as distlock from "../../../../clients/node/distlock.mjs";
+
+const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+let cancellation = new AbortController();
+
+/** @param {string} event @param {distlock.Hold} hold */
+function log(event, hold) {
+  appendFileSync(process.env.LOG ?? "", `${event} ${hold.token}\n`);
+}
+
+/** @param {unknown} error */
+function report(error) {
+  if (error instanceof distlock.LockError) console.log(error.name, error.message);
+  else console.log(error === cancellation.signal.reason ? "canceled" : `failed ${error}`);
+}
+
+/** @param {string[]} words */
+async function acquire([lock, ...words]) {
+  /** @type {Record<string, unknown>} */
+  const literals = { true: true, null: undefined };
+  const options = Object.fromEntries(words.map((word) => {
+    const [name, value] = word.split("=");
+    if (/^\d+$/.test(value)) return [name, Number(value)];
+    return [name, value in literals ? literals[value] : value];
+  }));
+  await distlock.hold(lock, { ...options, signal: cancellation.signal }, (hold) => {
+    log("enter", hold);
+    console.log(`held ${hold.token} ${hold.slot}`);
+    return serve(hold);
+  }).then(() => console.log("ok"), report);
+  cancellation = new AbortController();
+}
+
+/** @param {distlock.Hold} hold @param {string} command @param {string} argument */
+async function use(hold, command, argument) {
+  switch (command) {
+    case "write":
+      return hold.check().then(() => {
+        log("write", hold);
+        console.log("written");
+      }, report);
+    case "block":
+      return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(argument) * 1000);
+    case "await-loss":
+      if (!hold.signal.aborted) await once(hold.signal, "abort");
+      return console.log("notified");
+    case "cancel":
+      return cancellation.abort();
+    case "advance-clock": {
+      const wall = Date.now;
+      Date.now = () => wall() + 86400_000;
+      return;
+    }
+    default:
+      throw new Error(command);
+  }
+}
+
+/** @param {distlock.Hold} [hold] */
+async function serve(hold) {
+  for (;;) {
+    const line = await input.next();
+    const [command, ...words] = line.done ? ["end"] : line.value.split(" ");
+    if (command === "end") return;
+    if (command === "hold") await acquire(words);
+    else if (command === "cancel-soon") setTimeout(() => cancellation.abort(), 1000);
+    else if (hold) await use(hold, command, words[0]);
+  }
+}
+
+await serve();
