@@ -197,7 +197,7 @@ faults: ## Check linearizability under random faults. Example: FAULTS_ARGS='-fau
 lint fmt: export GOLANGCI_LINT_CACHE = $(CURDIR)/bin/golangci-lint.cache
 
 .PHONY: lint
-lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## Lint and vet the code, including tests. It also vets for macOS.
+lint: $(GOLANGCI_LINT) $(ACTIONLINT) lint-clients ## Lint and vet the code, including tests. It also vets for macOS.
 	$(ACTIONLINT)
 	$(GOLANGCI_LINT) run --allow-parallel-runners ./...
 	cd test && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./...
@@ -298,4 +298,4 @@ $(DEPLOY): $(wildcard hack/deploy/*)
 $(GORELEASER): hack/tools/goreleaser/go.mod hack/tools/goreleaser/go.sum
 	go build -modfile=hack/tools/goreleaser/go.mod -trimpath -ldflags '-s -w' -o $@ github.com/goreleaser/goreleaser/v2
 
-include hack/prebuilt.mk
+include hack/prebuilt.mk hack/clients.mk

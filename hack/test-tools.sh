@@ -16,11 +16,4 @@ installed chromium || installed chromium-browser || installed google-chrome ||
 # Only root can run the test that uses buildah.
 [[ $(id -u) != 0 ]] || hack/debian.sh bin/buildah /usr/bin/buildah buildah || unavailable buildah
 
-# The agent's examples need language runtimes, whose Debian packages work only when installed system-wide.
-conda=$(command -v micromamba || command -v mamba || command -v conda || echo false)
-for runtime in python3:python node:nodejs java:openjdk jq:jq; do
-  program=${runtime%:*} prefix=$PWD/bin/runtimes/${runtime%:*}
-  installed "$program" || installed "$prefix/bin/$program" ||
-    "$conda" create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "${runtime#*:}" ||
-    unavailable "$program"
-done
+. hack/runtimes.sh
