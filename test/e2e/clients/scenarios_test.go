@@ -102,7 +102,7 @@ var scenarios = []scenario{
 		next.do("hold ledger waitSeconds=0", "Busy") // so that its start does not use up the revoked lease
 		s.revoke()
 		holder.do("await-loss", "notified")
-		next.do("hold ledger waitSeconds=0", "Busy") // the client keeps the lock until its block ends
+		next.do("hold ledger waitSeconds=2", "Busy") // the client keeps the lock until its block ends
 		holder.do("write", "Lost")
 		holder.do("end", "Lost")
 		next.do("hold ledger", "held")
@@ -151,7 +151,7 @@ var scenarios = []scenario{
 		pause(holder)
 		holder.do("write", "Lost the lock was lost: no API server")
 		next := s.client()
-		next.do("hold ledger waitSeconds=0", "Busy") // a client's own timer never releases the lock
+		next.do("hold ledger waitSeconds=2", "Busy") // a client's own timer never releases the lock
 		holder.do("end", "Lost")
 		next.do("hold ledger", "held")
 	}},
