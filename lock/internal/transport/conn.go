@@ -58,41 +58,41 @@ func (c *Conn) WhyLate() error { return c.endpoint.whyLate(c.Queue) }
 
 func (e *Endpoint) whyLate(q *Queue) error {
 	if q.Busy() {
-		return cmp.Or(e.credentials.stalled(), lockerr.ErrBusy)
+		return cmp.Or(e.credentials.blocked(), lockerr.ErrBusy)
 	}
-	return cmp.Or(e.credentials.stalled(), lockerr.ErrNoResponse)
+	return cmp.Or(e.credentials.blocked(), lockerr.ErrNoResponse)
 }
 
-// admit waits until a request may be sent. The caller sends it with trace and then passes the result to
+// enter waits until a request may be sent. The caller sends it with trace and then passes the result to
 // done. While the connection is down, requests go one at a time, because each would otherwise dial.
-func (c *Conn) admit(ctx context.Context, timeout time.Duration) (trace *httptrace.ClientTrace, done func(error), err error) {
+func (c *Conn) enter(ctx context.Context, timeout time.Duration) (trace *httptrace.ClientTrace, done func(error), err error) {
 	if err := c.Queue.Enter(ctx, timeout); err != nil {
 		return nil, nil, err
 	}
-	admitted := time.Now()
-	finish := func(err error) { c.finish(ctx, admitted, err) }
+	entered := time.Now()
+	finish := func(err error) { c.finish(ctx, entered, err) }
 	if c.dialer.up.Load() {
 		return &httptrace.ClientTrace{}, finish, nil
 	}
-	if err := enter(ctx, c.dialing, time.After(timeout)); err != nil {
+	if err := acquire(ctx, c.dialing, time.After(timeout)); err != nil {
 		c.Queue.Leave(false)
 		if ctx.Err() == nil { // the dialing request is stuck too, and might have a longer timeout
 			c.onTimeout(c)
 		}
 		return nil, nil, err
 	}
-	admitNext := sync.OnceFunc(func() { <-c.dialing })
+	letNextIn := sync.OnceFunc(func() { <-c.dialing })
 	if c.dialer.up.Load() {
-		admitNext()
+		letNextIn()
 	}
 	connected := func(httptrace.GotConnInfo) {
 		c.dialer.up.Store(true)
-		admitNext()
+		letNextIn()
 	}
-	return &httptrace.ClientTrace{GotConn: connected}, func(err error) { finish(err); admitNext() }, nil
+	return &httptrace.ClientTrace{GotConn: connected}, func(err error) { finish(err); letNextIn() }, nil
 }
 
-func enter(ctx context.Context, semaphore chan<- struct{}, expired <-chan time.Time) error {
+func acquire(ctx context.Context, semaphore chan<- struct{}, expired <-chan time.Time) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -107,11 +107,11 @@ func enter(ctx context.Context, semaphore chan<- struct{}, expired <-chan time.T
 }
 
 // finish records the result of a request.
-func (c *Conn) finish(ctx context.Context, admitted time.Time, err error) {
+func (c *Conn) finish(ctx context.Context, entered time.Time, err error) {
 	abandoned := err != nil && ctx.Err() != nil
 	if !abandoned {
 		c.silence.end()
-	} else if c.silence.extend(admitted) {
+	} else if c.silence.extend(entered) {
 		c.onTimeout(c)
 	}
 	if err == nil || retry.IsResponse(err) {

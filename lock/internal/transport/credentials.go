@@ -39,8 +39,8 @@ func credentialsOf(config *rest.Config) *credentials {
 	return c
 }
 
-// stalled returns an error that matches ErrUnavailable if requests are waiting for the plugin.
-func (c *credentials) stalled() error {
+// blocked returns an error that matches ErrUnavailable if requests are waiting for the plugin.
+func (c *credentials) blocked() error {
 	if c == nil {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (c *credentials) outside(next http.RoundTripper) http.RoundTripper {
 	}
 	return roundTripper(func(req *http.Request) (*http.Response, error) {
 		ctx := req.Context()
-		if err := enter(ctx, c.turn, nil); err != nil {
+		if err := acquire(ctx, c.turn, nil); err != nil {
 			return nil, err
 		}
 		leave, results := c.enter(), make(chan result)

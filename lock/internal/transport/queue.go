@@ -14,7 +14,7 @@ type urgentKey struct{}
 // Urgent returns a context whose requests overtake the others in a Queue.
 func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, urgentKey{}, true) }
 
-// Queue limits concurrent requests, and admits the others in FIFO order. A nil Queue has no limit. It is
+// Queue limits concurrent requests, and serves the others in FIFO order. A nil Queue has no limit. It is
 // safe for concurrent use.
 type Queue struct {
 	slots  chan struct{} // a semaphore
@@ -45,14 +45,14 @@ func (q *Queue) Enter(ctx context.Context, timeout time.Duration) error {
 	if ctx.Value(urgentKey{}) != nil {
 		urgent = q.urgent
 	}
-	stalled, done := q.beginWait(timeout)
+	unanswered, done := q.beginWait(timeout)
 	defer done()
 	select {
 	case q.slots <- struct{}{}:
 	case <-urgent:
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-stalled:
+	case <-unanswered:
 		return lockerr.ErrNoResponse
 	}
 	return nil
@@ -60,7 +60,7 @@ func (q *Queue) Enter(ctx context.Context, timeout time.Duration) error {
 
 // beginWait returns a channel that is closed once there has been no response for the timeout. Waking the
 // waiter to check would cost it its position.
-func (q *Queue) beginWait(timeout time.Duration) (stalled <-chan struct{}, done func()) {
+func (q *Queue) beginWait(timeout time.Duration) (unanswered <-chan struct{}, done func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting++

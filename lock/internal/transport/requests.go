@@ -68,7 +68,7 @@ func (c *Conn) send(ctx context.Context, timeout time.Duration, request *rest.Re
 // sendOnce applies the timeout to the response, not to time in the queue. After a timeout, the
 // connection is presumed dead.
 func (c *Conn) sendOnce(ctx context.Context, timeout time.Duration, request *rest.Request, result runtime.Object) error {
-	trace, done, err := c.admit(ctx, timeout)
+	trace, done, err := c.enter(ctx, timeout)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNotSent, cmp.Or(ctx.Err(), c.endpoint.whyLate(nil)))
 	}
@@ -80,7 +80,7 @@ func (c *Conn) sendOnce(ctx context.Context, timeout time.Duration, request *res
 	}
 	if err != nil && ctx.Err() == nil && bounded.Err() != nil {
 		c.onTimeout(c)
-		err = cmp.Or(c.endpoint.credentials.stalled(), err)
+		err = cmp.Or(c.endpoint.credentials.blocked(), err)
 	}
 	err = c.translate(ctx, err)
 	done(err)
@@ -131,7 +131,7 @@ func (c *Conn) ListLocks(ctx context.Context, o metav1.ListOptions, timeout time
 
 // WatchLocks watches the locks that o selects until ctx ends.
 func (c *Conn) WatchLocks(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-	trace, done, err := c.admit(ctx, retry.RequestTimeout)
+	trace, done, err := c.enter(ctx, retry.RequestTimeout)
 	if err != nil {
 		return nil, err
 	}

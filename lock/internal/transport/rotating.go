@@ -9,7 +9,7 @@ import (
 )
 
 // Rotating has the connections for renewals and releases. It opens another one instead of making a
-// request wait. A connection that stalls is replaced without aborting the requests in flight, because it
+// request wait. A connection that falls silent is replaced without aborting the requests in flight, because it
 // might only be slow. It is safe for concurrent use.
 type Rotating struct {
 	// Releases limits concurrent releases, so that a burst of them opens no further connections.

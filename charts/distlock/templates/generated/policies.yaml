@@ -712,6 +712,12 @@ spec:
     messageExpression: |
       'spec.client: in this namespace, it must begin with ' + variables.pod + ', the UID of the pod, or be omitted'
     reason: Forbidden
+  - expression: |
+      variables.pod != '' || object == null || oldObject == null || object.metadata.?annotations[?'distlock.dev/released-token'] == oldObject.metadata.?annotations[?'distlock.dev/released-token']
+    message: 'metadata.annotations[distlock.dev/released-token]: in this namespace,
+      only the holder''s pod can release a hold; changing other holds requires the
+      verb oversee on distlocks'
+    reason: Forbidden
   - expression: variables.pod != '' || oldObject != null || !has(object.spec.leaseDurationSeconds)
     message: 'spec.leaseDurationSeconds: in this namespace, only a pod can renew a
       hold; omit the field, as kubectl distlock acquire does, or run the client in
