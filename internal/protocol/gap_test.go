@@ -29,3 +29,24 @@ func TestGapAfterWrite_Table(t *testing.T) {
 		}
 	}
 }
+
+// After a conflict, only the leader retries a Shared lock at once, and only if no renewal is late.
+func TestGapAfterConflict_Table(t *testing.T) {
+	const write = 200 * time.Millisecond
+	for name, c := range map[string]struct {
+		mode            v1alpha1.Mode
+		leads           bool
+		unchanged, want time.Duration
+	}{
+		"leader":              {mode: v1alpha1.Shared, leads: true},
+		"leader, late holder": {mode: v1alpha1.Shared, leads: true, unchanged: 10 * time.Second, want: 4 * write},
+		"follower":            {mode: v1alpha1.Shared, want: 4 * write},
+		"follower, mutex":     {mode: v1alpha1.Exclusive},
+	} {
+		holds := []v1alpha1.Hold{{Owner: "a", Mode: c.mode, LeaseDurationSeconds: new(int32(15))}}
+		facts := map[string]protocol.HoldFacts{"a": {Unchanged: c.unchanged}}
+		if got := protocol.GapAfterConflict(holds, facts, write, c.leads); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}

@@ -36,7 +36,7 @@ func newUnluckyClient(t *testing.T, s *locktest.Server) *unluckyClient {
 	for range bystanders {
 		s.Hold("a", lock.Lease(time.Hour))
 	}
-	advance(time.Second)
+	advance(2 * time.Second)
 	s.SetLatency(locktest.Latency{Lag: time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond }})
 	u := &unluckyClient{faults: map[string]network{}}
 	u.Client, u.wire = wiredClient(t, s)

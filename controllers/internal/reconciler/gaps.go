@@ -14,7 +14,7 @@ type gaps struct {
 	ends map[types.NamespacedName]time.Time
 }
 
-// begin starts a gap. Call it after a write, whose watch event makes a reconcile call take.
+// begin starts a gap. Call it after a write or a conflict, whose watch event makes a reconcile call take.
 func (g *gaps) begin(lock types.NamespacedName, now time.Time, length time.Duration) {
 	if length == 0 {
 		return

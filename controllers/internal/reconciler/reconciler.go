@@ -9,7 +9,6 @@ package reconciler
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -147,10 +146,10 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 
 func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
 	d, err := r.decide(ctx, key, fromCache)
-	if isStale(err) && r.leavesRetryToLeader(d) {
-		return staleRetryDelay, nil
-	}
 	for retries := conflictBackoff; isStale(err) && retries.Steps > 0; {
+		if left := r.gaps.take(key, r.cluster.Clock.Now()); left > 0 {
+			return left, nil
+		}
 		r.sleep(retries.Step())
 		d, err = r.decide(ctx, key, fromServer) // after a conflict the cache may lag
 	}
@@ -173,15 +172,6 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 	}
 	untilIdle, err := r.keys.deleteIfIdle(ctx, d)
 	return protocol.Soonest(d.Effects.RequeueAfter, d.RecheckAfter, afterMove, afterApply, untilIdle), err
-}
-
-// leavesRetryToLeader reports whether a follower gives up after a conflict, until the next watch event. A busy Shared lock
-// always has pending changes, so its retries would make it a second writer and fill the leader's gaps. d may be nil.
-func (r *Reconciler) leavesRetryToLeader(d *decision) bool {
-	if r.cluster.Leads() || d == nil || d.Lock == nil {
-		return false
-	}
-	return slices.ContainsFunc(d.Lock.Status.Holders, protocol.IsSharedLease)
 }
 
 // recordProblems updates the metrics for the problems that a decision shows, also about a missing lock.
@@ -212,13 +202,23 @@ func (r *Reconciler) decide(ctx context.Context, key types.NamespacedName, sourc
 	r.metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)
 	next, untilTimesAreDue := addTokenTimes(ctx, r.server, s.State, next, s.Observed)
 	s.recheckAfter(untilTimesAreDue)
-	began := r.cluster.Clock.Now()
-	stored, err := storeStatus(ctx, r.cluster.Client, s.Lock, next.Attribute(s.attributions()))
-	if stored != s.Lock {
-		gap := protocol.GapAfterWrite(stored.Status.Holders, s.Observed.Holds, r.cluster.Clock.Since(began))
-		r.gaps.begin(key, r.cluster.Clock.Now(), gap)
-	}
+	stored, err := r.store(ctx, s, next.Attribute(s.attributions()))
 	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: stored != s.Lock}, r.metrics.CountConflict(err)
+}
+
+// store writes a lock's next status, and starts the gap that must follow.
+func (r *Reconciler) store(ctx context.Context, s snapshot, next protocol.State) (*v1alpha1.DistLock, error) {
+	clock := r.cluster.Clock
+	began := clock.Now()
+	stored, err := storeStatus(ctx, r.cluster.Client, s.Lock, next)
+	took := clock.Since(began)
+	switch {
+	case isStale(err):
+		r.gaps.begin(s.Key, clock.Now(), protocol.GapAfterConflict(s.Lock.Status.Holders, s.Observed.Holds, took, r.cluster.Leads()))
+	case stored != s.Lock:
+		r.gaps.begin(s.Key, clock.Now(), protocol.GapAfterWrite(stored.Status.Holders, s.Observed.Holds, took))
+	}
+	return stored, err
 }
 
 // applyAndReport applies a decision and reports it. It returns the delay until the next retry or report.

@@ -58,7 +58,9 @@ func (s *single) recentVersion() *v1alpha1.DistLock {
 	switch o := s.request.options; {
 	case lock == nil, o.NoWait, o.Once != "":
 		return nil
-	case s.followsLocalWaiter(), s.mayStandBy(lock), s.prefersClaim(lock):
+	case s.prefersClaim(lock): // the version is a few seconds old at most, and the watch will deliver the current one
+		return lock
+	case s.followsLocalWaiter(), s.mayStandBy(lock):
 		if recent := s.view.Recent(maxContentionAge); recent != nil {
 			return recent
 		}

@@ -40,6 +40,9 @@ func (r *request) waitOutside(ctx context.Context, poll func(context.Context, cl
 		if len(r.targets) > 1 || r.targets[0].view.Pace() > 0 { // otherwise the estimate needs this read
 			after.Mono = min(after.Mono, r.backend.Now().Mono-line.ReadInterval())
 		}
+		if v := r.targets[0].view; v.PrefersClaims() { // a lock with many holders is expensive to read
+			after.Mono = min(after.Mono, r.backend.Now().Mono-v.MinPollInterval())
+		}
 		o := poll(ctx, after)
 		if errors.Is(o.err, lockerr.ErrUnavailable) { // like a queued request, it waits through an outage
 			continue

@@ -136,7 +136,7 @@ func (s *single) waitInQueue(ctx context.Context, began time.Time) outcome {
 		s.creation.pass.Queued()
 	}
 	if !s.leftToController.IsZero() { // the controller's time starts with the claim
-		s.leftToController = time.Now().Add(lease.ControllerWait(ctx, r.options.leaseOn(s.seen.Spec), s.now().Observed(s.leaseStart)))
+		s.leftToController = time.Now().Add(s.view.ControllerWait(ctx, r.options.leaseOn(s.seen.Spec), s.now().Observed(s.leaseStart)))
 	}
 	return await(ctx, r, s)
 }

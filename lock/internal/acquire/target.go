@@ -128,7 +128,7 @@ func (t *target) leaveToController(ctx context.Context, lock *v1alpha1.DistLock)
 	}
 	r.progress.BlockedBy(fmt.Errorf("acquiring DistLock %s: %w", lockerr.LockName(lock.Name), lockerr.ErrBusy))
 	if r.claim == nil || t.leftToController.IsZero() {
-		t.leftToController = time.Now().Add(lease.ControllerWait(ctx, r.options.leaseOn(lock.Spec), 0))
+		t.leftToController = time.Now().Add(t.view.ControllerWait(ctx, r.options.leaseOn(lock.Spec), 0))
 		return true
 	}
 	return time.Now().Before(t.leftToController)

@@ -18,26 +18,6 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/watches"
 )
 
-const (
-	// minControllerWait is how long a client waits for the controller to store a change that the client could write
-	// itself. It covers a follower replica's delay, a gap and a slow write.
-	minControllerWait = time.Second
-	// controllerWrites is how many of the client's own writes the controller may take on a slow API server. Direct
-	// writes would only slow that further.
-	controllerWrites = 20
-)
-
-// ControllerWait returns how long a client leaves a grant or release to the controller, after a write to its claim
-// that took the given time. The rest of the lease and of the caller's time remains for a direct write, in case the
-// controller is down or too old.
-func ControllerWait(ctx context.Context, lease, took time.Duration) time.Duration {
-	wait := min(max(minControllerWait, controllerWrites*took), lease/5)
-	if deadline, ok := ctx.Deadline(); ok {
-		return min(wait, time.Until(deadline)/2)
-	}
-	return wait
-}
-
 // releasesThroughClaim reports whether to leave the release to the controller. Run-once work is always Exclusive, so
 // its record is always written directly. A multi-lock claim can't name one of its holds.
 func (l *Lease) releasesThroughClaim() bool {
@@ -61,7 +41,7 @@ func (l *Lease) releaseThroughClaim(ctx context.Context) (released bool) {
 	if claim == nil {
 		return false
 	}
-	timeout := time.After(ControllerWait(ctx, l.Duration, time.Since(began)))
+	timeout := time.After(l.View.ControllerWait(ctx, l.Duration, time.Since(began)))
 	for {
 		select {
 		case lock, ok := <-sub.Versions():
@@ -88,7 +68,7 @@ func (l *Lease) releaseThroughClaim(ctx context.Context) (released bool) {
 // watchHold returns a version that has the hold, and a subscription that delivers the next one without it. held is nil
 // if the hold is gone or a request has failed.
 func (l *Lease) watchHold(ctx context.Context) (_ *watches.Subscription, held *v1alpha1.DistLock) {
-	ctx, cancel := context.WithTimeout(transport.Urgent(ctx), ControllerWait(ctx, l.Duration, 0))
+	ctx, cancel := context.WithTimeout(transport.Urgent(ctx), l.View.ControllerWait(ctx, l.Duration, 0))
 	defer cancel()
 	sub, err := l.backend.Watches.Subscribe(ctx, l.View.Name, v1alpha1.Waiter{Mode: v1alpha1.Shared})
 	if err == nil && !sub.Complete() {

@@ -11,9 +11,12 @@ import (
 const (
 	// A client has between one and maxCreations keys of a parent created at a time, and starts with initialCreations.
 	// The maximum leaves room for its other requests and watches.
-	initialCreations, maxCreations = 8, 32
+	initialCreations, maxCreations = 4, 32
 	// slowCreation is the least duration of a creation that counts as a sign of a backlog in the controller.
 	slowCreation = 500 * time.Millisecond
+	// writesPerCreation is how many of the client's own writes a creation may take before it counts as that sign. A
+	// distant client is slow without any backlog.
+	writesPerCreation = 6
 	// stuckCreation is how long a key that is never created can delay the others.
 	stuckCreation = 10 * time.Second
 )
@@ -21,20 +24,17 @@ const (
 // creationLimit is how many keys a client may have created at a time. It shrinks while creations are slow, so that
 // the controller's backlog stays short however many clients there are.
 type creationLimit struct {
-	keys    float64
-	fastest time.Duration // a distant client is slow without any backlog
+	keys         float64
+	fastestWrite time.Duration // of the client's claims
 }
 
 // after returns the limit after a creation of this duration has succeeded or was abandoned.
 func (l creationLimit) after(took time.Duration, created bool) creationLimit {
 	switch {
-	case took > max(slowCreation, 2*l.fastest):
+	case took > max(slowCreation, writesPerCreation*l.fastestWrite):
 		l.keys = max(l.keys*3/4, 1)
 	case created:
-		l.keys = min(l.keys+1/l.keys, maxCreations)
-	}
-	if created {
-		l.fastest = protocol.Soonest(l.fastest, took)
+		l.keys = min(l.keys+0.5, maxCreations)
 	}
 	return l
 }
@@ -132,6 +132,7 @@ func (p *Pass) Queued() {
 	g := p.gate
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.limit.fastestWrite = protocol.Soonest(g.limit.fastestWrite, time.Since(p.key.began))
 	p.dequeue()
 	g.dispatch(p.key)
 }

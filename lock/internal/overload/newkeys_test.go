@@ -16,10 +16,10 @@ func TestCreationLimit_Table(t *testing.T) {
 		created  bool
 		wantKeys float64
 	}{
-		"quick":          {before: creationLimit{keys: 8}, took: 100 * time.Millisecond, created: true, wantKeys: 8.125},
+		"quick":          {before: creationLimit{keys: 8}, took: 100 * time.Millisecond, created: true, wantKeys: 8.5},
 		"at the maximum": {before: creationLimit{keys: maxCreations}, took: 100 * time.Millisecond, created: true, wantKeys: maxCreations},
-		"slow":           {before: creationLimit{keys: 8, fastest: 100 * time.Millisecond}, took: time.Second, created: true, wantKeys: 6},
-		"distant client": {before: creationLimit{keys: 8, fastest: 900 * time.Millisecond}, took: time.Second, created: true, wantKeys: 8.125},
+		"slow":           {before: creationLimit{keys: 8, fastestWrite: 30 * time.Millisecond}, took: time.Second, created: true, wantKeys: 6},
+		"distant client": {before: creationLimit{keys: 8, fastestWrite: 300 * time.Millisecond}, took: time.Second, created: true, wantKeys: 8.5},
 		"timed out":      {before: creationLimit{keys: 8}, took: 2 * time.Second, wantKeys: 6},
 		"canceled":       {before: creationLimit{keys: 8}, took: time.Millisecond, wantKeys: 8},
 		"at the minimum": {before: creationLimit{keys: 1}, took: 2 * time.Second, wantKeys: 1},

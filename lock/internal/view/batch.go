@@ -169,7 +169,11 @@ func (v *View) startBatchLocked() {
 func (v *View) startRoundLocked(round int, delay time.Duration, startNext func()) {
 	b := &v.batcher
 	run := func() {
-		stuck := time.AfterFunc(maxBatchWait, startNext)
+		began := time.Now()
+		stuck := time.AfterFunc(maxBatchWait, func() {
+			v.backOffIfCrowded(began)
+			startNext()
+		})
 		again := v.runRound(round == maxRounds)
 		stuck.Stop()
 		if !again {
@@ -187,6 +191,18 @@ func (v *View) startRoundLocked(round int, delay time.Duration, startNext func()
 	}
 	b.pausedUntil = time.Now().Add(delay)
 	time.AfterFunc(delay, run)
+}
+
+// backOffIfCrowded treats a slow round as a lost race if the lock has many holders. Each write then costs the API
+// server much time, so more concurrent ones would slow it further.
+func (v *View) backOffIfCrowded(began time.Time) {
+	if lock := v.Latest(); lock == nil || len(lock.Status.Holders) < busyHolds {
+		return
+	}
+	v.recordLostRace()
+	v.batcher.mu.Lock()
+	defer v.batcher.mu.Unlock()
+	v.batcher.rhythm = v.batcher.rhythm.after(began, time.Now(), true)
 }
 
 // runRound makes one attempt to store the pending changes. It reports whether they need another.

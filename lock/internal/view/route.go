@@ -1,6 +1,7 @@
 package view
 
 import (
+	"context"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -11,13 +12,19 @@ const (
 	// cost less time than a claim.
 	busyHolds = 4
 	// A lock is busy if that many holds were granted within busyWindow. At that rate, many direct writes would overlap.
-	busyWindow = 500 * time.Millisecond
+	busyWindow = time.Second
 	// busyMemory is how long a lock counts as busy after the last sign of that. It bridges the lulls between requests.
 	busyMemory = 5 * time.Second
 	// After a claim has not worked, a client writes directly for a time between these. The first is short, because the
 	// controller may only have been slow, and direct writes slow it further. It then doubles, because each retry can
 	// cost the callers a second.
 	minDirectTime, maxDirectTime = 2 * time.Second, 30 * time.Second
+	// A client waits between these times for the controller to store a change that the client could write itself. The
+	// minimum covers a follower replica's delay, a gap and a slow write.
+	minControllerWait, maxControllerWait = time.Second, 5 * time.Second
+	// controllerWrites is how many of the client's own writes the controller may take on a slow API server. Direct
+	// writes would only slow that further.
+	controllerWrites = 20
 )
 
 // route decides how a client acquires and releases Shared holds.
@@ -54,8 +61,8 @@ func (r route) afterFailedClaim(now time.Time) route {
 	return r
 }
 
-// looksBusy reports whether a version of a lock shows frequent Shared grants. It compares the clocks of different
-// machines, so it is only a hint that spares a client its first lost race.
+// looksBusy reports whether a version of a lock shows many Shared holders that come and go. It compares the clocks of
+// different machines, so it is only a hint that spares a client its first lost race.
 func looksBusy(status v1alpha1.DistLockStatus, now time.Time) bool {
 	recent := 0
 	for _, h := range status.Holders {
@@ -63,7 +70,8 @@ func looksBusy(status v1alpha1.DistLockStatus, now time.Time) bool {
 			recent++
 		}
 	}
-	return recent >= busyHolds
+	isFull := len(status.Holders) >= busyHolds && status.Waiting > 0
+	return recent >= busyHolds || isFull
 }
 
 // PrefersClaims reports whether the client should leave its Shared grants and releases to the controller.
@@ -79,6 +87,19 @@ func (v *View) AvoidClaims() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.route = v.route.afterFailedClaim(time.Now())
+}
+
+// ControllerWait returns how long a client leaves a grant or release to the controller, after a write to its claim
+// that took the given time. The rest of the lease and of the caller's time remains for a direct write, in case the
+// controller is down or too old.
+func (v *View) ControllerWait(ctx context.Context, lease, took time.Duration) time.Duration {
+	// While a renewal is late, the controller leaves gaps that are not meant for this client.
+	wait := max(minControllerWait, controllerWrites*took) + v.renewalOverdue()
+	wait = min(wait, maxControllerWait, lease/5)
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(wait, time.Until(deadline)/2)
+	}
+	return wait
 }
 
 func (v *View) recordLostRace() {

@@ -57,6 +57,8 @@ type View struct {
 type Snapshot struct {
 	Lock *v1alpha1.DistLock
 	Sent clock.Instant
+	// Took is the duration of the request.
+	Took time.Duration
 }
 
 // New returns a View that has observed nothing.
@@ -105,6 +107,16 @@ func (v *View) Version() int64 {
 
 // LastRead returns the last successful live read, or nil.
 func (v *View) LastRead() *Snapshot { return v.lastRead.Load() }
+
+// MinPollInterval returns how old a read may be that serves a poll, given how long the last one took. It keeps the polls of
+// many clients from crowding out the writes on a slow API server.
+func (v *View) MinPollInterval() time.Duration {
+	const readsApart = 8
+	if last := v.LastRead(); last != nil {
+		return readsApart * min(last.Took, time.Second/2)
+	}
+	return 0
+}
 
 // HasDone reports whether the newest version records run-once work.
 func (v *View) HasDone(work string) bool {
@@ -176,7 +188,7 @@ func (v *View) Read(ctx context.Context, after clock.Instant) (*Snapshot, error)
 		return nil, ctx.Err()
 	}
 	if last, newest := v.LastRead(), v.Latest(); newest != nil && last != nil && last.Sent.Mono > after.Mono {
-		return &Snapshot{newest, last.Sent}, nil
+		return &Snapshot{Lock: newest, Sent: last.Sent, Took: last.Took}, nil
 	}
 	read, err := v.fetch(ctx, v.conn, retry.RequestTimeout)
 	if err != nil {
@@ -197,7 +209,7 @@ func (v *View) fetch(ctx context.Context, conn *transport.Conn, timeout time.Dur
 	}
 	v.observe(lock, known)
 	v.stale.CompareAndSwap(stale, nil)
-	read := &Snapshot{lock, sent}
+	read := &Snapshot{Lock: lock, Sent: sent, Took: v.now().Observed(sent)}
 	v.lastRead.Store(read)
 	return read, nil
 }
