@@ -91,6 +91,18 @@ func (s State) HasRoom() bool {
 	return s.checkRoom(v1alpha1.Waiter{Mode: v1alpha1.Shared, Permits: 1}) == nil
 }
 
+// FreePermits returns how many Shared requests for one permit could be granted now.
+func (s State) FreePermits() int {
+	if !s.HasRoom() {
+		return 0
+	}
+	free := Limits.Holders - len(s.Status.Holders)
+	if all := s.Spec.Permits(); all != nil {
+		return min(free, int(int64(*all)-s.permitsHeld()))
+	}
+	return free
+}
+
 // ExceedsCapacity reports whether a request needs more permits than the lock has, and so can never be granted.
 func (s State) ExceedsCapacity(r v1alpha1.Waiter) bool {
 	all := s.Spec.Permits()

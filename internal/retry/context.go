@@ -23,7 +23,7 @@ func Either(ctx, other context.Context) (context.Context, context.CancelFunc) {
 // WithGrace returns a context that ends Grace after ctx does. Its cause is ctx.Err(), because the cause
 // of a caller's context can be any error, including one that the client would act on.
 func WithGrace(ctx context.Context) (context.Context, context.CancelFunc) {
-	extended, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	extended, cancel := context.WithCancelCause(context.WithValue(context.WithoutCancel(ctx), graceKey{}, ctx.Done()))
 	stop := context.AfterFunc(ctx, func() {
 		Sleep(extended, Grace)
 		cancel(ctx.Err())
@@ -32,6 +32,14 @@ func WithGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 		stop()
 		cancel(context.Canceled)
 	}
+}
+
+type graceKey struct{}
+
+// GraceBegun returns a channel that is closed when only the grace period of WithGrace remains. It is nil for other contexts.
+func GraceBegun(ctx context.Context) <-chan struct{} {
+	begun, _ := ctx.Value(graceKey{}).(<-chan struct{})
+	return begun
 }
 
 // IgnoreCanceled detaches a context that is already canceled. A release typically follows a shutdown

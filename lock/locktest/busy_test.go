@@ -100,6 +100,7 @@ func TestBusyLock_ReleaseAfterLostRace(t *testing.T) {
 		u := newUnluckyClient(t, s)
 		h := acquireEach(t, u.Client, []string{"a"})[0]
 		advance(12 * time.Second)
+		fixture.Must(t, s.Client().Do(t.Context(), "a", nothing))
 		u.failMethod(http.MethodPut, respond(http.StatusConflict, 0))
 		fixture.Must(t, h.Release(within(t, time.Second)))
 		if isHeld(s) {

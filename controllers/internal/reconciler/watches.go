@@ -104,13 +104,13 @@ func (w *Watches) OnClaims() handler.EventHandler {
 			w.Memory.Tracker.ObserveRenewal(now)
 		}
 		enqueueAll(q, objects.LocksOfClaim(now))
-	}, func(q workQueue, last *v1alpha1.LockClaim, _ bool) {
+	}, func(q workQueue, last *v1alpha1.LockClaim, known bool) {
 		defer enqueueAll(q, objects.LocksOfClaim(last))
 		if objects.IsOutOfScope(last) {
 			return
 		}
 		w.Memory.forgetRequester(last)
-		if last.Spec.LeaseDurationSeconds != nil {
+		if known && last.Spec.LeaseDurationSeconds != nil {
 			w.Memory.Tracker.RecordDeletion(last.UID)
 		}
 	})

@@ -1,6 +1,7 @@
 package acquire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,7 +55,11 @@ func (s *single) trackCreation(ctx context.Context, o outcome) outcome {
 	overdue := s.creation.misses > patientMisses
 	o = s.expectKey(ctx, o.err, !overdue)
 	if overdue && s.request.claim != nil && o.canWait() {
-		if err := s.request.refreshClaim(ctx); err != nil {
+		err := s.request.refreshClaim(ctx)
+		if errors.Is(err, lockerr.ErrTooManyKeys) && s.creation.pass != nil {
+			s.creation.pass.Reject(err)
+		}
+		if err != nil {
 			return outcomeOf(err)
 		}
 	}
@@ -73,10 +78,13 @@ func (s *single) awaitTurnToCreate(ctx context.Context) error {
 	return nil
 }
 
-// explainCreation blames a timeout on other requests if the controller has created their keys meanwhile.
+// explainCreation blames a timeout on other requests, or on a limit, if the controller has handled their keys meanwhile.
 func (s *single) explainCreation(ctx context.Context, began time.Time) {
-	if ctx.Err() != nil && s.creation != nil && s.newKeys().CreatedSince(began) {
-		s.request.progress.BlockedBy(fmt.Errorf("creating DistLock %s: %w", lockerr.LockName(s.view.Name), lockerr.ErrBusy))
+	if ctx.Err() == nil || s.creation == nil {
+		return
+	}
+	if answered, rejection := s.newKeys().AnswerSince(began); answered {
+		s.request.progress.BlockedBy(fmt.Errorf("creating DistLock %s: %w", lockerr.LockName(s.view.Name), cmp.Or(rejection, lockerr.ErrBusy)))
 	}
 }
 

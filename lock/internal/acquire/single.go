@@ -97,18 +97,7 @@ func (s *single) obtain(ctx context.Context) outcome {
 	if o := s.standBy(ctx); !o.canWait() {
 		return o
 	}
-	o := s.waitInQueue(ctx, began)
-	if s.isRejectedWithRoom(o) {
-		s.view.AvoidClaims()
-		return outcomeOf(fmt.Errorf("%w: %w", lockerr.ErrLost, o.err)) // the next request writes directly
-	}
-	return o
-}
-
-// isRejectedWithRoom reports whether a request has failed only because it preferred a claim to a direct write, for
-// example because a quota limits claims.
-func (s *single) isRejectedWithRoom(o outcome) bool {
-	return retry.Rejected(o.err) && !s.leftToController.IsZero() && s.view.PrefersClaims()
+	return s.waitInQueue(ctx, began)
 }
 
 func (s *single) pollOutside(ctx context.Context, after clock.Instant) outcome {
@@ -129,16 +118,39 @@ func (s *single) waitInQueue(ctx context.Context, began time.Time) outcome {
 	r.backdate(time.Since(began))
 	s.skipResync = s.skipResync && time.Since(began) < maxContentionAge
 	s.disruptions = r.backend.Watches.Disruptions()
+	if s.creation == nil && !s.leftToController.IsZero() {
+		return s.claimFreePermits(ctx)
+	}
 	if err := r.enqueue(ctx, s.seen.Spec); err != nil {
 		return outcomeOf(err)
 	}
 	if s.creation != nil {
 		s.creation.pass.Queued()
 	}
-	if !s.leftToController.IsZero() { // the controller's time starts with the claim
-		s.leftToController = time.Now().Add(s.view.ControllerWait(ctx, r.options.leaseOn(s.seen.Spec), s.now().Observed(s.leaseStart)))
-	}
 	return await(ctx, r, s)
+}
+
+// claimFreePermits creates and awaits a claim that the request only prefers to a direct write. If the claim does not work,
+// for example because a quota limits claims, the request fails with ErrLost, so that the next one writes directly.
+func (s *single) claimFreePermits(ctx context.Context) outcome {
+	r := s.request
+	creating, cancel := context.WithTimeout(ctx, retry.RequestTimeout/2)
+	defer cancel()
+	err := r.enqueue(creating, s.seen.Spec)
+	if err == nil {
+		took := s.now().Observed(s.leaseStart)
+		s.leftToController = time.Now().Add(s.view.ControllerWait(ctx, r.options.leaseOn(s.seen.Spec), took))
+		o := await(ctx, r, s)
+		if !retry.Rejected(o.err) {
+			return o
+		}
+		err = o.err
+	}
+	if ctx.Err() != nil {
+		return outcomeOf(err)
+	}
+	s.view.AvoidClaims()
+	return outcomeOf(fmt.Errorf("%w: %w", lockerr.ErrLost, err))
 }
 
 // wantsWatch is false for a new key if a namespace-wide watch would first deliver every key.

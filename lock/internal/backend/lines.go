@@ -47,6 +47,9 @@ func (b *Backend) loadOf(requested string) (load overload.Load) {
 			continue
 		}
 		load = overload.Load{Waiting: waiting, Rivals: v.Rivals(), Pace: v.Pace(), Unconfirmed: v.Confirmed(overload.SlowPace/2) == nil}
+		if waiting == 0 && v.PrefersClaims() {
+			load.Room = protocol.State{Spec: lock.Spec, Status: lock.Status}.FreePermits()
+		}
 		long := v.LastLongHold()
 		load.LongHold = long.Seen
 		load.UsualPace = long.UsualHold / time.Duration(max(ptr.Deref(lock.Spec.Permits(), 1), 1))

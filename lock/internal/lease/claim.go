@@ -31,6 +31,12 @@ func (l *Lease) releasesThroughClaim() bool {
 // the caller must release directly, which also finds out whether the hold had ended before.
 func (l *Lease) releaseThroughClaim(ctx context.Context) (released bool) {
 	l.claimTried.Store(true)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() { // the grace period is for a direct write
+		retry.Await(ctx, retry.GraceBegun(ctx))
+		cancel()
+	}()
 	sub, held := l.watchHold(ctx)
 	defer sub.Close()
 	if held == nil {
@@ -71,14 +77,32 @@ func (l *Lease) watchHold(ctx context.Context) (_ *watches.Subscription, held *v
 	ctx, cancel := context.WithTimeout(transport.Urgent(ctx), l.View.ControllerWait(ctx, l.Duration, 0))
 	defer cancel()
 	sub, err := l.backend.Watches.Subscribe(ctx, l.View.Name, v1alpha1.Waiter{Mode: v1alpha1.Shared})
-	if err == nil && !sub.Complete() {
-		_, err = l.View.Read(ctx, l.backend.Now())
+	if err == nil {
+		err = l.catchUp(ctx, sub)
 	}
 	held = l.View.Latest()
 	if err != nil || held == nil || l.isGoneIn(held) {
 		return sub, nil
 	}
 	return sub, held
+}
+
+// catchUp observes the version with which a subscription begins, or else reads the lock.
+func (l *Lease) catchUp(ctx context.Context, sub *watches.Subscription) error {
+	if !sub.Complete() {
+		_, err := l.View.Read(ctx, l.backend.Now())
+		return err
+	}
+	select {
+	case lock, ok := <-sub.Versions():
+		if !ok {
+			return lockerr.ErrNoResponse
+		}
+		l.View.Observe(lock)
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func (l *Lease) isGoneIn(lock *v1alpha1.DistLock) bool {

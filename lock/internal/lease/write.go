@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/transport"
+	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
 // HedgeDelay is how long a write waits for a response before it starts another attempt.
@@ -60,7 +61,8 @@ func (l *Lease) hedge(ctx context.Context, delayAfter retryPolicy, attempt func(
 			inFlight--
 			gone := errors.Is(err, protocol.ErrNotHeld) || errors.Is(err, protocol.ErrRevoked)
 			lastAttemptFailed := inFlight == 0 && !apierrors.IsConflict(err)
-			if err == nil || gone || lastAttemptFailed {
+			futile := gone || errors.Is(err, view.ErrNotWritten)
+			if err == nil || futile || lastAttemptFailed {
 				return err
 			}
 			start(max(delayAfter(max(time.Since(began), 0)), retry.After(err)))

@@ -52,6 +52,8 @@ const (
 type Load struct {
 	// Waiting is the stored number of waiters. In a long queue, it lags by several handovers.
 	Waiting int
+	// Room is how many requests with claims the controller would grant at once.
+	Room int
 	// Others is the number of other clients' waiters in the stored queue.
 	Others int
 	// Rivals is the number of other clients that were recently seen.
@@ -217,10 +219,12 @@ func (m *model) isDelayedByLongHold(req request, load Load, now time.Time) bool 
 	return now.Sub(load.LongHold) < req.timeout && !m.multiLock && !m.isOverloaded(req, now)
 }
 
-func (m *model) waitersAhead(load Load) int { return max(load.Waiting, load.Others+m.queued) }
+func (m *model) waitersAhead(load Load) int {
+	return max(load.Waiting, load.Others+m.queued-load.Room)
+}
 
 func (m *model) waitersAheadWithCaution(load Load) int {
-	return max(m.waitersAhead(load), m.queued*(1+load.Rivals))
+	return max(m.waitersAhead(load), m.queued*(1+load.Rivals)-load.Room)
 }
 
 // isResting reports whether the client may not queue another multi-lock request of an overloaded class.

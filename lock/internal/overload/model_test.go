@@ -34,6 +34,7 @@ func TestModel_Table(t *testing.T) {
 	}{
 		"as many as fit":              {load: Load{Pace: 100 * ms}, request: short, want: 20},
 		"behind other waiters":        {load: Load{Pace: 100 * ms, Others: 15}, request: short, want: 5},
+		"free permits":                {load: Load{Pace: 100 * ms, Room: 30}, request: short, want: 50},
 		"hopeless":                    {load: Load{Pace: 100 * ms, Waiting: 30}, request: short},
 		"a slow lock keeps its order": {load: Load{Pace: time.Hour}, request: long, want: 100},
 		"unknown pace":                {request: short, want: 8},

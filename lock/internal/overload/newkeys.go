@@ -44,13 +44,14 @@ func (l creationLimit) after(took time.Duration, created bool) creationLimit {
 // It serves the newest key first, because under overload the oldest would time out before it exists. Requests without a
 // deadline never would, so they go before those, in FIFO order. The requests for one key create their claims in order.
 type NewKeys struct {
-	mu          sync.Mutex
-	limit       creationLimit
-	creating    int
-	lastCreated time.Time
-	keys        map[string]*newKey
-	patient     list.List // of *newKey, oldest first
-	hurried     list.List // of *newKey, newest first
+	mu         sync.Mutex
+	limit      creationLimit
+	creating   int
+	lastAnswer time.Time // when the controller last created or rejected a key
+	rejection  error     // if it did the latter
+	keys       map[string]*newKey
+	patient    list.List // of *newKey, oldest first
+	hurried    list.List // of *newKey, newest first
 }
 
 // newKey is a key that is being created or waits for that.
@@ -77,19 +78,20 @@ func NewNewKeys() *NewKeys {
 	return &NewKeys{limit: creationLimit{keys: initialCreations}, keys: map[string]*newKey{}}
 }
 
-// IsAwaited reports whether a request for the key has no claim yet. A later one must then Join behind it.
+// IsAwaited reports whether a request for a missing key has no claim yet. A later one must then Join behind it.
 func (g *NewKeys) IsAwaited(name string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	k := g.keys[name]
-	return k != nil && len(k.unqueued) > 0
+	return k != nil && !k.ended && len(k.unqueued) > 0
 }
 
-// CreatedSince reports whether the controller has created any of the keys since the given time.
-func (g *NewKeys) CreatedSince(t time.Time) bool {
+// AnswerSince reports whether the controller has created or rejected any of the keys since the given time. rejection
+// is set if it has rejected the last one.
+func (g *NewKeys) AnswerSince(t time.Time) (answered bool, rejection error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.lastCreated.After(t)
+	return g.lastAnswer.After(t), g.rejection
 }
 
 // Join adds a request for a key. The caller must call Leave.
@@ -149,6 +151,19 @@ func (p *Pass) Leave(created bool) {
 	g.dispatch(k)
 }
 
+// Reject records why the controller has not created the key. That takes a while to notice, but is no sign of a backlog.
+func (p *Pass) Reject(rejection error) {
+	g := p.gate
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	limit := g.limit
+	g.end(p.key, false)
+	g.limit = limit
+	g.lastAnswer = time.Now()
+	g.rejection = rejection
+	g.dispatch(p.key)
+}
+
 func (p *Pass) dequeue() {
 	p.key.unqueued = withoutOldest(p.key.unqueued, p)
 }
@@ -167,7 +182,8 @@ func (g *NewKeys) end(k *newKey, created bool) {
 	g.creating--
 	g.limit = g.limit.after(time.Since(k.began), created)
 	if created {
-		g.lastCreated = time.Now()
+		g.lastAnswer = time.Now()
+		g.rejection = nil
 	}
 }
 

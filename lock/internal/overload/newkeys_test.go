@@ -61,7 +61,7 @@ func TestNewKeys_Order(t *testing.T) {
 			if next.isOpen() {
 				t.Fatalf("request %d may queue early", i)
 			}
-			first[i].Leave(true)
+			first[i].Leave(false)
 			if !next.isOpen() {
 				t.Fatalf("request %d may not queue", i)
 			}

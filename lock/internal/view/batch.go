@@ -184,7 +184,11 @@ func (v *View) startRoundLocked(round int, delay time.Duration, startNext func()
 		defer b.mu.Unlock()
 		v.startRoundLocked(round+1, 0, startNext)
 	}
-	delay = max(delay, b.rhythm.pause(time.Now(), len(b.pending) > 1, v.renewalOverdue(), rand.Float64()))
+	r := b.rhythm
+	if v.PrefersClaims() { // the rival is then the controller, which leaves gaps
+		r = r.withShortBackoff()
+	}
+	delay = max(delay, r.pause(time.Now(), len(b.pending) > 1, v.renewalOverdue(), rand.Float64()))
 	if delay == 0 {
 		go run()
 		return
@@ -236,7 +240,8 @@ func (v *View) runRound(last bool) (again bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(written) > 0 && (err == nil || apierrors.IsConflict(err)) {
-		lostRace := err != nil && wasCurrent && len(lock.Status.Holders) >= busyHolds
+		crowded := len(lock.Status.Holders) >= busyHolds && v.Rivals() > 0
+		lostRace := err != nil && wasCurrent && crowded
 		if lostRace {
 			v.recordLostRace()
 		}

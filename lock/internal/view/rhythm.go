@@ -48,6 +48,12 @@ func (r rhythm) after(began, now time.Time, lostRace bool) rhythm {
 	return r
 }
 
+// withShortBackoff returns the rhythm as if only one race had been lost.
+func (r rhythm) withShortBackoff() rhythm {
+	r.window = min(r.window, readAndWrite*r.took)
+	return r
+}
+
 func (r rhythm) gap() time.Duration { return min(readAndWrite*r.took, protocol.MaxGap) }
 
 // pause returns how long the next write must wait, which can be negative. combined means that it has several
