@@ -53,11 +53,16 @@ func (f eventsField) Eventf(regarding, related runtime.Object, eventType, reason
 // grant to one that was deleted meanwhile would block the lock. A lock needs no such read, because a write from an old
 // version conflicts. A read with options is meant for the cache.
 func (f *clientField) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
-	if len(opts) == 0 && isRequester(o) && f.r.caches.IsBehind(o) {
-		defer objects.Trim(o) // a reconcile can read hundreds
-		return f.r.Live.Get(ctx, key, o)
+	if len(opts) > 0 || !isRequester(o) || !f.r.caches.IsBehind(o) {
+		return f.r.Client.Get(ctx, key, o, opts...)
 	}
-	return f.r.Client.Get(ctx, key, o, opts...)
+	// A miss stays a miss, because it tells the reconciler to poll an object that is not watched.
+	cached := o.DeepCopyObject().(client.Object)
+	if err := f.r.Client.Get(ctx, key, cached, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
+		return err
+	}
+	defer objects.Trim(o) // a reconcile can read hundreds
+	return f.r.Live.Get(ctx, key, o)
 }
 
 func isRequester(o client.Object) bool {

@@ -3,6 +3,7 @@ package controllers_test
 import (
 	"net/http"
 	"testing"
+	"time"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -34,11 +35,7 @@ func TestReconnect_NoGrantToDeletedRequest(t *testing.T) {
 
 			reached, unblock := c.block(func(req *http.Request) bool { return resourceOf(req) == resource && req.URL.Query().Has("watch") })
 			t.Cleanup(unblock)
-			c.mu.Lock()
-			for _, body := range c.open[resource] {
-				body.end()
-			}
-			c.mu.Unlock()
+			c.endWatches(resource)
 			await(t, reached, "a new watch on "+resource)
 			c.watchMutex(resource).Lock()
 			t.Cleanup(c.watchMutex(resource).Unlock)
@@ -53,5 +50,37 @@ func TestReconnect_NoGrantToDeletedRequest(t *testing.T) {
 				t.Errorf("the lock was granted: %+v", l.Status)
 			}
 		})
+	}
+}
+
+// No watch shows the holder, as after its namespace has left the scope. Only polling finds its end, so a broken watch
+// must not stop that.
+func TestReconnect_UnwatchedHolderIsStillPolled_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	blind := startController(t, ns, hideFromCache(map[string]string{"lockclaims": "holder"}))
+	first := startController(t, ns)
+	reached, unblock := blind.block(func(req *http.Request) bool { return req.Method == http.MethodGet && resourceOf(req) == "lockclaims" })
+	t.Cleanup(unblock)
+	blind.endWatches("lockclaims")
+	await(t, reached, "a request to reconnect")
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	holder := untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
+	first.kill()
+	next := jobOn(t, ns, "next", "nightly")
+	awaitEvent(t, next, "WaitingForLock")
+	<-time.After(time.Second) // for the reconciles that the controller's own writes cause
+
+	fixture.Must(t, admin.Delete(t.Context(), holder))
+	unblock()
+	untilStarted(t, ns, next.Name)
+}
+
+// endWatches breaks the open watches of a resource.
+func (n *network) endWatches(resource string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, body := range n.open[resource] {
+		body.end()
 	}
 }
