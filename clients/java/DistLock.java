@@ -16,6 +16,7 @@ import java.util.Map;
 import java.util.StringJoiner;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -188,7 +189,7 @@ public final class DistLock {
     private final Object mutex = new Object(); // guards the fields below
     private final Request stream;
     private Time deadline;
-    private Time silentAt;
+    private long silentAt; // as System.nanoTime()
     private String loss;
     private boolean ended;
 
@@ -255,7 +256,7 @@ public final class DistLock {
 
     private void extend(Request source, Map<String, String> line, boolean restore) {
       double validFor = Double.parseDouble(line.getOrDefault("validForSeconds", "0"));
-      silentAt = Time.now().plus(Math.min(validFor, MAX_SILENCE));
+      silentAt = Time.now().plus(Math.min(validFor, MAX_SILENCE)).nanos;
       Time promised = source.emptyAt.plus(validFor);
       boolean mayExtend = restore || deadline.left() > 0;
       if (mayExtend && promised.left() > deadline.left()) deadline = promised;
@@ -269,6 +270,8 @@ public final class DistLock {
       request.close();
       if (response.status == 200) {
         extend(request, response.line, true);
+      } else if (response.status == Response.FAILED && agentIsWorking()) {
+        LockSupport.parkNanos((long) (POLL * 1e9)); // the agent drops a connection if this process pauses before it sends the request
       } else if (loss == null) {
         loss = response.error();
       }
@@ -276,7 +279,7 @@ public final class DistLock {
 
     private boolean agentIsWorking() {
       readLines();
-      return loss == null && silentAt.left() > 0;
+      return loss == null && silentAt - System.nanoTime() > 0;
     }
 
     private void release(boolean succeeded, boolean record) throws LockException {

@@ -67,7 +67,8 @@ export type Hold = {
      */
     slot: string;
     /**
-     * Aborted after a loss, or with the caller's signal. A blocked event loop delays it.
+     * Aborted after a loss, when the callback has settled, or with the caller's signal. A
+     * blocked event loop delays it.
      */
     signal: AbortSignal;
     /**

@@ -13,6 +13,8 @@ const AGENT_TIMEOUT = 30; // how long the agent can take to respond, beyond the 
 const MAX_SILENCE = 5; // a working agent sends a line at least every three seconds
 const MIN_PATIENCE = 0.3; // for a confirmation; the next holder starts at least 0.6 seconds after the deadline
 
+const RELEASED = "the lock was released when its callback ended";
+
 /** The base of all errors. */
 export class LockError extends Error {
   /** @param {string} message */
@@ -55,7 +57,8 @@ export class NotRecorded extends LockError {}
  * @typedef {object} Hold One acquisition of a lock.
  * @property {bigint} token The fencing token. Send it with every write.
  * @property {string} slot The comma-separated slots, if the lock has any.
- * @property {AbortSignal} signal Aborted after a loss, or with the caller's signal. A blocked event loop delays it.
+ * @property {AbortSignal} signal Aborted after a loss, when the callback has settled, or with the caller's signal. A
+ * blocked event loop delays it.
  * @property {() => Promise<void>} check Rejects with Lost unless the lock is still held. Past the deadline, it waits
  * for the agent's confirmation.
  */
@@ -101,9 +104,9 @@ async function acquire(lock, options, signal) {
   if (typeof lock !== "string") throw new Invalid(`lock: ${lock}: must be a string`);
   let outer = innermost.getStore();
   while (outer?.ended) outer = outer.outer; // a task can outlive the callback that started it
-  // The agent rejects a null key. If an undefined key were omitted, the request would lock the parent.
-  const body = JSON.stringify({ ...options, within: outer?.id }, (_, value) => value ?? null);
-  const patience = Math.max(options.waitSeconds ?? Infinity, 0) + AGENT_TIMEOUT;
+  const body = JSON.stringify({ ...options, within: outer?.id }, keepMistakes);
+  const wait = options.waitSeconds ?? Infinity;
+  const patience = (wait > 0 ? wait : 0) + AGENT_TIMEOUT;
   const stream = new Request("POST", "/v1/locks/" + encodeURIComponent(lock).replaceAll(".", "%2E"), patience, body);
   const { status, line } = await stream.response({ signal });
   if (status === 200) return new Holder(lock, stream, line, outer);
@@ -115,12 +118,20 @@ async function acquire(lock, options, signal) {
   throw new (kinds[/** @type {keyof kinds} */ (status)] ?? Invalid)(line.error, lock);
 }
 
+/**
+ * Lets the agent reject what JSON would drop: an undefined key would lock the parent, and NaN would select a default.
+ * @param {string} _name @param {unknown} value
+ */
+function keepMistakes(_name, value) {
+  return Number.isNaN(value) ? "NaN" : (value ?? null);
+}
+
 /** Tracks whether a lock is still held. */
 class Holder {
   stop = new AbortController();
   ended = false;
   loss = "";
-  silentAt = new Time();
+  silentAt = 0; // as performance.now()
   /** @type {Promise<void> | undefined} */
   confirming;
 
@@ -143,7 +154,7 @@ class Holder {
       await this.confirming;
       await this.readLines();
     }
-    if (this.ended) throw new Lost("the lock was released when its callback ended", this.lock);
+    if (this.ended) throw new Lost(RELEASED, this.lock);
     if (!this.loss) return;
     const error = new Lost(`the lock was lost: ${this.loss}`, this.lock);
     this.stop.abort(error);
@@ -168,7 +179,7 @@ class Holder {
 
   /** @param {Line} line @param {boolean} restore */
   extend(line, restore) {
-    this.silentAt = new Time().plus(Math.min(line.validForSeconds, MAX_SILENCE));
+    this.silentAt = performance.now() + Math.min(line.validForSeconds, MAX_SILENCE) * 1000;
     const promised = line.sentAfter.plus(line.validForSeconds);
     const mayExtend = restore || this.deadline.left() > 0;
     if (mayExtend && promised.left() > this.deadline.left()) this.deadline = promised;
@@ -189,12 +200,13 @@ class Holder {
 
   async agentIsWorking() {
     await this.readLines();
-    return !this.loss && this.silentAt.left() > 0;
+    return !this.loss && performance.now() < this.silentAt;
   }
 
   /** @param {boolean} succeeded @param {boolean} record */
   async release(succeeded, record) {
     this.ended = true;
+    this.stop.abort(new Lost(RELEASED, this.lock)); // tasks can still be running, as after a failure in Promise.all
     try {
       if (this.loss && !succeeded) return; // the agent might not respond, and closing the stream is enough
       const request = new Request("DELETE", `/v1/holds/${this.id}${record ? "?done=true" : ""}`, AGENT_TIMEOUT);

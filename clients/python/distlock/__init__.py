@@ -18,7 +18,7 @@ import socket
 import threading
 import time
 import urllib.parse
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict
 
 if TYPE_CHECKING:
@@ -78,23 +78,42 @@ class Options(TypedDict, total=False):
     link: str
 
 
-@contextlib.contextmanager
-def hold(lock: str, **options: Unpack[Options]) -> Iterator[Hold]:
+def hold(lock: str, **options: Unpack[Options]) -> contextlib.AbstractContextManager[Hold]:
     """Holds a lock, or several comma-separated ones, until the block ends. Without `wait`, it waits indefinitely."""
-    held = _acquire(lock, options)
-    succeeded = False
-    try:
+    return _Block(lock, options)
+
+
+class _Block:
+    """A `contextmanager` would release the lock when it is garbage collected, or before a decorated coroutine runs."""
+
+    def __init__(self, lock: str, options: Options) -> None:
+        self._lock = lock
+        self._options = options
+        self._entered = threading.Lock()
+
+    def __enter__(self) -> Hold:
+        if not self._entered.acquire(blocking=False):
+            raise Invalid("the result of hold() was already used: call hold() in each with statement", self._lock)
+        self._held = _acquire(self._lock, self._options)
         try:
-            held.check()  # the process might have been paused since the grant
-        except Lost as error:
-            raise Unavailable(str(error), lock) from None
-        threading.Thread(target=held._watch, name="distlock", daemon=True).start()
-        _innermost.set(held)
-        yield held
-        held.check()
-        succeeded = True
-    finally:
-        held._release(succeeded, record=succeeded and options.get("once") is not None)
+            self._held.check()  # the process might have been paused since the grant
+            threading.Thread(target=self._held._watch, name="distlock", daemon=True).start()
+            _innermost.set(self._held)
+            return self._held
+        except BaseException as error:
+            self._held._release(succeeded=False, record=False)
+            if isinstance(error, Lost):
+                raise Unavailable(str(error), self._lock) from None
+            raise
+
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        succeeded = False
+        try:
+            if error_type is None:
+                self._held.check()
+                succeeded = True
+        finally:
+            self._held._release(succeeded, record=succeeded and self._options.get("once") is not None)
 
 
 class Hold:
@@ -149,7 +168,7 @@ class Hold:
 
     def _extend(self, source: _Request, line: dict[str, Any], restore: bool) -> None:
         valid_for = line["validForSeconds"]
-        self._silent_at = _Time.now().plus(min(valid_for, _MAX_SILENCE))
+        self._silent_at = time.monotonic() + min(valid_for, _MAX_SILENCE)
         if restore or self._deadline.left() > 0:
             promised = source.empty_at.plus(valid_for)
             self._deadline = max(self._deadline, promised, key=_Time.left)
@@ -171,7 +190,7 @@ class Hold:
 
     def _agent_is_working(self) -> bool:
         self._read_lines()
-        return not self._loss and self._silent_at.left() > 0
+        return not self._loss and time.monotonic() < self._silent_at
 
     def _release(self, succeeded: bool, record: bool) -> None:
         if self._pid != os.getpid():

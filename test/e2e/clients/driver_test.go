@@ -23,7 +23,7 @@ import (
 //	await-loss                   prints "notified" once the client has reported a loss on its own
 //	block SECONDS                keeps the whole runtime busy, if the language allows that
 //	cancel                       cancels the block without an exception (Node and Java)
-//	cancel-soon                  cancels the next request after a second
+//	cancel-on FILE               cancels the request that is waiting once the file exists
 //	advance-clock                advances only the wall clock by a day, as a suspend does (Python and Node)
 type process struct {
 	t     *testing.T

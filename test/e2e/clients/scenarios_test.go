@@ -3,7 +3,9 @@ package clients
 import (
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,16 +15,20 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const (
-	// shortLease is in seconds. pastLease outlasts every deadline under it.
-	shortLease = 6
-	pastLease  = 7
+	// shortLease is in seconds. It is the default, because a shorter one can expire on a busy machine. pastLease
+	// outlasts every deadline under it.
+	shortLease = 15
+	pastLease  = 14
 	// endlessLease rules out that an expiry is what frees a lock.
 	endlessLease = 3600
 )
@@ -96,13 +102,13 @@ var scenarios = []scenario{
 		holder.do("await-loss", "notified")
 		holder.do("end", "Lost the lock was lost: the agent is shutting down")
 	}},
-	{name: "Revoked", spec: v1alpha1.DistLockSpec{LeaseDurationSeconds: 15}, holds: 2, play: func(s *scene) {
+	{name: "Revoked", spec: v1alpha1.DistLockSpec{LeaseDurationSeconds: 2 * shortLease}, holds: 2, play: func(s *scene) {
 		holder := s.holder()
 		next := s.client()
 		next.do("hold ledger waitSeconds=0", "Busy") // so that its start does not use up the revoked lease
 		s.revoke()
 		holder.do("await-loss", "notified")
-		next.do("hold ledger waitSeconds=2", "Busy") // the client keeps the lock until its block ends
+		s.expectStillHeld(next) // the client keeps the lock until its block ends
 		holder.do("write", "Lost")
 		holder.do("end", "Lost")
 		next.do("hold ledger", "held")
@@ -122,10 +128,10 @@ var scenarios = []scenario{
 		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
 			if r.Method == http.MethodGet {
 				// The agent closes the first connection, as it does if the client has paused before sending its request.
-				if confirmations.Add(1) == 1 && s.driver[0] != "java" {
+				if confirmations.Add(1) == 1 {
 					panic(http.ErrAbortHandler)
 				}
-				time.Sleep(pastLease * time.Second)
+				faults.Pause(r.Context(), pastLease*time.Second)
 			}
 			agent.ServeHTTP(w, r)
 		})
@@ -151,14 +157,16 @@ var scenarios = []scenario{
 		pause(holder)
 		holder.do("write", "Lost the lock was lost: no API server")
 		next := s.client()
-		next.do("hold ledger waitSeconds=2", "Busy") // a client's own timer never releases the lock
+		s.expectStillHeld(next) // a client's own timer never releases the lock
 		holder.do("end", "Lost")
 		next.do("hold ledger", "held")
 	}},
 	{name: "HolderPaused_BufferedLines", spec: expiring, holds: 2, play: func(s *scene) {
+		lines := s.countLines()
 		holder := s.holder()
 		holder.signal(syscall.SIGSTOP)
-		time.Sleep(2 * time.Second) // for the agent to send a line
+		read := lines.Load() + 1 // the last line may not be counted yet
+		fixture.Until(s.T, "a line is buffered", func() bool { return lines.Load() > read })
 		s.agent.signal(syscall.SIGSTOP)
 		s.startAgent()
 		s.holder()
@@ -169,11 +177,11 @@ var scenarios = []scenario{
 	}},
 	{name: "WaiterPaused_BufferedGrant", spec: expiring, holds: 2, play: func(s *scene) {
 		holder := s.holder()
+		lines := s.countLines()
 		waiter := s.waiter()
 		waiter.signal(syscall.SIGSTOP)
 		holder.do("end", "ok")
-		s.AwaitLock("ledger", "granted again", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
-		time.Sleep(time.Second) // for the agent to send the grant
+		fixture.Until(s.T, "the grant is buffered", func() bool { return lines.Load() > 0 })
 		s.agent.signal(syscall.SIGSTOP)
 		s.startAgent()
 		s.holder()
@@ -181,6 +189,12 @@ var scenarios = []scenario{
 		waiter.expect("Unavailable")
 	}},
 	{name: "MachineSuspended", spec: endless, holds: 1, except: "java", because: "its clock cannot be replaced", play: func(s *scene) {
+		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
+			if r.Method == http.MethodGet {
+				faults.Pause(r.Context(), time.Second) // a jump of the clock does not make a working agent count as silent
+			}
+			agent.ServeHTTP(w, r)
+		})
 		holder := s.holder()
 		holder.send("advance-clock")
 		holder.do("write", "written")
@@ -192,12 +206,26 @@ var scenarios = []scenario{
 		holder := s.holder()
 		other := s.client()
 		other.do("hold ledger waitSeconds=0", "Busy")
-		other.do("hold ledger waitSeconds=3", "Busy")
-		other.send("cancel-soon")
-		other.do("hold ledger", "canceled")
-		s.AwaitLock("ledger", "without waiters", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 0 })
+		trigger := filepath.Join(s.TempDir(), "cancel")
+		other.send("cancel-on "+trigger, "hold ledger")
+		s.awaitWaiters(1)
+		fixture.Must(s, os.WriteFile(trigger, nil, 0o600))
+		other.expect("canceled")
+		s.awaitWaiters(0)
 		holder.do("end", "ok")
 		other.do("hold ledger waitSeconds=0", "held")
+	}},
+	{name: "Busy_AfterWait", spec: endless, holds: 1, play: func(s *scene) {
+		s.holder()
+		other := s.client()
+		outcome := ""
+		fixture.Until(s.T, "the API server responds within the wait", func() bool {
+			outcome = other.do("hold ledger waitSeconds=2", "")
+			return !strings.HasPrefix(outcome, "Unavailable")
+		})
+		if !strings.HasPrefix(outcome, "Busy") {
+			s.Errorf("printed %q, want Busy", outcome)
+		}
 	}},
 	{name: "Invalid", spec: v1alpha1.DistLockSpec{PerKey: true}, holds: 1, play: func(s *scene) {
 		p := s.client()
@@ -289,8 +317,8 @@ var scenarios = []scenario{
 	{name: "ReleaseFindsLoss", spec: endless, holds: 1, play: func(s *scene) {
 		p := s.holder()
 		lock := s.AwaitLock("ledger", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
-		lock.Status.Holders = nil
-		fixture.Must(s, testEnv.Client().Status().Update(s.Context(), lock))
+		withoutHolders := client.RawPatch(types.MergePatchType, []byte(`{"status": {"holders": null}}`))
+		fixture.Must(s, testEnv.Client().Status().Patch(s.Context(), lock, withoutHolders))
 		p.do("end", "Lost")
 	}},
 }
@@ -298,7 +326,7 @@ var scenarios = []scenario{
 // pause stops a process until its deadline has passed.
 func pause(p *process) {
 	p.signal(syscall.SIGSTOP)
-	time.Sleep(pastLease * time.Second)
+	faults.Pause(p.t.Context(), pastLease*time.Second)
 	p.signal(syscall.SIGCONT)
 }
 

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"bytes"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -9,9 +10,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -57,9 +61,35 @@ func (s *scene) intercept(handle func(w http.ResponseWriter, r *http.Request, ag
 	s.address = server.Listener.Addr().String()
 }
 
+// countLines counts the lines that the agent has sent to later drivers.
+func (s *scene) countLines() *atomic.Int64 {
+	lines := &atomic.Int64{}
+	s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
+		agent.ServeHTTP(lineCounter{w, lines}, r)
+	})
+	return lines
+}
+
+// lineCounter counts a line once the driver's connection has it.
+type lineCounter struct {
+	http.ResponseWriter
+	lines *atomic.Int64
+}
+
+func (w lineCounter) Write(data []byte) (int, error) {
+	n, err := w.ResponseWriter.Write(data)
+	_ = http.NewResponseController(w.ResponseWriter).Flush() // the driver may have ended
+	w.lines.Add(int64(bytes.Count(data, []byte("\n"))))
+	return n, err
+}
+
+// environment returns the variables of a driver.
+func (s *scene) environment() []string {
+	return []string{secret, "DISTLOCK_AGENT=" + s.address, "LOG=" + s.log, "PYTHONPATH=../../../clients/python"}
+}
+
 func (s *scene) client(environment ...string) *process {
-	defaults := []string{secret, "DISTLOCK_AGENT=" + s.address, "LOG=" + s.log, "PYTHONPATH=../../../clients/python"}
-	return start(s.T, s.driver, append(defaults, environment...)...)
+	return start(s.T, s.driver, append(s.environment(), environment...)...)
 }
 
 // holder returns a driver that holds the lock.
@@ -75,8 +105,20 @@ func (s *scene) waiter() *process {
 	s.Helper()
 	p := s.client()
 	p.send("hold ledger")
-	s.AwaitLock("ledger", "requested", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) > 0 })
+	s.awaitWaiters(1)
 	return p
+}
+
+func (s *scene) awaitWaiters(n int) {
+	s.Helper()
+	s.AwaitLock("ledger", fmt.Sprint("awaited by ", n), func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == n })
+}
+
+// expectStillHeld gives a wrong release time to take effect, and then expects a driver to find the lock busy.
+func (s *scene) expectStillHeld(p *process) {
+	s.Helper()
+	faults.Pause(s.Context(), 2*time.Second)
+	p.do("hold ledger waitSeconds=0", "Busy")
 }
 
 func (s *scene) revoke() {

@@ -78,6 +78,13 @@ public class Driver {
     }
   }
 
+  static void cancelOn(Path file, Thread requester) {
+    CompletableFuture.delayedExecutor(50, TimeUnit.MILLISECONDS).execute(() -> {
+      if (Files.exists(file)) requester.interrupt();
+      else cancelOn(file, requester);
+    });
+  }
+
   static void serve(DistLock.Hold hold) throws IOException, InterruptedException {
     while (true) {
       String line = input.readLine();
@@ -85,7 +92,7 @@ public class Driver {
       String[] words = line.split(" ");
       switch (words[0]) {
         case "hold" -> acquire(words);
-        case "cancel-soon" -> CompletableFuture.delayedExecutor(1, TimeUnit.SECONDS).execute(Thread.currentThread()::interrupt);
+        case "cancel-on" -> cancelOn(Path.of(words[1]), Thread.currentThread());
         default -> use(hold, words);
       }
     }

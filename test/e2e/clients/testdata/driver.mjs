@@ -1,7 +1,8 @@
 // Runs the commands on standard input with the Node client. driver_test.go describes them.
 import { once } from "node:events";
-import { appendFileSync } from "node:fs";
+import { appendFileSync, existsSync } from "node:fs";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import * as distlock from "../../../../clients/node/distlock.mjs";
 
 const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
@@ -60,6 +61,12 @@ async function use(hold, command, argument) {
   }
 }
 
+/** @param {string} file */
+async function cancelOn(file) {
+  while (!existsSync(file)) await sleep(50);
+  cancellation.abort();
+}
+
 /** @param {distlock.Hold} [hold] */
 async function serve(hold) {
   for (;;) {
@@ -67,7 +74,7 @@ async function serve(hold) {
     const [command, ...words] = line.done ? ["end"] : line.value.split(" ");
     if (command === "end") return;
     if (command === "hold") await acquire(words);
-    else if (command === "cancel-soon") setTimeout(() => cancellation.abort(), 1000);
+    else if (command === "cancel-on") void cancelOn(words[0]);
     else if (hold) await use(hold, command, words[0]);
   }
 }

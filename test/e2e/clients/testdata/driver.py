@@ -4,6 +4,7 @@ import ctypes
 import os
 import signal
 import sys
+import threading
 import time
 from typing import Any
 
@@ -55,6 +56,12 @@ def use(hold: distlock.Hold, command: str, *arguments: str) -> None:
         raise RuntimeError(command)
 
 
+def cancel_on(file: str) -> None:
+    while not os.path.exists(file):
+        time.sleep(0.05)
+    os.kill(os.getpid(), signal.SIGALRM)
+
+
 def serve(hold: distlock.Hold | None) -> None:
     for line in sys.stdin:
         command, *arguments = line.split()
@@ -62,9 +69,9 @@ def serve(hold: distlock.Hold | None) -> None:
             return
         if command == "hold":
             acquire(*arguments)
-        elif command == "cancel-soon":
+        elif command == "cancel-on":
             signal.signal(signal.SIGALRM, signal.default_int_handler)
-            signal.alarm(1)
+            threading.Thread(target=cancel_on, args=arguments, daemon=True).start()
         elif hold:
             use(hold, command, *arguments)
 
