@@ -43,7 +43,7 @@ func rejectAcquisition(w http.ResponseWriter, err error) {
 		}
 	case errors.Is(err, lockerr.ErrNoController), errors.Is(err, lock.ErrBusy), errors.Is(err, lock.ErrTooManyKeys), errors.Is(err, lock.ErrClosed):
 		status = http.StatusServiceUnavailable
-	case apierrors.IsForbidden(err):
+	case lacksPermission(err):
 		status = http.StatusForbidden
 	}
 	reject(w, status, "%s", message)
@@ -56,8 +56,13 @@ func rejectHold(w http.ResponseWriter, err error) {
 	case errors.Is(err, lock.ErrNotRecorded) && errors.Is(err, lock.ErrUnavailable): // a retry can still record it
 	case lockerr.IsLoss(err), errors.Is(err, lock.ErrNotHeld):
 		status = http.StatusGone
-	case apierrors.IsForbidden(err):
+	case lacksPermission(err):
 		status = http.StatusForbidden
 	}
 	reject(w, status, "%v", err)
+}
+
+// lacksPermission excludes the denials of a starting API server, which are temporary.
+func lacksPermission(err error) bool {
+	return apierrors.IsForbidden(err) && !errors.Is(err, lock.ErrUnavailable)
 }
