@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// A gap lasts at most MaxGap, or maxGapWrites writes if those take longer. That bounds how much a dead holder slows
+	// MaxGap is the longest gap, unless maxGapWrites writes take longer. That bounds how much a dead holder slows
 	// a busy lock until its lease expires.
 	MaxGap       = 250 * time.Millisecond
 	maxGapWrites = 4

@@ -131,7 +131,7 @@ func TestBusyLock_EarlierLossWithFailingPatch(t *testing.T) {
 			u := newUnluckyClient(t, s)
 			u.failMethod(http.MethodPatch, patch)
 			err := u.Do(t.Context(), "a", func(context.Context, *lock.Hold) error {
-				s.Expire("a")
+				s.Expire("a") //nolint:contextcheck // an administrator does this
 				advance(time.Second)
 				return nil
 			})

@@ -67,7 +67,7 @@ func (u *unluckyClient) takeWrites() string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	defer func() { u.writes = nil }()
-	return strings.Join(u.writes, " ")
+	return strings.Join(u.writes, ",")
 }
 
 func (u *unluckyClient) wantWrites(t *testing.T, want string) {
@@ -85,12 +85,12 @@ func TestBusyLock_ClaimsUntilQuiet(t *testing.T) {
 		if isHeld(s) {
 			t.Error("Do has returned before the lock showed the release")
 		}
-		u.wantWrites(t, "POST PATCH DELETE")
+		u.wantWrites(t, "POST,PATCH,DELETE")
 		fixture.Must(t, u.TryDo(t.Context(), "a", nothing))
-		u.wantWrites(t, "PUT PUT")
+		u.wantWrites(t, "PUT,PUT")
 		advance(10 * time.Second)
 		fixture.Must(t, u.Do(t.Context(), "a", nothing))
-		u.wantWrites(t, "PUT PUT")
+		u.wantWrites(t, "PUT,PUT")
 	})
 }
 
@@ -131,7 +131,7 @@ func TestBusyLock_FallsBackToDirectWrites(t *testing.T) {
 				}
 				u.takeWrites()
 				fixture.Must(t, u.Do(t.Context(), "a", nothing))
-				u.wantWrites(t, "PUT PUT")
+				u.wantWrites(t, "PUT,PUT")
 			})
 		}
 	}
@@ -166,7 +166,7 @@ func TestBusyLock_ReleaseReportsEarlierLoss(t *testing.T) {
 	simulate(t, "before the watch", func(t *testing.T, s *locktest.Server) {
 		u := newUnluckyClient(t, s)
 		wantIs(t, u.Do(t.Context(), "a", func(context.Context, *lock.Hold) error {
-			s.Expire("a")
+			s.Expire("a") //nolint:contextcheck // an administrator does this
 			return nil
 		}), lock.ErrLost)
 	})

@@ -159,7 +159,7 @@ func (w *Workload) HoldDuring(ctx context.Context, holders []*lock.Client, measu
 		}
 		holds = append(holds, h)
 		w.working.Add(1)
-		context.AfterFunc(h.Context(), func() { w.working.Add(-1) })
+		context.AfterFunc(h.Context(), func() { w.working.Add(-1) }) //nolint:contextcheck // it follows the hold
 	}
 	result := measure()
 	for _, h := range holds {

@@ -136,9 +136,9 @@ func (m *model) beginRound(newest request, load Load, now time.Time) *round {
 	if m.isDelayedByLongHold(newest, load, now) {
 		load.Pace = protocol.Soonest(load.Pace, max(load.UsualPace, minUsualPace))
 	}
-	ahead := time.Duration(m.waitersAhead(load))
-	hopeless := load.Pace > 0 && newest.aheadSeconds == 0 && ahead*load.boundedPace() > newest.timeout
-	fitsWithCaution := ahead*SlowPace < newest.timeout
+	ahead := m.waitersAhead(load)
+	hopeless := load.Pace > 0 && newest.aheadSeconds == 0 && time.Duration(ahead)*load.boundedPace() > newest.timeout
+	fitsWithCaution := time.Duration(ahead)*SlowPace < newest.timeout
 	if hopeless {
 		m.recordFailing(newest, now)
 	}

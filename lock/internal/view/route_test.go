@@ -11,8 +11,8 @@ func TestRoute_Table(t *testing.T) {
 		at    time.Duration
 		apply func(route, time.Time) route
 	}
-	busy := func(seconds time.Duration) event { return event{seconds * time.Second, route.afterBusy} }
-	failed := func(seconds time.Duration) event { return event{seconds * time.Second, route.afterFailedClaim} }
+	busy := func(seconds int) event { return event{time.Duration(seconds) * time.Second, route.afterBusy} }
+	failed := func(seconds int) event { return event{time.Duration(seconds) * time.Second, route.afterFailedClaim} }
 	for name, c := range map[string]struct {
 		events     []event
 		at         time.Duration

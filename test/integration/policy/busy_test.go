@@ -12,7 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/lock"
+	golock "github.com/distlock-dev/distlock/lock" // this package has a variable named lock
 )
 
 // losingTransport loses every race for a lock, so only the controller can store its client's changes.
@@ -40,7 +40,7 @@ func TestGuardClaims_ClientOfBusyLock(t *testing.T) {
 	startController(t, ns)
 	const bystanders = 4 // a lock with fewer holders is never busy
 	slots := stored(t, ns, v1alpha1.DistLockSpec{Slots: strings.Fields("a b c d e"), LeaseDurationSeconds: 600}, nil, nil)
-	others, err := lock.NewClient(adminConfig, lock.Namespace(ns))
+	others, err := golock.NewClient(adminConfig, golock.Namespace(ns))
 	fixture.Must(t, err)
 	defer func() { fixture.Must(t, others.Close(t.Context())) }()
 	for range bystanders {
@@ -49,15 +49,15 @@ func TestGuardClaims_ClientOfBusyLock(t *testing.T) {
 	}
 	var patches atomic.Int64
 	me.config.Wrap(func(next http.RoundTripper) http.RoundTripper { return losingTransport{next, &patches} })
-	locks, err := lock.NewClient(me.config, lock.Namespace(ns))
+	locks, err := golock.NewClient(me.config, golock.Namespace(ns))
 	fixture.Must(t, err)
 	defer func() { fixture.Must(t, locks.Close(t.Context())) }()
 
 	var slot string
-	fixture.Must(t, locks.Do(t.Context(), slots.Name, func(_ context.Context, h *lock.Hold) error {
+	fixture.Must(t, locks.Do(t.Context(), slots.Name, func(_ context.Context, h *golock.Hold) error {
 		slot = h.Slot()
 		return nil
-	}, lock.Wait(fixture.Timeout)))
+	}, golock.Wait(fixture.Timeout)))
 	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(slots), slots))
 	if slot == "" || patches.Load() != 1 || len(slots.Status.Holders) != bystanders {
 		t.Errorf("slot %q, %d patches, and then holders %v", slot, patches.Load(), slots.Status.Holders)
