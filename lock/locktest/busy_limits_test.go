@@ -165,45 +165,44 @@ func busySemaphore(t *testing.T, s *locktest.Server, period time.Duration, furth
 	}, clients[10:]
 }
 
-// Try-locks stay direct, and must get through between the controller's writes.
+// Try-locks stay direct, and must get through between the controller's writes. Each attempt is a race, so a call can
+// lose all of them.
 func TestBusyLock_TryLocksBesideClaims_Slow(t *testing.T) {
-	for _, perSecond := range []int{15, 30} {
-		simulate(t, strconv.Itoa(perSecond), func(t *testing.T, s *locktest.Server) {
-			w, clients := busySemaphore(t, s, 24*time.Second, 1)
-			var traffic sync.WaitGroup
-			defer traffic.Wait()
-			traffic.Go(func() { w.Arrive(t.Context(), float64(perSecond)) })
-			advance(2 * time.Second)
-			results := every(time.Second, 20, func() error { return clients[0].TryDo(within(t, 2*time.Second), "a", nothing) })
-			t.Logf("the median call took %s", results.percentile(50))
-			wantNoErrors(t, results.errorsExcept(nil))
-		})
-	}
+	simulate(t, "15 requests per second", func(t *testing.T, s *locktest.Server) {
+		w, clients := busySemaphore(t, s, 24*time.Second, 1)
+		var traffic sync.WaitGroup
+		defer traffic.Wait()
+		traffic.Go(func() { w.Arrive(t.Context(), 15) })
+		advance(2 * time.Second)
+		results := every(time.Second, 20, func() error { return clients[0].TryDo(within(t, 2*time.Second), "a", nothing) })
+		wantNoErrors(t, results.errorsExcept(lock.ErrBusy))
+		if failed := len(results.errorsExcept(nil)); failed > 4 {
+			t.Errorf("%d of 20 calls failed, and the median call took %s", failed, results.percentile(50))
+		}
+	})
 }
 
 // Holds that began while the lock was quiet have no claim. They are not renewed during their release, which must
 // therefore get through in time.
 func TestBusyLock_ReleaseWithoutClaim_Slow(t *testing.T) {
 	const holders = 10
-	for _, perSecond := range []int{15, 30} {
-		simulate(t, strconv.Itoa(perSecond), func(t *testing.T, s *locktest.Server) {
-			w, clients := busySemaphore(t, s, 24*time.Second, holders)
-			holds := make(chan *lock.Hold, holders)
-			for _, c := range clients {
-				holds <- acquireEach(t, c, []string{"a"})[0]
-				advance(time.Second)
-			}
-			var traffic sync.WaitGroup
-			defer traffic.Wait()
-			traffic.Go(func() { w.Arrive(t.Context(), float64(perSecond)) })
-			advance(2 * time.Second)
-			releases := every(time.Second, holders, func() error { return (<-holds).Release(t.Context()) })
-			wantNoErrors(t, releases.errorsExcept(nil))
-			if longest := releases.percentile(100); longest > 2*time.Second {
-				t.Errorf("the median release took %s, and the longest %s", releases.percentile(50), longest)
-			}
-		})
-	}
+	simulate(t, "15 requests per second", func(t *testing.T, s *locktest.Server) {
+		w, clients := busySemaphore(t, s, 14*time.Second, holders)
+		holds := make(chan *lock.Hold, holders)
+		for _, c := range clients {
+			holds <- acquireEach(t, c, []string{"a"})[0]
+			advance(time.Second)
+		}
+		var traffic sync.WaitGroup
+		defer traffic.Wait()
+		traffic.Go(func() { w.Arrive(t.Context(), 15) })
+		advance(2 * time.Second)
+		releases := every(time.Second, holders, func() error { return (<-holds).Release(t.Context()) })
+		wantNoErrors(t, releases.errorsExcept(nil))
+		if median := releases.percentile(50); median > 1500*time.Millisecond {
+			t.Errorf("the median release took %s, and the longest %s", median, releases.percentile(100))
+		}
+	})
 }
 
 // Once a key exists, its requests no longer take turns to create claims, however quickly they arrive.

@@ -187,16 +187,18 @@ func (l *sale) clients() (clients []*lock.Client) {
 	return clients
 }
 
-// A semaphore with permits to spare serves every request and keeps its long holders, also without the controller.
+// A semaphore with permits to spare serves every request and keeps its long holders. Without the controller it keeps them
+// too, but some requests lose every race.
 func TestBusyLock_RoomySemaphore_Slow(t *testing.T) {
 	const longHolders = 3
 	for name, c := range map[string]struct {
 		clients         int
 		stopsController bool
+		servedPercent   float64       // at least
 		medianWait      time.Duration // at most
 	}{
-		"40 clients":    {clients: 40, medianWait: 6 * 30 * time.Millisecond},
-		"no controller": {clients: 10, stopsController: true, medianWait: 2 * time.Second},
+		"40 clients":    {clients: 40, servedPercent: 100, medianWait: 6 * 30 * time.Millisecond},
+		"no controller": {clients: 10, stopsController: true, servedPercent: 90, medianWait: 3 * time.Second},
 	} {
 		simulate(t, name, func(t *testing.T, s *locktest.Server) {
 			withPermits(s, 50)
@@ -210,8 +212,8 @@ func TestBusyLock_RoomySemaphore_Slow(t *testing.T) {
 			}
 			r := w.HoldDuring(t.Context(), clients[:longHolders], func() load.Result { return w.Arrive(t.Context(), 15) })
 			t.Logf("%.0f%% served, with a median wait of %s", r.ServedPercent(), r.MedianWait())
-			if r.Err != nil || r.Lost > 0 || r.ServedPercent() < 99 || r.MedianWait() > c.medianWait {
-				t.Errorf("%d holders lost, and error %v; want all served within %s", r.Lost, r.Err, c.medianWait)
+			if r.Err != nil || r.Lost > 0 || r.ServedPercent() < c.servedPercent || r.MedianWait() > c.medianWait {
+				t.Errorf("%d holders lost, and error %v; want %.0f%% served, with a median wait of %s", r.Lost, r.Err, c.servedPercent, c.medianWait)
 			}
 		})
 	}

@@ -200,7 +200,7 @@ func (v *View) startRoundLocked(round int, delay time.Duration, startNext func()
 // backOffIfCrowded treats a slow round as a lost race if the lock has many holders. Each write then costs the API
 // server much time, so more concurrent ones would slow it further.
 func (v *View) backOffIfCrowded(began time.Time) {
-	if lock := v.Latest(); lock == nil || len(lock.Status.Holders) < busyHolds {
+	if lock := v.Latest(); lock == nil || !v.isCrowded(lock) {
 		return
 	}
 	v.recordLostRace()
@@ -240,8 +240,7 @@ func (v *View) runRound(last bool) (again bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(written) > 0 && (err == nil || apierrors.IsConflict(err)) {
-		crowded := len(lock.Status.Holders) >= busyHolds && v.Rivals() > 0
-		lostRace := err != nil && wasCurrent && crowded
+		lostRace := err != nil && wasCurrent && v.isCrowded(lock)
 		if lostRace {
 			v.recordLostRace()
 		}

@@ -102,6 +102,11 @@ func (v *View) ControllerWait(ctx context.Context, lease, took time.Duration) ti
 	return wait
 }
 
+// isCrowded reports whether a version of the lock has many holders, and other clients use it too.
+func (v *View) isCrowded(lock *v1alpha1.DistLock) bool {
+	return len(lock.Status.Holders) >= busyHolds && v.Rivals() > 0
+}
+
 func (v *View) recordLostRace() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
