@@ -49,7 +49,7 @@ run_deploy = $(DEPLOY) -image '$(call argument,IMAGE)' -version '$(VERSION)' -ar
 .DEFAULT_GOAL := help
 
 # Trade memory for CPU time in the compiler and the control planes.
-demo deploy assets compile test test-integration test-all compat simulate lint apidiff: export GOGC ?= 300
+demo deploy assets compile compile-test test test-integration test-all compat simulate lint apidiff: export GOGC ?= 300
 
 .PHONY: help
 help: ## List the targets.
@@ -233,6 +233,10 @@ test-tools: $(HELM) $(HELM4) ## Install the programs that test-all needs into bi
 compile: $(CONTROLLER_GEN) $(CRD_REF_DOCS) ## Compile what test-all and verify need.
 	@go build -C hack/deploy -o /dev/null .
 	@hack/test.sh compile
+
+.PHONY: compile-test
+compile-test: $(GOTESTSUM) ## Compile what test needs.
+	@go list -export -test ./... >/dev/null
 
 .PHONY: vuln
 vuln: $(GOVULNCHECK) ## Check for reachable known vulnerabilities.
