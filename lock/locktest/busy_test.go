@@ -241,7 +241,10 @@ func TestNewKeys_Excess(t *testing.T) {
 		for i := range keys {
 			keys[i] = lock.Key("a", strings.Repeat("k", i+1))
 		}
-		return concurrently(keys, func(key string) error { return c.Do(t.Context(), key, nothing, lock.Wait(time.Second)) })
+		return concurrently(keys, func(key string) error {
+			advance(time.Duration(slices.Index(keys, key)) * time.Microsecond) // only on virtual time can all deadlines be equal
+			return c.Do(t.Context(), key, nothing, lock.Wait(time.Second))
+		})
 	}
 	simulate(t, "slow controller", func(t *testing.T, s *locktest.Server) {
 		l := newSale(t, s, "mutex", 1)

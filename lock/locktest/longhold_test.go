@@ -17,6 +17,8 @@ func TestLongHold_QueueServesLaterRequests(t *testing.T) {
 		for _, hold := range []time.Duration{1500 * time.Millisecond, 3 * time.Second, 8 * time.Second} {
 			simulate(t, fmt.Sprint(kind, "/", hold), func(t *testing.T, s *locktest.Server) {
 				l := newSale(t, s, kind, 3)
+				// A stalled write after the release would rightly time out the requests that have little time left.
+				s.SetLatency(locktest.Latency{Lag: 2 * time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond }})
 				for client := range l.holders {
 					l.call(client)
 				}
