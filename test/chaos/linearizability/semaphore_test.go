@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -40,7 +41,7 @@ func TestBusySemaphore_SlowWritesAndControllerKills(t *testing.T) {
 	for range longHolders + callers {
 		c, err := lock.NewClient(e.Config(), lock.Namespace(namespace))
 		fixture.Must(t, err)
-		defer func() { fixture.Must(t, c.Close(t.Context())) }()
+		t.Cleanup(func() { fixture.Must(t, c.Close(context.WithoutCancel(t.Context()))) })
 		clients = append(clients, c)
 	}
 

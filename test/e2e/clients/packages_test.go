@@ -14,7 +14,7 @@ import (
 // Each package installs without a registry, has its types, and runs the manual's example once its source is gone.
 func TestPackages_InstallAndUse(t *testing.T) {
 	root := env.Root(t)
-	page, err := os.ReadFile(filepath.Join(root, "docs/tasks/agent.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "tasks", "agent.md"))
 	fixture.Must(t, err)
 	for _, c := range []struct {
 		name, codeBlock, types string
@@ -22,7 +22,7 @@ func TestPackages_InstallAndUse(t *testing.T) {
 	}{
 		{
 			name: "python", codeBlock: "python", types: "distlock/py.typed",
-			install: []string{filepath.Join(root, "bin/pip"), "install", "--no-index", "--no-build-isolation", "--disable-pip-version-check", "--target", "."},
+			install: []string{filepath.Join(root, "bin", "pip"), "install", "--no-index", "--no-build-isolation", "--disable-pip-version-check", "--target", "."},
 			program: []string{"python3", "main.py"},
 		},
 		{

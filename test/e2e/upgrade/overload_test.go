@@ -69,7 +69,7 @@ func TestUpgrade_BusySemaphore(t *testing.T) {
 	for range 4 {
 		locks, err := lock.NewClient(s.Config(), lock.Namespace(s.namespace))
 		fixture.Must(t, err)
-		defer func() { fixture.Must(t, locks.Close(t.Context())) }()
+		t.Cleanup(func() { fixture.Must(t, locks.Close(context.WithoutCancel(t.Context()))) })
 		w.Clients = append(w.Clients, locks)
 	}
 	use := func(phase string) {
