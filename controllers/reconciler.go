@@ -57,7 +57,7 @@ type Reconciler struct {
 	metrics   *metrics.Collector
 	queue     *lockQueue // nil until the controller starts
 	scope     *scope.Scope
-	caches    reconnect.Caches
+	caches    *reconnect.Caches
 	histories *history.Recorder
 	scanner   *adoption.Scanner // nil without WatchPolicies
 }

@@ -32,6 +32,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/policies"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
+	"github.com/distlock-dev/distlock/controllers/internal/reconnect"
 	"github.com/distlock-dev/distlock/controllers/internal/scope"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
@@ -55,6 +56,7 @@ func (r *Reconciler) initialize() {
 	r.memory = reconciler.NewMemory(r.Cluster)
 	r.metrics = metrics.New(r.Cluster.Clock, r.Leads)
 	r.scope = &scope.Scope{}
+	r.caches = &reconnect.Caches{}
 	r.watches = &reconciler.Watches{Cluster: r.Cluster, Memory: r.memory, Scope: r.scope}
 }
 
