@@ -2,7 +2,6 @@ package policy
 
 import (
 	"context"
-	"io"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -18,6 +17,7 @@ import (
 // losingTransport loses every race for a lock, so only the controller can store its client's changes.
 type losingTransport struct {
 	next    http.RoundTripper
+	rival   func() error // writes to the lock
 	patches *atomic.Int64
 }
 
@@ -25,12 +25,12 @@ func (l losingTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.Method == http.MethodPatch {
 		l.patches.Add(1)
 	}
-	if req.Method != http.MethodPut {
-		return l.next.RoundTrip(req)
+	if req.Method == http.MethodPut {
+		if err := l.rival(); err != nil {
+			return nil, err
+		}
 	}
-	const conflict = `{"apiVersion": "v1", "kind": "Status", "status": "Failure", "reason": "Conflict", "code": 409}`
-	header := http.Header{"Content-Type": {"application/json"}}
-	return &http.Response{StatusCode: http.StatusConflict, Header: header, Body: io.NopCloser(strings.NewReader(conflict)), Request: req}, nil
+	return l.next.RoundTrip(req)
 }
 
 // Under hold ownership, a pod acquires and releases a busy lock's slot through its claim.
@@ -39,7 +39,7 @@ func TestGuardClaims_ClientOfBusyLock(t *testing.T) {
 	me := newCaller(t, ns, "me", holder)
 	startController(t, ns)
 	const bystanders = 4 // a lock with fewer holders is never busy
-	slots := stored(t, ns, v1alpha1.DistLockSpec{Slots: strings.Fields("a b c d e"), LeaseDurationSeconds: 600}, nil, nil)
+	slots := stored(t, ns, v1alpha1.DistLockSpec{Slots: strings.Fields("a b c d e f"), LeaseDurationSeconds: 600}, nil, nil)
 	others, err := golock.NewClient(adminConfig, golock.Namespace(ns))
 	fixture.Must(t, err)
 	defer func() { fixture.Must(t, others.Close(t.Context())) }()
@@ -48,10 +48,11 @@ func TestGuardClaims_ClientOfBusyLock(t *testing.T) {
 		fixture.Must(t, err)
 	}
 	var patches atomic.Int64
-	me.config.Wrap(func(next http.RoundTripper) http.RoundTripper { return losingTransport{next, &patches} })
-	locks, err := golock.NewClient(me.config, golock.Namespace(ns))
-	fixture.Must(t, err)
-	defer func() { fixture.Must(t, locks.Close(t.Context())) }()
+	rival := func() error {
+		return others.Do(t.Context(), slots.Name, func(context.Context, *golock.Hold) error { return nil })
+	}
+	me.config.Wrap(func(next http.RoundTripper) http.RoundTripper { return losingTransport{next, rival, &patches} })
+	locks := me.program(t)
 
 	var slot string
 	fixture.Must(t, locks.Do(t.Context(), slots.Name, func(_ context.Context, h *golock.Hold) error {
