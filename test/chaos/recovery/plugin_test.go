@@ -48,7 +48,7 @@ func (w *workload) holdWithPlugin() {
 	plugin := w.newPlugin("run")
 	w.repeat(func(ctx context.Context) {
 		var messages strings.Builder
-		cmd := plugin(ctx, "run", "run", "--wait=5m", "--", "sh", "-c", "while echo; do sleep 0.2; done")
+		cmd := plugin(ctx, "run", "run", "--wait=5m", "--lease=15s", "--", "sh", "-c", "while echo; do sleep 0.2; done")
 		cmd.Stdout = progressWriter{a}
 		cmd.Stderr = &messages
 		err := cmd.Run()
