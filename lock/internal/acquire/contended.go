@@ -80,7 +80,7 @@ func (s *single) tryOnce(ctx context.Context) outcome {
 	if lock := s.recentVersion(); lock != nil {
 		d := s.decide(lock)
 		hasRoom := d.denied == nil && d.expired == nil
-		if d.next == nil || hasRoom && s.leaveToController(ctx, lock) {
+		if d.next == nil || (hasRoom && s.leaveToController(ctx, lock)) {
 			if o := s.report(ctx, lock, d.denied); o.canWait() {
 				s.seen = lock
 				s.skipResync = s.followsLocalWaiter()

@@ -40,5 +40,6 @@ func (o outcome) canWait() bool { return o.state == blocked || o.state == pendin
 
 // isFinal reports whether a request ends with an outcome.
 func (r *request) isFinal(o outcome) bool {
-	return !o.canWait() || o.state == blocked && r.options.NoWait
+	givesUp := o.state == blocked && r.options.NoWait
+	return !o.canWait() || givesUp
 }

@@ -91,7 +91,7 @@ func (t *target) tryFrom(ctx context.Context, lock *v1alpha1.DistLock) (outcome,
 		t.leftToController = time.Time{}
 	}
 	plainGrant := d.next != nil && d.denied == nil && d.expired == nil
-	if d.next == nil || plainGrant && t.leaveToController(ctx, lock) {
+	if d.next == nil || (plainGrant && t.leaveToController(ctx, lock)) {
 		return t.report(ctx, lock, d.denied), leftAlone
 	}
 	t.request.backend.Requests.DeleteClaimOf(ctx, d.expired)

@@ -233,7 +233,8 @@ func (m *model) isResting(load Load, now time.Time) bool {
 		return false
 	}
 	amongMany := load.Rivals > minQueue // with fewer, one request each makes no long queue
-	return m.queued > 0 || load.MultiLockWaits || amongMany && now.Before(m.restUntil)
+	rests := amongMany && now.Before(m.restUntil)
+	return m.queued > 0 || load.MultiLockWaits || rests
 }
 
 // restAfter returns the rest after a multi-lock request. It is longest once the request has used half of its timeout.
