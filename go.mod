@@ -2,6 +2,9 @@ module github.com/distlock-dev/distlock
 
 go 1.26.0
 
+// The tools in bin/ include npm packages that contain Go source.
+ignore ./bin
+
 require (
 	github.com/evanphx/json-patch/v5 v5.9.11
 	github.com/go-logr/logr v1.4.3
