@@ -20,6 +20,9 @@ jobs:
       with: {persist-credentials: false, fetch-depth: 0} # apidiff and the upgrade tests need the released commits
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
       with: {go-version: "1.26", check-latest: true}
+    # Chromium's sandbox needs user namespaces, which Ubuntu restricts by default.
+    - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+    - run: sudo apt-get -qq update # hack/debian.sh needs current lists, and only root can update them
     - run: PATH=$PATH:$CONDA/bin .ci/run ${{ matrix.stage }} # conda provides prebuilt tools
 
   vulnerabilities:

@@ -21,4 +21,5 @@ jobs:
       with: {go-version: "1.26", check-latest: true}
     # Kueue and the pipeline runners run in user namespaces, which Ubuntu restricts by default.
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+    - run: sudo apt-get -qq update # hack/debian.sh needs current lists, and only root can update them
     - run: PATH=$PATH:$CONDA/bin make test-ecosystem KUBERNETES=${{ matrix.kubernetes }}
