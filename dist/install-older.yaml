@@ -1788,6 +1788,8 @@ spec:
         - mountPath: /etc/distlock/hubs
           name: hubs
           readOnly: true
+      nodeSelector:
+        kubernetes.io/os: linux
       priorityClassName: distlock-controller
       securityContext:
         runAsNonRoot: true

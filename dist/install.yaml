@@ -1697,6 +1697,8 @@ spec:
         - mountPath: /etc/distlock/hubs
           name: hubs
           readOnly: true
+      nodeSelector:
+        kubernetes.io/os: linux
       priorityClassName: distlock-controller
       securityContext:
         runAsNonRoot: true

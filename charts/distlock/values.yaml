@@ -28,7 +28,7 @@ replicas: 2 # every replica serves locks, so failover needs no election
 resources:
   requests: {cpu: 100m, memory: 96Mi}
   limits: {memory: 512Mi}
-nodeSelector: {}
+nodeSelector: {kubernetes.io/os: linux} # your labels are added to this one
 tolerations: []
 affinity: {}
 priorityClassName: distlock-controller

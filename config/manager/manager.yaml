@@ -23,6 +23,8 @@ spec:
     spec:
       serviceAccountName: distlock-controller-manager
       priorityClassName: distlock-controller
+      nodeSelector:
+        kubernetes.io/os: linux
       terminationGracePeriodSeconds: 10
       securityContext:
         runAsNonRoot: true

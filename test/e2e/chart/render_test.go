@@ -97,7 +97,7 @@ func TestChart_EachValueTakesEffect(t *testing.T) {
 		{"replicas=3", "replicas: 3"},
 		{"resources.limits.memory=1Gi", "memory: 1Gi"},
 		{"tolerations[0].operator=Exists", `tolerations:\s+- operator: Exists`},
-		{"nodeSelector.disk=ssd", `nodeSelector:\s+disk: ssd`},
+		{"nodeSelector.disk=ssd", `nodeSelector:\s+disk: ssd\s+kubernetes.io/os: linux`},
 		{"affinity.podAffinity.a=b", `affinity:\s+podAffinity:\s+a: b`},
 		{"priorityClassName=high", `priorityClassName: "high"`},
 		{"topologySpreadConstraints[0].topologyKey=zone,topologySpreadConstraints[0].maxSkew=2,topologySpreadConstraints[0].whenUnsatisfiable=DoNotSchedule",
