@@ -201,6 +201,11 @@ faults: ## Check linearizability under random faults. Example: FAULTS_ARGS='-fau
 # the other's findings, without its exclusions.
 lint fmt: export GOLANGCI_LINT_CACHE = $(CURDIR)/bin/golangci-lint.cache
 
+# The pinned linter is built with Go 1.26, and cannot read the standard library of a later Go. So a later Go switches to 1.26 for it.
+ifeq ($(filter go1.26%,$(shell go env GOVERSION 2>/dev/null)),)
+lint fmt: export GOTOOLCHAIN = go1.26.8
+endif
+
 .PHONY: lint
 lint: $(GOLANGCI_LINT) $(ACTIONLINT) lint-clients ## Lint and vet the code, including tests. It also vets for macOS.
 	$(ACTIONLINT)
