@@ -94,8 +94,8 @@ plugin: ## Build the kubectl plugin into bin/kubectl-distlock.
 	CGO_ENABLED=0 go build -trimpath -ldflags '-s -w -X main.version=$(VERSION)' -o bin/kubectl-distlock ./cmd/kubectl-distlock
 
 .PHONY: image
-image: ## Build the container image IMAGE with docker, podman or buildah. CONTAINER_TOOL selects one.
-	@hack/image.sh '$(CONTAINER_TOOL)' --build-arg VERSION=$(VERSION) -t $(IMAGE) .
+image: ## Build the container image IMAGE with docker, podman or buildah. ARCH=amd64 selects the architecture, and CONTAINER_TOOL the tool.
+	@hack/image.sh '$(CONTAINER_TOOL)' '$(call argument,ARCH)' --build-arg VERSION=$(VERSION) -t $(IMAGE) .
 
 .PHONY: install-yaml
 install-yaml: ## Generate dist/ and the templates of the Helm chart.

@@ -102,6 +102,27 @@ func TestImage_ToolSelection(t *testing.T) {
 	}
 }
 
+// ARCH selects the platform. An exported ARCH, which other tools set to values such as x86_64, does not.
+func TestImage_Architecture(t *testing.T) {
+	dir := t.TempDir()
+	for _, tool := range []string{"docker", "podman"} {
+		fixture.Must(t, os.WriteFile(filepath.Join(dir, tool), []byte("#!/bin/sh\necho \"got $*\"\n"), 0o700))
+	}
+	for command, want := range map[string]string{
+		"make image":                                        "got build --build-arg",
+		"ARCH=x86_64 make image":                            "got build --build-arg",
+		"make image ARCH=amd64":                             "got build --platform linux/amd64 --build-arg",
+		"make image ARCH=amd64,arm64":                       "got build --platform linux/amd64,linux/arm64 --build-arg",
+		"make image ARCH=arm64 CONTAINER_TOOL=podman":       "got build --platform linux/arm64 --build-arg",
+		"make image ARCH=amd64,arm64 CONTAINER_TOOL=podman": `ARCH is "amd64,arm64"`,
+	} {
+		out, err := shell(t, command, "PATH="+dir+":"+os.Getenv("PATH"))
+		if !strings.Contains(out, want) || (err == nil) != strings.HasPrefix(want, "got") {
+			t.Errorf("%s: %v: %s", command, err, out)
+		}
+	}
+}
+
 // shell runs a script at the root of the source tree, with additional variables.
 func shell(t *testing.T, script string, variables ...string) (string, error) {
 	t.Helper()
