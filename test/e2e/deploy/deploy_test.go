@@ -84,6 +84,41 @@ func TestDeploy_PreflightFailures_Slow(t *testing.T) {
 	}
 }
 
+// An Argo Rollout blocks an uninstall until neither its template nor a ReplicaSet that it still uses needs DistLock.
+func TestUndeploy_ArgoRollouts_Slow(t *testing.T) {
+	const template = `{metadata: {labels: {app: shop}}, spec: {containers: [{name: main, image: example.com/shop}],
+  initContainers: [{name: turn, image: distlock, command: [kubectl-distlock, acquire, a, --until-ready]}]}}`
+	ns := testEnv.Namespace(t)
+	shell(t, ns, `kubectl create -f - <<EOF
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: rollouts.argoproj.io}
+spec:
+  group: argoproj.io
+  names: {kind: Rollout, plural: rollouts}
+  scope: Namespaced
+  versions: [{name: v1alpha1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
+EOF
+kubectl wait crd/rollouts.argoproj.io --for=condition=Established
+kubectl create -f - <<EOF
+apiVersion: argoproj.io/v1alpha1
+kind: Rollout
+metadata: {name: shop}
+spec: {template: `+template+`}
+---
+apiVersion: apps/v1
+kind: ReplicaSet
+metadata: {name: shop-abc, labels: {rollouts-pod-template-hash: abc}}
+spec: {replicas: 1, selector: {matchLabels: {app: shop}}, template: `+template+`}
+EOF`)
+	const declined = "echo n | make undeploy"
+	wantFailure(t, declined, "Rollout "+ns+"/shop, init container turn\n")
+	shell(t, ns, `kubectl patch rollout shop --type=merge -p 'spec: {template: {spec: {initContainers: null}}}'`)
+	wantFailure(t, declined, "without DistLock:\n  ReplicaSet "+ns+"/shop-abc, init container turn\n")
+	shell(t, ns, "kubectl scale replicaset shop-abc --replicas=0")
+	wantFailure(t, declined, "answer y")
+}
+
 // While Jobs are waiting, nothing is removed until RESUME is set. Afterwards nothing of DistLock is left on the workloads, and a Job
 // that its owner has suspended is still suspended.
 func TestUndeploy_WaitingJobs_Slow(t *testing.T) {
