@@ -3,6 +3,8 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -53,6 +55,26 @@ func TestPublisher_SelectsLoaderFromNodes(t *testing.T) {
 	} {
 		to, err := publisherFor("", &cluster{nodes: nodesOf(t, nodes)})
 		wantResult(t, nodes, to, err, want)
+	}
+}
+
+// Docker Desktop's cluster is refused before the build if kind is missing or cannot see its nodes.
+func TestPublisher_DockerDesktop(t *testing.T) {
+	const refused = "this is Docker Desktop's cluster"
+	nodes := nodesOf(t, `{"spec": {"providerID": "kind://docker/desktop/desktop-control-plane"}}`)
+	for script, want := range map[string]string{
+		"":                             refused,
+		"echo No kind nodes found >&2": refused,
+		"echo desktop-control-plane":   "<nil>",
+	} {
+		dir := t.TempDir()
+		t.Setenv("PATH", dir)
+		if script != "" {
+			must(t, os.WriteFile(filepath.Join(dir, "kind"), []byte("#!/bin/sh\n"+script), 0o700))
+		}
+		to, err := publisherFor("", &cluster{nodes: nodes})
+		must(t, err)
+		wantResult(t, script, nil, to.check(t.Context(), []string{"arm64"}), want)
 	}
 }
 

@@ -67,7 +67,7 @@ func TestRegistry_TagsByContent(t *testing.T) {
 	defer server.Close()
 	to, err := parseRegistry(server.Listener.Addr().String() + "/distlock:dev")
 	must(t, err)
-	must(t, to.check(nil))
+	must(t, to.check(t.Context(), nil))
 	push := func(manager string) string {
 		tag, err := to.publish(t.Context(), "", "v1.2.0+build/7", []v1.Image{imageOf(t, "amd64", manager+" amd64"), imageOf(t, "arm64", manager+" arm64")})
 		must(t, err)

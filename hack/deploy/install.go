@@ -50,7 +50,7 @@ func install(ctx context.Context, c *cluster, o options) (err error) {
 	if err := confirm(ctx, c, o.confirm, installQuestion(c), os.Stdin); err != nil {
 		return err
 	}
-	if err := to.check(archs); err != nil {
+	if err := to.check(ctx, archs); err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp("bin", "deploy-") // Kustomize accepts only a relative path to config/

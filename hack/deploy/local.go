@@ -1,9 +1,13 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"net/netip"
 	"net/url"
+	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -32,6 +36,23 @@ func loaderFor(nodes []node) (loader, bool) {
 		}
 	}
 	return loader{}, false
+}
+
+// dockerDesktopCluster is the name of the kind cluster that Docker Desktop manages.
+const dockerDesktopCluster = "desktop"
+
+// checkDockerDesktop fails if the cluster is Docker Desktop's and kind cannot load an image into it. Docker Desktop does
+// not install kind, and by default hides the nodes' containers from it.
+func (l loader) checkDockerDesktop(ctx context.Context) error {
+	if l.program != "kind" || !slices.Contains(l.args, dockerDesktopCluster) {
+		return nil
+	}
+	nodes, err := output(exec.CommandContext(ctx, "kind", "get", "nodes", "--name", dockerDesktopCluster))
+	if nodes != "" {
+		return nil
+	}
+	return errors.Join(errors.New(`this is Docker Desktop's cluster, and kind cannot see its nodes: install kind and select `+
+		`"Show system containers (advanced)" in Docker Desktop's Kubernetes settings, or set IMAGE to use a registry`), err)
 }
 
 // isLocal reports whether kind, minikube or k3d runs the cluster on this machine. A loopback address is not sufficient,

@@ -24,7 +24,7 @@ const defaultRepository = "ghcr.io/distlock-dev/distlock"
 // publisher makes images available to the nodes.
 type publisher interface {
 	// check fails early if publish could not succeed for these architectures.
-	check(archs []string) error
+	check(ctx context.Context, archs []string) error
 	// publish takes one image per architecture, and returns their name. It may write files to dir.
 	publish(ctx context.Context, dir, version string, images []v1.Image) (name.Tag, error)
 }
@@ -54,9 +54,12 @@ func contentTag(repository name.Repository, version string, content interface{ D
 	return repository.Tag(fmt.Sprintf("%.100s-sha-%.12s", notInTag.ReplaceAllString(version, "_"), digest.Hex)), nil
 }
 
-func (l loader) check(archs []string) error {
+func (l loader) check(ctx context.Context, archs []string) error {
 	if len(archs) > 1 {
 		return fmt.Errorf("%s loads one architecture, but %s are needed: set IMAGE to use a registry", l.program, strings.Join(archs, " and "))
+	}
+	if err := l.checkDockerDesktop(ctx); err != nil {
+		return err
 	}
 	if _, err := exec.LookPath(l.program); err != nil {
 		return fmt.Errorf("this is a %[1]s cluster, but %[1]s is not in the PATH: install it, or set IMAGE to use a registry", l.program)
@@ -92,7 +95,7 @@ func parseRegistry(image string) (registry, error) {
 	return registry{tag}, nil
 }
 
-func (r registry) check([]string) error {
+func (r registry) check(context.Context, []string) error {
 	if err := remote.CheckPushPermission(r.Context().Tag("check"), logins, http.DefaultTransport); err != nil {
 		return fmt.Errorf("IMAGE is %q, to which you cannot push: check the name, and log in with docker login or podman login: %w", r.Context(), err)
 	}
