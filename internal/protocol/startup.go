@@ -51,8 +51,11 @@ type StartupPod struct {
 	Ready bool
 	// Stopped means that the pod has terminated, and that none of its containers is running.
 	Stopped bool
-	// Failed means that one status shows both that Startup.Run has succeeded and that the pod then failed to start.
-	Failed bool
+	// CrashLooping means that one status shows both that Startup.Run has succeeded and that a container keeps exiting.
+	CrashLooping bool
+	// Blocked means the same for an image or configuration error. Every status has shown one for the last BlockedFor.
+	Blocked    bool
+	BlockedFor time.Duration
 	// Deleted means that its deletion has begun. Gone means that it has left the API, GoneFor ago.
 	Deleted, Gone bool
 	GoneFor       time.Duration

@@ -10,7 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Workload identifies a Deployment, StatefulSet or DaemonSet.
+// Workload identifies a Deployment, StatefulSet, DaemonSet or Argo Rollout.
 type Workload struct{ Kind, Namespace, Name string }
 
 // Revision identifies one pod template of a workload. A pod without such a workload has the zero value.
@@ -51,6 +51,22 @@ func (y StartupYields) PassesOverAny(queue []v1alpha1.Waiter) bool {
 // YieldsOnFailure reports whether a startup claim was created with --yield-on-failure.
 func YieldsOnFailure(c *v1alpha1.LockClaim) bool {
 	return c.Annotations[v1alpha1.YieldOnFailureAnnotation] == "true"
+}
+
+// maxBlockedTime is how long an image or configuration error must last to count as a failed start. The kubelet reports a
+// transient one, such as its own limit on the rate of pulls, in the same way, and retries a pull after ten seconds.
+const maxBlockedTime = 30 * time.Second
+
+// HasFailedToStart reports whether a pod's start has failed. For an error that has not lasted long enough yet, the result
+// includes the remaining time.
+func HasFailedToStart(pod StartupPod) (failed bool, left time.Duration) {
+	switch {
+	case pod.Ready:
+		return false, 0
+	case pod.Blocked && pod.BlockedFor < maxBlockedTime:
+		return false, maxBlockedTime - pod.BlockedFor
+	}
+	return pod.Blocked || pod.CrashLooping, 0
 }
 
 // PlanStartupYields decides which failed holders yield. Only a waiting pod of another revision of the same workload displaces

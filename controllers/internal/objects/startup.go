@@ -24,26 +24,34 @@ func StartupPodOf(pod *corev1.Pod, run string) protocol.StartupPod {
 	})
 	containers := slices.Concat(status.InitContainerStatuses, status.ContainerStatuses)
 	running := slices.ContainsFunc(containers, func(c corev1.ContainerStatus) bool { return c.State.Running != nil })
+	cause := podstart.FailureOf(pod).Cause
 	return protocol.StartupPod{
-		Ready:       ran && diagnosis.ReadyCondition(pod).Status == corev1.ConditionTrue,
-		Failed:      ran && podstart.FailureOf(pod).Cause != podstart.None,
-		Stopped:     IsTerminal(pod) && !running,
-		Deleted:     pod.DeletionTimestamp != nil,
-		GracePeriod: time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second,
+		Ready:        ran && diagnosis.ReadyCondition(pod).Status == corev1.ConditionTrue,
+		CrashLooping: ran && cause == podstart.Crash,
+		Blocked:      ran && (cause == podstart.Image || cause == podstart.Configuration),
+		Stopped:      IsTerminal(pod) && !running,
+		Deleted:      pod.DeletionTimestamp != nil,
+		GracePeriod:  time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second,
 	}
 }
 
-// RevisionOf returns the revision of a pod of a Deployment, StatefulSet or DaemonSet, and otherwise the zero value.
+// rolloutHashLabel is what Argo Rollouts sets instead of a Deployment's pod-template-hash.
+const rolloutHashLabel = "rollouts-pod-template-hash"
+
+// RevisionOf returns the revision of a pod of a protocol.Workload, and otherwise the zero value.
 func RevisionOf(pod *corev1.Pod) protocol.Revision {
 	owner := metav1.GetControllerOfNoCopy(pod)
 	if owner == nil || owner.APIVersion != appsv1.SchemeGroupVersion.String() || len(owner.Name) > validation.DNS1123SubdomainMaxLength {
 		return protocol.Revision{}
 	}
 	switch owner.Kind {
-	case "ReplicaSet": // a Deployment names it after itself and the hash
-		hash := pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]
+	case "ReplicaSet": // a Deployment or Rollout names it after itself and the hash
+		kind, hash := "Deployment", pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]
+		if hash == "" {
+			kind, hash = "Rollout", pod.Labels[rolloutHashLabel]
+		}
 		if name, found := strings.CutSuffix(owner.Name, "-"+hash); found {
-			return protocol.Revision{Workload: protocol.Workload{Kind: "Deployment", Namespace: pod.Namespace, Name: name}, Hash: hash}
+			return protocol.Revision{Workload: protocol.Workload{Kind: kind, Namespace: pod.Namespace, Name: name}, Hash: hash}
 		}
 	case "StatefulSet", "DaemonSet":
 		if hash := pod.Labels[appsv1.ControllerRevisionHashLabelKey]; hash != "" {

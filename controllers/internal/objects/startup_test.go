@@ -12,6 +12,7 @@ import (
 func TestRevisionOf_Owners(t *testing.T) {
 	for _, c := range []struct{ kind, name, label, want string }{
 		{"ReplicaSet", "web-shop-abc", "pod-template-hash", "web-shop"},
+		{"ReplicaSet", "web-shop-abc", "rollouts-pod-template-hash", "web-shop"},
 		{"ReplicaSet", "web-shop", "pod-template-hash", ""},
 		{"ReplicaSet", "web-shop-abc", "app", ""},
 		{"StatefulSet", "db", "controller-revision-hash", "db"},
@@ -58,7 +59,7 @@ func TestStartupPodOf_StaleFailure(t *testing.T) {
 		ContainerStatuses:     []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}}},
 	}}
 	for run, want := range map[string]bool{"first": true, "second": false} {
-		if got := objects.StartupPodOf(pod, run).Failed; got != want {
+		if got := objects.StartupPodOf(pod, run).CrashLooping; got != want {
 			t.Errorf("the %s start has failed: %t", run, got)
 		}
 	}

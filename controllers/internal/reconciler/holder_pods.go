@@ -68,11 +68,32 @@ type podWatch struct {
 // podState is what a watch has shown of a pod.
 type podState struct {
 	protocol.StartupPod
-	revision  protocol.Revision
-	mayYield  bool   // its start has failed, and its claim yields on failure
-	unprobed  string // see objects.UnprobedApplication
-	goneSince time.Time
-	ended     bool // by kubeletEnded. A pod that was only deleted from the API may still run.
+	revision     protocol.Revision
+	yields       bool   // its claim yields on failure, and it has a revision
+	unprobed     string // see objects.UnprobedApplication
+	blockedSince time.Time
+	goneSince    time.Time
+	ended        bool // by kubeletEnded. A pod that was only deleted from the API may still run.
+}
+
+// at returns the state with its durations up to now.
+func (s podState) at(now time.Time) podState {
+	if s.Blocked {
+		s.BlockedFor = now.Sub(s.blockedSince)
+	}
+	if s.Gone {
+		s.GoneFor = now.Sub(s.goneSince)
+	}
+	return s
+}
+
+// mayYield reports whether the pod's start has failed and its claim yields on failure. left is the time until a current
+// error counts as a failure, or zero.
+func (s podState) mayYield() (may bool, left time.Duration) {
+	if !s.yields {
+		return false, 0
+	}
+	return protocol.HasFailedToStart(s.StartupPod)
 }
 
 // holdKey identifies a hold, or a startup claim. An owner can hold a lock more than once, so the key includes the token.
@@ -203,33 +224,47 @@ func (p *HolderPodWatcher) observe(lock types.NamespacedName, w *podWatch, pod *
 	case pod != nil && pod.UID == w.uid:
 		w.podState = podState{StartupPod: objects.StartupPodOf(pod, w.run), revision: objects.RevisionOf(pod), unprobed: objects.UnprobedApplication(pod), ended: kubeletEnded(pod)}
 		w.Ready = w.Ready || before.Ready
-		failedToStart := w.Failed && !w.Ready
-		w.mayYield = w.yieldsOnFailure && failedToStart && w.revision != protocol.Revision{}
+		w.yields = w.yieldsOnFailure && w.revision != protocol.Revision{}
+		w.blockedSince = before.blockedSince
+		if w.Blocked && !before.Blocked {
+			w.blockedSince = p.clock.Now()
+		}
 	case !w.Gone:
 		w.Deleted = true
 		w.Gone = true
 		w.goneSince = p.clock.Now()
 	}
-	// Another replica may delete the claim before this one next reconciles the lock.
 	if w.Ready {
 		p.revisions.forget(lock, w.revision)
-	} else if w.mayYield && !before.mayYield {
-		p.revisions.markFailed(lock, w.revision)
 	}
 	return w.podState != before
 }
 
+// markFailedRevisions remembers the revisions of the watched pods that may yield. That includes a pod whose claim another
+// replica has just deleted. It returns the time until the next current error counts as a failure, or zero.
+func (p *HolderPodWatcher) markFailedRevisions(lock types.NamespacedName) (next time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := p.clock.Now()
+	for _, hold := range slices.SortedFunc(maps.Keys(p.watches[lock]), compareOwners) { // the last revision of a workload counts
+		pod := p.watches[lock][hold].at(now)
+		may, left := pod.mayYield()
+		if may {
+			p.revisions.markFailed(lock, pod.revision)
+		}
+		next = protocol.Soonest(next, left)
+	}
+	return next
+}
+
 // state returns what is known of a pod, which is the zero value if it is not watched.
-func (p *HolderPodWatcher) state(lock types.NamespacedName, hold holdKey) (s podState) {
+func (p *HolderPodWatcher) state(lock types.NamespacedName, hold holdKey) podState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if w := p.watches[lock][hold]; w != nil {
-		s = w.podState
+		return w.at(p.clock.Now())
 	}
-	if s.Gone {
-		s.GoneFor = p.clock.Since(s.goneSince)
-	}
-	return s
+	return podState{}
 }
 
 // kubeletEnded reports whether the kubelet has reported all of a pod's containers as stopped. The phase is not enough,

@@ -35,17 +35,14 @@ const maxDisputes = 20
 // the replica's memory of failed revisions. It reads nothing unless a start with --yield-on-failure has failed.
 func (r *startupReader) planYields(ctx context.Context, in *reader, lock lockSnapshot, holds holdsSnapshot) protocol.StartupYields {
 	revisions := &r.pods.revisions
-	holders := r.failedHolders(lock, holds.Claims)
-	for _, h := range holders {
-		revisions.markFailed(lock.Key, h.Revision)
-	}
+	in.recheckAfter(r.pods.markFailedRevisions(lock.Key))
 	failed, known := revisions.recall(lock.Key)
 	if len(failed) == 0 {
 		return protocol.StartupYields{}
 	}
 	waiters, complete := r.readWaitingRevisions(ctx, in, lock, failed, known)
 	revisions.rememberWaiters(lock.Key, waiters)
-	yields := protocol.PlanStartupYields(failed, holders, waiters)
+	yields := protocol.PlanStartupYields(failed, r.failedHolders(lock, holds.Claims), waiters)
 	if lock.State.StaysFull(holds.Facts) {
 		yields.PassedOver = nil // a replica that has missed the failure would keep restoring them to the stored queue
 	}
@@ -64,7 +61,8 @@ func (r *startupReader) failedHolders(lock lockSnapshot, claims map[types.UID]*v
 	for uid, c := range queue.ByUID(claims) {
 		_, holds := lock.State.Hold(protocol.ClaimOwner(uid))
 		pod := r.pods.state(lock.Key, startupKey(c))
-		if holds && pod.mayYield {
+		mayYield, _ := pod.mayYield()
+		if holds && mayYield {
 			holders = append(holders, protocol.RevisionClaim{UID: uid, Revision: pod.revision})
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
@@ -66,6 +68,68 @@ func TestStartupYield_OtherRevisionGoesFirst(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The pods of an Argo Rollout have another label for their revision.
+func TestStartupYield_ArgoRollout(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		canary := w.local.start(w.replicaOf("shop-bad"))
+		nextCanary := w.local.queue(w.replicaOf("shop-bad"))
+		stable := w.local.queue(w.replicaOf("shop-good"))
+		for _, r := range []*request{canary, nextCanary, stable} {
+			r.starting.edit("rollouts", func(stored *corev1.Pod) {
+				stored.Labels = map[string]string{"rollouts-pod-template-hash": stored.Labels["pod-template-hash"]}
+			})
+		}
+		canary.starting.crashLoop()
+		w.within(5*time.Second, "the stable pod starts", stable.started)
+	})
+}
+
+// An image or configuration error ends a hold after 30 seconds, although the kubelet's reason changes in between. Each
+// replica then knows the failed revision, also the one that did not end the hold.
+func TestStartupYield_LastingError(t *testing.T) {
+	for first, second := range map[string]string{"ErrImagePull": "ImagePullBackOff", "CreateContainerConfigError": "CreateContainerError"} {
+		for crashed := range 2 {
+			t.Run(fmt.Sprint(first, "/", crashed), func(t *testing.T) {
+				scenario(t, func(w *world) {
+					w.withLocks(spec{}, "a")
+					holder := w.local.start(w.replicaOf("shop-bad"))
+					bad := w.local.queue(w.replicaOf("shop-bad"))
+					good := w.local.queue(w.replicaOf("shop-good"))
+					later := w.local.queue(w.replicaOf("shop-good"))
+					holder.starting.fail(first)
+					w.staysWaiting(15*time.Second, good)
+					holder.starting.reportWaiting(second)
+					w.staysWaiting(14*time.Second, good)
+					w.within(3*time.Second, "the good pod starts", good.started)
+					w.runFor(2 * time.Second)
+					w.crash(w.local.liveReplicas()[crashed].process)
+					w.within(70*time.Second, "the later good pod starts", later.started)
+					w.within(0, "the bad pod is still waiting", func() bool { return !bad.started() })
+				})
+			})
+		}
+	}
+}
+
+// Errors that the kubelet overcomes within 30 seconds don't add up. They end no hold, and move no waiter.
+func TestStartupYield_TransientError(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		holder := w.local.start(w.replicaOf("shop-new"))
+		next := w.local.queue(w.replicaOf("shop-new"))
+		other := w.local.queue(w.replicaOf("shop-old"))
+		for range 2 {
+			holder.starting.fail("ErrImagePull")
+			w.staysWaiting(25*time.Second, other)
+			holder.starting.reportWaiting("ContainerCreating")
+		}
+		w.staysWaiting(time.Minute, other)
+		holder.starting.remove(time.Second, false)
+		w.within(5*time.Second, "the next pod of the same revision starts", next.started)
+	})
 }
 
 // No other waiter displaces a failed pod, and none causes requests while it waits.

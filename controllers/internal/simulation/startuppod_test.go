@@ -125,11 +125,21 @@ func (p *startingPod) report(message string, ready bool) {
 
 // crashLoop makes the application fail, once the kubelet has reported its start.
 func (p *startingPod) crashLoop() {
+	p.fail("CrashLoopBackOff")
+}
+
+// fail keeps the application from running, once the kubelet has reported its start.
+func (p *startingPod) fail(reason string) {
 	p.cluster.world.runFor(6 * time.Second)
 	p.kill()
 	p.request.outcome = aborted
+	p.reportWaiting(reason)
+}
+
+// reportWaiting reports why the application's container is waiting.
+func (p *startingPod) reportWaiting(reason string) {
 	p.edit("kubelet", func(stored *corev1.Pod) {
-		stored.Status.ContainerStatuses[0].State = corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}
+		stored.Status.ContainerStatuses[0].State = corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: reason}}
 	})
 }
 
