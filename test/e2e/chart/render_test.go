@@ -107,7 +107,7 @@ func TestChart_EachValueTakesEffect(t *testing.T) {
 		{"podAnnotations.note=x", "note: x"},
 		{"args={--zap-log-level=debug}", "- --zap-log-level=debug"},
 		{"serviceMonitor.enabled=true", "kind: ServiceMonitor"},
-		{"alerts.enabled=true", `DistLock \{\{ \$labels.namespace }}`},
+		{"alerts.enabled=true", `DistLock \{\{ or \$labels.exported_namespace \$labels.namespace }}`},
 		{"dashboard.enabled=true", `"title": "DistLock"`},
 	}
 	var args []string

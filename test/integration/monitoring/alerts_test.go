@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -38,24 +39,72 @@ func rules(t *testing.T) rulesFile {
 	return r
 }
 
-// The alerts fire when they should, and only then.
-func TestAlerts_FireOnlyWhenExpected_Slow(t *testing.T) {
-	promtool := findPromtool(t)
+// labelLayout is how a Prometheus stores the label namespace of a lock's series.
+type labelLayout struct {
+	// overridden means that honorLabels is ignored: namespace is the controller's, and exported_namespace the lock's.
+	overridden bool
+	// enforced means that the Prometheus operator also sets the namespace of every alert to that of the rules.
+	enforced bool
+}
+
+// rules returns config/prometheus/rules.yaml as a rules file.
+func (l labelLayout) rules(t *testing.T) []byte {
+	t.Helper()
 	var whole struct {
-		Spec any `json:"spec"`
+		Spec struct {
+			Groups []map[string]any `json:"groups"`
+		} `json:"spec"`
 	}
 	fixture.Must(t, yaml.Unmarshal(read(t, "config", "prometheus", "rules.yaml"), &whole))
+	if l.enforced {
+		for _, group := range whole.Spec.Groups {
+			for _, rule := range group["rules"].([]any) {
+				labels := rule.(map[string]any)["labels"].(map[string]any)
+				labels["namespace"] = "distlock-system"
+			}
+		}
+	}
 	plain, err := yaml.Marshal(whole.Spec)
 	fixture.Must(t, err)
-	dir := t.TempDir()
-	fixture.Must(t, os.WriteFile(filepath.Join(dir, "rules.yaml"), plain, 0o600))
-	fixture.Must(t, os.WriteFile(filepath.Join(dir, "alerts.yaml"), read(t, "test", "integration", "monitoring", "testdata", "alerts.yaml"), 0o600))
-	for _, args := range [][]string{{"check", "rules", "--lint=all", "--lint-fatal", "rules.yaml"}, {"test", "rules", "alerts.yaml"}} {
-		cmd := exec.Command(promtool, args...)
-		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)
-		}
+	return plain
+}
+
+// cases returns testdata/alerts.yaml with the layout's series and alert labels. The expected annotations never change.
+func (l labelLayout) cases(t *testing.T) []byte {
+	t.Helper()
+	text := read(t, "test", "integration", "monitoring", "testdata", "alerts.yaml")
+	replace := func(pattern, with string) { text = regexp.MustCompile(pattern).ReplaceAll(text, []byte(with)) }
+	if l.overridden {
+		replace(`(distlock_\w+)\{namespace=`, `$1{namespace="distlock-system", exported_namespace=`)
+		replace(`, namespace: (\w+)`, `, namespace: $1, exported_namespace: $1`)
+	}
+	if l.enforced {
+		replace(`, namespace: \w+`, "")
+		replace(`exp_labels: \{`, "exp_labels: {namespace: distlock-system, ")
+	}
+	return text
+}
+
+// The alerts fire when they should, and only then. They name the lock's namespace in every label layout.
+func TestAlerts_FireOnlyWhenExpected_Slow(t *testing.T) {
+	promtool := findPromtool(t)
+	for name, layout := range map[string]labelLayout{
+		"honorLabels":         {},
+		"overrideHonorLabels": {overridden: true},
+		"OpenShift":           {overridden: true, enforced: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			fixture.Must(t, os.WriteFile(filepath.Join(dir, "rules.yaml"), layout.rules(t), 0o600))
+			fixture.Must(t, os.WriteFile(filepath.Join(dir, "alerts.yaml"), layout.cases(t), 0o600))
+			for _, args := range [][]string{{"check", "rules", "--lint=all", "--lint-fatal", "rules.yaml"}, {"test", "rules", "alerts.yaml"}} {
+				cmd := exec.Command(promtool, args...)
+				cmd.Dir = dir
+				if out, err := cmd.CombinedOutput(); err != nil {
+					t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)
+				}
+			}
+		})
 	}
 }
 

@@ -47,7 +47,7 @@ func TestServiceMonitor_SelectsService(t *testing.T) {
 		t.Error("it does not scrape over HTTPS as its service account")
 	}
 	if !e.HonorLabels {
-		t.Error("without honorLabels the alerts would name the controller's namespace, not the lock's")
+		t.Error("without honorLabels the dashboard would show the controller's namespace, not the lock's")
 	}
 	// The Prometheus operator names the job of the target after the service.
 	for _, expr := range exprsOfAlerts(t) {

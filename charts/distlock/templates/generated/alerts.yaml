@@ -47,8 +47,9 @@ spec:
       for: 5m
       labels:
         severity: critical
+        namespace: '{{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}'
       annotations:
-        summary: DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} is free but has {{ `{{` }} $value {{ `}}` }} waiters.
+        summary: DistLock {{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} is free but has {{ `{{` }} $value {{ `}}` }} waiters.
         description: >-
           The lock is not in cooldown, and the controller has not granted it for five minutes.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockstalled
@@ -67,8 +68,9 @@ spec:
       for: 5m
       labels:
         severity: warning
+        namespace: '{{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}'
       annotations:
-        summary: DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} does not exist but has {{ `{{` }} $value {{ `}}` }} waiters.
+        summary: DistLock {{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} does not exist but has {{ `{{` }} $value {{ `}}` }} waiters.
         description: >-
           Check the name for a typo before you create the lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlocknotfound
@@ -77,10 +79,11 @@ spec:
       for: 5m
       labels:
         severity: warning
+        namespace: '{{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}'
       annotations:
-        summary: DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has the problem {{ `{{` }} $labels.reason {{ `}}` }}.
+        summary: DistLock {{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has the problem {{ `{{` }} $labels.reason {{ `}}` }}.
         description: >-
-          Run kubectl distlock doctor -n {{ `{{` }} $labels.namespace {{ `}}` }} for the remedy.
+          Run kubectl distlock doctor -n {{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }} for the remedy.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockproblem
     - alert: DistLockWaitingLong
       expr: >-
@@ -89,8 +92,9 @@ spec:
       for: 5m
       labels:
         severity: warning
+        namespace: '{{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}'
       annotations:
-        summary: The first waiter for DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has waited too long.
+        summary: The first waiter for DistLock {{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has waited too long.
         description: >-
           It has waited for {{ `{{` }} $value | humanizeDuration {{ `}}` }} and was not granted the lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockwaitinglong
@@ -101,26 +105,29 @@ spec:
       for: 5m
       labels:
         severity: warning
+        namespace: '{{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}'
       annotations:
-        summary: DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has been held too long.
+        summary: DistLock {{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has been held too long.
         description: >-
           Its oldest hold is {{ `{{` }} $value | humanizeDuration {{ `}}` }} old.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockheldlong
     - alert: DistLockHoldersYield
-      expr: sum by (namespace, lock) (increase(distlock_revocations_total{reason="notStarted"}[90m])) >= 2
+      expr: sum by (namespace, exported_namespace, lock) (increase(distlock_revocations_total{reason="notStarted"}[90m])) >= 2
       labels:
         severity: warning
+        namespace: '{{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}'
       annotations:
-        summary: Jobs keep yielding DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} because they cannot start.
+        summary: Jobs keep yielding DistLock {{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} because they cannot start.
         description: >-
-          Each one delays the other waiters. Run kubectl distlock doctor -n {{ `{{` }} $labels.namespace {{ `}}` }} to find them.
+          Each one delays the other waiters. Run kubectl distlock doctor -n {{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }} to find them.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockholdersyield
     - alert: DistLockLeasesExpire
-      expr: sum by (namespace, lock) (increase(distlock_expiries_total[15m])) > 3
+      expr: sum by (namespace, exported_namespace, lock) (increase(distlock_expiries_total[15m])) > 3
       labels:
         severity: warning
+        namespace: '{{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}'
       annotations:
-        summary: Leases of DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} are expiring repeatedly.
+        summary: Leases of DistLock {{ `{{` }} or $labels.exported_namespace $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} are expiring repeatedly.
         description: >-
           Expired leases in the last 15 minutes: {{ `{{` }} printf "%.0f" $value {{ `}}` }}. The holders crashed, could not renew, or did not start in time.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockleasesexpire

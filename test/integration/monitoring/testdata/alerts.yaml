@@ -226,6 +226,17 @@ tests:
         description: Each one delays the other waiters. Run kubectl distlock doctor -n books to find them.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockholdersyield
 
+- name: locks of the same name in two namespaces each stay below the thresholds
+  interval: 1m
+  input_series:
+  - {series: 'distlock_revocations_total{namespace="books", lock="ledger", reason="notStarted"}', values: 0x9 1x20}
+  - {series: 'distlock_revocations_total{namespace="shop", lock="ledger", reason="notStarted"}', values: 0x9 1x20}
+  - {series: 'distlock_expiries_total{namespace="books", lock="ledger"}', values: 0x9 2x20}
+  - {series: 'distlock_expiries_total{namespace="shop", lock="ledger"}', values: 0x9 2x20}
+  alert_rule_test:
+  - {eval_time: 20m, alertname: DistLockHoldersYield}
+  - {eval_time: 20m, alertname: DistLockLeasesExpire}
+
 - name: a Job runs without its lock, and a webhook refuses an update
   interval: 1m
   input_series:
