@@ -20,7 +20,7 @@ namespaceSelector: {} # such as {matchLabels: {locks: enabled}}
 # Use the node's network if the API server cannot reach pod addresses, as on EKS with an overlay CNI. Each replica then
 # needs its own node, on which these ports are free.
 hostNetwork: false
-webhook: {port: 9443}
+webhook: {port: 9443} # with hostNetwork or on Fargate, 10250 belongs to the kubelet
 metrics: {port: 8443}
 health: {port: 8081}
 
