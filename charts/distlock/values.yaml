@@ -49,8 +49,8 @@ podLabels: {}      # for the controller's pods
 podAnnotations: {} # for the controller's pods
 args: []           # additional controller flags, such as [--zap-log-level=debug]
 
-# These need the Prometheus operator. The service account of Prometheus must be bound to the ClusterRole
-# distlock-metrics-reader. Set the labels by which your Prometheus or Grafana finds them under `labels` above.
+# These need the Prometheus operator. kube-prometheus-stack ignores them unless `labels` above has `release`, with the name
+# of the stack's Helm release. kube-prometheus needs permissions instead. See docs/operations/monitoring.md.
 serviceMonitor:
   enabled: false
   # Scrape with the token of a dedicated service account instead of bearerTokenFile, which OpenShift rejects.

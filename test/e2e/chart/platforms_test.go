@@ -71,6 +71,24 @@ func TestChart_Subchart(t *testing.T) {
 	})
 }
 
+// The values in the monitoring page's commands render what kube-prometheus-stack selects, and what OpenShift accepts.
+func TestChart_DocumentedMonitoring(t *testing.T) {
+	withEachHelm(t, func(t *testing.T, render func(...string) (string, error)) {
+		for _, c := range []struct{ commands, template, want string }{
+			{commands: "stack", template: "monitor", want: "\n    release: kube-prometheus-stack\n"},
+			{commands: "stack", template: "alerts", want: "\n    release: kube-prometheus-stack\n"},
+			{commands: "openshift", template: "monitor", want: "credentials: {name: distlock-metrics-scraper"},
+			{commands: "openshift", template: "alerts", want: "kind: PrometheusRule"},
+		} {
+			_, values, _ := strings.Cut(env.Commands(t, "docs/operations/monitoring.md", c.commands), "--set ")
+			out, err := render(env.Chart(t), "--set", strings.TrimSpace(values), "--show-only=templates/generated/"+c.template+".yaml")
+			if !strings.Contains(out, c.want) {
+				t.Errorf("%+v: got %.500s (%v)", c, out, err)
+			}
+		}
+	})
+}
+
 // Helm 4 adopts an installation that was made with kubectl.
 func TestChart_Helm4AdoptsKubectlInstallation(t *testing.T) {
 	s := newHelmCluster(t)
