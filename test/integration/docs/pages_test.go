@@ -112,13 +112,22 @@ func TestPages_LinksResolve(t *testing.T) {
 	}
 }
 
-// The index lists every page.
+// The index lists every page under a label of its own, with the question that the page answers.
 func TestIndex_ListsEveryPage(t *testing.T) {
-	index := read(t, path(t, "docs/README.md"))
+	row := regexp.MustCompile(`(?m)^\| \[(.+?)\]\((.+?)\) \| .+\? \|$`)
+	labels, listed := map[string]bool{}, map[string]bool{}
+	for _, m := range row.FindAllStringSubmatch(read(t, path(t, "docs/README.md")), -1) {
+		label, name := m[1], m[2]
+		if labels[label] {
+			t.Errorf("docs/README.md labels two pages %q", label)
+		}
+		labels[label] = true
+		listed[name] = true
+	}
 	for _, page := range pages(t) {
 		name, inDocs := strings.CutPrefix(page, path(t, "docs")+"/")
-		if inDocs && name != "README.md" && !strings.Contains(index, "("+name+")") {
-			t.Errorf("docs/README.md has no link to %s", name)
+		if inDocs && name != "README.md" && !listed[name] {
+			t.Errorf("docs/README.md has no row with a question for %s", name)
 		}
 	}
 }
