@@ -153,6 +153,16 @@ func TestWarnLocks_MaxHoldPolicyWithoutLimit(t *testing.T) {
 	}
 }
 
+// A maxHoldPolicy also applies to a start timeout, unless that is zero.
+func TestWarnLocks_MaxHoldPolicyWithStartTimeout(t *testing.T) {
+	for want, timeout := range map[string]int32{"no effect": 0, "": 60} {
+		l := newLock("default", "limited")
+		l.Spec.MaxHoldPolicy = v1alpha1.MaxHoldFail
+		l.Spec.StartTimeoutSeconds = &timeout
+		expectWarningOnCreate(t, want, l)
+	}
+}
+
 // A revocation terminates pods, which a FailJob rule can turn into a failure of the Job.
 func TestWarnWorkloads_FailJobOnTermination(t *testing.T) {
 	rule := func(action batchv1.PodFailurePolicyAction, operator batchv1.PodFailurePolicyOnExitCodesOperator, codes ...int32) batchv1.PodFailurePolicyRule {
