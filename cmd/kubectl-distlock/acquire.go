@@ -266,9 +266,11 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 		w.Report(acquisition.WaitStatus{Target: name, Note: "the controller has not responded yet"})
 	})
 	defer late.Stop()
+	following, stop := context.WithCancelCause(inTime)
+	defer stop(nil)
 	var refusal error
 	waits := false
-	err := c.Follow(inTime, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool {
+	err := c.Follow(following, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool {
 		now, there := found.(*v1alpha1.LockClaim)
 		if !there || now.UID != claim.UID { // after a relist, the name can belong to another caller's claim
 			refusal = cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted while waiting", claim.Name)
@@ -280,12 +282,15 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 		switch {
 		case condition == nil || keepsWaiting:
 			return false
-		case condition.Reason != v1alpha1.ReasonWaiting || o.NoWait: // an old controller does not know spec.ifHeld
+		case condition.Reason != v1alpha1.ReasonWaiting, o.NoWait && !mayAwaitYield(ctx, c, claim):
 			refusal = claimError(ctx, c, claim, condition)
 			return true
 		default:
 			late.Stop()
 			waits = true
+			if o.NoWait {
+				time.AfterFunc(maxYieldWait, func() { stop(claimError(following, c, now, condition)) })
+			}
 			if o.pod != nil {
 				c.Infof("%s", condition.Message)
 				return false
