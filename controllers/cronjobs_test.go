@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/request/jobspec"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
@@ -83,10 +84,42 @@ func TestYield_RejectedPodsUntilCorrected(t *testing.T) {
 
 	editCronJob(t, cron, func(c *batchv1.CronJob) { podSpecOf(c).PriorityClassName = "" })
 	setPhase(t, pod, corev1.PodSucceeded)
+	untilJob(t, ns, healthy.Name, "complete", fixture.Complete)
+	setTimeout("1")
 	for _, name := range runs {
 		untilJob(t, ns, name, "failed", failedAsOutdated)
 	}
+	setTimeout("null")
 	podOf(t, scheduleRun(t, cron, "corrected"))
+}
+
+// A Job that fails at its start timeout counts a failure, although it never had a pod.
+func TestYield_FailureIsCounted(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{StartTimeoutSeconds: new(int32(1)), MaxHoldPolicy: v1alpha1.MaxHoldFail})
+	scheduleRun(t, cronJobOn(t, ns, func(c *batchv1.CronJob) { podSpecOf(c).PriorityClassName = "removed" }), "broken")
+	claimOn(t, ns, "waiter", "nightly", nil)
+	untilJob(t, ns, "broken", "counted as failed", func(j *batchv1.Job) bool {
+		end := invariants.EndOf(j)
+		return j.Status.Failed == 1 && end != nil && strings.Contains(end.Message, "startTimeoutSeconds")
+	})
+}
+
+// The gate's copy in a run shows whether its CronJob's request was edited, or only differs from what admission set.
+func TestOutdated_ChangedAnnotations(t *testing.T) {
+	t.Parallel()
+	cron := cronJobOn(t, uncheckedNamespace(t))
+	run := scheduleRun(t, cron, "run")
+	run.Annotations[v1alpha1.PermitsAnnotation] = "3" // as a policy would
+	if changed := jobspec.ChangedAnnotations(run, cron); len(changed) > 0 {
+		t.Errorf("%v have changed without an edit", changed)
+	}
+	editCronJob(t, cron, func(c *batchv1.CronJob) { delete(c.Annotations, v1alpha1.LockAnnotation) })
+	if changed := jobspec.ChangedAnnotations(run, cron); !slices.Equal(changed, []string{v1alpha1.LockAnnotation}) {
+		t.Errorf("%v have changed, want the lock", changed)
+	}
 }
 
 // A run that waited for a deploy fails without a pod. The event's command starts the new version, and that manual run
@@ -118,22 +151,26 @@ func TestOutdated_EditsAndAdmission(t *testing.T) {
 		edit     func(*corev1.PodSpec)
 		outdated bool
 	}{
-		"only the schedule": {func(*corev1.PodSpec) {}, false},
-		"image":             {func(s *corev1.PodSpec) { s.Containers[0].Image = "new" }, true},
-		"added argument":    {func(s *corev1.PodSpec) { s.Containers[0].Args = append(s.Containers[0].Args, "b") }, true},
-		"added variable":    {func(s *corev1.PodSpec) { s.Containers[0].Env = append(s.Containers[0].Env, corev1.EnvVar{Name: "B"}) }, true},
-		"removed variable":  {func(s *corev1.PodSpec) { s.Containers[0].Env = nil }, true},
+		"only the schedule":    {func(*corev1.PodSpec) {}, false},
+		"image":                {func(s *corev1.PodSpec) { s.Containers[0].Image = "new" }, true},
+		"added argument":       {func(s *corev1.PodSpec) { s.Containers[0].Args = append(s.Containers[0].Args, "b") }, true},
+		"added variable":       {func(s *corev1.PodSpec) { s.Containers[0].Env = append(s.Containers[0].Env, corev1.EnvVar{Name: "B"}) }, true},
+		"removed variable":     {func(s *corev1.PodSpec) { s.Containers[0].Env = nil }, true},
+		"variable order":       {func(s *corev1.PodSpec) { slices.Reverse(s.Containers[0].Env) }, true},
+		"init container order": {func(s *corev1.PodSpec) { slices.Reverse(s.InitContainers) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cron := cronJobOn(t, uncheckedNamespace(t), func(c *batchv1.CronJob) {
 				podSpecOf(c).Containers[0].Args = []string{"a"}
-				podSpecOf(c).Containers[0].Env = []corev1.EnvVar{{Name: "A", Value: "1"}}
+				podSpecOf(c).Containers[0].Env = []corev1.EnvVar{{Name: "A", Value: "1"}, {Name: "C", Value: "$(A)"}}
+				podSpecOf(c).InitContainers = []corev1.Container{{Name: "archive", Image: "work"}, {Name: "purge", Image: "work"}}
 			})
 			run := scheduleRun(t, cron, "run")
 			admitted := &run.Spec.Template.Spec // admission does not change managedFields
 			admitted.Containers[0].Env = slices.Insert(admitted.Containers[0].Env, 0, corev1.EnvVar{Name: "PROXY"})
 			admitted.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceCPU: {}}
 			admitted.Containers = slices.Insert(admitted.Containers, 0, corev1.Container{Name: "sidecar"})
+			admitted.InitContainers = slices.Insert(admitted.InitContainers, 1, corev1.Container{Name: "proxy"})
 			editCronJob(t, cron, func(edited *batchv1.CronJob) {
 				edited.Spec.Schedule = "1 0 29 2 *"
 				c.edit(podSpecOf(edited))
@@ -154,5 +191,18 @@ func TestOutdated_RewrittenImage(t *testing.T) {
 	run.CreationTimestamp.Time = run.CreationTimestamp.Add(time.Minute)
 	if objects.IsOutdated(run, cron) {
 		t.Error("the run is outdated")
+	}
+}
+
+// Managed fields do not track the entries of an atomic list. An entry that admission has added therefore looks like
+// one that a later write has removed, as the Job reference states.
+func TestOutdated_AddedToleration(t *testing.T) {
+	t.Parallel()
+	cron := cronJobOn(t, uncheckedNamespace(t), func(c *batchv1.CronJob) { podSpecOf(c).Tolerations = []corev1.Toleration{{Key: "own"}} })
+	run := scheduleRun(t, cron, "run")
+	run.Spec.Template.Spec.Tolerations = append(run.Spec.Template.Spec.Tolerations, corev1.Toleration{Key: "added"})
+	editCronJob(t, cron, func(c *batchv1.CronJob) { c.Spec.Schedule = "1 0 29 2 *" })
+	if !objects.IsOutdated(run, cron) {
+		t.Error("the run is not outdated, so the reference should no longer state this limit")
 	}
 }

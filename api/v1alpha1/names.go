@@ -132,7 +132,7 @@ const (
 	ReasonAlreadyDone = "AlreadyDone"
 	// ReasonSuperseded: a newer Job has the same SupersedeAnnotation.
 	ReasonSuperseded = "Superseded"
-	// ReasonOutdated: the run's CronJob has changed, and the run has FailIfOutdated or could not start.
+	// ReasonOutdated: the run's CronJob has changed, and the run has FailIfOutdated or cannot proceed.
 	ReasonOutdated = "Outdated"
 )
 
@@ -191,6 +191,11 @@ const (
 	// its CronJob. All earlier runs of that CronJob share its QueuedAtAnnotation. The value is the time from which
 	// the Job's WaitTimeoutAnnotation counts, in RFC 3339.
 	YieldedAnnotation = "gate.distlock.dev/yielded"
+	// FirstGrantedAnnotation is on a Job that has yielded. It is when the first of its consecutive holds without work
+	// began, in RFC 3339.
+	FirstGrantedAnnotation = "gate.distlock.dev/first-granted"
+	// OutdatedAnnotation is why a scheduled run that has yielded fails with ReasonOutdated once its pods have terminated.
+	OutdatedAnnotation = "gate.distlock.dev/outdated"
 	// TouchedAnnotation is when the controller last changed a holder without pods, so that the Job controller syncs it.
 	TouchedAnnotation = "gate.distlock.dev/touched"
 	// RevokedTokenAnnotation is the decimal fencing token of the Job's last revoked hold.

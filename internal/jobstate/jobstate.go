@@ -68,6 +68,7 @@ func withPodCounts(s protocol.JobState, job *batchv1.Job) protocol.JobState {
 	s.Draining = s.Suspended && (status.Active > 0 || ptr.Deref(status.Terminating, 0) > 0)
 	s.HasAllPods = s.Started && completions <= parallelism && status.Active+status.Succeeded >= completions
 	s.HasNoPod = !s.Suspended && !s.Finished && status.Active == 0
+	s.HasReadyPod = ptr.Deref(status.Ready, 0) > 0
 	if s.Started {
 		s.MaxPods = min(parallelism, max(completions-status.Succeeded, 1))
 	}

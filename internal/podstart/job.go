@@ -2,6 +2,7 @@ package podstart
 
 import (
 	"slices"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -16,39 +17,96 @@ func ShowsWork(job *batchv1.Job) bool {
 	return ptr.Deref(job.Status.Ready, 0) > 0 || jobstate.Successes(job) > 0
 }
 
-// ProgressOf judges a whole Job by all its pods. If the Job has not started, it also describes why.
-func ProgressOf(job *batchv1.Job, pods []corev1.Pod) (protocol.Progress, string) {
+// OfJob describes the start of a whole Job from all its pods.
+func OfJob(job *batchv1.Job, pods []corev1.Pod) protocol.StartingPods {
+	var current []*corev1.Pod
 	var failure Failure
-	var pending []*corev1.Pod
-	var failed int32
 	for i := range pods {
-		pod := &pods[i]
-		switch {
-		case hasStartedWork(pod):
-			return protocol.Working, ""
-		case pod.Status.Phase == corev1.PodFailed:
-			failed++
-		default:
-			pending = append(pending, pod)
-			if f := FailureOf(pod); f.Cause == Image || f.Cause == Configuration {
-				failure = f
+		if pods[i].Status.Phase == corev1.PodFailed || pods[i].Status.Phase == corev1.PodSucceeded {
+			continue
+		}
+		current = append(current, &pods[i])
+		if BlockedContainer(&pods[i]) != nil {
+			failure = FailureOf(&pods[i])
+		}
+	}
+	start := protocol.StartingPods{
+		Progress:    progressOf(job, pods, current),
+		Detail:      failure.Detail,
+		InitEnded:   lastInitEnd(current),
+		HasEndedPod: len(current) < len(pods) || jobstate.Failures(job)+jobstate.Successes(job) > 0,
+		MayHidePod:  mayHidePod(job, pods),
+	}
+	switch {
+	case len(current) == 0:
+		start.Trouble = protocol.NoPod
+		start.Detail = "no pod was created"
+	case failure.Cause != None && !slices.ContainsFunc(current, runsContainer):
+		start.Trouble = protocol.FailingPod
+	}
+	return start
+}
+
+// progressOf judges a Job by all its pods. current are those that have not ended.
+func progressOf(job *batchv1.Job, pods []corev1.Pod, current []*corev1.Pod) protocol.Progress {
+	isRejected := len(pods) == 0 && jobstate.Of(job).MaxPods > 0
+	isBlocked := slices.ContainsFunc(current, func(pod *corev1.Pod) bool { return BlockedContainer(pod) != nil })
+	switch {
+	case ShowsWork(job), slices.ContainsFunc(pods, hasStartedWork):
+		return protocol.Working
+	case int(jobstate.Failures(job)) > len(pods)-len(current):
+		return protocol.Retrying
+	case slices.ContainsFunc(current, isPreparing):
+		return protocol.Preparing
+	case isRejected, isBlocked && !failsIfSuspended(job, current):
+		return protocol.Broken
+	}
+	return protocol.Pending
+}
+
+// BlockedContainer returns the state behind a pod's image or configuration failure, or nil if it has none.
+func BlockedContainer(pod *corev1.Pod) *corev1.ContainerStateWaiting {
+	cause := FailureOf(pod).Cause
+	if cause != Image && cause != Configuration {
+		return nil
+	}
+	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		if c.State.Waiting != nil && waitingCauses[c.State.Waiting.Reason] == cause {
+			return c.State.Waiting
+		}
+	}
+	return nil
+}
+
+// lastInitEnd returns when an ordinary init container of these pods last succeeded, or the zero time.
+func lastInitEnd(pods []*corev1.Pod) (last time.Time) {
+	for _, pod := range pods {
+		for _, c := range pod.Status.InitContainerStatuses {
+			exit := c.State.Terminated
+			succeeded := exit != nil && exit.ExitCode == 0 && !isSidecar(pod, c.Name)
+			if succeeded && exit.FinishedAt.After(last) {
+				last = exit.FinishedAt.Time
 			}
 		}
 	}
-	isRejected := len(pods) == 0 && jobstate.Of(job).MaxPods > 0
-	switch {
-	case ShowsWork(job):
-		return protocol.Working, ""
-	case jobstate.Failures(job) > failed:
-		return protocol.Retrying, ""
-	case slices.ContainsFunc(pending, isPreparing):
-		return protocol.Preparing, ""
-	case isRejected:
-		return protocol.Broken, "no pod was created"
-	case failure.Cause != None && !failsIfSuspended(job, pending):
-		return protocol.Broken, failure.Detail
+	return last
+}
+
+// firstPodDelay is how soon after its Job's start a pod must have been created to count as the first one. The Job
+// controller waits at least this long before it replaces a pod.
+const firstPodDelay = 10 * time.Second
+
+// mayHidePod reports whether a Job may have had a pod that is gone and that an Ignore rule has kept out of its status.
+func mayHidePod(job *batchv1.Job, pods []corev1.Pod) bool {
+	ignores := slices.ContainsFunc(ptr.Deref(job.Spec.PodFailurePolicy, batchv1.PodFailurePolicy{}).Rules, func(rule batchv1.PodFailurePolicyRule) bool {
+		return rule.Action == batchv1.PodFailurePolicyActionIgnore
+	})
+	if !ignores || job.Status.StartTime == nil {
+		return false
 	}
-	return protocol.Pending, failure.Detail
+	return !slices.ContainsFunc(pods, func(pod corev1.Pod) bool {
+		return pod.CreationTimestamp.Sub(job.Status.StartTime.Time).Abs() < firstPodDelay
+	})
 }
 
 // The kubelet reports this reason and exit code for a container that was still waiting when its pod was deleted.
@@ -57,7 +115,7 @@ const (
 	neverRanCode   = 137
 )
 
-func hasStartedWork(pod *corev1.Pod) bool {
+func hasStartedWork(pod corev1.Pod) bool {
 	if pod.Status.Phase == corev1.PodRunning || pod.Status.Phase == corev1.PodSucceeded {
 		return true
 	}
@@ -72,11 +130,23 @@ func isRunning(c corev1.ContainerStatus) bool { return c.State.Running != nil }
 // isPreparing reports whether a pod is running an ordinary init container, or would lose its place in another queue,
 // such as Kueue's.
 func isPreparing(pod *corev1.Pod) bool {
-	return len(pod.Spec.SchedulingGates) > 0 || slices.ContainsFunc(pod.Status.InitContainerStatuses, func(status corev1.ContainerStatus) bool {
-		isSidecar := slices.ContainsFunc(pod.Spec.InitContainers, func(c corev1.Container) bool {
-			return c.Name == status.Name && ptr.Deref(c.RestartPolicy, "") == corev1.ContainerRestartPolicyAlways
-		})
-		return isRunning(status) && !isSidecar
+	return len(pod.Spec.SchedulingGates) > 0 || runsInitContainer(pod)
+}
+
+// runsContainer reports whether a pod is running any container but a native sidecar.
+func runsContainer(pod *corev1.Pod) bool {
+	return runsInitContainer(pod) || slices.ContainsFunc(pod.Status.ContainerStatuses, isRunning)
+}
+
+func runsInitContainer(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Status.InitContainerStatuses, func(c corev1.ContainerStatus) bool {
+		return isRunning(c) && !isSidecar(pod, c.Name)
+	})
+}
+
+func isSidecar(pod *corev1.Pod, name string) bool {
+	return slices.ContainsFunc(pod.Spec.InitContainers, func(c corev1.Container) bool {
+		return c.Name == name && ptr.Deref(c.RestartPolicy, "") == corev1.ContainerRestartPolicyAlways
 	})
 }
 

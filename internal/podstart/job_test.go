@@ -10,7 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestProgressOf_Table(t *testing.T) {
+func TestOfJob_Progress(t *testing.T) {
 	status := func(state corev1.ContainerState) []corev1.ContainerStatus {
 		return []corev1.ContainerStatus{{Name: "c", State: state}}
 	}
@@ -54,7 +54,7 @@ func TestProgressOf_Table(t *testing.T) {
 			Phase: corev1.PodPending, ContainerStatuses: status(corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ErrImagePull"}}),
 		}}
 		c.change(job, &pod)
-		if got, _ := ProgressOf(job, []corev1.Pod{pod}); got != c.want {
+		if got := OfJob(job, []corev1.Pod{pod}).Progress; got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}
@@ -62,10 +62,41 @@ func TestProgressOf_Table(t *testing.T) {
 
 // The Job controller removes a failed pod's finalizer before it counts the pod. In between, a Job that has lost its
 // node has neither a pod nor a failure, like one whose pod was rejected.
-func TestProgressOf_LostPodNotYetCounted(t *testing.T) {
+func TestOfJob_LostPodNotYetCounted(t *testing.T) {
 	job := &batchv1.Job{}
 	job.Status.UncountedTerminatedPods = &batchv1.UncountedTerminatedPods{Failed: []types.UID{"lost"}}
-	if got, detail := ProgressOf(job, nil); got.CanYield() {
-		t.Errorf("the Job can yield: %s", detail)
+	if got := OfJob(job, nil); got.Progress != protocol.Retrying || !got.HasEndedPod {
+		t.Errorf("got %+v", got)
+	}
+}
+
+// A pod's failure is the Job's trouble only while the Job is running no container but a native sidecar.
+func TestOfJob_Trouble(t *testing.T) {
+	running := corev1.ContainerStatus{Name: "c", State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}
+	for name, c := range map[string]struct {
+		change func(failing, other *corev1.Pod)
+		want   protocol.Trouble
+	}{
+		"an earlier pod has succeeded": {func(_, _ *corev1.Pod) {}, protocol.FailingPod},
+		"another pod is running": {func(_, other *corev1.Pod) {
+			other.Status = corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{running}}
+		}, protocol.NoTrouble},
+		"an init container is running": {func(p, _ *corev1.Pod) { p.Status.InitContainerStatuses = []corev1.ContainerStatus{running} }, protocol.NoTrouble},
+		"a sidecar is running": {func(p, _ *corev1.Pod) {
+			p.Spec.InitContainers = []corev1.Container{{Name: "c", RestartPolicy: new(corev1.ContainerRestartPolicyAlways)}}
+			p.Status.InitContainerStatuses = []corev1.ContainerStatus{running}
+		}, protocol.FailingPod},
+		"a crash loop":        {func(p, _ *corev1.Pod) { p.Status.ContainerStatuses[0].State.Waiting.Reason = "CrashLoopBackOff" }, protocol.NoTrouble},
+		"all pods have ended": {func(p, _ *corev1.Pod) { p.Status.Phase = corev1.PodFailed }, protocol.NoPod},
+	} {
+		waiting := corev1.ContainerStatus{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ErrImagePull"}}}
+		pods := []corev1.Pod{
+			{Status: corev1.PodStatus{Phase: corev1.PodPending, ContainerStatuses: []corev1.ContainerStatus{waiting}}},
+			{Status: corev1.PodStatus{Phase: corev1.PodSucceeded}},
+		}
+		c.change(&pods[0], &pods[1])
+		if got := OfJob(&batchv1.Job{}, pods).Trouble; got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
 	}
 }

@@ -237,8 +237,8 @@ func evaluateHolds(s State, facts map[string]HoldFacts, now time.Time) (State, E
 			e.Expired = append(e.Expired, h)
 		case revokeHold:
 			next, _ = next.Revoke(h.Owner, now)
-			exceedsLimit := ExceedsMaxHold(s.Spec, f) || f.Yield == YieldAtTimeout
-			if s.Spec.MaxHoldPolicy == v1alpha1.MaxHoldFail && exceedsLimit {
+			failsAtMaxHold := s.Spec.MaxHoldPolicy == v1alpha1.MaxHoldFail && ExceedsMaxHold(s.Spec, f)
+			if failsAtMaxHold || f.Yield == YieldAndFail {
 				next = next.FailJob(h.Owner, v1alpha1.ReasonMaxHoldExceeded)
 			}
 			e.requeueWithin(due)

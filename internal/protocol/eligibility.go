@@ -38,5 +38,25 @@ func (s State) CheckEligible(r Request, namespace string) error {
 	return nil
 }
 
+// AnnotationsAtFault returns the annotations of a Job that keep the lock from ever granting its request, or nil. The
+// result is the same for a missing lock and for one that does not allow the Job's namespace.
+func (s State) AnnotationsAtFault(r Request, namespace string) []string {
+	err := s.CheckEligible(r, namespace)
+	cannotBeCombined := s.Spec.Hub != nil && r.Ref.APIVersion == v1alpha1.SeveralLocks
+	switch {
+	case r.Invalid != nil:
+		return v1alpha1.RequestAnnotations
+	case errors.Is(err, ErrSharedOnly):
+		return []string{v1alpha1.LockAnnotation, v1alpha1.ModeAnnotation, v1alpha1.PermitsAnnotation, v1alpha1.OnceAnnotation}
+	case errors.Is(err, ErrNoRemember):
+		return []string{v1alpha1.LockAnnotation, v1alpha1.OnceAnnotation}
+	case err != nil, s.Missing, cannotBeCombined:
+		return []string{v1alpha1.LockAnnotation}
+	case s.ExceedsCapacity(r.Waiter):
+		return []string{v1alpha1.LockAnnotation, v1alpha1.PermitsAnnotation, v1alpha1.ModeAnnotation}
+	}
+	return nil
+}
+
 // RecordsWork reports whether a lock accepts run-once work. For a hub lock, the hub decides.
 func RecordsWork(spec v1alpha1.DistLockSpec) bool { return spec.Remember > 0 || spec.Hub != nil }

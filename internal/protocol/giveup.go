@@ -15,6 +15,8 @@ func (s State) MayTimeOut(r Request) bool {
 // GiveUpReason returns the condition reason for a request in Effects.GaveUp. s is the decided state.
 func (s State) GiveUpReason(r Request) string {
 	switch {
+	case r.Outdated != "":
+		return v1alpha1.ReasonOutdated
 	case !r.Ineligible && (r.AtHub.Done || s.HasDone(r.Once)):
 		return v1alpha1.ReasonAlreadyDone
 	case r.TryLock:

@@ -28,6 +28,8 @@ type JobState struct {
 	// HasAllPods is true if the Job has started and gets no further pod unless one fails. HasNoPod is true if it should
 	// have a pod but has none.
 	HasAllPods, HasNoPod bool
+	// HasReadyPod reports whether the Job counts a ready pod.
+	HasReadyPod bool
 	// MaxPods is how many pods the Job can have at a time, or zero before it has started.
 	MaxPods int32
 

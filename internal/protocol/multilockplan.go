@@ -43,7 +43,7 @@ func (s State) MultiLockCandidates(requests []Request) (holders, waiters []*v1al
 		if !r.MultiLock {
 			continue
 		}
-		skipped := r.Ineligible || r.Deferred != ""
+		skipped := r.Ineligible || r.Deferred != "" || r.Outdated != ""
 		waits := !r.Running && s.holdIndex(r.Owner) < 0
 		if waits && !skipped && s.checkRoom(r.Waiter) == nil {
 			free = append(free, r)

@@ -29,7 +29,7 @@ func grantInOrder(s State, ordered []Request, now time.Time) grantResult {
 	for _, r := range ordered {
 		switch _, holds := s.Hold(r.Owner); {
 		case holds:
-		case r.TimedOut && (r.Ineligible || r.Deferred != ""):
+		case r.Outdated != "", r.TimedOut && (r.Ineligible || r.Deferred != ""):
 			g.gaveUp = append(g.gaveUp, r)
 		case r.Ineligible:
 			g.ineligible = append(g.ineligible, r)

@@ -55,6 +55,8 @@ type Request struct {
 	TryLock bool
 	// TimedOut marks a request that leaves the queue unless it is granted now.
 	TimedOut bool
+	// Outdated is why a scheduled run leaves the queue and fails, or empty.
+	Outdated string
 	// OnSemaphore is the Waiter that the request would be on a semaphore. It is set only for a hub lock, because only
 	// the hub knows the lock's capacity.
 	OnSemaphore *v1alpha1.Waiter
@@ -119,7 +121,8 @@ func (s State) BlocksLaterRequests(holds map[string]HoldFacts) func(Request) boo
 	expiredClient := s.lastClientOf(e.Expired)
 	return func(r Request) bool {
 		_, isHolder := s.Hold(r.Owner)
-		leaves := r.TimedOut || next.HasDone(r.Once) || r.isAbandonedBy(expiredClient)
+		givesUp := r.TimedOut || r.Outdated != ""
+		leaves := givesUp || next.HasDone(r.Once) || r.isAbandonedBy(expiredClient)
 		waits := !isHolder && !leaves
 		grantable := !r.Ineligible && !s.ExceedsCapacity(r.Waiter)
 		mayBeDeferred := r.Deferred != "" || r.sharesWork()

@@ -7,68 +7,31 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// A Job that holds a lock but can't start lets the waiters pass (rule: yield). Its hold is revoked like any other, so a
-// wrong judgment costs time but causes no overlap.
+// This file has the effects of a yield on the lock and its queue (rule: yield). StartFacts.Verdict decides who yields.
 
-// DefaultStartTimeout applies to scheduled runs if a lock has no spec.startTimeoutSeconds.
-const DefaultStartTimeout = 10 * time.Minute
-
-// Progress is how far a Job has come towards starting its work.
-type Progress int
-
-const (
-	// UnknownProgress means that its pods were not read.
-	UnknownProgress Progress = iota
-	// Working means that it has started a regular container.
-	Working
-	// Preparing means that it is running an ordinary init container, or that a pod has scheduling gates.
-	Preparing
-	// Retrying means that it has no started pod, but that a failed pod, which is gone, may have done work.
-	Retrying
-	// Broken means that an image can't be pulled, a container's configuration is invalid, or its pod is rejected, and
-	// that suspending the Job does not fail it.
-	Broken
-	// Pending means that it has not started for any other reason.
-	Pending
-)
-
-// CanYield reports whether stopping the Job interrupts nothing.
-func (p Progress) CanYield() bool { return p == Broken || p == Pending }
-
-// Yield is why a holder lets waiters pass.
+// Yield is how a holder lets waiters pass.
 type Yield int
 
 const (
 	// NoYield means that it keeps the lock.
 	NoYield Yield = iota
-	// YieldAndRequeue means that it rejoins the queue, whatever spec.maxHoldPolicy says.
+	// YieldAndRequeue means that it rejoins the queue, unless it has also reached spec.maxHoldSeconds with Fail.
 	YieldAndRequeue
-	// YieldAtTimeout means that it has reached spec.startTimeoutSeconds.
-	YieldAtTimeout
+	// YieldAndFail means that it fails with the reason MaxHoldExceeded.
+	YieldAndFail
 )
 
-// StartTimeout returns how long a Job that has not started can block a waiter. Zero means indefinitely.
-func StartTimeout(spec v1alpha1.DistLockSpec, scheduled bool) time.Duration {
-	switch {
-	case spec.StartTimeoutSeconds != nil:
-		return time.Duration(*spec.StartTimeoutSeconds) * time.Second
-	case scheduled:
-		return DefaultStartTimeout
-	}
-	return 0
-}
-
-// YieldOf decides about a holder that has blocked a waiter beyond its StartTimeout.
-func YieldOf(spec v1alpha1.DistLockSpec, p Progress) Yield {
-	switch {
-	case spec.StartTimeoutSeconds != nil && p.CanYield():
-		return YieldAtTimeout
-	case p == Broken:
+// Yield returns what a verdict on a holder means for its hold.
+func (v StartVerdict) Yield() Yield {
+	switch v.Answer {
+	case Requeue, FailAsOutdated:
 		return YieldAndRequeue
+	case FailAtLimit:
+		return YieldAndFail
+	case GoOn, ReadPods, ReadCronJob:
 	}
 	return NoYield
 }
@@ -82,7 +45,7 @@ func (s State) HoldsBlockWaiter(o Observed, queuedAtHub func(Request) bool) bool
 		_, holds := s.Hold(r.Owner)
 		timedOut := r.TimedOut && !r.TryLock
 		switch {
-		case holds, timedOut, r.Ineligible, r.Running, r.Deferred != "", next.HasDone(r.Once):
+		case holds, timedOut, r.Outdated != "", r.Ineligible, r.Running, r.Deferred != "", next.HasDone(r.Once):
 			return false
 		case s.Spec.Hub != nil:
 			return queuedAtHub(r)

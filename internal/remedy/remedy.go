@@ -24,7 +24,7 @@ const (
 	RequestPool       Remedy = "A slot can't be requested by name: request %s, and use the slot in DISTLOCK_SLOT"
 	UseOtherNamespace Remedy = "If you mean %s, request it by that name and set its spec.allowedNamespaces"
 	CheckHiddenLock   Remedy = "Check the name, the lock's spec.allowedNamespaces, and that its namespace is in the scope of DistLock"
-	RecreateJob       Remedy = "To change the lock of a Job, delete and recreate the Job."
+	RecreateJob       Remedy = "To change the lock of a scheduled run, correct its CronJob. Otherwise delete and recreate the Job."
 	AllowKey          Remedy = "The controller is down, has reached --max-keys, or is blocked by a quota or policy. The request's description says which."
 )
 
@@ -78,7 +78,7 @@ const (
 	DeleteOutdatedBacklog Remedy = "To delete all its runs that request that lock: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
 	BoundBacklog          Remedy = "To prevent that: kubectl patch -n %s cronjob %s -p '{\"spec\":{\"concurrencyPolicy\":\"Forbid\"}}'"
 	ClearBacklog          Remedy = "To delete its unfinished runs: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
-	RepairYieldedJob      Remedy = "Correct the CronJob, or recreate a Job that was not scheduled. To see the cause: kubectl describe -n %s job %s"
+	RepairYieldedJob      Remedy = "Correct the CronJob. Also delete the Job if it was not scheduled, or its pod is waiting for a node or a volume. To see the cause: kubectl describe -n %s job %s"
 	FailOutdatedRuns      Remedy = "To fail such runs instead, annotate the CronJob with distlock.dev/if-outdated: Fail."
 	RunManually           Remedy = "To run the current version now: kubectl create job -n %s %s --from=cronjob/%s"
 	AllowRuns             Remedy = "Fix the cause. Waiting Jobs count against a quota: limit them with distlock.dev/wait-timeout or concurrencyPolicy: Forbid."

@@ -42,17 +42,19 @@ func FromJob(job metav1.Object) Request {
 	}
 	r.Invalid = a.whyUnusable(r)
 	r.FailsIfOutdated = a.canonical(v1alpha1.IfOutdatedAnnotation) == v1alpha1.FailIfOutdated
-	return r.repositioned(a[v1alpha1.QueuedAtAnnotation]).yielded(a[v1alpha1.YieldedAnnotation])
+	return r.repositioned(a[v1alpha1.QueuedAtAnnotation]).yielded(a)
 }
 
-// yielded applies the mark of a yield. The mark counts only together with a position, which users cannot write.
-func (r Request) yielded(waitedSince string) Request {
-	if waitedSince == "" || !r.Repositioned {
+// yielded applies the marks of a yield. They count only together with a position, which users cannot write.
+func (r Request) yielded(a annotations) Request {
+	if a[v1alpha1.YieldedAnnotation] == "" || !r.Repositioned {
 		return r
 	}
-	r.WaitedSince, _ = time.Parse(time.RFC3339, waitedSince)
+	r.WaitedSince, _ = time.Parse(time.RFC3339, a[v1alpha1.YieldedAnnotation])
 	if r.HasYielded() {
 		r.Skip = false // it found the lock free, and has only lent it to the waiters
+		r.FirstGranted, _ = time.Parse(time.RFC3339, a[v1alpha1.FirstGrantedAnnotation])
+		r.Outdated = a[v1alpha1.OutdatedAnnotation]
 	}
 	return r
 }

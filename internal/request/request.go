@@ -50,6 +50,10 @@ type Request struct {
 	Repositioned bool
 	// WaitedSince is when the wait began, if a yield has moved the Job back to Since. Otherwise it is zero.
 	WaitedSince time.Time
+	// FirstGranted is when a Job that has yielded was first granted its lock, or zero if that is unknown.
+	FirstGranted time.Time
+	// Outdated is why a Job that has yielded must fail, or empty.
+	Outdated string
 	// InheritedOrder orders a Job within the second of an inherited position. Zero means none.
 	InheritedOrder int64
 	// Sequence orders the Jobs of a group that were created in the same second. It is nil until it is stored.

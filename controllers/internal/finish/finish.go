@@ -1,4 +1,4 @@
-// Package finish makes a Job that ended while suspended look like any other finished Job. Argo CD
+// Package finish makes a Job that DistLock has ended look like any other finished Job. Argo CD
 // and Flux check for suspension before they check the outcome, Helm 3 reads status.succeeded, and
 // k8s-wait-for reads status.failed.
 //
@@ -26,6 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -33,13 +34,20 @@ import (
 func AddTo(mgr ctrl.Manager, recorder clientevents.EventRecorder) error {
 	return ctrl.NewControllerManagedBy(mgr).
 		Named("finished-jobs").
-		For(&batchv1.Job{}, builder.WithPredicates(predicate.NewPredicateFuncs(func(o client.Object) bool { return EndedSuspended(o.(*batchv1.Job)) }))).
+		For(&batchv1.Job{}, builder.WithPredicates(predicate.NewPredicateFuncs(func(o client.Object) bool { return IsDue(o.(*batchv1.Job)) }))).
 		Complete(reconcile.AsReconciler(mgr.GetClient(), Reconciler{Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Events: recorder}))
 }
 
-// EndedSuspended reports whether the Reconciler has to act on a Job.
-func EndedSuspended(job *batchv1.Job) bool {
-	return jobstate.Outcome(job) != nil && ptr.Deref(job.Spec.Suspend, false) && job.DeletionTimestamp == nil
+// IsDue reports whether the Reconciler has to act on a Job: it has ended while suspended, or DistLock has failed it
+// without a failed pod.
+func IsDue(job *batchv1.Job) bool {
+	outcome := jobstate.Outcome(job)
+	if outcome == nil || job.DeletionTimestamp != nil {
+		return false
+	}
+	failedByDistLock := outcome.Type == batchv1.JobFailed && protocol.EndingOf(outcome.Reason) != protocol.Released
+	lacksFailure := failedByDistLock && job.Status.Failed == 0
+	return lacksFailure || ptr.Deref(job.Spec.Suspend, false)
 }
 
 // Reconciler unsuspends finished Jobs.
@@ -58,7 +66,7 @@ func (f Reconciler) Reconcile(ctx context.Context, job *batchv1.Job) (reconcile.
 			return reconcile.Result{}, client.IgnoreNotFound(err)
 		}
 	}
-	if !EndedSuspended(job) {
+	if !IsDue(job) {
 		return reconcile.Result{}, nil
 	}
 	if err := f.finish(ctx, job); client.IgnoreNotFound(err) != nil && !apierrors.IsConflict(err) { // the conflicting change triggers another reconcile

@@ -101,7 +101,7 @@ func EntryOfJob(job *batchv1.Job) queue.Entry {
 // deadlineOf returns when a request stops waiting. The zero time means never.
 func deadlineOf(r request.Request) time.Time {
 	switch {
-	case r.Skip:
+	case r.Skip, r.Outdated != "":
 		return time.Unix(1, 0) // always in the past, regardless of clock skew
 	case r.Timeout > 0:
 		return r.WaitStart().Add(r.Timeout + time.Second) // the time of creation is truncated

@@ -79,6 +79,18 @@ func SetAnnotation(key, value string) PatchOp {
 	return Set("/metadata/annotations/"+pointerEscape.Replace(key), value)
 }
 
+// ReplaceAnnotation sets an annotation of a Job. If the value is empty, it removes the annotation if the Job has it.
+func ReplaceAnnotation(job *batchv1.Job, key, value string) JobPatch {
+	set := SetAnnotation(key, value)
+	if value != "" {
+		return JobPatch{set}
+	}
+	if _, found := job.Annotations[key]; found {
+		return JobPatch{Remove(set.Path)}
+	}
+	return nil
+}
+
 // SetLabel sets a label of a Job that already has labels.
 func SetLabel(key, value string) PatchOp {
 	return Set("/metadata/labels/"+pointerEscape.Replace(key), value)

@@ -48,10 +48,13 @@ const cronJobLag = 2 * time.Second
 //
 // A difference is not enough, because admission may change every Job. So it compares only managed fields, which
 // exclude what admission has added. A changed value counts if its manager has written the CronJob since the run was
-// created. A removed field always counts, because its removal leaves no time behind.
+// created. A removed field and a new order always count, because they leave no time behind.
 func IsOutdated(run *batchv1.Job, cron *batchv1.CronJob) bool {
 	if len(cron.ManagedFields) == 0 {
 		return MayBeOutdated(run, cron)
+	}
+	if isReordered(&run.Spec.Template.Spec, &cron.Spec.JobTemplate.Spec.Template.Spec) {
+		return true
 	}
 	before := asJSON(&run.Spec.Template.Spec)
 	now := asJSON(&cron.Spec.JobTemplate.Spec.Template.Spec)
@@ -68,6 +71,40 @@ func IsOutdated(run *batchv1.Job, cron *batchv1.CronJob) bool {
 		}
 	}
 	return false
+}
+
+// isReordered reports whether the init containers, or the variables of a container, have another order. Managed fields
+// treat these lists as sets.
+func isReordered(before, now *corev1.PodSpec) bool {
+	containerName := func(c corev1.Container) string { return c.Name }
+	variableName := func(v corev1.EnvVar) string { return v.Name }
+	if hasOtherOrder(before.InitContainers, now.InitContainers, containerName) {
+		return true
+	}
+	variables := map[string][]corev1.EnvVar{}
+	for _, c := range slices.Concat(before.InitContainers, before.Containers) {
+		variables[c.Name] = c.Env
+	}
+	return slices.ContainsFunc(slices.Concat(now.InitContainers, now.Containers), func(c corev1.Container) bool {
+		return hasOtherOrder(variables[c.Name], c.Env, variableName)
+	})
+}
+
+// hasOtherOrder compares the order of the names that each list has exactly once. Admission may have added the others.
+func hasOtherOrder[T any](before, now []T, nameOf func(T) string) bool {
+	counts := map[string][2]int{}
+	var names [2][]string
+	for i, list := range [][]T{before, now} {
+		for _, item := range list {
+			name := nameOf(item)
+			names[i] = append(names[i], name)
+			count := counts[name]
+			count[i]++
+			counts[name] = count
+		}
+	}
+	isAmbiguous := func(name string) bool { return counts[name] != [2]int{1, 1} }
+	return !slices.Equal(slices.DeleteFunc(names[0], isAmbiguous), slices.DeleteFunc(names[1], isAmbiguous))
 }
 
 func wasSet(before, now any) bool {

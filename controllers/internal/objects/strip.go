@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -60,7 +61,8 @@ var (
 	jobAnnotations = append(slices.Clone(v1alpha1.RequestAnnotations),
 		v1alpha1.QueuedAtAnnotation, v1alpha1.QueueOrderAnnotation, v1alpha1.SequenceAnnotation, v1alpha1.RevokedTokenAnnotation,
 		v1alpha1.RejectedAnnotation, v1alpha1.RetryInterruptedAnnotation, v1alpha1.BypassesKueueAnnotation, v1alpha1.WaitingAnnotation,
-		v1alpha1.YieldedAnnotation, batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
+		v1alpha1.YieldedAnnotation, v1alpha1.FirstGrantedAnnotation, v1alpha1.OutdatedAnnotation,
+		batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
 	templateAnnotations = []string{v1alpha1.TokenAnnotation, v1alpha1.LockAnnotation}
 	claimAnnotations    = []string{
 		v1alpha1.RenewedAnnotation, v1alpha1.DoneAnnotation, v1alpha1.ForAnnotation, v1alpha1.SlotCountAnnotation, v1alpha1.PauseAnnotation,
@@ -105,7 +107,7 @@ func IsTruncated(o metav1.Object) bool { return o.GetLabels()[truncatedLabel] !=
 func (s *stripper) job(job *batchv1.Job) {
 	job.Spec = batchv1.JobSpec{
 		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions, CompletionMode: job.Spec.CompletionMode,
-		BackoffLimit: job.Spec.BackoffLimit,
+		BackoffLimit: job.Spec.BackoffLimit, ActiveDeadlineSeconds: job.Spec.ActiveDeadlineSeconds,
 		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{
 			Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations), ResourceVersion: podSpecDigestOf(job),
 		}},
@@ -161,7 +163,12 @@ func decisiveConditions(job *batchv1.Job) (kept []batchv1.JobCondition) {
 
 func (s *stripper) pod(pod *corev1.Pod) {
 	pod.Spec = corev1.PodSpec{}
+	blocked := podstart.BlockedContainer(pod)
 	pod.Status = corev1.PodStatus{Phase: shared(corev1.PodPhase(s.text(string(pod.Status.Phase), maxUID))), Reason: s.text(diagnosis.PodProblem(pod), maxText)}
+	if blocked != nil && !IsTerminal(pod) {
+		waiting := &corev1.ContainerStateWaiting{Reason: shared(blocked.Reason), Message: (&stripper{}).text(blocked.Message, maxText)}
+		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: waiting}}}
+	}
 	job := JobOfPod(pod)
 	pod.ObjectMeta = s.metadata(pod, templateAnnotations)
 	if job != nil {

@@ -50,8 +50,16 @@ type Entry struct {
 	Interrupted bool
 	// NeedsReport is true until the waiter has been notified of why it waits.
 	NeedsReport bool
+	// Ungrantable is set for a scheduled run whose request the lock never grants.
+	Ungrantable Ungrantable
 	// Job is what is known about the pods of a Job.
 	Job protocol.JobRecord
+}
+
+// Ungrantable has the times of a run that can't be granted, on the replica's clock.
+type Ungrantable struct {
+	// Since is when that was first observed, and NextCheck when to read the run's CronJob.
+	Since, NextCheck time.Time
 }
 
 // Phase is the place of a Job or claim in the queue. It says nothing about pods.

@@ -67,6 +67,7 @@ func (s *Index) Update(lock types.NamespacedName, e Entry) {
 			e.NeedsReport = previous.NeedsReport
 		}
 		e.Released = previous.Released
+		e.Ungrantable = previous.Ungrantable
 		if e.Kind == Job {
 			e.Job = previous.Job.Observe(e.Job.Seen)
 		}

@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 )
@@ -74,6 +75,26 @@ func (s *Index) NewestRun(lock types.NamespacedName, cronJob string) (newest Ent
 		}
 	})
 	return newest, found
+}
+
+// SetUngrantable records since when a run can't be granted. The zero value means that it can.
+func (s *Index) SetUngrantable(lock types.NamespacedName, run types.UID, times Ungrantable) {
+	s.change(lock, run, func(e *Entry) { e.Ungrantable = times })
+}
+
+// UngrantableRuns returns the waiting runs whose Ungrantable.NextCheck is not after now, and the time of the next check,
+// or zero.
+func (s *Index) UngrantableRuns(lock types.NamespacedName, now time.Time) (due []Entry, next time.Time) {
+	s.eachWaitingRun(lock, func(e *Entry) {
+		switch check := e.Ungrantable.NextCheck; {
+		case check.IsZero():
+		case !check.After(now):
+			due = append(due, *e)
+		case next.IsZero() || check.Before(next):
+			next = check
+		}
+	})
+	return due, next
 }
 
 // LongestBacklog returns the greatest number of entries with InBacklog that one CronJob has.

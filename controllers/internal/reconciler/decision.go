@@ -29,7 +29,7 @@ type decision struct {
 func (d *decision) view() report.View {
 	return report.View{
 		Key: d.Key, Lock: d.Stored, State: d.State, Jobs: d.Jobs, Claims: d.Claims, Pause: d.Pause, Blocker: d.Blocker,
-		Absent: d.Absent, HubResponses: d.Hub.responses, BadRequests: d.BadRequests, HubErr: d.Hub.Err, HubStops: d.Hub.stops, YieldingJobs: d.YieldingJobs,
+		Absent: d.Absent, HubResponses: d.Hub.responses, BadRequests: d.BadRequests, HubErr: d.Hub.Err, HubStops: d.Hub.stops, YieldingJobs: d.Starts.reasons(),
 	}
 }
 

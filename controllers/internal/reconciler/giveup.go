@@ -82,6 +82,9 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 			return err
 		}
 	}
+	if req.Outdated != "" {
+		return w.jobs.failOutdatedWaiter(ctx, d, job, req)
+	}
 	reason := protocol.State{Status: d.Stored.Status}.GiveUpReason(req)
 	var err error
 	if claim != nil {

@@ -44,7 +44,7 @@ func (w *hubWriter) apply(ctx context.Context, d *decision) error {
 func (w *hubWriter) syncClaims(ctx context.Context, d *decision) []error {
 	var errs []error
 	waiting := make(map[types.UID]protocol.Request, len(d.Effects.Waiting))
-	keepsOrder := len(d.YieldingJobs) == 0 // a new claim of a moved run would not pass an earlier run
+	keepsOrder := len(d.Starts.Yields) == 0 // a new claim of a moved run would not pass an earlier run
 	for _, req := range d.Effects.Waiting {
 		waiting[req.Ref.UID] = req
 		c := d.Hub.Claims[req.Ref.UID]

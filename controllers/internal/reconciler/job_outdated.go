@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -19,67 +20,70 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// cronJobChange is what has happened to a CronJob since it created a run.
-type cronJobChange struct {
-	edited    bool // it has another pod spec
-	suspended bool
-}
-
-// readCronJobChange reads the CronJob of a scheduled run from the API server. It also reads the whole run if their pod
-// specs differ. It uses a list, for which the controller already has the permission.
-func readCronJobChange(ctx context.Context, live client.Reader, run *batchv1.Job) (change cronJobChange, err error) {
+// liveCronJob reads the CronJob of a run from the API server. It returns nil if that is gone, in which case the garbage
+// collector deletes or orphans the run. It uses a list, for which the controller already has the permission.
+func liveCronJob(ctx context.Context, live client.Reader, run *batchv1.Job) (*batchv1.CronJob, error) {
 	owner := request.CronJobOf(run)
 	var found batchv1.CronJobList
 	if err := live.List(ctx, &found, client.InNamespace(run.Namespace), client.MatchingFields{metav1.ObjectNameField: owner.Name}); err != nil {
-		return change, fmt.Errorf("reading CronJob %s/%s: %w", run.Namespace, owner.Name, err)
+		return nil, fmt.Errorf("reading CronJob %s/%s: %w", run.Namespace, owner.Name, err)
 	}
 	if len(found.Items) == 0 || found.Items[0].UID != owner.UID {
-		return change, nil // the garbage collector deletes or orphans the run
+		return nil, nil
 	}
-	cron := &found.Items[0]
-	change.suspended = ptr.Deref(cron.Spec.Suspend, false)
+	return &found.Items[0], nil
+}
+
+// readCronJobChange reports whether the CronJob of a run is suspended or has another pod spec. It also reads the whole
+// run if their pod specs differ.
+func readCronJobChange(ctx context.Context, live client.Reader, run *batchv1.Job) (change protocol.CronJobChange, err error) {
+	cron, err := liveCronJob(ctx, live, run)
+	if cron == nil {
+		return change, err
+	}
+	change.Suspended = ptr.Deref(cron.Spec.Suspend, false)
 	if !objects.MayBeOutdated(run, cron) {
 		return change, nil
 	}
 	whole, err := liveJob(ctx, live, protocol.JobRef(run.Name, run.UID), run.Namespace)
-	change.edited = whole != nil && objects.IsOutdated(whole, cron)
+	change.PodSpec = whole != nil && objects.IsOutdated(whole, cron)
 	return change, err
-}
-
-// whyRunFails returns why a scheduled run fails as outdated at its grant, or "" if it starts. mustBeCurrent is true with
-// if-outdated: Fail, and yielded is the result of hasYielded.
-func whyRunFails(change cronJobChange, mustBeCurrent, yielded bool) string {
-	switch {
-	case change.edited && mustBeCurrent:
-		return "the CronJob's pod spec was changed while the run was waiting"
-	case change.suspended && mustBeCurrent:
-		return "the CronJob was suspended while the run was waiting"
-	case change.edited && yielded:
-		return "the CronJob's runs could not start, and its pod spec was changed since"
-	}
-	return ""
 }
 
 // failIfOutdated fails a scheduled run that must not start, and then returns ErrStale. Otherwise it reports whether the
 // run has an earlier pod spec than its CronJob. Call it after the grant, so that every change by the previous holder is
 // visible.
 func (w *jobWriter) failIfOutdated(ctx context.Context, d *decision, job *batchv1.Job) (outdated bool, err error) {
-	if !request.IsScheduledRun(job) {
-		return false, nil
+	req := request.FromJob(job)
+	facts := protocol.StartFacts{Scheduled: request.IsScheduledRun(job), Outdated: req.Outdated, Grant: &protocol.UnusedGrant{FailsIfOutdated: req.FailsIfOutdated}}
+	var change protocol.CronJobChange
+	if facts.Verdict().Answer == protocol.ReadCronJob {
+		change, err = readCronJobChange(ctx, w.cluster.Live, job)
+		facts.CronJob = &change
 	}
-	change, err := readCronJobChange(ctx, w.cluster.Live, job)
-	mustBeCurrent := request.FromJob(job).FailsIfOutdated
-	if err != nil && mustBeCurrent {
+	if err != nil && req.FailsIfOutdated {
 		return false, err
 	}
 	if err != nil {
 		log.FromContext(ctx).Error(err, "can't determine whether a run is outdated; starting it", "job", job.Name)
-		return false, nil
 	}
-	if why := whyRunFails(change, mustBeCurrent, hasYielded(w.index, d.Key, job)); why != "" {
-		return true, w.failOutdated(ctx, d, job, why)
+	if verdict := facts.Verdict(); verdict.Answer == protocol.FailAsOutdated {
+		return true, cmp.Or(w.failOutdated(ctx, d, job, verdict.Why), ErrStale)
 	}
-	return change.edited, nil
+	return change.PodSpec, nil
+}
+
+// failOutdatedWaiter fails a run that has no hold and no pods.
+func (w *jobWriter) failOutdatedWaiter(ctx context.Context, d *decision, run *batchv1.Job, req protocol.Request) error {
+	why := req.Outdated
+	if request.FromJob(run).Outdated == "" {
+		why = fmt.Sprintf("%s, and the run cannot get DistLock %s: %s", why, request.LockOf(run), d.view().Explain(req).Text)
+	}
+	if err := w.failOutdated(ctx, d, run, why); err != nil {
+		return err
+	}
+	w.index.Deactivate(d.Key, run.UID) // the watch may lag
+	return nil
 }
 
 func (w *jobWriter) failOutdated(ctx context.Context, d *decision, run *batchv1.Job, why string) error {
@@ -90,7 +94,7 @@ func (w *jobWriter) failOutdated(ctx context.Context, d *decision, run *batchv1.
 	cronJob := request.CronJobOf(run).Name
 	manualRun := fmt.Sprintf("%s-%.8s", cronJob, run.UID) // no longer than the name of a scheduled run
 	w.warnOutdated(run, "Failed Job %s, because %s. %s", run.Name, why, remedy.RunManually.Text(run.Namespace, manualRun, cronJob))
-	return ErrStale
+	return nil
 }
 
 // warnOutdated records an event on a run, and on its CronJob, which outlives it.

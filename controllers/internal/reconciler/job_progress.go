@@ -1,14 +1,21 @@
 package reconciler
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/podstart"
@@ -16,144 +23,156 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-const (
-	// startPollInterval is how often the pods of an overdue holder are read. The cache lacks their containers.
-	startPollInterval = 15 * time.Second
-	// notStartedAfter is when a holder counts as metrics.HolderNotStarted. The alert waits another five minutes.
-	notStartedAfter = 10 * time.Minute
-)
-
-// startingJob is a holder whose cached Job shows no work.
+// startingJob is a holder whose Job can still start.
 type startingJob struct {
 	hold         v1alpha1.Hold
 	facts        protocol.HoldFacts
 	job          *batchv1.Job
+	limits       protocol.StartLimits
 	blocksWaiter bool // the lock's holds leave no room for a waiter
 }
 
-// startFacts is what yieldOf needs to know about a holder. With the zero value, the holder keeps the lock.
-type startFacts struct {
-	jobProgress
-	timedOut bool          // it has used up its time to start
-	overdue  bool          // it has blocked a waiter for notStartedAfter
-	cronJob  cronJobChange // read only for a run that has yielded before
+// readStartLimits returns the limits of a holder. It reads the Job's other locks from the cache.
+func readStartLimits(ctx context.Context, in *reader, lock lockSnapshot, job *batchv1.Job) (protocol.StartLimits, error) {
+	limits := protocol.StartLimits{Lock: lock.Lock.Spec, ActiveDeadline: time.Duration(ptr.Deref(job.Spec.ActiveDeadlineSeconds, 0)) * time.Second}
+	names := slices.DeleteFunc(objects.LocksOf(job), func(name types.NamespacedName) bool { return name == lock.Key })
+	others, err := readLocks(ctx, in.cache, names)
+	for _, other := range others.States {
+		limits.OtherLocks = append(limits.OtherLocks, other.Spec)
+	}
+	return limits, err
 }
 
-// readStart gathers the facts about a holder's start. It reads nothing until a time limit has passed. If it fails,
-// overdue is still valid.
-func (r *startReader) readStart(ctx context.Context, in *reader, lock lockSnapshot, s startingJob) (startFacts, error) {
-	age, starting := startAgeOf(s, r.tracker.Notes(lock.Lock.UID, s.hold), in.clock.Now())
-	if !starting {
-		return startFacts{}, nil
-	}
-	blocksOrBlocked := s.blocksWaiter || s.hold.RevokeTime != nil
-	timedOut := blocksOrBlocked && checkStartTimeout(ctx, in, lock.Lock.Spec, s, age)
-	overdue := s.blocksWaiter && age.checkLimit(ctx, in, notStartedAfter)
-	yieldedBefore := request.IsScheduledRun(s.job) && hasYielded(r.index, lock.Key, s.job)
-	mayBeRepaired := yieldedBefore && age.checkLimit(ctx, in, startPollInterval)
-	if !timedOut && !overdue && !mayBeRepaired {
-		return startFacts{}, nil
-	}
-	progress, err := r.readProgress(ctx, in, lock.Lock, s.hold, timedOut)
-	if err != nil || progress.progress == protocol.Working {
-		return startFacts{}, err
-	}
-	start := startFacts{jobProgress: progress, timedOut: timedOut, overdue: overdue}
-	yieldsAnyway := yieldOf(lock.Lock.Spec, start).kind != protocol.NoYield
-	if mayBeRepaired && start.canYield() && !yieldsAnyway {
-		start.cronJob, err = readCronJobChange(ctx, in.live, start.job)
-	}
-	return start, err
-}
-
-// checkStartTimeout reports whether a holder has used up its time to start, and otherwise schedules a reconcile for that.
-// For a scheduled run, a shorter maxHoldSeconds counts too. No run would otherwise reach the start timeout, and each one
-// in a backlog would block the lock in turn.
-func checkStartTimeout(ctx context.Context, in *reader, spec v1alpha1.DistLockSpec, s startingJob, age startAge) (timedOut bool) {
-	scheduled := request.IsScheduledRun(s.job)
-	timeout := protocol.StartTimeout(spec, scheduled)
-	if scheduled && timeout > 0 && protocol.ExceedsMaxHold(spec, s.facts) {
-		return true
-	}
-	return age.checkLimit(ctx, in, timeout)
-}
-
-// startAge is how long a holder has been trying to start.
-type startAge struct {
-	observed time.Duration // by this replica
-	since    time.Time     // on the control plane's clock; zero if the Job could not be resumed
-}
-
-// startAgeOf reports false unless a Job was resumed for a hold, or admission prevents that. So the time for which the
-// controller was down does not count. now is on the replica's clock.
-func startAgeOf(s startingJob, notes tracker.HolderNotes, now time.Time) (startAge, bool) {
-	switch since := startTimeOf(s.hold, s.job); {
-	case !jobstate.Of(s.job).CanStart(), notes.Progress == protocol.Working:
-	case !since.IsZero():
-		return startAge{observed: s.facts.Held, since: since}, true
-	case !notes.RejectedSince.IsZero():
-		return startAge{observed: now.Sub(notes.RejectedSince)}, true
-	}
-	return startAge{}, false
-}
-
-// checkLimit reports whether a start has reached a limit, and otherwise schedules a reconcile for it. Zero means no
-// limit. It asks the API server's clock only when the local one says so, so a healthy start costs no request.
-func (age startAge) checkLimit(ctx context.Context, in *reader, limit time.Duration) (reached bool) {
-	estimate := age.observed
-	if !age.since.IsZero() {
-		now, _ := in.server.Now()
-		estimate = max(estimate, now.Sub(age.since))
-	}
-	switch {
-	case limit == 0:
-		return false
-	case estimate < limit:
-		in.recheckAfter(limit - estimate)
-		return false
-	case age.since.IsZero():
-		return true
-	}
-	passed, err := in.checkDeadline(ctx, age.since.Add(limit))
+// judgeStart performs the live reads that the verdict on a holder asks for, and records what it learns in the tracker.
+// If it fails, only Overdue is valid.
+func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID, s startingJob) (jobYield, error) {
+	notes, err := watchStart(ctx, in, s, r.tracker.Notes(lock, s.hold))
 	if err != nil {
-		log.FromContext(ctx).Error(err, "can't determine the age of a hold; retrying soon")
-		in.recheckAfter(PollInterval)
+		return jobYield{}, err
 	}
-	return passed
+	defer func() { r.tracker.SetNotes(lock, s.hold, notes) }()
+	holder := startingHolderOf(in, s, notes)
+	if holder == nil {
+		return jobYield{}, nil
+	}
+	facts := protocol.StartFacts{Scheduled: request.IsScheduledRun(s.job), Holder: holder}
+	verdict := facts.Verdict()
+	if verdict.Answer != protocol.GoOn && !startTimeOf(s.hold, s.job).IsZero() { // the estimate of the time may be too late
+		if holder.Now, err = in.server.Time(ctx); err != nil {
+			return jobYield{}, err
+		}
+		verdict = facts.Verdict()
+	}
+	whole := s.job
+	if verdict.Answer == protocol.ReadPods {
+		if whole, holder.Pods, err = readStartingPods(ctx, in, s.hold); whole == nil {
+			return jobYield{StartVerdict: protocol.StartVerdict{Overdue: verdict.Overdue}}, err
+		}
+		notes.Pods = holder.Pods
+		notes.ReadAt = in.clock.Now()
+		notes.Start.Worked = notes.Start.Worked || holder.Pods.Progress == protocol.Working
+		holder.PodsAge = 0
+		holder.PodsAreFresh = true
+		verdict = facts.Verdict()
+	}
+	if verdict.Answer == protocol.ReadCronJob {
+		change, err := readCronJobChange(ctx, in.live, whole)
+		if err != nil { // a holder that is late must still yield
+			log.FromContext(ctx).Error(err, "can't determine whether a holder is outdated; retrying soon", "holder", s.hold.Owner)
+		}
+		facts.CronJob = &change
+		verdict = facts.Verdict()
+	}
+	in.recheckAfter(verdict.RecheckAfter)
+	return jobYield{StartVerdict: verdict, firstGranted: holder.FirstGranted}, nil
 }
 
-// jobProgress is how far a holder has come. job is the whole Job, or nil if the progress is from an earlier read.
-type jobProgress struct {
-	job      *batchv1.Job
-	progress protocol.Progress
-	detail   string
+// watchStart returns the notes about a holder, updated with what the cache shows.
+func watchStart(ctx context.Context, in *reader, s startingJob, notes tracker.HolderNotes) (tracker.HolderNotes, error) {
+	now := in.clock.Now()
+	state := jobstate.Of(s.job)
+	notes.WatchedSince = cmp.Or(notes.WatchedSince, now)
+	if state.WasResumedFor(s.hold) {
+		notes.Start.HadPod = notes.Start.HadPod || s.job.Status.Active > 0
+		notes.Start.Worked = notes.Start.Worked || state.HasReadyPod
+	}
+	trouble, pod, err := cachedTrouble(ctx, in, s.job)
+	if trouble != notes.Start.Trouble || pod != notes.FailingPod {
+		notes.Start.Trouble = trouble
+		notes.FailingPod = pod
+		notes.TroubleSince = now
+	}
+	return notes, err
 }
 
-// canYield reports whether a live read has just shown that stopping the Job interrupts nothing.
-func (p jobProgress) canYield() bool { return p.job != nil && p.progress.CanYield() }
-
-// readProgress reads a holder's Job and pods from the API server, and records the result in the tracker. It reuses a
-// recent result under which the hold continues.
-func (r *startReader) readProgress(ctx context.Context, in *reader, lock *v1alpha1.DistLock, h v1alpha1.Hold, timedOut bool) (jobProgress, error) {
-	notes := r.tracker.Notes(lock.UID, h)
-	validFor := startPollInterval - in.clock.Since(notes.ReadAt)
-	wouldYield := timedOut && protocol.YieldOf(lock.Spec, notes.Progress) != protocol.NoYield
-	if validFor > 0 && !wouldYield && h.RevokeTime == nil {
-		in.recheckAfter(validFor)
-		return jobProgress{progress: notes.Progress}, nil
+// cachedTrouble returns the trouble of a holder according to the cache, and the pod that has it, if any.
+func cachedTrouble(ctx context.Context, in *reader, job *batchv1.Job) (protocol.Trouble, types.UID, error) {
+	switch {
+	case jobstate.Of(job).HasReadyPod, ptr.Deref(job.Spec.Parallelism, 1) == 0:
+		return protocol.NoTrouble, "", nil
+	case job.Status.Active == 0:
+		return protocol.NoPod, "", nil
 	}
-	job, err := liveJob(ctx, in.live, h.Ref, lock.Namespace)
+	var stuck corev1.PodList
+	err := in.cache.List(ctx, &stuck, client.InNamespace(job.Namespace), client.MatchingFields{StuckIndex: string(job.UID)},
+		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	var failing []types.UID
+	for i := range stuck.Items {
+		if podstart.BlockedContainer(&stuck.Items[i]) != nil {
+			failing = append(failing, stuck.Items[i].UID)
+		}
+	}
+	if len(failing) == 0 {
+		return protocol.NoTrouble, "", err
+	}
+	return protocol.FailingPod, slices.Min(failing), nil
+}
+
+// maxWatchDelay is how long after a Job's start a replica can begin to observe it without having missed a pod.
+const maxWatchDelay = 10 * time.Second
+
+// startingHolderOf returns the facts about a holder that need no request. It returns nil unless the Job was resumed for
+// the hold, or admission prevents that. So the time for which a controller was down does not count.
+func startingHolderOf(in *reader, s startingJob, notes tracker.HolderNotes) *protocol.StartingHolder {
+	now, _ := in.server.Now()
+	resumed := startTimeOf(s.hold, s.job)
+	missedStart := !resumed.IsZero() && now.Sub(resumed)-in.clock.Since(notes.WatchedSince) > maxWatchDelay
+	switch {
+	case !resumed.IsZero() && now.Sub(resumed) < s.facts.Held:
+		now = resumed.Add(s.facts.Held) // the local clock may be behind
+	case !resumed.IsZero():
+	case !notes.RejectedSince.IsZero():
+		resumed = now.Add(-in.clock.Since(notes.RejectedSince))
+	default:
+		return nil
+	}
+	holder := &protocol.StartingHolder{
+		StartLimits:    s.limits,
+		BlocksWaiter:   s.blocksWaiter,
+		Revoked:        s.hold.RevokeTime != nil,
+		ExceedsMaxHold: protocol.ExceedsMaxHold(s.limits.Lock, s.facts),
+		Now:            now,
+		Resumed:        resumed,
+		FirstGranted:   cmp.Or(request.FromJob(s.job).FirstGranted, resumed),
+		ShowsWork:      podstart.ShowsWork(s.job),
+		Watched:        notes.Start,
+		TroubleAge:     in.clock.Since(notes.TroubleSince),
+		Pods:           notes.Pods,
+		PodsAge:        in.clock.Since(notes.ReadAt),
+	}
+	holder.Watched.MissedStart = missedStart
+	return holder
+}
+
+// readStartingPods reads a holder's whole Job and its pods from the API server. The Job is nil if it is gone.
+func readStartingPods(ctx context.Context, in *reader, h v1alpha1.Hold) (*batchv1.Job, *protocol.StartingPods, error) {
+	job, err := liveJob(ctx, in.live, h.Ref, in.key.Namespace)
 	if job == nil {
-		return jobProgress{}, err
+		return nil, nil, err
 	}
 	pods, err := listPods(ctx, in.live, job.Namespace, h.Ref.UID, fields.Everything(), 0)
 	if err != nil {
-		return jobProgress{}, err
+		return nil, nil, err
 	}
-	progress, detail := podstart.ProgressOf(job, pods)
-	notes.Progress = progress
-	notes.ReadAt = in.clock.Now()
-	r.tracker.SetNotes(lock.UID, h, notes)
-	in.recheckAfter(startPollInterval)
-	return jobProgress{job: job, progress: progress, detail: detail}, nil
+	return job, new(podstart.OfJob(job, pods)), nil
 }

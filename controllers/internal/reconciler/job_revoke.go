@@ -33,7 +33,7 @@ func (w *jobWriter) requeueRevoked(ctx context.Context, d *decision, job *batchv
 	if err := w.moveRunsBack(ctx, d, job, h); err != nil {
 		return err
 	}
-	marks := slices.Concat(markMaxHold(d.Stored, h), markYield(job, d.YieldingJobs[h.Owner] != ""))
+	marks := slices.Concat(markMaxHold(d.Stored, h), markYield(job, d.Starts.Yields[h.Owner]))
 	err := w.patcher.Patch(ctx, job, append(slices.Concat(objects.TestUnchanged(job, f.Suspended), marks),
 		w.moveToEnd(d.Key),
 		objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, protocol.TokenText(h)),
@@ -116,8 +116,8 @@ func failureMessage(d *decision, h v1alpha1.Hold, reason string) string {
 		return "Superseded by Job " + cmp.Or(d.Effects.SuccessorOf(h.Owner), "(deleted)") + " while holding DistLock " + d.Key.Name
 	case reason != v1alpha1.ReasonMaxHoldExceeded:
 		return "An administrator revoked the hold on DistLock " + d.Key.Name
-	case d.Observed.Holds[h.Owner].Yield == protocol.YieldAtTimeout && !diagnosis.ExceededMaxHold(d.Stored.Spec, h):
-		return "The Job held DistLock " + d.Key.Name + " for spec.startTimeoutSeconds without starting"
+	case d.Observed.Holds[h.Owner].Yield == protocol.YieldAndFail:
+		return "The hold on DistLock " + d.Key.Name + " was revoked, because " + d.Starts.Yields[h.Owner].Why
 	}
 	return "The Job held DistLock " + d.Key.Name + " for longer than spec.maxHoldSeconds"
 }

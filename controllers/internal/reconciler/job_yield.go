@@ -5,13 +5,10 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -20,22 +17,21 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
-	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// jobYield is whether a holder yields, and why. The zero value means that it keeps the lock.
+// jobYield is the verdict on a holder. The zero value means that it keeps the lock.
 type jobYield struct {
-	kind protocol.Yield
-	why  string // it continues the sentence "The hold was revoked, because"
+	protocol.StartVerdict
+	firstGranted time.Time // see protocol.StartingHolder; zero if the Job records the yield already
 }
 
 // startsSnapshot is the judgment of the holders whose Jobs have not started.
 type startsSnapshot struct {
 	Yields       map[string]jobYield // by owner
 	KeepTryLocks bool                // the try-locks wait for a yield
-	Overdue      bool                // a holder has blocked waiters for notStartedAfter
+	Overdue      bool                // a holder has blocked waiters for too long
 }
 
 // applyTo returns the holds' facts and the requests as the yields change them.
@@ -46,7 +42,7 @@ func (s startsSnapshot) applyTo(holds map[string]protocol.HoldFacts, requests []
 	holds = maps.Clone(holds)
 	for owner, yield := range s.Yields {
 		facts := holds[owner]
-		facts.Yield = yield.kind
+		facts.Yield = yield.Yield()
 		holds[owner] = facts
 	}
 	if s.KeepTryLocks {
@@ -62,12 +58,12 @@ func (s startsSnapshot) applyTo(holds map[string]protocol.HoldFacts, requests []
 func (s startsSnapshot) reasons() map[string]string {
 	reasons := make(map[string]string, len(s.Yields))
 	for owner, yield := range s.Yields {
-		reasons[owner] = yield.why
+		reasons[owner] = yield.Why
 	}
 	return reasons
 }
 
-// startReader is the stage that judges the holders whose Jobs have not started.
+// startReader is the stage that judges the Jobs that have not started, with protocol.StartFacts.
 type startReader struct {
 	index   *queue.Index
 	tracker *tracker.Tracker
@@ -87,21 +83,16 @@ func (r *startReader) judge(
 			continue
 		}
 		job := waiters.Jobs[h.Ref.UID]
-		if job == nil || podstart.ShowsWork(job) {
+		if job == nil {
 			continue
 		}
-		yield := recordedYield(lock.State, h, job)
-		if yield.kind == protocol.NoYield {
-			start, err := r.readStart(ctx, in, lock, startingJob{hold: h, facts: holds[h.Owner], job: job, blocksWaiter: blocksWaiter()})
-			starts.Overdue = starts.Overdue || start.overdue
-			if err != nil {
-				log.FromContext(ctx).Error(err, "can't determine whether a holder has started; retrying soon", "holder", h.Owner)
-				in.recheckAfter(PollInterval)
-				continue
-			}
-			yield = yieldOf(lock.Lock.Spec, start)
+		yield, err := r.judgeHolder(ctx, in, lock, startingJob{hold: h, facts: holds[h.Owner], job: job, blocksWaiter: blocksWaiter()})
+		starts.Overdue = starts.Overdue || yield.Overdue
+		if err != nil {
+			log.FromContext(ctx).Error(err, "can't determine whether a holder has started; retrying soon", "holder", h.Owner)
+			in.recheckAfter(PollInterval)
 		}
-		if yield.kind == protocol.NoYield {
+		if yield.Yield() == protocol.NoYield {
 			continue
 		}
 		starts.Yields[h.Owner] = yield
@@ -113,60 +104,51 @@ func (r *startReader) judge(
 	return starts
 }
 
-// notStarted is a jobYield.why.
-const notStarted = "the Job has not started in time"
-
-// yieldOf decides about a holder from the facts about its start. A run whose CronJob was corrected yields without a
-// waiter, and then fails at its next grant. With Forbid, it would otherwise keep the corrected CronJob from running.
-func yieldOf(spec v1alpha1.DistLockSpec, start startFacts) jobYield {
-	if !start.canYield() {
-		return jobYield{}
+// judgeHolder returns the yield that the lock or the Job already records, and otherwise judges the Job's start. The lock
+// does not store the cause of a revocation, so a revoked hold is judged again until its Job records the yield.
+func (r *startReader) judgeHolder(ctx context.Context, in *reader, lock lockSnapshot, s startingJob) (yield jobYield, err error) {
+	if s.limits, err = readStartLimits(ctx, in, lock, s.job); err != nil {
+		return jobYield{}, err
 	}
-	if kind := protocol.YieldOf(spec, start.progress); start.timedOut && kind != protocol.NoYield {
-		return jobYield{kind, strings.TrimSuffix(notStarted+": "+start.detail, ": ")}
-	}
-	if start.cronJob.edited {
-		return jobYield{protocol.YieldAndRequeue, "the Job has not started, and its CronJob has another pod spec"}
-	}
-	return jobYield{}
-}
-
-// recordedYield returns the yield that the lock or the Job already records for a revoked hold. The lock does not
-// store the cause of a revocation, so a revoked hold is judged again until its Job records the yield.
-func recordedYield(s protocol.State, h v1alpha1.Hold, job *batchv1.Job) jobYield {
-	hasTimeout := protocol.StartTimeout(s.Spec, false) > 0
+	state := jobstate.Of(s.job)
+	failsEarly := lock.State.FailReason(s.hold) == v1alpha1.ReasonMaxHoldExceeded && !diagnosis.ExceededMaxHold(lock.Lock.Spec, s.hold)
+	requeued := s.hold.RevokeTime != nil && state.WasRequeuedAfter(s.hold)
 	switch {
-	case h.RevokeTime == nil:
-	case hasTimeout && s.FailReason(h) == v1alpha1.ReasonMaxHoldExceeded && !diagnosis.ExceededMaxHold(s.Spec, h):
-		return jobYield{protocol.YieldAtTimeout, notStarted}
-	case request.FromJob(job).HasYielded() && jobstate.Of(job).WasRequeuedAfter(h):
-		return jobYield{protocol.YieldAndRequeue, notStarted}
+	case failsEarly && s.limits.WhyFailed() != "":
+		yield.StartVerdict = protocol.StartVerdict{Answer: protocol.FailAtLimit, Why: s.limits.WhyFailed()}
+	case requeued && request.FromJob(s.job).HasYielded():
+		yield.StartVerdict = protocol.StartVerdict{Answer: protocol.Requeue, Why: cmp.Or(request.FromJob(s.job).Outdated, protocol.NotStarted)}
+	case state.CanStart():
+		return r.judgeStart(ctx, in, lock.Lock.UID, s)
 	}
-	return jobYield{}
+	return yield, nil
 }
 
-// hasYielded reports whether a run has yielded, or was waiting when another run of its CronJob did.
-func hasYielded(index *queue.Index, lock types.NamespacedName, run *batchv1.Job) bool {
-	entry, _ := index.Find(lock, run.UID)
-	return request.FromJob(run).HasYielded() || run.CreationTimestamp.Unix() < entry.Move().To
+// markYield returns the operations that record in a requeued Job whether it has yielded, and with which verdict.
+func markYield(job *batchv1.Job, yield jobYield) objects.JobPatch {
+	var waitStart, firstGranted, outdated string
+	if yield.Yield() != protocol.NoYield {
+		waitStart = waitStartOf(job)
+		firstGranted = yield.firstGranted.UTC().Format(time.RFC3339)
+	}
+	if yield.Answer == protocol.FailAsOutdated {
+		outdated = yield.Why
+	}
+	return slices.Concat(
+		objects.ReplaceAnnotation(job, v1alpha1.YieldedAnnotation, waitStart),
+		objects.ReplaceAnnotation(job, v1alpha1.FirstGrantedAnnotation, firstGranted),
+		objects.ReplaceAnnotation(job, v1alpha1.OutdatedAnnotation, outdated))
 }
 
-// markYield returns the operations that record in a requeued Job whether it has yielded.
-func markYield(job *batchv1.Job, yields bool) objects.JobPatch {
-	mark := objects.SetAnnotation(v1alpha1.YieldedAnnotation, request.FromJob(job).WaitStart().UTC().Format(time.RFC3339))
-	switch {
-	case yields:
-		return objects.JobPatch{mark}
-	case metav1.HasAnnotation(job.ObjectMeta, v1alpha1.YieldedAnnotation):
-		return objects.JobPatch{objects.Remove(mark.Path)}
-	}
-	return nil
+// waitStartOf returns the value of v1alpha1.YieldedAnnotation.
+func waitStartOf(job *batchv1.Job) string {
+	return request.FromJob(job).WaitStart().UTC().Format(time.RFC3339)
 }
 
 // moveRunsBack moves the waiting runs of a yielding holder's CronJob to the end of the queue, by marking the newest
 // (see protocol.Move). A rejection does not keep the holder from yielding.
 func (w *jobWriter) moveRunsBack(ctx context.Context, d *decision, holder *batchv1.Job, h v1alpha1.Hold) error {
-	if d.YieldingJobs[h.Owner] == "" {
+	if _, yields := d.Starts.Yields[h.Owner]; !yields {
 		return nil
 	}
 	entry, found := w.index.NewestRun(d.Key, protocol.CronJobKey(holder))
@@ -180,7 +162,8 @@ func (w *jobWriter) moveRunsBack(ctx context.Context, d *decision, holder *batch
 	if !request.FromJob(run).YieldedAt().Before(h.RevokeTime.Time) {
 		return nil // an earlier attempt has moved it
 	}
-	err = w.patcher.Patch(ctx, run, append(slices.Concat(objects.TestUnchanged(run, true), markYield(run, true)), w.moveToEnd(d.Key)))
+	mark := objects.SetAnnotation(v1alpha1.YieldedAnnotation, waitStartOf(run))
+	err = w.patcher.Patch(ctx, run, append(objects.TestUnchanged(run, true), mark, w.moveToEnd(d.Key)))
 	if isRejectedUpdate(err) {
 		return nil
 	}

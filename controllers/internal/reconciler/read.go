@@ -44,6 +44,7 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 	if err != nil {
 		return snapshot{}, err
 	}
+	waiters.Requests = r.starts.markOutdated(ctx, in, lock, waiters)
 	starts := r.starts.judge(ctx, in, lock, holds.Facts, waiters, atHub)
 	holdFacts, requests := starts.applyTo(holds.Facts, waiters.Requests)
 	endedStartups := r.startups.findEnded(in, waiters.Claims, startupYields.Holders)
@@ -72,19 +73,18 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 			WaitingCountAge: ages.WaitingCountAge,
 			Turnover:        ages.Turnover,
 		},
-		Hub:              atHub,
-		RecheckAfter:     protocol.Soonest(in.recheck, atHub.recheck),
-		SessionPods:      holds.SessionPods,
-		YieldingJobs:     starts.reasons(),
-		HolderNotStarted: starts.Overdue,
-		HasUnread:        waiters.HasUnread,
-		BadRequests:      waiters.BadRequests,
-		MultiLocks:       multi.Requests,
-		InHub:            waiters.InHub,
-		Pause:            deadlines.Pause,
-		ClaimsToDelete:   slices.Concat(waiters.LeftoverClaims, deadlines.EndedPauses),
-		ClaimsExpired:    slices.Concat(deadlines.EndedReservations, unrenewed),
-		StartupsEnded:    endedStartups,
+		Hub:            atHub,
+		RecheckAfter:   protocol.Soonest(in.recheck, atHub.recheck),
+		SessionPods:    holds.SessionPods,
+		Starts:         starts,
+		HasUnread:      waiters.HasUnread,
+		BadRequests:    waiters.BadRequests,
+		MultiLocks:     multi.Requests,
+		InHub:          waiters.InHub,
+		Pause:          deadlines.Pause,
+		ClaimsToDelete: slices.Concat(waiters.LeftoverClaims, deadlines.EndedPauses),
+		ClaimsExpired:  slices.Concat(deadlines.EndedReservations, unrenewed),
+		StartupsEnded:  endedStartups,
 	}, nil
 }
 
@@ -98,9 +98,8 @@ type snapshot struct {
 	// RecheckAfter is the delay until a change that no watch reports, such as a deadline. Zero means none.
 	RecheckAfter time.Duration
 
-	SessionPods      map[types.UID]*v1alpha1.ObjectRef // see holdsSnapshot
-	YieldingJobs     map[string]string                 // why each yielding Job does so, by owner
-	HolderNotStarted bool                              // a holder has blocked waiters for too long without starting
+	SessionPods map[types.UID]*v1alpha1.ObjectRef // see holdsSnapshot
+	Starts      startsSnapshot
 
 	HasUnread   bool // some waiters may be missing from Observed.Requests
 	BadRequests []report.BadRequest

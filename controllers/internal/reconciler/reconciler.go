@@ -178,7 +178,7 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 func (r *Reconciler) recordProblems(d *decision) {
 	r.metrics.SetMissingLock(d.Key, d.missingLockWaiters(d.Effects))
 	r.metrics.SetProblem(d.Key, metrics.UnknownHub, errors.Is(d.Hub.Err, hub.ErrUnknown))
-	r.metrics.SetProblem(d.Key, metrics.HolderNotStarted, d.HolderNotStarted)
+	r.metrics.SetProblem(d.Key, metrics.HolderNotStarted, d.Starts.Overdue)
 	hasBacklog := !d.State.Missing && r.memory.Index.LongestBacklog(d.Key) >= diagnosis.MinBacklog
 	r.metrics.SetProblem(d.Key, metrics.Backlog, hasBacklog)
 }

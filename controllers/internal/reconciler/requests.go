@@ -70,6 +70,9 @@ func (r *queueReader) read(
 	if err := s.addTimedOut(ctx); err != nil {
 		return waitersSnapshot{}, err
 	}
+	if err := s.addUngrantableRuns(ctx); err != nil {
+		return waitersSnapshot{}, err
+	}
 	head, err := s.addQueueHead(ctx, holds.Facts)
 	if err != nil {
 		return waitersSnapshot{}, err

@@ -152,8 +152,5 @@ func isAboutOtherLock(job *batchv1.Job, lock string) bool {
 
 // clearWaitReason returns the operations that remove a Job's reason.
 func clearWaitReason(job *batchv1.Job) objects.JobPatch {
-	if _, found := job.Annotations[v1alpha1.WaitingAnnotation]; !found {
-		return nil
-	}
-	return objects.JobPatch{objects.Remove(objects.SetAnnotation(v1alpha1.WaitingAnnotation, "").Path)}
+	return objects.ReplaceAnnotation(job, v1alpha1.WaitingAnnotation, "")
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -89,7 +90,7 @@ func (s store) list(kind string, opts ...client.ListOption) (found []client.Obje
 func selectableFields(o client.Object) fields.Set {
 	switch o := o.(type) {
 	case *corev1.Pod:
-		return fields.Set{"metadata.name": o.Name, "status.phase": string(o.Status.Phase)}
+		return fields.Set{"metadata.name": o.Name, "status.phase": string(o.Status.Phase), reconciler.StuckIndex: strings.Join(reconciler.StuckPodOf(o), "")}
 	case *batchv1.CronJob:
 		return fields.Set{metav1.ObjectNameField: o.Name}
 	case *v1alpha1.LockClaim:

@@ -21,9 +21,10 @@ type jobShape struct {
 	indexed                  bool
 	successCount             int32 // of a successPolicy
 	backoffLimit             int32
-	failsIndexes             bool // backoffLimitPerIndex: 0
-	failsOnExitCode          bool // a FailJob rule for any exit code but 42
-	ignoresDisruptions       bool // an Ignore rule for DisruptionTarget
+	deadlineSeconds          int64 // activeDeadlineSeconds, which the Job controller model ignores
+	failsIndexes             bool  // backoffLimitPerIndex: 0
+	failsOnExitCode          bool  // a FailJob rule for any exit code but 42
+	ignoresDisruptions       bool  // an Ignore rule for DisruptionTarget
 
 	failures    int           // how many of its first pods exit with code 1
 	trapsSignal bool          // its pods exit with code 0 after SIGTERM
@@ -34,7 +35,7 @@ type jobShape struct {
 func (s jobShape) spec() batchv1.JobSpec {
 	spec := batchv1.JobSpec{
 		Parallelism: new(max(s.parallelism, 1)), Completions: new(max(s.completions, 1)), BackoffLimit: new(s.backoffLimit),
-		PodReplacementPolicy: new(batchv1.Failed), Suspend: new(true),
+		PodReplacementPolicy: new(batchv1.Failed), Suspend: new(true), ActiveDeadlineSeconds: nonZero(s.deadlineSeconds),
 	}
 	if s.workQueue {
 		spec.Completions = nil

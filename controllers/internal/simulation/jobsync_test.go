@@ -195,6 +195,7 @@ func (s *jobSync) completeOrSuspend() {
 // record lists the ended pods in the status, removes their finalizers, counts them, and finishes the Job.
 func (s *jobSync) record() bool {
 	status := &s.job.Status
+	status.Ready = new(s.countReady())
 	ended := s.listEndedPods()
 	if isIndexed(s.job) {
 		status.Succeeded, status.CompletedIndexes = s.succeeded, formatIndexes(s.completed)
@@ -220,6 +221,16 @@ func (s *jobSync) record() bool {
 	}
 	s.world.sleep(s.world.randomDuration(10 * time.Millisecond))
 	return s.store() && finished
+}
+
+// countReady counts the active pods that the snapshot shows as running.
+func (s *jobSync) countReady() (ready int32) {
+	for _, p := range s.active {
+		if p.Status.Phase == corev1.PodRunning && slices.Contains(s.pods, p) {
+			ready++
+		}
+	}
+	return ready
 }
 
 func (s *jobSync) listEndedPods() (ended []*corev1.Pod) {

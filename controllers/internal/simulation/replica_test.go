@@ -86,7 +86,7 @@ func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
 		process: r.process, kind: kind,
 		transform: func(o client.Object) { must(r.options.Memory.Transform(o)) },
 		handle: func(before client.Object, c change) {
-			if job, ok := c.object.(*batchv1.Job); ok && !c.deleted && finish.EndedSuspended(job) {
+			if job, ok := c.object.(*batchv1.Job); ok && !c.deleted && finish.IsDue(job) {
 				r.world.spawn(r.process, func() { r.finishJob(job) })
 			}
 			switch {

@@ -13,9 +13,14 @@ import (
 // HolderNotes is what this process has observed of the Job behind one hold. The times are on its own clock, and are
 // zero if they do not apply.
 type HolderNotes struct {
-	// Progress is what the Job's pods showed at ReadAt.
-	Progress protocol.Progress
-	ReadAt   time.Time
+	// Start is what the watches have shown since WatchedSince. Its Trouble began at TroubleSince, and is that of
+	// FailingPod if a pod has it.
+	Start                      protocol.WatchedStart
+	WatchedSince, TroubleSince time.Time
+	FailingPod                 types.UID
+	// Pods is what a live read showed at ReadAt, or nil.
+	Pods   *protocol.StartingPods
+	ReadAt time.Time
 	// PodlessSince is when the Job was first seen without a pod, or was last touched.
 	PodlessSince time.Time
 	// RejectedSince is when admission began to reject the Job's updates.

@@ -83,6 +83,31 @@ func TestCronJobs_BadImageYields(t *testing.T) {
 	awaitRun("payments", "has completed again", completedAfter(passed))
 }
 
+// A lone CronJob with Forbid has no waiter, so its broken run never yields. Correcting the tag is still the whole repair.
+func TestCronJobs_LoneCronJobIsRepaired(t *testing.T) {
+	s := newNodeFixture(t)
+	cron := &batchv1.CronJob{
+		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "invoices", Annotations: map[string]string{v1alpha1.LockAnnotation: s.lock("ledger").Name}},
+		Spec: batchv1.CronJobSpec{
+			Schedule:          "* * * * *",
+			ConcurrencyPolicy: batchv1.ForbidConcurrent,
+			JobTemplate: batchv1.JobTemplateSpec{Spec: batchv1.JobSpec{
+				Template: corev1.PodTemplateSpec{Spec: s.pod("/work", "guard", "-for=1s")},
+			}},
+		},
+	}
+	corrected := cron.DeepCopy()
+	cron.Spec.JobTemplate.Spec.Template.Spec.Containers[0].Image += "-typo"
+	fixture.Must(t, c.Create(t.Context(), cron))
+	fixture.AwaitEvent(t, c, s.ns, "LockGranted", "ledger")
+
+	patch := client.MergeFrom(cron.DeepCopy())
+	cron.Spec.JobTemplate.Spec.Template.Spec.Containers = corrected.Spec.JobTemplate.Spec.Template.Spec.Containers
+	fixture.Must(t, c.Patch(t.Context(), cron, patch))
+	fixture.AwaitEvent(t, c, s.ns, "OutdatedRun", "Image")
+	s.awaitEntry(1, guard.Ended, cron.Name)
+}
+
 // grants watches a lock, and returns a function that reports the tokens granted so far, by Job name. It reads them
 // from the lock's stored versions.
 func (s *nodeFixture) grants(l *v1alpha1.DistLock) func() map[string]int64 {

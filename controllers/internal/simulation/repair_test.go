@@ -1,0 +1,415 @@
+package simulation
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// repairTime bounds, together with the start timeout, how long one broken run keeps its lock after its CronJob was
+// corrected, as docs/concepts/guarantees.md states.
+const repairTime = 12 * time.Minute
+
+// schedule models a CronJob and the CronJob controller.
+type schedule struct {
+	cluster *cluster
+	cron    *batchv1.CronJob
+	// next is the request of its next run.
+	next request
+	// maxActive is how many unfinished runs it can have. One models concurrencyPolicy: Forbid.
+	maxActive int
+	runs      []*request
+	stopped   bool
+}
+
+// startSchedule creates a CronJob that is due now and then once per period.
+func (c *cluster) startSchedule(name string, run request, maxActive int, period time.Duration) *schedule {
+	s := &schedule{cluster: c, cron: c.createCronJob(name, run.locks), maxActive: maxActive}
+	s.apply(run)
+	var tick func()
+	tick = func() {
+		if s.stopped {
+			return
+		}
+		if s.active() < s.maxActive {
+			s.runs = append(s.runs, c.submit(s.next))
+		}
+		c.world.after(period, nil, tick)
+	}
+	tick()
+	return s
+}
+
+// apply updates the CronJob. Another obstacle stands for another pod spec.
+func (s *schedule) apply(run request) {
+	next := clone(latest(s.cluster, s.cron))
+	next.Annotations = map[string]string{v1alpha1.LockAnnotation: run.locks}
+	if run.permits != 0 {
+		next.Annotations[v1alpha1.PermitsAnnotation] = strconv.Itoa(int(run.permits))
+	}
+	if run.once != "" {
+		next.Annotations[v1alpha1.OnceAnnotation] = run.once
+	}
+	if run.obstacle != s.next.obstacle {
+		changeImage(&next.Spec)
+	}
+	s.cron = must(s.cluster.update("user", next, false)).(*batchv1.CronJob)
+	s.next = run
+	s.next.kind = job
+	s.next.cronJob = s.cron
+}
+
+// deploy changes the pod spec without any effect on the runs.
+func (s *schedule) deploy() {
+	s.cron = s.cluster.editCronJob(s.cron, changeImage)
+	s.next.cronJob = s.cron
+}
+
+func (s *schedule) active() (n int) {
+	for _, r := range s.runs {
+		if !r.ended() {
+			n++
+		}
+	}
+	return n
+}
+
+// withRandomLocks creates locks with this spec, and returns what a Job requests. It can be a key, a hub lock or two locks.
+func (w *world) withRandomLocks(s spec) (locks string) {
+	w.keepsStartTime = w.chance(0.5)
+	switch pick(w, "local", "local", "key", "multi-lock", "hub") {
+	case "hub":
+		w.withHubLock(s)
+		w.hub.editSpec("a", func(atHub *spec) { atHub.MaxHoldSeconds = nil }) // the manual puts it in the member
+	case "key":
+		s.PerKey = true
+		w.withLocks(s, "a")
+		return "a.1"
+	case "multi-lock":
+		w.withLocks(s, "a", "b")
+		return "a,b"
+	default:
+		w.withLocks(s, "a")
+	}
+	return "a"
+}
+
+// disturb evicts or deletes a pod of one of the runs, or restarts the controllers.
+func (w *world) disturb(runs []*request) {
+	var pods []*pod
+	for _, r := range runs {
+		pods = append(pods, r.controller.pods...)
+	}
+	pods = slices.DeleteFunc(pods, func(p *pod) bool { return !p.mayRun() })
+	if len(pods) > 0 && w.chance(0.7) {
+		pick(w, (*pod).evict, func(p *pod) { p.delete("user") })(pick(w, pods...))
+	}
+	if w.chance(0.3) {
+		w.local.replaceControllers()
+	}
+}
+
+// Once its manifest is correct, each CronJob runs again without any other command.
+func TestRandomSchedules_CorrectedCronJobRunsAgain(t *testing.T) {
+	forSeeds(t, func(w *world) {
+		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 0, 10, 60, 150)), MaxHoldSeconds: nonZero(pick[int32](w, 0, 0, 0, 100, 400))}
+		s.MaxHoldPolicy = pick(w, "", "", v1alpha1.MaxHoldFail)
+		s.Capacity = new(pick[int32](w, 1, 1, 2))
+		healthy := request{locks: w.withRandomLocks(s), jobShape: jobShape{backoffLimit: 6, ignoresDisruptions: w.chance(0.3)}}
+		var schedules []*schedule
+		for _, name := range pick(w, []string{"x"}, []string{"x"}, []string{"x", "y"}) {
+			schedules = append(schedules, w.local.startSchedule(name, w.withMistake(healthy), pick(w, 1, 1, 3), 2*time.Minute))
+		}
+		w.delayRate = pick(w, 0, 0, 0.05)
+		w.lossRate = pick(w, 0, 0, 0.02)
+		for range w.rand.IntN(5) {
+			w.runFor(w.randomDuration(pick(w, 20*time.Second, 4*time.Minute)))
+			victim := pick(w, schedules...)
+			switch pick(w, "disturb", "disturb", "waiter", "delete", "unblock") {
+			case "disturb":
+				w.disturb(victim.runs)
+			case "waiter":
+				w.local.submit(request{kind: job, locks: healthy.locks})
+			case "delete":
+				pick(w, victim.runs...).deleteJob(false)
+			case "unblock":
+				w.workThenLosePod(victim.runs[0])
+			}
+		}
+		w.delayRate = 0
+		w.lossRate = 0
+
+		backlog := 0
+		for _, c := range schedules {
+			c.apply(healthy)
+			backlog += c.active()
+		}
+		perRun := protocol.StartTimeout(s, true) + repairTime
+		hasRunAgain := func(c *schedule) bool {
+			return slices.ContainsFunc(c.runs, func(r *request) bool { return r.cronJob == c.cron && r.started() })
+		}
+		w.within(time.Duration(backlog)*perRun+3*time.Minute, "each CronJob runs again", func() bool {
+			return !slices.ContainsFunc(schedules, func(c *schedule) bool { return !hasRunAgain(c) })
+		})
+		for _, c := range schedules {
+			c.stopped = true
+		}
+		w.settle()
+	})
+}
+
+// withMistake returns a request that never starts.
+func (w *world) withMistake(r request) request {
+	mistake := pick(w, "pod", "pod", "pod", "lock", "permits", "once")
+	isLocal := w.hub == nil // only the hub knows its capacity and its run-once setting
+	switch {
+	case mistake == "lock":
+		r.locks = strings.Replace(r.locks, "a", "typo", 1)
+	case mistake == "permits" && isLocal:
+		r.permits = 3
+	case mistake == "once" && isLocal && !protocol.IsMultiLock(r.locks):
+		r.once = "work"
+	default:
+		r.obstacle = pick(w, badImage, missingSecret, rejectedPod)
+	}
+	return r
+}
+
+// workThenLosePod lets a broken run work for a few seconds, and then evicts its pod. The replacement is broken again.
+func (w *world) workThenLosePod(r *request) {
+	cause := r.obstacle
+	if cause == "" || r.ended() || !r.cluster.holds(r) {
+		return
+	}
+	r.duration = time.Hour
+	r.removeObstacle()
+	w.runFor(5 * time.Second)
+	r.obstacle = cause
+	r.controller.rejectsPods = cause == rejectedPod
+	for _, p := range r.controller.pods {
+		if p.mayRun() {
+			p.evict()
+		}
+	}
+}
+
+// Obstacles come and go, and deploys change the pod spec. A run fails as outdated only if it has been unable to start
+// for long enough, and still is.
+func TestRandomSchedules_NoRunFailsThatCouldStart(t *testing.T) {
+	forSeeds(t, func(w *world) {
+		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 20, 60, 150))}
+		run := request{locks: w.withRandomLocks(s), duration: pick(w, time.Second, 90*time.Second)}
+		run.jobShape = jobShape{backoffLimit: 6, ignoresDisruptions: w.chance(0.3)}
+		run.obstacle = pick(w, "", badImage, missingSecret, rejectedPod, rejectedPod, slowPull, slowInit)
+		timeout := protocol.StartTimeout(s, true)
+		began := time.Now()
+		c := w.local.startSchedule("cron", run, pick(w, 1, 4), min(timeout, time.Minute))
+		deployOrDisturb := func(times int, within time.Duration) {
+			for range times {
+				w.runFor(w.randomDuration(within))
+				pick(w, c.deploy, func() { w.disturb(c.runs) })()
+			}
+		}
+		deployOrDisturb(w.rand.IntN(3), timeout)
+		w.runFor(w.randomDuration(timeout))
+
+		cleared := time.Now()
+		c.next.obstacle = ""
+		w.removeObstacles()
+		deployOrDisturb(4, 30*time.Second)
+		c.stopped = true
+		w.settle()
+
+		mustLast, counts := map[obstacle]time.Duration{
+			badImage: min(timeout, time.Minute), missingSecret: min(timeout, time.Minute), rejectedPod: timeout,
+		}[run.obstacle]
+		for _, r := range c.runs {
+			if r.outcome != v1alpha1.ReasonOutdated {
+				continue
+			}
+			failed := jobstate.Decision(r.storedJob()).LastTransitionTime.Add(time.Second) // it is truncated
+			if !counts || failed.Sub(began) < mustLast || failed.Sub(cleared) > yieldTime {
+				w.failf("%s has failed as outdated after %s, and its obstacle %q lasted %s", r.name, failed.Sub(began), run.obstacle, cleared.Sub(began))
+			}
+		}
+	})
+}
+
+// A lone Forbid CronJob needs no waiter to be repaired. Its run fails only after its pod has terminated.
+func TestRepair_LoneCronJob(t *testing.T) {
+	for name, c := range map[string]struct {
+		broken request
+		// notBefore and within bound when the run fails, if its CronJob is corrected at once.
+		notBefore, within time.Duration
+		message           string
+	}{
+		"image":        {request{locks: "a", obstacle: badImage}, time.Minute, 80 * time.Second, "ImagePullBackOff"},
+		"FailJob rule": {request{locks: "a", obstacle: missingSecret, jobShape: jobShape{failsOnExitCode: true}}, time.Minute, 80 * time.Second, ""},
+		"rejected pod": {request{locks: "a", obstacle: rejectedPod}, 10 * time.Minute, 11 * time.Minute, "no pod was created"},
+		"lock name":    {request{locks: "typo"}, time.Minute, 65 * time.Second, "does not exist"},
+		"one of two":   {request{locks: "a,typo"}, time.Minute, 65 * time.Second, "does not exist"},
+		"permits":      {request{locks: "a", permits: 3}, time.Minute, 65 * time.Second, "more permits"},
+		"run-once":     {request{locks: "a", once: "work"}, time.Minute, 65 * time.Second, "spec.remember"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				w.withLocks(spec{Capacity: new(int32(2))}, "a")
+				s := w.local.startSchedule("cron", c.broken, 1, time.Minute)
+				s.apply(request{locks: "a"})
+				run := s.runs[0]
+				isDecided := func() bool { return jobstate.Decision(run.storedJob()) != nil }
+				if w.runUntil(c.notBefore-time.Second, isDecided) {
+					w.failf("the run has failed early")
+				}
+				w.within(c.within-c.notBefore, "the run fails", isDecided)
+				if c.message != "" {
+					w.within(0, "its pods have terminated", func() bool { return !slices.ContainsFunc(run.controller.pods, (*pod).mayRun) })
+					w.within(time.Minute, "it is outdated", func() bool { return run.failedWith(v1alpha1.ReasonOutdated, c.message) })
+				}
+				w.within(70*time.Second, "the next run starts", func() bool { return len(s.runs) > 1 && s.runs[1].started() })
+				s.stopped = true
+			})
+		})
+	}
+}
+
+// failedWith reports whether a Job has failed with a reason and a part of a message, and counts a failure.
+func (r *request) failedWith(reason, message string) bool {
+	j := r.storedJob()
+	return r.outcome == reason && strings.Contains(jobstate.Decision(j).Message, message) && j.Status.Failed >= 1
+}
+
+// A waiter that only has to wait is never failed, whatever its CronJob requests now.
+func TestRepair_BusyLockDoesNotCount(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{PerKey: true}, "a", "b")
+		w.local.start(request{kind: claim, locks: "a.1", duration: 5 * time.Minute})
+		s := w.local.startSchedule("cron", request{locks: "a.1"}, 1, time.Hour)
+		s.stopped = true
+		s.apply(request{locks: "b"})
+		w.within(6*time.Minute, "the run starts", s.runs[0].started)
+	})
+}
+
+// A run that can't be granted is checked even if it is far back in a long queue.
+func TestRepair_FarBackInQueue(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Minute})
+		w.local.submitRuns(2*protocol.Limits.StoredQueue+4, request{locks: "a"})
+		s := w.local.startSchedule("cron", request{locks: "a", once: "work"}, 1, time.Hour)
+		s.stopped = true
+		w.runFor(2 * time.Minute)
+		s.apply(request{locks: "a"})
+		w.within(40*time.Second, "the run fails", s.runs[0].ended)
+	})
+}
+
+// While a corrected backlog drains, a waiter is delayed by one broken run, and not by all of them.
+func TestRepair_BacklogLetsWaiterPass(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		cron := w.local.createCronJob("cron", "a")
+		runs := w.local.submitRuns(6, request{locks: "a", cronJob: cron, obstacle: badImage})
+		healthy := w.local.submit(request{kind: job, locks: "a"})
+		w.local.editCronJob(cron, changeImage)
+		w.within(time.Minute+yieldTime, "the healthy Job starts", healthy.started)
+		w.within(6*time.Minute, "the last run fails", func() bool { return runs[5].outcome == v1alpha1.ReasonOutdated })
+	})
+}
+
+// A deploy fails no run because a quota was full earlier.
+func TestRepair_RecoveredRunsStart(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		cron := w.local.createCronJob("cron", "a")
+		runs := w.local.submitRuns(4, request{locks: "a", cronJob: cron, obstacle: rejectedPod})
+		w.within(11*time.Minute, "the first run yields", runs[0].wasRevoked)
+		w.removeObstacles()
+		w.local.editCronJob(cron, changeImage)
+		for _, r := range runs {
+			w.within(time.Minute, r.name+" starts", r.started)
+		}
+	})
+}
+
+// Yields do not restart a limit, and the message names it.
+func TestYield_LimitsSurvive(t *testing.T) {
+	for limit, c := range map[string]struct {
+		spec  spec
+		shape jobShape
+	}{
+		"activeDeadlineSeconds (1500)": {shape: jobShape{deadlineSeconds: 1500}},
+		"maxHoldSeconds (1500)":        {spec: spec{MaxHoldSeconds: new(int32(1500)), MaxHoldPolicy: v1alpha1.MaxHoldFail}},
+	} {
+		scenario(t, func(w *world) {
+			w.withLocks(c.spec, "a")
+			run := w.local.submitRuns(1, request{locks: "a", cronJob: w.local.createCronJob("cron", "a"), obstacle: rejectedPod, jobShape: c.shape})[0]
+			for range 3 {
+				w.within(0, "the run has not failed yet", func() bool { return !run.ended() })
+				healthy := w.local.submit(request{kind: job, locks: "a"})
+				w.within(11*time.Minute, "the healthy Job ends", healthy.ended)
+				w.local.replaceControllers()
+			}
+			w.within(time.Minute, "the run has failed", func() bool { return run.failedWith(v1alpha1.ReasonMaxHoldExceeded, limit) })
+		})
+	}
+}
+
+// A Job whose pod has run keeps its lock, even if an Ignore rule hides that pod from its status and from a new replica.
+func TestYield_NotAfterWork(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		scenario(t, func(w *world) {
+			w.withLocks(withStartTimeout(60), "a")
+			holder := w.local.submitRuns(1, request{locks: "a", obstacle: badImage, jobShape: jobShape{ignoresDisruptions: true}})[0]
+			w.runFor(20 * time.Second)
+			w.workThenLosePod(holder)
+			w.runFor(30 * time.Second)
+			if restarts {
+				w.local.replaceControllers()
+			}
+			w.staysWaiting(5*time.Minute, w.local.submit(request{kind: job, locks: "a"}))
+			holder.duration = time.Second
+			w.removeObstacles()
+		})
+	}
+}
+
+// The start timeout counts from the end of the last init container.
+func TestYield_AfterLongInitContainer(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(withStartTimeout(60), "a")
+		holder := w.local.submitRuns(1, request{locks: "a", obstacle: slowInit})[0]
+		healthy := w.local.submit(request{kind: job, locks: "a"})
+		w.runFor(5 * time.Minute)
+		holder.controller.pods[0].edit("kubelet", func(p *corev1.Pod) {
+			exit := &corev1.ContainerStateTerminated{}
+			exit.FinishedAt.Time = time.Now()
+			p.Status.InitContainerStatuses[0].State = corev1.ContainerState{Terminated: exit}
+		})
+		w.runFor(55 * time.Second)
+		w.within(0, "the holder keeps the lock", func() bool { return !holder.wasRevoked() })
+		w.within(yieldTime, "the healthy Job starts", healthy.started)
+		w.removeObstacles()
+	})
+}
+
+// One lock with strict order keeps a Job from yielding on its other locks.
+func TestYield_StrictOrderOnOtherLock(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.local.createLock("b", withStartTimeout(0))
+		w.withLocks(withStartTimeout(5), "a")
+		w.local.submitRuns(1, request{locks: "a,b", obstacle: badImage})
+		w.staysWaiting(2*time.Minute, w.local.submit(request{kind: job, locks: "a"}))
+		w.removeObstacles()
+	})
+}
