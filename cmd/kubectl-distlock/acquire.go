@@ -260,14 +260,16 @@ func (o *acquireOptions) newClaim(c *cli.Cluster, lock string) *v1alpha1.LockCla
 // waitForGrant returns the claim when it is granted.
 func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	name := claim.Spec.LockName
-	w := acquisition.NewProgress(inTime, c.Plugin)
+	following, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	ignoreTimeout := context.AfterFunc(inTime, func() { stop(context.Cause(inTime)) })
+	defer ignoreTimeout()
+	w := acquisition.NewProgress(following, c.Plugin)
 	defer w.Stop()
 	late := time.AfterFunc(acquisition.ResponseWarningDelay, func() {
 		w.Report(acquisition.WaitStatus{Target: name, Note: "the controller has not responded yet"})
 	})
 	defer late.Stop()
-	following, stop := context.WithCancelCause(inTime)
-	defer stop(nil)
 	var refusal error
 	waits := false
 	err := c.Follow(following, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool {
@@ -288,7 +290,8 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 		default:
 			late.Stop()
 			waits = true
-			if o.NoWait {
+			if o.NoWait { // the controller has responded
+				ignoreTimeout()
 				time.AfterFunc(maxYieldWait, func() { stop(claimError(following, c, now, condition)) })
 			}
 			if o.pod != nil {
