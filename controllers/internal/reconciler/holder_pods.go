@@ -232,6 +232,7 @@ func (p *HolderPodWatcher) observe(lock types.NamespacedName, w *podWatch, pod *
 	case !w.Gone:
 		w.Deleted = true
 		w.Gone = true
+		w.Blocked = false
 		w.goneSince = p.clock.Now()
 	}
 	if w.Ready {

@@ -261,3 +261,18 @@ func TestStartupYield_ReplicasStopDisagreeing(t *testing.T) {
 		}
 	}
 }
+
+// The error of a pod that is gone does not go on to count as a failure of its revision.
+func TestStartupYield_ErrorEndsWithPod(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		holder := w.local.start(w.replicaOf("shop-new"))
+		next := w.local.queue(w.replicaOf("shop-new"))
+		other := w.local.queue(w.replicaOf("shop-old"))
+		holder.starting.fail("ErrImagePull")
+		w.runFor(2 * time.Second)
+		holder.starting.remove(time.Second, true)
+		w.within(2*time.Minute, "a pod starts", func() bool { return next.started() || other.started() })
+		w.within(0, "it is the next pod of the same revision", next.started)
+	})
+}
