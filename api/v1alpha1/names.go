@@ -196,6 +196,9 @@ const (
 	FirstGrantedAnnotation = "gate.distlock.dev/first-granted"
 	// OutdatedAnnotation is why a scheduled run that has yielded fails with ReasonOutdated once its pods have terminated.
 	OutdatedAnnotation = "gate.distlock.dev/outdated"
+	// LostPodAnnotation is the decimal fencing token of the hold under which a Job has lost a pod that its status did
+	// not count. That pod may have done work, so the Job does not yield.
+	LostPodAnnotation = "gate.distlock.dev/lost-pod"
 	// TouchedAnnotation is when the controller last changed a holder without pods, so that the Job controller syncs it.
 	TouchedAnnotation = "gate.distlock.dev/touched"
 	// RevokedTokenAnnotation is the decimal fencing token of the Job's last revoked hold.

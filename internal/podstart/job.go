@@ -35,7 +35,6 @@ func OfJob(job *batchv1.Job, pods []corev1.Pod) protocol.StartingPods {
 		Detail:      failure.Detail,
 		InitEnded:   lastInitEnd(current),
 		HasEndedPod: len(current) < len(pods) || jobstate.Failures(job)+jobstate.Successes(job) > 0,
-		MayHidePod:  mayHidePod(job, pods),
 	}
 	switch {
 	case len(current) == 0:
@@ -90,23 +89,6 @@ func lastInitEnd(pods []*corev1.Pod) (last time.Time) {
 		}
 	}
 	return last
-}
-
-// firstPodDelay is how soon after its Job's start a pod must have been created to count as the first one. The Job
-// controller waits at least this long before it replaces a pod.
-const firstPodDelay = 10 * time.Second
-
-// mayHidePod reports whether a Job may have had a pod that is gone and that an Ignore rule has kept out of its status.
-func mayHidePod(job *batchv1.Job, pods []corev1.Pod) bool {
-	ignores := slices.ContainsFunc(ptr.Deref(job.Spec.PodFailurePolicy, batchv1.PodFailurePolicy{}).Rules, func(rule batchv1.PodFailurePolicyRule) bool {
-		return rule.Action == batchv1.PodFailurePolicyActionIgnore
-	})
-	if !ignores || job.Status.StartTime == nil {
-		return false
-	}
-	return !slices.ContainsFunc(pods, func(pod corev1.Pod) bool {
-		return pod.CreationTimestamp.Sub(job.Status.StartTime.Time).Abs() < firstPodDelay
-	})
 }
 
 // The kubelet reports this reason and exit code for a container that was still waiting when its pod was deleted.

@@ -53,7 +53,22 @@ func (s State) AnnotationsAtFault(r Request, namespace string) []string {
 	case err != nil, s.Missing, cannotBeCombined:
 		return []string{v1alpha1.LockAnnotation}
 	case s.ExceedsCapacity(r.Waiter):
-		return []string{v1alpha1.LockAnnotation, v1alpha1.PermitsAnnotation, v1alpha1.ModeAnnotation}
+		return permitAnnotations
+	}
+	return nil
+}
+
+// permitAnnotations determine whether a request fits its lock.
+var permitAnnotations = []string{v1alpha1.LockAnnotation, v1alpha1.PermitsAnnotation, v1alpha1.ModeAnnotation}
+
+// AnnotationsAtFaultAtHub is AnnotationsAtFault for the hub's response in a request's claim, which may be nil.
+func AnnotationsAtFaultAtHub(c *v1alpha1.LockClaim) []string {
+	switch {
+	case c == nil:
+	case hasReason(c, v1alpha1.ReasonTooManyPermits):
+		return permitAnnotations
+	case hasReason(c, v1alpha1.ReasonLockNotFound): // also if the hub's lock can't record run-once work
+		return []string{v1alpha1.LockAnnotation, v1alpha1.OnceAnnotation}
 	}
 	return nil
 }

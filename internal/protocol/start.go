@@ -23,6 +23,8 @@ const (
 	podPollInterval = 15 * time.Second
 	// maxPodBackoff is the longest time for which the Job controller delays the replacement of a failed pod.
 	maxPodBackoff = 10 * time.Minute
+	// replicaLag is how far the times of two replicas can differ. Each reads the control plane's clock to the second.
+	replicaLag = 2 * time.Second
 )
 
 // StartFacts is what is known about a Job that is not working. At most one of Waiter, Grant and Holder is set.
@@ -92,11 +94,11 @@ type StartLimits struct {
 
 // WatchedStart is what a replica has observed of a Job during one hold.
 type WatchedStart struct {
-	// HadPod and Worked report whether the Job has had a pod, and a running regular container.
-	HadPod, Worked bool
-	// MissedStart is true if the replica began to observe later than the Job was resumed.
-	MissedStart bool
-	Trouble     Trouble
+	// HadPod reports whether the Job has had a pod.
+	HadPod bool
+	// MayHaveWorked reports whether it has had a running regular container, or has lost a pod that may have had one.
+	MayHaveWorked bool
+	Trouble       Trouble
 }
 
 // Trouble is a state of a Job that a change of its pod spec may cure.
@@ -122,8 +124,6 @@ type StartingPods struct {
 	InitEnded time.Time
 	// HasEndedPod reports whether any pod of the Job has ended, under this hold or an earlier one.
 	HasEndedPod bool
-	// MayHidePod is true if the Job's first pod may have been deleted without being counted.
-	MayHidePod bool
 }
 
 // Progress is how far a Job has come towards starting its work.
@@ -223,8 +223,8 @@ func (f StartFacts) verdictOnHolder() StartVerdict {
 	if !yields && !stuck && !overdue && !h.isLate() {
 		return StartVerdict{RecheckAfter: h.untilNextLimit()}
 	}
-	holdEnds := yields || h.Revoked || h.ExceedsMaxHold
-	canReuse := h.Pods != nil && h.PodsAge < podPollInterval && !holdEnds
+	isRecent := h.Pods != nil && h.PodsAge < podPollInterval
+	canReuse := isRecent && !h.holdEnds() && !h.Revoked
 	if !h.PodsAreFresh && !canReuse {
 		return StartVerdict{Answer: ReadPods, Overdue: overdue}
 	}
@@ -266,7 +266,15 @@ func (h holderCase) untilTimeout() time.Duration {
 	if h.Pods != nil && h.Pods.InitEnded.After(since) {
 		since = h.Pods.InitEnded
 	}
-	return h.timeout() - h.Now.Sub(since)
+	return h.timeout() - h.Now.Sub(since) - h.tolerance()
+}
+
+// tolerance makes a replica agree with the one that has just revoked the hold, because either may update the Job.
+func (h holderCase) tolerance() time.Duration {
+	if h.Revoked {
+		return replicaLag
+	}
+	return 0
 }
 
 // hasTimedOut also counts a shorter maxHoldSeconds for a scheduled run. No run would otherwise reach the start timeout,
@@ -278,8 +286,7 @@ func (h holderCase) hasTimedOut() bool {
 
 // mayHaveWorked reports whether a regular container may have run under the hold.
 func (h holderCase) mayHaveWorked() bool {
-	unobserved := h.Watched.MissedStart && h.Pods != nil && h.Pods.MayHidePod
-	return h.ShowsWork || h.Watched.Worked || unobserved
+	return h.ShowsWork || h.Watched.MayHaveWorked
 }
 
 // isLate reports whether the holder must yield unless its pods show a reason not to. A revoked hold has blocked a waiter.
@@ -295,40 +302,41 @@ func (h holderCase) mustYield() bool {
 	return h.Pods.Progress == Broken || (anyCause && h.Pods.Progress == Pending)
 }
 
+// holdEnds reports whether the hold ends now, whatever has happened to the CronJob.
+func (h holderCase) holdEnds() bool { return h.mustYield() || h.ExceedsMaxHold }
+
 // isStuck reports whether a scheduled run's trouble has lasted too long to be transient.
 func (h holderCase) isStuck() bool {
 	if !h.scheduled || h.timeout() == 0 || h.Watched.Trouble == NoTrouble {
 		return false
 	}
 	if h.Watched.Trouble == NoPod {
-		return h.hasTimedOut() && h.untilStuck() <= 0
+		return h.hasTimedOut() && h.untilStuck() <= replicaLag
 	}
 	// A hold that is this short ends before a failure can last long enough, and would do so each time.
-	endsEarly := (h.isLate() && h.timeout() <= 2*RepairDelay) || (h.ExceedsMaxHold && h.Now.Sub(h.Resumed) <= 2*RepairDelay)
-	return endsEarly || h.untilStuck() <= 0
+	endsEarly := h.holdEnds() && h.longestStart() <= 2*RepairDelay
+	return endsEarly || h.untilStuck() <= h.tolerance()
+}
+
+// longestStart returns the start timeout, or maxHoldSeconds if that is shorter.
+func (h holderCase) longestStart() time.Duration {
+	if h.Lock.MaxHoldSeconds == nil {
+		return h.timeout()
+	}
+	return min(h.timeout(), time.Duration(*h.Lock.MaxHoldSeconds)*time.Second)
 }
 
 // untilStuck returns how much longer the holder's trouble must last.
 func (h holderCase) untilStuck() time.Duration {
+	// An ended pod can be from an earlier hold, which must not prevent the repair each time that a hold ends.
+	missedPod := h.Pods != nil && h.Pods.HasEndedPod && !h.holdEnds()
 	switch {
 	case h.Watched.Trouble == FailingPod:
 		return min(RepairDelay, h.timeout()) - h.TroubleAge
-	case h.mayHaveHadPod():
+	case h.Watched.HadPod || missedPod:
 		return h.timeout() + maxPodBackoff - h.TroubleAge
 	}
-	return 0 // it has had no pod since it was resumed
-}
-
-// mayHaveHadPod reports whether the Job controller may be waiting to replace a pod of this hold.
-func (h holderCase) mayHaveHadPod() bool {
-	switch {
-	case h.Watched.HadPod || h.Pods == nil:
-		return h.Watched.HadPod
-	case h.Watched.MissedStart:
-		return h.Pods.HasEndedPod || h.Pods.MayHidePod
-	}
-	// The watch may have skipped a pod. If the hold ends now, the pod of an earlier hold must not prevent the repair each time.
-	return h.Pods.HasEndedPod && !h.mustYield() && !h.ExceedsMaxHold
+	return h.longestStart() - h.TroubleAge
 }
 
 func (h holderCase) isOverdue() bool {

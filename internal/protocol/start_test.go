@@ -85,22 +85,24 @@ func TestStartVerdict_Holder(t *testing.T) {
 	type changes = []startChange
 	var (
 		blocks         = holder(func(h *StartingHolder) { h.BlocksWaiter = true })
-		worked         = holder(func(h *StartingHolder) { h.Watched.Worked = true })
+		worked         = holder(func(h *StartingHolder) { h.Watched.MayHaveWorked = true })
 		hadPod         = holder(func(h *StartingHolder) { h.Watched.HadPod = true })
-		missedStart    = holder(func(h *StartingHolder) { h.Watched.MissedStart = true })
-		exceedsMaxHold = holder(func(h *StartingHolder) { h.ExceedsMaxHold = true })
-		failPolicy     = holder(func(h *StartingHolder) { h.Lock.MaxHoldPolicy = v1alpha1.MaxHoldFail })
-		maxHold        = holder(func(h *StartingHolder) { h.Lock.MaxHoldSeconds = new(int32(1800)) })
-		deadline       = holder(func(h *StartingHolder) { h.ActiveDeadline = 30 * minute })
-		yieldedBefore  = holder(func(h *StartingHolder) { h.FirstGranted = resumedAt.Add(-20 * minute) })
-		strictPeer     = holder(func(h *StartingHolder) { h.OtherLocks = []v1alpha1.DistLockSpec{{StartTimeoutSeconds: new(int32(0))}} })
-		limitedPeer    = holder(func(h *StartingHolder) {
+		exceedsMaxHold = holder(func(h *StartingHolder) {
+			h.Lock.MaxHoldSeconds = new(int32(h.Now.Sub(h.Resumed).Seconds()))
+			h.ExceedsMaxHold = true
+		})
+		revoked       = holder(func(h *StartingHolder) { h.Revoked = true })
+		failPolicy    = holder(func(h *StartingHolder) { h.Lock.MaxHoldPolicy = v1alpha1.MaxHoldFail })
+		maxHold       = holder(func(h *StartingHolder) { h.Lock.MaxHoldSeconds = new(int32(1800)) })
+		deadline      = holder(func(h *StartingHolder) { h.ActiveDeadline = 30 * minute })
+		yieldedBefore = holder(func(h *StartingHolder) { h.FirstGranted = resumedAt.Add(-20 * minute) })
+		strictPeer    = holder(func(h *StartingHolder) { h.OtherLocks = []v1alpha1.DistLockSpec{{StartTimeoutSeconds: new(int32(0))}} })
+		limitedPeer   = holder(func(h *StartingHolder) {
 			h.OtherLocks = []v1alpha1.DistLockSpec{{MaxHoldSeconds: new(int32(1800)), MaxHoldPolicy: v1alpha1.MaxHoldFail}}
 		})
 		justRead     = holder(func(h *StartingHolder) { h.Pods = &StartingPods{Progress: Broken, Trouble: FailingPod} })
 		initEnded    = livePods(func(p *StartingPods) { p.InitEnded = resumedAt.Add(9 * minute) })
 		hasEndedPod  = livePods(func(p *StartingPods) { p.HasEndedPod = true })
-		mayHidePod   = livePods(func(p *StartingPods) { p.MayHidePod = true })
 		hasRecovered = livePods(func(p *StartingPods) { p.Trouble = NoTrouble })
 		noPod        = inTrouble(NoPod, Broken)
 		slow         = inTrouble(NoTrouble, Pending)
@@ -124,15 +126,19 @@ func TestStartVerdict_Holder(t *testing.T) {
 		{name: "corrected, short timeout yields", changes: changes{aged(10*time.Second, time.Second), corrected, withStartTimeout(10), blocks}, want: FailAsOutdated, reads: both},
 		{name: "corrected, long timeout yields", changes: changes{aged(10*minute, time.Second), corrected, blocks}, want: Requeue, reads: "pods"},
 
+		{name: "corrected, short timeout does not yield", changes: changes{aged(5*minute, time.Second), corrected, withStartTimeout(120), blocks, inTrouble(FailingPod, Retrying)}, reads: "pods"},
+		{name: "corrected, revoked by another replica", changes: changes{aged(minute, 59*time.Second), corrected, revoked}, want: FailAsOutdated, reads: both},
+
+		{name: "no pod since a moment ago", changes: changes{aged(time.Hour, time.Second), noPod, corrected}},
 		{name: "no pod yet", changes: changes{aged(9*minute, 9*minute), noPod, corrected}},
 		{name: "no pod", changes: changes{late, noPod, corrected}, want: FailAsOutdated, reads: both},
 		{name: "no pod until maxHoldSeconds", changes: changes{aged(minute, minute), noPod, corrected, exceedsMaxHold, hasEndedPod}, want: FailAsOutdated, reads: both},
 		{name: "no pod during a backoff", changes: changes{aged(time.Hour, 10*minute), noPod, corrected, hadPod}},
 		{name: "no pod after a backoff", changes: changes{aged(time.Hour, 20*minute), noPod, corrected, hadPod}, want: FailAsOutdated, reads: both},
 		{name: "no pod, after an unobserved one", changes: changes{late, noPod, corrected, hasEndedPod}, reads: "pods"},
-		{name: "no pod, perhaps after an uncounted one", changes: changes{late, noPod, corrected, missedStart, mayHidePod}, reads: "pods"},
 
 		{name: "blocks a waiter", changes: changes{late, blocks}, want: Requeue, reads: both, why: "not started in time: ErrImagePull"},
+		{name: "revoked by another replica", changes: changes{aged(599*time.Second, 0), revoked}, want: Requeue, reads: "pods"},
 		{name: "blocks a waiter, in time", changes: changes{aged(9*minute, 0), blocks}},
 		{name: "blocks until maxHoldSeconds", changes: changes{aged(3*minute, 0), blocks, exceedsMaxHold}, want: Requeue, reads: "pods"},
 		{name: "slow", changes: changes{late, blocks, slow}, reads: "pods"},
@@ -143,7 +149,6 @@ func TestStartVerdict_Holder(t *testing.T) {
 		{name: "init container has just ended", changes: changes{aged(10*minute, 0), blocks, initEnded}, reads: "pods"},
 		{name: "init container ended long ago", changes: changes{aged(19*minute, 0), blocks, initEnded}, want: Requeue, reads: "pods"},
 		{name: "has worked", changes: changes{aged(10*minute, 0), blocks, worked}, reads: "pods"},
-		{name: "may have worked unobserved", changes: changes{aged(10*minute, 0), blocks, missedStart, mayHidePod}, reads: "pods"},
 		{name: "zero on another lock", changes: changes{late, blocks, strictPeer, withStartTimeout(5)}, reads: "pods"},
 
 		{name: "Fail with a timeout", changes: changes{late, blocks, failPolicy, withStartTimeout(600)}, want: FailAtLimit, reads: both, why: "startTimeoutSeconds"},

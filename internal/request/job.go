@@ -42,7 +42,11 @@ func FromJob(job metav1.Object) Request {
 	}
 	r.Invalid = a.whyUnusable(r)
 	r.FailsIfOutdated = a.canonical(v1alpha1.IfOutdatedAnnotation) == v1alpha1.FailIfOutdated
-	return r.repositioned(a[v1alpha1.QueuedAtAnnotation]).yielded(a)
+	r = r.repositioned(a[v1alpha1.QueuedAtAnnotation]).yielded(a)
+	if r.HasYielded() && IsScheduledRun(job) {
+		r.Outdated = a[v1alpha1.OutdatedAnnotation]
+	}
+	return r
 }
 
 // yielded applies the marks of a yield. They count only together with a position, which users cannot write.
@@ -54,7 +58,6 @@ func (r Request) yielded(a annotations) Request {
 	if r.HasYielded() {
 		r.Skip = false // it found the lock free, and has only lent it to the waiters
 		r.FirstGranted, _ = time.Parse(time.RFC3339, a[v1alpha1.FirstGrantedAnnotation])
-		r.Outdated = a[v1alpha1.OutdatedAnnotation]
 	}
 	return r
 }

@@ -235,7 +235,7 @@ func (w *jobWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hold)
 	case h.RevokeTime != nil && (!f.Suspended || !f.WasRequeuedAfter(h)):
 		return w.requeueRevoked(ctx, d, job, f, h)
 	}
-	return nil
+	return w.markLostPod(ctx, d, job, h)
 }
 
 // start resumes a Job that holds its locks. If it fails an outdated run instead, it returns ErrStale.

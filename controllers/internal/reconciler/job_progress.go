@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -70,7 +71,7 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 		}
 		notes.Pods = holder.Pods
 		notes.ReadAt = in.clock.Now()
-		notes.Start.Worked = notes.Start.Worked || holder.Pods.Progress == protocol.Working
+		notes.Start.MayHaveWorked = notes.Start.MayHaveWorked || holder.Pods.Progress == protocol.Working
 		holder.PodsAge = 0
 		holder.PodsAreFresh = true
 		verdict = facts.Verdict()
@@ -83,26 +84,57 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 		facts.CronJob = &change
 		verdict = facts.Verdict()
 	}
+	if verdict.Yield() != protocol.NoYield {
+		notes.ReadAt = time.Time{} // if the revocation conflicts, the retry must read again
+	}
 	in.recheckAfter(verdict.RecheckAfter)
 	return jobYield{StartVerdict: verdict, firstGranted: holder.FirstGranted}, nil
 }
 
 // watchStart returns the notes about a holder, updated with what the cache shows.
 func watchStart(ctx context.Context, in *reader, s startingJob, notes tracker.HolderNotes) (tracker.HolderNotes, error) {
-	now := in.clock.Now()
-	state := jobstate.Of(s.job)
-	notes.WatchedSince = cmp.Or(notes.WatchedSince, now)
-	if state.WasResumedFor(s.hold) {
-		notes.Start.HadPod = notes.Start.HadPod || s.job.Status.Active > 0
-		notes.Start.Worked = notes.Start.Worked || state.HasReadyPod
+	if jobstate.Of(s.job).WasResumedFor(s.hold) {
+		notes = watchPodCount(s, notes)
 	}
 	trouble, pod, err := cachedTrouble(ctx, in, s.job)
 	if trouble != notes.Start.Trouble || pod != notes.FailingPod {
 		notes.Start.Trouble = trouble
 		notes.FailingPod = pod
-		notes.TroubleSince = now
+		notes.TroubleSince = in.clock.Now()
 	}
 	return notes, err
+}
+
+// watchPodCount returns the notes about a resumed holder, updated with the pods that its status counts.
+func watchPodCount(s startingJob, notes tracker.HolderNotes) tracker.HolderNotes {
+	state := jobstate.Of(s.job)
+	isMarked := s.job.Annotations[v1alpha1.LostPodAnnotation] == state.Token
+	isRevoked := state.Suspended || s.hold.RevokeTime != nil
+	lostPod := s.job.Status.Active < notes.Active && !isRevoked
+	isCounted := jobstate.Successes(s.job)+jobstate.Failures(s.job) > 0
+
+	notes.Active = s.job.Status.Active
+	notes.MustMarkLostPod = (notes.MustMarkLostPod || lostPod) && !isCounted && !isMarked
+	notes.Start.HadPod = notes.Start.HadPod || notes.Active > 0 || isMarked
+	notes.Start.MayHaveWorked = notes.Start.MayHaveWorked || state.HasReadyPod || isMarked || notes.MustMarkLostPod
+	return notes
+}
+
+// markLostPod records in a holder's Job that it has lost a pod without counting it, as it does under an Ignore rule. A
+// later replica could not tell such a Job from one that has never had a pod.
+func (w *jobWriter) markLostPod(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold) error {
+	notes := w.tracker.Notes(d.Stored.UID, h)
+	if !notes.MustMarkLostPod {
+		return nil
+	}
+	mark := objects.JobPatch{objects.Test("/metadata/uid", job.UID), objects.SetAnnotation(v1alpha1.LostPodAnnotation, protocol.TokenText(h))}
+	err := w.cluster.Client.Patch(ctx, job.DeepCopy(), mark, patchOptions(job))
+	if err != nil && !IsRejection(err) {
+		return staleError{err}
+	}
+	notes.MustMarkLostPod = false
+	w.tracker.SetNotes(d.Stored.UID, h, notes)
+	return nil
 }
 
 // cachedTrouble returns the trouble of a holder according to the cache, and the pod that has it, if any.
@@ -128,15 +160,11 @@ func cachedTrouble(ctx context.Context, in *reader, job *batchv1.Job) (protocol.
 	return protocol.FailingPod, slices.Min(failing), nil
 }
 
-// maxWatchDelay is how long after a Job's start a replica can begin to observe it without having missed a pod.
-const maxWatchDelay = 10 * time.Second
-
 // startingHolderOf returns the facts about a holder that need no request. It returns nil unless the Job was resumed for
 // the hold, or admission prevents that. So the time for which a controller was down does not count.
 func startingHolderOf(in *reader, s startingJob, notes tracker.HolderNotes) *protocol.StartingHolder {
 	now, _ := in.server.Now()
 	resumed := startTimeOf(s.hold, s.job)
-	missedStart := !resumed.IsZero() && now.Sub(resumed)-in.clock.Since(notes.WatchedSince) > maxWatchDelay
 	switch {
 	case !resumed.IsZero() && now.Sub(resumed) < s.facts.Held:
 		now = resumed.Add(s.facts.Held) // the local clock may be behind
@@ -146,11 +174,12 @@ func startingHolderOf(in *reader, s startingJob, notes tracker.HolderNotes) *pro
 	default:
 		return nil
 	}
-	holder := &protocol.StartingHolder{
+	exceedsMaxHold := protocol.ExceedsMaxHold(s.limits.Lock, s.facts) || diagnosis.ExceededMaxHold(s.limits.Lock, s.hold)
+	return &protocol.StartingHolder{
 		StartLimits:    s.limits,
 		BlocksWaiter:   s.blocksWaiter,
 		Revoked:        s.hold.RevokeTime != nil,
-		ExceedsMaxHold: protocol.ExceedsMaxHold(s.limits.Lock, s.facts),
+		ExceedsMaxHold: exceedsMaxHold,
 		Now:            now,
 		Resumed:        resumed,
 		FirstGranted:   cmp.Or(request.FromJob(s.job).FirstGranted, resumed),
@@ -160,8 +189,6 @@ func startingHolderOf(in *reader, s startingJob, notes tracker.HolderNotes) *pro
 		Pods:           notes.Pods,
 		PodsAge:        in.clock.Since(notes.ReadAt),
 	}
-	holder.Watched.MissedStart = missedStart
-	return holder
 }
 
 // readStartingPods reads a holder's whole Job and its pods from the API server. The Job is nil if it is gone.

@@ -38,7 +38,7 @@ func (s *queueScan) addUngrantableRuns(ctx context.Context) error {
 
 // markOutdated returns the requests, with Outdated set for the waiting runs that must fail (rule: repair). It records in
 // the queue index since when each run can't be granted.
-func (r *startReader) markOutdated(ctx context.Context, in *reader, lock lockSnapshot, waiters waitersSnapshot) []protocol.Request {
+func (r *startReader) markOutdated(ctx context.Context, in *reader, lock lockSnapshot, waiters waitersSnapshot, atHub hubSnapshot) []protocol.Request {
 	requests := slices.Clone(waiters.Requests)
 	cronJobs := liveCronJobs{}
 	for i, req := range requests {
@@ -50,7 +50,7 @@ func (r *startReader) markOutdated(ctx context.Context, in *reader, lock lockSna
 		var atFault []string
 		if _, holds := lock.State.Hold(req.Owner); !holds && !req.Running {
 			facts.Outdated = request.FromJob(job).Outdated
-			atFault = lock.annotationsAtFault(req)
+			atFault = annotationsAtFault(lock, atHub, req)
 		}
 		entry, _ := r.index.Find(lock.Key, job.UID)
 		verdict, times := judgeWaiter(ctx, in, job, facts, atFault, entry.Ungrantable, cronJobs)
@@ -64,12 +64,17 @@ func (r *startReader) markOutdated(ctx context.Context, in *reader, lock lockSna
 	return requests
 }
 
-// annotationsAtFault is protocol.State.AnnotationsAtFault, but a key that its parent allows does not count as missing.
-func (l *lockSnapshot) annotationsAtFault(r protocol.Request) []string {
-	if l.KeyToCreate != nil {
+// annotationsAtFault returns the annotations for which a lock or its hub rejects a request. A key that its parent allows
+// does not count as missing.
+func annotationsAtFault(lock lockSnapshot, atHub hubSnapshot, r protocol.Request) []string {
+	if lock.KeyToCreate != nil {
 		return nil
 	}
-	return l.State.AnnotationsAtFault(r, l.Key.Namespace)
+	atFault := lock.State.AnnotationsAtFault(r, lock.Key.Namespace)
+	if atFault == nil && atHub.Available() {
+		return protocol.AnnotationsAtFaultAtHub(atHub.Claims[r.Ref.UID])
+	}
+	return atFault
 }
 
 // judgeWaiter returns the verdict on a waiting run, and its updated times. It reads the CronJob only if that is due.
@@ -86,7 +91,7 @@ func judgeWaiter(
 	facts.Waiter = &protocol.UngrantableWaiter{AtFault: atFault, Lasted: now.Sub(times.Since)}
 	verdict := facts.Verdict()
 	if verdict.Answer == protocol.ReadCronJob && !times.NextCheck.After(now) {
-		changed, err := cronJobs.readChangedAnnotations(ctx, in.live, run)
+		changed, err := cronJobs.readChangedAnnotations(ctx, in.live, run, atFault)
 		if err != nil {
 			log.FromContext(ctx).Error(err, "can't determine whether a waiting run is outdated; retrying soon", "job", run.Name)
 		}
@@ -104,13 +109,14 @@ func judgeWaiter(
 type liveCronJobs map[string]*batchv1.CronJob
 
 // readChangedAnnotations returns the request annotations that a run's CronJob has changed. It also reads the whole run
-// if any annotation differs.
-func (c liveCronJobs) readChangedAnnotations(ctx context.Context, live client.Reader, run *batchv1.Job) (changed []string, err error) {
+// if an annotation at fault differs.
+func (c liveCronJobs) readChangedAnnotations(ctx context.Context, live client.Reader, run *batchv1.Job, atFault []string) (changed []string, err error) {
 	key := protocol.CronJobKey(run)
 	if _, read := c[key]; !read {
 		c[key], err = liveCronJob(ctx, live, run)
 	}
-	if c[key] == nil || len(jobspec.DifferingAnnotations(run, c[key])) == 0 {
+	isAtFault := func(annotation string) bool { return slices.Contains(atFault, annotation) }
+	if c[key] == nil || !slices.ContainsFunc(jobspec.DifferingAnnotations(run, c[key]), isAtFault) {
 		return nil, err
 	}
 	whole, err := liveJob(ctx, live, protocol.JobRef(run.Name, run.UID), run.Namespace)

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -114,7 +115,7 @@ func (r *startReader) judgeHolder(ctx context.Context, in *reader, lock lockSnap
 	failsEarly := lock.State.FailReason(s.hold) == v1alpha1.ReasonMaxHoldExceeded && !diagnosis.ExceededMaxHold(lock.Lock.Spec, s.hold)
 	requeued := s.hold.RevokeTime != nil && state.WasRequeuedAfter(s.hold)
 	switch {
-	case failsEarly && s.limits.WhyFailed() != "":
+	case failsEarly && s.limits.WhyFailed() != "" && !podstart.ShowsWork(s.job):
 		yield.StartVerdict = protocol.StartVerdict{Answer: protocol.FailAtLimit, Why: s.limits.WhyFailed()}
 	case requeued && request.FromJob(s.job).HasYielded():
 		yield.StartVerdict = protocol.StartVerdict{Answer: protocol.Requeue, Why: cmp.Or(request.FromJob(s.job).Outdated, protocol.NotStarted)}

@@ -81,7 +81,7 @@ func (r *Reconciler) reconcileOutOfScope(ctx context.Context, key types.Namespac
 	if err != nil {
 		return 0, err
 	}
-	guests.Requests = r.starts.markOutdated(ctx, in, lock, guests)
+	guests.Requests = r.starts.markOutdated(ctx, in, lock, guests, hubSnapshot{})
 	s := snapshot{lockSnapshot: lock, requesters: guests.requesters, Observed: protocol.Observed{Requests: guests.Requests}}
 	_, effects := protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
 	d := &decision{snapshot: s, Effects: effects, Stored: lock.Lock}

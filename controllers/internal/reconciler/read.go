@@ -44,7 +44,7 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 	if err != nil {
 		return snapshot{}, err
 	}
-	waiters.Requests = r.starts.markOutdated(ctx, in, lock, waiters)
+	waiters.Requests = r.starts.markOutdated(ctx, in, lock, waiters, atHub)
 	starts := r.starts.judge(ctx, in, lock, holds.Facts, waiters, atHub)
 	holdFacts, requests := starts.applyTo(holds.Facts, waiters.Requests)
 	endedStartups := r.startups.findEnded(in, waiters.Claims, startupYields.Holders)

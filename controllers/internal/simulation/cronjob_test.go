@@ -40,7 +40,7 @@ func (r *request) keepPending(p *pod) {
 	p.onDelete = func() {
 		w.after(w.randomDuration(2*time.Second), nil, func() {
 			p.edit("kubelet", func(stored *corev1.Pod) {
-				stored.Status = corev1.PodStatus{Phase: corev1.PodFailed, ContainerStatuses: exitedWith(137)}
+				stored.Status = corev1.PodStatus{Phase: corev1.PodFailed, Conditions: stored.Status.Conditions, ContainerStatuses: exitedWith(137)}
 				stored.Status.ContainerStatuses[0].State.Terminated.Reason = "ContainerStatusUnknown"
 			})
 			w.after(w.randomDuration(2*time.Second), nil, p.release)

@@ -9,6 +9,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/jobstate"
@@ -170,13 +171,12 @@ func TestRandomSchedules_CorrectedCronJobRunsAgain(t *testing.T) {
 // withMistake returns a request that never starts.
 func (w *world) withMistake(r request) request {
 	mistake := pick(w, "pod", "pod", "pod", "lock", "permits", "once")
-	isLocal := w.hub == nil // only the hub knows its capacity and its run-once setting
 	switch {
 	case mistake == "lock":
 		r.locks = strings.Replace(r.locks, "a", "typo", 1)
-	case mistake == "permits" && isLocal:
+	case mistake == "permits":
 		r.permits = 3
-	case mistake == "once" && isLocal && !protocol.IsMultiLock(r.locks):
+	case mistake == "once" && !protocol.IsMultiLock(r.locks):
 		r.once = "work"
 	default:
 		r.obstacle = pick(w, badImage, missingSecret, rejectedPod)
@@ -411,5 +411,67 @@ func TestYield_StrictOrderOnOtherLock(t *testing.T) {
 		w.local.submitRuns(1, request{locks: "a,b", obstacle: badImage})
 		w.staysWaiting(2*time.Minute, w.local.submit(request{kind: job, locks: "a"}))
 		w.removeObstacles()
+	})
+}
+
+// A new replica lets a Job with an Ignore rule yield if it has never had a pod.
+func TestYield_IgnoreRuleAfterRestart(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(withStartTimeout(60), "a")
+		w.local.submitRuns(1, request{locks: "a", obstacle: rejectedPod, jobShape: jobShape{ignoresDisruptions: true}})
+		healthy := w.local.submit(request{kind: job, locks: "a"})
+		w.runFor(30 * time.Second)
+		w.local.replaceControllers()
+		w.within(30*time.Second+yieldTime, "the healthy Job starts", healthy.started)
+		w.removeObstacles()
+	})
+}
+
+// One replica can revoke a hold, and the other update its Job. The Job records the yield either way.
+func TestRandomSchedules_ReplicasAgreeOnYield(t *testing.T) {
+	forSeeds(t, func(w *world) {
+		w.withLocks(withStartTimeout(10), "a")
+		w.runFor(w.randomDuration(time.Second))
+		w.slowWrites = true
+		cron := w.local.createCronJob("cron", "a")
+		run := w.local.submitRuns(2, request{locks: "a", cronJob: cron, obstacle: pick(w, badImage, rejectedPod)})[0]
+		mark := pick(w, v1alpha1.FirstGrantedAnnotation, v1alpha1.OutdatedAnnotation)
+		if mark == v1alpha1.OutdatedAnnotation {
+			w.local.editCronJob(cron, changeImage)
+		}
+		w.within(yieldTime, "the run is requeued", run.wasRevoked)
+		w.within(0, "it has "+mark, func() bool { return run.storedJob().Annotations[mark] != "" })
+	})
+}
+
+// The revocation of an outdated run is retried at once if it conflicts with the writes of other holders.
+func TestRepair_BusySemaphore(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Capacity: new(int32(20))}, "a")
+		cron := w.local.createCronJob("cron", "a")
+		run := w.local.submitRuns(1, request{locks: "a", cronJob: cron, obstacle: badImage})[0]
+		w.local.editCronJob(cron, changeImage)
+		w.runFor(55 * time.Second)
+		w.slowWrites = true
+		w.extraDelay = func(*connection, client.Object) time.Duration { return 20 * time.Millisecond }
+		for end := w.now + yieldTime; w.now < end && !run.ended(); w.runFor(w.randomDuration(500 * time.Millisecond)) {
+			w.local.submit(request{kind: program, locks: "a", duration: 300 * time.Millisecond})
+		}
+		w.within(0, "the run has failed", run.ended)
+	})
+}
+
+// A run that loses its CronJob before it has failed is an ordinary Job.
+func TestRepair_OrphanedRun(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		cron := w.local.createCronJob("cron", "a")
+		run := w.local.submitRuns(1, request{locks: "a", cronJob: cron, obstacle: badImage})[0]
+		w.local.editCronJob(cron, changeImage)
+		w.within(2*time.Minute, "the run is requeued", run.wasRevoked)
+		run.editJob(func(j *batchv1.Job) { j.OwnerReferences = nil })
+		w.runFor(time.Minute)
+		w.removeObstacles()
+		w.within(time.Minute, "the run starts", run.started)
 	})
 }

@@ -13,11 +13,13 @@ import (
 // HolderNotes is what this process has observed of the Job behind one hold. The times are on its own clock, and are
 // zero if they do not apply.
 type HolderNotes struct {
-	// Start is what the watches have shown since WatchedSince. Its Trouble began at TroubleSince, and is that of
-	// FailingPod if a pod has it.
-	Start                      protocol.WatchedStart
-	WatchedSince, TroubleSince time.Time
-	FailingPod                 types.UID
+	// Start is what the watches have shown. Its Trouble began at TroubleSince, and is that of FailingPod if a pod has it.
+	Start        protocol.WatchedStart
+	TroubleSince time.Time
+	FailingPod   types.UID
+	// Active is the Job's last status.active. MustMarkLostPod is true from when that fell until the Job records it.
+	Active          int32
+	MustMarkLostPod bool
 	// Pods is what a live read showed at ReadAt, or nil.
 	Pods   *protocol.StartingPods
 	ReadAt time.Time
