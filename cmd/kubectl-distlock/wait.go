@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,7 +28,8 @@ const (
 )
 
 type waitOptions struct {
-	work    string
+	work    []string
+	pending []string      // the work without a record so far; a later record can evict an earlier one
 	timeout time.Duration // 0 means no limit
 }
 
@@ -36,7 +39,8 @@ func waitCommand(p *cli.Plugin) *cobra.Command {
 		Use:   "wait NAME",
 		Short: "Wait until run-once work has succeeded",
 		Long: fmt.Sprintf(`Wait until a lock records that run-once work has succeeded, such as a migration. The record outlives
-the Job that did the work. If it already exists, wait exits at once.
+the Job that did the work. If it already exists, wait exits at once. Repeat --done to
+wait for several records.
 
 wait holds nothing, needs no controller, and continues through API server outages. It needs permission
 to get the lock. Unless it may also watch the lock, it reads the lock every few seconds.
@@ -52,15 +56,15 @@ Exit codes: %d the lock has no spec.remember or has spec.hub, %d lock not found,
 		ValidArgsFunction: p.CompleteLocks(1),
 		RunE:              p.RunE(o.run),
 	}
-	cmd.Flags().StringVar(&o.work, "done", "", "Name of the run-once work, such as schema-42. Required.")
-	cli.Restrict(cmd, "done", protocol.WorkNameRule, func() bool { return protocol.IsWorkName(o.work) })
+	cmd.Flags().StringArrayVar(&o.work, "done", nil, "The `name` of the run-once work, such as schema-42. Required, and can be repeated.")
+	cli.Restrict(cmd, "done", protocol.WorkNameRule, func() bool { return protocol.IsWorkName(o.work[len(o.work)-1]) })
 	cli.DurationFlag(cmd, &o.timeout, "timeout", 0, fmt.Sprintf("Timeout, such as 5m, after which the exit code is %d. 0 waits indefinitely.", cli.ExitTimedOut))
 	cli.Restrict(cmd, "timeout", "must be a duration such as 30s, 1.5h or 1d, and must not be negative", func() bool { return o.timeout >= 0 })
 	return cmd
 }
 
 func (o *waitOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
-	if o.work == "" {
+	if len(o.work) == 0 {
 		return cli.UsageError("--done: missing: name the run-once work to wait for, such as --done=schema-42")
 	}
 	name, err := cli.NameOfKind("DistLock", "NAME", args[0])
@@ -70,18 +74,32 @@ func (o *waitOptions) run(ctx context.Context, c *cli.Cluster, args []string) er
 	ctx, stop := cli.CancelOnSignal(ctx)
 	defer stop()
 	if o.timeout > 0 {
-		timedOut := cli.ExitWith(cli.ExitTimedOut, "found no record of %s in DistLock %q within %s", o.work, name, o.timeout)
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, o.timeout, timedOut)
+		ctx, cancel = context.WithTimeoutCause(ctx, o.timeout, errWaitTimedOut)
 		defer cancel()
 	}
-	if err := o.awaitRecord(ctx, c, name); err != nil {
+	o.pending = slices.Clone(o.work)
+	err = o.awaitRecord(ctx, c, name)
+	if errors.Is(err, errWaitTimedOut) {
+		return cli.ExitWith(cli.ExitTimedOut, "found no record of %s in DistLock %q within %s", strings.Join(o.pending, " or "), name, o.timeout)
+	}
+	if err != nil {
 		return err
 	}
-	return c.Printf("DistLock %s records that %s has succeeded", name, o.work)
+	return c.Printf("DistLock %s records that %s", name, succeeded(o.work))
 }
 
-// awaitRecord returns nil once the lock has the record. After one successful read it retries every error, because a
+var errWaitTimedOut = errors.New("--timeout has passed")
+
+// succeeded returns a clause such as "a and b have succeeded".
+func succeeded(work []string) string {
+	if len(work) == 1 {
+		return work[0] + " has succeeded"
+	}
+	return strings.Join(work, " and ") + " have succeeded"
+}
+
+// awaitRecord returns nil once the lock has shown every record. After one successful read it retries every error, because a
 // restarting API server can deny a request or miss the lock.
 func (o *waitOptions) awaitRecord(ctx context.Context, c *cli.Cluster, name string) error {
 	var wasRead, failing bool
@@ -91,11 +109,11 @@ func (o *waitOptions) awaitRecord(ctx context.Context, c *cli.Cluster, name stri
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err == nil:
-			if err := checkKeepsRecords(l); err != nil || o.isRecorded(l) {
+			if err := checkKeepsRecords(l); err != nil || o.observe(l) {
 				return err
 			}
 			if !wasRead || failing {
-				c.Infof("waiting until DistLock %s records that %s has succeeded", name, o.work)
+				c.Infof("waiting until DistLock %s records that %s", name, succeeded(o.pending))
 			}
 			wasRead = true
 			if o.watchForRecord(ctx, c, name) {
@@ -104,7 +122,7 @@ func (o *waitOptions) awaitRecord(ctx context.Context, c *cli.Cluster, name stri
 		case !wasRead && isFinalAnswer(err):
 			return err
 		case !failing:
-			c.Infof("cannot read DistLock %s, and still waiting for %s: %v", name, o.work, err)
+			c.Infof("cannot read DistLock %s, and still waiting for %s: %v", name, strings.Join(o.pending, " and "), err)
 		}
 		failing = err != nil
 		select {
@@ -139,7 +157,7 @@ func readLockInTime(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1
 	}
 }
 
-// watchForRecord reports whether one watch has shown the record. It leaves every error to the next read.
+// watchForRecord reports whether one watch has shown the last record. It leaves every error to the next read.
 func (o *waitOptions) watchForRecord(ctx context.Context, c *cli.Cluster, name string) bool {
 	ctx, cancel := context.WithTimeout(ctx, recordWatchTime)
 	defer cancel()
@@ -153,15 +171,17 @@ func (o *waitOptions) watchForRecord(ctx context.Context, c *cli.Cluster, name s
 		if !isLock || e.Type == watch.Deleted || checkKeepsRecords(l) != nil {
 			return false
 		}
-		if o.isRecorded(l) {
+		if o.observe(l) {
 			return true
 		}
 	}
 	return false
 }
 
-func (o *waitOptions) isRecorded(l *v1alpha1.DistLock) bool {
-	return protocol.State{Spec: l.Spec, Status: l.Status}.HasDone(o.work)
+// observe notes the records in a version of the lock, and reports whether all have been seen.
+func (o *waitOptions) observe(l *v1alpha1.DistLock) bool {
+	o.pending = slices.DeleteFunc(o.pending, protocol.State{Spec: l.Spec, Status: l.Status}.HasDone)
+	return len(o.pending) == 0
 }
 
 // checkKeepsRecords rejects a lock in which the record of successful work might never appear.

@@ -66,6 +66,18 @@ func TestWait_UntilRecorded(t *testing.T) {
 	}
 }
 
+// With several --done, wait needs every record.
+func TestWait_SeveralRecords(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "migrations", rememberWork)
+	wait := []string{"wait", "migrations", "--done=schema-42", "--done=seed-7"}
+	distlock(t, ns, "run", "migrations", "--once=seed-7", "--", "true").expectSuccess(t)
+	distlock(t, ns, append(wait, "--timeout=2s")...).expectExit(t, cli.ExitTimedOut, "no record of schema-42 ")
+	distlock(t, ns, "run", "migrations", "--once=schema-42", "--", "true").expectSuccess(t)
+	distlock(t, ns, wait...).expectExit(t, 0, "schema-42 and seed-7 have succeeded")
+}
+
 func TestWait_Errors(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)

@@ -14,7 +14,7 @@ import (
 func Restrict(cmd *cobra.Command, flag, rule string, allowed func() bool) {
 	f := cmd.Flags().Lookup(flag)
 	f.Value = restrictedValue{f.Value, rule, allowed}
-	if f.DefValue == "0s" {
+	if f.DefValue == "0s" || f.DefValue == "[]" {
 		f.DefValue = "" // hide a zero default in the help text
 	}
 }
