@@ -19,7 +19,7 @@ func TestNested_FailsOrReenters(t *testing.T) {
 	distlock(t, ns, "create", "other").expectSuccess(t)
 	run := "'" + strings.Join(process(t, ns, "run", "--wait=1m").Args, "' '") + "' "
 	for _, inner := range []string{"ledger", "other,ledger", "other -- " + run + "ledger"} {
-		if out := startRun(t, ns, run+inner+" -- true 2>&1").awaitExit(t, cli.ExitHeld); !strings.Contains(out, "--reentrant") {
+		if out := startRun(t, ns, run+inner+" -- true 2>&1").awaitExit(t, cli.ExitHeld); !strings.Contains(out, "add --reentrant") {
 			t.Errorf("run %s printed %q", inner, out)
 		}
 	}

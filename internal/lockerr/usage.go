@@ -43,7 +43,7 @@ func Invalid(format string, args ...any) error { return &usageError{format, args
 // Nested returns an error that matches ErrNested and held. token is that of the enclosing hold.
 func Nested(held *HeldError, token int64) error {
 	return &usageError{
-		"%v: the caller already holds DistLock %s with fencing token %d; release it first; %s helps only if that hold covers all requested locks, the mode and the permits",
+		"%v: the caller already holds DistLock %s with fencing token %d; to share that hold, add %s, which works if the hold covers all requested locks, the mode and the permits",
 		[]any{ErrNested, LockName(held.Lock), token, Reentrant},
 		[]error{ErrNested, held},
 	}
