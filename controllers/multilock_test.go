@@ -37,7 +37,7 @@ func TestMultiLock_JobAllOrNone(t *testing.T) {
 	lockIn(t, ns, "network", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
 	disk := podOf(t, jobOn(t, ns, "disk", "disk"))
 	both := jobOn(t, ns, "both", "disk,network")
-	fixture.AwaitEvent(t, admin, ns, "", "Waiting until DistLocks disk,network are free at the same time; disk: held by job/disk/")
+	fixture.AwaitEvent(t, admin, ns, "", "Waiting until DistLocks disk,network are free at the same time; disk: held by Job/disk with")
 	l := &v1alpha1.DistLock{}
 	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "network"}, l))
 	if len(l.Status.Holders)+len(l.Status.Queue) > 0 {

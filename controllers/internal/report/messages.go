@@ -24,8 +24,7 @@ func PermitsUnused(h v1alpha1.Hold, field string, permits *int32) string {
 	return fmt.Sprintf(", exclusively: %s: %d has no effect without spec.capacity; %s", field, *permits, remedy.SetCapacity)
 }
 
-// heldBy names the holder and its blocker. Released plugins parse "OWNER with fencing token N " and
-// the text after the semicolon.
+// heldBy names the holder and its blocker.
 func heldBy(v View) string {
 	holders := v.Lock.Status.Holders
 	h := holders[0]
@@ -65,10 +64,13 @@ func Lead(a v1alpha1.Attribution, granted time.Time) string {
 	return attribution.StoredSummary(a, "a client", granted) + ": "
 }
 
-// holderName returns the owner of a hold, or the name of its claim, whose owner is only a UID.
+// holderName returns the name of a hold's Job or claim, or else its owner.
 func holderName(v View, h v1alpha1.Hold) string {
 	if queue.KindOf(h.Ref) == queue.Claim {
 		return cmp.Or(diagnosis.MemberName(v.Claims[h.Ref.UID]), diagnosis.ClaimText(h.Ref))
+	}
+	if queue.KindOf(h.Ref) == queue.Job {
+		return attribution.NameOf(h.Owner, h.Ref)
 	}
 	return h.Owner
 }
