@@ -216,6 +216,12 @@ func TestUntilReady_Lifecycle(t *testing.T) {
 	fixture.Until(t, "the timeline has the reason", func() bool {
 		return strings.Contains(distlock(t, s.ns, "timeline", "ledger").out, "Released: PodReady")
 	})
+
+	lockIn(t, s.ns, "other")
+	paused := distlock(t, s.ns, "pause", "--all", "--reason", "upgrade").expectExit(t, 0, `pods start under DistLock "ledger"`, "resume ledger")
+	if strings.Contains(paused.err, `"other"`) {
+		t.Errorf("pause warns about a lock that no pod has used: %s", paused.err)
+	}
 }
 
 // A handover costs the same with many waiting pods as with few: the controller watches only the stored queue's pods,

@@ -49,7 +49,7 @@ pause and fails, but the other locks stay paused.`,
 			# Resume automatically two hours from now
 			kubectl distlock pause ledger --reason "database upgrade" --for 2h
 
-			# Pause every lock in the namespace
+			# Pause every lock in the namespace. Pods that start under a lock then wait too.
 			kubectl distlock pause --all --reason "cluster upgrade"`),
 		Args:              checkNamesOrAll,
 		ValidArgsFunction: p.CompleteLocks(-1),
@@ -109,7 +109,23 @@ func (o *pauseOptions) run(ctx context.Context, c *cli.Cluster, args []string) e
 		defer cancel()
 		return completePause(inTime, c, claim, earlier[claim.Spec.LockName])
 	})
+	if o.all {
+		warnAboutStartups(ctx, c, claims)
+	}
 	return cmp.Or(notFound, notRequested, notInEffect)
+}
+
+// warnAboutStartups warns about each pause of a lock that pods have recently started under.
+func warnAboutStartups(ctx context.Context, c *cli.Cluster, pauses []*v1alpha1.LockClaim) {
+	startupLocks, err := c.Inspector().StartupLocks(ctx, c.Namespace)
+	if err != nil {
+		c.Infof("warning: cannot tell whether pods start under the paused locks: %v", err)
+	}
+	for _, pause := range pauses {
+		if name := pause.Spec.LockName; startupLocks.Has(name) {
+			c.Infof("warning: pods start under DistLock %q, so new and drained pods cannot start during the pause; to let them start, run %s", name, c.Suggest("resume", name))
+		}
+	}
 }
 
 // selectLocks returns the locks to pause, even after an error for some of them.

@@ -4,17 +4,20 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // ShownEvents is the number of recent events that describe and the web UI show.
@@ -47,6 +50,31 @@ func (c Client) Timeline(ctx context.Context, u *diagnosis.Usage, since time.Dur
 	now := time.Now()
 	t := timeline.Build(timeline.Sources{Usage: u, History: history, Events: events}, now.Add(-since), now)
 	return t, events, cmp.Or(historyErr, c.tolerate("events", eventsErr))
+}
+
+// StartupLocks returns the names of the locks in a namespace that a starting pod is requesting, or has held according to
+// their histories. After an error, it has those that could be read.
+func (c Client) StartupLocks(ctx context.Context, namespace string) (sets.Set[string], error) {
+	names := sets.New[string]()
+	claims, claimsErr := List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, nil, client.InNamespace(namespace))
+	for _, claim := range claims {
+		if _, isStartup := protocol.StartupOf(claim); isStartup {
+			names.Insert(protocol.LockNames(claim.Spec.LockName)...)
+		}
+	}
+	histories, historiesErr := List[*v1alpha1.LockHistory](ctx, c, &v1alpha1.LockHistoryList{}, nil, client.InNamespace(namespace))
+	for _, h := range histories {
+		if slices.ContainsFunc(h.Turns, isStartup) {
+			names.Insert(h.Name)
+		}
+	}
+	return names, cmp.Or(claimsErr, historiesErr)
+}
+
+// isStartup reports whether a hold was that of a starting pod. One that expired has no end reason.
+func isStartup(t v1alpha1.PastTurn) bool {
+	declaresPod := t.Attribution != nil && strings.HasPrefix(t.Attribution.DeclaredUser, "Pod/")
+	return t.EndReason != "" || declaresPod
 }
 
 // History returns what the controller has recorded about a lock, or nil.
