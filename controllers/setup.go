@@ -114,6 +114,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 		Watches(&v1alpha1.DistLock{}, r.watches.OnLocks()). //nolint:contextcheck // it reads the cache
 		Watches(&v1alpha1.LockClaim{}, r.watches.OnClaims()).
 		Watches(&batchv1.Job{}, r.watches.OnJobs()).
+		Watches(&batchv1.Job{}, r.histories.OnJobs()).
 		Watches(&corev1.Pod{}, r.watches.OnPods()).
 		WatchesRawSource(source.Channel(o.Pods.Events, &handler.EnqueueRequestForObject{})).
 		WatchesRawSource(source.Channel(o.Hubs.Events, &handler.EnqueueRequestForObject{})).
@@ -153,7 +154,7 @@ func (r *Reconciler) addComponents(ctx context.Context, mgr ctrl.Manager, api ku
 	r.metrics.Hubs = func() map[string]bool { return hubs.Reachable(ctx, mgr.GetCache()) }
 	return reconciler.Options{
 		Cluster: r.Cluster, Memory: r.memory, Metrics: r.metrics, Scope: r.scope, Server: server, Hubs: hubs,
-		Pods: reconciler.NewHolderPodWatcher(ctx, api, r.Cluster.Clock), OnSkip: r.histories.ObserveSkip, Wake: r.wake,
+		Pods: reconciler.NewHolderPodWatcher(ctx, api, r.Cluster.Clock), OnSkip: r.histories.ObserveSkip, OnGiveUp: r.histories.ExpectGiveUp, Wake: r.wake,
 		Sleep: func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
 	}, r.metrics.Watch(ctx, mgr)
 }

@@ -1093,6 +1093,71 @@ spec:
             description: The end of the recorded period.
             format: date-time
             type: string
+          runs:
+            description: |-
+              How the scheduled runs of CronJobs ended, ordered by scheduled time. When the list is full, the
+              oldest entries with the same CronJob and outcome are merged first.
+            items:
+              description: PastRuns records scheduled runs of a CronJob that had the
+                same outcome, or a gap in that record.
+              properties:
+                cronJob:
+                  description: The name of the CronJob, or NAMESPACE/NAME if it is
+                    not in the lock's namespace. Omitted for a gap.
+                  maxLength: 128
+                  type: string
+                detail:
+                  description: The holder if the reason is Held, or why the runs were
+                    outdated.
+                  maxLength: 128
+                  type: string
+                first:
+                  description: The scheduled time of the first run, or the start of
+                    a gap.
+                  format: date-time
+                  type: string
+                last:
+                  description: The scheduled time of the last run, or the end of a
+                    gap.
+                  format: date-time
+                  type: string
+                merged:
+                  description: Whether the scheduled times between first and last
+                    are unknown. Otherwise they are evenly spaced.
+                  type: boolean
+                outcome:
+                  description: Succeeded, Failed, Skipped, TimedOut, Superseded, Outdated,
+                    AlreadyDone, Deleted, Unknown or Gap.
+                  maxLength: 63
+                  type: string
+                reason:
+                  description: |-
+                    What was in the way of runs that were skipped or timed out, such as Held, Paused or Cooldown. For
+                    failed runs, the reason of the Failed condition. Omitted if it is unknown or the runs differ.
+                  maxLength: 63
+                  type: string
+                runs:
+                  description: The number of runs.
+                  format: int64
+                  type: integer
+              required:
+              - first
+              - last
+              - outcome
+              type: object
+            maxItems: 64
+            type: array
+            x-kubernetes-list-type: atomic
+          runsRecordedSince:
+            description: |-
+              The time from which runs is complete, apart from its gaps. Earlier versions of the controller
+              drop it together with runs.
+            format: date-time
+            type: string
+          runsRecordedUntil:
+            description: The time at which runs was last written.
+            format: date-time
+            type: string
           skipped:
             description: The scheduled runs that were skipped because the lock was
               held, oldest first.
@@ -1202,6 +1267,12 @@ spec:
                   enum:
                   - Exclusive
                   - Shared
+                  type: string
+                outcome:
+                  description: |-
+                    What became of the holder's Job: Succeeded, Failed, Yielded, Requeued, Outdated or Deleted.
+                    Omitted if it is unknown, or the holder is not a Job.
+                  maxLength: 63
                   type: string
                 state:
                   description: Holding, Released, Expired, Revoked, Unknown, SummedUp

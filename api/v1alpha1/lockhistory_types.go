@@ -38,7 +38,84 @@ type LockHistory struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=32
 	Skipped []SkippedRuns `json:"skipped,omitempty"`
+	// How the scheduled runs of CronJobs ended, ordered by scheduled time. When the list is full, the
+	// oldest entries with the same CronJob and outcome are merged first.
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	Runs []PastRuns `json:"runs,omitempty"`
+	// The time from which runs is complete, apart from its gaps. Earlier versions of the controller
+	// drop it together with runs.
+	// +optional
+	RunsRecordedSince *metav1.Time `json:"runsRecordedSince,omitempty"`
+	// The time at which runs was last written.
+	// +optional
+	RunsRecordedUntil *metav1.Time `json:"runsRecordedUntil,omitempty"`
 }
+
+// PastRuns records scheduled runs of a CronJob that had the same outcome, or a gap in that record.
+type PastRuns struct {
+	// The name of the CronJob, or NAMESPACE/NAME if it is not in the lock's namespace. Omitted for a gap.
+	// +optional
+	// +kubebuilder:validation:MaxLength=128
+	CronJob string `json:"cronJob,omitempty"`
+	// Succeeded, Failed, Skipped, TimedOut, Superseded, Outdated, AlreadyDone, Deleted, Unknown or Gap.
+	// +required
+	// +kubebuilder:validation:MaxLength=63
+	Outcome Outcome `json:"outcome"`
+	// What was in the way of runs that were skipped or timed out, such as Held, Paused or Cooldown. For
+	// failed runs, the reason of the Failed condition. Omitted if it is unknown or the runs differ.
+	// +optional
+	// +kubebuilder:validation:MaxLength=63
+	Reason string `json:"reason,omitempty"`
+	// The holder if the reason is Held, or why the runs were outdated.
+	// +optional
+	// +kubebuilder:validation:MaxLength=128
+	Detail string `json:"detail,omitempty"`
+	// The number of runs.
+	// +optional
+	Runs int64 `json:"runs,omitempty"`
+	// The scheduled time of the first run, or the start of a gap.
+	// +required
+	First metav1.Time `json:"first"`
+	// The scheduled time of the last run, or the end of a gap.
+	// +required
+	Last metav1.Time `json:"last"`
+	// Whether the scheduled times between first and last are unknown. Otherwise they are evenly spaced.
+	// +optional
+	Merged bool `json:"merged,omitempty"`
+}
+
+// Outcome is what became of a Job.
+type Outcome string
+
+// The outcomes of a PastRuns or PastTurn.
+const (
+	// OutcomeSucceeded: the Job ran and completed.
+	OutcomeSucceeded Outcome = "Succeeded"
+	// OutcomeFailed: the Job failed after it had acquired the lock.
+	OutcomeFailed Outcome = "Failed"
+	// OutcomeSkipped: the Job has SkipIfHeld, and the lock was not available.
+	OutcomeSkipped Outcome = "Skipped"
+	// OutcomeTimedOut: the Job reached its WaitTimeoutAnnotation.
+	OutcomeTimedOut Outcome = "TimedOut"
+	// OutcomeSuperseded: see ReasonSuperseded.
+	OutcomeSuperseded Outcome = ReasonSuperseded
+	// OutcomeOutdated: see ReasonOutdated.
+	OutcomeOutdated Outcome = ReasonOutdated
+	// OutcomeAlreadyDone: see ReasonAlreadyDone.
+	OutcomeAlreadyDone Outcome = ReasonAlreadyDone
+	// OutcomeDeleted: the Job was deleted before it finished.
+	OutcomeDeleted Outcome = "Deleted"
+	// OutcomeYielded: the Job could not start, and rejoined the queue. Only a hold has this outcome.
+	OutcomeYielded Outcome = "Yielded"
+	// OutcomeRequeued: the Job rejoined the queue after another revocation. Only a hold has this outcome.
+	OutcomeRequeued Outcome = "Requeued"
+	// OutcomeUnknown: the end of the Job was not observed.
+	OutcomeUnknown Outcome = "Unknown"
+	// OutcomeGap: runs that ended in this period may be unrecorded.
+	OutcomeGap Outcome = "Gap"
+)
 
 // SkippedRuns records consecutive runs of a CronJob that were all skipped.
 type SkippedRuns struct {
@@ -78,6 +155,11 @@ type PastTurn struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=63
 	EndReason string `json:"endReason,omitempty"`
+	// What became of the holder's Job: Succeeded, Failed, Yielded, Requeued, Outdated or Deleted.
+	// Omitted if it is unknown, or the holder is not a Job.
+	// +optional
+	// +kubebuilder:validation:MaxLength=63
+	Outcome Outcome `json:"outcome,omitempty"`
 	// The time at which the request was queued, if it waited.
 	// +optional
 	WaitingSince *metav1.Time `json:"waitingSince,omitempty"`

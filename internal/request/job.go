@@ -76,6 +76,14 @@ func IsScheduledRun(job metav1.Object) bool {
 	return CronJobOf(job) != nil && job.GetAnnotations()[scheduledAt] != ""
 }
 
+// ScheduledTime returns the time for which a CronJob has scheduled a Job, or zero if it is not a scheduled run.
+func ScheduledTime(job metav1.Object) (at time.Time) {
+	if IsScheduledRun(job) {
+		at, _ = time.Parse(time.RFC3339, job.GetAnnotations()[scheduledAt])
+	}
+	return at
+}
+
 // repositioned applies a position that the controller has stored. It replaces the Job's priority.
 func (r Request) repositioned(queuedAt string) Request {
 	if queuedAt == "" {

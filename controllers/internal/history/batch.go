@@ -31,11 +31,12 @@ type batch struct {
 	entries []entry
 	uid     types.UID              // of the lock; empty in an empty batch
 	skipped []v1alpha1.SkippedRuns // one run each
+	runs    []endedRun
 	// Whether the next write is the first or the second after an idle period.
 	isFirst, isSecond bool
 }
 
-func (b *batch) isEmpty() bool { return b.lock == nil && len(b.skipped) == 0 }
+func (b *batch) isEmpty() bool { return b.lock == nil && len(b.skipped) == 0 && len(b.runs) == 0 }
 
 // observe adds the holds from a lock update. before is nil for a new lock.
 func (b *batch) observe(before, now *v1alpha1.DistLock, changes []metrics.HoldChange, at time.Time) {
@@ -138,6 +139,9 @@ func (b *batch) concat(later *batch) *batch {
 	b.uid = cmp.Or(later.uid, b.uid)
 	b.skipped = append(b.skipped, later.skipped...)
 	b.skipped = b.skipped[:min(len(b.skipped), maxSkipped)]
+	for _, run := range later.runs {
+		b.putRun(run)
+	}
 	if later.lock == nil {
 		return b
 	}

@@ -62,15 +62,19 @@ func cheapestPair(turns []entry, now time.Time) (first, second int) {
 			continue
 		}
 		if before >= 0 && isGap(turns[before]) == isGap(t) {
-			span := t.end().Sub(turns[before].HeldSince.Time)
-			age := max(now.Sub(t.end()), 0) + time.Second
-			if cost := float64(span) / float64(age); cost < least {
+			if cost := mergeCost(turns[before].HeldSince.Time, t.end(), now); cost < least {
 				least, first, second = cost, before, i
 			}
 		}
 		before = i
 	}
 	return first, second
+}
+
+// mergeCost returns the length of a period relative to its age.
+func mergeCost(from, to, now time.Time) float64 {
+	age := max(now.Sub(to), 0) + time.Second
+	return float64(to.Sub(from)) / float64(age)
 }
 
 func isGap(t entry) bool { return t.State == v1alpha1.TurnsMissing }

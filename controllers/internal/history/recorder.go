@@ -1,5 +1,5 @@
-// Package history records each lock's holds in a LockHistory, for kubectl distlock timeline. Histories are
-// informational: a failed write never delays a grant.
+// Package history records each lock's holds and scheduled runs in a LockHistory, for kubectl distlock timeline. Histories
+// are informational: a failed write never delays a grant.
 package history
 
 import (
@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -60,6 +61,9 @@ type Recorder struct {
 	leads func() bool
 	queue workqueue.TypedDelayingInterface[types.NamespacedName]
 
+	// notes has what a later event or write needs to know about a Job, by giveUpKey and holdKey.
+	notes *cache.Expiring
+
 	mu      sync.Mutex
 	batches map[types.NamespacedName]*batch // includes empty batches that were written recently
 	counts  map[string]int                  // of batches, by namespace
@@ -73,21 +77,27 @@ type Recorder struct {
 
 // +kubebuilder:rbac:groups=distlock.dev,resources=lockhistories,verbs=get;create;update
 
-// AddTo adds a Recorder to a manager. Pass every change to its Observe method.
+// AddTo adds a new Recorder to a manager.
 func AddTo(mgr ctrl.Manager, clk clock.PassiveClock, leads func() bool) (*Recorder, error) {
 	// Use a separate client, so that discovery of a missing CRD does not block the manager's clients.
 	api, err := client.New(mgr.GetConfig(), client.Options{HTTPClient: mgr.GetHTTPClient(), Scheme: mgr.GetScheme()})
 	if err != nil {
 		return nil, fmt.Errorf("creating the LockHistory client: %w", err)
 	}
-	r := &Recorder{
-		OnSkips: func(types.NamespacedName, time.Time) {}, api: api, locks: mgr.GetCache(), clock: clk, leads: leads,
+	r := New(api, mgr.GetCache(), clk, leads)
+	return r, mgr.Add(r)
+}
+
+// New returns a Recorder that writes through api, and reads locks and Jobs from cached. Pass the changes of locks to its
+// Observe method, and those of Jobs to OnJobs.
+func New(api client.Client, cached client.Reader, clk clock.PassiveClock, leads func() bool) *Recorder {
+	return &Recorder{
+		OnSkips: func(types.NamespacedName, time.Time) {}, api: api, locks: cached, clock: clk, leads: leads, notes: cache.NewExpiring(),
 		batches: map[types.NamespacedName]*batch{}, counts: map[string]int{},
 		queue: workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[types.NamespacedName]{
 			Queue: (&fair.Queue[types.NamespacedName]{Classify: fair.ByNamespace}).WorkQueue(),
 		}),
 	}
-	return r, mgr.Add(r)
 }
 
 // Observe records holds that have started or ended. It does not block.
@@ -232,9 +242,13 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 	}
 	skipsChanged := b.addSkippedTo(h, r.clock.Now())
 	r.OnSkips(key, skipsAreProblemUntil(lock, h))
-	if turnsChanged := b.lock != nil && b.addTo(h, r.startedAt, r.clock.Now()); !turnsChanged && !skipsChanged {
+	startRunRecord(h, lock, isNew && b.isFirstUseOf(lock), r.startedAt, r.clock.Now())
+	runsChanged := b.addRunsTo(h, r.clock.Now())
+	turnsChanged := b.lock != nil && b.addTo(h, r.startedAt, r.clock.Now())
+	if !turnsChanged && !skipsChanged && !runsChanged {
 		return nil
 	}
+	r.addOutcomes(key, h.Turns)
 	h.OwnerReferences = []metav1.OwnerReference{owner}
 	if isNew {
 		h.Namespace = key.Namespace

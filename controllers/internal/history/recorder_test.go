@@ -9,8 +9,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/util/workqueue"
 	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
@@ -41,10 +39,7 @@ func TestRecorder_ResumesWhenCRDIsApplied(t *testing.T) {
 					return c.Get(ctx, key, o)
 				},
 			})
-			r := &Recorder{
-				OnSkips: func(types.NamespacedName, time.Time) {}, api: api, locks: stored, clock: clock.RealClock{}, leads: func() bool { return true },
-				batches: map[types.NamespacedName]*batch{}, counts: map[string]int{}, queue: workqueue.NewTypedDelayingQueue[types.NamespacedName](),
-			}
+			r := New(api, stored, clock.RealClock{}, func() bool { return true })
 			go func() { _ = r.Start(t.Context()) }() // it returns no error
 			r.Observe(nil, lock, []metrics.HoldChange{{Owner: "a", Token: 99, Since: time.Now()}})
 			<-time.After(5 * writeInterval)

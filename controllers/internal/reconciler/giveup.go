@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -59,6 +60,8 @@ type requestWriter struct {
 	jobs    *jobWriter
 	claims  *claimWriter
 	onSkip  func(lock *v1alpha1.DistLock, cronJob string, created time.Time)
+	// onGiveUp may be nil.
+	onGiveUp func(lock *v1alpha1.DistLock, job types.UID, reason string, cause diagnosis.Cause)
 }
 
 // withdraw prevents a Job or claim that has not started from starting with this token or a lower one. Call it before
@@ -92,6 +95,7 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 		err = w.claims.setNotGranted(ctx, claim, reason, giveUpMessage(d, req, reason, claim.Spec.LockName, timeout))
 	} else {
 		timeout := job.Annotations[v1alpha1.WaitTimeoutAnnotation]
+		w.announceGiveUp(d, req, reason)
 		err = w.jobs.endWaiting(ctx, d, job, reason, giveUpMessage(d, req, reason, request.LockOf(job), timeout))
 	}
 	if err != nil {
@@ -103,6 +107,13 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 		w.onSkip(d.Stored, diagnosis.CronJobName(job, d.Key.Namespace), job.CreationTimestamp.Time)
 	}
 	return nil
+}
+
+// announceGiveUp must precede the write that ends a Job, because the watch can show that write before it returns.
+func (w *requestWriter) announceGiveUp(d *decision, req protocol.Request, reason string) {
+	if w.onGiveUp != nil {
+		w.onGiveUp(d.Stored, req.Ref.UID, reason, d.view().Explain(req).Cause)
+	}
 }
 
 func (w *requestWriter) recordGiveUp(d *decision, req protocol.Request, reason string) {

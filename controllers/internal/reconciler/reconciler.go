@@ -33,7 +33,7 @@ type Scope interface {
 	IsEntering(namespace string) bool
 }
 
-// Options holds the dependencies of a Reconciler. All fields are required.
+// Options holds the dependencies of a Reconciler. All fields but OnGiveUp are required.
 type Options struct {
 	Cluster *Cluster
 	Memory  *Memory
@@ -46,6 +46,9 @@ type Options struct {
 	Sleep func(d time.Duration)
 	// OnSkip is called when a CronJob's run was skipped because its lock was held. It must not block.
 	OnSkip func(lock *v1alpha1.DistLock, cronJob string, created time.Time)
+	// OnGiveUp is called before a waiting Job is ended with a reason. cause is why it does not have the lock. It must not
+	// block.
+	OnGiveUp func(lock *v1alpha1.DistLock, job types.UID, reason string, cause diagnosis.Cause)
 	// Wake enqueues a lock without delay. It must not block.
 	Wake func(lock types.NamespacedName)
 }
@@ -92,7 +95,7 @@ func New(o Options) *Reconciler {
 	multiLocks := &multiLockReader{index: m.Index, pods: m.Pods}
 	jobs := &jobWriter{cluster: c, server: o.Server, index: m.Index, tracker: m.Tracker, patcher: patcher, reporter: reporter}
 	claims := &claimWriter{cluster: c, server: o.Server, memory: m, metrics: o.Metrics, reporter: reporter}
-	requests := &requestWriter{live: c.Live, index: m.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip}
+	requests := &requestWriter{live: c.Live, index: m.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip, onGiveUp: o.OnGiveUp}
 	return &Reconciler{
 		cluster: c, memory: m, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
 		hubWorkers: newHubWorkers(),

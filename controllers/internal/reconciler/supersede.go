@@ -88,6 +88,7 @@ func (w *groupWriter) supersede(ctx context.Context, d *decision, p protocol.Sup
 	for _, req := range p.Waiters {
 		job := d.Jobs[req.Ref.UID]
 		by := "by Job " + p.Newest.GetName() + " while waiting for DistLock " + request.LockOf(job)
+		w.requests.announceGiveUp(d, req, v1alpha1.ReasonSuperseded)
 		if err := w.jobs.endWaiting(ctx, d, job, v1alpha1.ReasonSuperseded, "superseded "+by); err != nil {
 			return err
 		}

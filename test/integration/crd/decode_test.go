@@ -34,7 +34,8 @@ var validObjects = map[string]string{
 	"lockclaims": `{"kind": "LockClaim", "spec": {"lockName": "a"},
 		"status": {"conditions": [{"type": "Granted", "status": "False", "reason": "Waiting", "message": "", "lastTransitionTime": ` + validTime + `}]}}`,
 	"lockhistories": `{"kind": "LockHistory", "recordedSince": ` + validTime + `, "recordedUntil": ` + validTime + `, "lockVersion": 1, "fencingToken": 1,
-		"turns": [{"state": "Gap", "heldSince": ` + validTime + `}]}`,
+		"turns": [{"state": "Gap", "heldSince": ` + validTime + `}],
+		"runs": [{"outcome": "Gap", "first": ` + validTime + `, "last": ` + validTime + `}]}`,
 }
 
 // Each field of each schema gets values at and beyond the edges of its type. Go must decode whatever is accepted, and

@@ -1,0 +1,103 @@
+package diagnosis
+
+import (
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// The runs of a v1alpha1.PastRuns are evenly spaced unless it is merged. One entry therefore identifies each of any
+// number of runs, so that a run is never counted twice, and any period can be counted exactly.
+
+// RunInterval returns the time between the runs of an entry that is not merged. It is zero for a single run.
+func RunInterval(r v1alpha1.PastRuns) time.Duration {
+	if r.Runs < 2 {
+		return 0
+	}
+	return r.Last.Sub(r.First.Time) / time.Duration(r.Runs-1)
+}
+
+// RunGap returns the entry for a period in which runs may have ended without a record.
+func RunGap(from, to time.Time) v1alpha1.PastRuns {
+	return v1alpha1.PastRuns{Outcome: v1alpha1.OutcomeGap, First: metav1.NewTime(from), Last: metav1.NewTime(to), Merged: true}
+}
+
+// HasRun reports whether some entries include a single run. A merged entry is taken to include any run in its period that
+// had ended when the entries were written.
+func HasRun(all []v1alpha1.PastRuns, run v1alpha1.PastRuns, endedBeforeWrite bool) bool {
+	return slices.ContainsFunc(all, func(r v1alpha1.PastRuns) bool {
+		switch {
+		case r.CronJob != run.CronJob, run.First.Before(&r.First), r.Last.Before(&run.First):
+			return false
+		case r.Merged:
+			return endedBeforeWrite
+		}
+		return RunInterval(r) == 0 || run.First.Sub(r.First.Time)%RunInterval(r) == 0
+	})
+}
+
+// AddRuns inserts an entry in the order of scheduled times. It extends the CronJob's preceding entry instead, if that
+// loses nothing.
+func AddRuns(all []v1alpha1.PastRuns, runs v1alpha1.PastRuns) []v1alpha1.PastRuns {
+	position := len(all)
+	for position > 0 && runs.First.Before(&all[position-1].First) {
+		position--
+	}
+	for i, earlier := range slices.Backward(all[:position]) {
+		if earlier.CronJob != runs.CronJob {
+			continue
+		}
+		if MergeIsLossless(earlier, runs) {
+			all[i] = MergeRuns(earlier, runs)
+			return all
+		}
+		break
+	}
+	return slices.Insert(all, position, runs)
+}
+
+// MergeIsLossless reports whether MergeRuns keeps everything that two entries say.
+func MergeIsLossless(a, b v1alpha1.PastRuns) bool {
+	sameFate := a.Outcome == b.Outcome && a.Reason == b.Reason && a.Detail == b.Detail
+	return sameFate && !MergeRuns(a, b).Merged
+}
+
+// MergeRuns combines two entries with the same CronJob and outcome. It keeps the part of their causes that they share.
+func MergeRuns(a, b v1alpha1.PastRuns) v1alpha1.PastRuns {
+	step := b.First.Sub(a.Last.Time)
+	continues := func(r v1alpha1.PastRuns) bool {
+		evenlySpaced := r.Runs == 1 || RunInterval(r) == step
+		return evenlySpaced && !r.Merged
+	}
+	both := a
+	both.Runs += b.Runs
+	both.Merged = step <= 0 || !continues(a) || !continues(b)
+	if b.First.Before(&a.First) {
+		both.First = b.First
+	}
+	if a.Last.Before(&b.Last) {
+		both.Last = b.Last
+	}
+	switch {
+	case a.Reason != b.Reason:
+		both.Reason = ""
+		both.Detail = ""
+	case a.Detail == b.Detail:
+	case cronJobOrHolder(a.Detail) == cronJobOrHolder(b.Detail):
+		both.Detail = cronJobOrHolder(a.Detail)
+	default:
+		both.Detail = ""
+	}
+	return both
+}
+
+// cronJobOrHolder returns the display name of a holder's CronJob, or of the holder if it has none.
+func cronJobOrHolder(holder string) string {
+	if cronJob := CronJobOf(holder); cronJob != "" {
+		return "CronJob/" + cronJob
+	}
+	return holder
+}
