@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/printers"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
@@ -121,6 +123,9 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 		p.field("State", inspect.State(u))
 	}
 	describeProblems(p, c, slices.Concat(report.Problems, u.Warnings()))
+	if u.Lock.Spec.PerKey {
+		p.field("Busy Keys", busyKeys(ctx, c, u.Lock))
+	}
 	describeHolders(p, u)
 	describeOutlook(p, u, report)
 	describeQueue(p, u)
@@ -134,6 +139,27 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 	}
 	_, err := p.WriteTo(c.Out)
 	return err
+}
+
+// busyKeys counts the per-key locks of a parent that have a holder or a waiter, and names the first few.
+func busyKeys(ctx context.Context, c *cli.Cluster, parent *v1alpha1.DistLock) string {
+	isBusy := func(o metav1.Object) bool {
+		l := o.(*v1alpha1.DistLock)
+		isKey := protocol.ParentRef(l) != nil && protocol.ParentOf(l.Name) == parent.Name
+		return isKey && len(l.Status.Holders)+len(l.Status.Queue) > 0
+	}
+	keys, err := inspect.List[*v1alpha1.DistLock](ctx, c, &v1alpha1.DistLockList{}, isBusy, client.InNamespace(parent.Namespace))
+	if err != nil {
+		return fmt.Sprintf("cannot be read: %v", err)
+	}
+	if len(keys) == 0 {
+		return cli.None
+	}
+	names := make([]string, len(keys))
+	for i, l := range keys {
+		names[i] = l.Name
+	}
+	return fmt.Sprintf("%d (%s)", len(names), diagnosis.Summarize(names))
 }
 
 func describeProblems(p *page, c *cli.Cluster, problems []diagnosis.Problem) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/remedy"
@@ -84,16 +86,29 @@ func describeWorkload(ctx context.Context, c *cli.Cluster, argument string) erro
 		return err
 	}
 	p.field("Namespace", c.Namespace)
+	cron, isCronJob := workload.(*batchv1.CronJob)
+	if isCronJob {
+		p.field("Last Success", lastSuccess(cron))
+	}
 	p.field("Status", e.Status)
 	for _, l := range e.Locks {
 		describeWait(p, c, l)
 	}
 	describeProblems(p, c, e.Problems)
-	if _, isCronJob := workload.(*batchv1.CronJob); isCronJob {
+	if isCronJob {
 		describeRuns(p, e.Runs)
 	}
 	_, err = p.WriteTo(c.Out)
 	return err
+}
+
+// lastSuccess says when a scheduled or manual run of a CronJob last completed.
+func lastSuccess(cron *batchv1.CronJob) string {
+	at := cron.Status.LastSuccessfulTime
+	if at == nil {
+		return cli.None
+	}
+	return inspect.Age(at.Time) + " ago, at " + attribution.Clock(at.Time, time.Now())
 }
 
 func describeWait(p *page, c *cli.Cluster, l inspect.LockExplanation) {

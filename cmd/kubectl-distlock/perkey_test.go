@@ -60,3 +60,27 @@ func TestPerKey_DottedKey(t *testing.T) {
 		t.Errorf("the Go client reports: %v", err)
 	}
 }
+
+// The description of a parent names its busy keys.
+func TestPerKey_DescribeParent(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	distlock(t, ns, "create", "orders", "--per-key").expectSuccess(t)
+	distlock(t, ns, "run", "orders.idle", "--", "true").expectSuccess(t)
+	untilPageHas(t, ns, "Busy Keys: <none>", "describe", "orders")
+	for _, key := range []string{"a", "b", "c", "d"} {
+		distlock(t, ns, "acquire", "orders", "--key", key).expectSuccess(t)
+	}
+	untilPageHas(t, ns, "Busy Keys: 4 (orders.a, orders.b, orders.c and 1 more)", "describe", "orders")
+}
+
+// After its key has been deleted, the timeline of a Job has what the Job records, and says why the rest is gone.
+func TestPerKey_TimelineOfDeletedKey(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	distlock(t, ns, "create", "orders", "--per-key").expectSuccess(t)
+	jobOn(t, ns, "refund", "orders.7", "true", 0)
+	untilJob(t, ns, "refund", "finished", jobHasEnded)
+	fixture.Must(t, admin.Delete(t.Context(), untilLock(t, ns, "orders.7", "free", isFree)))
+	untilPageHas(t, ns, "deletes an idle per-key lock together with its history", "timeline", "job/refund").expectExit(t, 0, "Job/refund", "Succeeded")
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	batchv1 "k8s.io/api/batch/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -16,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 type timelineOptions struct {
@@ -29,13 +31,14 @@ func timelineCommand(p *cli.Plugin) *cobra.Command {
 		Use:        "timeline NAME [JOB]",
 		SuggestFor: []string{"history", "log", "why"},
 		Short:      "Show a lock's past waits and holds",
-		Long: `Show a lock's past waits and holds in grant order. Given a Job or CronJob, explain why it
-waited. NAME is a lock, job/NAME or cronjob/NAME. For a deleted Job, name the lock and the Job.
+		Long: `Show a lock's past waits and holds in grant order. Given a Job, explain why it waited. Given a
+CronJob, also say what became of its scheduled runs. NAME is a lock, job/NAME or cronjob/NAME.
+For a deleted Job, name the lock and the Job.
 
 The timeline combines the controller's history with existing Jobs, claims and events. Unrecorded
 periods are marked.`,
 		Example: cli.Examples(`
-			# Explain why invoices started late
+			# Explain why invoices did not run, or started late
 			kubectl distlock timeline cronjob/invoices --since 12h
 			# Show all holds in the last 12 hours
 			kubectl distlock timeline ledger --since 12h
@@ -116,38 +119,106 @@ func (o *timelineOptions) explainWorkload(ctx context.Context, c *cli.Cluster, n
 		l := &v1alpha1.DistLock{}
 		err := c.Get(ctx, key, l)
 		if apierrors.IsNotFound(err) {
-			return cli.ExitWith(cli.ExitNoLock, "DistLock %s does not exist. For details: %s", key, c.Suggest("describe", names[0]))
+			l, err = deletedKey(ctx, c, key, workload), nil
 		}
 		if err != nil {
 			return err
 		}
-		return o.explainWait(ctx, c, l, workload)
+		if l == nil {
+			return cli.ExitWith(cli.ExitNoLock, "DistLock %s does not exist. For details: %s", key, c.Suggest("describe", names[0]))
+		}
+		return o.explainAtLock(ctx, c, l, workload)
 	})
 }
 
-func (o *timelineOptions) explainWait(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, workload client.Object) error {
+// deletedUID marks the result of deletedKey. It matches no history or event.
+const deletedUID = "deleted"
+
+// deletedKey returns a stand-in for a per-key lock that a workload may have used, and that no longer exists. It returns
+// nil for any other missing lock.
+func deletedKey(ctx context.Context, c *cli.Cluster, key types.NamespacedName, workload client.Object) *v1alpha1.DistLock {
+	job, isJob := workload.(*batchv1.Job)
+	ancestors := c.Inspector().Ancestors(ctx, key)
+	awaitsLock := isJob && diagnosis.IsActive(job)
+	if awaitsLock || len(ancestors) == 0 {
+		return nil
+	}
+	l := protocol.LockForKey(ancestors[0], key.Name)
+	if l != nil {
+		l.UID = deletedUID
+	}
+	return l
+}
+
+// keyWasDeleted explains the missing history of a per-key lock.
+const keyWasDeleted = "DistLock deletes an idle per-key lock together with its history, by default after an hour. For the time until then, only the existing Jobs are known."
+
+func (o *timelineOptions) explainAtLock(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, workload client.Object) error {
+	created := l.CreationTimestamp.Time
+	isNewer := created.Sub(workload.GetCreationTimestamp().Time) > diagnosis.ResponseTime
+	mayBeRecreated := protocol.ParentRef(l) != nil && isNewer && time.Since(created) < o.since
+	mayHaveBeenDeleted := l.UID == deletedUID || mayBeRecreated
+	if mayHaveBeenDeleted {
+		l.CreationTimestamp = workload.GetCreationTimestamp() // a timeline begins no earlier
+	}
 	t, err := o.read(ctx, c, l)
 	if err != nil {
 		return err
 	}
-	name := diagnosis.Usages{}.Of(l).ObjectName("Job", workload) // a CronJob matches its Jobs
+	if mayHaveBeenDeleted {
+		t.Incomplete = strings.TrimSpace(t.Incomplete + " " + keyWasDeleted)
+	}
+	name := diagnosis.Usages{}.Of(l).ObjectName("Job", workload)
 	part, found := t.Explain(name)
+	_, isCronJob := workload.(*batchv1.CronJob)
+	if isCronJob {
+		part, found = t.ExplainCronJob(strings.TrimPrefix(name, "Job/")), true
+	}
 	if !found {
 		return cli.ExitWith(cli.ExitFailed, "no wait or hold of %q on DistLock %q is recorded in the last %s: increase --since", workload.GetName(), l.Name, o.since)
 	}
 	if o.output != "text" {
 		return o.renderer(part)(c.Out)
 	}
-	p := &page{}
-	p.field("Lock", strings.TrimPrefix(l.Namespace+"/"+l.Name, c.Namespace+"/"))
-	p.field("Period", part.Period())
-	p.field("Answer", strings.TrimSpace(part.Answer+" "+part.Incomplete))
-	header, entries := part.Table()
+	p, lock := &page{}, strings.TrimPrefix(l.Namespace+"/"+l.Name, c.Namespace+"/")
+	if isCronJob {
+		writeRuns(p, lock, part)
+	} else {
+		p.field("Lock", lock)
+		p.field("Period", part.Period())
+		writeWait(p, "Answer", strings.TrimSpace(part.Answer+" "+part.Incomplete), part)
+	}
+	_, err = p.WriteTo(c.Out)
+	return err
+}
+
+// writeRuns writes the result of ExplainCronJob.
+func writeRuns(p *page, lock string, t timeline.Timeline) {
+	summary, wait, hasWaited := strings.Cut(t.Answer, "\n")
+	p.wrap("", "", "", summary)
+	p.WriteString("\n")
+	p.field("Lock", lock)
+	header, runs, causes := t.RunsTable(time.Now())
+	rows := make([]row, 0, len(runs))
+	for i, cells := range runs {
+		rows = append(rows, row{cells, causes[i]})
+	}
+	p.table("Runs", "", header, rows)
+	if hasWaited {
+		writeWait(p, "Longest Wait", wait, t)
+	}
+	if t.Incomplete != "" {
+		p.field("Note", t.Incomplete)
+	}
+}
+
+// writeWait writes the explanation of a wait, and the holds during that wait.
+func writeWait(p *page, label, explanation string, t timeline.Timeline) {
+	p.field(label, explanation)
+	header, entries := t.Table()
 	rows := make([]row, 0, len(entries))
 	for _, cells := range entries {
 		rows = append(rows, row{cells: cells})
 	}
 	p.table("Timeline", "", header, rows)
-	_, err = p.WriteTo(c.Out)
-	return err
 }

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -60,6 +62,57 @@ func TestTimeline_ExplainsLateStart(t *testing.T) {
 	if svg := distlock(t, ns, "timeline", "ledger", "-o", "svg").expectSuccess(t).out; !strings.HasPrefix(svg, "<svg ") || !strings.Contains(svg, "Job/invoices-29381180") {
 		t.Errorf("-o svg prints %s", svg)
 	}
+}
+
+// runName returns the name of the run that a CronJob schedules some minutes after its creation.
+func runName(cron *batchv1.CronJob, minutes int64) string {
+	return fmt.Sprint(cron.Name, "-", cron.CreationTimestamp.Unix()/60+1+minutes)
+}
+
+// scheduledBy makes a Job with a runName a scheduled run.
+func scheduledBy(cron *batchv1.CronJob) func(*batchv1.Job) {
+	return func(j *batchv1.Job) {
+		runOf(cron)(j)
+		minutes, _ := strconv.ParseInt(strings.TrimPrefix(j.Name, cron.Name+"-"), 10, 64)
+		j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = time.Unix(minutes*60, 0).Format(time.RFC3339)
+	}
+}
+
+// missRuns gives the new CronJob poll a run that succeeds, one that fails, two that are skipped and one that times out.
+func missRuns(t *testing.T, ns string) {
+	t.Helper()
+	cron := cronJobOn(t, ns, "poll", "ledger")
+	annotated := func(key, value string) func(*batchv1.Job) {
+		return func(j *batchv1.Job) { j.Annotations[key] = value }
+	}
+	for minute, script := range []string{"true", "false"} {
+		name := runName(cron, int64(minute))
+		jobOn(t, ns, name, "ledger", script, 0, scheduledBy(cron), func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) })
+		untilJob(t, ns, name, "finished", jobHasEnded)
+	}
+	jobOn(t, ns, "backup", "ledger", "sleep 3600", 0)
+	untilRuns(t, ns, "backup")
+	for _, name := range []string{runName(cron, 2), runName(cron, 3)} {
+		jobOn(t, ns, name, "ledger", "true", 0, scheduledBy(cron), annotated(v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld))
+		fixture.AwaitGone(t, admin, &batchv1.Job{ObjectMeta: metaName(ns, name)})
+	}
+	jobOn(t, ns, runName(cron, 4), "ledger", "true", 0, scheduledBy(cron), annotated(v1alpha1.WaitTimeoutAnnotation, "1s"))
+	untilJob(t, ns, runName(cron, 4), "finished", jobHasEnded)
+}
+
+// The fate of each run outlasts its Job and its events. The history's third write takes a minute.
+func TestTimeline_SummarizesRuns_Slow(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	missRuns(t, ns)
+	untilPageHas(t, ns, " ago, at ", "describe", "cronjob/poll").expectExit(t, 0, "Last Success:")
+	fixture.Must(t, admin.DeleteAllOf(t.Context(), &batchv1.Job{}, client.InNamespace(ns), client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	fixture.Must(t, admin.DeleteAllOf(t.Context(), &corev1.Event{}, client.InNamespace(ns)))
+	out := untilPageHas(t, ns, "5 runs. 1 succeeded, 1 failed, 1 timed out at", "timeline", "cronjob/poll").out
+	if !strings.HasPrefix(out, "CronJob/poll since ") || strings.Count(unwrap(out), "while Job/backup held the lock") != 4 {
+		t.Errorf("timeline prints:\n%s", out)
+	}
+	distlock(t, ns, "timeline", "ledger").expectExit(t, 0, " Succeeded ", " Failed ", " TimedOut ", "2 runs of CronJob/poll from")
 }
 
 // The timeline escapes unusual holder names.

@@ -115,6 +115,18 @@ func TestUI_FailHungJob_Slow(t *testing.T) {
 	untilJob(t, ns, "hung", "failed", jobHasEnded)
 }
 
+// The page says what became of a CronJob's runs.
+func TestUI_RunsOfCronJob_Slow(t *testing.T) {
+	ns := newLedgerNamespace(t)
+	missRuns(t, ns)
+	p, _ := openUI(t, ns)
+	p.AwaitText(t, "Job/backup")
+	p.Eval(t, "document.querySelector('.locks a').click()")
+	p.AwaitText(t, "5 runs. 1 succeeded, 1 failed, 1 timed out at", "while Job/backup held the lock, and 2 were skipped from")
+	p.Eval(t, "document.querySelector('.picture').scrollIntoView()")
+	p.Capture(t, "runs")
+}
+
 // The page shows how long a finished Job had waited.
 func TestUI_WaitTimeOfFinishedJob_Slow(t *testing.T) {
 	ns := newLedgerNamespace(t)

@@ -30,6 +30,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 	}
 	b := builder{Sources: s, now: now}
 	b.addHistory(from)
+	b.addRecordedRuns(from)
 	b.addHolders()
 	known := len(b.entries)
 	for _, j := range s.Jobs {
@@ -45,19 +46,25 @@ func Build(s Sources, from, now time.Time) Timeline {
 	b.addRevocations()
 	b.addDeletedWaiters()
 	b.addUnguarded()
+	b.addOutcomes()
+	b.addUnrecordedRuns()
 	incomplete := b.addUnwritten(from)
 	for i := range b.entries {
 		b.narrowGap(&b.entries[i])
 	}
 	entries := slices.DeleteFunc(b.entries, func(e Entry) bool {
 		negligibleGap := e.State == Gap && e.Held(now) <= precision
-		return e.end(now).Before(from) || negligibleGap
+		endedEarlier := e.end(now).Before(from) && !e.isSeries()
+		return endedEarlier || negligibleGap
 	})
 	slices.SortStableFunc(entries, b.compareEntries)
 	for i := range entries {
 		entries[i].Holder = memberClaim.ReplaceAllString(entries[i].Holder, "$1/$2")
 	}
-	return Timeline{Incomplete: incomplete, Namespace: s.Lock.Namespace, Lock: s.Lock.Name, From: from, To: now, Entries: entries, Notes: notesFromEvents(s.Events, entries, from)}
+	return Timeline{
+		Incomplete: incomplete, Namespace: s.Lock.Namespace, Lock: s.Lock.Name, From: from, To: now,
+		Entries: entries, Runs: b.runsOfPeriod(from), Notes: notesFromEvents(s.Events, entries, from),
+	}
 }
 
 // memberClaim matches the name of a member cluster's claim, which consists of the cluster and its Job.
@@ -77,6 +84,9 @@ type builder struct {
 	now       time.Time
 	entries   []Entry
 	positions map[string]int // queue positions by name
+
+	runs        []v1alpha1.PastRuns
+	runsWritten time.Time // when the history's runs were last written, or zero
 }
 
 // compareEntries orders holders before waiters, and waiters by queue position.
@@ -101,14 +111,11 @@ func (b *builder) addHistory(from time.Time) {
 	if since := b.History.RecordedSince.Time; since.After(from) {
 		b.entries = append(b.entries, Entry{State: Gap, HeldSince: from, Until: since})
 	}
-	for _, s := range b.History.Skipped {
-		b.entries = append(b.entries, Entry{Holder: "CronJob/" + s.CronJob, State: Skipped, WaitingSince: s.First.Time, Until: s.Last.Time, Turns: s.Runs})
-	}
 	for _, t := range b.History.Turns {
 		e := Entry{
 			Holder: t.Holder, State: State(t.State), WaitingSince: timeOf(t.WaitingSince), HeldSince: t.HeldSince.Time, Until: timeOf(t.Until),
 			Token: t.FencingToken, Mode: t.Mode, Turns: t.Turns, FinishedAt: timeOf(t.FinishedAt), Attribution: ptr.Deref(t.Attribution, v1alpha1.Attribution{}),
-			EndReason: t.EndReason,
+			EndReason: t.EndReason, Outcome: t.Outcome,
 		}
 		if e.Token > 0 {
 			e.Mode = cmp.Or(e.Mode, v1alpha1.Exclusive)

@@ -52,6 +52,9 @@ func (b *builder) addDeletedWaiters() {
 	}
 	for _, e := range slices.Backward(b.Events) {
 		job := e.InvolvedObject
+		if _, isRecorded := recordOf(b.runs, "Job/"+job.Name); isRecorded {
+			continue
+		}
 		if e.Reason == diagnosis.EventSuperseded && !known.Has(job.UID) {
 			b.entries = append(b.entries, Entry{Holder: "Job/" + job.Name, State: Superseded, WaitingSince: queued[job.UID], Until: LastSeen(e)})
 			known.Insert(job.UID)

@@ -17,19 +17,31 @@ import (
 const minExplainedDelay = 10 * time.Second
 
 // Explain returns the part of a timeline that explains a wait, and sets its Answer. name is a holder, with or without
-// its kind, or a CronJob. If several entries match, it picks the latest skipped runs or the longest wait. ok is false
-// if nothing matches.
+// its kind, or a CronJob (see ExplainCronJob). If several entries match, it picks the longest wait. ok is false if nothing
+// matches.
 func (t Timeline) Explain(name string) (part Timeline, ok bool) {
-	found, called := t.find(DisplayName(name))
-	if found < 0 {
-		return t, false
+	if cronJob := t.cronJobNamed(name); cronJob != "" {
+		return t.ExplainCronJob(cronJob), true
 	}
+	if found, called := t.find(DisplayName(name)); found >= 0 {
+		return t.explain(found, called), true
+	}
+	holder := "Job/" + strings.TrimPrefix(DisplayName(name), "Job/")
+	record, ok := recordOf(t.Runs, holder)
+	if ok {
+		t.Answer = strings.TrimSpace(printable.Line(holder)+" "+predicateOf(record.Outcome).one+" "+causeOf(record)) + "."
+	}
+	return t, ok
+}
+
+// explain explains the entry with an index. called is the number of holders that have matched.
+func (t Timeline) explain(found, called int) (part Timeline) {
 	late := t.Entries[found]
 	supersededAtOnce := late.State == Superseded && late.Waited(t.To) < minExplainedDelay
-	if late.startTime().IsZero() || late.State == Deleted || late.State == Skipped || late.State == Unguarded || supersededAtOnce {
+	if late.startTime().IsZero() || late.State == Deleted || late.State == Unguarded || supersededAtOnce {
 		part = t
 		part.Answer = t.Sentence(late) + "."
-		return part, true
+		return part
 	}
 	from, until := late.startTime(), firstNonZero(late.HeldSince, late.Until, t.To)
 	part = t
@@ -66,7 +78,7 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 	if called > 1 {
 		part.Answer += fmt.Sprintf(" It waited the longest of %d matches.", called)
 	}
-	return part, true
+	return part
 }
 
 // revocationsBefore counts the revoked holds that an entry's Job had before it.
@@ -99,10 +111,7 @@ func (t Timeline) find(name string) (found, called int) {
 			continue
 		}
 		all[e.Holder] = true
-		if found >= 0 && t.Entries[found].State == Skipped && e.startTime().Before(t.Entries[found].Until) {
-			continue
-		}
-		if found < 0 || e.State == Skipped || e.isSameJob(t.Entries[found]) || e.Waited(t.To) >= t.Entries[found].Waited(t.To) {
+		if found < 0 || e.isSameJob(t.Entries[found]) || e.Waited(t.To) >= t.Entries[found].Waited(t.To) {
 			found = i
 		}
 	}
@@ -151,7 +160,7 @@ func (e Entry) describeHolders(d time.Duration) string {
 		if e.Holder == "" {
 			return fmt.Sprintf("others (%d holds) for %s", e.Turns, formatDuration(d))
 		}
-		return fmt.Sprintf("others (%d holds) for %s, the longest by %s for %s", e.Turns, formatDuration(d), printable.Line(e.Holder), e.longest())
+		return fmt.Sprintf("others (%d holds) for %s, the longest by %s for %s", e.Turns, formatDuration(d), e.objectName(), e.longest())
 	case Unknown:
 		return fmt.Sprintf("%s for at most %s", e.holderName(), formatDuration(d))
 	}
@@ -198,12 +207,11 @@ func DisplayName(given string) string {
 }
 
 func (e Entry) matchesName(name string) bool {
-	if e.State == Gap || e.State == SummedUp {
+	if e.State == Gap || e.State == SummedUp || e.isSeries() {
 		return false
 	}
 	kind, short, _ := strings.Cut(e.Holder, "/")
-	kind = strings.TrimPrefix(kind, "Cron") // as in DisplayName
-	return slices.ContainsFunc([]string{e.Holder, short, path.Base(e.Holder), kind + "/" + path.Base(e.Holder)}, func(s string) bool {
+	return slices.ContainsFunc([]string{e.Holder, e.objectName(), short, path.Base(e.Holder), kind + "/" + path.Base(e.Holder)}, func(s string) bool {
 		return s != "" && (strings.EqualFold(s, name) || strings.EqualFold(run.ReplaceAllString(s, ""), name))
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
@@ -62,15 +63,23 @@ func (t Timeline) clockTime(at time.Time) string {
 	return at.In(t.To.Location()).Format(format)
 }
 
+// objectName returns an entry's Holder as one printable line. An application's claim is named after its pod or user.
+func (e Entry) objectName() string {
+	if claim, isClaim := strings.CutPrefix(e.Holder, "LockClaim/"); isClaim {
+		return printable.Line(lockerr.HolderName(v1alpha1.Hold{Ref: &v1alpha1.ObjectRef{Kind: "LockClaim", Name: claim}}))
+	}
+	return printable.Line(e.Holder)
+}
+
 // holderName names the person or object behind an entry.
 func (e Entry) holderName() string {
 	switch e.State { //nolint:exhaustive // the other states have a holder
 	case Gap:
 		return "(not recorded)"
 	case SummedUp:
-		return fmt.Sprintf("(%d holds) %s", e.Turns, printable.Line(e.Holder))
+		return fmt.Sprintf("(%d holds) %s", e.Turns, e.objectName())
 	}
-	return printable.Line(cmp.Or(attribution.Person(e.Attribution), e.Holder))
+	return printable.Line(cmp.Or(attribution.Person(e.Attribution), e.objectName()))
 }
 
 // rowName is holderName with the reason, and with the end time of a hold that continues.
@@ -82,7 +91,7 @@ func (t Timeline) rowName(e Entry) string {
 	if e.State != Holding {
 		a.EndTime = nil
 	}
-	return attribution.Summary(a, e.Holder, t.To)
+	return attribution.Summary(a, e.objectName(), t.To)
 }
 
 // longest returns the maximum duration of merged holds.
@@ -91,7 +100,20 @@ func (e Entry) longest() string {
 }
 
 // Sentence describes an entry in words.
-func (t Timeline) Sentence(e Entry) string { return t.describe(e) + attribution.Suffix(e.Attribution) }
+func (t Timeline) Sentence(e Entry) string {
+	if e.isSeries() {
+		return strings.TrimSpace(t.describeSeries(e) + " " + e.Cause)
+	}
+	return t.describe(e) + attribution.Suffix(e.Attribution)
+}
+
+func (t Timeline) describeSeries(e Entry) string {
+	what := predicateOf(e.Outcome).about(e.Turns)
+	if e.Turns == 1 {
+		return fmt.Sprintf("The run of %s at %s %s", e.holderName(), t.minute(e.Until), what)
+	}
+	return fmt.Sprintf("%d runs of %s from %s to %s %s", e.Turns, e.holderName(), t.minute(e.WaitingSince), t.minute(e.Until), what)
+}
 
 func (t Timeline) describe(e Entry) string {
 	at, held := t.clockTime, formatDuration(e.Held(t.To))
@@ -102,25 +124,24 @@ func (t Timeline) describe(e Entry) string {
 		if e.Holder == "" {
 			return fmt.Sprintf("%d holds from %s to %s, none longer than %s", e.Turns, at(e.HeldSince), at(e.Until), e.longest())
 		}
-		return fmt.Sprintf("%d holds from %s to %s, the longest by %s, for %s", e.Turns, at(e.HeldSince), at(e.Until), printable.Line(e.Holder), e.longest())
+		return fmt.Sprintf("%d holds from %s to %s, the longest by %s, for %s", e.Turns, at(e.HeldSince), at(e.Until), e.objectName(), e.longest())
 	case Waiting:
 		if e.WaitingSince.IsZero() {
 			return e.holderName() + " is waiting since an unknown time"
 		}
 		return fmt.Sprintf("%s has waited since %s, for %s", e.holderName(), at(e.WaitingSince), formatDuration(e.Waited(t.To)))
-	case GaveUp:
-		return fmt.Sprintf("%s waited from %s to %s and gave up", e.holderName(), at(e.WaitingSince), at(e.Until))
-	case Skipped:
-		if e.Turns == 1 {
-			return fmt.Sprintf("The run of %s at %s was skipped, because the lock was held", e.holderName(), at(e.Until))
+	case GaveUp, Skipped:
+		what := "gave up"
+		if e.Outcome != "" {
+			what = predicateOf(e.Outcome).one
 		}
-		return fmt.Sprintf("All %d runs of %s from %s to %s were skipped, because the lock was held", e.Turns, e.holderName(), at(e.WaitingSince), at(e.Until))
+		return fmt.Sprintf("%s waited from %s to %s and %s", e.holderName(), at(e.WaitingSince), at(e.Until), what)
 	case AlreadyDone:
 		return fmt.Sprintf("%s did not run at %s, because its work had already succeeded", e.holderName(), at(e.Until))
 	case Superseded:
 		return fmt.Sprintf("%s was superseded by a newer Job at %s", e.holderName(), at(e.Until))
 	case Deleted:
-		return fmt.Sprintf("%s was waiting at %s, and was deleted before its turn", e.holderName(), at(e.WaitingSince))
+		return fmt.Sprintf("%s was waiting at %s, and no longer exists; no hold of it is recorded", e.holderName(), at(e.WaitingSince))
 	case Unguarded:
 		return fmt.Sprintf("%s ran without the lock from %s, for %s", e.holderName(), at(e.HeldSince), held)
 	case Holding, Released, Expired, Revoked, Unknown:
@@ -137,17 +158,32 @@ func (t Timeline) describe(e Entry) string {
 	case e.State == Unknown:
 		return s + fmt.Sprintf(" held the lock from %s, at most until %s; its end has not been recorded", at(e.HeldSince), at(e.Until))
 	}
-	return s + fmt.Sprintf(" held the lock from %s to %s, for %s (%s)", at(e.HeldSince), at(e.Until), held, strings.ToLower(string(e.State))+e.endReason()) + e.lateRelease()
+	return s + fmt.Sprintf(" held the lock from %s to %s, for %s (%s)", at(e.HeldSince), at(e.Until), held, e.outcomeInWords()) + e.lateRelease()
 }
 
-// outcome returns the state, and the reason for it if there is one.
-func (e Entry) outcome() string { return string(e.State) + e.endReason() }
-
-func (e Entry) endReason() string {
-	if e.EndReason == "" {
-		return ""
+// outcome returns the state with its reason or outcome. An outcome that implies the state replaces it.
+func (e Entry) outcome() string {
+	finished := e.Outcome == v1alpha1.OutcomeSucceeded || e.Outcome == v1alpha1.OutcomeFailed
+	released := finished && e.State == Released
+	switch detail := printable.Line(cmp.Or(e.EndReason, string(e.Outcome))); {
+	case detail == "":
+		return string(e.State)
+	case released, e.HeldSince.IsZero():
+		return detail
+	default:
+		return string(e.State) + ": " + detail
 	}
-	return ": " + printable.Line(e.EndReason)
+}
+
+// outcomeInWords is the outcome of a hold within a sentence.
+func (e Entry) outcomeInWords() string {
+	switch {
+	case e.EndReason != "":
+		return strings.ToLower(string(e.State)) + ": " + printable.Line(e.EndReason)
+	case e.Outcome == v1alpha1.OutcomeUnknown:
+		return strings.ToLower(string(e.State)) + ", with an unknown outcome"
+	}
+	return strings.ToLower(e.outcome())
 }
 
 // lateRelease explains that a Job had finished before its hold ended.

@@ -40,13 +40,13 @@ func (t Timeline) TextWithin(w io.Writer, columns int) error {
 		t.writeTable(&b, columns)
 	}
 	for _, e := range t.Entries {
-		endedWithoutAnswer := (!e.FinishedAt.IsZero() || e.State == Skipped) && t.Answer == ""
+		endedWithoutAnswer := (!e.FinishedAt.IsZero() || e.isSeries()) && t.Answer == ""
 		switch {
 		case e.State == Unguarded || endedWithoutAnswer:
 			b.WriteString(t.Sentence(e) + ".\n")
 		case e.Attribution != v1alpha1.Attribution{}:
 			began := t.clockTime(firstNonZero(e.HeldSince, e.WaitingSince))
-			fmt.Fprintf(&b, "%s from %s, %s - %s\n", printable.Line(e.Holder), began, e.State, attribution.Text(e.Attribution))
+			fmt.Fprintf(&b, "%s from %s, %s - %s\n", e.objectName(), began, e.State, attribution.Text(e.Attribution))
 		}
 	}
 	if t.Incomplete != "" {
@@ -78,7 +78,7 @@ func (t Timeline) Table() (header []string, rows [][]string) {
 
 // durations returns how long an entry has waited and held the lock, or "" where that does not apply.
 func (t Timeline) durations(e Entry) (waited, held string) {
-	if !e.WaitingSince.IsZero() && e.State != Deleted && e.State != Skipped {
+	if !e.WaitingSince.IsZero() && e.State != Deleted && !e.isSeries() {
 		waited = formatDuration(e.Waited(t.To))
 	}
 	if !e.HeldSince.IsZero() && (e.State != Unknown || !e.Until.IsZero()) {

@@ -31,6 +31,9 @@ func (b *builder) addJob(j *batchv1.Job) {
 	switch {
 	case ending.IsWithoutGrant():
 		b.entries = append(b.entries, Entry{Holder: holder, State: State(ending), WaitingSince: since, Until: finished})
+		if ending == protocol.GaveUp {
+			b.entries[len(b.entries)-1].Outcome = diagnosis.OutcomeOf(j)
+		}
 		return
 	case !holds && diagnosis.IsWaiting(j):
 		b.entries = append(b.entries, Entry{Holder: holder, State: Waiting, WaitingSince: since}) // perhaps once more, after a revocation

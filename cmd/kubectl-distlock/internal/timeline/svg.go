@@ -5,8 +5,10 @@ import (
 	"encoding/xml"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
@@ -127,7 +129,7 @@ func (t Timeline) drawRow(b *bytes.Buffer, top int, e Entry) {
 }
 
 func classOf(e Entry) string {
-	if !e.RevokedAt.IsZero() {
+	if !e.RevokedAt.IsZero() || e.Outcome == v1alpha1.OutcomeFailed {
 		return "distlock-lost"
 	}
 	switch e.State {
@@ -142,7 +144,13 @@ func classOf(e Entry) string {
 
 // describeDurations describes an entry's waiting and holding times.
 func (t Timeline) describeDurations(e Entry) string {
+	if e.isSeries() {
+		return fmt.Sprintf("%d %s", e.Turns, predicateOf(e.Outcome).about(e.Turns))
+	}
 	held := "held " + formatDuration(e.Held(t.To))
+	if e.Outcome == v1alpha1.OutcomeFailed || e.Outcome == v1alpha1.OutcomeYielded {
+		held = strings.ToLower(string(e.Outcome)) + " after " + formatDuration(e.Held(t.To))
+	}
 	switch e.State {
 	case Gap:
 		return formatDuration(e.Held(t.To))
@@ -151,10 +159,8 @@ func (t Timeline) describeDurations(e Entry) string {
 			return "waiting"
 		}
 		return "waiting for " + formatDuration(e.Waited(t.To))
-	case GaveUp:
+	case GaveUp, Skipped:
 		held = "gave up"
-	case Skipped:
-		return fmt.Sprintf("%d skipped", e.Turns)
 	case AlreadyDone:
 		held = "already done"
 	case Superseded:
@@ -188,7 +194,7 @@ func drawLegend(b *bytes.Buffer, top int) {
 	for _, part := range []struct {
 		class, text string
 		width       int
-	}{{"distlock-wait", "waited", 84}, {"distlock-hold", "held", 70}, {"distlock-lost", "expired, revoked or unguarded", 244}, {"distlock-gap", "not recorded", 0}} {
+	}{{"distlock-wait", "waited", 84}, {"distlock-hold", "held", 70}, {"distlock-lost", "failed, expired, revoked or unguarded", 290}, {"distlock-gap", "not recorded", 0}} {
 		fmt.Fprintf(b, `<rect class="%s" x="%d" y="%d" width="12" height="12"/>`+"\n", part.class, x, top)
 		label(b, x+18, top+11, "distlock-faint", part.text)
 		x += part.width

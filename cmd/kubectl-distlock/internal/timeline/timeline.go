@@ -14,17 +14,20 @@ type Timeline struct {
 	Lock      string    `json:"lock"`
 	From      time.Time `json:"from"`
 	To        time.Time `json:"to"`
-	// Answer explains a wait. Only Explain sets it.
+	// Answer explains a wait, or summarizes the runs of a CronJob. Only Explain and ExplainCronJob set it.
 	Answer string `json:"answer,omitempty"`
 	// Incomplete is a warning that recent holds may be missing, or empty.
 	Incomplete string `json:"incomplete,omitempty"`
 	// Entries are the holds and gaps in grant order, followed by the waiters in arrival order.
 	Entries []Entry `json:"entries"`
+	// Runs are the scheduled runs of the period and the gaps in their record, by scheduled time. In addition to the outcomes
+	// of a LockHistory, they can be Running or Waiting.
+	Runs []v1alpha1.PastRuns `json:"runs,omitempty"`
 	// Notes are the events that the entries don't cover, oldest first.
 	Notes []Note `json:"notes,omitempty"`
 }
 
-// Entry is a hold, a wait, several merged holds, or a gap in the record.
+// Entry is a hold, a wait, several merged holds, runs of a CronJob that ended without the lock, or a gap in the record.
 type Entry struct {
 	// Holder is the holder or waiter, such as Job/nightly. Programs can use any text. For merged holds it is the
 	// longest holder, unless that has its own entry. For a gap it is empty.
@@ -32,6 +35,10 @@ type Entry struct {
 	State  State  `json:"state"`
 	// EndReason is why the controller released a startup lock, such as PodReady.
 	EndReason string `json:"endReason,omitempty"`
+	// Outcome is what became of a Job, or of a CronJob's runs. It is empty for other requests.
+	Outcome v1alpha1.Outcome `json:"outcome,omitempty"`
+	// Cause is a clause that says why a CronJob's runs ended without the lock, or empty.
+	Cause string `json:"cause,omitempty"`
 	// WaitingSince is the start of the wait, or zero if there was none or it is unknown.
 	WaitingSince time.Time `json:"waitingSince,omitzero"`
 	// HeldSince is the start of the hold or gap, or zero if the lock was never granted.
@@ -49,7 +56,7 @@ type Entry struct {
 	RevokedAt time.Time `json:"revokedAt,omitzero"`
 	// Attribution says who acquired the hold and why, if that is known.
 	Attribution v1alpha1.Attribution `json:"attribution,omitzero"`
-	// Turns is the number of merged holds or skipped runs.
+	// Turns is the number of merged holds, or of a CronJob's runs.
 	Turns int64 `json:"turns,omitempty"`
 	// LongestSeconds is the duration of the longest merged hold.
 	LongestSeconds float64 `json:"longestSeconds,omitempty"`
@@ -84,9 +91,12 @@ type Note struct {
 	Text   string    `json:"text"`
 }
 
+// isSeries reports whether an entry stands for runs of a CronJob, which were scheduled from WaitingSince to Until.
+func (e Entry) isSeries() bool { return e.Turns > 0 && e.State != SummedUp }
+
 // Waited returns an entry's waiting time so far. It is never negative, despite clock skew.
 func (e Entry) Waited(now time.Time) time.Duration {
-	if e.WaitingSince.IsZero() || e.State == Skipped {
+	if e.WaitingSince.IsZero() || e.isSeries() {
 		return 0
 	}
 	return max(0, firstNonZero(e.HeldSince, e.end(now)).Sub(e.WaitingSince))

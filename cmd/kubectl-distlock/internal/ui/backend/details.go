@@ -49,6 +49,10 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 		c.Warn("the history is incomplete: %v", inspect.Explain(err))
 	}
 	addEvents(d, events, owner)
+	for i, cron := range d.CronJobs {
+		summary := t.Summarize(strings.TrimPrefix(cron.Name, "CronJob/"))
+		d.CronJobs[i].Value += "." + strings.Replace(summary, cron.Name+" since", " Since", 1) // the page has the name
+	}
 	if owner != "" {
 		t = explainTo(d, t, requestsOn(u), owner)
 	}

@@ -1,0 +1,192 @@
+package timeline
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+// The outcomes of runs that have not ended.
+const (
+	stillRunning v1alpha1.Outcome = "Running"
+	stillWaiting v1alpha1.Outcome = "Waiting"
+)
+
+// statesWithoutLock has the state of an Entry for each outcome of runs that left the queue without the lock.
+var statesWithoutLock = map[v1alpha1.Outcome]State{
+	v1alpha1.OutcomeSkipped:     Skipped,
+	v1alpha1.OutcomeTimedOut:    GaveUp,
+	v1alpha1.OutcomeOutdated:    GaveUp,
+	v1alpha1.OutcomeSuperseded:  Superseded,
+	v1alpha1.OutcomeAlreadyDone: AlreadyDone,
+}
+
+// addRecordedRuns adds the scheduled runs in the history, and an entry for those that ended without the lock.
+func (b *builder) addRecordedRuns(from time.Time) {
+	h := ptr.Deref(b.History, v1alpha1.LockHistory{})
+	b.runs = slices.Clone(h.Runs)
+	b.runsWritten = timeOf(h.RunsRecordedUntil)
+	complete := firstNonZero(timeOf(h.RunsRecordedSince), b.now)
+	if start := laterOf(from.Truncate(time.Minute), b.Lock.CreationTimestamp.Time); complete.After(start) {
+		b.runs = diagnosis.AddRuns(b.runs, diagnosis.RunGap(start, complete))
+	}
+	for _, s := range h.Skipped {
+		if s.First.Time.Before(complete) {
+			b.addEarlierSkips(s, complete)
+		}
+	}
+	for _, all := range b.runs {
+		if r, found := runsSince(all, from); found && statesWithoutLock[r.Outcome] != "" {
+			b.entries = append(b.entries, Entry{
+				Holder: "CronJob/" + r.CronJob, State: statesWithoutLock[r.Outcome], Outcome: r.Outcome, Cause: causeOf(r),
+				WaitingSince: r.First.Time, Until: r.Last.Time, Turns: r.Runs,
+			})
+		}
+	}
+}
+
+// addEarlierSkips adds the skipped runs that only LockHistory.Skipped has, because an earlier version recorded them.
+func (b *builder) addEarlierSkips(s v1alpha1.SkippedRuns, complete time.Time) {
+	earlier := v1alpha1.PastRuns{
+		CronJob: s.CronJob, Outcome: v1alpha1.OutcomeSkipped, Runs: s.Runs, Merged: s.Runs > 1,
+		First: metav1.NewTime(s.First.Truncate(time.Minute)), Last: metav1.NewTime(s.Last.Truncate(time.Minute)), // a run is created just after its scheduled time
+	}
+	for _, r := range b.History.Runs {
+		overlaps := !r.Last.Before(&earlier.First) && !earlier.Last.Before(&r.First)
+		if r.CronJob == s.CronJob && r.Outcome == v1alpha1.OutcomeSkipped && overlaps {
+			earlier.Runs -= r.Runs
+		}
+	}
+	if earlier.Last.After(complete) {
+		earlier.Last = metav1.NewTime(complete)
+	}
+	if earlier.Runs > 0 {
+		b.runs = diagnosis.AddRuns(b.runs, earlier)
+	}
+}
+
+// addUnrecordedRuns adds the runs that only their Jobs, their holds or their CronJobs show.
+func (b *builder) addUnrecordedRuns() {
+	jobs := slices.DeleteFunc(slices.Clone(b.Jobs), func(j *batchv1.Job) bool { return request.ScheduledTime(j).IsZero() })
+	slices.SortFunc(jobs, func(x, y *batchv1.Job) int { return request.ScheduledTime(x).Compare(request.ScheduledTime(y)) })
+	for _, j := range jobs {
+		run := diagnosis.PastRunOf(j, b.Lock.Namespace)
+		if diagnosis.IsWaiting(j) {
+			run.Outcome = cmp.Or(run.Outcome, stillWaiting)
+		}
+		run.Outcome = cmp.Or(run.Outcome, stillRunning)
+		b.addRun(run, ptr.Deref(jobstate.Decision(j), batchv1.JobCondition{}).LastTransitionTime.Time)
+	}
+	for _, e := range slices.Backward(b.entries) { // the last hold of a run has its outcome
+		run, isRun := runNamed(e.Holder)
+		if held := e.HeldSince.Sub(run.First.Time); !isRun || e.Token == 0 || held < -time.Minute || held > maxRunDelay {
+			continue
+		}
+		if e.Outcome == v1alpha1.OutcomeSucceeded || e.Outcome == v1alpha1.OutcomeFailed {
+			run.Outcome = e.Outcome
+		}
+		b.addRun(run, e.Until)
+	}
+	for _, cron := range b.CronJobs {
+		last := timeOf(cron.Status.LastScheduleTime)
+		run := unknownRun(strings.TrimPrefix(b.ObjectName("CronJob", cron), "CronJob/"), last)
+		if last.Before(b.Lock.CreationTimestamp.Time) || last.IsZero() || diagnosis.HasRun(b.runs, run, true) {
+			continue
+		}
+		b.runs = diagnosis.AddRuns(b.runs, run)
+		if !b.runsWritten.IsZero() { // otherwise the whole period is a gap
+			gap := diagnosis.RunGap(b.runsWritten, b.now)
+			gap.CronJob = run.CronJob
+			b.runs = append(b.runs, gap)
+		}
+	}
+}
+
+// maxRunDelay is the longest time after which a hold is taken for that of a scheduled run. Any Job's name can end with a
+// number.
+const maxRunDelay = 30 * 24 * time.Hour
+
+// addRun adds a single run unless it is known. ended is zero if it has not ended, or that time is unknown.
+func (b *builder) addRun(run v1alpha1.PastRuns, ended time.Time) {
+	isOpen := run.Outcome == stillRunning || run.Outcome == stillWaiting
+	endedBeforeWrite := !isOpen && !ended.After(b.runsWritten)
+	if !diagnosis.HasRun(b.runs, run, endedBeforeWrite) {
+		b.runs = diagnosis.AddRuns(b.runs, run)
+	}
+}
+
+func unknownRun(cronJob string, scheduled time.Time) v1alpha1.PastRuns {
+	at := metav1.NewTime(scheduled)
+	return v1alpha1.PastRuns{CronJob: cronJob, Outcome: v1alpha1.OutcomeUnknown, Runs: 1, First: at, Last: at}
+}
+
+// runNamed returns the scheduled run with a display name. Kubernetes names it after its CronJob and its scheduled time in
+// minutes.
+func runNamed(holder string) (run v1alpha1.PastRuns, isRun bool) {
+	cronJob := diagnosis.CronJobOf(holder)
+	minutes, err := strconv.ParseInt(strings.TrimPrefix(holder, "Job/"+cronJob+"-"), 10, 32)
+	return unknownRun(cronJob, time.Unix(minutes*60, 0)), cronJob != "" && err == nil
+}
+
+// recordOf returns the record of the scheduled run with a display name, if it is known that it ended without the lock.
+func recordOf(all []v1alpha1.PastRuns, holder string) (record v1alpha1.PastRuns, found bool) {
+	run, isRun := runNamed(holder)
+	for _, r := range all {
+		if isRun && statesWithoutLock[r.Outcome] != "" && diagnosis.HasRun([]v1alpha1.PastRuns{r}, run, false) {
+			return r, true
+		}
+	}
+	return record, false
+}
+
+// runsSince removes the runs before the minute of a time from an entry, and reports whether any are left. It can't divide
+// a merged entry, and returns that unchanged.
+func runsSince(r v1alpha1.PastRuns, from time.Time) (v1alpha1.PastRuns, bool) {
+	from = from.Truncate(time.Minute)
+	if r.Last.Time.Before(from) {
+		return r, false
+	}
+	if step := diagnosis.RunInterval(r); !r.Merged && step > 0 && r.First.Time.Before(from) {
+		span := r.Last.Sub(from).Truncate(step)
+		r.Runs = int64(span/step) + 1
+		r.First = metav1.NewTime(r.Last.Add(-span))
+	}
+	return r, true
+}
+
+// runsOfPeriod returns the runs that were scheduled from a time on, and the gaps since then.
+func (b *builder) runsOfPeriod(from time.Time) (runs []v1alpha1.PastRuns) {
+	for _, all := range b.runs {
+		if r, found := runsSince(all, from); found {
+			runs = append(runs, r)
+		}
+	}
+	slices.SortStableFunc(runs, func(x, y v1alpha1.PastRuns) int { return x.First.Compare(y.First.Time) })
+	return runs
+}
+
+// addOutcomes sets the outcome of the ended holds whose Jobs still exist. A released Job without one has an unknown outcome.
+func (b *builder) addOutcomes() {
+	for _, j := range b.Jobs {
+		token, outcome := diagnosis.HoldOutcome(j)
+		if e := b.find(b.ObjectName("Job", j), token); token > 0 && e != nil && e.State != Holding {
+			e.Outcome = cmp.Or(e.Outcome, outcome)
+		}
+	}
+	for i, e := range b.entries {
+		if e.State == Released && strings.HasPrefix(e.Holder, "Job/") {
+			b.entries[i].Outcome = cmp.Or(e.Outcome, v1alpha1.OutcomeUnknown)
+		}
+	}
+}
