@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,8 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/remedy/remedytest"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -110,10 +113,33 @@ func TestDoctor_SkippedRuns(t *testing.T) {
 	fixture.Must(t, admin.Update(t.Context(), cron))
 	jobOn(t, ns, "backup-1", "ledger", "true", 0, func(j *batchv1.Job) {
 		j.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(cron, batchv1.SchemeGroupVersion.WithKind("CronJob"))}
-		j.Annotations[v1alpha1.IfHeldAnnotation], j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = v1alpha1.SkipIfHeld, "2026-01-01T03:00:00Z"
+		j.Annotations[v1alpha1.IfHeldAnnotation], j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = v1alpha1.SkipIfHeld, time.Now().Format(time.RFC3339)
 	})
 	untilPrinted(t, ns, "The last run of CronJob/backup was skipped", "doctor")
 	for _, name := range []string{"backup", "cronjob/backup"} {
-		distlock(t, ns, "timeline", "ledger", name).expectExit(t, 0, "The run of CronJob/backup at", "was skipped, because the lock was held")
+		untilPrinted(t, ns, "1 was skipped at", "timeline", "ledger", name).expectExit(t, 0, "CronJob/backup since", "held the lock")
 	}
+}
+
+// If a CronJob's own run is in the way, the remedy ends that run.
+func TestDoctor_HungRun(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	cron := cronJobOn(t, ns, "import", "ledger")
+	cron.Spec.Schedule, cron.Spec.Suspend = "0 3 29 2 *", nil
+	fixture.Must(t, admin.Update(t.Context(), cron))
+	skips := func(j *batchv1.Job) { j.Annotations[v1alpha1.IfHeldAnnotation] = v1alpha1.SkipIfHeld }
+	hung := runName(cron, 0)
+	jobOn(t, ns, hung, "ledger", "sleep 3600", 0, scheduledBy(cron), skips)
+	untilRuns(t, ns, hung)
+	jobOn(t, ns, runName(cron, 1), "ledger", "true", 0, scheduledBy(cron), skips)
+	out := untilPrinted(t, ns, "by its earlier run Job/"+hung, "doctor").out
+	args, found := remedytest.Find(remedy.EndHungRun, regexp.MustCompile(`--kubeconfig \S+ `).ReplaceAllString(out, ""))
+	if !found || strings.Contains(out, v1alpha1.IfHeldAnnotation) {
+		t.Fatalf("doctor prints:\n%s", out)
+	}
+	untilPageHas(t, ns, "If that run is hung", "describe", "cronjob/import")
+	distlock(t, args[0], "revoke", args[1], args[2], "--fail").expectSuccess(t)
+	untilJob(t, ns, hung, "failed", jobHasEnded)
+	awaitFree(t, ns)
 }

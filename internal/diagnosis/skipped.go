@@ -57,12 +57,16 @@ func (u *Usage) Skipped(s v1alpha1.SkippedRuns) Problem {
 	if s.Runs > 1 {
 		runs = fmt.Sprintf("Each of the last %d runs", s.Runs)
 	}
-	holder := "held"
-	if s.BehindOwnRun {
-		holder = "held by an earlier run"
+	message := fmt.Sprintf("%s of CronJob/%s was skipped, starting at %s, because DistLock %s was held", runs, s.CronJob, TimeText(s.First.Time), u.Key)
+	if !s.BehindOwnRun {
+		return Problem{RunsSkipped, message, remedy.StopSkipping.Text(u.Key.Namespace, u.Key.Name)}
 	}
-	return Problem{
-		RunsSkipped, fmt.Sprintf("%s of CronJob/%s was skipped, starting at %s, because DistLock %s was %s", runs, s.CronJob, TimeText(s.First.Time), u.Key, holder),
-		remedy.StopSkipping.Text(u.Key.Namespace, u.Key.Name),
+	// Waiting would only build a backlog behind the CronJob's own run.
+	for _, h := range u.state().Status.Holders {
+		if run := u.Name(h.Owner, h.Ref); CronJobOf(run) == s.CronJob {
+			message += fmt.Sprintf(" by its earlier run %s, which has held it since %s", run, TimeText(h.AcquireTime.Time))
+			return Problem{RunsSkipped, message, remedy.EndHungRun.Text(u.Key.Namespace, u.Key.Name, run)}
+		}
 	}
+	return Problem{RunsSkipped, message + " by an earlier run, which has since ended", remedy.DescribeLock.Text(u.Key.Namespace, u.Key.Name)}
 }

@@ -74,6 +74,7 @@ const (
 	RaiseMaxHold          Remedy = "Raise spec.maxHoldSeconds if the Job needs longer. Otherwise set spec.maxHoldPolicy to Fail, or delete the Job."
 	RaiseLimit            Remedy = "If that is not expected, raise %s."
 	StopSkipping          Remedy = "To make runs wait instead, remove distlock.dev/if-held. To see who held the lock: kubectl distlock timeline -n %s %s"
+	EndHungRun            Remedy = "If that run is hung, end it, and limit later runs with activeDeadlineSeconds: kubectl distlock revoke -n %s %s %s --fail"
 	DeleteOutdatedRun     Remedy = "Let it finish before the lock is used again, or delete it and wait for its pods: kubectl delete -n %s job %s --cascade=foreground"
 	DeleteOutdatedBacklog Remedy = "To delete all its runs that request that lock: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
 	BoundBacklog          Remedy = "To prevent that: kubectl patch -n %s cronjob %s -p '{\"spec\":{\"concurrencyPolicy\":\"Forbid\"}}'"
