@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"strconv"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -51,7 +52,7 @@ func HoldOutcome(j *batchv1.Job) (token int64, outcome v1alpha1.Outcome) {
 
 // PastRunOf returns the record of a scheduled run, as far as its Job shows it.
 func PastRunOf(j *batchv1.Job, lockNamespace string) v1alpha1.PastRuns {
-	at := metav1.NewTime(request.ScheduledTime(j))
+	at := metav1.NewTime(request.ScheduledTime(j).Truncate(time.Minute)) // as in its name; an @every schedule has seconds
 	run := v1alpha1.PastRuns{CronJob: CronJobName(j, lockNamespace), Outcome: OutcomeOf(j), Runs: 1, First: at, Last: at}
 	switch {
 	case run.Outcome == v1alpha1.OutcomeFailed:

@@ -100,7 +100,7 @@ func (b *builder) addUnrecordedRuns() {
 	}
 	for _, cron := range b.CronJobs {
 		last := timeOf(cron.Status.LastScheduleTime)
-		run := unknownRun(strings.TrimPrefix(b.ObjectName("CronJob", cron), "CronJob/"), last)
+		run := unknownRun(strings.TrimPrefix(b.ObjectName("CronJob", cron), "CronJob/"), last.Truncate(time.Minute))
 		if last.Before(b.Lock.CreationTimestamp.Time) || last.IsZero() || diagnosis.HasRun(b.runs, run, true) {
 			continue
 		}
