@@ -27,7 +27,7 @@ func TestEvents_HolderHasNoPod(t *testing.T) {
 	untilLock(t, ns, "nightly", "held by a", heldBy(a))
 	b := jobOn(t, ns, "b", "nightly")
 	for _, o := range []client.Object{b, l} {
-		if said := awaitEvent(t, o, "LockHeldUp").Note; !strings.Contains(said, ownerOf(a)) || !strings.Contains(said, "violates PodSecurity") {
+		if said := awaitEvent(t, o, "LockHeldUp").Note; !strings.Contains(said, "held by Job/a with") || !strings.Contains(said, "violates PodSecurity") {
 			t.Errorf("%s got %q", o.GetName(), said)
 		}
 	}
