@@ -3,6 +3,7 @@ package reconnect
 import (
 	"context"
 	"errors"
+	"net/http"
 	"strconv"
 	"sync"
 	"syscall"
@@ -29,6 +30,7 @@ type server struct {
 	version        int
 	err            error
 	lists, watches int
+	watchedFrom    string
 	current        *watch.RaceFreeFakeWatcher
 }
 
@@ -49,6 +51,7 @@ func (s *server) watch(_ context.Context, o metav1.ListOptions) (watch.Interface
 		return nil, apierrors.NewInternalError(errors.New("the storage can't stream"))
 	}
 	s.watches++
+	s.watchedFrom = o.ResourceVersion
 	s.current = watch.NewRaceFreeFake()
 	time.AfterFunc(time.Duration(*o.TimeoutSeconds)*time.Second, s.current.Stop)
 	return s.current, nil
@@ -119,6 +122,27 @@ func TestCaches_BehindUntilCaughtUp(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A watch whose connection has failed its health check is resumed at once. A list would not show the last version of an
+// object that was deleted meanwhile.
+func TestPromptly_SilentConnection(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		s, isBehind := startInformer(t)
+		s.after(t, time.Second, func() {
+			s.version = 100
+			lost := errors.New("unable to decode an event from the watch stream: http2: client connection lost")
+			s.current.Error(apierrors.NewClientErrorReporter(http.StatusInternalServerError, http.MethodGet, "ClientWatchDecoding").AsObject(lost))
+		})
+		s.after(t, 0, func() {
+			if s.watches != 2 || s.watchedFrom != "10" {
+				t.Errorf("watch number %d began at version %s, want number 2 at 10", s.watches, s.watchedFrom)
+			}
+		})
+		if !isBehind() {
+			t.Error("the cache counts as current before the replay")
+		}
+	})
 }
 
 // However long an outage was, the watch is open again a few seconds after the API server has stopped denying it.

@@ -10,6 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/apimachinery/pkg/watch"
 	toolscache "k8s.io/client-go/tools/cache"
 	"sigs.k8s.io/controller-runtime/pkg/log"
@@ -29,9 +30,46 @@ func Promptly(source toolscache.ListerWatcher) *toolscache.ListWatch {
 			return persist(ctx, isUnusableVersion, func() (runtime.Object, error) { return inner.ListWithContext(ctx, o) })
 		},
 		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-			return persist(ctx, needsList, func() (watch.Interface, error) { return inner.WatchWithContext(ctx, o) })
+			w, err := persist(ctx, needsList, func() (watch.Interface, error) { return inner.WatchWithContext(ctx, o) })
+			if err != nil {
+				return nil, err
+			}
+			return resumable(w), nil
 		},
 	}
+}
+
+// resumable returns a watch that ends without an error if its connection falls silent, so that the informer resumes it
+// and gets every event that it has missed. After an error, it would list instead. A list does not show how a deleted Job
+// has ended, and that Job would then block its lock for up to a minute (rule: pods before the next).
+func resumable(source watch.Interface) watch.Interface {
+	events := make(chan watch.Event)
+	proxy := watch.NewProxyWatcher(events)
+	go func() {
+		defer close(events)
+		defer source.Stop()
+		for {
+			var e watch.Event
+			var open bool
+			select {
+			case e, open = <-source.ResultChan():
+			case <-proxy.StopChan():
+			}
+			if !open || isConnectionLoss(e) {
+				return
+			}
+			select {
+			case events <- e:
+			case <-proxy.StopChan():
+			}
+		}
+	}()
+	return proxy
+}
+
+// isConnectionLoss reports whether an event is client-go's report of a failed health check.
+func isConnectionLoss(e watch.Event) bool {
+	return e.Type == watch.Error && utilnet.IsHTTP2ConnectionLost(apierrors.FromObject(e.Object))
 }
 
 // NewInformer returns an informer that reconnects promptly.
