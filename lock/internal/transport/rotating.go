@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/retry"
 )
 
@@ -74,6 +75,7 @@ func (r *Rotating) Replace(old *Conn) {
 		old.Reset()
 		return
 	}
+	next.restart.observe(lockerr.ErrNoResponse) // the silence can be a restart
 	r.conns[i] = next
 	retired, cancel := context.WithTimeout(r.lifetime, 3*retry.RequestTimeout) // no request takes longer
 	context.AfterFunc(retired, func() {
