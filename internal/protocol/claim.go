@@ -34,6 +34,10 @@ func hasReason(c *v1alpha1.LockClaim, reasons ...string) bool {
 // ClaimIsDone reports whether a LockClaim's holder has marked its work as successful.
 func ClaimIsDone(c *v1alpha1.LockClaim) bool { return c.Annotations[v1alpha1.DoneAnnotation] == "true" }
 
+// AnyToken is the released token of a LockClaim whose request has given up. It also releases a hold that the client has
+// not seen yet.
+const AnyToken = v1alpha1.MaxToken
+
 // ReleasedToken returns the token of the leased hold that a LockClaim's holder has released, or zero.
 func ReleasedToken(c *v1alpha1.LockClaim) int64 {
 	token, err := strconv.ParseInt(c.Annotations[v1alpha1.ReleasedTokenAnnotation], 10, 64)
@@ -43,10 +47,11 @@ func ReleasedToken(c *v1alpha1.LockClaim) int64 {
 	return max(token, 0)
 }
 
-// ClaimReleases reports whether a LockClaim states the release of its hold.
+// ClaimReleases reports whether a LockClaim states the release of its hold, by its token or with AnyToken.
 func ClaimReleases(c *v1alpha1.LockClaim, h v1alpha1.Hold) bool {
 	token := ReleasedToken(c)
-	return token != 0 && token == h.FencingToken
+	namesHold := token != 0 && token == h.FencingToken
+	return namesHold || token == AnyToken
 }
 
 // ClaimWaiter returns a LockClaim's request as a Waiter.

@@ -53,14 +53,12 @@ func GapAfterWrite(holds []v1alpha1.Hold, facts map[string]HoldFacts, took time.
 // zero if it retries at once.
 //
 // A busy Shared lock always has pending changes, and a write that conflicts costs the API server as much as one that
-// succeeds. So a follower leaves most of the time to the leader, and the leader leaves it to late renewals.
+// succeeds. So a follower leaves most of the time to the leader. The leader has usually lost against the very renewal
+// that was late, and leaves a gap for the others after its next write.
 func GapAfterConflict(holds []v1alpha1.Hold, facts map[string]HoldFacts, took time.Duration, leads bool) time.Duration {
 	gap := GapAfterWrite(holds, facts, took)
-	switch renewalIsLate := gap > took; {
-	case !leads && gap > 0:
-		return max(gap, maxGapWrites*took)
-	case renewalIsLate:
-		return gap
+	if leads || gap == 0 {
+		return 0
 	}
-	return 0
+	return max(gap, maxGapWrites*took)
 }

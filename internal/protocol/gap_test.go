@@ -30,7 +30,7 @@ func TestGapAfterWrite_Table(t *testing.T) {
 	}
 }
 
-// After a conflict, only the leader retries a Shared lock at once, and only if no renewal is late.
+// After a conflict, only the leader retries a Shared lock at once.
 func TestGapAfterConflict_Table(t *testing.T) {
 	const write = 200 * time.Millisecond
 	for name, c := range map[string]struct {
@@ -39,7 +39,7 @@ func TestGapAfterConflict_Table(t *testing.T) {
 		unchanged, want time.Duration
 	}{
 		"leader":              {mode: v1alpha1.Shared, leads: true},
-		"leader, late holder": {mode: v1alpha1.Shared, leads: true, unchanged: 10 * time.Second, want: 4 * write},
+		"leader, late holder": {mode: v1alpha1.Shared, leads: true, unchanged: 10 * time.Second},
 		"follower":            {mode: v1alpha1.Shared, want: 4 * write},
 		"follower, mutex":     {mode: v1alpha1.Exclusive},
 	} {

@@ -77,18 +77,27 @@ func (s *single) tryOnce(ctx context.Context) outcome {
 	if s.followsRequestForNewKey() {
 		return s.trackCreation(ctx, outcomeOf(lockerr.NoLock(s.request.backend.Namespace, s.view.Name)))
 	}
-	if lock := s.recentVersion(); lock != nil {
-		d := s.decide(lock)
-		hasRoom := d.denied == nil && d.expired == nil
-		if d.next == nil || (hasRoom && s.leaveToController(ctx, lock)) {
-			if o := s.report(ctx, lock, d.denied); o.canWait() {
-				s.seen = lock
-				s.skipResync = s.followsLocalWaiter()
-				return o
-			}
-		}
+	if o, waits := s.waitOn(ctx, s.recentVersion()); waits {
+		s.skipResync = s.followsLocalWaiter()
+		return o
 	}
 	return s.trackCreation(ctx, s.try(ctx))
+}
+
+// waitOn reports whether a cached version, which may be nil, shows that the request must wait. It sends no request.
+func (s *single) waitOn(ctx context.Context, lock *v1alpha1.DistLock) (_ outcome, waits bool) {
+	if lock == nil {
+		return outcome{}, false
+	}
+	d := s.decide(lock)
+	if s.mustWrite(ctx, lock, d) {
+		return outcome{}, false
+	}
+	o := s.report(ctx, lock, d.denied)
+	if o.canWait() {
+		s.seen = lock
+	}
+	return o, o.canWait()
 }
 
 // mayStandBy reports whether one of the client's own releases will probably make room for the request soon.

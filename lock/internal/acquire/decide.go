@@ -17,6 +17,9 @@ type decision struct {
 	denied  error           // nil if next grants the request
 }
 
+// isPlainGrant reports whether the lock has room for the request, without an expiry.
+func (d decision) isPlainGrant() bool { return d.denied == nil && d.expired == nil }
+
 func (t *target) decide(lock *v1alpha1.DistLock) decision {
 	before, err := protocol.StateOf(lock)
 	if err != nil {

@@ -101,7 +101,14 @@ func (s *single) obtain(ctx context.Context) outcome {
 }
 
 func (s *single) pollOutside(ctx context.Context, after clock.Instant) outcome {
-	o := s.tryLive(ctx, after)
+	var watched *v1alpha1.DistLock
+	if s.prefersClaim(s.seen) { // a lock with many holders is expensive to read, so a version from the watch is enough
+		watched = s.view.Confirmed(max(s.now().Observed(after), s.view.MinPollInterval()))
+	}
+	o, waits := s.waitOn(ctx, watched)
+	if !waits {
+		o = s.tryLive(ctx, after)
+	}
 	if r := s.request; r.options.OnWait != nil && o.canWait() {
 		(*r.options.OnWait)(s.seen, r.owner)
 	}
@@ -170,7 +177,7 @@ func (s *single) subscribe(ctx context.Context) (*watches.Subscription, error) {
 func (s *single) resync(ctx context.Context) outcome {
 	defer s.onQueued()
 	o := outcome{state: pending}
-	seesEveryVersion := s.request.waiter(s.seen.Spec).Mode == v1alpha1.Shared && s.view.PrefersClaims()
+	seesEveryVersion := s.isBusy(s.seen)
 	viewIsCurrent := (s.skipResync || seesEveryVersion) && s.request.sub.Complete()
 	skip := viewIsCurrent || s.creation != nil // a key that was just requested does not exist yet
 	if !skip || s.pollAt != 0 {

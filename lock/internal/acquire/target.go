@@ -41,7 +41,7 @@ func (t *target) now() clock.Instant { return t.request.backend.Now() }
 func (t *target) try(ctx context.Context) outcome {
 	t.leaseStart = t.now()
 	if lock := t.view.Latest(); lock != nil && !t.prefersClaim(lock) {
-		if d := t.decide(lock); d.denied == nil && d.expired == nil {
+		if d := t.decide(lock); d.isPlainGrant() {
 			switch result, err := t.write(ctx, view.Grant, d); result {
 			case stored:
 				return outcome{state: granted}
@@ -87,11 +87,7 @@ func (t *target) tryLive(ctx context.Context, after clock.Instant) outcome {
 // handover. The outcome counts only if the result is settled.
 func (t *target) tryFrom(ctx context.Context, lock *v1alpha1.DistLock) (outcome, writeResult) {
 	d := t.decide(lock)
-	if d.denied != nil {
-		t.leftToController = time.Time{}
-	}
-	plainGrant := d.next != nil && d.denied == nil && d.expired == nil
-	if d.next == nil || (plainGrant && t.leaveToController(ctx, lock)) {
+	if !t.mustWrite(ctx, lock, d) {
 		return t.report(ctx, lock, d.denied), leftAlone
 	}
 	t.request.backend.Requests.DeleteClaimOf(ctx, d.expired)
@@ -104,8 +100,8 @@ func (t *target) tryFrom(ctx context.Context, lock *v1alpha1.DistLock) (outcome,
 	case t.granted == nil: // the write granted the lock to others
 		return t.report(ctx, cmp.Or(t.view.Latest(), lock), d.denied), result
 	}
-	if plainGrant && t.request.claim != nil { // the controller should have done this
-		t.view.AvoidClaims()
+	if d.isPlainGrant() && t.request.claim != nil { // the controller should have done this
+		t.view.RecordFallback()
 	}
 	return outcome{state: granted}, result
 }
@@ -116,7 +112,24 @@ func (t *target) prefersClaim(lock *v1alpha1.DistLock) bool {
 	if r.options.NoWait || r.claim != nil || t.outcomeUnknown {
 		return false
 	}
-	return r.waiter(lock.Spec).Mode == v1alpha1.Shared && t.view.PrefersClaims()
+	return t.isBusy(lock)
+}
+
+// isBusy reports whether the request is a Shared one, for a lock whose writes the client leaves to the controller.
+func (t *target) isBusy(lock *v1alpha1.DistLock) bool {
+	return t.request.waiter(lock.Spec).Mode == v1alpha1.Shared && t.view.PrefersClaims()
+}
+
+// mustWrite reports whether the request stores a decision itself. Otherwise there is nothing to store, or the controller
+// will do that.
+func (t *target) mustWrite(ctx context.Context, lock *v1alpha1.DistLock, d decision) bool {
+	if d.denied != nil {
+		t.leftToController = time.Time{}
+	}
+	if d.isPlainGrant() {
+		return !t.leaveToController(ctx, lock)
+	}
+	return d.next != nil
 }
 
 // leaveToController decides whether a request lets the controller grant a lock that has room, which it does in order

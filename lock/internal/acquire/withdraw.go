@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -46,16 +47,43 @@ func (r *request) withdraw(ctx context.Context, started []*lease.Lease) {
 		}
 		timeout = 2 * r.options.leaseOn(t.seen.Spec) // a stored hold has expired by then
 	}
+	throughClaim := errors.Is(ctx.Err(), context.DeadlineExceeded) && r.withdrawsThroughClaim()
+	waiting, stopWaiting := retry.ForCleanup(ctx)
+	defer stopWaiting()
 	done := b.Cleanup(b.Lifetime, timeout, func(ctx context.Context) error {
+		if throughClaim {
+			throughClaim = false // a retry skips this step
+			r.withdrawThroughClaim(ctx, stopWaiting)
+		}
 		err := r.remove(transport.Urgent(ctx)) // it can be a release
 		if err == nil && r.claimName != "" {
 			r.removeLateArrivals()
 		}
 		return err
 	})
-	ctx, cancel := retry.ForCleanup(ctx)
+	retry.Await(waiting, done)
+}
+
+// withdrawsThroughClaim reports whether the request is for a busy Shared lock, whose writes are left to the controller.
+func (r *request) withdrawsThroughClaim() bool {
+	t := r.targets[0]
+	return r.claim != nil && len(r.targets) == 1 && t.isBusy(t.seen)
+}
+
+// withdrawThroughClaim states that the request will use no grant, calls stated, and gives the controller time to act.
+//
+// Under overload, the requests that time out are those that the controller is about to grant. Deleting their claims
+// would leave holds that only direct writes can release, and those would keep the controller from writing.
+func (r *request) withdrawThroughClaim(ctx context.Context, stated func()) {
+	b, t, began := r.backend, r.targets[0], time.Now()
+	token := strconv.FormatInt(protocol.AnyToken, 10)
+	ctx, cancel := retry.Either(transport.Urgent(ctx), b.Open) // Close does not wait for the controller
 	defer cancel()
-	retry.Await(ctx, done)
+	if _, err := b.Requests.AnnotateClaim(ctx, r.claimName, v1alpha1.ReleasedTokenAnnotation, token, retry.RequestTimeout); err != nil {
+		return
+	}
+	stated()
+	retry.Sleep(ctx, t.view.ControllerWait(ctx, r.options.leaseOn(t.seen.Spec), time.Since(began)))
 }
 
 // removeLateArrivals repeats the removal in the background. Close does not wait for a late claim.
@@ -66,8 +94,11 @@ func (r *request) removeLateArrivals() {
 		window, lifetime = lateClaimWindow, b.Open
 	}
 	b.Cleanup(lifetime, backend.CleanupTimeout, func(ctx context.Context) error {
-		if r.claim != nil && !slices.ContainsFunc(r.targets, (*target).isStillQueued) { // few passes, because under overload many requests make them
-			elapsed := b.Now().Observed(since)
+		switch elapsed := b.Now().Observed(since); {
+		case r.claim == nil, slices.ContainsFunc(r.targets, (*target).isStillQueued):
+		case r.withdrawsThroughClaim(): // a lock with many holders is expensive to read
+			retry.Sleep(ctx, lateGrantWindow-elapsed)
+		default: // few passes, because under overload many requests make them
 			retry.Sleep(ctx, min(lateGrantWindow/25+2*elapsed, lateGrantWindow-elapsed))
 		}
 		if err := r.remove(ctx); err != nil || b.Now().Observed(since) >= window {

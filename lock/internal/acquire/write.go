@@ -1,6 +1,7 @@
 package acquire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,12 +77,24 @@ func (t *target) write(ctx context.Context, kind view.Kind, intended decision) (
 		if result.Uncertain {
 			r.progress.unblock(began)
 		}
+		if t.hasChangedSince(p.base, known) { // the API server is storing writes, if slowly
+			r.progress.recordContention(time.Now())
+		}
 	case !retry.Rejected(err):
 		r.progress.BlockedBy(fmt.Errorf("writing DistLock %s: %w", lockerr.LockName(t.view.Name), lockerr.Unavailable(err)))
 	case kind != view.Standby: // otherwise the rejection can concern another change
 		return t.handleRejection(err, p, known)
 	}
 	return unsuccessful, nil
+}
+
+// hasChangedSince reports whether the view has a later version than the base of a write. Without a base, it compares with
+// known, the view's earlier Version.
+func (t *target) hasChangedSince(base *v1alpha1.DistLock, known int64) bool {
+	if base == nil {
+		return t.view.Version() > known
+	}
+	return view.IsOlder(base, cmp.Or(t.view.Latest(), base))
 }
 
 // mayWrite reports whether d, which was decided on the state s of a batch, can replace the intended decision.

@@ -47,6 +47,10 @@ func (b *Backend) loadOf(requested string) (load overload.Load) {
 			continue
 		}
 		load = overload.Load{Waiting: waiting, Rivals: v.Rivals(), Pace: v.Pace(), Unconfirmed: v.Confirmed(overload.SlowPace/2) == nil}
+		if v.PrefersClaims() {
+			load.Batch = len(lock.Status.Holders)
+			load.Unconfirmed = v.Confirmed(max(time.Second, v.MinPollInterval())) == nil // its writes are that far apart
+		}
 		if waiting == 0 && v.PrefersClaims() {
 			load.Room = protocol.State{Spec: lock.Spec, Status: lock.Status}.FreePermits()
 		}

@@ -130,7 +130,7 @@ func (l *Lease) releaseOnce(ctx context.Context, conn *transport.Conn) error {
 	})
 	err := notHeldIfMissing(result.Err)
 	if err == nil && l.releaseStated.Load() { // the controller should have done this
-		l.View.AvoidClaims()
+		l.View.RecordFallback()
 	}
 	recorded := err == nil && written.HasDone(work)
 	if errors.Is(err, protocol.ErrNotHeld) {

@@ -129,7 +129,7 @@ func (l *Lease) Confirm(ctx context.Context) error {
 func (l *Lease) renew(ctx context.Context, join Session) error {
 	delayAfter := stepsOf(retry.Backoff())
 	if l.granted.Mode == v1alpha1.Shared {
-		delayAfter = l.sharedRetryDelay
+		delayAfter = l.sharedRetries()
 	}
 	err := l.hedge(ctx, delayAfter, func(ctx context.Context, conn *transport.Conn) error {
 		sent := l.backend.Now()
@@ -150,11 +150,17 @@ func (l *Lease) renew(ctx context.Context, join Session) error {
 	return l.describe("renewing", err)
 }
 
-// sharedRetryDelay spreads the renewals of a busy lock. Several attempts can conflict there, and each costs the API
-// server about as much as a successful one, so the delay grows with the duration of an attempt.
-func (l *Lease) sharedRetryDelay(took time.Duration) time.Duration {
-	const attemptsApart, attemptsLeft = 6, 4
-	return l.Duration/1000 + rand.N(1+max(min(attemptsApart*took, l.Remaining()/attemptsLeft), 0))
+// sharedRetries spreads the renewals of a busy lock. The first retry is prompt, to use the gap after the controller's
+// write. Further conflicts are probably with other renewals, and each costs the API server about as much as a success,
+// so the delay grows to several times the duration of an attempt.
+func (l *Lease) sharedRetries() retryPolicy {
+	const maxAttemptsApart, attemptsLeft = 6, 4
+	attemptsApart := 0
+	return func(took time.Duration) time.Duration {
+		window := max(min(time.Duration(attemptsApart)*took, l.Remaining()/attemptsLeft), 0)
+		attemptsApart = min(2*attemptsApart+1, maxAttemptsApart)
+		return l.Duration/1000 + rand.N(1+window)
+	}
 }
 
 func (l *Lease) recordRenewal(sent clock.Instant, bound bool) {

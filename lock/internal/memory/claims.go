@@ -65,6 +65,9 @@ func (c *Cluster) annotateClaim(name string, annotations map[string]string) (*v1
 	for key, value := range annotations {
 		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, key, value)
 	}
+	if protocol.ReleasedToken(stored.LockClaim) != 0 {
+		c.stopWaiting(stored)
+	}
 	c.stamp("LockClaim", &stored.TypeMeta, &stored.ObjectMeta)
 	c.dirty.Insert(protocol.LockNames(stored.Spec.LockName)...)
 	return stored.DeepCopy(), nil

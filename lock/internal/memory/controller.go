@@ -39,15 +39,15 @@ func (c *Cluster) observe(e *entry) {
 	}
 }
 
-// window is how many waiters a decision needs. A grant causes another decision, so any number beyond the
-// stored queue is enough.
+// window is how many waiters a decision needs, besides one to replace each holder. A grant causes another decision, so
+// any number beyond the stored queue is enough.
 const window = 2 * v1alpha1.MaxQueue
 
 // firstWaiters returns the beginning of a line, with enough claims that the lock could ever grant.
 func firstWaiters(s protocol.State, waiting []*claim) []*claim {
 	fitting := 0
 	for i, claim := range waiting {
-		if fitting == window {
+		if fitting == window+len(s.Status.Holders) {
 			return waiting[:i]
 		}
 		if !s.ExceedsCapacity(protocol.ClaimWaiter(s.Spec, claim.LockClaim)) {

@@ -18,6 +18,9 @@ type Latency struct {
 	// Write, unless it is nil, returns the time between a write's arrival and its effect. The controller's status
 	// updates then take that long too, and can conflict with the clients'.
 	Write func() time.Duration
+	// Process, unless it is nil, blocks while the API server is working on a status update of the controller, before
+	// the write. It needs Write.
+	Process func(v1alpha1.DistLockStatus)
 }
 
 // SetLatency changes the cluster's timing.
@@ -52,20 +55,30 @@ func (c *Cluster) delayOf(req *http.Request, body []byte) time.Duration {
 // storeSlowly stores a decision of the controller after the latency of a write, unless the lock changes first. The
 // controller ignores the lock until then, and during the gap that follows.
 func (c *Cluster) storeSlowly(e *entry, d decision) {
-	name, read, delay := e.lock.Name, e.lock, c.writeDelay(e)
+	read, began := e.lock, time.Now()
 	e.writing = true
 	resume := func() {
 		e.writing = false
-		c.dirty.Insert(name)
+		c.dirty.Insert(read.Name)
 	}
-	c.after(delay, func() {
+	store := func() {
 		if e.lock != read {
 			resume()
 			return
 		}
 		c.apply(e, d)
-		c.after(protocol.GapAfterWrite(d.next.Status.Holders, d.holds, delay), resume)
-	})
+		c.after(protocol.GapAfterWrite(d.next.Status.Holders, d.holds, time.Since(began)), resume)
+	}
+	write := func() { c.after(c.writeDelay(e), store) }
+	process := c.latency.Process
+	if process == nil {
+		write()
+		return
+	}
+	go func() {
+		process(d.next.Status)
+		c.transact(write)
+	}()
 }
 
 // after runs f in a later transaction.

@@ -14,6 +14,11 @@
 // The evidence is kept per class of requests, because a lock can be overloaded for short timeouts and serve all long
 // ones. One unusually long hold is no evidence, because the queue moves at its usual pace afterwards.
 //
+// The controller serves a busy Shared lock in batches, which can take seconds on a loaded API server. The stored count
+// lags by as much, so a client always assumes that each rival has as many waiters as it has. A cautious client allows
+// for one further batch, so that each write is fully used. The oldest requests would time out even at the head of the
+// queue, so the time that a request has waited in the client counts twice.
+//
 // No lock counts all waiters for several locks. A client therefore queues one such request at a time under overload, and
 // then rests for a random time that grows with the request's wait.
 package overload
@@ -33,6 +38,9 @@ const (
 	// minUsualPace is the least time per grant that an estimate takes from the client's own holds. It protects a lock
 	// from a client with very short holds, which would flood the queue during a long one.
 	minUsualPace = 50 * time.Millisecond
+	// minBatchedPace is the least time per grant that an estimate assumes for a busy Shared lock. It protects a lock that
+	// has just granted all its free permits at once, and so looks much faster than it is.
+	minBatchedPace = 75 * time.Millisecond
 	// minQueue is the number of waiters that may queue with any deadline. They keep the lock from running idle.
 	minQueue = 2
 	// manyRivals is the number of other clients from which an estimate has a margin. That protects the queue from
@@ -54,6 +62,8 @@ type Load struct {
 	Waiting int
 	// Room is how many requests with claims the controller would grant at once.
 	Room int
+	// Batch is how many requests one write of the controller can grant on a busy Shared lock. It is zero for other locks.
+	Batch int
 	// Others is the number of other clients' waiters in the stored queue.
 	Others int
 	// Rivals is the number of other clients that were recently seen.
@@ -150,17 +160,27 @@ func (m *model) beginRound(newest request, load Load, now time.Time) *round {
 
 // tryQueue decides whether a request joins the queue now, and counts it if so.
 func (r *round) tryQueue(req request, isNewest bool) (queues bool) {
+	left := req.deadline.Sub(r.now)
+	inBatches := r.load.Batch > 0 && req.timeout < maxCautiousTimeout
+	if inBatches {
+		waited := req.timeout - left
+		left -= waited
+	}
 	fits := func(ahead int, pace time.Duration) bool {
 		keepsLockBusy := isNewest && ahead < minQueue
-		return keepsLockBusy || time.Duration(ahead+1)*pace <= req.deadline.Sub(r.now)
+		return keepsLockBusy || time.Duration(ahead+1)*pace <= left
 	}
 	paceIsUnknown := r.multiLock || r.load.Pace == 0
 	switch {
 	case r.isOverloaded(req, r.now):
-		queues = !r.exhausted && fits(r.waitersAheadWithCaution(r.load), SlowPace)
+		ahead := max(r.waitersAheadWithCaution(r.load)-r.load.Batch, 0)
+		queues = !r.exhausted && fits(ahead, SlowPace)
 		r.exhausted = r.exhausted || queues
 	case req.aheadSeconds > 0: // its position is unknown
 		queues = true
+	case inBatches:
+		ahead := max(r.waitersAhead(r.load), (r.queued-r.load.Room)*(1+r.load.Rivals))
+		queues = fits(ahead, max(r.load.paceWithMargin(), minBatchedPace))
 	case paceIsUnknown && r.load.Rivals > 1 && req.timeout < maxCautiousTimeout:
 		queues = fits(r.waitersAheadWithCaution(r.load), r.load.paceWithMargin())
 	default:

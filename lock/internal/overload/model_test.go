@@ -24,6 +24,7 @@ func TestModel_Table(t *testing.T) {
 	short, long := withTimeout(2*time.Second), withTimeout(time.Minute)
 	urgent := short
 	urgent.aheadSeconds = 60
+	aged := request{deadline: noon.Add(time.Second), timeout: 2 * time.Second}
 	duringLongHold := Load{Pace: time.Second, LongHold: noon, UsualPace: 100 * ms}
 	for name, c := range map[string]struct {
 		multiLock bool
@@ -48,6 +49,14 @@ func TestModel_Table(t *testing.T) {
 		"overloaded, old observation":  {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms, Unconfirmed: true}, request: short},
 		"overloaded for another class": {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms}, request: long, want: 100},
 		"overload has ended":           {history: timeOut(6*time.Second, Load{}), load: Load{Pace: 100 * ms}, request: short, want: 20},
+
+		"busy lock that looks fast":    {load: Load{Pace: ms, Batch: 50}, request: short, want: 26},
+		"busy lock among rivals":       {load: Load{Pace: 100 * ms, Batch: 50, Rivals: 3}, request: short, want: 5},
+		"free permits among rivals":    {load: Load{Pace: 100 * ms, Batch: 20, Room: 30, Rivals: 3}, request: short, want: 35},
+		"half of the timeout is left":  {load: Load{Pace: 100 * ms, Others: 2}, request: aged, want: 8},
+		"the same on a busy lock":      {load: Load{Pace: 100 * ms, Others: 2, Batch: 50}, request: aged},
+		"overloaded, within one batch": {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms, Waiting: 50, Batch: 50}, request: short, want: 1},
+		"overloaded, beyond one batch": {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms, Waiting: 58, Batch: 50}, request: short},
 
 		"long hold":                  {load: duringLongHold, request: short, want: 20},
 		"timeout during a long hold": {history: timeOut(0, duringLongHold), load: duringLongHold, request: short, want: 20},

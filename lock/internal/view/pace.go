@@ -31,8 +31,16 @@ func (p pace) observe(before, after v1alpha1.DistLockStatus, elapsed time.Durati
 	advanced := slices.IndexFunc(before.Queue, func(w v1alpha1.Waiter) bool {
 		return len(after.Queue) > 0 && w.Owner == after.Queue[0].Owner
 	})
+	newHolds := 0
+	for _, h := range after.Holders {
+		if h.FencingToken > before.FencingToken {
+			newHolds++
+		}
+	}
 	if advanced < 0 {
-		if elapsed > maxBlindInterval || len(before.Holders)+len(before.Queue) == 0 {
+		isBatch := len(before.Queue) > 0 && len(after.Queue) > 0 && newHolds >= busyHolds // one write has replaced the queue
+		isBlind := elapsed > maxBlindInterval && !isBatch
+		if isBlind || len(before.Holders)+len(before.Queue) == 0 {
 			return p
 		}
 		advanced = len(before.Queue)
@@ -40,12 +48,6 @@ func (p pace) observe(before, after v1alpha1.DistLockStatus, elapsed time.Durati
 	p.seconds += elapsed.Seconds()
 	if after.FencingToken == before.FencingToken { // waiters have only given up
 		return p
-	}
-	newHolds := 0
-	for _, h := range after.Holders {
-		if h.FencingToken > before.FencingToken {
-			newHolds++
-		}
 	}
 	p.grants += float64(max(advanced, newHolds))
 	return p

@@ -10,6 +10,8 @@ const (
 	// maxStreak is how long batches with several changes follow each other without a gap. It bounds how long the
 	// controller can't queue another client's waiter.
 	maxStreak = 500 * time.Millisecond
+	// slowWrite is the duration from which a write indicates a saturated API server.
+	slowWrite = 250 * time.Millisecond
 	// readAndWrite is how many of this client's writes last long enough for another writer to read and write.
 	readAndWrite = 4
 	// The backoff's window is at most maxWindow, or maxWindowWrites writes if those take longer. That keeps dozens of
@@ -48,11 +50,16 @@ func (r rhythm) after(began, now time.Time, lostRace bool) rhythm {
 	return r
 }
 
-// withShortBackoff returns the rhythm as if only one race had been lost.
+// withShortBackoff returns the rhythm as if only one race had been lost. A slow write suggests that many others are
+// writing too, so it keeps the full backoff.
 func (r rhythm) withShortBackoff() rhythm {
-	r.window = min(r.window, readAndWrite*r.took)
+	if !r.isSlow() {
+		r.window = min(r.window, readAndWrite*r.took)
+	}
 	return r
 }
+
+func (r rhythm) isSlow() bool { return r.took > slowWrite }
 
 func (r rhythm) gap() time.Duration { return min(readAndWrite*r.took, protocol.MaxGap) }
 

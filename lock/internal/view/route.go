@@ -25,6 +25,9 @@ const (
 	// controllerWrites is how many of the client's own writes the controller may take on a slow API server. Direct
 	// writes would only slow that further.
 	controllerWrites = 20
+	// waitPerHolder is how long the controller may take for each holder, unless it has recently failed. Each holder makes
+	// a write more expensive, and can be another client that would write directly at the same time.
+	waitPerHolder = 100 * time.Millisecond
 )
 
 // route decides how a client acquires and releases Shared holds.
@@ -41,6 +44,8 @@ func (r route) isThroughClaims(now time.Time) bool {
 	return now.Before(r.busyUntil) && !now.Before(r.directUntil)
 }
 
+func (r route) hasRecentlyFailed(now time.Time) bool { return now.Sub(r.directUntil) <= maxDirectTime }
+
 // afterBusy returns the route after a sign of other writers.
 func (r route) afterBusy(now time.Time) route {
 	r.busyUntil = now.Add(busyMemory)
@@ -52,7 +57,7 @@ func (r route) afterFailedClaim(now time.Time) route {
 	switch {
 	case now.Before(r.directUntil): // the claim is from before this period
 		return r
-	case now.Sub(r.directUntil) > maxDirectTime:
+	case !r.hasRecentlyFailed(now):
 		r.directTime = minDirectTime
 	default:
 		r.directTime = min(2*r.directTime, maxDirectTime)
@@ -89,17 +94,37 @@ func (v *View) AvoidClaims() {
 	v.route = v.route.afterFailedClaim(time.Now())
 }
 
+// RecordFallback records that the client has just stored a change that it had left to the controller. If that write was
+// slow, the controller is probably only slow too, and further direct writes would keep it from catching up.
+func (v *View) RecordFallback() {
+	v.batcher.mu.Lock()
+	slow := v.batcher.rhythm.isSlow()
+	v.batcher.mu.Unlock()
+	if !slow {
+		v.AvoidClaims()
+	}
+}
+
 // ControllerWait returns how long a client leaves a grant or release to the controller, after a write to its claim
 // that took the given time. The rest of the lease and of the caller's time remains for a direct write, in case the
 // controller is down or too old.
 func (v *View) ControllerWait(ctx context.Context, lease, took time.Duration) time.Duration {
-	// While a renewal is late, the controller leaves gaps that are not meant for this client.
-	wait := max(minControllerWait, controllerWrites*took) + v.renewalOverdue()
-	wait = min(wait, maxControllerWait, lease/5)
+	wait := max(minControllerWait, controllerWrites*took, v.waitForHolders())
+	wait += v.renewalOverdue() // the controller then leaves gaps that are not meant for this client
+	wait = min(wait, maxControllerWait, lease/3)
 	if deadline, ok := ctx.Deadline(); ok {
 		return min(wait, time.Until(deadline)/2)
 	}
 	return wait
+}
+
+func (v *View) waitForHolders() time.Duration {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.route.hasRecentlyFailed(time.Now()) {
+		return 0
+	}
+	return time.Duration(len(v.holds)) * waitPerHolder
 }
 
 // isCrowded reports whether a version of the lock has many holders, and other clients use it too.

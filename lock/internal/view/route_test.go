@@ -1,8 +1,12 @@
 package view
 
 import (
+	"strconv"
 	"testing"
 	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/lock/internal/clock"
 )
 
 // A client uses claims while it meets other writers, except for a growing period after each claim that has failed.
@@ -35,6 +39,35 @@ func TestRoute_Table(t *testing.T) {
 		}
 		if got := r.isThroughClaims(start.Add(c.at)); got != c.wantClaims {
 			t.Errorf("%s: through claims: %t, want %t", name, got, c.wantClaims)
+		}
+	}
+}
+
+// A client waits longer for the controller on a lock with many holders, until a quick direct write has had to replace it.
+func TestControllerWait_Table(t *testing.T) {
+	for name, c := range map[string]struct {
+		holders        int
+		fallback, want time.Duration
+	}{
+		"few holders":     {holders: 4, want: time.Second},
+		"many holders":    {holders: 30, want: 3 * time.Second},
+		"most holders":    {holders: 200, want: maxControllerWait},
+		"quick fallback":  {holders: 30, fallback: 100 * time.Millisecond, want: time.Second},
+		"a slow fallback": {holders: 30, fallback: time.Second, want: 3 * time.Second},
+	} {
+		v := New(nil, "a", "me", func() clock.Instant { return clock.Instant{} })
+		lock := &v1alpha1.DistLock{}
+		lock.ResourceVersion = "1"
+		for i := range c.holders {
+			lock.Status.Holders = append(lock.Status.Holders, v1alpha1.Hold{Owner: strconv.Itoa(i)})
+		}
+		v.Observe(lock)
+		if c.fallback > 0 {
+			v.batcher.rhythm.took = c.fallback
+			v.RecordFallback()
+		}
+		if got := v.ControllerWait(t.Context(), time.Minute, 0); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
 }

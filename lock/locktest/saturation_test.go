@@ -1,0 +1,174 @@
+package locktest_test
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/load"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+// The CPU time that a small control plane needs. A status update with 50 holders takes about 100 ms, even if it conflicts.
+const (
+	requestCost      = 6 * time.Millisecond
+	claimWriteCost   = 5 * time.Millisecond
+	updateByteCost   = 5 * time.Microsecond
+	responseByteCost = 250 * time.Nanosecond
+)
+
+// smallServer is an API server with two CPUs, which the requests of the clients and of the controller share.
+type smallServer struct{ cpus chan struct{} }
+
+func newSmallServer(t *testing.T, s *locktest.Server) smallServer {
+	server := smallServer{cpus: make(chan struct{}, 2)}
+	random := faults.NewRand(1, 1)
+	s.SetLatency(locktest.Latency{
+		Lag:   2 * time.Millisecond,
+		Write: func() time.Duration { return faults.SlowWrite(random) },
+		Process: func(status v1alpha1.DistLockStatus) {
+			body, _ := json.Marshal(status)
+			server.compute(t.Context(), time.Duration(len(body))*updateByteCost)
+		},
+	})
+	return server
+}
+
+// compute uses CPU time in slices, so that concurrent requests slow each other.
+func (s smallServer) compute(ctx context.Context, cost time.Duration) {
+	const slice = 5 * time.Millisecond
+	for ; cost > 0 && ctx.Err() == nil; cost -= slice {
+		s.cpus <- struct{}{}
+		advance(min(cost, slice))
+		<-s.cpus
+	}
+}
+
+func (s smallServer) serve(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+	cost := requestCost
+	switch req.Method {
+	case http.MethodPut:
+		cost += time.Duration(req.ContentLength) * updateByteCost
+	case http.MethodPost, http.MethodPatch, http.MethodDelete:
+		cost += claimWriteCost
+	}
+	s.compute(req.Context(), cost)
+	response, err := next.RoundTrip(req)
+	if err == nil {
+		response.Body = costlyBody{response.Body, func(n int) { s.compute(req.Context(), time.Duration(n)*responseByteCost) }}
+	}
+	return response, err
+}
+
+// costlyBody charges for each byte of a response or watch.
+type costlyBody struct {
+	io.ReadCloser
+	charge func(bytes int)
+}
+
+func (b costlyBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.charge(n)
+	return n, err
+}
+
+// An overloaded semaphore keeps its long holders and keeps serving requests, although a few concurrent writes would
+// saturate the API server. Each request that is not served reports contention.
+func TestBusyLock_SmallAPIServer_Slow(t *testing.T) {
+	const longHolders, minPerSecond = 3, 12
+	simulate(t, "30 clients", func(t *testing.T, s *locktest.Server) {
+		withPermits(s, 50)
+		server := newSmallServer(t, s)
+		var clients []*lock.Client
+		for range longHolders + 30 {
+			clients = append(clients, faultyClient(t, s, server.serve))
+		}
+		w := &load.Workload{
+			Clients: clients[longHolders:], Lock: "a", Permits: 50, MinWork: 200 * time.Millisecond, ExtraWork: 800 * time.Millisecond,
+			Timeout: 10 * time.Second, WarmUp: 8 * time.Second, Period: 13 * time.Second,
+		}
+		r := w.HoldDuring(t.Context(), clients[:longHolders], func() load.Result { return w.Arrive(t.Context(), 100) })
+		t.Logf("%.1f requests were served per second, and %d holders lost", r.PerSecond, r.Lost)
+		if r.Lost > 0 || r.PerSecond < minPerSecond {
+			t.Errorf("want at least %d per second, and no lost holder", minPerSecond)
+		}
+		fixture.Must(t, r.Err)
+	})
+}
+
+// A request that times out while the controller is granting it leaves nothing behind, and does not write to the lock.
+func TestBusyLock_TimeoutDuringGrant(t *testing.T) {
+	simulate(t, "slow write", func(t *testing.T, s *locktest.Server) {
+		u := newUnluckyClient(t, s)
+		withPermits(s, bystanders+1)
+		holder := s.Hold("a")
+		result := background(func() error { return u.Do(t.Context(), "a", nothing, lock.Wait(2*time.Second)) })
+		advance(1800 * time.Millisecond)
+		s.SetLatency(locktest.Latency{
+			Lag: time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond },
+			Process: func(v1alpha1.DistLockStatus) { advance(300 * time.Millisecond) },
+		})
+		withPermits(s, bystanders+2)
+		wantIs(t, <-result, lock.ErrHeld)
+		advance(200 * time.Millisecond)
+		if n := len(s.Status("a").Holders); n != bystanders+2 {
+			t.Fatalf("the request was not granted: the lock has %d holders", n)
+		}
+		advance(2 * time.Second)
+		u.wantWrites(t, "POST,PATCH,DELETE")
+		fixture.Must(t, holder.Release(t.Context()))
+		if isHeld(s) {
+			t.Error("the lock is still held")
+		}
+	})
+}
+
+// A request that has timed out leaves the stored queue even if no controller removes it.
+func TestBusyLock_TimeoutWithoutController(t *testing.T) {
+	simulate(t, "queued", func(t *testing.T, s *locktest.Server) {
+		u := newUnluckyClient(t, s)
+		withPermits(s, bystanders)
+		time.AfterFunc(time.Second, func() { s.StopController() })
+		wantIs(t, u.Do(t.Context(), "a", nothing, lock.Wait(2*time.Second)), lock.ErrHeld)
+		advance(3 * time.Second)
+		u.wantWrites(t, "POST,PATCH,DELETE,PUT")
+		if queue := s.Status("a").Queue; len(queue) > 0 {
+			t.Errorf("the queue has %v", queue)
+		}
+	})
+}
+
+// A write without a response is no outage if the client has seen the API server store another one meanwhile.
+func TestAcquire_SlowWriteBesideOthers(t *testing.T) {
+	for name, c := range map[string]struct {
+		othersWrite bool
+		want        error
+	}{
+		"saturated": {othersWrite: true, want: lock.ErrBusy},
+		"silent":    {want: lockerr.ErrNoResponse},
+	} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			withPermits(s, 10)
+			client, w := wiredClient(t, s)
+			w.failIf(func(req *http.Request) network {
+				return map[string]network{http.MethodPut: outages["silent"]}[req.Method]
+			})
+			result := background(func() error { return client.Do(t.Context(), "a", nothing, lock.Wait(4*time.Second)) })
+			advance(time.Second)
+			if c.othersWrite {
+				s.Hold("a")
+			}
+			wantIs(t, client.TryDo(within(t, time.Second), "a", nothing), lock.ErrUnavailable) // it reads the lock
+			wantIs(t, <-result, c.want)
+			w.fail(nil)
+		})
+	}
+}
