@@ -50,10 +50,10 @@ func (r rhythm) after(began, now time.Time, lostRace bool) rhythm {
 	return r
 }
 
-// withShortBackoff returns the rhythm as if only one race had been lost. A slow write suggests that many others are
+// withShortBackoff returns the rhythm as if only one race had been lost. A very slow write suggests that many others are
 // writing too, so it keeps the full backoff.
 func (r rhythm) withShortBackoff() rhythm {
-	if !r.isSlow() {
+	if r.took < maxBatchWait { // that includes one outlier of a slow etcd
 		r.window = min(r.window, readAndWrite*r.took)
 	}
 	return r

@@ -43,7 +43,7 @@ func TestRhythm_Table(t *testing.T) {
 // The backoff against the controller is short only while writes are quick.
 func TestRhythm_ShortBackoff(t *testing.T) {
 	const window = 10 * time.Second
-	for took, want := range map[time.Duration]time.Duration{50 * time.Millisecond: 200 * time.Millisecond, time.Second: window} {
+	for took, want := range map[time.Duration]time.Duration{300 * time.Millisecond: 1200 * time.Millisecond, time.Second: window} {
 		if got := (rhythm{took: took, window: window}).withShortBackoff().window; got != want {
 			t.Errorf("after a write of %s: got %s, want %s", took, got, want)
 		}
