@@ -97,7 +97,7 @@ func (e Entry) wasDelayed(now time.Time) bool {
 // cronJobNamed returns the CronJob with runs in a timeline that a name given to Explain refers to, or "".
 func (t Timeline) cronJobNamed(given string) string {
 	name := given
-	if kind := printedKind.FindStringSubmatch(given); kind != nil && kind[1] != "" {
+	if kind := printedKind.FindStringSubmatch(given); len(kind) > 1 && kind[1] != "" {
 		name = given[len(kind[0]):]
 	}
 	for _, r := range t.Runs {
