@@ -2,6 +2,8 @@ package diagnosis
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -81,23 +83,39 @@ func MergeRuns(a, b v1alpha1.PastRuns) v1alpha1.PastRuns {
 	if a.Last.Before(&b.Last) {
 		both.Last = b.Last
 	}
-	switch {
+	switch first, second := cronJobOrHolder(a), cronJobOrHolder(b); {
 	case a.Reason != b.Reason:
 		both.Reason = ""
 		both.Detail = ""
 	case a.Detail == b.Detail:
-	case cronJobOrHolder(a.Detail) == cronJobOrHolder(b.Detail):
-		both.Detail = cronJobOrHolder(a.Detail)
+	case first == second:
+		both.Detail = first
 	default:
 		both.Detail = ""
 	}
 	return both
 }
 
-// cronJobOrHolder returns the display name of a holder's CronJob, or of the holder if it has none.
-func cronJobOrHolder(holder string) string {
-	if cronJob := CronJobOf(holder); cronJob != "" {
+// cronJobOrHolder returns the display name of the CronJob whose run was in the way of some runs, or else their Detail.
+func cronJobOrHolder(r v1alpha1.PastRuns) string {
+	cronJob, scheduled := RunNamed(r.Detail)
+	if cronJob != "" && r.First.Sub(scheduled).Abs() <= MaxRunDelay {
 		return "CronJob/" + cronJob
 	}
-	return holder
+	return r.Detail
+}
+
+// MaxRunDelay is the longest time after which a hold is taken for that of a scheduled run. Any Job's name can end with a
+// number.
+const MaxRunDelay = 30 * 24 * time.Hour
+
+// RunNamed returns the CronJob and the scheduled time that a display name would have as a run, or zero values. Kubernetes
+// names a run after its CronJob and its scheduled time in minutes.
+func RunNamed(holder string) (cronJob string, scheduled time.Time) {
+	cronJob = CronJobOf(holder)
+	minutes, err := strconv.ParseInt(strings.TrimPrefix(holder, "Job/"+cronJob+"-"), 10, 32)
+	if cronJob == "" || err != nil {
+		return "", time.Time{}
+	}
+	return cronJob, time.Unix(minutes*60, 0)
 }

@@ -47,7 +47,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 	b.addDeletedWaiters()
 	b.addUnguarded()
 	b.addOutcomes()
-	b.addUnrecordedRuns()
+	b.addUnrecordedRuns(from)
 	incomplete := b.addUnwritten(from)
 	for i := range b.entries {
 		b.narrowGap(&b.entries[i])

@@ -23,7 +23,7 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 	if cronJob := t.cronJobNamed(name); cronJob != "" {
 		return t.ExplainCronJob(cronJob), true
 	}
-	if found, called := t.find(DisplayName(name)); found >= 0 {
+	if found, called := t.find(func(e Entry) bool { return e.matchesName(DisplayName(name)) }); found >= 0 {
 		return t.explain(found, called), true
 	}
 	holder := "Job/" + strings.TrimPrefix(DisplayName(name), "Job/")
@@ -104,10 +104,10 @@ func (e Entry) explainDelay(now time.Time, queued string) string {
 }
 
 // find returns the index of the entry to explain, or -1, and the number of matches.
-func (t Timeline) find(name string) (found, called int) {
+func (t Timeline) find(matches func(Entry) bool) (found, called int) {
 	found, all := -1, map[string]bool{}
 	for i, e := range t.Entries {
-		if !e.matchesName(name) {
+		if !matches(e) {
 			continue
 		}
 		all[e.Holder] = true

@@ -3,7 +3,6 @@ package timeline
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -47,13 +46,30 @@ func (b *builder) addRecordedRuns(from time.Time) {
 		}
 	}
 	for _, all := range b.runs {
-		if r, found := runsSince(all, from); found && statesWithoutLock[r.Outcome] != "" {
+		if statesWithoutLock[all.Outcome] == "" {
+			continue
+		}
+		if r, found := runsSince(b.withoutExistingJobs(all), from); found && r.Runs > 0 {
 			b.entries = append(b.entries, Entry{
 				Holder: "CronJob/" + r.CronJob, State: statesWithoutLock[r.Outcome], Outcome: r.Outcome, Cause: causeOf(r),
 				WaitingSince: r.First.Time, Until: r.Last.Time, Turns: r.Runs,
 			})
 		}
 	}
+}
+
+// withoutExistingJobs removes the latest runs from an entry if their Jobs still exist, because each has its own Entry.
+func (b *builder) withoutExistingJobs(r v1alpha1.PastRuns) v1alpha1.PastRuns {
+	isLast := func(j *batchv1.Job) bool {
+		run := diagnosis.PastRunOf(j, b.Lock.Namespace)
+		return run.CronJob == r.CronJob && run.Outcome == r.Outcome && run.Last.Equal(&r.Last)
+	}
+	step := diagnosis.RunInterval(r)
+	for r.Runs > 0 && !r.Merged && slices.ContainsFunc(b.Jobs, isLast) {
+		r.Runs--
+		r.Last = metav1.NewTime(r.Last.Add(-step))
+	}
+	return r
 }
 
 // addEarlierSkips adds the skipped runs that only LockHistory.Skipped has, because an earlier version recorded them.
@@ -77,7 +93,7 @@ func (b *builder) addEarlierSkips(s v1alpha1.SkippedRuns, complete time.Time) {
 }
 
 // addUnrecordedRuns adds the runs that only their Jobs, their holds or their CronJobs show.
-func (b *builder) addUnrecordedRuns() {
+func (b *builder) addUnrecordedRuns(from time.Time) {
 	jobs := slices.DeleteFunc(slices.Clone(b.Jobs), func(j *batchv1.Job) bool { return request.ScheduledTime(j).IsZero() })
 	slices.SortFunc(jobs, func(x, y *batchv1.Job) int { return request.ScheduledTime(x).Compare(request.ScheduledTime(y)) })
 	for _, j := range jobs {
@@ -89,10 +105,11 @@ func (b *builder) addUnrecordedRuns() {
 		b.addRun(run, ptr.Deref(jobstate.Decision(j), batchv1.JobCondition{}).LastTransitionTime.Time)
 	}
 	for _, e := range slices.Backward(b.entries) { // the last hold of a run has its outcome
-		run, isRun := runNamed(e.Holder)
-		if held := e.HeldSince.Sub(run.First.Time); !isRun || e.Token == 0 || held < -time.Minute || held > maxRunDelay {
+		cronJob, scheduled := diagnosis.RunNamed(e.Holder)
+		if delay := e.HeldSince.Sub(scheduled); cronJob == "" || e.Token == 0 || delay < -time.Minute || delay > diagnosis.MaxRunDelay {
 			continue
 		}
+		run := unknownRun(cronJob, scheduled)
 		if e.Outcome == v1alpha1.OutcomeSucceeded || e.Outcome == v1alpha1.OutcomeFailed {
 			run.Outcome = e.Outcome
 		}
@@ -101,7 +118,7 @@ func (b *builder) addUnrecordedRuns() {
 	for _, cron := range b.CronJobs {
 		last := timeOf(cron.Status.LastScheduleTime)
 		run := unknownRun(strings.TrimPrefix(b.ObjectName("CronJob", cron), "CronJob/"), last.Truncate(time.Minute))
-		if last.Before(b.Lock.CreationTimestamp.Time) || last.IsZero() || diagnosis.HasRun(b.runs, run, true) {
+		if last.Before(from) || diagnosis.HasRun(b.runs, run, true) {
 			continue
 		}
 		b.runs = diagnosis.AddRuns(b.runs, run)
@@ -113,17 +130,16 @@ func (b *builder) addUnrecordedRuns() {
 	}
 }
 
-// maxRunDelay is the longest time after which a hold is taken for that of a scheduled run. Any Job's name can end with a
-// number.
-const maxRunDelay = 30 * 24 * time.Hour
-
 // addRun adds a single run unless it is known. ended is zero if it has not ended, or that time is unknown.
 func (b *builder) addRun(run v1alpha1.PastRuns, ended time.Time) {
-	isOpen := run.Outcome == stillRunning || run.Outcome == stillWaiting
-	endedBeforeWrite := !isOpen && !ended.After(b.runsWritten)
+	endedBeforeWrite := !isUnfinished(run) && !ended.After(b.runsWritten)
 	if !diagnosis.HasRun(b.runs, run, endedBeforeWrite) {
 		b.runs = diagnosis.AddRuns(b.runs, run)
 	}
+}
+
+func isUnfinished(r v1alpha1.PastRuns) bool {
+	return r.Outcome == stillRunning || r.Outcome == stillWaiting
 }
 
 func unknownRun(cronJob string, scheduled time.Time) v1alpha1.PastRuns {
@@ -131,19 +147,11 @@ func unknownRun(cronJob string, scheduled time.Time) v1alpha1.PastRuns {
 	return v1alpha1.PastRuns{CronJob: cronJob, Outcome: v1alpha1.OutcomeUnknown, Runs: 1, First: at, Last: at}
 }
 
-// runNamed returns the scheduled run with a display name. Kubernetes names it after its CronJob and its scheduled time in
-// minutes.
-func runNamed(holder string) (run v1alpha1.PastRuns, isRun bool) {
-	cronJob := diagnosis.CronJobOf(holder)
-	minutes, err := strconv.ParseInt(strings.TrimPrefix(holder, "Job/"+cronJob+"-"), 10, 32)
-	return unknownRun(cronJob, time.Unix(minutes*60, 0)), cronJob != "" && err == nil
-}
-
 // recordOf returns the record of the scheduled run with a display name, if it is known that it ended without the lock.
 func recordOf(all []v1alpha1.PastRuns, holder string) (record v1alpha1.PastRuns, found bool) {
-	run, isRun := runNamed(holder)
+	run := unknownRun(diagnosis.RunNamed(holder))
 	for _, r := range all {
-		if isRun && statesWithoutLock[r.Outcome] != "" && diagnosis.HasRun([]v1alpha1.PastRuns{r}, run, false) {
+		if run.CronJob != "" && statesWithoutLock[r.Outcome] != "" && diagnosis.HasRun([]v1alpha1.PastRuns{r}, run, false) {
 			return r, true
 		}
 	}
@@ -165,11 +173,18 @@ func runsSince(r v1alpha1.PastRuns, from time.Time) (v1alpha1.PastRuns, bool) {
 	return r, true
 }
 
-// runsOfPeriod returns the runs that were scheduled from a time on, and the gaps since then.
+// runsOfPeriod returns the runs that were scheduled from a time on, and the gaps since then. It also returns the earlier
+// runs that have not ended, because they can be why there are no later ones.
 func (b *builder) runsOfPeriod(from time.Time) (runs []v1alpha1.PastRuns) {
 	for _, all := range b.runs {
+		earlier := all
 		if r, found := runsSince(all, from); found {
 			runs = append(runs, r)
+			earlier.Runs -= r.Runs
+			earlier.Last = metav1.NewTime(r.First.Add(-diagnosis.RunInterval(all)))
+		}
+		if isUnfinished(earlier) && earlier.Runs > 0 {
+			runs = append(runs, earlier)
 		}
 	}
 	slices.SortStableFunc(runs, func(x, y v1alpha1.PastRuns) int { return x.First.Compare(y.First.Time) })

@@ -63,7 +63,9 @@ func causeOf(r v1alpha1.PastRuns) string {
 	case cause == diagnosis.CauseQueued:
 		return "while other requests came first"
 	case cause == diagnosis.CauseHub:
-		return "while waiting for the lock's hub"
+		return "while the lock was not available at its hub"
+	case cause != "" && detail != "":
+		return "(" + printable.Line(r.Reason) + ": " + detail + ")"
 	case cause != "":
 		return "(" + printable.Line(r.Reason) + ")"
 	case detail != "":
@@ -77,14 +79,16 @@ func causeOf(r v1alpha1.PastRuns) string {
 func (t Timeline) ExplainCronJob(cronJob string) Timeline {
 	t.Runs = t.runsOf(cronJob)
 	part, summary := t, t.Summarize(cronJob)
-	if found, called := t.find("Job/" + cronJob); found >= 0 && t.Entries[found].wasDelayed(t.To) {
+	name := "Job/" + cronJob
+	isRun := func(e Entry) bool { return e.matchesName(name) && path.Dir(e.Holder) == path.Dir(name) } // in the same namespace
+	if found, called := t.find(isRun); found >= 0 && t.Entries[found].wasDelayed(t.To) {
 		part = t.explain(found, called)
 		part.Answer = summary + "\n" + part.Answer
 		return part
 	}
 	part.Answer = summary
 	part.Entries = slices.DeleteFunc(slices.Clone(t.Entries), func(e Entry) bool {
-		return e.Holder != "CronJob/"+cronJob && !e.matchesName("Job/"+cronJob)
+		return e.Holder != "CronJob/"+cronJob && !isRun(e)
 	})
 	return part
 }
@@ -100,12 +104,17 @@ func (t Timeline) cronJobNamed(given string) string {
 	if kind := printedKind.FindStringSubmatch(given); len(kind) > 1 && kind[1] != "" {
 		name = given[len(kind[0]):]
 	}
+	inOtherNamespace := ""
 	for _, r := range t.Runs {
-		if r.CronJob != "" && (r.CronJob == name || path.Base(r.CronJob) == name) {
-			return r.CronJob
+		switch {
+		case r.CronJob == "":
+		case r.CronJob == name:
+			return name
+		case path.Base(r.CronJob) == name:
+			inOtherNamespace = r.CronJob
 		}
 	}
-	return ""
+	return inOtherNamespace
 }
 
 // runsOf returns the runs of a CronJob, and the gaps that can hide some.
@@ -116,29 +125,26 @@ func (t Timeline) runsOf(cronJob string) []v1alpha1.PastRuns {
 // Summarize counts the runs of a CronJob by outcome, and says which may be missing.
 func (t Timeline) Summarize(cronJob string) string {
 	var total int64
-	var gaps, undivided []v1alpha1.PastRuns
-	byOutcome := map[v1alpha1.Outcome][]v1alpha1.PastRuns{}
+	var counted, gaps, undivided, earlier []v1alpha1.PastRuns
 	for _, r := range t.runsOf(cronJob) {
 		switch {
 		case r.Outcome == v1alpha1.OutcomeGap:
 			gaps = append(gaps, r)
-		case r.Merged && r.First.Time.Before(t.From.Truncate(time.Minute)):
-			undivided = append(undivided, r)
-		default:
+		case !r.First.Time.Before(t.From.Truncate(time.Minute)):
 			total += r.Runs
-			outcome := predicateOf(r.Outcome).outcome
-			byOutcome[outcome] = append(byOutcome[outcome], r)
-		}
-	}
-	var clauses []string
-	for _, p := range predicates {
-		if runs := byOutcome[p.outcome]; len(runs) > 0 {
-			clauses = append(clauses, t.describeRuns(mergeAll(runs)))
+			counted = append(counted, r)
+		case isUnfinished(r):
+			earlier = append(earlier, r)
+		default:
+			undivided = append(undivided, r)
 		}
 	}
 	summary := fmt.Sprintf("CronJob/%s since %s: %s.", printable.Line(cronJob), t.minute(t.From), countRuns(total))
-	if len(clauses) > 0 {
-		summary += " " + enumerate(clauses) + "."
+	if len(counted) > 0 {
+		summary += " " + t.describeByOutcome(counted) + "."
+	}
+	if len(earlier) > 0 {
+		summary += " Of the earlier runs, " + t.describeByOutcome(earlier) + "."
 	}
 	if len(undivided) > 0 {
 		r := mergeAll(undivided)
@@ -149,6 +155,22 @@ func (t Timeline) Summarize(cronJob string) string {
 		summary += " The history is incomplete " + t.span(laterOf(r.First.Time, t.From), r.Last.Time) + ", so runs may be missing."
 	}
 	return summary
+}
+
+// describeByOutcome enumerates a clause for each outcome of some runs.
+func (t Timeline) describeByOutcome(all []v1alpha1.PastRuns) string {
+	byOutcome := map[v1alpha1.Outcome][]v1alpha1.PastRuns{}
+	for _, r := range all {
+		outcome := predicateOf(r.Outcome).outcome
+		byOutcome[outcome] = append(byOutcome[outcome], r)
+	}
+	var clauses []string
+	for _, p := range predicates {
+		if runs := byOutcome[p.outcome]; len(runs) > 0 {
+			clauses = append(clauses, t.describeRuns(mergeAll(runs)))
+		}
+	}
+	return enumerate(clauses)
 }
 
 func mergeAll(runs []v1alpha1.PastRuns) v1alpha1.PastRuns {

@@ -24,6 +24,20 @@ func withRuns(runs ...v1alpha1.PastRuns) *v1alpha1.LockHistory {
 	return &v1alpha1.LockHistory{RecordedSince: at(-9000), RunsRecordedSince: new(at(-9000)), RunsRecordedUntil: new(at(476)), Runs: runs}
 }
 
+func existingRun(minute, ended int) batchv1.Job {
+	j := job(pollRunName(minute), int64(max(minute, 1)), minute, minute, ended)
+	j.OwnerReferences = []metav1.OwnerReference{{Kind: "CronJob", Name: "poll", Controller: new(true)}}
+	j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = at(minute).Format("2006-01-02T15:04:05Z")
+	return j
+}
+
+func skippedBehind(holder string, minute int) v1alpha1.PastRuns {
+	r := pollRuns(v1alpha1.OutcomeSkipped, minute, minute)
+	r.Reason = string(diagnosis.CauseHeld)
+	r.Detail = holder
+	return r
+}
+
 func TestSummarize_CountsOnlyWhatIsKnown(t *testing.T) {
 	skipped := pollRuns(v1alpha1.OutcomeSkipped, 180, 295)
 	skipped.Reason = string(diagnosis.CauseHeld)
@@ -37,12 +51,6 @@ func TestSummarize_CountsOnlyWhatIsKnown(t *testing.T) {
 	upgraded := withRuns(pollRuns(v1alpha1.OutcomeSkipped, 30, 35))
 	upgraded.RunsRecordedSince = new(at(28))
 	upgraded.Skipped = []v1alpha1.SkippedRuns{{CronJob: "poll", Runs: 5, First: at(15), Last: at(35)}}
-	existingRun := func(minute, ended int) batchv1.Job {
-		j := job(pollRunName(minute), int64(minute), minute, minute, ended)
-		j.OwnerReferences = []metav1.OwnerReference{{Kind: "CronJob", Name: "poll", Controller: new(true)}}
-		j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = at(minute).Format("2006-01-02T15:04:05Z")
-		return j
-	}
 	for name, c := range map[string]struct {
 		history *v1alpha1.LockHistory
 		jobs    []batchv1.Job
@@ -57,6 +65,24 @@ func TestSummarize_CountsOnlyWhatIsKnown(t *testing.T) {
 			history: withRuns(pollRuns(v1alpha1.OutcomeSucceeded, 460, 465)),
 			jobs:    []batchv1.Job{existingRun(465, 466), existingRun(470, 477), existingRun(475, 0)},
 			want:    "4 runs. 3 succeeded and 1 is running.",
+		},
+		"behind runs of a CronJob": {
+			history: withRuns(skippedBehind("Job/"+pollRunName(5), 10), skippedBehind("Job/"+pollRunName(15), 20)),
+			want:    "2 runs. 2 were skipped from 00:10 to 00:20 while CronJob/poll held the lock.",
+		},
+		"behind Jobs whose names end with a number": {
+			history: withRuns(skippedBehind("Job/export-1", 10), skippedBehind("Job/export-20260101", 20)),
+			want:    "2 runs. 2 were skipped from 00:10 to 00:20 while others held the lock.",
+		},
+		"an earlier run has not ended": {
+			history: withRuns(),
+			jobs:    []batchv1.Job{existingRun(-600, 0)},
+			want:    "0 runs. Of the earlier runs, 1 is running.",
+		},
+		"unfinished runs across the start": {
+			history: withRuns(),
+			jobs:    []batchv1.Job{existingRun(-15, 0), existingRun(-5, 0), existingRun(5, 0)},
+			want:    "1 run. 1 is running. Of the earlier runs, 2 are running.",
 		},
 		"merged across the start": {
 			history: withRuns(merged, pollRuns(v1alpha1.OutcomeTimedOut, 50, 50)),
@@ -138,5 +164,56 @@ func TestTable_NamesApplications(t *testing.T) {
 		if _, found := all.Explain(want); rows[0][0] != want || !found {
 			t.Errorf("%s is shown as %s; found by that name: %t", claim, rows[0][0], found)
 		}
+	}
+}
+
+// The history does not keep a monthly CronJob's last run, which says nothing about a later period.
+func TestSummarize_LastRunBeforePeriod(t *testing.T) {
+	cron := &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "poll"}, Status: batchv1.CronJobStatus{LastScheduleTime: new(at(-9500))}}
+	usage := diagnosis.Usages{}.Of(lock(0))
+	usage.CronJobs = []*batchv1.CronJob{cron}
+	if got := Build(Sources{Usage: usage, History: withRuns()}, start, at(480).Time).Summarize("poll"); got != "CronJob/poll since 00:00: 0 runs." {
+		t.Error(got)
+	}
+}
+
+// A run that has timed out is either in the entry of its Job or in that of its CronJob.
+func TestBuild_RunIsInOneEntry(t *testing.T) {
+	for existing, want := range map[int]string{0: "[3 runs]", 1: "[2 runs Job]", 3: "[Job Job Job]"} {
+		var jobs []batchv1.Job
+		for i := range existing {
+			j := existingRun(30-5*i, 31-5*i)
+			j.Status.Conditions[0].Type = batchv1.JobFailed
+			j.Status.Conditions[0].Reason = v1alpha1.ReasonWaitTimeout
+			jobs = append(jobs, j)
+		}
+		var got []string
+		for _, e := range build(inputs{Lock: lock(0), History: withRuns(pollRuns(v1alpha1.OutcomeTimedOut, 20, 30)), Jobs: jobs}, start, at(480).Time).Entries {
+			switch {
+			case e.isSeries():
+				got = append(got, countRuns(e.Turns))
+			case e.State == GaveUp:
+				got = append(got, "Job")
+			}
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("with %d Jobs, the entries are %v, want %s", existing, got, want)
+		}
+	}
+}
+
+// A name without a namespace means the CronJob in the lock's namespace, if there is one.
+func TestExplain_CronJobsWithOneName(t *testing.T) {
+	guest := pollRuns(v1alpha1.OutcomeFailed, 10, 10)
+	guest.CronJob = "reports/poll"
+	h := withRuns(guest, pollRuns(v1alpha1.OutcomeSucceeded, 20, 20))
+	h.Turns = []v1alpha1.PastTurn{pastHold("Job/reports/"+pollRunName(10), v1alpha1.TurnReleased, 1, 15, 16)}
+	h.Turns[0].WaitingSince = new(at(10))
+	all := build(inputs{Lock: lock(0), History: h}, start, at(480).Time)
+	if part, _ := all.Explain("cronjob/poll"); part.Answer != "CronJob/poll since 00:00: 1 run. 1 succeeded." || len(part.Entries) > 0 {
+		t.Errorf("%s %+v", part.Answer, part.Entries)
+	}
+	if part, _ := all.Explain("cronjob/reports/poll"); !strings.Contains(part.Answer, "1 failed.\nJob/reports/poll-") {
+		t.Error(part.Answer)
 	}
 }
