@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"strconv"
+	"strings"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -44,6 +45,8 @@ func HoldOutcome(j *batchv1.Job) (token int64, outcome v1alpha1.Outcome) {
 	switch {
 	case !wasRequeued, outcome == v1alpha1.OutcomeSucceeded: // a pod can succeed while its Job is being suspended
 		return token, outcome
+	case r.Outdated != "": // it is requeued only so that its pods terminate before it fails
+		return r.RevokedToken, v1alpha1.OutcomeOutdated
 	case r.HasYielded():
 		return r.RevokedToken, v1alpha1.OutcomeYielded
 	}
@@ -54,11 +57,15 @@ func HoldOutcome(j *batchv1.Job) (token int64, outcome v1alpha1.Outcome) {
 func PastRunOf(j *batchv1.Job, lockNamespace string) v1alpha1.PastRuns {
 	at := metav1.NewTime(request.ScheduledTime(j).Truncate(time.Minute)) // as in its name; an @every schedule has seconds
 	run := v1alpha1.PastRuns{CronJob: CronJobName(j, lockNamespace), Outcome: OutcomeOf(j), Runs: 1, First: at, Last: at}
-	switch {
-	case run.Outcome == v1alpha1.OutcomeFailed:
+	if run.Outcome == v1alpha1.OutcomeFailed {
 		run.Reason = jobstate.Decision(j).Reason
-	case run.Outcome == v1alpha1.OutcomeOutdated && j.Namespace == lockNamespace: // the message can describe the pod spec
+	}
+	switch {
+	case j.Namespace != lockNamespace: // the message can describe the pod spec
+	case run.Outcome == v1alpha1.OutcomeOutdated:
 		run.Detail = jobstate.Decision(j).Message
+	case run.Reason == v1alpha1.ReasonMaxHoldExceeded: // a failure at a yield has this reason too, and its cause in the message
+		_, run.Detail, _ = strings.Cut(jobstate.Decision(j).Message, ", because ")
 	}
 	return run
 }

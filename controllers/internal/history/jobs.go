@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -188,7 +189,10 @@ func (r *Recorder) describeRun(lock *v1alpha1.DistLock, job *batchv1.Job, outcom
 	// The limits of the schema, in characters.
 	run.CronJob = fmt.Sprintf("%.128s", run.CronJob)
 	run.Reason = fmt.Sprintf("%.63s", attribution.StorableText(run.Reason))
-	run.Detail = fmt.Sprintf("%.128s", attribution.StorableText(run.Detail))
+	run.Detail = attribution.StorableText(run.Detail)
+	if utf8.RuneCountInString(run.Detail) > 128 {
+		run.Detail = fmt.Sprintf("%.127s…", run.Detail)
+	}
 	return run
 }
 
@@ -199,7 +203,8 @@ func (r *Recorder) giveUpOf(lock *v1alpha1.DistLock, job *batchv1.Job) giveUp {
 	stored, _ := r.notes.Get(giveUpKey{lock.UID, job.UID})
 	note, found := stored.(giveUp)
 	mayBeFree := req.MultiLock && note.cause == diagnosis.CauseQueued // another of its locks may have been in the way
-	if found && !mayBeFree {
+	mayBeHeldLocally := note.cause == diagnosis.CauseHub
+	if found && !mayBeFree && !mayBeHeldLocally {
 		return note
 	}
 	state := protocol.State{Spec: lock.Spec, Status: lock.Status}

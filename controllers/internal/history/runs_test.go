@@ -3,10 +3,12 @@ package history
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/clock"
@@ -120,6 +122,24 @@ func TestRuns_OnlyForLocksThatAllowThem(t *testing.T) {
 		r.queue.ShutDown()
 		if len(r.batches) != c.want {
 			t.Errorf("%+v: %d batches", c, len(r.batches))
+		}
+	}
+}
+
+// A cause that is too long shows that it was cut. That of another namespace's run is omitted, because it can describe a pod.
+func TestRuns_CauseFromMessage(t *testing.T) {
+	r := New(nil, nil, clock.RealClock{}, func() bool { return true })
+	defer r.queue.ShutDown()
+	for _, c := range []struct{ namespace, reason, message, want string }{
+		{namespace: "billing", reason: v1alpha1.ReasonOutdated, message: strings.Repeat("é", 129), want: strings.Repeat("é", 127) + "…"},
+		{namespace: "billing", reason: v1alpha1.ReasonMaxHoldExceeded, message: "It was revoked, because of a secret", want: "of a secret"},
+		{namespace: "reports", reason: v1alpha1.ReasonMaxHoldExceeded, message: "It was revoked, because of a secret"},
+		{namespace: "reports", reason: v1alpha1.ReasonOutdated, message: "a secret"},
+	} {
+		run := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace}}
+		run.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobFailed, Status: corev1.ConditionTrue, Reason: c.reason, Message: c.message}}
+		if got := r.describeRun(newLock(t).lock, run, diagnosis.OutcomeOf(run)).Detail; got != c.want {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

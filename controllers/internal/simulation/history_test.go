@@ -317,16 +317,108 @@ func TestHistory_OutcomeOfHolds(t *testing.T) {
 		w.within(time.Minute, "the repaired Job ends", broken.ended)
 		w.local.start(request{kind: job, locks: "a", duration: time.Hour}).deleteJob(false)
 		w.runFor(5 * time.Minute)
-		h := &v1alpha1.LockHistory{}
-		if err := (&sharedClient{sharedStore: histories}).Get(w.ctx, lockKey("a"), h); err != nil {
-			w.failf("%v", err)
-		}
 		var got []string
-		for _, turn := range h.Turns {
+		for _, turn := range w.storedHistory(histories).Turns {
 			got = append(got, fmt.Sprint(turn.Holder, " ", turn.State, " ", turn.Outcome))
 		}
 		if want := []string{"Job/j0 Revoked Yielded", "Job/j1 Released Failed", "Job/j0 Released Succeeded", "Job/j2 Released Deleted"}; !slices.Equal(got, want) {
 			w.failf("the history has %q, want %q", got, want)
 		}
 	})
+}
+
+// storedHistory returns the history of the lock a.
+func (w *world) storedHistory(histories *sharedStore) *v1alpha1.LockHistory {
+	h := &v1alpha1.LockHistory{}
+	if err := (&sharedClient{sharedStore: histories}).Get(w.ctx, lockKey("a"), h); err != nil {
+		w.failf("%v", err)
+	}
+	return h
+}
+
+// The hold of a run that a correction has ended is recorded as outdated, and not as a yield after which the run tries again.
+func TestHistory_RepairedHolder(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		histories := &sharedStore{objects: store{}}
+		w.local.recordHistory(histories)
+		w.runFor(time.Second)
+		cron := w.local.createCronJob("poll", "a")
+		run := w.local.submit(request{kind: job, locks: "a", cronJob: cron, scheduledTime: time.Now().Unix(), obstacle: badImage})
+		w.local.editCronJob(cron, changeImage)
+		w.within(5*time.Minute, "the run fails", run.ended)
+		w.runFor(3 * time.Minute)
+		h := w.storedHistory(histories)
+		if len(h.Turns) == 0 || h.Turns[0].Outcome != v1alpha1.OutcomeOutdated {
+			w.failf("the holds are %+v", h.Turns)
+		}
+		if summary, _ := w.local.summarize(histories, time.Hour, "poll"); !strings.Contains(summary, "1 run. 1 was outdated") || !strings.Contains(summary, "cannot start") {
+			w.failf("the summary is: %s", summary)
+		}
+	})
+}
+
+// A run that fails at a yield has the reason MaxHoldExceeded, even on a lock without that limit. The history has the real cause.
+func TestHistory_RunFailsAtYield(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		histories := &sharedStore{objects: store{}}
+		w.local.recordHistory(histories)
+		w.runFor(time.Second)
+		run := w.local.submit(request{
+			kind: job, locks: "a", cronJob: w.local.createCronJob("poll", "a"), scheduledTime: time.Now().Unix(),
+			obstacle: rejectedPod, jobShape: jobShape{deadlineSeconds: 900},
+		})
+		for range 2 {
+			healthy := w.local.submit(request{kind: job, locks: "a"})
+			w.within(11*time.Minute, "the healthy Job ends", healthy.ended)
+		}
+		w.within(time.Minute, "the run fails", run.ended)
+		w.runFor(3 * time.Minute)
+		runs := w.storedHistory(histories).Runs
+		if len(runs) != 1 || runs[0].Reason != v1alpha1.ReasonMaxHoldExceeded || !strings.HasPrefix(runs[0].Detail, "the Job has not started within its activeDeadlineSeconds") {
+			w.failf("the runs are %+v", runs)
+		}
+	})
+}
+
+// The cause of a skip on a hub lock names a local holder, and does not blame the hub for a remote one.
+func TestHistory_CauseAtHub(t *testing.T) {
+	for want, holdersCluster := range map[string]func(w *world) *cluster{
+		"while Job/j0 held the lock":                  func(w *world) *cluster { return w.local },
+		"while the lock was not available at its hub": func(w *world) *cluster { return w.hub },
+	} {
+		scenario(t, func(w *world) {
+			w.withHubLock(spec{})
+			histories := &sharedStore{objects: store{}}
+			w.local.recordHistory(histories)
+			w.runFor(time.Second)
+			holdersCluster(w).start(request{kind: job, locks: "a", duration: time.Minute})
+			w.local.complete(request{kind: job, locks: "a", skip: true, cronJob: w.local.createCronJob("poll", "a"), scheduledTime: time.Now().Unix()})
+			w.runFor(3 * time.Minute)
+			if summary, _ := w.local.summarize(histories, time.Hour, "poll"); !strings.Contains(summary, "1 was skipped") || !strings.Contains(summary, want) {
+				w.failf("the summary lacks %q: %s", want, summary)
+			}
+		})
+	}
+}
+
+// The history of a free lock names no cause for a multi-lock run, even if the run has reserved that lock.
+func TestHistory_OtherLockWasInTheWay(t *testing.T) {
+	for _, run := range []request{{skip: true}, {timeout: 20}, {timeout: 900}} {
+		scenario(t, func(w *world) {
+			w.withLocks(spec{}, "a", "b")
+			histories := &sharedStore{objects: store{}}
+			w.local.recordHistory(histories)
+			w.runFor(time.Second)
+			w.local.start(request{kind: job, locks: "b", duration: 20 * time.Minute})
+			run.kind, run.locks, run.cronJob, run.scheduledTime = job, "a,b", w.local.createCronJob("poll", "a,b"), time.Now().Unix()
+			w.within(time.Hour, "the run ends", w.local.submit(run).ended)
+			w.runFor(3 * time.Minute)
+			runs := w.storedHistory(histories).Runs
+			if len(runs) != 1 || runs[0].Outcome == v1alpha1.OutcomeDeleted || runs[0].Reason != "" {
+				w.failf("the runs are %+v", runs)
+			}
+		})
+	}
 }
