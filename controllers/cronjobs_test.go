@@ -89,6 +89,7 @@ func TestYield_RejectedPodsUntilCorrected(t *testing.T) {
 	for _, name := range runs {
 		untilJob(t, ns, name, "failed", failedAsOutdated)
 	}
+	fixture.AwaitEvent(t, admin, ns, "OutdatedRun", "no PriorityClass")
 	setTimeout("null")
 	podOf(t, scheduleRun(t, cron, "corrected"))
 }

@@ -46,7 +46,7 @@ func (t *blockerTracker) update(ctx context.Context, d *decision) (_ report.Bloc
 	observed, why, known := t.tracker.ObserveBlocker(d.Stored.UID, b.Key())
 	if b.Reason == diagnosis.ForStart && d.Jobs[b.Hold.Ref.UID].Status.Active == 0 {
 		if known >= explanationLifetime {
-			why = t.explainNoPod(ctx, d.Jobs[b.Hold.Ref.UID])
+			why = explainNoPod(ctx, t.cluster.Live, d.Jobs[b.Hold.Ref.UID])
 			t.tracker.ExplainBlocker(d.Stored.UID, why)
 		}
 		b.Detail += why
@@ -117,9 +117,9 @@ func (t *blockerTracker) describeHolder(ctx context.Context, d *decision, h v1al
 
 // explainNoPod returns the latest event about a failure to start a Job or create its pod, for example because of a
 // quota.
-func (t *blockerTracker) explainNoPod(ctx context.Context, job *batchv1.Job) string {
+func explainNoPod(ctx context.Context, live client.Reader, job *batchv1.Job) string {
 	var list eventsv1.EventList
-	if err := t.cluster.Live.List(ctx, &list, client.InNamespace(job.Namespace),
+	if err := live.List(ctx, &list, client.InNamespace(job.Namespace),
 		client.MatchingFields{"regarding.uid": string(job.UID)}); err != nil {
 		log.FromContext(ctx).Error(err, "can't determine why a Job has no pod", "job", job.Name)
 		return ""

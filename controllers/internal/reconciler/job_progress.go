@@ -3,6 +3,7 @@ package reconciler
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -86,6 +87,9 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 	}
 	if verdict.Yield() != protocol.NoYield {
 		notes.ReadAt = time.Time{} // if the revocation conflicts, the retry must read again
+		if holder.Pods.Trouble == protocol.NoPod {
+			verdict.Why += fmt.Sprintf("%.300s", explainNoPod(ctx, in.live, whole))
+		}
 	}
 	in.recheckAfter(verdict.RecheckAfter)
 	return jobYield{StartVerdict: verdict, firstGranted: holder.FirstGranted}, nil

@@ -47,9 +47,11 @@ func (r *startReader) markOutdated(ctx context.Context, in *reader, lock lockSna
 			continue
 		}
 		facts := protocol.StartFacts{Scheduled: true}
+		if !req.Running { // a holder's request counts from the decision that ends its hold
+			facts.Outdated = request.FromJob(job).Outdated
+		}
 		var atFault []string
 		if _, holds := lock.State.Hold(req.Owner); !holds && !req.Running {
-			facts.Outdated = request.FromJob(job).Outdated
 			atFault = annotationsAtFault(lock, atHub, req)
 		}
 		entry, _ := r.index.Find(lock.Key, job.UID)

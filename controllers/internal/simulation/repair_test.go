@@ -273,6 +273,7 @@ func TestRepair_LoneCronJob(t *testing.T) {
 				w.within(c.within-c.notBefore, "the run fails", isDecided)
 				if c.message != "" {
 					w.within(0, "its pods have terminated", func() bool { return !slices.ContainsFunc(run.controller.pods, (*pod).mayRun) })
+					w.within(0, "it was not granted the lock again", func() bool { return !w.local.holds(run) })
 					w.within(time.Minute, "it is outdated", func() bool { return run.failedWith(v1alpha1.ReasonOutdated, c.message) })
 				}
 				w.within(70*time.Second, "the next run starts", func() bool { return len(s.runs) > 1 && s.runs[1].started() })
