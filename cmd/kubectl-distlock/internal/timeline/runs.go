@@ -22,6 +22,12 @@ const (
 	stillWaiting v1alpha1.Outcome = "Waiting"
 )
 
+// notRecordedYet is the outcome of a run whose Job is gone, and that is so recent that the next write may still record it.
+const notRecordedYet v1alpha1.Outcome = "NotRecordedYet"
+
+// maxRecordDelay is how long the history can lag. The controller writes it once a minute.
+const maxRecordDelay = 2 * time.Minute
+
 // statesWithoutLock has the state of an Entry for each outcome of runs that left the queue without the lock.
 var statesWithoutLock = map[v1alpha1.Outcome]State{
 	v1alpha1.OutcomeSkipped:     Skipped,
@@ -120,6 +126,9 @@ func (b *builder) addUnrecordedRuns(from time.Time) {
 		run := unknownRun(strings.TrimPrefix(b.ObjectName("CronJob", cron), "CronJob/"), last.Truncate(time.Minute))
 		if last.Before(from) || diagnosis.HasRun(b.runs, run, true) {
 			continue
+		}
+		if b.now.Sub(last) < maxRecordDelay {
+			run.Outcome = notRecordedYet
 		}
 		b.runs = diagnosis.AddRuns(b.runs, run)
 		if !b.runsWritten.IsZero() { // otherwise the whole period is a gap

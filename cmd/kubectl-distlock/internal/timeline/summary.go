@@ -31,6 +31,7 @@ var predicates = []predicate{
 	{v1alpha1.OutcomeOutdated, "was outdated", "were outdated"},
 	{v1alpha1.OutcomeTimedOut, "timed out", "timed out"},
 	{v1alpha1.OutcomeSkipped, "was skipped", "were skipped"},
+	{notRecordedYet, "is not recorded yet", "are not recorded yet"},
 	{v1alpha1.OutcomeUnknown, "has an unknown outcome", "have an unknown outcome"},
 }
 

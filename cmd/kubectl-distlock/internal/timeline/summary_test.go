@@ -118,6 +118,10 @@ func TestSummarize_UnrecordedLastRun(t *testing.T) {
 	if !strings.Contains(got, "1 has an unknown outcome. The history is incomplete from 07:56 to 08:00") {
 		t.Error(got)
 	}
+	got = Build(Sources{Usage: usage, History: withRuns()}, start, at(479).Time).Summarize("poll")
+	if !strings.Contains(got, "1 is not recorded yet.") {
+		t.Error(got)
+	}
 }
 
 // A run that timed out is explained by the history once its Job is gone, even if an event shows it as waiting.
