@@ -1108,7 +1108,7 @@ spec:
                   type: string
                 detail:
                   description: The holder if the reason is Held, or why the runs were
-                    outdated.
+                    outdated or could not start.
                   maxLength: 128
                   type: string
                 first:
@@ -3293,7 +3293,7 @@ spec:
   - expression: |
       variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
     messageExpression: |
-      'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock ' + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them with --cascade=foreground, which waits for their pods'
+      'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock ' + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them with --cascade=foreground, which waits for their pods' + '; a run whose lock does not exist fails by itself'
   - expression: |
       has(object.metadata.deletionTimestamp) || object.spec.jobTemplate.spec.template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].orValue('') == variables.lock
     message: 'spec.jobTemplate.spec.template: the gate did not update its copy of

@@ -68,7 +68,7 @@ type PastRuns struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=63
 	Reason string `json:"reason,omitempty"`
-	// The holder if the reason is Held, or why the runs were outdated.
+	// The holder if the reason is Held, or why the runs were outdated or could not start.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	Detail string `json:"detail,omitempty"`

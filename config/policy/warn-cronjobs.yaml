@@ -56,6 +56,7 @@ spec:
     messageExpression: >
       'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock '
       + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them with --cascade=foreground, which waits for their pods'
+      + '; a run whose lock does not exist fails by itself'
   - expression: >
       has(object.metadata.deletionTimestamp)
       || object.spec.jobTemplate.spec.template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].orValue('') == variables.lock

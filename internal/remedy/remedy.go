@@ -30,7 +30,7 @@ const (
 
 // Remedies for a request that its lock never grants, or grants with a surprise.
 const (
-	AddPermits        Remedy = "Either %s, or recreate the request with fewer permits."
+	AddPermits        Remedy = "Either %s, or recreate the request with fewer permits. For a scheduled run, correct its CronJob instead."
 	SetRemember       Remedy = "Set the lock's spec.remember, or recreate the request without its run-once work."
 	AllowNamespace    Remedy = "Add %s to the lock's spec.allowedNamespaces."
 	RestoreRequest    Remedy = "Unless that is intended, add %s to the CronJob's annotation distlock.dev/lock again."
@@ -46,7 +46,7 @@ const (
 const (
 	DeleteJob            Remedy = "Fix the cause, or free the lock: kubectl delete -n %s job %s"
 	DeleteStalledJob     Remedy = "See " + Manual + "operations/troubleshooting.md#stalled-job-controller to keep the Job. To free the lock in about a minute: kubectl delete -n %s job %s"
-	DeleteBacklog        Remedy = "Fix the cause. If it is in the CronJob, its waiting runs are broken too. To delete them and this one: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
+	DeleteBacklog        Remedy = "Fix the cause. If it is in the CronJob, correct that, and DistLock fails each run that still cannot start. To delete them all now: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
 	AllowJobUpdate       Remedy = "Either a policy rejects its update, or the controller is down. To see which: kubectl describe -n %s job %s"
 	AllowPodUpdates      Remedy = "Check for a policy or webhook that rejects pod updates. The lock is released a minute after the Job's outcome was decided."
 	CheckStartingPod     Remedy = "Check its events and logs: kubectl describe -n %s pod %s"
@@ -81,7 +81,7 @@ const (
 	ClearBacklog          Remedy = "To delete its unfinished runs: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
 	RepairYieldedJob      Remedy = "Correct the CronJob. Also delete the Job if it was not scheduled, or its pod is waiting for a node or a volume. To see the cause: kubectl describe -n %s job %s"
 	FailOutdatedRuns      Remedy = "To fail such runs instead, annotate the CronJob with distlock.dev/if-outdated: Fail."
-	RunManually           Remedy = "To run the current version now: kubectl create job -n %s %s --from=cronjob/%s"
+	RunManually           Remedy = "If the CronJob has not started another run, you can start one: kubectl create job -n %s %s --from=cronjob/%s"
 	AllowRuns             Remedy = "Fix the cause. Waiting Jobs count against a quota: limit them with distlock.dev/wait-timeout or concurrencyPolicy: Forbid."
 	RaiseQuota            Remedy = "Delete the objects that are no longer needed, or raise the quota."
 )

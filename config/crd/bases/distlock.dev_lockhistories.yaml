@@ -81,7 +81,7 @@ spec:
                   type: string
                 detail:
                   description: The holder if the reason is Held, or why the runs were
-                    outdated.
+                    outdated or could not start.
                   maxLength: 128
                   type: string
                 first:
