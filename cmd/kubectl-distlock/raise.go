@@ -82,7 +82,11 @@ func (o *raiseOptions) run(ctx context.Context, c *cli.Cluster, names []string) 
 	}
 	return cmp.Or(failed, cli.ForEach(c.Plugin, locks.Items, func(l v1alpha1.DistLock) error {
 		c.Namespace = l.Namespace
-		return raise(ctx, c, l.Name, token)
+		err := raise(ctx, c, l.Name, token)
+		if o.all && cli.ExitCode(err) == cli.ExitNoLock {
+			return nil // it was deleted after the list, as an idle key can be
+		}
+		return err
 	}))
 }
 
