@@ -63,7 +63,8 @@ func (s smallServer) serve(next http.RoundTripper, req *http.Request) (*http.Res
 	s.compute(req.Context(), cost)
 	response, err := next.RoundTrip(req)
 	if err == nil {
-		response.Body = costlyBody{response.Body, func(n int) { s.compute(req.Context(), time.Duration(n)*responseByteCost) }}
+		ctx := req.Context()
+		response.Body = costlyBody{response.Body, func(n int) { s.compute(ctx, time.Duration(n)*responseByteCost) }}
 	}
 	return response, err
 }
