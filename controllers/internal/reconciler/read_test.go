@@ -31,7 +31,7 @@ func newDeletingCluster() *deletingCluster {
 	a := &deletingCluster{scriptedCluster: newScriptedCluster(v1alpha1.DistLockSpec{}), queue: delayRecorder{delays: map[string]time.Duration{}}}
 	cluster := a.reconciler.cluster
 	cluster.Client, cluster.Live = a, a
-	a.reconciler = New(Options{Cluster: cluster, Memory: a.reconciler.memory, Scope: &scope.Scope{}, Server: a.reconciler.jobs.server, Pods: &HolderPodWatcher{}})
+	a.reconciler = New(Options{Cluster: cluster, Memory: a.reconciler.memory, Scope: &scope.Scope{}, Server: a.reconciler.jobs.server, Pods: &HolderPodWatcher{clock: cluster.Clock}})
 	a.watches = &Watches{Cluster: cluster, Memory: a.reconciler.memory, Scope: &scope.Scope{}}
 	return a
 }

@@ -45,7 +45,7 @@ func newScriptedCluster(spec v1alpha1.DistLockSpec) *scriptedCluster {
 	clock := testingclock.NewFakeClock(a.now)
 	cluster := &Cluster{Client: a, Live: a, Clock: clock}
 	server, _ := serverclock.New(clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: a})
-	a.reconciler = New(Options{Pods: &HolderPodWatcher{}, Cluster: cluster, Memory: NewMemory(cluster), Scope: &scope.Scope{}, Server: server})
+	a.reconciler = New(Options{Pods: &HolderPodWatcher{clock: cluster.Clock}, Cluster: cluster, Memory: NewMemory(cluster), Scope: &scope.Scope{}, Server: server})
 	return a
 }
 
