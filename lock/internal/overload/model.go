@@ -14,6 +14,8 @@
 // The evidence is kept per class of requests, because a lock can be overloaded for short timeouts and serve all long
 // ones. One unusually long hold is no evidence, because the queue moves at its usual pace afterwards.
 //
+// Among many clients, each also rests for a random time after it has queued a cautious request.
+//
 // The controller serves a busy Shared lock in batches, which can take seconds on a loaded API server. The stored count
 // lags by as much, so a client always assumes that each rival has as many waiters as it has. A cautious client allows
 // for one further batch, so that each write is fully used. The oldest requests would time out even at the head of the
@@ -52,7 +54,7 @@ const (
 	// maxCautiousTimeout is the timeout from which the estimate is always enough, because the lag of the stored count
 	// is small in comparison. It protects the order of patient requests.
 	maxCautiousTimeout = time.Minute
-	// maxRest bounds the rest between multi-lock requests, and with it the recovery after an overload.
+	// maxRest bounds the rest between requests, and with it the recovery after an overload.
 	maxRest = 8 * time.Second
 )
 
@@ -139,6 +141,8 @@ type round struct {
 	now  time.Time
 	// exhausted means that no further request of an overloaded class may queue in this round.
 	exhausted bool
+	// passed is the number of requests that stay outside the queue so far.
+	passed int
 }
 
 // beginRound records what an observation shows about the class of the newest request.
@@ -174,8 +178,10 @@ func (r *round) tryQueue(req request, isNewest bool) (queues bool) {
 	switch {
 	case r.isOverloaded(req, r.now):
 		ahead := max(r.waitersAheadWithCaution(r.load)-r.load.Batch, 0)
-		queues = !r.exhausted && fits(ahead, SlowPace)
-		r.exhausted = r.exhausted || queues
+		queues = r.mayQueueCautiously(isNewest) && fits(ahead, SlowPace)
+		if queues {
+			r.recordCautious(req)
+		}
 	case req.aheadSeconds > 0: // its position is unknown
 		queues = true
 	case inBatches:
@@ -188,8 +194,25 @@ func (r *round) tryQueue(req request, isNewest bool) (queues bool) {
 	}
 	if queues {
 		r.queued++
+	} else {
+		r.passed++
 	}
 	return queues
+}
+
+// mayQueueCautiously reports whether the client may queue a request of an overloaded class in this round.
+func (r *round) mayQueueCautiously(isNewest bool) bool {
+	subsided := isNewest && r.passed == 0 && r.load.Waiting < minQueue
+	rests := !r.multiLock && r.now.Before(r.restUntil) && !subsided
+	return !r.exhausted && !rests
+}
+
+// recordCautious records that a request of an overloaded class has joined the queue.
+func (r *round) recordCautious(req request) {
+	r.exhausted = true
+	if !r.multiLock {
+		r.restUntil = r.now.Add(r.restAmongRivals(r.load, req.timeout))
+	}
 }
 
 // endOutside records the end of a request that never joined the queue.
@@ -255,6 +278,17 @@ func (m *model) isResting(load Load, now time.Time) bool {
 	amongMany := load.Rivals > minQueue // with fewer, one request each makes no long queue
 	rests := amongMany && now.Before(m.restUntil)
 	return m.queued > 0 || load.MultiLockWaits || rests
+}
+
+// restAmongRivals returns the rest after a cautious request for one lock has joined the queue. Without it, many clients
+// would all fill the same free place. On average, it allows each client twice its share of the grants. A busy Shared lock
+// needs full batches instead.
+func (m *model) restAmongRivals(load Load, timeout time.Duration) time.Duration {
+	if load.Rivals < manyRivals || load.Batch > 0 {
+		return 0
+	}
+	longest := min(time.Duration(load.Rivals)*load.boundedPace(), 2*timeout, maxRest)
+	return time.Duration(m.random() * float64(longest))
 }
 
 // restAfter returns the rest after a multi-lock request. It is longest once the request has used half of its timeout.

@@ -19,6 +19,16 @@ func timeOut(ago time.Duration, load Load) func(*model) {
 	}
 }
 
+// queuedAfterTimeout returns a history in which a cautious request has just joined the queue and left it.
+func queuedAfterTimeout(rivals int) func(*model) {
+	return func(m *model) {
+		req, load := withTimeout(2*time.Second), Load{Pace: 100 * ms, Rivals: rivals}
+		timeOut(0, Load{})(m)
+		m.beginRound(req, load, noon).tryQueue(req, true)
+		m.endInQueue(req, 0, load, noon)
+	}
+}
+
 // Each row says how many of a hundred equal requests join the queue after one observation.
 func TestModel_Table(t *testing.T) {
 	short, long := withTimeout(2*time.Second), withTimeout(time.Minute)
@@ -49,6 +59,9 @@ func TestModel_Table(t *testing.T) {
 		"overloaded, old observation":  {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms, Unconfirmed: true}, request: short},
 		"overloaded for another class": {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms}, request: long, want: 100},
 		"overload has ended":           {history: timeOut(6*time.Second, Load{}), load: Load{Pace: 100 * ms}, request: short, want: 20},
+
+		"many rivals, resting":  {history: queuedAfterTimeout(manyRivals), load: Load{Pace: 100 * ms, Rivals: manyRivals}, request: short},
+		"fewer rivals, no rest": {history: queuedAfterTimeout(manyRivals - 1), load: Load{Pace: 100 * ms, Rivals: manyRivals - 1}, request: short, want: 1},
 
 		"busy lock that looks fast":    {load: Load{Pace: ms, Batch: 50}, request: short, want: 26},
 		"busy lock among rivals":       {load: Load{Pace: 100 * ms, Batch: 50, Rivals: 3}, request: short, want: 5},
