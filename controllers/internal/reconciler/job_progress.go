@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -36,7 +37,8 @@ type startingJob struct {
 
 // readStartLimits returns the limits of a holder. It reads the Job's other locks from the cache.
 func readStartLimits(ctx context.Context, in *reader, lock lockSnapshot, job *batchv1.Job) (protocol.StartLimits, error) {
-	limits := protocol.StartLimits{Lock: lock.Lock.Spec, ActiveDeadline: time.Duration(ptr.Deref(job.Spec.ActiveDeadlineSeconds, 0)) * time.Second}
+	deadline := min(ptr.Deref(job.Spec.ActiveDeadlineSeconds, 0), math.MaxInt32) // a greater value could overflow a Duration
+	limits := protocol.StartLimits{Lock: lock.Lock.Spec, ActiveDeadline: time.Duration(deadline) * time.Second}
 	names := slices.DeleteFunc(objects.LocksOf(job), func(name types.NamespacedName) bool { return name == lock.Key })
 	others, err := readLocks(ctx, in.cache, names)
 	for _, other := range others.States {
