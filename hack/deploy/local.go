@@ -68,5 +68,6 @@ func (c *cluster) isLocal() bool {
 		return strings.EqualFold(server.Hostname(), "localhost") || server.Hostname() == "host.docker.internal"
 	}
 	// k3d writes 0.0.0.0, and minikube the address of its virtual machine or container.
-	return address.IsLoopback() || address.IsUnspecified() || address.IsPrivate() && l.program == "minikube"
+	isMinikubeNode := address.IsPrivate() && l.program == "minikube"
+	return address.IsLoopback() || address.IsUnspecified() || isMinikubeNode
 }

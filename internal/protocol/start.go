@@ -245,7 +245,7 @@ func (f StartFacts) verdictOnHolder() StartVerdict {
 // NotStarted is the Why of Requeue, without its detail.
 const NotStarted = "the Job has not started in time"
 
-// holderCase has the parts of the verdict on a holder. Before its pods are read, they assume the worst.
+// holderCase has the parts of the verdict on a holder. Before its pods are read, they only show whether to read them.
 type holderCase struct {
 	*StartingHolder
 	scheduled bool

@@ -25,8 +25,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// Outcomes come from the watch on Jobs, which shows each end once, whoever caused it and whether or not that writer got
-// a response. The reconciler adds only what a Job does not show.
+// Outcomes come from the watch on Jobs. It shows each end once, regardless of which writer caused it and whether that
+// writer got a response. The reconciler adds only what a Job does not show.
 
 // noteTTL is how long an entry of Recorder.notes is kept. It covers several failed writes.
 const noteTTL = 10 * time.Minute
