@@ -231,8 +231,11 @@ func (m *model) endInQueue(req request, waited time.Duration, load Load, now tim
 		}
 		m.recordConfirmed(req, now)
 	}
-	if m.multiLock && req.timeout > 0 {
+	switch {
+	case m.multiLock && req.timeout > 0:
 		m.restUntil = now.Add(m.restAfter(waited, req.timeout))
+	case req.hasTimedOut(now):
+		m.restUntil = now.Add(m.restAmongRivals(load, req.timeout))
 	}
 }
 

@@ -60,8 +60,9 @@ func TestModel_Table(t *testing.T) {
 		"overloaded for another class": {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms}, request: long, want: 100},
 		"overload has ended":           {history: timeOut(6*time.Second, Load{}), load: Load{Pace: 100 * ms}, request: short, want: 20},
 
-		"many rivals, resting":  {history: queuedAfterTimeout(manyRivals), load: Load{Pace: 100 * ms, Rivals: manyRivals}, request: short},
-		"fewer rivals, no rest": {history: queuedAfterTimeout(manyRivals - 1), load: Load{Pace: 100 * ms, Rivals: manyRivals - 1}, request: short, want: 1},
+		"many rivals, resting":         {history: queuedAfterTimeout(manyRivals), load: Load{Pace: 100 * ms, Rivals: manyRivals}, request: short},
+		"many rivals, after a timeout": {history: timeOut(0, Load{Rivals: manyRivals}), load: Load{Pace: 100 * ms, Rivals: manyRivals}, request: short},
+		"fewer rivals, no rest":        {history: queuedAfterTimeout(manyRivals - 1), load: Load{Pace: 100 * ms, Rivals: manyRivals - 1}, request: short, want: 1},
 
 		"busy lock that looks fast":    {load: Load{Pace: ms, Batch: 50}, request: short, want: 26},
 		"busy lock among rivals":       {load: Load{Pace: 100 * ms, Batch: 50, Rivals: 3}, request: short, want: 5},
