@@ -1,52 +1,111 @@
 package protocol_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// The controller pauses only for Shared holders that write to the lock, and longer while one of them is late.
-func TestGapAfterWrite_Table(t *testing.T) {
-	const write = 30 * time.Millisecond
-	reader := v1alpha1.Hold{Owner: "a", Mode: v1alpha1.Shared, LeaseDurationSeconds: new(int32(15))}
+var gapNow = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// renewedAgo returns Shared holds with the default lease, which were renewed at the given times before gapNow.
+func renewedAgo(ages ...time.Duration) []v1alpha1.Hold {
+	var holds []v1alpha1.Hold
+	for i, age := range ages {
+		holds = append(holds, v1alpha1.Hold{
+			Owner: fmt.Sprint(i), Mode: v1alpha1.Shared, LeaseDurationSeconds: new(int32(15)), RenewTime: metav1.NewMicroTime(gapNow.Add(-age)),
+		})
+	}
+	return holds
+}
+
+// The controller pauses only for Shared holders that write to the lock, and longer while their renewals need it.
+func TestGapLeft_Table(t *testing.T) {
+	const (
+		ms                          = time.Millisecond
+		write                       = 30 * ms
+		renewed, due, late, expired = 4 * time.Second, 5 * time.Second, 8 * time.Second, 15 * time.Second
+	)
+	mutex := renewedAgo(due)
+	mutex[0].Mode = v1alpha1.Exclusive
+	job := renewedAgo(due)
+	job[0].LeaseDurationSeconds = nil
 	for name, c := range map[string]struct {
-		hold            v1alpha1.Hold
-		unchanged, want time.Duration
+		holds               []v1alpha1.Hold
+		conflicted          bool
+		took, elapsed, want time.Duration
 	}{
-		"mutex":           {hold: v1alpha1.Hold{Owner: "a", Mode: v1alpha1.Exclusive, LeaseDurationSeconds: new(int32(15))}, unchanged: 6 * time.Second},
-		"Job":             {hold: v1alpha1.Hold{Owner: "a", Mode: v1alpha1.Shared}, unchanged: time.Hour},
-		"renewed":         {hold: reader, unchanged: 4 * time.Second, want: write},
-		"slightly late":   {hold: reader, unchanged: 5100 * time.Millisecond, want: write + 100*time.Millisecond},
-		"very late":       {hold: reader, unchanged: 10 * time.Second, want: protocol.MaxGap},
-		"lease has ended": {hold: reader, unchanged: 15 * time.Second, want: write},
+		"mutex":                        {holds: mutex, took: write},
+		"Job":                          {holds: job, took: write},
+		"nothing is due":               {holds: renewedAgo(renewed), took: write, elapsed: 10 * ms, want: 20 * ms},
+		"after one very slow write":    {holds: renewedAgo(renewed), took: time.Second, want: protocol.MaxGap},
+		"due":                          {holds: renewedAgo(due), took: write, elapsed: 100 * ms, want: 150 * ms},
+		"due, slow writes":             {holds: renewedAgo(due), took: 200 * ms, want: 800 * ms},
+		"due, and another was stored":  {holds: renewedAgo(due, ms), took: write, elapsed: 100 * ms},
+		"due, beside a new grant":      {holds: renewedAgo(due, 90*ms), took: write, elapsed: 100 * ms, want: 150 * ms},
+		"crashed":                      {holds: renewedAgo(late), took: write, elapsed: protocol.MaxGap},
+		"crashed, beside live holders": {holds: renewedAgo(late, ms), took: write, elapsed: 100 * ms},
+		"lease has ended":              {holds: renewedAgo(expired), took: write, want: write},
+		"late, and being stored":       {holds: renewedAgo(late, due, 50*ms), took: write, elapsed: time.Second, want: 200 * ms},
+		"late, and none is stored":     {holds: renewedAgo(late, due), took: write, elapsed: time.Second},
+		"late, for too long":           {holds: renewedAgo(late, due, 50*ms), took: write, elapsed: 3 * time.Second},
+		"conflict":                     {holds: renewedAgo(due), conflicted: true, took: write},
+		"conflict, late":               {holds: renewedAgo(late, due), conflicted: true, took: write, want: protocol.MaxGap},
 	} {
-		facts := map[string]protocol.HoldFacts{"a": {Unchanged: c.unchanged}}
-		if got := protocol.GapAfterWrite([]v1alpha1.Hold{c.hold}, facts, write); got != c.want {
+		ages := map[string]time.Duration{}
+		for _, h := range c.holds {
+			ages[h.Owner] = gapNow.Sub(h.RenewTime.Time)
+		}
+		gap := protocol.Gap{Began: gapNow.Add(-c.elapsed), Took: c.took, Holds: c.holds, Conflicted: c.conflicted}
+		if got := gap.Left(gapNow, func(owner string) time.Duration { return ages[owner] }); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
 }
 
-// After a conflict, only the leader retries a Shared lock at once.
-func TestGapAfterConflict_Table(t *testing.T) {
+// After a conflict, a follower leaves a Shared lock alone while another writer keeps granting it.
+func TestGapLeftForLeader_Table(t *testing.T) {
 	const write = 200 * time.Millisecond
 	for name, c := range map[string]struct {
-		mode            v1alpha1.Mode
-		leads           bool
-		unchanged, want time.Duration
+		mode                      v1alpha1.Mode
+		conflicted                bool
+		elapsed, sinceGrant, want time.Duration
 	}{
-		"leader":              {mode: v1alpha1.Shared, leads: true},
-		"leader, late holder": {mode: v1alpha1.Shared, leads: true, unchanged: 10 * time.Second},
-		"follower":            {mode: v1alpha1.Shared, want: 4 * write},
-		"follower, mutex":     {mode: v1alpha1.Exclusive},
+		"successful write":   {mode: v1alpha1.Shared},
+		"mutex":              {mode: v1alpha1.Exclusive, conflicted: true},
+		"conflict":           {mode: v1alpha1.Shared, conflicted: true, sinceGrant: time.Hour, want: 4 * write},
+		"leader is granting": {mode: v1alpha1.Shared, conflicted: true, elapsed: 2 * time.Second, sinceGrant: write, want: 3 * write},
+		"leader has stopped": {mode: v1alpha1.Shared, conflicted: true, elapsed: 2 * time.Second, sinceGrant: 4 * write},
+		"endless grants":     {mode: v1alpha1.Shared, conflicted: true, elapsed: 3 * time.Second},
 	} {
-		holds := []v1alpha1.Hold{{Owner: "a", Mode: c.mode, LeaseDurationSeconds: new(int32(15))}}
-		facts := map[string]protocol.HoldFacts{"a": {Unchanged: c.unchanged}}
-		if got := protocol.GapAfterConflict(holds, facts, write, c.leads); got != c.want {
+		holds := renewedAgo(0)
+		holds[0].Mode = c.mode
+		var turnover protocol.Turnover
+		for _, token := range []int64{1, 2} {
+			turnover = turnover.Observe(v1alpha1.DistLockStatus{FencingToken: token}, gapNow.Add(-c.sinceGrant))
+		}
+		gap := protocol.Gap{Began: gapNow.Add(-c.elapsed), Took: write, Holds: holds, Conflicted: c.conflicted}
+		if got := gap.LeftForLeader(gapNow, turnover); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// The holder that has been due longest renews first, and the list breaks ties.
+func TestRenewalsAhead_Table(t *testing.T) {
+	const second = time.Second
+	holds := renewedAgo(6*second, 7*second, 6*second, second, 9*second, 9*second, 9*second)
+	holds[4].RevokeTime = new(metav1.NewMicroTime(gapNow))
+	holds[5].LeaseDurationSeconds = nil
+	holds[6].LeaseDurationSeconds = new(int32(60))
+	for owner, want := range map[string]int{"1": 0, "0": 1, "2": 2, "3": 3, "no holder": 0} {
+		if got := protocol.RenewalsAhead(holds, owner, gapNow); got != want {
+			t.Errorf("%s: got %d, want %d", owner, got, want)
 		}
 	}
 }

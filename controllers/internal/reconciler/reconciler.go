@@ -64,7 +64,7 @@ type Reconciler struct {
 	sleep      func(time.Duration)
 	wake       func(types.NamespacedName)
 	hubWorkers *hubWorkers
-	gaps       gaps
+	gaps       *gaps
 
 	// The stages of read.
 	locks      *lockReader
@@ -98,7 +98,7 @@ func New(o Options) *Reconciler {
 	requests := &requestWriter{live: c.Live, index: m.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip, onGiveUp: o.OnGiveUp}
 	return &Reconciler{
 		cluster: c, memory: m, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
-		hubWorkers: newHubWorkers(),
+		hubWorkers: newHubWorkers(), gaps: newGaps(c, m.Tracker),
 
 		locks:      &lockReader{memory: m},
 		holds:      &holdReader{index: m.Index, tracker: m.Tracker, pods: o.Pods},
@@ -136,7 +136,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 		r.pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
 		return r.reconcileOutOfScope(ctx, key)
 	}
-	if left := r.gaps.take(key, r.cluster.Clock.Now()); left > 0 {
+	if left := r.gaps.take(key); left > 0 {
 		return left, nil
 	}
 	after, err := r.reconcile(ctx, key)
@@ -150,7 +150,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
 	d, err := r.decide(ctx, key, fromCache)
 	for retries := conflictBackoff; isStale(err) && retries.Steps > 0; {
-		if left := r.gaps.take(key, r.cluster.Clock.Now()); left > 0 {
+		if left := r.gaps.take(key); left > 0 {
 			return left, nil
 		}
 		r.sleep(retries.Step())
@@ -215,11 +215,8 @@ func (r *Reconciler) store(ctx context.Context, s snapshot, next protocol.State)
 	began := clock.Now()
 	stored, err := storeStatus(ctx, r.cluster.Client, s.Lock, next)
 	took := clock.Since(began)
-	switch {
-	case isStale(err):
-		r.gaps.begin(s.Key, clock.Now(), protocol.GapAfterConflict(s.Lock.Status.Holders, s.Observed.Holds, took, r.cluster.Leads()))
-	case stored != s.Lock:
-		r.gaps.begin(s.Key, clock.Now(), protocol.GapAfterWrite(stored.Status.Holders, s.Observed.Holds, took))
+	if isStale(err) || stored != s.Lock {
+		r.gaps.begin(stored, took, isStale(err))
 	}
 	return stored, err
 }

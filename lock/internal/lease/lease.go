@@ -163,7 +163,8 @@ func (l *Lease) RaiseToken(ctx context.Context, token int64) error {
 		return nil
 	}
 	for loop := retry.NewLoop(); ; {
-		err := l.hedge(ctx, stepsOf(retry.Backoff()), func(ctx context.Context, conn *transport.Conn) error {
+		delays := retry.Backoff()
+		err := l.hedge(ctx, delays.Step, func(ctx context.Context, conn *transport.Conn) error {
 			return l.update(ctx, conn, func(s protocol.State) (protocol.State, error) { return s.Mark(l.Hold.Owner, l.Hold.Token, token) })
 		})
 		if retry.After(err) == 0 { // only a throttled write is retried

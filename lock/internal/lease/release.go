@@ -92,7 +92,7 @@ func (l *Lease) sendRelease(ctx context.Context) error {
 		}
 		began, delays := l.backend.Now(), retry.Backoff()
 		delays.Duration /= 10 // waiters are blocked
-		err := l.hedge(ctx, stepsOf(delays), l.releaseOnce)
+		err := l.hedge(ctx, delays.Step, l.releaseOnce)
 		if errors.Is(err, view.ErrNotWritten) { // the lock has turned out to be busy
 			continue
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -127,13 +126,17 @@ func (l *Lease) Confirm(ctx context.Context) error {
 // renew renews the hold, and binds it to the session unless that is nil. Errors other than ErrLost and
 // ErrRevoked can be retried.
 func (l *Lease) renew(ctx context.Context, join Session) error {
-	delayAfter := stepsOf(retry.Backoff())
+	delays, turn := retry.Backoff(), &turn{lease: l}
+	nextDelay := delays.Step
 	if l.granted.Mode == v1alpha1.Shared {
-		delayAfter = l.sharedRetries()
+		nextDelay = turn.delay
 	}
-	err := l.hedge(ctx, delayAfter, func(ctx context.Context, conn *transport.Conn) error {
+	err := l.hedge(ctx, nextDelay, func(ctx context.Context, conn *transport.Conn) error {
 		sent := l.backend.Now()
 		err := l.update(ctx, conn, func(s protocol.State) (protocol.State, error) {
+			if turn.yields(s) {
+				return s, errYielded
+			}
 			if join != nil {
 				return s.BindToSession(l.Hold.Owner, l.Hold.Token, join.Ref(), sent.Wall)
 			}
@@ -148,19 +151,6 @@ func (l *Lease) renew(ctx context.Context, join Session) error {
 		l.stopJoining()
 	}
 	return l.describe("renewing", err)
-}
-
-// sharedRetries spreads the renewals of a busy lock. The first retry is prompt, to use the gap after the controller's
-// write. Further conflicts are probably with other renewals, and each costs the API server about as much as a success,
-// so the delay grows to several times the duration of an attempt.
-func (l *Lease) sharedRetries() retryPolicy {
-	const maxAttemptsApart, attemptsLeft = 6, 4
-	attemptsApart := 0
-	return func(took time.Duration) time.Duration {
-		window := max(min(time.Duration(attemptsApart)*took, l.Remaining()/attemptsLeft), 0)
-		attemptsApart = min(2*attemptsApart+1, maxAttemptsApart)
-		return l.Duration/1000 + rand.N(1+window)
-	}
 }
 
 func (l *Lease) recordRenewal(sent clock.Instant, bound bool) {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -21,27 +20,18 @@ import (
 // HedgeDelay is how long a write waits for a response before it starts another attempt.
 func (l *Lease) HedgeDelay() time.Duration { return min(l.Duration/5, retry.RequestTimeout/2) }
 
-// retryPolicy returns the delay before the attempt that follows a failed one of this duration.
-type retryPolicy func(took time.Duration) time.Duration
-
-func stepsOf(delays wait.Backoff) retryPolicy {
-	return func(time.Duration) time.Duration { return delays.Step() }
-}
-
 // hedge runs attempts until one succeeds or finds the hold gone or revoked, for at most one lease. It
 // retries conflicts. If a response is late, it starts another attempt on a new connection and keeps
 // waiting for the first, because the API server might only be slow. It returns any other error once no
 // attempt is in flight.
-func (l *Lease) hedge(ctx context.Context, delayAfter retryPolicy, attempt func(context.Context, *transport.Conn) error) error {
+func (l *Lease) hedge(ctx context.Context, nextDelay func() time.Duration, attempt func(context.Context, *transport.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*l.HedgeDelay())
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
 	var last atomic.Pointer[transport.Conn] // nil until the latest attempt has started
 	results, inFlight := make(chan error), 0
-	var began time.Time // of the latest attempt
 	start := func(delay time.Duration) {
-		began = time.Now().Add(delay)
 		inFlight++
 		last.Store(nil)
 		running.Go(func() {
@@ -60,12 +50,13 @@ func (l *Lease) hedge(ctx context.Context, delayAfter retryPolicy, attempt func(
 		case err := <-results:
 			inFlight--
 			gone := errors.Is(err, protocol.ErrNotHeld) || errors.Is(err, protocol.ErrRevoked)
-			lastAttemptFailed := inFlight == 0 && !apierrors.IsConflict(err)
+			contended := apierrors.IsConflict(err) || errors.Is(err, errYielded)
+			lastAttemptFailed := inFlight == 0 && !contended
 			futile := gone || errors.Is(err, view.ErrNotWritten)
 			if err == nil || futile || lastAttemptFailed {
 				return err
 			}
-			start(max(delayAfter(max(time.Since(began), 0)), retry.After(err)))
+			start(max(nextDelay(), retry.After(err)))
 		case <-time.After(l.HedgeDelay()):
 			l.backend.Renewals.Replace(last.Load()) //nolint:contextcheck // a connection outlives the request
 			start(0)

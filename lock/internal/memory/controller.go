@@ -61,7 +61,6 @@ func firstWaiters(s protocol.State, waiting []*claim) []*claim {
 type decision struct {
 	next    protocol.State
 	effects protocol.Effects
-	holds   map[string]protocol.HoldFacts
 }
 
 // decide takes time independent of the number of waiters, unless a hold expires.
@@ -74,7 +73,7 @@ func (c *Cluster) decide(e *entry) decision {
 	if len(effects.Expired) > 0 { // that also ends the other claims of its client, wherever they are
 		next, effects = protocol.Decide(s, c.gather(e, slices.Concat(waiting, c.waiting[line{e.lock.Name, true}])), time.Now())
 	}
-	return decision{next: next, effects: effects, holds: o.Holds}
+	return decision{next: next, effects: effects}
 }
 
 func (c *Cluster) reconcile(name string) {
@@ -88,6 +87,10 @@ func (c *Cluster) reconcile(name string) {
 		return
 	}
 	if e.writing {
+		return
+	}
+	if left := e.gapLeft(); left > 0 {
+		c.requeue(e, left)
 		return
 	}
 	d := c.decide(e)
@@ -115,11 +118,16 @@ func (c *Cluster) apply(e *entry, d decision) {
 			i++
 		}
 	}
+	c.requeue(e, effects.RequeueAfter)
+}
+
+// requeue replaces the time of a lock's next reconcile. Zero means none.
+func (c *Cluster) requeue(e *entry, delay time.Duration) {
 	if e.timer != nil {
 		e.timer.Stop()
 	}
-	if effects.RequeueAfter > 0 {
-		e.timer = c.after(effects.RequeueAfter, func() { c.dirty.Insert(name) })
+	if name := e.lock.Name; delay > 0 {
+		e.timer = c.after(delay, func() { c.dirty.Insert(name) })
 	}
 }
 

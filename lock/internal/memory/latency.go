@@ -57,17 +57,14 @@ func (c *Cluster) delayOf(req *http.Request, body []byte) time.Duration {
 func (c *Cluster) storeSlowly(e *entry, d decision) {
 	read, began := e.lock, time.Now()
 	e.writing = true
-	resume := func() {
+	store := func() {
 		e.writing = false
 		c.dirty.Insert(read.Name)
-	}
-	store := func() {
-		if e.lock != read {
-			resume()
-			return
+		conflicted := e.lock != read
+		if !conflicted {
+			c.apply(e, d)
 		}
-		c.apply(e, d)
-		c.after(protocol.GapAfterWrite(d.next.Status.Holders, d.holds, time.Since(began)), resume)
+		e.gap = protocol.Gap{Began: time.Now(), Took: time.Since(began), Holds: e.lock.Status.Holders, Conflicted: conflicted}
 	}
 	write := func() { c.after(c.writeDelay(e), store) }
 	process := c.latency.Process
@@ -79,6 +76,20 @@ func (c *Cluster) storeSlowly(e *entry, d decision) {
 		process(d.next.Status)
 		c.transact(write)
 	}()
+}
+
+// gapLeft returns how much longer the controller leaves a lock to other writers, or zero.
+func (e *entry) gapLeft() time.Duration {
+	left := e.gap.Left(time.Now(), func(owner string) time.Duration {
+		if seen, holds := e.holds[owner]; holds {
+			return time.Since(seen.Changed)
+		}
+		return 0
+	})
+	if left == 0 {
+		e.gap = protocol.Gap{}
+	}
+	return left
 }
 
 // after runs f in a later transaction.

@@ -70,8 +70,8 @@ func (r rhythm) pause(now time.Time, combined bool, overdue time.Duration, rando
 	if combined && now.Sub(r.streakBegan) > maxStreak {
 		pause = max(pause, r.gap())
 	}
-	if overdue > 0 {
-		pause = max(pause, protocol.Gap(r.took, overdue))
+	if overdue > 0 { // the gap grows, because a distant holder needs more time between its read and its write
+		pause = max(pause, min(r.took+overdue, protocol.LongestGap(r.took)))
 	}
 	return pause - now.Sub(r.lastWrite)
 }
