@@ -84,7 +84,7 @@ func (b costlyBody) Read(p []byte) (int, error) {
 // An overloaded semaphore keeps its long holders and keeps serving requests, although a few concurrent writes would
 // saturate the API server. Each request that is not served reports contention.
 func TestBusyLock_SmallAPIServer_Slow(t *testing.T) {
-	const longHolders, minPerSecond = 3, 12
+	const longHolders, minPerSecond = 10, 12
 	simulate(t, "30 clients", func(t *testing.T, s *locktest.Server) {
 		withPermits(s, 50)
 		server := newSmallServer(t, s)

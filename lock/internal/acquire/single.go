@@ -200,7 +200,15 @@ func (s *single) observe(ctx context.Context, lock *v1alpha1.DistLock) outcome {
 		return s.report(ctx, lock, s.decide(lock).denied)
 	}
 	s.reportPosition()
-	return outcome{state: pending}
+	if s.leftToController.IsZero() || view.IsOlder(lock, s.seen) {
+		return outcome{state: pending}
+	}
+	denied := s.decide(lock).denied
+	if denied != nil { // the controller is no longer to blame, so the request needs no read at that deadline
+		s.leftToController = time.Time{}
+		s.schedulePoll()
+	}
+	return s.report(ctx, lock, denied)
 }
 
 // checkGrant fails with ErrLost if a lagging watch delivers a hold that a live read has shown to be gone.
@@ -237,8 +245,14 @@ func (s *single) poll(ctx context.Context) outcome {
 		return outcomeOf(err)
 	}
 	s.reportPosition()
-	s.schedule(max(wait.Jitter(interval, 0.3)-s.now().Observed(s.leaseStart), interval/4))
+	s.schedulePoll()
 	return o
+}
+
+// schedulePoll schedules the next poll for one interval after the last read.
+func (s *single) schedulePoll() {
+	interval := s.interval()
+	s.schedule(max(wait.Jitter(interval, 0.3)-s.now().Observed(s.leaseStart), interval/4))
 }
 
 // postponesPoll reports whether a poll would wait for other requests. It would then delay them, and keep this request

@@ -75,7 +75,7 @@ func looksBusy(status v1alpha1.DistLockStatus, now time.Time) bool {
 			recent++
 		}
 	}
-	isFull := len(status.Holders) >= busyHolds && status.Waiting > 0
+	isFull := len(status.Holders) >= busyHolds && len(status.Queue) > 0 // without a controller, status.waiting stays high
 	return recent >= busyHolds || isFull
 }
 

@@ -57,8 +57,6 @@ type View struct {
 type Snapshot struct {
 	Lock *v1alpha1.DistLock
 	Sent clock.Instant
-	// Took is the duration of the request.
-	Took time.Duration
 }
 
 // New returns a View that has observed nothing.
@@ -108,14 +106,13 @@ func (v *View) Version() int64 {
 // LastRead returns the last successful live read, or nil.
 func (v *View) LastRead() *Snapshot { return v.lastRead.Load() }
 
-// MinPollInterval returns how old a read may be that serves a poll, given how long the last one took. It keeps the polls of
-// many clients from crowding out the writes on a slow API server.
+// MinPollInterval returns how old a version of a busy lock may be that serves a poll. A read costs time for each holder,
+// so the polls of many clients would crowd out the writes.
 func (v *View) MinPollInterval() time.Duration {
-	const readsApart = 8
-	if last := v.LastRead(); last != nil {
-		return readsApart * min(last.Took, time.Second/2)
-	}
-	return 0
+	const perHolderAndClient = 3 * time.Millisecond
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return min(time.Duration(len(v.holds)*(1+len(v.rivals)))*perHolderAndClient, busyMemory/2)
 }
 
 // HasDone reports whether the newest version records run-once work.
@@ -188,7 +185,7 @@ func (v *View) Read(ctx context.Context, after clock.Instant) (*Snapshot, error)
 		return nil, ctx.Err()
 	}
 	if last, newest := v.LastRead(), v.Latest(); newest != nil && last != nil && last.Sent.Mono > after.Mono {
-		return &Snapshot{Lock: newest, Sent: last.Sent, Took: last.Took}, nil
+		return &Snapshot{Lock: newest, Sent: last.Sent}, nil
 	}
 	read, err := v.fetch(ctx, v.conn, retry.RequestTimeout)
 	if err != nil {
@@ -209,7 +206,7 @@ func (v *View) fetch(ctx context.Context, conn *transport.Conn, timeout time.Dur
 	}
 	v.observe(lock, known)
 	v.stale.CompareAndSwap(stale, nil)
-	read := &Snapshot{Lock: lock, Sent: sent, Took: v.now().Observed(sent)}
+	read := &Snapshot{Lock: lock, Sent: sent}
 	v.lastRead.Store(read)
 	return read, nil
 }
@@ -234,17 +231,22 @@ func (v *View) IsStale(lock *v1alpha1.DistLock) bool {
 }
 
 // ExpireOrOpen applies a transition that is due because the lock was observed unchanged for long
-// enough: it either expires one hold, which it returns, or ends a cooldown.
+// enough: it either expires one hold, which it returns, or ends a cooldown. On a busy lock, it gives the controller
+// time to expire the hold, because every waiter would try at once.
 func (v *View) ExpireOrOpen(s protocol.State) (protocol.State, *v1alpha1.Hold) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	now := v.now()
+	var leftToController time.Duration
+	if v.route.isThroughClaims(time.Now()) {
+		leftToController = maxControllerWait
+	}
 	for _, h := range s.Status.Holders {
 		seen := v.holds[h.Owner]
 		if seen.Token != h.FencingToken || seen.RenewTime != h.RenewTime.UnixMicro() {
 			continue // the observation is of another version
 		}
-		if !protocol.HoldIsStale(h, now.Observed(seen.Changed)) {
+		if !protocol.HoldIsStale(h, now.Observed(seen.Changed)-leftToController) {
 			continue
 		}
 		if next, err := s.Expire(h.Owner, h.FencingToken, now.Observed(seen.First), now.Wall); err == nil {

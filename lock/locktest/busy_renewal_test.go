@@ -1,0 +1,149 @@
+package locktest_test
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+// Holders that began together take turns to renew, and so waste few writes. One that has crashed delays the others
+// only briefly.
+func TestSharedRenewal_TakesTurns(t *testing.T) {
+	const holders = 10
+	for name, crashes := range map[string]bool{"healthy": false, "the first has crashed": true} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			withPermits(s, holders)
+			var stored, conflicts atomic.Int64
+			count := func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+				response, err := next.RoundTrip(req)
+				switch {
+				case err != nil || req.Method != http.MethodPut:
+				case response.StatusCode == http.StatusConflict:
+					conflicts.Add(1)
+				default:
+					stored.Add(1)
+				}
+				return response, err
+			}
+			first, w := wiredClient(t, s)
+			acquireEach(t, first, []string{"a"})
+			if crashes {
+				w.fail(outages["silent"])
+			}
+			for range holders - 1 {
+				acquireEach(t, faultyClient(t, s, count), []string{"a"})
+			}
+			stored.Store(0)
+			s.SetLatency(locktest.Latency{Write: func() time.Duration { return 100 * time.Millisecond }})
+			defer w.fail(nil)
+			advance(9 * time.Second)
+			if stored.Load() != holders-1 {
+				t.Errorf("%d holders have renewed within four seconds", stored.Load())
+			}
+			advance(5 * time.Second)
+			if conflicts.Load() > holders/2 {
+				t.Errorf("%d renewals and %d conflicts", stored.Load(), conflicts.Load())
+			}
+		})
+	}
+}
+
+// fullSemaphore makes a client wait for the busy semaphore a with many requests. One of the holders has crashed. It
+// returns a function that waits for the requests.
+func fullSemaphore(t *testing.T, s *locktest.Server, u *unluckyClient, requests int) (wait func()) {
+	crashed, w := wiredClient(t, s)
+	acquireEach(t, crashed, []string{"a"})
+	w.fail(outages["silent"])
+	s.Hold("a", lock.Lease(3*time.Second)) // its renewals show the lock as busy
+	withPermits(s, bystanders+2)
+	var running sync.WaitGroup
+	for range requests {
+		running.Go(func() { fixture.Must(t, u.Do(t.Context(), "a", nothing, lock.Wait(10*time.Minute))) })
+	}
+	return func() {
+		running.Wait()
+		w.fail(nil)
+	}
+}
+
+// The waiters of a busy lock leave a crashed holder to the controller, unless that is down.
+func TestBusyLock_CrashedHolder(t *testing.T) {
+	const requests = 30
+	simulate(t, "slow controller", func(t *testing.T, s *locktest.Server) {
+		u := newUnluckyClient(t, s)
+		wait := fullSemaphore(t, s, u, requests)
+		advance(16 * time.Second)
+		u.takeWrites()
+		restart := s.StopController()
+		advance(4500 * time.Millisecond)
+		u.wantWrites(t, "")
+		restart()
+		wait()
+	})
+	simulate(t, "controller is down", func(t *testing.T, s *locktest.Server) {
+		u := newUnluckyClient(t, s)
+		began := time.Now()
+		wait := fullSemaphore(t, s, u, 3)
+		advance(time.Second)
+		s.StopController()
+		wait()
+		if took := time.Since(began); took > 30*time.Second {
+			t.Errorf("the requests took %s", took)
+		}
+	})
+}
+
+// Requests that found room, but then had to queue, share their client's polls.
+func TestBusyLock_QueuedRequestsShareReads(t *testing.T) {
+	const requests = 40
+	simulate(t, "one permit", func(t *testing.T, s *locktest.Server) {
+		u := newUnluckyClient(t, s)
+		withPermits(s, bystanders+1)
+		restart := s.StopController()
+		time.AfterFunc(500*time.Millisecond, restart)
+		var calls sync.WaitGroup
+		calls.Go(func() {
+			results := every(10*time.Millisecond, requests, func() error {
+				return u.Do(t.Context(), "a", workFor(2*time.Second), lock.Wait(10*time.Minute))
+			})
+			wantNoErrors(t, results.errorsExcept(nil))
+		})
+		advance(600 * time.Millisecond)
+		before := u.requests.Load()
+		advance(1500 * time.Millisecond)
+		if reads := u.requests.Load() - before; reads > 2 {
+			t.Errorf("%d reads for %d waiting requests", reads, requests)
+		}
+		calls.Wait()
+	})
+}
+
+// Without a controller, the count of waiters stays high. That must not keep requests with a short timeout from free permits.
+func TestBusyLock_OutageAfterOverload(t *testing.T) {
+	simulate(t, "outdated count", func(t *testing.T, s *locktest.Server) {
+		u := newUnluckyClient(t, s)
+		s.Hold("a", lock.Lease(3*time.Second))
+		withPermits(s, bystanders+1)
+		crowd, cancel := context.WithCancel(t.Context())
+		other := s.Client()
+		var calls sync.WaitGroup
+		for range 100 {
+			calls.Go(func() { _ = other.Do(crowd, "a", nothing) })
+		}
+		advance(5 * time.Second)
+		s.StopController()
+		cancel()
+		calls.Wait()
+		withPermits(s, 50)
+		advance(10 * time.Second)
+		results := every(time.Second, 10, func() error { return u.Do(t.Context(), "a", nothing, lock.Wait(2*time.Second)) })
+		wantNoErrors(t, results.errorsExcept(nil))
+	})
+}
