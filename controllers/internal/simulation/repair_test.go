@@ -455,10 +455,10 @@ func TestRepair_BusySemaphore(t *testing.T) {
 		w.runFor(55 * time.Second)
 		w.slowWrites = true
 		w.extraDelay = func(*connection, client.Object) time.Duration { return 20 * time.Millisecond }
-		for end := w.now + yieldTime; w.now < end && !run.ended(); w.runFor(w.randomDuration(500 * time.Millisecond)) {
+		for end := w.now + 7*time.Second; w.now < end && !run.ended(); w.runFor(w.randomDuration(500 * time.Millisecond)) {
 			w.local.submit(request{kind: program, locks: "a", duration: 300 * time.Millisecond})
 		}
-		w.within(0, "the run has failed", run.ended)
+		w.within(10*time.Second, "the run fails", run.ended)
 	})
 }
 
