@@ -55,6 +55,23 @@ func TestSharedRenewal_TakesTurns(t *testing.T) {
 	}
 }
 
+// A distant holder has no time to wait for its turn, least of all behind one that has crashed.
+func TestSharedRenewal_SlowHolderDoesNotWait(t *testing.T) {
+	simulate(t, "three seconds per request", func(t *testing.T, s *locktest.Server) {
+		withPermits(s, 2)
+		crashed, crashedWire := wiredClient(t, s)
+		distant, distantWire := wiredClient(t, s)
+		acquireEach(t, crashed, []string{"a"})
+		h := acquireEach(t, distant, []string{"a"})[0]
+		crashedWire.fail(outages["silent"])
+		distantWire.delay(2900 * time.Millisecond)
+		advance(14 * time.Second)
+		fixture.Must(t, causeOf(h))
+		crashedWire.fail(nil)
+		distantWire.delay(0)
+	})
+}
+
 // fullSemaphore makes a client wait for the busy semaphore a with many requests. One of the holders has crashed. It
 // returns a function that waits for the requests.
 func fullSemaphore(t *testing.T, s *locktest.Server, u *unluckyClient, requests int) (wait func()) {

@@ -32,12 +32,13 @@ type turn struct {
 }
 
 // yields reports whether an attempt must wait for other renewals. Only the first does, because a holder that is due
-// might have crashed.
+// might have crashed. One that is late, after an outage or a slow read, has no time for that.
 func (t *turn) yields(s protocol.State) bool {
 	ahead := protocol.RenewalsAhead(s.Status.Holders, t.lease.Hold.Owner, t.lease.backend.Now().Wall)
 	t.ahead.Store(int64(ahead))
 	isFirst := !t.began.Swap(true)
-	return isFirst && ahead > 0
+	hasTime := t.lease.Remaining() > t.lease.Duration/2
+	return isFirst && hasTime && ahead > 0
 }
 
 // delay returns the time until the attempt that follows a conflict or a yield. The first in line retries promptly, to use
