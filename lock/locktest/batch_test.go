@@ -178,18 +178,20 @@ func TestBatch_LeavesGapForLateRenewal(t *testing.T) {
 	})
 }
 
-// A client whose goroutines pass a mutex to each other lets the controller queue another client's waiter.
+// A client that acquires a mutex in a loop lets the controller queue another client's waiter.
 func TestBatch_LeavesGapForController(t *testing.T) {
-	simulate(t, "mutex", func(t *testing.T, s *locktest.Server) {
-		s.SetLatency(locktest.Latency{Lag: 5 * time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond }})
-		w := &load.Workload{Clients: []*lock.Client{s.Client()}, Lock: "a", Timeout: time.Minute, Period: 8 * time.Second}
-		done := background(func() error { return w.Loop(t.Context(), 5).Err })
-		advance(4 * time.Second)
-		if err := s.Client().Do(t.Context(), "a", nothing, lock.Wait(2*time.Second)); err != nil {
-			t.Error(err)
-		}
-		fixture.Must(t, <-done)
-	})
+	for name, callers := range map[string]int{"one caller": 1, "five callers": 5} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			s.SetLatency(locktest.Latency{Lag: 5 * time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond }})
+			w := &load.Workload{Clients: []*lock.Client{s.Client()}, Lock: "a", Timeout: time.Minute, Period: 8 * time.Second}
+			done := background(func() error { return w.Loop(t.Context(), callers).Err })
+			advance(4 * time.Second)
+			if err := s.Client().Do(t.Context(), "a", nothing, lock.Wait(2*time.Second)); err != nil {
+				t.Error(err)
+			}
+			fixture.Must(t, <-done)
+		})
+	}
 }
 
 // A release grants the lock to the client's next goroutine in the same write, with a greater token. That

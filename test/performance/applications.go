@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/load"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -108,16 +110,20 @@ func (s *testbed) prepareApplications(ctx context.Context) (time.Duration, error
 	if err != nil {
 		return 0, err
 	}
-	var began time.Time
+	var total time.Duration
 	for written := -2 * warmUp; written < writeSamples; written += 2 {
-		if written == 0 {
-			began = time.Now()
+		if written%10 == 0 { // otherwise the client would leave its gaps within the measured time
+			faults.Pause(ctx, protocol.MaxGap)
 		}
+		began := time.Now()
 		if err := runOnce(ctx, process); err != nil {
 			return 0, err
 		}
+		if written >= 0 {
+			total += time.Since(began)
+		}
 	}
-	write := time.Since(began) / writeSamples
+	write := total / writeSamples
 	s.record("One write", "Mean, ms", ms(write))
 	return write, nil
 }

@@ -188,7 +188,7 @@ func (v *View) startRoundLocked(round int, delay time.Duration, startNext func()
 	if v.PrefersClaims() { // the rival is then the controller, which leaves gaps
 		r = r.withShortBackoff()
 	}
-	delay = max(delay, r.pause(time.Now(), len(b.pending) > 1, v.renewalOverdue(), rand.Float64()))
+	delay = max(delay, r.pause(time.Now(), v.renewalOverdue(), rand.Float64()))
 	if delay == 0 {
 		go run()
 		return

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// maxStreak is how long batches with several changes follow each other without a gap. It bounds how long the
-	// controller can't queue another client's waiter.
-	maxStreak = 500 * time.Millisecond
+	// maxStreak is how long writes follow each other without a gap. It bounds how long the controller can't queue
+	// another client's waiter.
+	maxStreak = time.Second
 	// slowWrite is the duration from which a write indicates a saturated API server.
 	slowWrite = 250 * time.Millisecond
 	// readAndWrite is how many of this client's writes last long enough for another writer to read and write.
@@ -63,11 +63,11 @@ func (r rhythm) isSlow() bool { return r.took > slowWrite }
 
 func (r rhythm) gap() time.Duration { return min(readAndWrite*r.took, protocol.MaxGap) }
 
-// pause returns how long the next write must wait, which can be negative. combined means that it has several
-// changes, overdue is the result of renewalOverdue, and random is in [0, 1).
-func (r rhythm) pause(now time.Time, combined bool, overdue time.Duration, random float64) time.Duration {
+// pause returns how long the next write must wait, which can be negative. overdue is the result of
+// renewalOverdue, and random is in [0, 1).
+func (r rhythm) pause(now time.Time, overdue time.Duration, random float64) time.Duration {
 	pause := time.Duration(random * float64(r.window))
-	if combined && now.Sub(r.streakBegan) > maxStreak {
+	if now.Sub(r.streakBegan) > maxStreak {
 		pause = max(pause, r.gap())
 	}
 	if overdue > 0 { // the gap grows, because a distant holder needs more time between its read and its write

@@ -10,13 +10,11 @@ func TestRhythm_Table(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
 		lost, won     int // first the lost races
-		combined      bool
 		overdue, want time.Duration
 	}{
 		"one write":             {won: 1},
-		"one caller in a loop":  {won: 100},
-		"short streak":          {won: 40, combined: true},
-		"long streak":           {won: 60, combined: true, want: 40 * ms},
+		"short streak":          {won: 90},
+		"long streak":           {won: 110, want: 40 * ms},
 		"late renewal":          {won: 1, overdue: 50 * ms, want: 60 * ms},
 		"dead holder":           {won: 1, overdue: 9 * time.Second, want: 250 * ms},
 		"one lost race":         {lost: 1, want: 20 * ms},
@@ -30,11 +28,11 @@ func TestRhythm_Table(t *testing.T) {
 			r = r.after(now, now.Add(10*ms), i < c.lost)
 			now = now.Add(10 * ms)
 		}
-		if got := r.pause(now, c.combined, c.overdue, 0.5); got != c.want {
+		if got := r.pause(now, c.overdue, 0.5); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 		now = now.Add(time.Minute)
-		if got := r.after(now, now, false).pause(now, true, 0, 0.5); got != 0 {
+		if got := r.after(now, now, false).pause(now, 0, 0.5); got != 0 {
 			t.Errorf("%s: got %s after a quiet minute", name, got)
 		}
 	}
