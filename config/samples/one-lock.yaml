@@ -1,6 +1,9 @@
 # Permissions for an application that acquires only the lock reports. For more locks, list their names. For every lock in
 # the namespace, bind the ClusterRole distlock-holder-role instead. See docs/operations/rbac.md for the limits of
 # resourceNames.
+#
+# If several clients use the lock as a semaphore, add patch to the verbs for lockclaims. Without it, requests can time out
+# while permits are free. With it, the application can release other clients' holds, unless you enforce hold ownership.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
