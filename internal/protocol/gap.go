@@ -12,7 +12,7 @@ const (
 	// dead holder slows a busy lock until its lease expires.
 	MaxGap       = 250 * time.Millisecond
 	maxGapWrites = 4
-	// maxExtendedGap bounds a gap that other writers keep extending.
+	// maxExtendedGap bounds a gap that late renewals keep extending.
 	maxExtendedGap = 3 * time.Second
 )
 
@@ -32,15 +32,16 @@ func RenewalOverdue(h v1alpha1.Hold, unchanged time.Duration) time.Duration {
 	return max(unchanged-RenewalInterval(lease), 0)
 }
 
-// RenewalsAhead returns how many Shared holders have been due to renew for longer than an owner. All holders get the same
-// order, but it compares their clocks, so it can only decide who retries first.
-func RenewalsAhead(holds []v1alpha1.Hold, owner string, now time.Time) int {
+// RenewalsAhead returns the Shared holds that have been due to renew for longer than an owner's, earliest first. All
+// holders get the same order, but it compares their clocks, so it can only decide who tries first.
+func RenewalsAhead(holds []v1alpha1.Hold, owner string, now time.Time) []v1alpha1.Hold {
 	due := slices.DeleteFunc(slices.Clone(holds), func(h v1alpha1.Hold) bool {
 		isDue := isSharedLease(h) && h.RevokeTime == nil && !renewalTime(h).After(now)
 		return !isDue && h.Owner != owner
 	})
 	slices.SortStableFunc(due, func(a, b v1alpha1.Hold) int { return renewalTime(a).Compare(renewalTime(b)) })
-	return max(slices.IndexFunc(due, func(h v1alpha1.Hold) bool { return h.Owner == owner }), 0)
+	position := slices.IndexFunc(due, func(h v1alpha1.Hold) bool { return h.Owner == owner })
+	return due[:max(position, 0)]
 }
 
 // renewalTime returns when a hold is due to be renewed, on the clock of its last writer.
@@ -65,30 +66,39 @@ type Gap struct {
 // zero once its hold has ended.
 //
 // A short gap after each successful write lets try-locks and older clients through. While renewals are due, the gap
-// lasts until one is stored, so that they alternate with the controller's writes. If that is too slow for them, each
-// stored renewal extends the gap for the next, which also lets a saturated API server catch up.
+// lasts until one is stored, so that they alternate with the controller's writes. If a stored one was late, that is too
+// slow for them. It then extends the gap for the next late one, which also lets a saturated API server catch up. Being late is
+// not enough, because a crashed holder is late too.
 func (g Gap) Left(now time.Time, unchanged func(owner string) time.Duration) time.Duration {
 	if !slices.ContainsFunc(g.Holds, isSharedLease) {
 		return 0
 	}
 	short, elapsed := min(g.Took, MaxGap), now.Sub(g.Began)
-	due, late, sinceRenewal := 0, false, elapsed
+	var isDue, isLate bool
+	var sinceRenewal, sinceLateRenewal time.Duration
 	for _, h := range g.Holds {
 		age := unchanged(h.Owner)
-		overdue := RenewalOverdue(h, age+short) // a holder counts from the beginning of its write
-		if overdue > 0 {
-			due++
-			late = late || overdue > RenewalInterval(Lease(h))/2
+		if !isSharedLease(h) || age == 0 {
+			continue
 		}
+		lateAfter := RenewalInterval(Lease(h)) / 2
+		overdue := RenewalOverdue(h, age+short) // a holder counts from the beginning of its write
+		isDue = isDue || overdue > 0
+		isLate = isLate || overdue > lateAfter
 		sinceRenewal = Soonest(sinceRenewal, age)
+		wasLate := now.Add(-age).Sub(renewalTime(h)) > lateAfter
+		if wasLate && age <= elapsed+g.Took {
+			sinceLateRenewal = Soonest(sinceLateRenewal, age)
+		}
 	}
-	switch renewed := sinceRenewal < elapsed-short; {
-	case late && due > 1:
-		return g.leftIfExtended(elapsed, sinceRenewal)
-	case due > 0 && !renewed && !g.Conflicted:
-		return max(LongestGap(g.Took)-elapsed, 0)
+	switch renewed := sinceRenewal > 0 && sinceRenewal < elapsed-short; {
+	case isLate && sinceLateRenewal > 0:
+		left := LongestGap(g.Took) - min(elapsed, sinceLateRenewal)
+		return max(min(left, maxExtendedGap-elapsed), 0)
 	case g.Conflicted:
 		return 0
+	case isDue && !renewed:
+		return max(LongestGap(g.Took)-elapsed, 0)
 	}
 	return max(short-elapsed, 0)
 }
@@ -96,15 +106,11 @@ func (g Gap) Left(now time.Time, unchanged func(owner string) time.Duration) tim
 // LeftForLeader returns how much longer a follower leaves the lock to the leader, or zero.
 //
 // A busy Shared lock always has pending changes, and a write that conflicts costs the API server as much as one that
-// succeeds. So after a conflict, each grant by another writer extends a follower's gap.
+// succeeds. So after a conflict, each grant to a claim or Job extends a follower's gap.
 func (g Gap) LeftForLeader(now time.Time, t Turnover) time.Duration {
 	if !g.Conflicted || !slices.ContainsFunc(g.Holds, isSharedLease) {
 		return 0
 	}
-	return g.leftIfExtended(now.Sub(g.Began), now.Sub(t.lastGrant))
-}
-
-func (g Gap) leftIfExtended(elapsed, sinceExtension time.Duration) time.Duration {
-	left := LongestGap(g.Took) - min(elapsed, sinceExtension)
-	return max(min(left, maxExtendedGap-elapsed), 0)
+	quiet := min(now.Sub(g.Began), now.Sub(t.lastQueuedGrant))
+	return max(LongestGap(g.Took)-quiet, 0)
 }

@@ -1,6 +1,7 @@
 package protocol_test
 
 import (
+	"cmp"
 	"fmt"
 	"testing"
 	"time"
@@ -38,6 +39,7 @@ func TestGapLeft_Table(t *testing.T) {
 	for name, c := range map[string]struct {
 		holds               []v1alpha1.Hold
 		conflicted          bool
+		renewed             time.Duration // unless it is zero, how long ago the first holder renewed, during the gap
 		took, elapsed, want time.Duration
 	}{
 		"mutex":                        {holds: mutex, took: write},
@@ -46,21 +48,25 @@ func TestGapLeft_Table(t *testing.T) {
 		"after one very slow write":    {holds: renewedAgo(renewed), took: time.Second, want: protocol.MaxGap},
 		"due":                          {holds: renewedAgo(due), took: write, elapsed: 100 * ms, want: 150 * ms},
 		"due, slow writes":             {holds: renewedAgo(due), took: 200 * ms, want: 800 * ms},
-		"due, and another was stored":  {holds: renewedAgo(due, ms), took: write, elapsed: 100 * ms},
+		"due, and another was stored":  {holds: renewedAgo(due, due), renewed: ms, took: write, elapsed: 100 * ms},
 		"due, beside a new grant":      {holds: renewedAgo(due, 90*ms), took: write, elapsed: 100 * ms, want: 150 * ms},
 		"crashed":                      {holds: renewedAgo(late), took: write, elapsed: protocol.MaxGap},
-		"crashed, beside live holders": {holds: renewedAgo(late, ms), took: write, elapsed: 100 * ms},
+		"crashed, beside live holders": {holds: renewedAgo(due, late), renewed: ms, took: write, elapsed: 100 * ms},
 		"lease has ended":              {holds: renewedAgo(expired), took: write, want: write},
-		"late, and being stored":       {holds: renewedAgo(late, due, 50*ms), took: write, elapsed: time.Second, want: 200 * ms},
+		"late, and being stored":       {holds: renewedAgo(late, late), renewed: 50 * ms, took: write, elapsed: time.Second, want: 200 * ms},
+		"crashed, and punctual ones":   {holds: renewedAgo(due, late, late), renewed: 50 * ms, took: write, elapsed: time.Second},
+		"the last late one was stored": {holds: renewedAgo(late, due), renewed: 50 * ms, took: write, elapsed: time.Second},
 		"late, and none is stored":     {holds: renewedAgo(late, due), took: write, elapsed: time.Second},
-		"late, for too long":           {holds: renewedAgo(late, due, 50*ms), took: write, elapsed: 3 * time.Second},
+		"late, for too long":           {holds: renewedAgo(late, late, due), renewed: 50 * ms, took: write, elapsed: 3 * time.Second},
 		"conflict":                     {holds: renewedAgo(due), conflicted: true, took: write},
-		"conflict, late":               {holds: renewedAgo(late, due), conflicted: true, took: write, want: protocol.MaxGap},
+		"conflict, late":               {holds: renewedAgo(late, late), renewed: ms, conflicted: true, took: write, want: protocol.MaxGap},
+		"conflict, crashed":            {holds: renewedAgo(due, late), renewed: ms, conflicted: true, took: write},
 	} {
 		ages := map[string]time.Duration{}
 		for _, h := range c.holds {
 			ages[h.Owner] = gapNow.Sub(h.RenewTime.Time)
 		}
+		ages["0"] = cmp.Or(c.renewed, ages["0"])
 		gap := protocol.Gap{Began: gapNow.Add(-c.elapsed), Took: c.took, Holds: c.holds, Conflicted: c.conflicted}
 		if got := gap.Left(gapNow, func(owner string) time.Duration { return ages[owner] }); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
@@ -73,22 +79,24 @@ func TestGapLeftForLeader_Table(t *testing.T) {
 	const write = 200 * time.Millisecond
 	for name, c := range map[string]struct {
 		mode                      v1alpha1.Mode
-		conflicted                bool
+		conflicted, direct        bool
 		elapsed, sinceGrant, want time.Duration
 	}{
 		"successful write":   {mode: v1alpha1.Shared},
 		"mutex":              {mode: v1alpha1.Exclusive, conflicted: true},
 		"conflict":           {mode: v1alpha1.Shared, conflicted: true, sinceGrant: time.Hour, want: 4 * write},
 		"leader is granting": {mode: v1alpha1.Shared, conflicted: true, elapsed: 2 * time.Second, sinceGrant: write, want: 3 * write},
+		"direct grants":      {mode: v1alpha1.Shared, conflicted: true, direct: true, elapsed: 2 * time.Second, sinceGrant: write},
 		"leader has stopped": {mode: v1alpha1.Shared, conflicted: true, elapsed: 2 * time.Second, sinceGrant: 4 * write},
-		"endless grants":     {mode: v1alpha1.Shared, conflicted: true, elapsed: 3 * time.Second},
 	} {
 		holds := renewedAgo(0)
 		holds[0].Mode = c.mode
-		var turnover protocol.Turnover
-		for _, token := range []int64{1, 2} {
-			turnover = turnover.Observe(v1alpha1.DistLockStatus{FencingToken: token}, gapNow.Add(-c.sinceGrant))
+		holds[0].Ref = &v1alpha1.ObjectRef{Kind: "LockClaim"}
+		if c.direct {
+			holds[0].Ref.Kind = "Pod"
 		}
+		granted := v1alpha1.DistLockStatus{FencingToken: 1, LastGranted: holds[0].Owner, Holders: holds}
+		turnover := protocol.Turnover{}.Observe(granted, gapNow.Add(-c.sinceGrant))
 		gap := protocol.Gap{Began: gapNow.Add(-c.elapsed), Took: write, Holds: holds, Conflicted: c.conflicted}
 		if got := gap.LeftForLeader(gapNow, turnover); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
@@ -104,7 +112,7 @@ func TestRenewalsAhead_Table(t *testing.T) {
 	holds[5].LeaseDurationSeconds = nil
 	holds[6].LeaseDurationSeconds = new(int32(60))
 	for owner, want := range map[string]int{"1": 0, "0": 1, "2": 2, "3": 3, "no holder": 0} {
-		if got := protocol.RenewalsAhead(holds, owner, gapNow); got != want {
+		if got := len(protocol.RenewalsAhead(holds, owner, gapNow)); got != want {
 			t.Errorf("%s: got %d, want %d", owner, got, want)
 		}
 	}

@@ -20,6 +20,7 @@ type Turnover struct {
 	tail  string // the last owner in the stored queue
 
 	lastGrant, grantBefore, lastAppend time.Time
+	lastQueuedGrant                    time.Time // to a claim or Job, and so not a direct acquisition
 }
 
 // Observe returns the record after another version of the lock. now must be from the clock that Decide gets.
@@ -28,6 +29,9 @@ func (t Turnover) Observe(status v1alpha1.DistLockStatus, now time.Time) Turnove
 		if t.token != 0 {
 			t.grantBefore = t.lastGrant
 			t.lastGrant = now
+		}
+		if h, holds := (State{Status: status}).Hold(status.LastGranted); holds && h.Ref != nil && h.Ref.Kind != "Pod" {
+			t.lastQueuedGrant = now
 		}
 		t.token = status.FencingToken
 	}

@@ -309,3 +309,21 @@ func TestNewKeys_RejectionReachesAllRequests(t *testing.T) {
 		wantNoErrors(t, results.errorsExcept(lock.ErrTooManyKeys))
 	})
 }
+
+// Without a controller, a request gets a free permit although the semaphore was full for a moment.
+func TestBusyLock_BrieflyFullWithoutController(t *testing.T) {
+	for _, lease := range []time.Duration{15 * time.Second, 2 * time.Minute} {
+		simulate(t, lease.String(), func(t *testing.T, s *locktest.Server) {
+			u := newUnluckyClient(t, s)
+			withPermits(s, bystanders+1)
+			s.StopController()
+			began := time.Now()
+			result := background(func() error { return u.Do(t.Context(), "a", nothing, lock.Lease(lease), lock.Wait(20*time.Second)) })
+			advance(100 * time.Millisecond)
+			fixture.Must(t, s.Client().TryDo(t.Context(), "a", workFor(200*time.Millisecond)))
+			if err := <-result; err != nil || time.Since(began) > 2500*time.Millisecond {
+				t.Errorf("after %s: %v", time.Since(began), err)
+			}
+		})
+	}
+}

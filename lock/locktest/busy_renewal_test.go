@@ -72,6 +72,66 @@ func TestSharedRenewal_SlowHolderDoesNotWait(t *testing.T) {
 	})
 }
 
+// crashWith acquires the lock a n times in a process that then crashes.
+func crashWith(t *testing.T, s *locktest.Server, n int, opts ...lock.Option) {
+	c := s.Client()
+	for range n {
+		_, err := c.TryAcquire(t.Context(), "a", opts...)
+		fixture.Must(t, err)
+	}
+	s.Partition(c)
+}
+
+// Shared holders survive an outage of half their lease, or a third of it while they have to take turns.
+func TestSharedRenewal_Outage(t *testing.T) {
+	for name, c := range map[string]struct {
+		crashed, holders int
+		apart, outage    time.Duration
+	}{
+		"ten apart":               {holders: 10, apart: 500 * time.Millisecond, outage: 7 * time.Second},
+		"ten together":            {holders: 10, outage: 5 * time.Second},
+		"one beside nine crashed": {crashed: 9, holders: 1, outage: 5 * time.Second},
+	} {
+		for begins := 4900 * time.Millisecond; begins < 7500*time.Millisecond; begins += 600 * time.Millisecond {
+			simulate(t, name+"/"+begins.String(), func(t *testing.T, s *locktest.Server) {
+				withPermits(s, 50)
+				crashWith(t, s, c.crashed)
+				var holds []*lock.Hold
+				for range c.holders {
+					holds = append(holds, s.Hold("a"))
+					advance(c.apart)
+				}
+				s.SetLatency(locktest.Latency{Write: func() time.Duration { return 30 * time.Millisecond }})
+				advance(begins)
+				restore := s.Outage()
+				advance(c.outage)
+				restore()
+				advance(9 * time.Second)
+				wantNoErrors(t, concurrently(holds, causeOf))
+				s.SetLatency(locktest.Latency{})
+				advance(time.Second) // no write may outlast the test
+			})
+		}
+	}
+}
+
+// A holder notices its revocation within a third of the lease, although it is not its turn to renew.
+func TestSharedRenewal_RevokedHolderDoesNotWait(t *testing.T) {
+	simulate(t, "eight crashed", func(t *testing.T, s *locktest.Server) {
+		withPermits(s, 50)
+		s.Hold("a", lock.Lease(time.Hour))
+		client, _ := wiredClient(t, s)
+		h := acquireEach(t, client, []string{"a"})[0]
+		s.Revoke("a")
+		began := time.Now()
+		crashWith(t, s, 8, lock.Lease(12*time.Second))
+		<-h.Context().Done()
+		if took := time.Since(began); took > 5100*time.Millisecond {
+			t.Errorf("the holder has worked for %s after its revocation", took)
+		}
+	})
+}
+
 // fullSemaphore makes a client wait for the busy semaphore a with many requests. One of the holders has crashed. It
 // returns a function that waits for the requests.
 func fullSemaphore(t *testing.T, s *locktest.Server, u *unluckyClient, requests int) (wait func()) {

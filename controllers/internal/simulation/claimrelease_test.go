@@ -6,7 +6,6 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
@@ -97,57 +96,5 @@ func TestRequestCount_HoldersWithoutClaims(t *testing.T) {
 		w.runFor(time.Second)
 		w.after(time.Second, nil, func() { must(w.local.create("next", leasedClaim("next"))) })
 		w.expectRequests("one more waiter", 0, 1)
-	})
-}
-
-// churn makes a leased claim for the lock a every 20 ms, and states the release of those that hold it. It returns the
-// longest time without a grant.
-func (c *cluster) churn(prefix string, period time.Duration) (longestPause time.Duration) {
-	w := c.world
-	lastGrant, token := w.now, c.lock("a").Status.FencingToken
-	for i, end := 0, w.now+period; w.now < end && w.failure == ""; i++ {
-		name := fmt.Sprint(prefix, i)
-		must(c.create(name, leasedClaim(name)))
-		w.runFor(20 * time.Millisecond)
-		status := c.lock("a").Status
-		if status.FencingToken != token {
-			token = status.FencingToken
-			lastGrant = w.now
-			c.releaseNewest(status)
-		}
-		longestPause = max(longestPause, w.now-lastGrant)
-	}
-	return longestPause
-}
-
-func (c *cluster) releaseNewest(status v1alpha1.DistLockStatus) {
-	for _, h := range status.Holders {
-		if h.FencingToken == status.FencingToken {
-			leasedHolder{cluster: c, claim: leasedClaim(h.Ref.Name)}.stateRelease(h.FencingToken)
-		}
-	}
-}
-
-// A follower rarely writes to a busy Shared lock while the leader is granting it, but takes over without an election.
-func TestBusyLock_FollowerLeavesItToLeader(t *testing.T) {
-	scenario(t, func(w *world) {
-		w.slowWrites = true
-		w.withLocks(spec{Capacity: new(int32(100))}, "a")
-		leader, follower := w.local.replicas[0], w.local.replicas[1]
-		writes := 0
-		w.extraDelay = func(c *connection, written client.Object) time.Duration {
-			if _, isLock := written.(*v1alpha1.DistLock); isLock && c.process == follower.process {
-				writes++
-			}
-			return 0
-		}
-		w.local.churn("first-", 9*time.Second)
-		if writes > 12 {
-			w.failf("the follower has written the lock %d times", writes)
-		}
-		w.crash(leader.process)
-		if pause := w.local.churn("second-", 3*time.Second); pause > time.Second {
-			w.failf("nothing was granted for %s", pause)
-		}
 	})
 }

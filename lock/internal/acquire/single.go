@@ -200,15 +200,7 @@ func (s *single) observe(ctx context.Context, lock *v1alpha1.DistLock) outcome {
 		return s.report(ctx, lock, s.decide(lock).denied)
 	}
 	s.reportPosition()
-	if s.leftToController.IsZero() || view.IsOlder(lock, s.seen) {
-		return outcome{state: pending}
-	}
-	denied := s.decide(lock).denied
-	if denied != nil { // the controller is no longer to blame, so the request needs no read at that deadline
-		s.leftToController = time.Time{}
-		s.schedulePoll()
-	}
-	return s.report(ctx, lock, denied)
+	return outcome{state: pending}
 }
 
 // checkGrant fails with ErrLost if a lagging watch delivers a hold that a live read has shown to be gone.
@@ -232,6 +224,10 @@ func (s *single) poll(ctx context.Context) outcome {
 		s.pollAt = s.now().Mono + wait.Jitter(interval/4, 0.3)
 		return outcome{state: pending}
 	}
+	if o, waits := s.checkRoomAtDeadline(ctx); waits {
+		s.schedulePoll()
+		return o
+	}
 	firstReport := s.request.options.OnWait != nil && s.polls == 0
 	if s.creation == nil && !firstReport && s.leftToController.IsZero() {
 		after.Mono -= interval
@@ -247,6 +243,22 @@ func (s *single) poll(ctx context.Context) outcome {
 	s.reportPosition()
 	s.schedulePoll()
 	return o
+}
+
+// checkRoomAtDeadline ends the wait for the controller without a read, if the watch shows that the lock has filled up.
+// Otherwise each request of a burst would read the lock at its own deadline.
+func (s *single) checkRoomAtDeadline(ctx context.Context) (_ outcome, waits bool) {
+	lock := s.view.Latest()
+	if s.leftToController.IsZero() || lock == nil {
+		return outcome{}, false
+	}
+	d := s.decide(lock)
+	if d.next != nil {
+		return outcome{}, false
+	}
+	s.leftToController = time.Time{}
+	o := s.report(ctx, lock, d.denied)
+	return o, o.canWait()
 }
 
 // schedulePoll schedules the next poll for one interval after the last read.

@@ -134,13 +134,14 @@ func (l *Lease) renew(ctx context.Context, join Session) error {
 	err := l.hedge(ctx, nextDelay, func(ctx context.Context, conn *transport.Conn) error {
 		sent := l.backend.Now()
 		err := l.update(ctx, conn, func(s protocol.State) (protocol.State, error) {
-			if turn.yields(s) {
-				return s, errYielded
-			}
 			if join != nil {
 				return s.BindToSession(l.Hold.Owner, l.Hold.Token, join.Ref(), sent.Wall)
 			}
-			return s.Renew(l.Hold.Owner, l.Hold.Token, sent.Wall)
+			next, err := s.Renew(l.Hold.Owner, l.Hold.Token, sent.Wall)
+			if err == nil && turn.yields(s) {
+				return s, errYielded
+			}
+			return next, err
 		})
 		if err == nil {
 			l.recordRenewal(sent, join != nil)

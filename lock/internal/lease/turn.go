@@ -2,11 +2,12 @@ package lease
 
 import (
 	"errors"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -27,24 +28,35 @@ var errYielded = errors.New("another holder renews first")
 // been due longest goes first. They stay apart afterwards, because each counts its next interval from its own write.
 type turn struct {
 	lease *Lease
-	ahead atomic.Int64 // as of the last attempt
-	began atomic.Bool
+
+	mu    sync.Mutex
+	began bool
+	ahead []v1alpha1.Hold // as of the last attempt
 }
 
-// yields reports whether an attempt must wait for other renewals. Only the first does, because a holder that is due
-// might have crashed. One that is late, after an outage or a slow read, has no time for that.
+// yields reports whether an attempt must wait for other renewals. A renewal that is late, after an outage or a slow read,
+// has no time for that. It waits again only if the line has moved, because the first in line might have crashed.
 func (t *turn) yields(s protocol.State) bool {
-	ahead := protocol.RenewalsAhead(s.Status.Holders, t.lease.Hold.Owner, t.lease.backend.Now().Wall)
-	t.ahead.Store(int64(ahead))
-	isFirst := !t.began.Swap(true)
-	hasTime := t.lease.Remaining() > t.lease.Duration/2
-	return isFirst && hasTime && ahead > 0
+	l := t.lease
+	ahead := protocol.RenewalsAhead(s.Status.Holders, l.Hold.Owner, l.backend.Now().Wall)
+	remaining := l.Remaining()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	isPunctual := !t.began && remaining > l.Duration/2
+	hasMoved := len(t.ahead) > 0 && len(ahead) > 0 && ahead[0].Owner != t.ahead[0].Owner
+	mayWaitAgain := hasMoved && remaining > l.HedgeDelay()
+	t.began = true
+	t.ahead = ahead
+	return len(ahead) > 0 && (isPunctual || mayWaitAgain)
 }
 
 // delay returns the time until the attempt that follows a conflict or a yield. The first in line retries promptly, to use
 // the controller's gap.
 func (t *turn) delay() time.Duration {
 	l := t.lease
-	delay := min(time.Duration(t.ahead.Load())*turnTime, max(l.Remaining()/attemptsLeft, 0))
+	longest := max(l.Remaining()/attemptsLeft, 0)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delay := min(time.Duration(len(t.ahead))*turnTime, longest)
 	return delay + wait.Jitter(l.Duration/1000, 1)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/wait"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
@@ -21,12 +23,15 @@ const (
 	minDirectTime, maxDirectTime = 2 * time.Second, 30 * time.Second
 	// A client waits between these times for the controller to store a change that the client could write itself. The
 	// minimum covers a follower replica's delay, a gap and a slow write.
-	minControllerWait, maxControllerWait = time.Second, 5 * time.Second
+	minControllerWait, maxControllerWait = time.Second, 10 * time.Second
+	// expiryWait is how long a client leaves an expired hold of a busy lock to the controller.
+	expiryWait = 5 * time.Second
 	// controllerWrites is how many of the client's own writes the controller may take on a slow API server. Direct
 	// writes would only slow that further.
 	controllerWrites = 20
 	// waitPerHolder is how long the controller may take for each holder, unless it has recently failed. Each holder makes
-	// a write more expensive, and can be another client that would write directly at the same time.
+	// a write more expensive, and can be another client that would write directly at the same time. The wait is
+	// up to twice as long at random, so that those writes do not begin together.
 	waitPerHolder = 100 * time.Millisecond
 )
 
@@ -109,13 +114,13 @@ func (v *View) RecordFallback() {
 // that took the given time. The rest of the lease and of the caller's time remains for a direct write, in case the
 // controller is down or too old.
 func (v *View) ControllerWait(ctx context.Context, lease, took time.Duration) time.Duration {
-	wait := max(minControllerWait, controllerWrites*took, v.waitForHolders())
-	wait += v.renewalOverdue() // the controller then leaves gaps that are not meant for this client
-	wait = min(wait, maxControllerWait, lease/3)
+	delay := max(minControllerWait, controllerWrites*took, v.waitForHolders())
+	delay += v.renewalOverdue() // the controller then leaves gaps that are not meant for this client
+	delay = min(delay, maxControllerWait, lease/3)
 	if deadline, ok := ctx.Deadline(); ok {
-		return min(wait, time.Until(deadline)/2)
+		return min(delay, time.Until(deadline)/2)
 	}
-	return wait
+	return delay
 }
 
 func (v *View) waitForHolders() time.Duration {
@@ -124,7 +129,7 @@ func (v *View) waitForHolders() time.Duration {
 	if v.route.hasRecentlyFailed(time.Now()) {
 		return 0
 	}
-	return time.Duration(len(v.holds)) * waitPerHolder
+	return wait.Jitter(time.Duration(len(v.holds))*waitPerHolder, 1)
 }
 
 // isCrowded reports whether a version of the lock has many holders, and other clients use it too.

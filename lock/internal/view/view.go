@@ -239,7 +239,7 @@ func (v *View) ExpireOrOpen(s protocol.State) (protocol.State, *v1alpha1.Hold) {
 	now := v.now()
 	var leftToController time.Duration
 	if v.route.isThroughClaims(time.Now()) {
-		leftToController = maxControllerWait
+		leftToController = expiryWait
 	}
 	for _, h := range s.Status.Holders {
 		seen := v.holds[h.Owner]
