@@ -66,41 +66,59 @@ type Gap struct {
 // zero once its hold has ended.
 //
 // A short gap after each successful write lets try-locks and older clients through. While renewals are due, the gap
-// lasts until one is stored, so that they alternate with the controller's writes. If a stored one was late, that is too
-// slow for them. It then extends the gap for the next late one, which also lets a saturated API server catch up. Being late is
-// not enough, because a crashed holder is late too.
+// lasts until one is stored, so that they alternate with the controller's writes. If a stored renewal was late, that is
+// too slow. The gap then continues for the next late one, which also lets a saturated API server catch up. Being late is
+// not enough for that, because a crashed holder is late too.
 func (g Gap) Left(now time.Time, unchanged func(owner string) time.Duration) time.Duration {
 	if !slices.ContainsFunc(g.Holds, isSharedLease) {
 		return 0
 	}
-	short, elapsed := min(g.Took, MaxGap), now.Sub(g.Began)
-	var isDue, isLate bool
-	var sinceRenewal, sinceLateRenewal time.Duration
+	elapsed := now.Sub(g.Began)
+	r := g.renewals(now, unchanged)
+	renewedInGap := r.sinceStored > 0 && r.sinceStored < elapsed-g.shortest()
+	var left time.Duration
+	switch {
+	case r.isLate && r.sinceLateStored > 0:
+		quiet := min(elapsed, r.sinceLateStored)
+		left = min(LongestGap(g.Took)-quiet, maxExtendedGap-elapsed)
+	case g.Conflicted:
+	case r.isDue && !renewedInGap:
+		left = LongestGap(g.Took) - elapsed
+	default:
+		left = g.shortest() - elapsed
+	}
+	return max(left, 0)
+}
+
+func (g Gap) shortest() time.Duration { return min(g.Took, MaxGap) }
+
+// renewals summarizes the Shared leases of a gap that still exist.
+type renewals struct {
+	// isDue means that a holder is probably trying to renew, and isLate that it has been for half an interval.
+	isDue, isLate bool
+	// sinceStored is the age of the newest renewal or grant. sinceLateStored is that of the newest late renewal since
+	// the gap's write began. Each is zero if there is none.
+	sinceStored, sinceLateStored time.Duration
+}
+
+func (g Gap) renewals(now time.Time, unchanged func(owner string) time.Duration) (r renewals) {
+	sinceWriteBegan := now.Sub(g.Began) + g.Took
 	for _, h := range g.Holds {
 		age := unchanged(h.Owner)
 		if !isSharedLease(h) || age == 0 {
 			continue
 		}
 		lateAfter := RenewalInterval(Lease(h)) / 2
-		overdue := RenewalOverdue(h, age+short) // a holder counts from the beginning of its write
-		isDue = isDue || overdue > 0
-		isLate = isLate || overdue > lateAfter
-		sinceRenewal = Soonest(sinceRenewal, age)
-		wasLate := now.Add(-age).Sub(renewalTime(h)) > lateAfter
-		if wasLate && age <= elapsed+g.Took {
-			sinceLateRenewal = Soonest(sinceLateRenewal, age)
+		overdue := RenewalOverdue(h, age+g.shortest()) // a holder counts from the beginning of its write
+		r.isDue = r.isDue || overdue > 0
+		r.isLate = r.isLate || overdue > lateAfter
+		r.sinceStored = Soonest(r.sinceStored, age)
+		wasLate := now.Add(-age).Sub(renewalTime(h)) > lateAfter // a wrong clock only changes the length of a gap
+		if wasLate && age <= sinceWriteBegan {
+			r.sinceLateStored = Soonest(r.sinceLateStored, age)
 		}
 	}
-	switch renewed := sinceRenewal > 0 && sinceRenewal < elapsed-short; {
-	case isLate && sinceLateRenewal > 0:
-		left := LongestGap(g.Took) - min(elapsed, sinceLateRenewal)
-		return max(min(left, maxExtendedGap-elapsed), 0)
-	case g.Conflicted:
-		return 0
-	case isDue && !renewed:
-		return max(LongestGap(g.Took)-elapsed, 0)
-	}
-	return max(short-elapsed, 0)
+	return r
 }
 
 // LeftForLeader returns how much longer a follower leaves the lock to the leader, or zero.

@@ -35,8 +35,10 @@ func newGaps(c *Cluster, seen *tracker.Tracker) *gaps {
 
 // begin starts the gap after a write or a conflict, whose watch event makes a reconcile call take.
 func (g *gaps) begin(lock *v1alpha1.DistLock, took time.Duration, conflicted bool) {
-	begun := gap{lock: lock.UID}
-	begun.Gap = protocol.Gap{Began: g.clock.Now(), Took: took, Holds: lock.Status.Holders, Conflicted: conflicted}
+	begun := gap{
+		Gap:  protocol.Gap{Began: g.clock.Now(), Took: took, Holds: lock.Status.Holders, Conflicted: conflicted},
+		lock: lock.UID,
+	}
 	if g.left(begun) == 0 {
 		return
 	}
