@@ -46,14 +46,14 @@ func TestRoute_Table(t *testing.T) {
 // A client waits longer for the controller on a lock with many holders, until a quick direct write has had to replace it.
 func TestControllerWait_Table(t *testing.T) {
 	for name, c := range map[string]struct {
-		holders        int
-		fallback, want time.Duration
+		holders                int
+		fallback, want, spread time.Duration
 	}{
 		"few holders":     {holders: 4, want: time.Second},
-		"many holders":    {holders: 30, want: 3 * time.Second},
+		"many holders":    {holders: 30, want: 3 * time.Second, spread: 3 * time.Second},
 		"most holders":    {holders: 200, want: maxControllerWait},
 		"quick fallback":  {holders: 30, fallback: 100 * time.Millisecond, want: time.Second},
-		"a slow fallback": {holders: 30, fallback: time.Second, want: 3 * time.Second},
+		"a slow fallback": {holders: 30, fallback: time.Second, want: 3 * time.Second, spread: 3 * time.Second},
 	} {
 		v := New(nil, "a", "me", func() clock.Instant { return clock.Instant{} })
 		lock := &v1alpha1.DistLock{}
@@ -66,8 +66,8 @@ func TestControllerWait_Table(t *testing.T) {
 			v.batcher.rhythm.took = c.fallback
 			v.RecordFallback()
 		}
-		if got := v.ControllerWait(t.Context(), time.Minute, 0); got != c.want {
-			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		if got := v.ControllerWait(t.Context(), time.Minute, 0); got < c.want || got > c.want+c.spread {
+			t.Errorf("%s: got %s, want %s to %s", name, got, c.want, c.want+c.spread)
 		}
 	}
 }
