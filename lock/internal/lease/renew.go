@@ -138,8 +138,8 @@ func (l *Lease) renew(ctx context.Context, join Session) error {
 				return s.BindToSession(l.Hold.Owner, l.Hold.Token, join.Ref(), sent.Wall)
 			}
 			next, err := s.Renew(l.Hold.Owner, l.Hold.Token, sent.Wall)
-			if err == nil && turn.yields(s) {
-				return s, errYielded
+			if err == nil && turn.mustWait(s) {
+				return s, errRenewalAhead
 			}
 			return next, err
 		})

@@ -19,8 +19,8 @@ const (
 	attemptsLeft = 4
 )
 
-// errYielded ends an attempt that has left the lock to an earlier renewal.
-var errYielded = errors.New("another holder renews first")
+// errRenewalAhead ends an attempt that has left the lock to an earlier renewal.
+var errRenewalAhead = errors.New("another holder renews first")
 
 // turn is one renewal's place among those that are due on a Shared lock. It is safe for concurrent use.
 //
@@ -34,9 +34,9 @@ type turn struct {
 	ahead []v1alpha1.Hold // as of the last attempt
 }
 
-// yields reports whether an attempt must wait for other renewals. A renewal that is late, after an outage or a slow read,
+// mustWait reports whether an attempt must wait for other renewals. A renewal that is late, after an outage or a slow read,
 // has no time for that. It waits again only if the line has moved, because the first in line might have crashed.
-func (t *turn) yields(s protocol.State) bool {
+func (t *turn) mustWait(s protocol.State) bool {
 	l := t.lease
 	ahead := protocol.RenewalsAhead(s.Status.Holders, l.Hold.Owner, l.backend.Now().Wall)
 	remaining := l.Remaining()
@@ -50,7 +50,7 @@ func (t *turn) yields(s protocol.State) bool {
 	return len(ahead) > 0 && (isPunctual || mayWaitAgain)
 }
 
-// delay returns the time until the attempt that follows a conflict or a yield. The first in line retries promptly, to use
+// delay returns the time until the attempt that follows a conflict or errRenewalAhead. The first in line retries promptly, to use
 // the controller's gap.
 func (t *turn) delay() time.Duration {
 	l := t.lease

@@ -50,7 +50,7 @@ func (l *Lease) hedge(ctx context.Context, nextDelay func() time.Duration, attem
 		case err := <-results:
 			inFlight--
 			gone := errors.Is(err, protocol.ErrNotHeld) || errors.Is(err, protocol.ErrRevoked)
-			contended := apierrors.IsConflict(err) || errors.Is(err, errYielded)
+			contended := apierrors.IsConflict(err) || errors.Is(err, errRenewalAhead)
 			lastAttemptFailed := inFlight == 0 && !contended
 			futile := gone || errors.Is(err, view.ErrNotWritten)
 			if err == nil || futile || lastAttemptFailed {
