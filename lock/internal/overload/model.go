@@ -14,7 +14,8 @@
 // The evidence is kept per class of requests, because a lock can be overloaded for short timeouts and serve all long
 // ones. One unusually long hold is no evidence, because the queue moves at its usual pace afterwards.
 //
-// Among many clients, each also rests for a random time after it has queued a cautious request.
+// Among many clients, each also rests for a random time after it has queued a cautious request, or one has timed out in
+// the queue.
 //
 // The controller serves a busy Shared lock in batches, which can take seconds on a loaded API server. The stored count
 // lags by as much, so a client always assumes that each rival has as many waiters as it has. A cautious client allows
@@ -283,9 +284,9 @@ func (m *model) isResting(load Load, now time.Time) bool {
 	return m.queued > 0 || load.MultiLockWaits || rests
 }
 
-// restAmongRivals returns the rest after a cautious request for one lock has joined the queue. Without it, many clients
-// would all fill the same free place. On average, it allows each client twice its share of the grants. A busy Shared lock
-// needs full batches instead.
+// restAmongRivals returns the rest after a cautious request for one lock has joined the queue, or any has timed out
+// there. Without it, many clients would all fill the same free place. On average, it allows each client twice its share
+// of the grants. A busy Shared lock needs full batches instead.
 func (m *model) restAmongRivals(load Load, timeout time.Duration) time.Duration {
 	if load.Rivals < manyRivals || load.Batch > 0 {
 		return 0
