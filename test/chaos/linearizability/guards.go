@@ -150,7 +150,7 @@ var guards = []guard{
 	{
 		"a waiter is woken by its watch or its next poll",
 		[]string{"worker killed"},
-		[]patch{{"lock/internal/acquire/await.go", "outcome = awaitChange(ctx, r, w)", "if r.options.Wait > 0 {\n<-ctx.Done()\n}\noutcome = awaitChange(ctx, r, w)"}},
+		[]patch{{"lock/internal/acquire/await.go", "o, watching = awaitChange(ctx, r, w)", "if r.options.Wait > 0 {\n<-ctx.Done()\n}\no, watching = awaitChange(ctx, r, w)"}},
 		wakeups,
 	},
 }
