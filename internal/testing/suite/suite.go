@@ -1,7 +1,8 @@
 // Package suite decides which tests run, and prepares test binaries that need a control plane.
 //
 // A test whose name ends in _Slow waits on real time, depends on machine speed or needs an
-// extra tool. It runs in `make test-all`, or when -run selects it.
+// extra tool. It runs in `make test-slow`. A test whose name ends in _Weekly is a longer variant
+// of another, and runs in `make test-weekly`. Both also run when -run selects them.
 package suite
 
 import (
@@ -73,8 +74,8 @@ func setDefaults(flags *flag.FlagSet) (err error) {
 		err = flags.Set("test.parallel", "8")
 	}
 	if !given["test.run"] && !given["test.skip"] {
-		fmt.Println("SKIP: the tests whose names end in _Slow: select them with -run, or run `make test-all`")
-		err = errors.Join(err, flags.Set("test.skip", "_Slow$"))
+		fmt.Println("SKIP: the tests whose names end in _Slow or _Weekly: select them with -run, or run `make test-slow` or `make test-weekly`")
+		err = errors.Join(err, flags.Set("test.skip", "_(Slow|Weekly)$"))
 	}
 	return err
 }

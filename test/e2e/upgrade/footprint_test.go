@@ -47,7 +47,7 @@ func (s *releasedCluster) tryRun(t *testing.T, cron *batchv1.CronJob) string {
 	return job.Labels[v1alpha1.GatedLabel] + " " + job.Annotations[v1alpha1.LockAnnotation] + " " + job.Annotations[v1alpha1.ModeAnnotation]
 }
 
-func TestCronJobs_UpgradeAndRollback(t *testing.T) {
+func TestCronJobs_UpgradeAndRollback_Weekly(t *testing.T) {
 	s, crons := newReleasedCluster(t, thirdRelease), map[string]*batchv1.CronJob{}
 	for name, l := range layouts {
 		crons[name] = s.cronJob(t, name, l.own, l.jobs)
@@ -95,7 +95,7 @@ func (s *releasedCluster) tokenCheckingJob(t *testing.T, name string) *batchv1.J
 	return job
 }
 
-func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
+func TestJobs_NoPodStartsWithoutItsToken_Weekly(t *testing.T) {
 	s := newReleasedCluster(t, thirdRelease)
 	s.Create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}})
 	stored := s.tokenCheckingJob(t, "stored")

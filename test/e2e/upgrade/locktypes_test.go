@@ -10,11 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/go-logr/logr"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -57,8 +55,12 @@ var lockTypes = map[string]lockType{
 
 // Every lock type survives a rolling upgrade.
 func TestUpgrade_EveryLockType(t *testing.T) {
-	ctrl.SetLogger(logr.Discard())
-	for _, version := range []string{secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease} {
+	upgradeEveryLockType(t, newReleasedCluster(t, previousRelease), newReleasedCluster(t, previousRelease))
+}
+
+// The same holds for the earlier releases that have those types.
+func TestUpgrade_EveryLockType_Weekly(t *testing.T) {
+	for _, version := range releasesSince(secondRelease) {
 		t.Run(version, func(t *testing.T) {
 			upgradeEveryLockType(t, newReleasedCluster(t, version), newReleasedCluster(t, version))
 		})
@@ -98,6 +100,9 @@ func upgradeEveryLockType(t *testing.T, s, hub *releasedCluster) {
 	last := s.createJobs(t, "new")
 	stopOld()
 	stopOldHub()
+	for _, c := range []*releasedCluster{hub, s} {
+		fixture.Must(t, c.AwaitGate(t.Context()))
+	}
 	s.handOver(t, "mixed", mixed, last)
 	s.finish(t, "new")
 

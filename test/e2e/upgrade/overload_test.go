@@ -19,7 +19,7 @@ import (
 )
 
 // An older client takes its turns on a lock that the current client overloads, under the older controller.
-func TestUpgrade_OlderClientSharesBusyLock(t *testing.T) {
+func TestUpgrade_OlderClientSharesBusyLock_Weekly(t *testing.T) {
 	s := newReleasedCluster(t, fifthRelease)
 	defer s.startController(t, "old", s.manager)()
 	s.CreateLock("programs")
@@ -59,8 +59,16 @@ func TestUpgrade_OlderClientSharesBusyLock(t *testing.T) {
 
 // Current and older clients share a busy semaphore, under the older controller and then beside the current one.
 func TestUpgrade_BusySemaphore(t *testing.T) {
+	shareBusySemaphore(t, newReleasedCluster(t, previousRelease))
+}
+
+// The same holds for the last release whose controller ignores a release that a claim states.
+func TestUpgrade_BusySemaphore_Weekly(t *testing.T) {
+	shareBusySemaphore(t, newReleasedCluster(t, sixthRelease))
+}
+
+func shareBusySemaphore(t *testing.T, s *releasedCluster) {
 	const permits = 20
-	s := newReleasedCluster(t, sixthRelease)
 	defer s.startController(t, "old", s.manager)()
 	s.CreateLock("programs", fixture.Spec(v1alpha1.DistLockSpec{Capacity: new(int32(permits))}))
 	older := s.oldProgram(t, "older")

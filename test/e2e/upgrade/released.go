@@ -9,9 +9,11 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/build"
+	"github.com/distlock-dev/distlock/internal/testing/compat"
 )
 
 // The versions of package compat that individual tests depend on.
@@ -23,6 +25,18 @@ const (
 	fifthRelease  = "0.5.0"
 	sixthRelease  = "0.6.0"
 )
+
+// previousRelease is the newest version of package compat. The general scenarios start from it before every merge.
+var previousRelease = compat.Versions()[len(compat.Versions())-1].Name
+
+// releasesSince returns the versions from one up to, but not including, previousRelease.
+func releasesSince(oldest string) []string {
+	var names []string
+	for _, v := range compat.Versions() {
+		names = append(names, v.Name)
+	}
+	return names[slices.Index(names, oldest) : len(names)-1]
+}
 
 // errNoHistory means that a released commit is missing, as in a shallow clone.
 var errNoHistory = errors.New("the commit is not in this clone")

@@ -17,7 +17,7 @@ import (
 )
 
 // Older replicas and clients don't know a reservation's end, so they keep its hold, and a new replica ends it.
-func TestUpgrade_ReservationWithOlderReplica(t *testing.T) {
+func TestUpgrade_ReservationWithOlderReplica_Weekly(t *testing.T) {
 	s := newReleasedCluster(t, thirdRelease)
 	defer s.startController(t, "old", s.manager)()
 	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
@@ -46,7 +46,7 @@ func TestUpgrade_ReservationWithOlderReplica(t *testing.T) {
 
 // A 0.5.0 replica and client don't know spec.holdSeconds. The replica ends the hold no earlier than requested, and the
 // client sees its end.
-func TestUpgrade_HoldSecondsWithOlderReplica(t *testing.T) {
+func TestUpgrade_HoldSecondsWithOlderReplica_Weekly(t *testing.T) {
 	s := newReleasedCluster(t, fifthRelease)
 	defer s.startController(t, "old", s.manager)()
 	fixture.Must(t, s.Install(t.Context(), env.Root(t)))

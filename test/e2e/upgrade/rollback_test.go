@@ -21,7 +21,12 @@ import (
 
 // Every lock type has a holder and waiters while the documented rollback runs. The Jobs that the check reports are deleted first.
 func TestRollback_EveryFeature(t *testing.T) {
-	for _, version := range []string{thirdRelease, fourthRelease, fifthRelease, sixthRelease} {
+	rollBackEveryFeature(t, previousRelease)
+}
+
+// The same holds for the earlier releases to which a rollback is documented.
+func TestRollback_EveryFeature_Weekly(t *testing.T) {
+	for _, version := range releasesSince(thirdRelease) {
 		t.Run(version, func(t *testing.T) { rollBackEveryFeature(t, version) })
 	}
 }
@@ -80,7 +85,7 @@ func rollBackEveryFeature(t *testing.T, version string) {
 	if version == thirdRelease { // it copies the request into the jobTemplate
 		s.refreshUntil(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
 	}
-	runScript(t, shell, env.Commands(t, "docs/operations/upgrade.md", "prune"))
+	runScript(t, shell, s.forGate(env.Commands(t, "docs/operations/upgrade.md", "prune")))
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	if left := s.policies(t); left != shipped {
 		t.Errorf("installed policies:\n%s\nwant:\n%s", left, shipped)
@@ -143,9 +148,19 @@ func (s *releasedCluster) useNewFeatures(t *testing.T, shell func(string) (strin
 	return crons
 }
 
+const mutatingKinds = ",mutatingadmissionpolicybindings,mutatingadmissionpolicies"
+
+// forGate changes a command as the upgrade page says to before Kubernetes 1.36.
+func (s *releasedCluster) forGate(command string) string {
+	if !s.byWebhook {
+		return command
+	}
+	return strings.NewReplacer(mutatingKinds, "", "config/default", "config/older").Replace(command)
+}
+
 func (s *releasedCluster) policies(t *testing.T) string {
 	t.Helper()
-	out, err := s.Kubectl(t.Context(), "get", "-o", "name", "validatingadmissionpolicies,validatingadmissionpolicybindings,mutatingadmissionpolicies,mutatingadmissionpolicybindings")
+	out, err := s.Kubectl(t.Context(), "get", "-o", "name", s.forGate("validatingadmissionpolicybindings,validatingadmissionpolicies"+mutatingKinds))
 	fixture.Must(t, err)
 	return string(out)
 }

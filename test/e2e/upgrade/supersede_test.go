@@ -13,7 +13,7 @@ import (
 )
 
 // A replica that ignores supersede groups keeps their order and starts no superseded Job.
-func TestUpgrade_SupersedeWithOlderReplica(t *testing.T) {
+func TestUpgrade_SupersedeWithOlderReplica_Weekly(t *testing.T) {
 	s := newReleasedCluster(t, secondRelease)
 	defer s.startController(t, "old", s.manager)()
 	fixture.Must(t, s.Install(t.Context(), env.Root(t)))

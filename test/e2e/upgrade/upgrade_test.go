@@ -69,12 +69,25 @@ type releasedCluster struct {
 	admin     client.WithWatch
 	namespace string
 	dir       string // the directory of the files that end Jobs and commands
+	byWebhook bool   // whether the gate is the webhook
+}
+
+func TestMain(m *testing.M) {
+	suite.Prepare()
+	ctrl.SetLogger(logr.Discard())
+	os.Exit(m.Run())
 }
 
 // Holders and waiters survive an upgrade.
 func TestUpgrade_HoldersAndWaiters(t *testing.T) {
-	ctrl.SetLogger(logr.Discard())
-	for version := range releases {
+	for _, version := range []string{firstRelease, previousRelease} {
+		t.Run(version, func(t *testing.T) { upgradeWithHoldersAndWaiters(t, newReleasedCluster(t, version)) })
+	}
+}
+
+// The same holds for the other releases.
+func TestUpgrade_HoldersAndWaiters_Weekly(t *testing.T) {
+	for _, version := range releasesSince(secondRelease) {
 		t.Run(version, func(t *testing.T) { upgradeWithHoldersAndWaiters(t, newReleasedCluster(t, version)) })
 	}
 }
@@ -92,7 +105,7 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *releasedCluster) {
 	oldHolder := s.oldProgram(t, "old-holder")
 	one := s.AwaitLock("programs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 }).Status.FencingToken
 
-	fixture.Must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
+	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
 	stopNew := s.startController(t, "new", env.BuildController(t))
 	defer stopNew()
 	now := s.AwaitLock("jobs", "as expected", func(*v1alpha1.DistLock) bool { return true })
@@ -109,6 +122,7 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *releasedCluster) {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "second"
 	})
 	stopOld()
+	fixture.Must(t, s.AwaitGate(t.Context()))
 	s.finish(t, "second")
 	last := s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "claim"
@@ -138,11 +152,10 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *releasedCluster) {
 }
 
 // The first release starts any Job that holds its lock, because it predates multi-lock requests.
-func TestUpgrade_MultiLockWithFirstVersion(t *testing.T) {
-	ctrl.SetLogger(logr.Discard())
+func TestUpgrade_MultiLockWithFirstVersion_Weekly(t *testing.T) {
 	s := newReleasedCluster(t, firstRelease)
 	stopOld := s.startController(t, "old", s.manager)
-	fixture.Must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
+	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
 	fixture.Must(t, s.AwaitGate(t.Context()))
 	s.CreateLock("jobs")
 	both := s.job("both")
@@ -174,8 +187,7 @@ func TestUpgrade_MultiLockWithFirstVersion(t *testing.T) {
 }
 
 // Helm adopts a kubectl installation while the old controller keeps running.
-func TestUpgrade_HelmAdoptsFirstVersion(t *testing.T) {
-	ctrl.SetLogger(logr.Discard())
+func TestUpgrade_HelmAdoptsFirstVersion_Weekly(t *testing.T) {
 	env.Helm(t, nil) // or the test ends here
 	s := newReleasedCluster(t, firstRelease)
 	helm := env.Helm(t, s.Cluster)
@@ -200,25 +212,37 @@ func TestUpgrade_HelmAdoptsFirstVersion(t *testing.T) {
 	})
 }
 
+// newReleasedCluster installs a release without starting its controller. Only previousRelease is tested with both gates.
 func newReleasedCluster(t *testing.T, version string) *releasedCluster {
 	t.Helper()
-	old := released(t, version)
 	c, err := cluster.Start(t.Context(), cluster.Options{})
 	fixture.Must(t, err)
 	t.Cleanup(func() { fixture.Must(t, c.Stop()) })
-	env.RequireMutatingPolicies(t, c)
-	fixture.Must(t, c.InstallFrom(t.Context(), filepath.Join(old.tree, "config", "default")))
-	fixture.Must(t, c.AwaitGate(t.Context()))
+	if version != previousRelease {
+		env.RequireMutatingPolicies(t, c)
+	}
+	old := released(t, version)
+	fixture.Must(t, c.Install(t.Context(), old.tree))
+	byWebhook, err := c.NeedsWebhook()
+	fixture.Must(t, err)
+	if !byWebhook {
+		fixture.Must(t, c.AwaitGate(t.Context()))
+	}
 	admin, err := client.NewWithWatch(c.Config(), client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
-	s := &releasedCluster{Cluster: c, release: old, Workspace: fixture.In(t, admin, "work"), admin: admin, namespace: "work", dir: t.TempDir()}
+	s := &releasedCluster{Cluster: c, release: old, Workspace: fixture.In(t, admin, "work"), admin: admin, namespace: "work", dir: t.TempDir(), byWebhook: byWebhook}
 	s.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.namespace}})
 	return s
 }
 
+// startController starts a replica, and returns once Jobs are gated. All replicas share the webhook's port, so the
+// oldest one serves it. After stopping that replica, call AwaitGate.
 func (s *releasedCluster) startController(t *testing.T, name, program string, flags ...string) (stop func()) {
 	t.Helper()
 	r := faults.StartReplica(t, s.Cluster, faults.ReplicaOptions{Name: name, Path: program, Flags: flags})
+	if s.byWebhook {
+		fixture.Must(t, s.AwaitGate(t.Context()))
+	}
 	return func() { fixture.Must(t, r.Stop()) }
 }
 
