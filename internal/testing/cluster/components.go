@@ -84,7 +84,8 @@ func (c *Cluster) apiServer(log string, port int, etcd string, ready func(contex
 	if c.options.Scheduler == "" {
 		args = append(args, "--disable-admission-plugins=ServiceAccount", "--service-cluster-ip-range="+localServiceRange)
 	} else {
-		args = append(args, "--service-cluster-ip-range="+serviceRange)
+		// There is no kube-proxy, so the API server itself resolves a webhook's Service to its pods.
+		args = append(args, "--service-cluster-ip-range="+serviceRange, "--enable-aggregator-routing")
 	}
 	part := c.component("kube-apiserver", ready, args, c.options.APIServerArgs)
 	part.LogFile = filepath.Join(c.dir, "logs", log+".log")
