@@ -36,8 +36,11 @@ generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/sco
 # with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.37, or newest. The default is the newest cached or prebuilt version.
 with_control_plane = KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes '$(KUBERNETES)') && export KUBEBUILDER_ASSETS
 
-# run_tests runs a tier of hack/test.sh.
-run_tests = $(with_control_plane) && $(GOTESTSUM) --format-hide-empty-pkg --raw-command -- hack/test.sh $(1) $(TEST_ARGS)
+# run_tier runs a tier of hack/test.sh, prints each package's time, and keeps each test's time and output in bin/test-results.
+run_tier = $(GOTESTSUM) --format-hide-empty-pkg --jsonfile bin/test-results/$@.json --raw-command -- hack/test.sh $(1) $(TEST_ARGS)
+
+# run_tests is run_tier with a control plane.
+run_tests = $(with_control_plane) && $(run_tier)
 
 # argument is a variable's value if it was given on the command line. An exported IMAGE may belong to another project.
 argument = $(if $(filter command line,$(origin $(1))),$($(1)))
@@ -49,7 +52,7 @@ run_deploy = $(DEPLOY) -image '$(call argument,IMAGE)' -version '$(VERSION)' -ar
 .DEFAULT_GOAL := help
 
 # Trade memory for CPU time in the compiler and the control planes.
-demo deploy assets compile compile-test test test-integration test-all compat simulate lint apidiff: export GOGC ?= 300
+demo deploy assets node-assets compile test-unit test test-integration test-slow test-all test-weekly compat simulate lint apidiff: export GOGC ?= 300
 
 .PHONY: help
 help: ## List the targets.
@@ -108,6 +111,10 @@ install-yaml: ## Generate dist/ and the templates of the Helm chart.
 assets: ## Install the control plane binaries and print their directory.
 	@go run ./hack/assets -kubernetes '$(KUBERNETES)'
 
+.PHONY: node-assets
+node-assets: ## Install the kubelet and the scheduler, which e2e needs without Docker, and print their directory.
+	@go run ./hack/assets -node
+
 .PHONY: generate
 generate: $(CONTROLLER_GEN) ## Generate Go code.
 	$(CONTROLLER_GEN) object:headerFile=hack/boilerplate.go.txt paths=./api/...
@@ -130,6 +137,10 @@ fmt: $(GOLANGCI_LINT) ## Format the code.
 
 ## Check
 
+.PHONY: test-unit
+test-unit: $(GOTESTSUM) ## Test the packages that need no control plane, in about a minute.
+	@$(call run_tier,unit)
+
 .PHONY: test
 test: $(GOTESTSUM) ## Test the controller and the Go packages on a real API server. TEST_ARGS are flags for go test.
 	@$(call run_tests,fast)
@@ -138,10 +149,19 @@ test: $(GOTESTSUM) ## Test the controller and the Go packages on a real API serv
 test-integration: $(GOTESTSUM) ## Test the plugin, the CRDs, the policies, the monitoring and the documented commands.
 	@$(call run_tests,integration)
 
+test-slow test-all test-weekly: KUBERNETES ?= newest
+
+.PHONY: test-slow
+test-slow: $(GOTESTSUM) $(DEPLOY) test-tools ## Run the _Slow, chaos, upgrade, chart, client, browser and database tests.
+	@$(call run_tests,slow)
+
 .PHONY: test-all
-test-all: KUBERNETES ?= newest
-test-all: $(GOTESTSUM) $(DEPLOY) test-tools ## Run both, and the slow, chaos, upgrade, chart, browser and database tests. RACE=1 detects data races.
+test-all: $(GOTESTSUM) $(DEPLOY) test-tools ## Run test, test-integration and test-slow. RACE=1 detects data races in the Go packages and the plugin.
 	@$(call run_tests,all)
+
+.PHONY: test-weekly
+test-weekly: $(GOTESTSUM) $(DEPLOY) test-tools ## Run the _Weekly tests, and the _Slow tests of the main module with the race detector.
+	@RACE=1 && export RACE && $(call run_tests,weekly)
 
 .PHONY: test-ecosystem
 test-ecosystem: $(KUEUE) $(KINE) $(ACT) $(TEKTON) test-gitops ## Test with real Argo CD, Flux, Terraform, Kueue, kine and pipeline runners, on Linux. TEST_ARGS are flags for go test.
@@ -161,10 +181,10 @@ test-gitops-%: $(FLUX) $(ARGOCD) $(KUSTOMIZE) $(REDIS) $(HELM) $(HELM4)
 	@$(with_control_plane) && CI=true go test -C test ./ecosystem/gitops -exec $(CURDIR)/hack/loopback.sh -count 1 -parallel 8 -timeout 30m -v $(TEST_ARGS)
 
 .PHONY: compat
-compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 1.36 newest)) ## Run the version-dependent tests on every version, or on those in KUBERNETES.
+compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 1.36 newest)) ## Run the tests that depend on the gate on every version, or on those in KUBERNETES.
 
 compat-%: override KUBERNETES = $*
-compat-%: $(GOTESTSUM) $(HELM) $(HELM4)
+compat-%: $(GOTESTSUM) $(DEPLOY) test-tools
 	@$(call run_tests,compat)
 
 .PHONY: simulate
@@ -175,7 +195,7 @@ simulate: ## Simulate SEEDS random schedules (default 10000), starting at FIRST_
 
 .PHONY: e2e
 e2e: ## Test with real containers, on kind or as root on Debian. E2E_ARGS are flags for go test.
-	@go test -C test/e2e/containers -count 1 -parallel 8 -timeout 1h -v . $(E2E_ARGS)
+	@go test -C test/e2e/containers -count 1 -vet=off -parallel 8 -timeout 1h -v . $(E2E_ARGS)
 
 .PHONY: bench
 bench: KUBERNETES ?= newest
@@ -185,12 +205,12 @@ bench: ## Benchmark DistLock and its alternatives. BENCH_ARGS='-n 20 -only clien
 
 .PHONY: soak
 soak: ## Run 200 CronJobs for 30 minutes under faults. SOAK_ARGS=-soak.time=2m shortens it.
-	@$(with_control_plane) && go test -C test ./chaos/soak -count 1 -timeout 0 -v -soak.time=30m -soak.kill=1m -soak.calm=6m -soak.locks=20 -soak.cronjobs=200 $(SOAK_ARGS)
+	@$(with_control_plane) && go test -C test ./chaos/soak -count 1 -vet=off -timeout 0 -v -soak.time=30m -soak.kill=1m -soak.calm=6m -soak.locks=20 -soak.cronjobs=200 $(SOAK_ARGS)
 
 .PHONY: recovery
 recovery: KUBERNETES ?= newest
 recovery: ## Measure the recovery from API server faults and floods, in about six minutes. RECOVERY_ARGS are flags for go test.
-	@$(with_control_plane) && go test -C test ./chaos/recovery -count 1 -timeout 20m -v $(RECOVERY_ARGS)
+	@$(with_control_plane) && go test -C test ./chaos/recovery -count 1 -vet=off -timeout 20m -v $(RECOVERY_ARGS)
 
 .PHONY: faults
 faults: ## Check linearizability under random faults. Example: FAULTS_ARGS='-faults.time=10m -faults.seed=7'.
@@ -207,14 +227,14 @@ lint fmt: export GOTOOLCHAIN = go1.26.8
 endif
 
 .PHONY: lint
-lint: $(GOLANGCI_LINT) $(ACTIONLINT) lint-clients ## Lint and vet the code, including tests. It also vets for macOS.
+lint: $(GOLANGCI_LINT) $(ACTIONLINT) lint-clients ## Lint and vet the code, including tests. It also type-checks for macOS and Windows.
 	$(ACTIONLINT)
 	$(GOLANGCI_LINT) run --allow-parallel-runners ./...
 	cd test && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./...
 	cd hack/controlplane && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./etcd ./revisions
 	cd hack/deploy && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./...
-	@cd examples && go vet ./... # they are to be read, and leave out what a linter wants
-	for module in . test examples hack/deploy; do GOOS=darwin go vet -C $$module ./... || exit 1; done
+	cd examples && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners --no-config --enable-only govet ./... # they are to be read, and leave out what a linter wants
+	hack/platforms.sh
 
 .PHONY: verify
 verify: generate manifests install-yaml reference ## Check that generated files and go.mod are up to date.
@@ -230,18 +250,14 @@ apidiff: $(APIDIFF) ## Check that the Go API is compatible with the earlier vers
 	@hack/apidiff.sh
 
 .PHONY: test-tools
-test-tools: $(HELM) $(HELM4) ## Install the programs that test-all needs into bin/.
+test-tools: $(HELM) $(HELM4) ## Install the programs that test-slow needs into bin/.
 	@hack/test-tools.sh
 
 # .ci/run calls this while other tests are running, so it writes nothing that they use, except the build cache.
 .PHONY: compile
-compile: $(CONTROLLER_GEN) $(CRD_REF_DOCS) ## Compile what test-all and verify need.
+compile: ## Compile what the tests need. RACE=1 also compiles for the race detector.
 	@go build -C hack/deploy -o /dev/null .
 	@hack/test.sh compile
-
-.PHONY: compile-test
-compile-test: $(GOTESTSUM) ## Compile what test needs.
-	@go list -export -test ./... >/dev/null
 
 .PHONY: vuln
 vuln: $(GOVULNCHECK) ## Check for reachable known vulnerabilities.

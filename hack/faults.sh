@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.." || exit
 export GOGC=${GOGC:-300} # trades memory for CPU time
 mkdir -p bin/faults
 run=$(mktemp -d "$PWD/bin/faults/$(date +%Y%m%d-%H%M%S).XXX") || exit
-if go test -C test/chaos/linearizability . -count 1 -timeout 0 -v -run 'TestLinearizability_UnderAllFaults|TestBusySemaphore_' -artifacts -outputdir="$run" "$@" 2>&1 | tee "$run/output.log"; then
+if go test -C test/chaos/linearizability . -count 1 -vet=off -timeout 0 -v -run 'TestLinearizability_UnderAllFaults|TestBusySemaphore_' -artifacts -outputdir="$run" "$@" 2>&1 | tee "$run/output.log"; then
   rm -rf "$run"
   exit 0
 fi

@@ -19,6 +19,6 @@ cd "$work"
 } >pinned.go
 
 export CGO_ENABLED=0 GOWORK=off
-go list -mod=mod -deps -json=ImportPath,Dir,Standard,GoFiles,ImportMap . | ./typecheck
+go list -mod=mod -deps -json . | ./typecheck
 version=$(go list -m -f '{{.Replace.Version}}' k8s.io/client-go) # fails if the page has no replace directive
 echo "oldest-client-go: the public packages compile with client-go $version"

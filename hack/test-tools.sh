@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Unpacks the programs that `make test-all` needs into bin/, unless they are installed.
+# Unpacks the programs that `make test-slow` needs into bin/, unless they are installed.
 # Tests that need an unavailable program are skipped, or fail if CI is true.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit

@@ -1,77 +1,155 @@
 #!/usr/bin/env bash
-# test.sh fast|integration|all|compat [FLAG...]: runs go test -json on the packages of a tier, across modules.
-# test.sh compile: fills the build cache for the tier all.
+# test.sh TIER [FLAG...]: runs go test -json on the packages of a tier, across modules.
+# test.sh compile: fills the build cache for every tier.
 # The Makefile provides the control plane and formats the output with gotestsum.
+# shellcheck disable=SC2046 # one argument per package
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 tier=$1
 shift
-flags=(-json -count=1 -vet=off -timeout=20m -p=3 "$@")
+user_flags=("$@")
 failed=0
-run() { go test -C "$1" "${flags[@]}" "${@:2}" || failed=1; }
 
+# Patterns of test names.
+slow='_Slow$'
+weekly='_Weekly$'
+fault_tests='TestLinearizability_UnderAllFaults|TestBusySemaphore_' # make faults runs them
+
+# Patterns of import paths.
+simulator='/controllers/internal/simulation$'
+plugin='/distlock/cmd/'
+tools='/distlock/(hack|internal/testing)(/|$)'
+own_target='/test/(e2e/containers|ecosystem.*|chaos/recovery|chaos/soak)$' # make e2e, test-ecosystem, recovery and soak
+waiting='/test/chaos/(restart|adoption)$' # they mostly wait for Kubernetes' timers
+
+# run MODULE [FLAG...] PACKAGE...: the caller's flags come last, so that they take precedence.
+run() {
+  go test -C "$1" -json -count=1 -vet=off -timeout=30m -p=3 "${@:2}" ${user_flags[@]+"${user_flags[@]}"} || failed=1
+}
+
+# run_with_race is run for the main module, with the race detector if RACE is set.
+run_with_race() {
+  if [[ -n ${RACE:-} ]]; then
+    CGO_ENABLED=1 run . -race -p=2 "$@"
+  else
+    run . "$@"
+  fi
+}
+
+# tested MODULE PATTERN...: lists the packages that have tests, in the order of the patterns. Name the slowest first.
+tested() { go list -C "$1" -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "${@:2}"; }
+
+# with_slow_tests MODULE PATTERN...: is tested for the packages that have a _Slow test.
+with_slow_tests() {
+  go list -C "$1" -f '{{.ImportPath}} {{.Dir}}' "${@:2}" | while read -r package dir; do
+    if grep -qsE '^func Test.*_Slow\(' "$dir"/*_test.go; then echo "$package"; fi
+  done
+}
+
+# without_control_plane lists the packages of the main module whose tests never start a control plane.
+without_control_plane() {
+  go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.TestImports}} {{.XTestImports}}{{end}}' ./... |
+    grep -Ev 'internal/testing/(env|suite)[] ]' | cut -d ' ' -f 1
+}
+
+# Real-time tests miss their leases while the compiler occupies every core, so a tier compiles first.
 compile() {
-  for module in . test examples; do go list -C $module -export -test ./... >/dev/null; done
+  for module in . test examples; do
+    go list -C $module -export -test ./... >/dev/null
+  done
+}
+
+compile_with_race() {
   [[ -z ${RACE:-} ]] || CGO_ENABLED=1 go list -race -export -test ./... >/dev/null
 }
-if [[ $tier == compile ]]; then
-  compile
-  exit
-fi
 
-for runtime in "$PWD"/bin/runtimes/*/bin; do PATH=$PATH:$runtime; done
-if [[ $tier != fast ]]; then # link the controller and the plugin once for all packages
+# link_programs links the controller and the plugin once for all packages.
+link_programs() {
   export DISTLOCK_TEST_PROGRAMS=$PWD/bin/test-programs
   go build -ldflags='-s -w' -o "$DISTLOCK_TEST_PROGRAMS/manager" .
   go build -ldflags='-s -w' -o "$DISTLOCK_TEST_PROGRAMS/" ./cmd/kubectl-distlock
-fi
+}
 
-# The packages of the main module that the fast tier leaves to the integration tier: the plugin and the test tools.
-not_fast='/distlock/(cmd|hack|internal/testing)(/|$)'
-tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@"; }
+tier_unit() {
+  run . -skip="$slow|$weekly" $(without_control_plane | grep -Ev "$tools")
+}
 
-# shellcheck disable=SC2086 # one argument per package
-case $tier in
-fast)
-  flags=(-skip='_Slow$' "${flags[@]}")
-  packages=$(tested ./controllers ./lock ./... | grep -Ev "$not_fast") # the slowest first
-  run . $packages
-  ;;
-integration)
-  flags=(-skip='_Slow$' "${flags[@]}")
-  packages=$(tested ./... | grep -E "$not_fast")
-  run . $packages
-  run test ./integration/...
-  ;;
-compat)
-  flags=(-skip= "${flags[@]}")
-  run test ./integration/policy ./integration/jobs
-  ;;
-all)
-  # make faults, make recovery, make e2e and make test-ecosystem run the other suites.
-  flags=(-skip='TestLinearizability_UnderAllFaults|TestBusySemaphore_' "${flags[@]}")
-  slowest=(./e2e/upgrade ./chaos/restart ./integration/tenants ./chaos/adoption ./integration/jobs ./chaos/fleet) # they start first
-  suites=$(go list -C test "${slowest[@]}" ./... | grep -v -e '/e2e/containers$' -e '/ecosystem' -e '/chaos/recovery$')
+tier_fast() {
+  local packages
+  packages=$(tested . ./controllers ./lock ./... | grep -Ev "$plugin|$tools")
+  if [[ -z ${RACE:-} ]]; then
+    run . -skip="$slow|$weekly" $packages
+    return
+  fi
+  compile_with_race
+  run_with_race -skip="$slow|$weekly" $(grep -Ev "$simulator" <<<"$packages")
+  # The simulator runs one goroutine at a time, so the race detector would only slow it down.
+  run . -skip="$slow|$weekly" $(grep -E "$simulator" <<<"$packages")
+}
+
+tier_integration() {
+  compile_with_race
+  link_programs
+  run_with_race -skip="$slow|$weekly" $(tested . ./cmd/...)
+  run . -skip="$slow|$weekly" $(tested . ./... | grep -E "$tools")
+  run test -skip="$slow|$weekly" ./integration/...
+}
+
+tier_slow() {
+  local suites output background
+  compile
+  link_programs
   # gotestsum reports any other output as an error.
   output=$(hack/oldest-client-go.sh 2>&1) || { echo "$output" >&2; failed=1; }
-  compile # real-time tests miss their leases while the compiler occupies every core
-  if [[ -n ${RACE:-} ]]; then
-    # The simulator runs one goroutine at a time, so the race detector would only slow it down.
-    simulator=controllers/internal/simulation
-    packages=$(tested ./controllers ./lock ./cmd/... ./... | grep -v "/$simulator$")
-    CGO_ENABLED=1 run . -race -p=2 $packages
-    run . ./$simulator
-  else
-    run . ./...
-  fi
-  run test $suites
-  run examples ./...
+  suites=$(tested test ./e2e/upgrade ./chaos/fleet ./... | grep -Ev "$own_target|/test/integration/")
+  (
+    run test -skip="$weekly" $(grep -E "$waiting" <<<"$suites")
+    exit $failed
+  ) &
+  background=$!
+  run . -run="$slow" $(with_slow_tests . ./controllers ./lock ./cmd/... ./...)
+  run test -run="$slow" $(with_slow_tests test ./integration/tenants ./integration/jobs ./integration/...)
+  run test -skip="$weekly|$fault_tests" $(grep -Ev "$waiting" <<<"$suites")
+  run examples -skip="$weekly" ./...
   run hack/deploy ./...
-  ;;
-*)
-  echo "test.sh: unknown tier \"$tier\": use fast, integration, all or compat" >&2
+  wait $background || failed=1
+}
+
+tier_all() {
+  tier_fast
+  tier_integration
+  tier_slow
+}
+
+# What depends on the gate, or on the version of the Job controller.
+tier_compat() {
+  compile
+  link_programs
+  run . -skip="$slow|$weekly" ./controllers ./cmd/kubectl-distlock ./cmd/kubectl-distlock/internal/doctor
+  run test -skip="$weekly" ./integration/jobs ./e2e/upgrade ./integration/policy ./e2e/deploy ./e2e/install ./e2e/chart
+  run test -skip="$slow|$weekly" ./integration/tenants ./integration/docs ./integration/crd
+  run . -run=_Conformance_ ./controllers/internal/simulation
+}
+
+tier_weekly() {
+  compile
+  compile_with_race
+  link_programs
+  run_with_race -run="$slow|$weekly" $(tested . ./controllers ./lock ./cmd/... ./... | grep -Ev "$simulator")
+  run . -run="$weekly" $(tested . ./... | grep -E "$simulator")
+  run test -timeout=60m -run="$weekly" $(tested test ./e2e/upgrade ./... | grep -Ev "$own_target")
+}
+
+tier_compile() {
+  compile
+  compile_with_race
+}
+
+if ! declare -F "tier_$tier" >/dev/null; then
+  echo "test.sh: unknown tier \"$tier\": use unit, fast, integration, slow, all, compat, weekly or compile" >&2
   exit 2
-  ;;
-esac
+fi
+for runtime in "$PWD"/bin/runtimes/*/bin; do PATH=$PATH:$runtime; done
+"tier_$tier"
 exit $failed

@@ -13,6 +13,7 @@ import (
 	"go/types"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // listedPackage is a package as go list describes it.
@@ -21,6 +22,7 @@ type listedPackage struct {
 	Standard        bool
 	GoFiles         []string
 	ImportMap       map[string]string
+	Name            string
 }
 
 type importer func(path string) (*types.Package, error)
@@ -44,7 +46,8 @@ func checkAll(list *json.Decoder) error {
 	for list.More() {
 		var p listedPackage
 		err := list.Decode(&p)
-		if err == nil && checked[p.ImportPath] == nil {
+		generatedMain := p.Name == "main" && strings.HasSuffix(p.ImportPath, ".test")
+		if err == nil && !generatedMain && checked[p.ImportPath] == nil {
 			checked[p.ImportPath], err = check(p, checked, positions)
 		}
 		if err != nil {
@@ -69,5 +72,6 @@ func check(p listedPackage, checked map[string]*types.Package, positions *token.
 		}
 		return nil, errors.New("not listed")
 	})}
-	return config.Check(p.ImportPath, positions, files, nil)
+	path, _, _ := strings.Cut(p.ImportPath, " ") // with -test, the name of the test binary follows
+	return config.Check(path, positions, files, nil)
 }
