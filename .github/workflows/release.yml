@@ -11,8 +11,13 @@ jobs:
       contents: read
     uses: ./.github/workflows/ci.yml
 
+  weekly:
+    permissions:
+      contents: read
+    uses: ./.github/workflows/weekly.yml
+
   release:
-    needs: ci
+    needs: [ci, weekly]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:

@@ -1,0 +1,39 @@
+# The checks that take too long for every merge. A release must pass them too.
+name: weekly
+on:
+  schedule:
+  - cron: "17 4 * * 1"
+  workflow_dispatch:
+  workflow_call: # by release.yml
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        make:
+        - test-weekly
+        - soak KUBERNETES=newest
+        - faults KUBERNETES=newest
+        - test test-integration KUBERNETES=1.32
+        - compat KUBERNETES=1.33
+        - compat KUBERNETES=1.34
+        - compat KUBERNETES=1.35
+        - compat KUBERNETES=1.36
+        - test-ecosystem KUBERNETES=1.34 # the webhook gate
+        - test-ecosystem KUBERNETES=newest # the policy gate
+    env:
+      CI: "true" # a missing tool fails its tests instead of skipping them
+    steps:
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      with: {persist-credentials: false, fetch-depth: 0} # the upgrade tests need the released commits
+    - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+      with: {go-version: "1.26", check-latest: true}
+    # Chromium, Kueue and the pipeline runners need user namespaces, which Ubuntu restricts by default.
+    - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+    - run: sudo apt-get -qq update # hack/debian.sh needs current lists, and only root can update them
+    - run: PATH=$PATH:$CONDA/bin make ${{ matrix.make }} # conda provides prebuilt tools
