@@ -27,6 +27,11 @@ func (w *jobWriter) requeueRevoked(ctx context.Context, d *decision, job *batchv
 	if !f.Suspended && !f.Started {
 		return nil // the Job's start triggers another reconcile
 	}
+	if f.WasRequeuedAfter(h) { // it was resumed again, possibly under a later hold that the cache does not show yet
+		if err := confirmUnchanged(ctx, w.cluster.Live, d); err != nil {
+			return err
+		}
+	}
 	if err := w.awaitCounting(ctx, d, job, h); err != nil {
 		return err
 	}

@@ -198,3 +198,19 @@ func TestRevoke_OneSharedHolder(t *testing.T) {
 		w.expectRuns(revoked, other, waiter, revoked)
 	})
 }
+
+// A replica whose cache still shows a revoked hold does not suspend the Job after it has acquired the lock again.
+func TestRevoke_StaleHoldSparesRestartedJob(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		restarted := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
+		follower := w.local.replicas[1]
+		w.local.revoke("a")
+		follower.informers["DistLock"].busyUntil = w.now + time.Minute // the revocation is already on its way
+		w.within(30*time.Second, "the Job starts again", func() bool { return len(restarted.runs) == 2 })
+		w.runFor(2 * time.Minute)
+		if len(restarted.runs) != 2 {
+			w.failf("the Job started %d times, want 2", len(restarted.runs))
+		}
+	})
+}
