@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"strings"
 	"testing"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -14,8 +15,13 @@ import (
 func TestWebhook_CalledThroughService(t *testing.T) {
 	s := fixtureOn(t, testSite.Nodes()[0])
 	shell(t, "kubectl delete mutatingadmissionpolicybindings --all")
+	defer s.restorePolicyGate()
 	s.untilGated(false)
 	shell(t, "kubectl apply --server-side --force-conflicts -k config/older/policy")
+	fixture.Until(t, "both replicas serve the webhook", func() bool {
+		logs := shell(t, "kubectl logs -n distlock-system -l app.kubernetes.io/component=controller-manager --tail=-1")
+		return strings.Count(logs, "Serving the webhook") == 2
+	})
 	s.untilGated(true)
 
 	s.lock("ledger")
@@ -27,10 +33,14 @@ func TestWebhook_CalledThroughService(t *testing.T) {
 	shell(t, "kubectl delete job holder -n "+s.ns)
 	s.awaitEntry(1, guard.Ended, "waiter")
 	s.expectNoOverlap()
+}
 
-	shell(t, "kubectl delete mutatingwebhookconfiguration distlock-gate")
+// restorePolicyGate replaces the webhook with the mutating policies.
+func (s *nodeFixture) restorePolicyGate() {
+	s.Helper()
+	shell(s.T, "kubectl delete mutatingwebhookconfiguration distlock-gate --ignore-not-found")
 	s.untilGated(false)
-	shell(t, "kubectl apply --server-side --force-conflicts -k config/policy")
+	shell(s.T, "kubectl apply --server-side --force-conflicts -k config/policy")
 	s.untilGated(true)
 	untilRolledOut(s)
 }
