@@ -15,6 +15,7 @@ failed=0
 slow='_Slow$'
 weekly='_Weekly$'
 fault_tests='TestLinearizability_UnderAllFaults|TestBusySemaphore_' # make faults runs them
+same_with_both_gates='^TestUpgrade_(EveryLockType|BusySemaphore)$'  # the rollback test also upgrades every lock type
 
 # Patterns of import paths.
 simulator='/controllers/internal/simulation$'
@@ -122,14 +123,14 @@ tier_all() {
   tier_slow
 }
 
-# What depends on the gate, or on the version of the Job controller.
+# What depends on the gate, or on the version of the Job controller. In some packages, that is only a few tests.
 tier_compat() {
   compile
   link_programs
-  run . -skip="$slow|$weekly" ./controllers ./cmd/kubectl-distlock ./cmd/kubectl-distlock/internal/doctor
-  run test -skip="$weekly" ./integration/jobs ./e2e/upgrade ./integration/policy ./e2e/deploy ./e2e/install ./e2e/chart
-  run test -skip="$slow|$weekly" ./integration/tenants ./integration/docs ./integration/crd
-  run . -run=_Conformance_ ./controllers/internal/simulation
+  run . -skip="$slow|$weekly" ./controllers ./cmd/kubectl-distlock/internal/doctor
+  run . -run='^TestWaiting_|_Conformance_' ./cmd/kubectl-distlock ./controllers/internal/simulation
+  run test -skip="$weekly|$same_with_both_gates" ./integration/jobs ./integration/policy ./e2e/upgrade ./e2e/chart ./e2e/install
+  run test -run='^TestScope_|^TestDeploy_RolloutTimeout' ./integration/tenants ./e2e/deploy
 }
 
 tier_weekly() {
