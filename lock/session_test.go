@@ -261,9 +261,10 @@ func TestSession_LocalTurnsStayInSession_Slow(t *testing.T) {
 	p := newProgramOf(t, ns, []lock.ClientOption{lock.Sessions("sessions"), lock.WithClock(clock)})
 	h, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 	fixture.Must(t, err)
-	bound(t, l)
+	session := bound(t, l)
 	waiting := queueLocalWaiters(t, p, 1, longTimeSlice)[0]
-	fixture.Until(t, "renewed a moment ago", func() bool { return h.Left() > 5*time.Second })
+	beats(t, session, 1) // so that the session outlasts the jump
+	fixture.Must(t, context.Cause(h.Context()))
 	clock.Jump(2500*time.Millisecond, 2500*time.Millisecond)
 	fixture.Must(t, h.Release(t.Context()))
 	next := waiting.hold(t)
