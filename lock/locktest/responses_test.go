@@ -21,7 +21,7 @@ import (
 // respond returns an API server's error response, with Retry-After unless that is zero.
 func respond(code, retryAfterSeconds int) network {
 	return func(req *http.Request) (*http.Response, error) {
-		status := apierrors.NewGenericServerResponse(code, req.Method, schema.GroupResource{}, "", "", retryAfterSeconds, false).ErrStatus
+		status := apierrors.NewGenericServerResponse(code, req.Method, schema.GroupResource{}, "any", "", retryAfterSeconds, false).ErrStatus
 		status.APIVersion, status.Kind = "v1", "Status"
 		body, err := json.Marshal(status)
 		header := http.Header{"Content-Type": {"application/json"}}
