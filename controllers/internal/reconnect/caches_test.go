@@ -167,3 +167,24 @@ func TestPromptly_LongOutage(t *testing.T) {
 		})
 	}
 }
+
+// A watch is resumed after errors of etcd or a proxy, and so gets the events that a list would skip. startInformer shows
+// that the same error makes the informer list if it has asked for the initial objects.
+func TestPromptly_ServerErrorResumesWatch(t *testing.T) {
+	for _, code := range []int{http.StatusInternalServerError, http.StatusBadGateway} {
+		virtualtime.Run(t, func(t *testing.T) {
+			s, _ := startInformer(t)
+			s.after(t, time.Second, func() {
+				s.version = 100
+				s.err = apierrors.NewGenericServerResponse(code, http.MethodGet, schema.GroupResource{}, "", "", 0, true)
+				s.current.Stop()
+			})
+			s.after(t, 10*time.Second, func() { s.err = nil })
+			s.after(t, time.Minute, func() {
+				if s.watches != 2 || s.watchedFrom != "10" {
+					t.Errorf("status %d: watch number %d began at version %s, want number 2 at 10", code, s.watches, s.watchedFrom)
+				}
+			})
+		})
+	}
+}

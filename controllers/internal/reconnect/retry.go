@@ -13,6 +13,7 @@ import (
 	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/apimachinery/pkg/watch"
 	toolscache "k8s.io/client-go/tools/cache"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/internal/retry"
@@ -30,7 +31,8 @@ func Promptly(source toolscache.ListerWatcher) *toolscache.ListWatch {
 			return persist(ctx, isUnusableVersion, func() (runtime.Object, error) { return inner.ListWithContext(ctx, o) })
 		},
 		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-			w, err := persist(ctx, needsList, func() (watch.Interface, error) { return inner.WatchWithContext(ctx, o) })
+			isForInformer := func(err error) bool { return needsList(o, err) }
+			w, err := persist(ctx, isForInformer, func() (watch.Interface, error) { return inner.WatchWithContext(ctx, o) })
 			if err != nil {
 				return nil, err
 			}
@@ -82,9 +84,14 @@ func isUnusableVersion(err error) bool {
 	return apierrors.IsResourceExpired(err) || apierrors.IsGone(err) || apierrors.HasStatusCause(err, metav1.CauseTypeResourceVersionTooLarge)
 }
 
-// needsList reports whether an informer recovers from a failed watch by listing. An API server whose storage can't
-// stream the initial objects responds with an internal error.
-func needsList(err error) bool { return isUnusableVersion(err) || apierrors.IsInternalError(err) }
+// needsList reports whether an informer must recover from a failed watch request by listing. An API server whose storage
+// can't stream the initial objects responds with an internal error. For any other watch, that error comes from an outage
+// of etcd or a proxy, after which the watch can be resumed.
+func needsList(o metav1.ListOptions, err error) bool {
+	streamsInitialObjects := ptr.Deref(o.SendInitialEvents, false)
+	cannotStream := streamsInitialObjects && apierrors.IsInternalError(err)
+	return cannotStream || isUnusableVersion(err)
+}
 
 // persist repeats a request until it succeeds, is rejected, or fails with an error that the informer must handle.
 func persist[T any](ctx context.Context, isForInformer func(error) bool, request func() (T, error)) (T, error) {
