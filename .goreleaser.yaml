@@ -5,10 +5,13 @@ dist: bin/release # dist is in the repository
 
 before:
   hooks:
+  - hack/release-check.sh v{{ .Version }}
   # All files in bin/manifests are released.
   - rm -rf bin/manifests
   - hack/install-yaml.sh bin/manifests v{{ .Version }}
   - bin/helm package --destination bin/manifests --version {{ .Version }} --app-version v{{ .Version }} charts/distlock
+  - make bin/pip
+  - hack/package-clients.sh bin/manifests
 
 builds:
 - id: plugin
