@@ -17,3 +17,4 @@ write() { # FILE DIRECTORY VERSIONS
 }
 write install.yaml config/default "1.36 and newer"
 write install-older.yaml config/older "1.32 to 1.35"
+write priority-level.yaml config/priority-level "1.32 and newer"

@@ -39,10 +39,10 @@ topologySpreadConstraints: # the labelSelector is added
 podDisruptionBudget:
   enabled: true
 
-# Gives requests for locks their own share of the API server, so that other workloads cannot delay renewals. See
-# docs/operations/shared-clusters.md.
+# Gives requests for locks their own share of the API server, so that other workloads cannot delay renewals. Recommended
+# for production, but GKE is reported to reject it. See docs/operations/production.md.
 priorityLevel:
-  enabled: true
+  enabled: false
 
 labels: {}         # for every object
 podLabels: {}      # for the controller's pods

@@ -6,5 +6,4 @@ resources:
 - manager.yaml
 - disruption_budget.yaml
 - metrics_service.yaml
-- flow_schema.yaml
-- priority_level.yaml
+- placeholders

@@ -19,9 +19,6 @@ const chart = "charts/distlock"
 // handwritten lists the kinds whose templates are not generated.
 var handwritten = []string{"Namespace", "Deployment", "PodDisruptionBudget"}
 
-// priorityLevelEnabled is also true if the value is missing, as after helm upgrade --reuse-values.
-const priorityLevelEnabled = `ne (toString (.Values.priorityLevel).enabled) "false"`
-
 func main() {
 	if err := write(); err != nil {
 		fmt.Fprintln(os.Stderr, "chart:", err)
@@ -35,6 +32,10 @@ func write() error {
 		return err
 	}
 	older, err := documents("dist/install-older.yaml")
+	if err != nil {
+		return err
+	}
+	priorityLevel, err := documents("dist/priority-level.yaml")
 	if err != nil {
 		return err
 	}
@@ -52,14 +53,11 @@ func write() error {
 	}
 	isCRD := func(document string) bool { return kind(document) == "CustomResourceDefinition" }
 	isPolicy := func(document string) bool { return strings.Contains(kind(document), "AdmissionPolicy") }
-	isPriorityLevel := func(document string) bool {
-		return strings.Contains(document, "apiVersion: flowcontrol.") && strings.Contains(document, "\n  name: distlock\n")
-	}
 	both := without(newer, func(d string) bool { return !slices.Contains(older, d) })
 	for file, text := range map[string]string{
 		"crds.yaml":           templates("", without(both, func(d string) bool { return !isCRD(d) })),
-		"roles.yaml":          templates("", without(both, func(d string) bool { return isCRD(d) || isPolicy(d) || isPriorityLevel(d) })),
-		"priority-level.yaml": templates(priorityLevelEnabled, without(both, func(d string) bool { return !isPriorityLevel(d) })),
+		"roles.yaml":          templates("", without(both, func(d string) bool { return isCRD(d) || isPolicy(d) })),
+		"priority-level.yaml": templates("(.Values.priorityLevel).enabled", priorityLevel),
 		"policies.yaml":       templates("", without(both, func(d string) bool { return !isPolicy(d) })),
 		"gate-policy.yaml":    templates(`include "distlock.gate.policy" .`, without(newer, func(d string) bool { return slices.Contains(older, d) })),
 		"gate-webhook.yaml":   templates(`include "distlock.gate.webhook" .`, without(older, func(d string) bool { return slices.Contains(newer, d) })),

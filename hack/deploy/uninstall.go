@@ -32,7 +32,7 @@ func uninstall(ctx context.Context, c *cluster, o options) error {
 	if err := c.checkServer(ctx); err != nil {
 		return err
 	}
-	for _, part := range slices.Concat([]string{"config/manager"}, c.gate.policies, []string{"config/crd", "config/rbac"}) {
+	for _, part := range slices.Concat([]string{"config/manager", "config/priority-level"}, c.gate.policies, []string{"config/crd", "config/rbac"}) {
 		fmt.Printf("Deleting %s.\n", part)
 		wait := part == "config/manager" || part == "config/crd" // the others are deleted immediately
 		if _, err := c.kubectl(ctx, "delete", "--kustomize="+part, "--ignore-not-found", fmt.Sprint("--wait=", wait), "--timeout="+o.timeout.String()); err != nil {

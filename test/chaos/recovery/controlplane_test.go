@@ -9,7 +9,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	flowcontrolv1 "k8s.io/api/flowcontrol/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -41,8 +40,9 @@ func withSixtySeats(o *cluster.Options) {
 func startControlPlane(t *testing.T) *controlPlane {
 	t.Helper()
 	p := &controlPlane{Env: env.New(t, env.Pods, withSixtySeats)}
-	if *withoutLevel {
-		fixture.Must(t, p.Client().Delete(t.Context(), &flowcontrolv1.FlowSchema{ObjectMeta: metav1.ObjectMeta{Name: "distlock"}}))
+	if !*withoutLevel {
+		_, err := p.Kubectl(t.Context(), "apply", "--server-side", "-k", filepath.Join(env.Root(t), "config", "priority-level"))
+		fixture.Must(t, err)
 	}
 	for i := range p.servers {
 		component, config, err := p.NewAPIServer(t.Context(), fmt.Sprint("balanced-", i), p.EtcdURL())

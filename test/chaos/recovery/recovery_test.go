@@ -21,7 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
-var withoutLevel = flag.Bool("recovery.without-level", false, "Delete DistLock's FlowSchema first, to show what a flood does without it. The test then fails.")
+var withoutLevel = flag.Bool("recovery.without-level", false, "Omit DistLock's priority level, to show what a flood does to a default installation. The test then fails.")
 
 const (
 	// silence outlasts a default lease.

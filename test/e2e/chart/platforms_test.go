@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -87,6 +88,26 @@ func TestChart_DocumentedMonitoring(t *testing.T) {
 			}
 		}
 	})
+}
+
+// No page names the chart of an upgrade. A chart from another source would replace the installed CRDs, policies and image.
+func TestChart_DocumentedUpgradesKeepSource(t *testing.T) {
+	pages, err := filepath.Glob(filepath.Join(env.Root(t), "docs", "*", "*.md"))
+	fixture.Must(t, err)
+	var commands []string
+	for _, page := range pages {
+		text, err := os.ReadFile(page)
+		fixture.Must(t, err)
+		commands = append(commands, regexp.MustCompile(`helm upgrade distlock .*`).FindAllString(string(text), -1)...)
+	}
+	if len(commands) == 0 {
+		t.Fatal("no page has an upgrade")
+	}
+	for _, command := range commands {
+		if !strings.HasPrefix(command, "helm upgrade distlock $chart --version $chart_version ") {
+			t.Errorf("%q does not use the installed chart", command)
+		}
+	}
 }
 
 // Helm 4 adopts an installation that was made with kubectl.

@@ -33,12 +33,16 @@ type helmCluster struct {
 	try   func(ctx context.Context, args ...string) (string, error) // runs helm
 }
 
-func newHelmCluster(t *testing.T) helmCluster {
+func newHelmCluster(t *testing.T, options ...func(*cluster.Options)) helmCluster {
 	t.Helper()
 	t.Parallel()
 	ctrl.SetLogger(logr.Discard())
 	env.Helm(t, nil) // or the test ends here
-	c, err := cluster.Start(t.Context(), cluster.Options{})
+	var o cluster.Options
+	for _, change := range options {
+		change(&o)
+	}
+	c, err := cluster.Start(t.Context(), o)
 	fixture.Must(t, err)
 	t.Cleanup(func() { fixture.Must(t, c.Stop()) })
 	admin, err := client.NewWithWatch(c.Config(), client.Options{Scheme: env.Scheme()})

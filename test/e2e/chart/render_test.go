@@ -2,6 +2,7 @@ package chart
 
 import (
 	"errors"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -103,6 +104,7 @@ func TestChart_EachValueTakesEffect(t *testing.T) {
 		{"topologySpreadConstraints[0].topologyKey=zone,topologySpreadConstraints[0].maxSkew=2,topologySpreadConstraints[0].whenUnsatisfiable=DoNotSchedule",
 			`maxSkew: 2\s+topologyKey: zone\s+whenUnsatisfiable: DoNotSchedule\s+labelSelector:`},
 		{"labels.team=payments", `kind: FlowSchema\s+metadata:\s+labels:(\s+[a-z./-]+: \S+)*\s+team: payments`},
+		{"priorityLevel.enabled=true", "kind: PriorityLevelConfiguration"},
 		{"podLabels.mesh=yes", `mesh: "yes"`},
 		{"podAnnotations.note=x", "note: x"},
 		{"args={--zap-log-level=debug}", "- --zap-log-level=debug"},
@@ -123,17 +125,29 @@ func TestChart_EachValueTakesEffect(t *testing.T) {
 	if digest := "sha256:" + strings.Repeat("0", 64); !strings.Contains(rendered("--set=image.tag=v1,image.digest="+digest), `distlock@`+digest+`"`) {
 		t.Error("a digest does not count")
 	}
-	without := rendered("--set=podDisruptionBudget.enabled=false,priorityLevel.enabled=false,gate=webhook,webhook.port=10250")
+	without := rendered("--set=podDisruptionBudget.enabled=false,gate=webhook,webhook.port=10250")
 	if strings.Contains(without, "PodDisruptionBudget") || !strings.Contains(without, "targetPort: 10250") || !strings.Contains(without, "--webhook-bind-address=:10250") {
 		t.Errorf("renders\n%s", without)
 	}
-	// helm upgrade --reuse-values omits the default of a new value, as null does.
-	for manifests, want := range map[string]bool{without: false, plain: true, rendered("--set=priorityLevel=null"): true} {
-		all := objects(t, manifests)
-		for _, name := range []string{"PriorityLevelConfiguration/distlock", "FlowSchema/distlock"} {
-			if got := all[name] != nil; got != want {
-				t.Errorf("%s is rendered: %t, want %t", name, got, want)
-			}
+}
+
+// Only priorityLevel.enabled=true renders flow control objects, and they match those of the file.
+func TestChart_PriorityLevel(t *testing.T) {
+	helm := env.Helm(t, nil)
+	text, err := os.ReadFile(filepath.Join(env.Root(t), "dist", "priority-level.yaml"))
+	fixture.Must(t, err)
+	for set, want := range map[string]map[string]map[string]any{
+		"priorityLevel.enabled=true":  objects(t, string(text)),
+		"priorityLevel.enabled=false": {},
+		"priorityLevel.enabled=null":  {},
+		"priorityLevel=null":          {}, // as after helm upgrade --reuse-values from 0.6.0
+	} {
+		rendered, err := helm(t.Context(), "template", "any", env.Chart(t), "--namespace=distlock-system", "--kube-version=v1.37.1", "--set", set)
+		fixture.Must(t, err)
+		got := objects(t, rendered)
+		maps.DeleteFunc(got, func(_ string, o map[string]any) bool { return o["apiVersion"] != "flowcontrol.apiserver.k8s.io/v1" })
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("%s renders\n%v\nwant\n%v", set, got, want)
 		}
 	}
 }

@@ -124,6 +124,7 @@ EOF`)
 func TestUndeploy_WaitingJobs_Slow(t *testing.T) {
 	testEnv.RunController(t)
 	ns := testEnv.Namespace(t)
+	shell(t, ns, "kubectl apply --server-side -f dist/priority-level.yaml")
 	shell(t, ns, `echo '{"apiVersion": "distlock.dev/v1alpha1", "kind": "DistLock", "metadata": {"name": "ledger"}}' | kubectl create -f -
 		kubectl create cronjob nightly --schedule='0 0 1 1 *' --image=example.com/work -- sleep 600
 		kubectl create job paused --from=cronjob/nightly
@@ -151,7 +152,8 @@ func TestUndeploy_WaitingJobs_Slow(t *testing.T) {
 	fixture.Until(t, "the waiter has a pod", func() bool { return shell(t, ns, "kubectl get pods -l job-name=waiter -o name") != "" })
 	left := shell(t, ns, `kubectl get cronjob nightly -o jsonpath='{.spec}'
 		kubectl get jobs -o jsonpath='{.items[*].metadata.labels}{.items[*].metadata.annotations.distlock\.dev/lock}'
-		kubectl get namespaces,crds,clusterroles,clusterrolebindings,validatingadmissionpolicies,mutatingwebhookconfigurations -o name`)
+		kubectl get namespaces,crds,clusterroles,clusterrolebindings,validatingadmissionpolicies,mutatingwebhookconfigurations -o name
+		kubectl get flowschemas,prioritylevelconfigurations -o name`)
 	if strings.Contains(left, "distlock") || strings.Contains(left, "ledger") {
 		t.Errorf("something of DistLock is left in:\n%s", left)
 	}

@@ -17,6 +17,7 @@ import (
 
 // Each response names the priority level of its request.
 func TestElection_NotDelayedByOtherRequests(t *testing.T) {
+	addPriorityLevel(t)
 	schema := &flowcontrolv1.FlowSchema{}
 	fixture.Must(t, testEnv.Client().Get(t.Context(), client.ObjectKey{Name: "distlock-leader-election"}, schema))
 	config, err := testEnv.ControllerConfig(t.Context())

@@ -13,11 +13,13 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The priority level has all requests of the controller, and the requests of any client for locks and claims.
 func TestPriorityLevel_RequestsForLocks(t *testing.T) {
+	addPriorityLevel(t)
 	ns := testEnv.Namespace(t)
 	create(t, &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "app"}})
 	app, err := testEnv.ServiceAccountConfig(t.Context(), ns, "app")
@@ -50,6 +52,12 @@ func TestPriorityLevel_RequestsForLocks(t *testing.T) {
 	} {
 		awaitLevel(t, c.account, c.method, c.path, c.level)
 	}
+}
+
+// addPriorityLevel follows the production checklist.
+func addPriorityLevel(t *testing.T) {
+	t.Helper()
+	testEnv.Shell(t, env.Root(t), "default", env.Commands(t, "docs/operations/production.md", "level"))
 }
 
 // awaitLevel waits until the API server assigns a request to a priority level. It does that even for a denied request.

@@ -39,6 +39,7 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 	waiter := get(t, ns, "waiter", func(j *batchv1.Job) bool { return len(j.Status.Conditions) > 0 })
 
 	cron, run := lockedCronJob(t, ns)
+	addPriorityLevel(t)
 
 	t.Log(testEnv.Shell(t, env.Root(t), ns, env.Commands(t, "docs/getting-started/install.md", "uninstall")))
 	fixture.Must(t, testEnv.AwaitPolicies(t.Context())) // they are gone a moment after their deletion
@@ -50,6 +51,9 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 		}
 	}
 	noFinalizers(t, ns)
+	if left := testEnv.Shell(t, t.TempDir(), ns, "kubectl get flowschemas,prioritylevelconfigurations -o name"); strings.Contains(left, "distlock") {
+		t.Errorf("flow control objects of DistLock are left in:\n%s", left)
+	}
 
 	dir := t.TempDir()
 	if out := testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/install.md", "waiting")); out != ns+" waiter\n" {

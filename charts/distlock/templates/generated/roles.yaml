@@ -390,33 +390,3 @@ metadata:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-controller
 value: 1000000000
----
-apiVersion: flowcontrol.apiserver.k8s.io/v1
-kind: FlowSchema
-metadata:
-  labels:
-    {{- include "distlock.labels" . | nindent 4 }}
-  name: distlock-leader-election
-spec:
-  distinguisherMethod:
-    type: ByUser
-  matchingPrecedence: 150
-  priorityLevelConfiguration:
-    name: leader-election
-  rules:
-  - resourceRules:
-    - apiGroups:
-      - coordination.k8s.io
-      namespaces:
-      - {{ .Release.Namespace }}
-      resources:
-      - leases
-      verbs:
-      - get
-      - create
-      - update
-    subjects:
-    - kind: ServiceAccount
-      serviceAccount:
-        name: distlock-controller-manager
-        namespace: {{ .Release.Namespace }}

@@ -1,5 +1,5 @@
 # Gives requests for locks their own share of the API server. Otherwise they wait in workload-low, behind the requests
-# of every other service account, and a holder whose renewals are late must stop. DistLock also works without this file.
+# of every other service account, and a holder whose renewals are late must stop.
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: PriorityLevelConfiguration
 metadata:
@@ -7,9 +7,9 @@ metadata:
 spec:
   type: Limited
   limited:
-    nominalConcurrencyShares: 30
-    # A lent seat returns only after up to ten seconds, which is most of a lease. The other half serves renewals until then.
-    lendablePercent: 50
+    nominalConcurrencyShares: 20 # GKE is reported to have only 30 to spare
+    # A lent seat returns only after up to ten seconds, which is most of a lease. The other seats serve renewals until then.
+    lendablePercent: 25
     limitResponse:
       type: Queue
       queuing: # as in workload-low

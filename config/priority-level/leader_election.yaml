@@ -1,5 +1,5 @@
-# Puts leader election requests in their own priority level. Otherwise they queue behind the controller's other requests,
-# and a burst of thousands of Jobs makes it lose leadership.
+# Puts leader election requests in Kubernetes' level for them. Otherwise a saturated API server queues them behind the
+# controller's other requests.
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: FlowSchema
 metadata:
