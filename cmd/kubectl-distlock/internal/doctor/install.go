@@ -94,6 +94,7 @@ func (d *doctor) checkController(ctx context.Context, c *Check) {
 	} else if len(leases.Items) > 0 && leases.Items[0].Namespace == v1alpha1.ControllerNamespace {
 		d.checkPermissions(ctx, c, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	}
+	d.checkPriorityLevel(ctx, c)
 }
 
 // checkPermissions checks the writes without which the controller's service account grants nothing.
