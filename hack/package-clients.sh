@@ -16,5 +16,6 @@ for client in python node; do
 done
 rm -rf "$work/python/build" # pip would pack what an earlier build has left
 bin/pip wheel --quiet --no-index --no-build-isolation --disable-pip-version-check --wheel-dir "$dir" "$work/python"
-npm pack --silent --offline --pack-destination "$dir" "$work/node"
+tarball=$(npm pack --silent --offline --pack-destination "$work" "$work/node")
+mv "$work/$tarball" "$dir/distlock-node-${tarball#distlock-}" # the Helm chart has the name that npm chooses
 cp clients/java/DistLock.java LICENSE "$dir/"

@@ -27,7 +27,7 @@ func TestRelease_ClientPackages(t *testing.T) {
 			t.Errorf("%s differs from %s", file, source)
 		}
 	}
-	tarball := run(t, dir, nil, "tar -tzf distlock-*.tgz")
+	tarball := run(t, dir, nil, "tar -tzf distlock-node-*.tgz") // distlock-VERSION.tgz is the chart
 	for _, file := range []string{"package/LICENSE", "package/distlock.mjs"} {
 		if !strings.Contains(tarball, file+"\n") {
 			t.Errorf("the npm tarball lacks %s:\n%s", file, tarball)
