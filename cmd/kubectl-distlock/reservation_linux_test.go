@@ -215,6 +215,43 @@ func TestRun_ReentrantSelectsSlot(t *testing.T) {
 	deploy("").expectExit(t, 0, "one\n")
 }
 
+// A script whose reservation has ended cannot use, extend or release that of its next run. A reservation of another
+// lock does not keep it from using its own.
+func TestReservation_SuccessorIsNotSelected(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	lockIn(t, ns, "db")
+	ended := func(locks string) string {
+		exports := distlock(t, ns, "acquire", locks, "--claim", "ledger").expectSuccess(t).out
+		distlock(t, ns, "release", "lockclaim/ledger").expectSuccess(t)
+		return exports
+	}
+	late, lateWithBoth, lateElsewhere := ended("ledger"), ended("ledger,db"), ended("db")
+	onlyClaim, _, _ := strings.Cut(late, "\n")
+	successor := distlock(t, ns, "acquire", "ledger", "--claim", "ledger").expectSuccess(t).out
+	script := func(exports, command string) result {
+		cmd := pluginScript(t, ns, exports+"\n$plugin "+command)
+		cmd.Env = append(cmd.Env, plainTerminal...)
+		out, _ := cmd.CombinedOutput() // the result has the exit code
+		return result{out: string(out), code: cmd.ProcessState.ExitCode()}
+	}
+	const deploy = "run ledger --reentrant --no-wait -- true"
+	for _, command := range []string{deploy, "extend ledger --for 1h", "release ledger"} {
+		for _, exports := range []string{late, lateWithBoth, onlyClaim} {
+			script(exports, command).expectExit(t, cli.ExitLost, "later")
+		}
+		script(late, "run db -- $plugin "+command).expectExit(t, cli.ExitLost, "later")
+	}
+	script(successor, deploy).expectSuccess(t)
+	script(successor, "run db -- $plugin "+deploy).expectSuccess(t)
+	script(lateElsewhere, deploy).expectSuccess(t)
+	otherClaim, _, _ := strings.Cut(distlock(t, ns, "acquire", "db").expectSuccess(t).out, "\n")
+	script(otherClaim, deploy).expectSuccess(t)
+	script(otherClaim, "release db").expectSuccess(t)
+	script(successor, "release ledger").expectSuccess(t)
+	awaitFree(t, ns)
+}
+
 // list uses the width of its terminal, and describe shows a reservation once, with its person and slot in one row.
 func TestTerminal_PoolLayout(t *testing.T) {
 	t.Parallel()

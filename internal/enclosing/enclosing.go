@@ -106,6 +106,17 @@ func (h Holds) Include(lock *v1alpha1.DistLock, stored v1alpha1.Hold) bool {
 	return slices.Contains(h.Tokens(lock, stored), stored.FencingToken)
 }
 
+// LocksOf returns the sorted names of the locks that have a hold with this scope.
+func (h Holds) LocksOf(scope Scope) (names []string) {
+	for name, entries := range h {
+		if slices.ContainsFunc(entries, func(e entry) bool { return e.scope == scope }) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // With returns a copy that has one more hold.
 func (h Holds) With(name string, token int64, scope Scope) Holds {
 	all := make(Holds, len(h)+1)

@@ -122,7 +122,7 @@ func (t Target) findByLockOrClaim(ctx context.Context, c *cli.Cluster, name stri
 		return nil, err
 	}
 	if _, err := c.Lock(ctx, name); err == nil { // scripts name a claim after its lock, and release it from elsewhere
-		if protocol.HoldFor(found) > 0 {
+		if protocol.HoldFor(found) > 0 || hasAllLocks(reservedInEnv(c, name), name) {
 			return t.findOwn(ctx, c, name)
 		}
 		c.Infof("warning: %q is both a lock and a claim; selecting the claim, which is not necessarily yours", name)
@@ -165,10 +165,13 @@ func manifestClaimOf(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold) *v1al
 
 // findOwn returns the caller's claim on a lock: the one in $DISTLOCK_CLAIM, or else the caller's only one.
 func (t Target) findOwn(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockClaim, error) {
-	inEnv, err := claimInEnv(ctx, c, lock)
+	inEnv, err := claimInEnv(ctx, c, lock, hasAllLocks)
 	stale := errors.Is(err, ErrEnded)
-	if !stale && (inEnv != nil || err != nil) {
-		return inEnv, err
+	switch {
+	case err != nil && !stale:
+		return nil, err
+	case inEnv != nil && sameLocks(inEnv.Spec.LockName, lock):
+		return inEnv, nil
 	}
 	me := FindCaller(ctx, c)
 	all, err := listClaims(ctx, c, func(claim *v1alpha1.LockClaim) bool { return isRelated(claim, lock) })
@@ -248,15 +251,26 @@ func (t Target) choices(c *cli.Cluster, claims []*v1alpha1.LockClaim) string {
 	return lines.String()
 }
 
-// claimInEnv returns the claim in $DISTLOCK_CLAIM if it is a claim on the given lock, and otherwise nil. If that claim
-// is gone, it returns ErrEnded.
-func claimInEnv(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockClaim, error) {
+// reservedInEnv returns the comma-separated locks of the claim in $DISTLOCK_CLAIM, as far as the environment shows them,
+// because the claim can be gone. If it does not show them, they can be the requested ones. The result is "" unless the
+// variable names a claim in this namespace.
+func reservedInEnv(c *cli.Cluster, requested string) string {
 	handle := os.Getenv(enclosing.ClaimEnv)
-	if !isHandle(handle) || !strings.HasPrefix(handle, c.Namespace+"/") || !sameLocks(os.Getenv(v1alpha1.LockNameEnv), lock) {
+	if !isHandle(handle) || !strings.HasPrefix(handle, c.Namespace+"/") {
+		return ""
+	}
+	recorded := enclosing.FromEnv("").LocksOf(enclosing.Owner(handle)) // an enclosing run has replaced $DISTLOCK_NAME
+	return cmp.Or(strings.Join(recorded, ","), os.Getenv(v1alpha1.LockNameEnv), requested)
+}
+
+// claimInEnv returns the claim in $DISTLOCK_CLAIM if its locks match the requested ones, and otherwise nil. If that claim
+// is gone, it returns ErrEnded.
+func claimInEnv(ctx context.Context, c *cli.Cluster, requested string, match func(reserved, requested string) bool) (*v1alpha1.LockClaim, error) {
+	if !match(reservedInEnv(c, requested), requested) {
 		return nil, nil
 	}
-	claim, err := findByHandle(ctx, c, handle)
-	if err != nil || !sameLocks(claim.Spec.LockName, lock) { // run replaces only the lock's name in the environment
+	claim, err := findByHandle(ctx, c, os.Getenv(enclosing.ClaimEnv))
+	if err != nil || !match(claim.Spec.LockName, requested) {
 		return nil, err
 	}
 	return claim, nil
@@ -297,26 +311,27 @@ func OwnHolds(ctx context.Context, c *cli.Cluster, locks string) ([]*v1alpha1.Lo
 }
 
 // SelectToShare narrows the result of OwnHolds, so that at most one claim holds all the locks: the one in
-// $DISTLOCK_CLAIM, or else the only one. It fails instead of guessing, because each claim can have another slot.
-func SelectToShare(c *cli.Cluster, own []*v1alpha1.LockClaim, locks string) ([]*v1alpha1.LockClaim, error) {
+// $DISTLOCK_CLAIM, or else the only one. It fails instead of guessing, because another claim can have another slot, or
+// belong to the next run of the same script.
+func SelectToShare(ctx context.Context, c *cli.Cluster, own []*v1alpha1.LockClaim, locks string) ([]*v1alpha1.LockClaim, error) {
 	handle := os.Getenv(enclosing.ClaimEnv)
-	candidates := keep(own, func(claim *v1alpha1.LockClaim) bool {
-		return sets.New(protocol.LockNames(claim.Spec.LockName)...).HasAll(protocol.LockNames(locks)...)
-	})
+	candidates := keep(own, func(claim *v1alpha1.LockClaim) bool { return hasAllLocks(claim.Spec.LockName, locks) })
 	if named := keep(candidates, func(claim *v1alpha1.LockClaim) bool { return Handle(claim) == handle }); len(named) > 0 {
 		return named, nil
 	}
-	exportedFor := cmp.Or(os.Getenv(v1alpha1.LockNameEnv), locks)
-	namesAnother := strings.HasPrefix(handle, c.Namespace+"/") && shareLock(exportedFor, locks)
-	switch {
-	case len(candidates) > 1:
+	if len(candidates) == 0 {
+		return own, nil
+	}
+	if len(candidates) > 1 {
 		return nil, cli.UsageError("--reentrant: you have %d holds of DistLock %q, and $%s names none of them. To select one, run:%s",
 			len(candidates), locks, enclosing.ClaimEnv, exports(candidates))
-	case len(candidates) == 1 && namesAnother && candidates[0].Status.Slot != "":
-		return nil, cli.ExitWith(cli.ExitLost, "the claim in $%s does not hold DistLock %q, and your other hold can have another slot. To select that, run:%s",
+	}
+	another, err := claimInEnv(ctx, c, locks, shareLock)
+	if another != nil || errors.Is(err, ErrEnded) {
+		return nil, cli.ExitWith(cli.ExitLost, "the claim in $%s is not a current hold of yours on DistLock %q, and your other hold can belong to a later run or have another slot. To select that, run:%s",
 			enclosing.ClaimEnv, locks, exports(candidates))
 	}
-	return own, nil
+	return own, err
 }
 
 // exports returns the shell commands that select each claim, with comments as in Target.choices.
@@ -373,6 +388,10 @@ func isRelated(claim *v1alpha1.LockClaim, locks string) bool {
 
 func shareLock(a, b string) bool {
 	return sets.New(protocol.LockNames(a)...).HasAny(protocol.LockNames(b)...)
+}
+
+func hasAllLocks(a, b string) bool {
+	return sets.New(protocol.LockNames(a)...).HasAll(protocol.LockNames(b)...)
 }
 
 func sameLocks(a, b string) bool {

@@ -49,7 +49,7 @@ func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) (enclosing.
 	if len(own) == 0 || enclosesAll(ctx, c, outer, names) {
 		return nil, nil
 	}
-	own, err := acquisition.SelectToShare(c, own, names)
+	own, err := acquisition.SelectToShare(ctx, c, own, names)
 	for _, claim := range own {
 		outer = outer.With(claim.Spec.LockName, claim.Status.FencingToken, enclosing.Owner(protocol.ClaimOwner(claim.UID)))
 	}
