@@ -4069,6 +4069,9 @@ spec:
       == dyn(oldObject).?spec.?hub.?name
     messageExpression: |
       'spec.hub: a key of this lock moves only when it is free, and until then it does not exclude holders in the destination;' + ' check with kubectl get distlocks -n ' + request.namespace + ' that no key is held before you use the keys there'
+  - expression: variables.changedForNewKeys.size() == 0
+    messageExpression: |
+      'spec.' + variables.changedForNewKeys.join(', spec.') + ': existing keys of this lock keep their settings for as long as they are in use;' + ' for the command that updates them, run: kubectl distlock describe ' + oldObject.metadata.name + ' -n ' + request.namespace
   - expression: '!variables.losesTokens || variables.token <= int(dyn(oldObject).metadata.resourceVersion)'
     messageExpression: |
       'status.fencingToken: deleting this lock discards its token ' + string(variables.token) + ', and a new lock with the same' + ' name can issue lower tokens; before it is used again, ' + (variables.parents.size() > 0 ? 'run: kubectl distlock raise ' + string(variables.parents[0].name)
@@ -4102,6 +4105,11 @@ spec:
   - expression: dyn(oldObject).metadata.?ownerReferences.orValue([]).filter(o, o.kind
       == 'DistLock' && o.?controller.orValue(false))
     name: parents
+  - expression: |
+      request.operation != 'UPDATE' || !variables.hasKeys ? [] : ['capacity', 'leaseDurationSeconds', 'lockDelaySeconds', 'maxHoldPolicy', 'maxHoldSeconds', 'minHoldSeconds', 'remember', 'slots'].filter(field,
+
+        dyn(object).?spec[?field].orValue(dyn(0)) != dyn(oldObject).?spec[?field].orValue(dyn(0)))
+    name: changedForNewKeys
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

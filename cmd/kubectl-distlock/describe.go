@@ -122,7 +122,7 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 	if u.Pause() != nil {
 		p.field("State", inspect.State(u))
 	}
-	describeProblems(p, c, slices.Concat(report.Problems, u.Warnings()))
+	describeProblems(p, c, slices.Concat(report.Problems, u.Warnings(), differingKeys(ctx, c, u.Lock)))
 	if u.Lock.Spec.PerKey {
 		p.field("Busy Keys", busyKeys(ctx, c, u.Lock))
 	}

@@ -3,9 +3,12 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -72,6 +75,37 @@ func TestPerKey_DescribeParent(t *testing.T) {
 		distlock(t, ns, "acquire", "orders", "--key", key).expectSuccess(t)
 	}
 	untilPageHas(t, ns, "Busy Keys: 4 (orders.a, orders.b, orders.c and 1 more)", "describe", "orders")
+}
+
+// describe and doctor name the keys that have not followed their parent, and their command updates those keys.
+func TestPerKey_KeysDifferFromParent(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	parent := lockIn(t, ns, "tables", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, Capacity: ptr.To[int32](3), MaxHoldSeconds: ptr.To[int32](600)}))
+	lockIn(t, ns, "tables.vip", withCapacity(9))
+	for _, key := range []string{"a", "b"} {
+		distlock(t, ns, "acquire", "tables", "--key", key).expectSuccess(t)
+	}
+	expectNoWarning := func() {
+		t.Helper()
+		for _, command := range [][]string{{"describe", "tables"}, {"describe", "tables.a"}, {"doctor"}} {
+			if out := distlock(t, ns, command...).out; strings.Contains(out, "differ") {
+				t.Errorf("%s prints:\n%s", command, out)
+			}
+		}
+	}
+	expectNoWarning()
+	fixture.Must(t, admin.Patch(t.Context(), parent, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"capacity":1,"maxHoldSeconds":null}}`))))
+	distlock(t, ns, "acquire", "tables", "--key", "new").expectSuccess(t)
+	const differ = "differ from it in spec.capacity, spec.maxHoldSeconds: "
+	untilPageHas(t, ns, differ+"tables.b.", "describe", "tables.b")
+	page := untilPageHas(t, ns, differ+"tables.a, tables.b.", "describe", "tables").out
+	untilPrinted(t, ns, differ+"tables.a, tables.b", "doctor")
+
+	command := regexp.MustCompile(`(?s)kubectl patch .*?}}'`).FindString(page)
+	testEnv.Shell(t, t.TempDir(), "default", command)
+	expectNoWarning()
+	untilLock(t, ns, "tables.a", "limited to one holder", func(l *v1alpha1.DistLock) bool { return *l.Spec.Capacity == 1 })
 }
 
 // After its key has been deleted, the timeline of a Job has what the Job records, and says why the rest is gone.

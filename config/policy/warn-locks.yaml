@@ -32,6 +32,12 @@ spec:
     expression: int(dyn(oldObject).?status.?fencingToken.orValue(0))
   - name: parents
     expression: dyn(oldObject).metadata.?ownerReferences.orValue([]).filter(o, o.kind == 'DistLock' && o.?controller.orValue(false))
+  # The fields that a key gets from its parent only when it is created. diagnosis.DifferingKeys compares the same ones.
+  - name: changedForNewKeys
+    expression: >
+      request.operation != 'UPDATE' || !variables.hasKeys ? [] :
+      ['capacity', 'leaseDurationSeconds', 'lockDelaySeconds', 'maxHoldPolicy', 'maxHoldSeconds', 'minHoldSeconds', 'remember', 'slots'].filter(field,
+        dyn(object).?spec[?field].orValue(dyn(0)) != dyn(oldObject).?spec[?field].orValue(dyn(0)))
   validations:
   # A policy can't read the keys, and the warnings about them go to the garbage collector.
   - expression: "!variables.losesTokens || !variables.hasKeys"
@@ -42,6 +48,10 @@ spec:
     messageExpression: >
       'spec.hub: a key of this lock moves only when it is free, and until then it does not exclude holders in the destination;'
       + ' check with kubectl get distlocks -n ' + request.namespace + ' that no key is held before you use the keys there'
+  - expression: variables.changedForNewKeys.size() == 0
+    messageExpression: >
+      'spec.' + variables.changedForNewKeys.join(', spec.') + ': existing keys of this lock keep their settings for as long as they are in use;'
+      + ' for the command that updates them, run: kubectl distlock describe ' + oldObject.metadata.name + ' -n ' + request.namespace
   - expression: "!variables.losesTokens || variables.token <= int(dyn(oldObject).metadata.resourceVersion)"
     messageExpression: >
       'status.fencingToken: deleting this lock discards its token ' + string(variables.token) + ', and a new lock with the same'

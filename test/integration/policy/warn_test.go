@@ -84,11 +84,36 @@ func TestWarnLocks_PerKeyParentDeletedOrMoved(t *testing.T) {
 	parent.Spec.PerKey = true
 	fixture.Must(t, admin.Create(t.Context(), parent))
 	update := func(c client.Client) error { return c.Update(t.Context(), parent.DeepCopy()) }
-	parent.Spec.MinHoldSeconds = 1
+	parent.Spec.AllowedNamespaces = []string{"other"}
 	expectWarning(t, "", update)
 	parent.Spec.Hub = &v1alpha1.Hub{Name: "main"}
 	expectWarning(t, "spec.hub: a key of this lock moves only when it is free", update)
 	expectWarning(t, "kubectl distlock raise orders -n ", func(c client.Client) error { return c.Delete(t.Context(), parent) })
+}
+
+// A change of a parent warns about each setting that its keys do not follow.
+func TestWarnLocks_PerKeyParentChanged(t *testing.T) {
+	ns := newNamespace(t)
+	parent, plain := newLock(ns, "orders"), newLock(ns, "ledger")
+	parent.Spec.PerKey = true
+	fixture.Must(t, admin.Create(t.Context(), parent))
+	fixture.Must(t, admin.Create(t.Context(), plain))
+	patch := func(l *v1alpha1.DistLock, spec string) func(client.Client) error {
+		return func(c client.Client) error {
+			return c.Patch(t.Context(), l.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec":{`+spec+`}}`)))
+		}
+	}
+	for spec, want := range map[string]string{
+		`"capacity":1`: "spec.capacity: existing keys",
+		`"leaseDurationSeconds":60,"lockDelaySeconds":1`: "spec.leaseDurationSeconds, spec.lockDelaySeconds: existing keys",
+		`"maxHoldSeconds":60,"maxHoldPolicy":"Fail"`:     "spec.maxHoldPolicy, spec.maxHoldSeconds: existing keys",
+		`"minHoldSeconds":1,"remember":1`:                "spec.minHoldSeconds, spec.remember: existing keys",
+		`"slots":["a"]`:                                  "run: kubectl distlock describe orders -n " + ns,
+		`"minHoldSeconds":0,"startTimeoutSeconds":60`:    "",
+	} {
+		expectWarning(t, want, patch(parent, spec))
+		expectWarning(t, "", patch(plain, spec))
+	}
 }
 
 // A tool that sets a field manager is told that its suspension had no effect, at every attempt.

@@ -51,6 +51,7 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 		if u.Lock != nil {
 			checkDelay(c, u, report)
 			checkClaims(c, u)
+			c.Warnings = append(c.Warnings, diagnosis.DifferingKeys(u.Lock, d.locks)...)
 			skipped, err := inspector.SkippedRuns(ctx, u)
 			c.read("the history of DistLock "+u.Key.String(), err)
 			c.Problems = append(c.Problems, skipped.Problems...)
