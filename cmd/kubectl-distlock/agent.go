@@ -18,6 +18,9 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
+// agentPort is where the clients connect by default.
+const agentPort = 7717
+
 type agentOptions struct {
 	port   int
 	socket string
@@ -46,7 +49,7 @@ your user can open it.`, agent.SecretEnv),
 		Args: cli.CheckArguments,
 		RunE: p.RunE(o.run),
 	}
-	cmd.Flags().IntVar(&o.port, "port", 7717, "Port to listen on at 127.0.0.1. 0 selects a free port and prints it.")
+	cmd.Flags().IntVar(&o.port, "port", agentPort, "Port to listen on at 127.0.0.1. 0 selects a free port and prints it.")
 	cmd.Flags().StringVar(&o.socket, "socket", "", "Listen on this Unix socket instead of a port.")
 	cmd.Flags().BoolVar(&o.check, "check", false, "Check whether a running agent is ready, and exit.")
 	cmd.MarkFlagsMutuallyExclusive("port", "socket")

@@ -14,6 +14,7 @@ func TestArguments_Missing(t *testing.T) {
 		"describe":          "NAME: missing",
 		"acquire":           "NAME: missing",
 		"revoke":            "NAME: missing",
+		"test-agent":        "NAME: missing",
 		"run":               "NAME: missing",
 		"run -- true":       "NAME: missing",
 		"run ledger":        "COMMAND: missing",
@@ -43,6 +44,8 @@ func TestArguments_InvalidValue(t *testing.T) {
 		"run ledger --wait 5m --no-wait -- true": "--no-wait and --wait: mutually exclusive",
 		"run ledger --wait soon -- true":         `"soon" for "--wait" flag: must be a duration such as 30s`,
 		"ui --port abc":                          `"abc" for "--port" flag: must be from 0 to 65535`,
+		"test-agent Ledger":                      `NAME: "Ledger" cannot be the name of a DistLock`,
+		"test-agent ledger --port 7717":          "not 7717, where applications expect the real agent",
 		"agent --socket ledger.sock --port 7717": "--port and --socket: mutually exclusive",
 	} {
 		distlock(t, "default", strings.Split(line, " ")...).expectExit(t, cli.ExitUsage, want)

@@ -54,7 +54,7 @@ func rootCommand(p *cli.Plugin) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "kubectl-distlock",
 		Short: "Inspect and manage distributed locks",
-		Long:  "Inspect and manage distributed locks.\nEvery subcommand accepts kubectl's flags, such as -n and --context.",
+		Long:  "Manage distributed locks. Every subcommand accepts kubectl's flags, such as -n.",
 		Example: cli.Examples(`
 			kubectl distlock create staging
 			kubectl distlock acquire staging --for 2h --reason "load test"
@@ -76,7 +76,7 @@ func rootCommand(p *cli.Plugin) *cobra.Command {
 	addGroup(root, "See who holds it:", listCommand(p), describeCommand(p), timelineCommand(p), waitingCommand(p), uiCommand(p))
 	addGroup(root, "Manage locks:", createCommand(p), pauseCommand(p), resumeCommand(p), revokeCommand(p), forgetCommand(p), deleteHint(p))
 	const other = "Integrate and operate:"
-	addGroup(root, other, waitCommand(p), agentCommand(p), copyCommand(p), keyCommand(p), doctorCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p))
+	addGroup(root, other, waitCommand(p), agentCommand(p), testAgentCommand(p), copyCommand(p), keyCommand(p), doctorCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p))
 	root.SetHelpCommandGroupID(other)
 	root.SetCompletionCommandGroupID(other)
 	return root

@@ -70,7 +70,7 @@ func subcommands(t *testing.T, plugin string, words ...string) []string {
 	if len(words) == 0 { // they are in groups, which follow the examples
 		_, commands, _ = strings.Cut(help, section("Examples"))
 	}
-	for _, word := range matches(commands, `^  (\w+)`, "$1") {
+	for _, word := range matches(commands, `^  (\w[\w-]*)`, "$1") {
 		lines = append(lines, subcommands(t, plugin, slices.Concat(words, []string{word})...)...)
 	}
 	return lines

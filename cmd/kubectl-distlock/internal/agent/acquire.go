@@ -113,6 +113,7 @@ func (a *Agent) hold(ctx context.Context, w http.ResponseWriter, h *held) {
 // stream reports a hold's validity until the client has stopped or should have. It returns the latest
 // deadline that the client was given.
 func (a *Agent) stream(connected context.Context, w http.ResponseWriter, h *held) (promised time.Time) {
+	defer h.markNotified()
 	w.Header().Set("Content-Type", "application/jsonl")
 	var longest time.Duration // validity
 	send := func(l line) {
@@ -121,6 +122,9 @@ func (a *Agent) stream(connected context.Context, w http.ResponseWriter, h *held
 		}
 		writeJSON(w, l)
 		_ = http.NewResponseController(w).Flush()
+		if l.Lost != "" {
+			h.markNotified()
+		}
 	}
 	send(h.firstLine())
 	ticker := time.NewTicker(min(max(time.Until(promised)/4, minLineInterval), maxLineInterval))

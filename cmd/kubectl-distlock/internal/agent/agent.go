@@ -44,6 +44,8 @@ type Agent struct {
 	Secret string
 	// Logf reports errors that cannot be sent to a client.
 	Logf func(format string, args ...any)
+	// TestCluster enables POST /test/expire/NAME. It is nil for a real cluster.
+	TestCluster TestCluster
 
 	holds       sync.Map            // of *held, by ID
 	capacity    *semaphore.Weighted // one per holder or waiter
@@ -82,6 +84,9 @@ func (a *Agent) handler(stopping context.Context) http.Handler {
 	mux.Handle("POST /v1/locks/{name}", a.withBody(a.acquire))
 	mux.Handle("GET /v1/holds/{id}", a.withBody(a.check))
 	mux.Handle("DELETE /v1/holds/{id}", a.withBody(a.release))
+	if a.TestCluster != nil {
+		mux.Handle("POST /test/expire/{name}", a.withBody(a.expire))
+	}
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("ok\n")) })
 	mux.HandleFunc("GET /openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/yaml")

@@ -21,6 +21,9 @@ type held struct {
 	once      bool
 	releasing chan struct{} // held during a release, so that a DELETE gets its own result
 	unsettled bool          // the last release has failed and can be retried; guarded by releasing
+
+	notified     context.Context // done once the client has been told to stop, or its stream has ended
+	markNotified context.CancelFunc
 }
 
 func newHeld(h *lock.Hold, req request) *held {
@@ -28,7 +31,8 @@ func newHeld(h *lock.Hold, req request) *held {
 	if ptr.Deref(req.reentrant, false) { // it can have the same owner as the enclosing hold
 		id = string(uuid.NewUUID())
 	}
-	return &held{Hold: h, id: id, once: req.once != nil, releasing: make(chan struct{}, 1)}
+	notified, markNotified := context.WithCancel(context.Background())
+	return &held{Hold: h, id: id, once: req.once != nil, releasing: make(chan struct{}, 1), notified: notified, markNotified: markNotified}
 }
 
 // find returns a hold, or responds with an error and returns nil.

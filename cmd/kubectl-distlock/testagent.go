@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/agent"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+func testAgentCommand(p *cli.Plugin) *cobra.Command {
+	var port int
+	cmd := &cobra.Command{
+		Use:        "test-agent NAME...",
+		SuggestFor: []string{"fake", "mock"},
+		Short:      "Serve in-memory locks over HTTP, for an application's tests",
+		Long: fmt.Sprintf(`Serve the agent's API for the named locks, without a cluster. The locks exist only in this process, so
+use them only in tests. Each one is a mutex that allows keys and run-once work.
+
+The last word of the first line of output is the address, which clients read from DISTLOCK_AGENT. If
+%s is set, clients must send it.
+
+POST /test/expire/NAME ends the hold of a lock as lost. For an example, see
+`+remedy.Manual+`tasks/agent.md`, agent.SecretEnv),
+		Example: cli.Examples(`
+			kubectl distlock test-agent ledger orders
+			# Listen on a fixed port
+			kubectl distlock test-agent ledger --port 7718`),
+		Args: cli.CheckArguments,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			p.Parsed = true
+			return serveTestAgent(cmd.Context(), p, port, args)
+		},
+	}
+	cmd.Flags().IntVar(&port, "port", 0, "Port to listen on at 127.0.0.1. By default, a free port is selected.")
+	rule := fmt.Sprintf("must be from 0 to 65535, and not %d, where applications expect the real agent", agentPort)
+	cli.Restrict(cmd, "port", rule, func() bool { return port >= 0 && port <= 65535 && port != agentPort })
+	return cmd
+}
+
+func serveTestAgent(ctx context.Context, p *cli.Plugin, port int, args []string) error {
+	server := locktest.NewServer()
+	defer server.Close()
+	for _, arg := range args {
+		names, err := cli.NameOfKind("DistLock", "NAME", arg)
+		if err != nil {
+			return err
+		}
+		for _, name := range protocol.LockNames(names) {
+			// NewServer's locks have this spec, but would log advice about run-once work that is meant for Go tests.
+			server.Apply(name, v1alpha1.DistLockSpec{PerKey: true, Remember: 100})
+		}
+	}
+	ctx, stop := cli.CancelOnSignal(ctx)
+	defer stop()
+	listener, err := listenBesideAgent(ctx, port)
+	if err != nil {
+		return err
+	}
+	if err := p.Printf("serving in-memory locks for tests on %s", listener.Addr()); err != nil {
+		return err
+	}
+	served := &agent.Agent{Locks: server.Client(), Secret: os.Getenv(agent.SecretEnv), Logf: p.Infof, TestCluster: server}
+	return served.Serve(ctx, listener)
+}
+
+// listenBesideAgent never listens on the real agent's port, which the system could select as a free one.
+func listenBesideAgent(ctx context.Context, port int) (net.Listener, error) {
+	l, err := loopback.Listen(ctx, port)
+	if err != nil || l.Addr().(*net.TCPAddr).Port != agentPort {
+		return l, err
+	}
+	defer func() { _ = l.Close() }()
+	return loopback.Listen(ctx, port)
+}
