@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # lint-clients.sh [-update]: lints and type-checks the Python, Node and Java clients, with their examples and tests.
-# -update rewrites the Node client's type declarations. `make lint-clients` installs the tools.
+# -update rewrites the files that are generated from the Node client. `make lint-clients` installs the tools.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . hack/runtimes.sh
@@ -9,7 +9,7 @@ drivers=test/e2e/clients/testdata
 output=$(mktemp -d)
 trap 'rm -rf "$output"' EXIT
 
-python=(clients/python/distlock examples/python "$drivers"/*.py)
+python=(clients/python/distlock examples/python "$drivers"/*.py "$drivers"/v*/*.py)
 bin/ruff check --no-cache --config hack/tools/ruff.toml "${python[@]}"
 bin/ruff format --no-cache --config hack/tools/ruff.toml --diff --quiet "${python[@]}"
 bin/mypy --strict --python-version 3.10 --cache-dir bin/mypy.cache "${python[@]}"
@@ -17,10 +17,27 @@ bin/mypy --strict --python-version 3.10 --cache-dir bin/mypy.cache "${python[@]}
 modules=bin/node-tools/node_modules
 tsc=("$modules/.bin/tsc" --strict --allowJs --checkJs --skipLibCheck --target es2022 --module nodenext --typeRoots "$modules/@types" --types node)
 "${tsc[@]}" --declaration --emitDeclarationOnly --outDir "$output" clients/node/distlock.mjs
-[[ ${1:-} != -update ]] || cp "$output/distlock.d.mts" clients/node/
-diff -u clients/node/distlock.d.mts "$output/distlock.d.mts" ||
-  { echo "lint-clients: the type declarations are outdated: run hack/lint-clients.sh -update" >&2; exit 1; }
+cp "$output/distlock.d.mts" "$output/distlock.d.cts"
+# Node loads the CommonJS form for both require and import, so that a program has one set of error classes.
+# A bundler selects distlock.mjs for both, through the export condition "module".
+{ echo "/*! Generated from distlock.mjs by hack/lint-clients.sh -update. DO NOT EDIT. */"; echo; cat clients/node/distlock.mjs; } >"$output/source.cjs"
+"${tsc[@]}" --noCheck --noResolve --removeComments --outDir "$output/commonjs" "$output/source.cjs"
+mv "$output/commonjs/source.cjs" "$output/distlock.cjs"
+for generated in distlock.d.mts distlock.d.cts distlock.cjs; do
+  [[ ${1:-} != -update ]] || cp "$output/$generated" clients/node/
+  diff -u "clients/node/$generated" "$output/$generated" ||
+    { echo "lint-clients: clients/node/$generated is outdated: run hack/lint-clients.sh -update" >&2; exit 1; }
+done
 "${tsc[@]}" --noEmit examples/node/*.mjs "$drivers"/*.mjs
-NODE_PATH=$modules "$modules/.bin/eslint" --config hack/tools/node/eslint.config.cjs clients/node examples/node "$drivers"
 
-javac -Xlint:all -Werror --release 17 -d "$output" clients/java/*.java examples/java/*.java "$drivers"/*.java
+# A project finds the package's types with each of TypeScript's module settings.
+mkdir -p "$output/project/node_modules"
+cp -R clients/node "$output/project/node_modules/distlock"
+cp "$drivers/consumer.ts" "$drivers"/v*/*.mjs "$output/project"
+for module in commonjs node16 preserve; do
+  "${tsc[@]}" --noEmit --module $module "$output/project/consumer.ts"
+done
+"${tsc[@]}" --noEmit "$output"/project/*.mjs
+NODE_PATH=$modules "$modules/.bin/eslint" --config hack/tools/node/eslint.config.cjs clients/node/distlock.mjs examples/node "$drivers"
+
+javac -Xlint:all -Werror --release 17 -d "$output" clients/java/*.java examples/java/*.java "$drivers"/*.java "$drivers"/v*/*.java

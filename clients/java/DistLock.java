@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
+import java.io.InterruptedIOException;
 import java.net.InetSocketAddress;
 import java.net.SocketTimeoutException;
 import java.net.URLEncoder;
@@ -11,11 +12,17 @@ import java.nio.ByteBuffer;
 import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
+import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.Set;
 import java.util.StringJoiner;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.CompletionStage;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
 import java.util.regex.Matcher;
@@ -39,10 +46,11 @@ public final class DistLock {
   private static final double MIN_PATIENCE = 0.3; // for a confirmation; the next holder starts at least 0.6 seconds after the deadline
 
   private static final ThreadLocal<Hold> innermost = new ThreadLocal<>();
+  private static final Set<String> warnedCallbacks = ConcurrentHashMap.newKeySet(); // by the name of their class
 
   private DistLock() {}
 
-  /** The base of all exceptions. */
+  /** The base of all checked exceptions. */
   public abstract static class LockException extends Exception {
     /** The requested name, which tells a nested request's exception apart. */
     public final String lock;
@@ -78,12 +86,26 @@ public final class DistLock {
     Lost(String message, String lock) { super(message, lock); }
   }
 
+  /** Wraps {@link Lost} for {@link Hold#ensureHeld}. It is unchecked, so that frameworks roll a transaction back. */
+  public static final class UncheckedLost extends RuntimeException {
+    /** The requested name, which tells a nested request's exception apart. */
+    public final String lock;
+
+    UncheckedLost(Lost cause) {
+      super(cause.getMessage(), cause);
+      lock = cause.lock;
+    }
+  }
+
   /** The callback has succeeded, but its {@code once} record is not known to be stored, so the work can run again. */
   public static final class NotRecorded extends LockException {
     NotRecorded(String message, String lock) { super(message, lock); }
   }
 
-  /** The options of the agent's API. Each method returns a copy, so threads can share an instance. */
+  /**
+   * The options of the agent's API. Each method returns a copy, so threads can share an instance. A Duration is
+   * rounded up to whole seconds.
+   */
   public static final class Options {
     private final Map<String, Object> fields = new HashMap<>();
 
@@ -93,6 +115,9 @@ public final class DistLock {
     public Options waitSeconds(int seconds) { return with("waitSeconds", seconds); }
     public Options leaseSeconds(int seconds) { return with("leaseSeconds", seconds); }
     public Options aheadSeconds(int seconds) { return with("aheadSeconds", seconds); }
+    public Options waitAtMost(Duration limit) { return with("waitSeconds", roundUp(limit)); }
+    public Options lease(Duration lease) { return with("leaseSeconds", roundUp(lease)); }
+    public Options ahead(Duration ahead) { return with("aheadSeconds", roundUp(ahead)); }
     public Options shared() { return with("mode", "Shared"); }
     public Options exclusive() { return with("mode", "Exclusive"); }
     public Options permits(int permits) { return with("permits", permits); }
@@ -101,6 +126,8 @@ public final class DistLock {
     public Options reentrant() { return with("reentrant", true); }
     public Options reason(String reason) { return with("reason", reason); }
     public Options link(String url) { return with("link", url); }
+
+    private static long roundUp(Duration duration) { return (long) Math.ceil(duration.getSeconds() + duration.getNano() / 1e9); }
 
     private Options with(String name, Object value) {
       var copy = new Options();
@@ -130,43 +157,91 @@ public final class DistLock {
 
   /**
    * Holds a lock, or several comma-separated ones, until the callback ends, and returns its result. An interrupt ends
-   * the wait, but never releases a lock in use.
+   * the wait, but never releases a lock in use. For a callback that returns a future, use {@link #callAsync}.
    */
   public static <T, E extends Exception> T call(String lock, Options options, Call<T, E> work) throws E, LockException, InterruptedException {
-    boolean once = options.fields.get("once") != null;
+    return DistLock.<T, E>runHolding(acquire(lock, options, innermost.get(), Thread.currentThread()::isInterrupted), options, hold -> {
+      T result = work.call(hold);
+      if (isUnfinished(result) && warnedCallbacks.add(work.getClass().getName())) {
+        System.getLogger(DistLock.class.getName()).log(System.Logger.Level.WARNING,
+            "DistLock " + lock + " is released although the future that its callback returned has not completed: use callAsync");
+      }
+      return result;
+    });
+  }
+
+  /**
+   * Holds a lock until the stage that the callback returns has completed. It returns at once, and a new thread waits for
+   * the lock and runs the callback. The result completes after the release, and reports every failure, including a loss.
+   * Canceling the result ends the wait, but never releases a lock in use.
+   */
+  public static <T> CompletableFuture<T> callAsync(String lock, Options options, Call<? extends CompletionStage<T>, Exception> work) {
+    var result = new CompletableFuture<T>();
     Hold outer = innermost.get();
-    Hold hold = acquire(lock, options.with("within", outer == null ? null : outer.id));
+    startDaemon(() -> {
+      try {
+        result.complete(DistLock.<T, Exception>runHolding(acquire(lock, options, outer, result::isDone), options, hold -> {
+          if (result.isDone()) throw new CancellationException();
+          return futureOf(work.call(hold)).join();
+        }));
+      } catch (Throwable e) {
+        result.completeExceptionally(e instanceof CompletionException && e.getCause() != null ? e.getCause() : e);
+      }
+    });
+    return result;
+  }
+
+  /** Runs the callback, and releases the hold. */
+  private static <T, E extends Exception> T runHolding(Hold hold, Options options, Call<T, E> work) throws E, LockException, InterruptedException {
+    boolean once = options.fields.get("once") != null;
+    Hold previous = innermost.get();
     boolean succeeded = false;
     try {
       try {
         hold.check(); // the process might have been paused since the grant
       } catch (Lost e) {
-        throw new Unavailable(e.getMessage(), lock);
+        throw causedBy(e, new Unavailable(e.getMessage(), hold.lock));
       }
-      var watcher = new Thread(hold::watch, "distlock");
-      watcher.setDaemon(true);
-      watcher.start();
+      startDaemon(hold::watch);
       innermost.set(hold);
       T result = work.call(hold);
       boolean interrupted = Thread.currentThread().isInterrupted();
       hold.check();
-      if (once && interrupted) throw new NotRecorded("the callback returned after its thread was interrupted", lock);
+      if (once && interrupted) throw new NotRecorded("the callback returned after its thread was interrupted", hold.lock);
       succeeded = true;
       return result;
     } finally {
-      innermost.set(outer);
+      innermost.set(previous);
       hold.release(succeeded, succeeded && once);
     }
   }
 
-  private static Hold acquire(String lock, Options options) throws LockException, InterruptedException {
+  /** Repeats a request that has outlived its enclosing callback, because the agent ends it with that callback's hold. */
+  private static Hold acquire(String lock, Options options, Hold outer, BooleanSupplier canceled) throws LockException, InterruptedException {
+    long wait = options.fields.get("waitSeconds") instanceof Number seconds ? seconds.longValue() : 0;
+    long began = System.nanoTime();
+    while (true) {
+      while (outer != null && outer.ended) outer = outer.outer;
+      try {
+        return requestHold(lock, options, outer, canceled);
+      } catch (Lost e) {
+        boolean outlived = outer != null && outer.ended && outer.loss == null;
+        if (!outlived) throw e;
+      }
+      long elapsed = Duration.ofNanos(System.nanoTime() - began).getSeconds();
+      if (wait > 0) options = options.with("waitSeconds", Math.max(wait - elapsed, 1));
+    }
+  }
+
+  private static Hold requestHold(String lock, Options options, Hold outer, BooleanSupplier canceled) throws LockException, InterruptedException {
     Object wait = options.fields.get("waitSeconds");
-    double patience = wait instanceof Integer seconds ? Math.max(seconds, 0) + AGENT_TIMEOUT : Double.POSITIVE_INFINITY;
+    double patience = wait instanceof Number seconds ? Math.max(seconds.doubleValue(), 0) + AGENT_TIMEOUT : Double.POSITIVE_INFINITY;
     String path = "/v1/locks/" + URLEncoder.encode(lock, UTF_8).replace("+", "%20").replace(".", "%2E");
-    var stream = new Request(Agent.fromEnvironment(), "POST", path, patience, encode(options.fields));
-    stream.interruptible = true;
+    String body = encode(options.with("within", outer == null ? null : outer.id).fields);
+    var stream = new Request(Agent.fromEnvironment(), "POST", path, patience, body);
+    stream.canceled = canceled;
     Response response = stream.response();
-    if (response.status == 200) return new Hold(lock, stream, response.line);
+    if (response.status == 200) return new Hold(lock, stream, response.line, outer);
     stream.close();
     if (Thread.interrupted()) throw new InterruptedException("while waiting for DistLock " + lock);
     throw switch (response.status) {
@@ -174,9 +249,36 @@ public final class DistLock {
       case 409 -> new Busy(response.error(), lock);
       case 410 -> new Lost(response.error(), lock);
       case 408, 502, 503 -> new Unavailable(response.error(), lock);
-      case Response.FAILED -> new Unavailable("no response from the agent: " + response.error(), lock);
+      case Response.FAILED -> causedBy(response.cause, new Unavailable("no response from the agent: " + response.error(), lock));
       default -> new Invalid(response.error(), lock);
     };
+  }
+
+  private static boolean isUnfinished(Object result) {
+    if (result instanceof CompletionStage<?> stage) return !futureOf(stage).isDone();
+    return result instanceof Future<?> future && !future.isDone();
+  }
+
+  /** A stage need not support toCompletableFuture. */
+  private static <T> CompletableFuture<T> futureOf(CompletionStage<T> stage) {
+    var future = new CompletableFuture<T>();
+    stage.whenComplete((value, error) -> {
+      if (error == null) future.complete(value);
+      else future.completeExceptionally(error);
+    });
+    return future;
+  }
+
+  private static void startDaemon(Runnable task) {
+    var thread = new Thread(task, "distlock");
+    thread.setDaemon(true);
+    thread.start();
+  }
+
+  /** Returns the exception with a cause, which can be null. */
+  private static <E extends Exception> E causedBy(Exception cause, E exception) {
+    if (cause != null) exception.initCause(cause);
+    return exception;
   }
 
   /** One acquisition of a lock. It is safe for use by several threads. */
@@ -185,16 +287,19 @@ public final class DistLock {
     private final String id;
     private final long token;
     private final String slot;
+    private final Hold outer;
     private final CompletableFuture<Lost> lost = new CompletableFuture<>();
     private final Object mutex = new Object(); // guards the fields below
     private final Request stream;
     private Time deadline;
     private long silentAt; // as System.nanoTime()
-    private String loss;
-    private boolean ended;
+    private Exception lossCause;
+    private volatile String loss; // a nested request reads this and the next field without the mutex
+    private volatile boolean ended;
 
-    private Hold(String lock, Request stream, Map<String, String> first) {
+    private Hold(String lock, Request stream, Map<String, String> first, Hold outer) {
       this.lock = lock;
+      this.outer = outer;
       this.stream = stream;
       id = first.get("id");
       token = Long.parseLong(first.get("token"));
@@ -209,10 +314,19 @@ public final class DistLock {
     /** Returns the comma-separated slots, if the lock has any. */
     public String slot() { return slot; }
 
-    /** Completes after a loss. Use it to cancel slow work, and {@link #check} to decide whether to go on. */
+    /** Completes after a loss. Use it to cancel slow work, and {@link #ensureHeld} to decide whether to go on. */
     public CompletionStage<Lost> lost() { return lost.minimalCompletionStage(); }
 
-    /** Throws unless the lock is still held. Past the deadline, it waits for the agent's confirmation. */
+    /** Throws {@link UncheckedLost} unless the lock is still held. Past the deadline, it waits for the agent's confirmation. */
+    public void ensureHeld() {
+      try {
+        check();
+      } catch (Lost e) {
+        throw new UncheckedLost(e);
+      }
+    }
+
+    /** Is {@link #ensureHeld} with a checked exception, on which {@code @Transactional} commits by default. */
     public void check() throws Lost {
       Lost error;
       synchronized (mutex) {
@@ -223,7 +337,7 @@ public final class DistLock {
           readLines();
         }
         if (loss == null) return;
-        error = new Lost("the lock was lost: " + loss, lock);
+        error = causedBy(lossCause, new Lost("the lock was lost: " + loss, lock));
       }
       lost.complete(error); // runs the caller's actions, so not under the mutex
       throw error;
@@ -251,6 +365,7 @@ public final class DistLock {
         }
       } catch (IOException | IllegalArgumentException e) {
         loss = e.toString();
+        lossCause = e;
       }
     }
 
@@ -274,6 +389,7 @@ public final class DistLock {
         LockSupport.parkNanos((long) (POLL * 1e9)); // the agent drops a connection if this process pauses before it sends the request
       } else if (loss == null) {
         loss = response.error();
+        lossCause = response.cause;
       }
     }
 
@@ -292,7 +408,9 @@ public final class DistLock {
         Response response = request.response();
         request.close();
         if (succeeded && response.status == 410) throw new Lost("the lock was lost: " + response.error(), lock);
-        if (record && response.status != 204) throw new NotRecorded("the work might not be recorded: " + response.error(), lock);
+        if (record && response.status != 204) {
+          throw causedBy(response.cause, new NotRecorded("the work might not be recorded: " + response.error(), lock));
+        }
       } finally {
         stream.close();
       }
@@ -323,8 +441,8 @@ public final class DistLock {
     }
   }
 
-  /** A status and the first line of the body. */
-  private record Response(int status, Map<String, String> line) {
+  /** A status and the first line of the body. Only a failed request has a cause. */
+  private record Response(int status, Map<String, String> line, Exception cause) {
     static final int FAILED = 0; // there was no response
 
     String error() { return line.getOrDefault("error", "status " + status); }
@@ -337,7 +455,7 @@ public final class DistLock {
   private static final class Request {
     Time emptyAt = Time.now(); // every unread line was sent after this time
     BooleanSupplier keepWaiting = () -> false; // can extend the patience
-    boolean interruptible;
+    BooleanSupplier canceled = () -> false;
     final Agent agent;
     private final ByteBuffer message;
     private final ByteBuffer received = ByteBuffer.allocate(4096).limit(0);
@@ -364,9 +482,9 @@ public final class DistLock {
         }
         int status = Integer.parseInt(awaitLine(), 9, 12, 10);
         while (!awaitLine().isBlank()) continue; // a header
-        return new Response(status, status == 204 ? Map.of() : decode(awaitLine()));
+        return new Response(status, status == 204 ? Map.of() : decode(awaitLine()), null);
       } catch (IOException | IllegalArgumentException | IndexOutOfBoundsException e) {
-        return new Response(Response.FAILED, Map.of("error", e.toString()));
+        return new Response(Response.FAILED, Map.of("error", e.toString()), e);
       }
     }
 
@@ -400,10 +518,11 @@ public final class DistLock {
     }
 
     private void await(int operation) throws IOException {
+      if (canceled.getAsBoolean()) throw new InterruptedIOException("the request was canceled");
       boolean interrupted = Thread.interrupted(); // it would end the selection at once
       try (var selector = Selector.open()) {
         boolean mayWait = patience > 0 || keepWaiting.getAsBoolean();
-        if (!mayWait || (interrupted && interruptible)) throw new SocketTimeoutException("the agent has not responded in time");
+        if (!mayWait) throw new SocketTimeoutException("the agent has not responded in time");
         patience -= POLL;
         channel.register(selector, operation);
         selector.select((long) (POLL * 1000));

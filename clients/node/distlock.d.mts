@@ -1,12 +1,22 @@
 /**
+ * Holds a lock with the default options.
+ * @template T
+ * @overload
+ * @param {string} lock
+ * @param {(hold: Hold) => T | PromiseLike<T>} work
+ * @returns {Promise<T>}
+ */
+export function hold<T>(lock: string, work: (hold: Hold) => T | PromiseLike<T>): Promise<T>;
+/**
  * Holds a lock, or several comma-separated ones, until the callback has settled, and returns its result.
  * @template T
+ * @overload
  * @param {string} lock
  * @param {Options} options
  * @param {(hold: Hold) => T | PromiseLike<T>} work
  * @returns {Promise<T>}
  */
-export function hold<T>(lock: string, { signal, ...options }: Options, work: (hold: Hold) => T | PromiseLike<T>): Promise<T>;
+export function hold<T>(lock: string, options: Options, work: (hold: Hold) => T | PromiseLike<T>): Promise<T>;
 /** The base of all errors. */
 export class LockError extends Error {
     /** @param {string} message */
@@ -46,7 +56,15 @@ export type Options = {
     permits?: number | undefined;
     key?: string | undefined;
     once?: string | undefined;
+    /**
+     * Shares the enclosing hold. Use it together with `within`.
+     */
     reentrant?: boolean | undefined;
+    /**
+     * The enclosing hold, or null if there is none. The default is a guess from the
+     * asynchronous context, which an unrelated request can inherit through a shared queue or emitter.
+     */
+    within?: Hold | null | undefined;
     reason?: string | undefined;
     link?: string | undefined;
     /**

@@ -6,6 +6,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import net from "node:net";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
+import { inspect } from "node:util";
 
 // All durations are in seconds.
 const POLL = 0.1; // how often a connection is read
@@ -14,6 +15,7 @@ const MAX_SILENCE = 5; // a working agent sends a line at least every three seco
 const MIN_PATIENCE = 0.3; // for a confirmation; the next holder starts at least 0.6 seconds after the deadline
 
 const RELEASED = "the lock was released when its callback ended";
+const SEEMS_NESTED = "an enclosing callback seems to hold the lock, so waiting could deadlock: if this request is unrelated to it, pass within: null";
 
 /** The base of all errors. */
 export class LockError extends Error {
@@ -47,7 +49,9 @@ export class NotRecorded extends LockError {}
  * @property {number} [permits]
  * @property {string} [key]
  * @property {string} [once]
- * @property {boolean} [reentrant]
+ * @property {boolean} [reentrant] Shares the enclosing hold. Use it together with `within`.
+ * @property {Hold | null} [within] The enclosing hold, or null if there is none. The default is a guess from the
+ * asynchronous context, which an unrelated request can inherit through a shared queue or emitter.
  * @property {string} [reason]
  * @property {string} [link]
  * @property {AbortSignal} [signal] Ends the wait, or asks the callback to stop. It never releases a lock in use.
@@ -65,16 +69,45 @@ export class NotRecorded extends LockError {}
 
 /** @type {AsyncLocalStorage<Holder>} */
 const innermost = new AsyncLocalStorage();
+/** @type {WeakMap<Hold, Holder>} */
+const holders = new WeakMap();
+let warnedAboutReentrant = false;
 
+/**
+ * Holds a lock with the default options.
+ * @template T
+ * @overload
+ * @param {string} lock
+ * @param {(hold: Hold) => T | PromiseLike<T>} work
+ * @returns {Promise<T>}
+ */
 /**
  * Holds a lock, or several comma-separated ones, until the callback has settled, and returns its result.
  * @template T
+ * @overload
  * @param {string} lock
  * @param {Options} options
  * @param {(hold: Hold) => T | PromiseLike<T>} work
  * @returns {Promise<T>}
  */
-export async function hold(lock, { signal, ...options }, work) {
+/**
+ * @template T
+ * @param {string} lock
+ * @param {Options | ((hold: Hold) => T | PromiseLike<T>)} options
+ * @param {(hold: Hold) => T | PromiseLike<T>} [work]
+ * @returns {Promise<T>}
+ */
+export async function hold(lock, options, work) {
+  if (typeof options === "function") {
+    if (work !== undefined) throw new Invalid("options: must precede the callback: call hold(lock, options, callback)", lock);
+    return hold(lock, {}, options);
+  }
+  if (typeof work !== "function") throw new Invalid(`callback: ${typeof work}: must be a function`, lock);
+  return runHolding(lock, options, work);
+}
+
+/** @type {<T>(lock: string, options: Options, work: (hold: Hold) => T | PromiseLike<T>) => Promise<T>} */
+async function runHolding(lock, { signal, ...options }, work) {
   const holder = await acquire(lock, options, signal);
   const cancel = () => holder.stop.abort(signal?.reason);
   signal?.addEventListener("abort", cancel);
@@ -86,6 +119,7 @@ export async function hold(lock, { signal, ...options }, work) {
     signal?.throwIfAborted();
     holder.watch().catch(() => {}); // the signal reports the loss
     const held = { token: holder.token, slot: holder.slot, signal: holder.stop.signal, check: () => holder.check() };
+    holders.set(held, holder);
     const result = await innermost.run(holder, work, held);
     const canceled = signal?.aborted;
     await holder.check();
@@ -99,11 +133,46 @@ export async function hold(lock, { signal, ...options }, work) {
 }
 
 /** @type {(lock: string, options: Options, signal?: AbortSignal) => Promise<Holder>} */
-async function acquire(lock, options, signal) {
+async function acquire(lock, { within, ...options }, signal) {
   signal?.throwIfAborted();
   if (typeof lock !== "string") throw new Invalid(`lock: ${lock}: must be a string`);
-  let outer = innermost.getStore();
-  while (outer?.ended) outer = outer.outer; // a task can outlive the callback that started it
+  const guessed = within === undefined;
+  if (guessed && options.reentrant) warnAboutReentrant();
+  let outer = guessed ? innermost.getStore() : holderOf(within, lock);
+  const wait = options.waitSeconds ?? Infinity;
+  const deadline = performance.now() + wait * 1000;
+  for (;;) {
+    while (outer?.ended) outer = outer.outer; // a task can outlive the callback that started it
+    try {
+      return await requestHold(lock, options, outer, signal);
+    } catch (error) {
+      const left = (deadline - performance.now()) / 1000;
+      const outlived = error instanceof Lost && outer?.endedNormally; // the agent ends a request with its enclosing hold
+      const blockedByGuess = error instanceof Busy && guessed && outer && (left > 0 || wait === 0);
+      if (!outlived && !blockedByGuess) throw error;
+      if (blockedByGuess && wait === Infinity) throw new Busy(SEEMS_NESTED, lock);
+      if (blockedByGuess) outer = undefined;
+      if (wait > 0) options.waitSeconds = Math.max(Math.ceil(left), 1);
+    }
+  }
+}
+
+/** @param {Hold | null} within @param {string} lock */
+function holderOf(within, lock) {
+  if (within === null) return undefined;
+  const holder = holders.get(within);
+  if (!holder) throw new Invalid(`within: ${inspect(within, { depth: 0 })}: must be the argument of an enclosing callback, or null`, lock);
+  return holder;
+}
+
+function warnAboutReentrant() {
+  if (warnedAboutReentrant) return;
+  warnedAboutReentrant = true;
+  process.emitWarning("reentrant without within can share the hold of an unrelated request: set within to the enclosing hold, or to null", "DistLockWarning");
+}
+
+/** @type {(lock: string, options: Options, outer?: Holder, signal?: AbortSignal) => Promise<Holder>} */
+async function requestHold(lock, options, outer, signal) {
   const body = JSON.stringify({ ...options, within: outer?.id }, keepMistakes);
   const wait = options.waitSeconds ?? Infinity;
   const patience = (wait > 0 ? wait : 0) + AGENT_TIMEOUT;
@@ -130,6 +199,7 @@ function keepMistakes(_name, value) {
 class Holder {
   stop = new AbortController();
   ended = false;
+  endedNormally = false; // without a loss
   loss = "";
   silentAt = 0; // as performance.now()
   /** @type {Promise<void> | undefined} */
@@ -206,6 +276,7 @@ class Holder {
   /** @param {boolean} succeeded @param {boolean} record */
   async release(succeeded, record) {
     this.ended = true;
+    this.endedNormally = !this.loss;
     this.stop.abort(new Lost(RELEASED, this.lock)); // tasks can still be running, as after a failure in Promise.all
     try {
       if (this.loss && !succeeded) return; // the agent might not respond, and closing the stream is enough

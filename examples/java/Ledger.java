@@ -31,7 +31,7 @@ public class Ledger {
   public static void main(String[] entries) throws Exception {
     DistLock.run("ledger", new DistLock.Options().waitSeconds(600), hold -> {
       for (String entry : entries) {
-        hold.check();
+        hold.ensureHeld();
         book(entry, hold.token());
       }
     });

@@ -3,23 +3,31 @@
     with distlock.hold("orders", key=order_id, wait=30) as hold:
         charge(order_id, hold.token)
 
+In a coroutine, use `async with`.
+
 The agent keeps the lock for as long as one connection stays open, so only the end of the block closes it.
 """
 
 from __future__ import annotations
 
+import asyncio
+import concurrent.futures
 import contextlib
 import contextvars
 import json
 import math
 import os
+import re
 import selectors
 import socket
 import threading
 import time
 import urllib.parse
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict
+import uuid
+import warnings
+import weakref
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict, TypeVar
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -29,6 +37,9 @@ _POLL = 0.1  # how often a connection is read
 _AGENT_TIMEOUT = 30.0  # how long the agent can take to respond, beyond the requested wait
 _MAX_SILENCE = 5.0  # a working agent sends a line at least every three seconds
 _MIN_PATIENCE = 0.3  # for a confirmation; the next holder starts at least 0.6 seconds after the deadline
+_MULTI_LOCK_TRY = 2  # the wait that replaces 0 for several locks, which only the controller can grant
+
+_T = TypeVar("_T")
 
 
 class Error(Exception):
@@ -64,62 +75,152 @@ class NotRecorded(Error):
 
 
 class Options(TypedDict, total=False):
-    """The options of the agent's API. `wait`, `lease` and `ahead` are in seconds."""
+    """The options of the agent's API. `wait`, `lease` and `ahead` are whole numbers of seconds."""
 
-    wait: int
-    lease: int
-    ahead: int
+    wait: float
+    lease: float
+    ahead: float
     mode: Literal["Exclusive", "Shared"]
     permits: int
-    key: str
+    key: str | int | uuid.UUID
     once: str
     reentrant: bool
     reason: str
     link: str
 
 
-def hold(lock: str, **options: Unpack[Options]) -> contextlib.AbstractContextManager[Hold]:
+def hold(lock: str, **options: Unpack[Options]) -> Block:
     """Holds a lock, or several comma-separated ones, until the block ends. Without `wait`, it waits indefinitely."""
-    return _Block(lock, options)
+    return Block(lock, options)
 
 
-class _Block:
-    """A `contextmanager` would release the lock when it is garbage collected, or before a decorated coroutine runs."""
+class Block(contextlib.AbstractContextManager["Hold"], contextlib.AbstractAsyncContextManager["Hold"]):
+    """The result of `hold`, for one `with` or `async with` statement.
+
+    A `contextmanager` would release the lock when it is garbage collected, or before a decorated coroutine runs.
+    """
 
     def __init__(self, lock: str, options: Options) -> None:
         self._lock = lock
-        self._options = options
+        self._fields = _fields_of(options)
         self._entered = threading.Lock()
+        self._left = threading.Event()  # the task no longer waits for the lock or uses it
+        self._held: Hold
 
     def __enter__(self) -> Hold:
-        if not self._entered.acquire(blocking=False):
-            raise Invalid("the result of hold() was already used: call hold() in each with statement", self._lock)
-        self._held = _acquire(self._lock, self._options)
+        if _running_loop():
+            warnings.warn("distlock.hold blocks the event loop: use async with", RuntimeWarning, stacklevel=2)
+        self._begin()
         try:
-            self._held.check()  # the process might have been paused since the grant
-            threading.Thread(target=self._held._watch, name="distlock", daemon=True).start()
-            _innermost.set(self._held)
+            self._held = self._obtain_without_waiting() if self._competes_with_own_loop() else self._obtain()
+            _innermost.set(self)
             return self._held
-        except BaseException as error:
-            self._held._release(succeeded=False, record=False)
-            if isinstance(error, Lost):
-                raise Unavailable(str(error), self._lock) from None
+        except BaseException:
+            self._leave()
             raise
 
     def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        self._leave()
+        self._finish(failed=error_type is not None)
+
+    async def __aenter__(self) -> Hold:
+        self._begin()
+        obtaining = _in_thread(self._obtain)
+        try:
+            self._held = await asyncio.wrap_future(obtaining)
+            with _loss_as_unavailable():
+                await self._held.acheck()  # the loop might have been busy since the grant
+            _innermost.set(self)
+            return self._held
+        except BaseException:
+            self._leave()
+            obtaining.add_done_callback(_release_unused)
+            raise
+
+    async def __aexit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        self._leave()
+        failed = error_type is not None
+        try:
+            finishing = _in_thread(lambda: self._finish(failed))  # a cancellation does not stop it
+        except RuntimeError:  # no thread can start, and blocking the loop is better than keeping the lock
+            return self._finish(failed)
+        if error_type is not GeneratorExit:  # a coroutine that is being closed cannot wait
+            await asyncio.wrap_future(finishing)
+
+    def _begin(self) -> None:
+        if not self._entered.acquire(blocking=False):
+            raise Invalid("the result of hold() was already used: call hold() in each with statement", self._lock)
+        self._pid = os.getpid()
+        self._outer: Block | None = next(_active(_innermost.get()), None)
+        self._loop = _running_loop()
+        if self._loop:
+            _on_loops.add(self)
+
+    def _leave(self) -> None:
+        self._left.set()
+        _on_loops.discard(self)
+
+    def _names(self) -> set[str]:
+        suffix = f".{self._fields['key']}" if "key" in self._fields else ""
+        return {name.strip() + suffix for name in self._lock.split(",")}
+
+    def _competes_with_own_loop(self) -> bool:
+        """Reports whether another task of this loop holds or awaits one of the locks. The agent checks outer blocks."""
+        others = _on_loops.copy() - {self, *_active(self._outer)}
+        return any(other._loop is self._loop and other._names() & self._names() for other in others)
+
+    def _obtain_without_waiting(self) -> Hold:
+        """Waiting would stop the task that has to release the lock. A semaphore or a Shared lock can still be free."""
+        self._fields["waitSeconds"] = _MULTI_LOCK_TRY if "," in self._lock else 0
+        try:
+            return self._obtain()
+        except Busy as error:
+            problem = "another task of this event loop holds or awaits the lock, so waiting could deadlock"
+            raise Busy(f"{problem}: use async with", self._lock) from error
+
+    def _obtain(self) -> Hold:
+        held = self._acquire()
+        try:
+            with _loss_as_unavailable():
+                held.check()  # the process might have been paused since the grant
+            threading.Thread(target=held._watch, name="distlock", daemon=True).start()
+            return held
+        except BaseException:
+            held._release(succeeded=False, record=False)
+            raise
+
+    def _acquire(self) -> Hold:
+        """Repeats a request that has outlived its enclosing block, because the agent ends it with that block's hold."""
+        fields = dict(self._fields)
+        wait = fields.get("waitSeconds")
+        began = time.monotonic()
+        while True:
+            outer = next(_active(self._outer), None)
+            try:
+                return _request_hold(
+                    self._lock, (fields | {"within": outer._held._id}) if outer else fields, self._left
+                )
+            except Lost:
+                outlived = outer and outer._left.is_set() and not outer._held._loss
+                if not outlived:
+                    raise
+            if wait:
+                fields["waitSeconds"] = max(math.ceil(began + wait - time.monotonic()), 1)
+
+    def _finish(self, failed: bool) -> None:
         succeeded = False
         try:
-            if error_type is None:
+            if not failed:
                 self._held.check()
                 succeeded = True
         finally:
-            self._held._release(succeeded, record=succeeded and self._options.get("once") is not None)
+            self._held._release(succeeded, record=succeeded and self._fields.get("once") is not None)
 
 
 class Hold:
     """One acquisition of a lock. It is safe for use by several threads."""
 
-    def __init__(self, lock: str, stream: _Request, first: dict[str, Any], outer: Hold | None) -> None:
+    def __init__(self, lock: str, stream: _Request, first: dict[str, Any]) -> None:
         self.token: int = int(first["token"])
         """The fencing token. Send it with every write."""
         self.slot: str = first.get("slot", "")
@@ -129,7 +230,6 @@ class Hold:
         self._lock = lock
         self._id: str = first["id"]
         self._stream = stream
-        self._outer = outer
         self._pid = os.getpid()
         self._ended = threading.Event()
         self._mutex = threading.Lock()  # guards the stream and the fields below
@@ -139,21 +239,36 @@ class Hold:
 
     def check(self) -> None:
         """Raises Lost unless the lock is still held. Past the deadline, it waits for the agent's confirmation."""
+        self._check(may_wait=True)
+
+    async def acheck(self) -> None:
+        """Is `check` for a coroutine. It never blocks the event loop."""
+        while not self._check(may_wait=False):
+            await asyncio.wrap_future(_in_thread(self.check))
+
+    def _check(self, may_wait: bool) -> bool:
+        """Returns False if it would have to wait for the answer."""
         if self._pid != os.getpid():
             raise Lost("the hold belongs to the parent process", self._lock)
-        with self._mutex:
+        if not self._mutex.acquire(blocking=may_wait):
+            return False
+        try:
             if self._ended.is_set():
                 raise Lost("the lock was released when its block ended", self._lock)
-            try:
+            self._read_lines()
+            while not self._loss and self._deadline.left() <= 0:
+                if not may_wait:
+                    return False
+                self._confirm()
                 self._read_lines()
-                while not self._loss and self._deadline.left() <= 0:
-                    self._confirm()
-                    self._read_lines()
-            except (OSError, ValueError) as error:
-                self._loss = self._loss or str(error)
-            if self._loss:
-                self.lost.set()
-                raise Lost(f"the lock was lost: {self._loss}", self._lock)
+        except (OSError, ValueError) as error:
+            self._loss = self._loss or str(error)
+        finally:
+            self._mutex.release()
+        if self._loss:
+            self.lost.set()
+            raise Lost(f"the lock was lost: {self._loss}", self._lock)
+        return True
 
     def _watch(self) -> None:
         with contextlib.suppress(Lost):
@@ -213,34 +328,87 @@ class Hold:
             raise NotRecorded(f"the work might not be recorded: {line['error']}", self._lock)
 
 
-# It is never reset, because a generator can leave its block in another context. Readers skip holds that have ended.
-_innermost: contextvars.ContextVar[Hold | None] = contextvars.ContextVar("distlock", default=None)
+# It is never reset, because a generator can leave its block in another context. Readers use _active.
+_innermost: contextvars.ContextVar[Block | None] = contextvars.ContextVar("distlock", default=None)
+# The blocks that hold or await a lock on an event loop.
+_on_loops: set[Block] = set()
 
 
-def _acquire(lock: str, options: Options) -> Hold:
-    names = {"wait": "waitSeconds", "lease": "leaseSeconds", "ahead": "aheadSeconds"}
-    fields = {names.get(name, name): value for name, value in options.items()}
-    outer = _innermost.get()
-    while outer and (outer._ended.is_set() or outer._pid != os.getpid()):
-        outer = outer._outer
-    if outer:
-        fields["within"] = outer._id
+def _active(block: Block | None) -> Iterator[Block]:
+    """Yields a block and those around it, except for the ones that have ended or belong to a parent process."""
+    while block:
+        if not block._left.is_set() and block._pid == os.getpid():
+            yield block
+        block = block._outer
+
+
+def _running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
+
+
+def _in_thread(work: Callable[[], _T]) -> concurrent.futures.Future[_T]:
+    """Uses a new thread, because waiters could fill the loop's executor, and keep the holder from releasing."""
+    future: concurrent.futures.Future[_T] = concurrent.futures.Future()
+    future.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            future.set_result(work())
+        except BaseException as error:
+            future.set_exception(error)
+
+    threading.Thread(target=run, name="distlock", daemon=True).start()
+    return future
+
+
+def _release_unused(obtained: concurrent.futures.Future[Hold]) -> None:
+    if obtained.exception() is None:
+        _in_thread(lambda: obtained.result()._release(succeeded=False, record=False))
+
+
+@contextlib.contextmanager
+def _loss_as_unavailable() -> Iterator[None]:
+    """Lost would say that the block has run."""
+    try:
+        yield
+    except Lost as error:
+        raise Unavailable(str(error), error.lock) from None
+
+
+def _fields_of(options: Options) -> dict[str, Any]:
+    """Translates options for the agent, which validates them."""
+    fields: dict[str, Any] = {}
+    for name, value in options.items():
+        if name in ("wait", "lease", "ahead"):
+            fields[name + "Seconds"] = int(value) if isinstance(value, float) and value.is_integer() else value
+        elif name == "key" and (type(value) is int or isinstance(value, uuid.UUID)):
+            fields[name] = str(value)
+        else:
+            fields[name] = value
+    return fields
+
+
+def _request_hold(lock: str, fields: dict[str, Any], canceled: threading.Event) -> Hold:
     wait = fields.get("waitSeconds")
     patience = max(wait, 0) + _AGENT_TIMEOUT if isinstance(wait, int) else math.inf
     path = "/v1/locks/" + urllib.parse.quote(lock, safe="").replace(".", "%2E")
     with contextlib.ExitStack() as unless_held:
         try:
-            stream = _Request("POST", path, patience, json.dumps(fields))
+            stream = _Request("POST", path, patience, json.dumps(fields), canceled)
             unless_held.callback(stream.close)
             status, line = stream.response()
         except (OSError, ValueError) as error:
             raise Unavailable(f"no response from the agent: {error}", lock) from error
         if status == 204:
-            raise AlreadyDone(f"the work {options['once']!r} has already succeeded", lock)
+            raise AlreadyDone(f"the work {fields['once']!r} has already succeeded", lock)
         if status != 200:
             kinds = {408: Unavailable, 409: Busy, 410: Lost, 502: Unavailable, 503: Unavailable}
-            raise kinds.get(status, Invalid)(line["error"], lock)
-        held = Hold(lock, stream, line, outer)
+            message = re.sub(r"\b(wait|lease|ahead)Seconds\b", r"\1", line["error"])
+            raise kinds.get(status, Invalid)(message, lock)
+        held = Hold(lock, stream, line)
         unless_held.pop_all()
         return held
 
@@ -262,10 +430,28 @@ class _Time(NamedTuple):
         return min(self.monotonic - time.monotonic(), self.wall - time.time())
 
 
+# A forked child closes its copies of these sockets, or it would keep the locks of a parent that has died.
+_sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
+_forking = threading.RLock()  # keeps a fork from copying a socket that is not yet in _sockets
+
+
+def _forget_parent() -> None:
+    for copy in _sockets:
+        copy.close()  # a shutdown would also end the parent's connection
+    _on_loops.clear()
+    _forking.release()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_forking.acquire, after_in_parent=_forking.release, after_in_child=_forget_parent)
+
+
 class _Request:
     """An HTTP/1.0 request. An HTTP library would hide when a line arrived, and might use a proxy or a timeout."""
 
-    def __init__(self, method: str, path: str, patience: float, body: str = "") -> None:
+    def __init__(
+        self, method: str, path: str, patience: float, body: str = "", canceled: threading.Event | None = None
+    ) -> None:
         address = os.environ.get("DISTLOCK_AGENT") or "127.0.0.1:7717"
         host, _, port = address.partition(":")
         if not (port.isdecimal() and int(port) < 65536):
@@ -277,8 +463,17 @@ class _Request:
         self.empty_at = _Time.now()  # every unread line was sent after this time
         self._patience = patience  # counts down only while waiting, so a pause does not use it up
         self._buffer = b""
-        self._socket = socket.create_connection((host, int(port)), min(patience, _AGENT_TIMEOUT))
-        self._socket.sendall(f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode())
+        self._canceled = canceled or threading.Event()
+        with _forking:
+            self._socket = socket.socket()
+            _sockets.add(self._socket)
+        try:
+            self._socket.settimeout(min(patience, _AGENT_TIMEOUT))
+            self._socket.connect((host, int(port)))
+            self._socket.sendall(f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode())
+        except BaseException:
+            self._socket.close()
+            raise
         self._socket.setblocking(False)
 
     def response(self, keep_waiting: Callable[[], bool] = lambda: False) -> tuple[int, dict[str, Any]]:
@@ -306,6 +501,8 @@ class _Request:
 
     def _await_line(self, keep_waiting: Callable[[], bool]) -> bytes:
         while (line := self.read_line()) is None:
+            if self._canceled.is_set():
+                raise InterruptedError("the request was canceled")
             if self._patience <= 0 and not keep_waiting():
                 raise TimeoutError("the agent has not responded in time")
             self._patience -= _POLL
@@ -316,5 +513,5 @@ class _Request:
 
     def close(self) -> None:
         with contextlib.suppress(OSError):
-            self._socket.shutdown(socket.SHUT_RDWR)  # a forked child might have a copy
+            self._socket.shutdown(socket.SHUT_RDWR)  # a child that native code has forked might have a copy
         self._socket.close()

@@ -18,6 +18,7 @@ import (
 //
 //	hold LOCK [OPTION=VALUE...]  acquires the lock, logs and prints "held TOKEN SLOT", and runs the following commands in
 //	                             its block; then prints "ok", "failed", "canceled", or the client's error and its message
+//	background LOCK [OPTION...]  starts a concurrent request, which logs its entry and a write; then prints as hold does
 //	end, fail                    ends the block normally, or with an error of its own
 //	write                        checks the hold, and logs and prints "written", or prints "Lost"
 //	await-loss                   prints "notified" once the client has reported a loss on its own

@@ -5,8 +5,24 @@ import (
 	"testing"
 )
 
+const (
+	pythonPrelude = `
+import asyncio, contextlib, contextvars, gc, os, threading, time, uuid, warnings, distlock
+def outcome(lock, **options):
+    try:
+        with distlock.hold(lock, **options):
+            return "ran"
+    except distlock.Error as error:
+        return type(error).__name__`
+	nodePrelude = `
+import { AsyncLocalStorage } from "node:async_hooks";
+import * as distlock from "../../../clients/node/distlock.mjs";`
+)
+
 // Common habits of a language neither let work run unnoticed without the lock, nor cause a misleading error.
+// The scripts of the Java cases are in testdata/Habits.java.
 func TestClients_LanguageHabits(t *testing.T) {
+	classes, compile := javaClasses(t, "testdata/Habits.java")
 	for _, c := range []struct{ name, program, script, want string }{
 		{name: "DecoratedCoroutine", program: "python3", want: "rejected", script: `
 try:
@@ -30,6 +46,152 @@ with ledger as hold:
     except distlock.Invalid:
         hold.check()
         print("rejected")`},
+		{name: "NumbersAndKeys", program: "python3", want: "Busy\nBusy\nwait: 0.5\nkey: true", script: `
+for key in [4711, uuid.uuid4()]:
+    with distlock.hold("ledger", key=key, wait=30.0, lease=60.0):
+        print(outcome("ledger", key=str(key)))
+for mistake in [{"wait": 0.5}, {"key": True}]:
+    try:
+        distlock.hold("ledger", **mistake).__enter__()
+    except distlock.Invalid as error:
+        print(str(error).split(": must")[0])`},
+		{name: "CanceledTasks", program: "python3", want: "ran\n1 thread", script: `
+async def work(started):
+    async with distlock.hold("ledger"):
+        started.set()
+        await asyncio.Event().wait()
+async def main():
+    for delay in range(10):  # a holder, and a waiter before, during and after its grant
+        started = asyncio.Event()
+        holder = asyncio.create_task(work(started))
+        await started.wait()
+        waiter = asyncio.create_task(work(started))
+        while not holder.done():  # as anyio does, also during the release
+            holder.cancel()
+            await asyncio.sleep(0)
+        await asyncio.sleep(delay * delay / 2000)
+        waiter.cancel()
+        await asyncio.wait([waiter])
+asyncio.run(main())
+print(outcome("ledger", wait=30))
+for thread in set(threading.enumerate()) - {threading.current_thread()}:
+    thread.join(30)
+print(threading.active_count(), "thread")`},
+		{name: "CanceledWaiter", program: "python3", want: "1 thread", script: `
+async def work():
+    async with distlock.hold("ledger"):
+        print("ran")
+async def main():
+    waiter = asyncio.create_task(work())
+    await asyncio.sleep(0)
+    waiter.cancel()
+fresh = contextvars.copy_context()
+with distlock.hold("ledger"):
+    before = set(threading.enumerate())
+    fresh.run(asyncio.run, main())
+    for thread in set(threading.enumerate()) - before:
+        thread.join(30)
+    print(threading.active_count() - len(before) + 1, "thread")`},
+		{name: "LoopIsNeverBlocked", program: "python3", want: "ran", script: `
+async def relay(reader, writer):  # it makes progress only while the loop is running
+    with contextlib.closing(writer), contextlib.suppress(OSError):
+        while data := await reader.read(4096):
+            writer.write(data)
+async def proxy(reader, writer):
+    from_agent, to_agent = await asyncio.open_connection(*agent)
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.gather(relay(reader, to_agent), relay(from_agent, writer))
+async def main():
+    server = await asyncio.start_server(proxy, "127.0.0.1", 0)
+    os.environ["DISTLOCK_AGENT"] = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+    async with distlock.hold("ledger", once="work") as hold:
+        wall = time.time
+        time.time = lambda: wall() + 86400  # the check needs a confirmation
+        await hold.acheck()
+    print("ran")
+agent = os.environ["DISTLOCK_AGENT"].split(":")
+asyncio.run(main())`},
+		{name: "PlainWithOnEventLoop", program: "python3", want: "Busy ran ran\nBusy\nran\nBusy\nran\nTrue", script: `
+async def keep(lock, started, **options):
+    async with distlock.hold(lock, **options):
+        started.set()
+        await asyncio.Event().wait()
+@contextlib.asynccontextmanager
+async def other_task(lock, **options):
+    started = asyncio.Event()
+    task = asyncio.create_task(keep(lock, started, **options))
+    await asyncio.sleep(0)
+    yield started
+    task.cancel()
+    await asyncio.wait([task])
+async def main():
+    async with other_task("ledger", key=1) as started:
+        await started.wait()
+        print(outcome("ledger", key="1"), outcome("ledger", key=2), outcome("other"))
+        print(outcome("ledger,other", key=1))
+    async with other_task("ledger", mode="Shared") as started:
+        await started.wait()
+        print(outcome("ledger", mode="Shared"))
+    elsewhere = contextlib.ExitStack()
+    await asyncio.to_thread(elsewhere.enter_context, distlock.hold("ledger"))
+    async with other_task("ledger"):
+        print(outcome("ledger"))  # behind the loop's own waiter
+    threading.Timer(0.5, elsewhere.close).start()
+    print(outcome("ledger"))  # it waits for a holder that is not on the loop
+with warnings.catch_warnings(record=True) as caught:
+    asyncio.run(main())
+print(any("use async with" in str(warning.message) for warning in caught))`},
+		{name: "ForkedWorkerOfLivingParent", program: "python3", want: "Busy\nheld", script: `
+with distlock.hold("ledger") as hold:
+    if os.fork() == 0:
+        print(outcome("ledger", wait=1), flush=True)
+        os._exit(0)
+    os.wait()
+    hold.check()
+print("held")`},
+		{name: "ForkedWorkerOfDeadParent", program: "python3", want: "ran", script: `
+idle, keep_idle = os.pipe()
+if os.fork() == 0:
+    os.close(keep_idle)
+    with distlock.hold("ledger"):
+        if os.fork() == 0:
+            os.read(idle, 1)
+        os._exit(0)
+os.wait()
+print(outcome("ledger", wait=20))`},
+		{name: "LossInTransaction", program: "java", want: "rolled back after Lost"},
+		{name: "UnfinishedFuture", program: "java", want: "DistLock ledger is released although the future that its callback returned has not completed: use callAsync"},
+		{name: "CanceledResult", program: "java", want: "Busy\nAlreadyDone"},
+		{name: "Durations", program: "java", want: "ran\nInvalid\nInvalid"},
+		{name: "InheritedContext", program: "node", want: "Busy false\nBusy false\nBusy false\nwaited,waited,waited", script: `
+let inside = true;
+const request = (options) => distlock.hold("ledger", options, () => (inside ? "overlapped" : "waited"));
+const report = (error) => console.log(error.name, error.message.includes("reentrant"));
+const waiters = await distlock.hold("ledger", {}, async () => {
+  const all = [{ waitSeconds: 60 }, { within: null }, { within: null, reentrant: true }].map(request);
+  for (const options of [{}, { waitSeconds: 0 }, { waitSeconds: 1 }]) await request(options).catch(report);
+  inside = false;
+  return all;
+});
+console.log(String(await Promise.all(waiters)));`},
+		{name: "Within", program: "node", want: "true\nBusy\nInvalid\nran", script: `
+const outside = AsyncLocalStorage.snapshot();
+const outcome = (options) => distlock.hold("ledger", options, () => "ran").catch((error) => error.name);
+const ended = await distlock.hold("ledger", {}, (within) => outside(async () => {
+  console.log(await distlock.hold("ledger", { within, reentrant: true }, ({ token }) => token === within.token));
+  console.log(await outcome({ within, waitSeconds: 3600 }));
+  console.log(await outcome({ within: within.token }));
+  return within;
+}));
+console.log(await outcome({ within: ended }));`},
+		{name: "ReentrantWithoutWithin", program: "node", want: "DistLockWarning\ntrue", script: `
+process.removeAllListeners("warning").on("warning", (warning) => console.log(warning.name));
+const request = (work) => distlock.hold("ledger", { reentrant: true }, work);
+console.log(await request((outer) => request((inner) => inner.token === outer.token)));`},
+		{name: "OmittedArguments", program: "node", want: "ran\nInvalid\nInvalid", script: `
+console.log(await distlock.hold("ledger", () => "ran"));
+await distlock.hold("ledger", { waitSeconds: 1 }).catch((error) => console.log(error.name));
+await distlock.hold("ledger", () => "ran", { key: "a" }).catch((error) => console.log(error.name));`},
 		{name: "SiblingOfFailedTask", program: "node", want: "canceled", script: `
 await distlock.hold("ledger", {}, ({ signal }) => {
   signal.addEventListener("abort", () => console.log("canceled"));
@@ -43,11 +205,16 @@ console.log(String(await Promise.all(mistakes.map(outcome))));`},
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			requireProgram(t, c.program)
+			if c.program == "java" {
+				compile(t)
+			}
 			command := map[string][]string{
-				"python3": {"python3", "-B", "-c", "import asyncio, contextlib, gc, distlock" + c.script},
-				"node":    {"node", "--input-type=module", "-e", `import * as distlock from "../../../clients/node/distlock.mjs";` + c.script},
+				"python3": {"python3", "-B", "-c", pythonPrelude + c.script},
+				"node":    {"node", "--input-type=module", "-e", nodePrelude + c.script},
+				"java":    {"java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Habits", c.name},
 			}[c.program]
-			s := newScene(t, nil, endless)
+			s := &scene{T: t}
+			s.startTestAgent()
 			got := strings.TrimSpace(run(t, "", s.environment(), command...))
 			if got != c.want {
 				t.Errorf("printed %q, want %q", got, c.want)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"sync"
 	"testing"
 
 	"github.com/go-logr/logr"
@@ -13,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/build"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
@@ -45,10 +47,27 @@ func requireProgram(t *testing.T, program string) {
 	}
 }
 
+// javaClasses returns a class path, and a function that compiles the client and sources into it on its first call.
+func javaClasses(t *testing.T, sources ...string) (classes string, compile func(*testing.T)) {
+	classes = t.TempDir()
+	javac := exec.CommandContext(t.Context(), "javac", append([]string{"-d", classes, "../../../clients/java/DistLock.java"}, sources...)...)
+	once := sync.OnceValues(javac.CombinedOutput)
+	return classes, func(t *testing.T) {
+		t.Helper()
+		requireProgram(t, "javac")
+		out, err := once()
+		if err != nil {
+			t.Fatalf("javac: %v\n%s", err, out)
+		}
+	}
+}
+
 // run returns the output of a command, which must succeed.
 func run(t *testing.T, dir string, environment []string, command ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
+	ctx, cancel := context.WithTimeout(t.Context(), fixture.Timeout) // a client can deadlock
+	defer cancel()
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), environment...)
 	out, err := cmd.CombinedOutput()

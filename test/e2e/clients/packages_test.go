@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -51,6 +52,85 @@ func TestPackages_InstallAndUse(t *testing.T) {
 			out := run(t, project, []string{secret, "DISTLOCK_AGENT=" + s.address}, c.program...)
 			if !regexp.MustCompile(`^booking rent with token \d+\nbooking power with token \d+\n$`).MatchString(out) {
 				t.Errorf("printed %q", out)
+			}
+		})
+	}
+}
+
+// The manual's test passes without a cluster.
+func TestTestAgent_DocumentedTest(t *testing.T) {
+	t.Parallel()
+	requireProgram(t, "python3")
+	root, project := env.Root(t), t.TempDir()
+	page, err := os.ReadFile(filepath.Join(root, "docs", "tasks", "agent.md"))
+	fixture.Must(t, err)
+	example := regexp.MustCompile("(?s)<!-- test-agent: .*?```python\n(.*?)```").FindSubmatch(page)
+	if example == nil {
+		t.Fatal("the page has no example")
+	}
+	fixture.Must(t, os.WriteFile(filepath.Join(project, "test_ledger.py"), example[1], 0o600))
+	fixture.Must(t, os.Symlink(plugin, filepath.Join(project, "kubectl-distlock")))
+	environment := []string{"KUBECONFIG=" + os.DevNull, "PATH=" + project + ":" + os.Getenv("PATH"), "PYTHONPATH=" + filepath.Join(root, "clients", "python")}
+	if out := run(t, project, environment, "python3", "-B", "-m", "unittest"); !strings.Contains(out, "Ran 1 test") {
+		t.Errorf("printed %q", out)
+	}
+}
+
+// installNodeClient returns a project that has the Node package.
+func installNodeClient(t *testing.T) string {
+	t.Helper()
+	requireProgram(t, "npm")
+	project := t.TempDir()
+	run(t, project, nil, "npm", "install", "--offline", "--no-audit", "--prefix", ".", "--install-links", filepath.Join(env.Root(t), "clients", "node"))
+	return project
+}
+
+// require works without Node's support for requiring ES modules, and shares its classes and holds with import.
+func TestPackages_CommonJS(t *testing.T) {
+	t.Parallel()
+	project := installNodeClient(t)
+	command := []string{"node"}
+	const withoutModules = "--no-experimental-require-module"
+	if strings.Contains(run(t, "", nil, "node", "--help"), "require-module") {
+		command = append(command, withoutModules)
+	}
+	s := &scene{T: t}
+	s.startTestAgent()
+	out := run(t, project, s.environment(), append(command, "-e", `
+const required = require("distlock");
+import("distlock")
+  .then(({ hold }) => required.hold("ledger", () => hold("ledger", () => "ran")))
+  .catch((error) => console.log(error instanceof required.Busy));`)...)
+	if out != "true\n" {
+		t.Errorf("printed %q", out)
+	}
+}
+
+// Programs that were written for the clients of version 0.7.0 still compile and work.
+func TestClients_ReleasedPrograms(t *testing.T) {
+	const want = "busy ledger\nshared true\nlost ledger\nran\nalreadydone ledger\ninvalid ledger\n"
+	for program, prepare := range map[string]func(t *testing.T) []string{
+		"python3": func(*testing.T) []string {
+			return []string{"-B", "-W", "ignore:distlock.hold blocks", "testdata/v0.7.0/program.py"}
+		},
+		"node": func(t *testing.T) []string {
+			project := installNodeClient(t)
+			fixture.Must(t, os.CopyFS(project, os.DirFS("testdata/v0.7.0")))
+			return []string{"--no-warnings", filepath.Join(project, "program.mjs")}
+		},
+		"java": func(t *testing.T) []string {
+			classes, compile := javaClasses(t, "testdata/v0.7.0/Program.java")
+			compile(t)
+			return []string{"-XX:TieredStopAtLevel=1", "-cp", classes, "Program"}
+		},
+	} {
+		t.Run(program, func(t *testing.T) {
+			t.Parallel()
+			requireProgram(t, program)
+			command := append([]string{program}, prepare(t)...)
+			s := newScene(t, nil, v1alpha1.DistLockSpec{PerKey: true, Remember: 10})
+			if out := run(t, "", s.environment(), command...); strings.ToLower(out) != want {
+				t.Errorf("printed %q, want %q", out, want)
 			}
 		})
 	}

@@ -1,15 +1,16 @@
 package clients
 
 import (
+	"bytes"
+	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -31,12 +32,17 @@ const (
 	pastLease  = 14
 	// endlessLease rules out that an expiry is what frees a lock.
 	endlessLease = 3600
+
+	// The drivers for the asynchronous forms of the clients.
+	asyncio   = "python3-async"
+	callAsync = "java-async"
 )
 
 var (
-	expiring    = v1alpha1.DistLockSpec{LeaseDurationSeconds: shortLease, Remember: 10}
-	endless     = v1alpha1.DistLockSpec{LeaseDurationSeconds: endlessLease, Remember: 10}
-	blockAWhile = "block " + strconv.Itoa(pastLease)
+	expiring     = v1alpha1.DistLockSpec{LeaseDurationSeconds: shortLease, Remember: 10}
+	endless      = v1alpha1.DistLockSpec{LeaseDurationSeconds: endlessLease, Remember: 10}
+	blockAWhile  = "block " + strconv.Itoa(pastLease)
+	asynchronous = []string{asyncio, callAsync}
 )
 
 // scenario runs with each client.
@@ -47,11 +53,13 @@ type scenario struct {
 	holds int
 	// except is a language to which the scenario does not apply, and why.
 	except, because string
-	play            func(s *scene)
+	// also has the asynchronous drivers that run it too.
+	also []string
+	play func(s *scene)
 }
 
 var scenarios = []scenario{
-	{name: "Contention", spec: endless, holds: 25, play: func(s *scene) {
+	{name: "Contention", also: asynchronous, spec: endless, holds: 25, play: func(s *scene) {
 		var clients []*process
 		for range 5 {
 			p := s.client()
@@ -77,7 +85,10 @@ var scenarios = []scenario{
 		s.agent.signal(syscall.SIGKILL)
 		holder.do("await-loss", "notified")
 		waiter.expect("Unavailable")
-		waiter.do("hold ledger", "Unavailable")
+		message := waiter.do("hold ledger", "Unavailable")
+		if s.driver[0] == "java" && !strings.Contains(message, "[caused by java.net.ConnectException") {
+			s.Errorf("%q lacks its cause", message)
+		}
 		s.startAgent()
 		s.holder()
 		holder.do("write", "Lost")
@@ -96,13 +107,13 @@ var scenarios = []scenario{
 		holder.do("write", "Lost")
 		holder.do("fail", "failed") // its own error wins
 	}},
-	{name: "AgentStopping", spec: endless, holds: 1, play: func(s *scene) {
+	{name: "AgentStopping", also: asynchronous, spec: endless, holds: 1, play: func(s *scene) {
 		holder := s.holder()
 		s.agent.signal(syscall.SIGTERM)
 		holder.do("await-loss", "notified")
 		holder.do("end", "Lost the lock was lost: the agent is shutting down")
 	}},
-	{name: "Revoked", spec: v1alpha1.DistLockSpec{LeaseDurationSeconds: 2 * shortLease}, holds: 2, play: func(s *scene) {
+	{name: "Revoked", also: asynchronous, spec: v1alpha1.DistLockSpec{LeaseDurationSeconds: 2 * shortLease}, holds: 2, play: func(s *scene) {
 		holder := s.holder()
 		next := s.client()
 		next.do("hold ledger waitSeconds=0", "Busy") // so that its start does not use up the revoked lease
@@ -188,7 +199,7 @@ var scenarios = []scenario{
 		waiter.signal(syscall.SIGCONT)
 		waiter.expect("Unavailable")
 	}},
-	{name: "MachineSuspended", spec: endless, holds: 1, except: "java", because: "its clock cannot be replaced", play: func(s *scene) {
+	{name: "MachineSuspended", also: []string{asyncio}, spec: endless, holds: 1, except: "java", because: "its clock cannot be replaced", play: func(s *scene) {
 		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
 			if r.Method == http.MethodGet {
 				faults.Pause(r.Context(), time.Second) // a jump of the clock does not make a working agent count as silent
@@ -202,7 +213,7 @@ var scenarios = []scenario{
 		holder.send("advance-clock")
 		holder.do("write", "Lost")
 	}},
-	{name: "Busy", spec: endless, holds: 2, play: func(s *scene) {
+	{name: "Busy", also: asynchronous, spec: endless, holds: 2, play: func(s *scene) {
 		holder := s.holder()
 		other := s.client()
 		other.do("hold ledger waitSeconds=0", "Busy")
@@ -264,7 +275,7 @@ var scenarios = []scenario{
 		p.do("hold ledger", "held")
 		p.do("end", "ok")
 	}},
-	{name: "Nested", spec: endless, play: func(s *scene) {
+	{name: "Nested", also: []string{asyncio}, spec: endless, play: func(s *scene) {
 		s.CreateLock("other")
 		p := s.client()
 		token := p.do("hold ledger", "held")
@@ -278,14 +289,91 @@ var scenarios = []scenario{
 		p.do("end", "ok")
 		p.do("hold ledger", "held")
 	}},
-	{name: "RunOnce_FailsThenSucceeds", spec: endless, holds: 2, play: func(s *scene) {
+	{name: "ConcurrentRequests", also: []string{asyncio}, spec: endless, holds: 40, play: func(s *scene) {
+		s.startTestAgent()
+		p := s.client()
+		p.send(slices.Repeat([]string{"background ledger"}, 40)...) // more than asyncio's executor has threads
+		for range 40 {
+			p.expect("ok")
+		}
+	}},
+	{name: "Background_OutlivesBlock", also: []string{asyncio}, spec: endless, play: func(s *scene) {
+		s.CreateLock("other")
+		holder := s.holder()
+		waits := make(chan int, 10)
+		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
+			body, _ := io.ReadAll(r.Body) // an incomplete request has no wait
+			r.Body = io.NopCloser(bytes.NewReader(body))
+			var options struct{ WaitSeconds int }
+			if json.Unmarshal(body, &options) == nil && options.WaitSeconds > 0 {
+				waits <- options.WaitSeconds
+			}
+			agent.ServeHTTP(w, r)
+		})
+		p := s.client()
+		p.do("hold other", "held")
+		p.send("background ledger waitSeconds=600")
+		s.awaitWaiters(1)
+		faults.Pause(s.Context(), time.Second) // uses up some of the wait
+		p.do("end", "ok")
+		holder.do("end", "ok")
+		p.expect("ok")
+		first, second := <-waits, <-waits
+		if first != 600 || second >= first || second < first/2 {
+			s.Errorf("waited for %d seconds, and then for %d", first, second)
+		}
+	}},
+	{name: "Background_EnclosingHoldLost", also: []string{asyncio}, spec: expiring, play: func(s *scene) {
+		s.CreateLock("other")
+		s.client().do("hold other", "held")
+		ended := make(chan struct{})
+		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
+			if r.URL.Path == "/v1/locks/other" { // the response arrives only after the block has ended
+				agent.ServeHTTP(delayedWriter{w, r.Context(), ended}, r)
+				return
+			}
+			agent.ServeHTTP(w, r)
+		})
+		p := s.holder()
+		p.send("background other")
+		s.AwaitLock("other", "awaited", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+		s.revoke()
+		p.do("await-loss", "notified")
+		p.do("end", "Lost the lock was lost")
+		close(ended)
+		p.expect("Lost within")
+	}},
+	{name: "TestAgent", also: asynchronous, spec: endless, play: func(s *scene) {
+		expectStatus := func(want int, lock, body string) {
+			s.Helper()
+			if got := s.expire(lock, body); got != want {
+				s.Fatalf("expiring %s %s: status %d, want %d", lock, body, got, want)
+			}
+		}
+		expectStatus(http.StatusNotFound, "ledger", "") // the real agent has no such route
+		s.startTestAgent()
+		p := s.client()
+		p.do("hold missing", "Invalid")
+		for range 10 { // the very next check fails
+			p.do("hold ledger key=user:42 once=work", "held")
+			expectStatus(http.StatusConflict, "ledger", "")
+			expectStatus(http.StatusNoContent, "ledger", `{"key": "user:42"}`)
+			p.do("write", "Lost")
+			p.do("end", "Lost")
+		}
+		expectStatus(http.StatusBadRequest, "ledger", `{"key": 42}`)
+		p.do("hold ledger key=user:42 once=work", "held")
+		p.do("end", "ok")
+		p.do("hold ledger key=user:42 once=work", "AlreadyDone")
+	}},
+	{name: "RunOnce_FailsThenSucceeds", also: asynchronous, spec: endless, holds: 2, play: func(s *scene) {
 		p := s.holder("once=work")
 		p.do("fail", "failed")
 		p.do("hold ledger once=work", "held")
 		p.do("end", "ok")
 		s.client().do("hold ledger once=work", "AlreadyDone")
 	}},
-	{name: "RunOnce_Revoked", spec: expiring, holds: 2, play: func(s *scene) {
+	{name: "RunOnce_Revoked", also: asynchronous, spec: expiring, holds: 2, play: func(s *scene) {
 		p := s.holder("once=work")
 		s.revoke()
 		p.do("await-loss", "notified")
@@ -332,26 +420,25 @@ func pause(p *process) {
 
 // All clients behave alike, and none lets a holder write after its successor has started.
 func TestClients_Scenarios(t *testing.T) {
-	classes := t.TempDir()
-	compile := sync.OnceValue(func() error {
-		return exec.CommandContext(t.Context(), "javac", "-d", classes, "../../../clients/java/DistLock.java", "testdata/Driver.java").Run()
-	})
-	drivers := [][]string{
-		{"python3", "-B", "testdata/driver.py"},
-		{"node", "testdata/driver.mjs"},
-		{"java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Driver"},
+	classes, compile := javaClasses(t, "testdata/Driver.java")
+	drivers := map[string][]string{
+		"python3": {"python3", "-B", "testdata/driver.py"},
+		asyncio:   {"python3", "-B", "testdata/driver.py", "async"},
+		"node":    {"node", "testdata/driver.mjs"},
+		"java":    {"java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Driver"},
+		callAsync: {"java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Driver", "async"},
 	}
 	for _, scenario := range scenarios {
-		for _, driver := range drivers {
-			t.Run(scenario.name+"/"+driver[0], func(t *testing.T) {
+		for _, name := range append([]string{"python3", "node", "java"}, scenario.also...) {
+			driver := drivers[name]
+			t.Run(scenario.name+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				if driver[0] == scenario.except {
 					t.Skip("does not apply, because " + scenario.because)
 				}
 				requireProgram(t, driver[0])
 				if driver[0] == "java" {
-					requireProgram(t, "javac")
-					fixture.Must(t, compile())
+					compile(t)
 				}
 				s := newScene(t, driver, scenario.spec)
 				scenario.play(s)

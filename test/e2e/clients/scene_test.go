@@ -2,6 +2,7 @@ package clients
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -48,9 +49,31 @@ func newScene(t *testing.T, driver []string, spec v1alpha1.DistLockSpec) *scene 
 
 // startAgent starts an agent, which later drivers use.
 func (s *scene) startAgent() {
-	s.agent = start(s.T, []string{plugin, "agent", "--port", "0"}, secret, "KUBECONFIG="+s.kubeconfig)
+	s.serve(s.kubeconfig, "agent", "--port", "0")
+}
+
+// startTestAgent starts an agent that has the locks "ledger" and "other" and no cluster, which later drivers use.
+func (s *scene) startTestAgent() {
+	s.serve(os.DevNull, "test-agent", "ledger", "other")
+}
+
+func (s *scene) serve(kubeconfig string, args ...string) {
+	s.agent = start(s.T, append([]string{plugin}, args...), secret, "KUBECONFIG="+kubeconfig)
 	words := strings.Fields(s.agent.expect("serving"))
 	s.address = words[len(words)-1]
+}
+
+// expire asks the agent to end a hold as lost, and returns the status.
+func (s *scene) expire(lock, body string) int {
+	s.Helper()
+	request, err := http.NewRequestWithContext(s.Context(), http.MethodPost, "http://"+s.address+"/test/expire/"+lock, strings.NewReader(body))
+	fixture.Must(s, err)
+	_, token, _ := strings.Cut(secret, "=")
+	request.Header.Set("Authorization", "Bearer "+token)
+	response, err := http.DefaultClient.Do(request)
+	fixture.Must(s, err)
+	fixture.Must(s, response.Body.Close())
+	return response.StatusCode
 }
 
 // intercept passes the requests of later drivers through a handler, which can forward them to the agent.
@@ -81,6 +104,21 @@ func (w lineCounter) Write(data []byte) (int, error) {
 	_ = http.NewResponseController(w.ResponseWriter).Flush() // the driver may have ended
 	w.lines.Add(int64(bytes.Count(data, []byte("\n"))))
 	return n, err
+}
+
+// delayedWriter withholds a response until ready is closed or the request has ended.
+type delayedWriter struct {
+	http.ResponseWriter
+	request context.Context
+	ready   <-chan struct{}
+}
+
+func (w delayedWriter) WriteHeader(status int) {
+	select {
+	case <-w.ready:
+	case <-w.request.Done():
+	}
+	w.ResponseWriter.WriteHeader(status)
 }
 
 // environment returns the variables of a driver.

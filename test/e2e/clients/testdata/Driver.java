@@ -7,12 +7,16 @@ import java.io.InputStreamReader;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
-/** Runs the commands on standard input with the Java client. driver_test.go describes them. */
+/** Runs the commands on standard input with the Java client. driver_test.go describes them. With the argument async, it uses callAsync. */
 public class Driver {
   static final BufferedReader input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
+  static boolean async;
+  static volatile CompletableFuture<Void> pending = new CompletableFuture<>(); // the latest hold command, if async
 
   static void log(String event, DistLock.Hold hold) throws IOException {
     Files.writeString(Path.of(System.getenv("LOG")), event + " " + hold.token() + "\n", StandardOpenOption.APPEND);
@@ -34,37 +38,75 @@ public class Driver {
     };
   }
 
-  static void acquire(String[] words) throws IOException {
+  static DistLock.Options parse(String[] words) {
     var options = new DistLock.Options();
     for (int i = 2; i < words.length; i++) {
       String[] option = words[i].split("=", 2);
       options = with(options, option[0], option[1]);
     }
+    return options;
+  }
+
+  /** Prints the outcome of a request. A cause follows in brackets. */
+  static Void report(Object result, Throwable error) {
+    if (error == null) System.out.println("ok");
+    else if (error instanceof InterruptedException || error instanceof CancellationException) System.out.println("canceled");
+    else if (error instanceof IllegalStateException) System.out.println("failed");
+    else System.out.println(error.getClass().getSimpleName() + " " + error.getMessage() + (error.getCause() == null ? "" : " [caused by " + error.getCause() + "]"));
+    return null;
+  }
+
+  static CompletableFuture<Void> later(Callable<Void> work) {
+    var stage = new CompletableFuture<Void>();
+    CompletableFuture.delayedExecutor(20, TimeUnit.MILLISECONDS, task -> new Thread(task).start()).execute(() -> {
+      try {
+        stage.complete(work.call());
+      } catch (Exception e) {
+        stage.completeExceptionally(e);
+      }
+    });
+    return stage;
+  }
+
+  static Void runBlock(DistLock.Hold hold) throws IOException, InterruptedException {
+    log("enter", hold);
+    System.out.println("held " + hold.token() + " " + hold.slot());
+    serve(hold);
+    return null;
+  }
+
+  static void acquire(String[] words) throws IOException {
+    if (async) {
+      pending = DistLock.callAsync(words[1], parse(words), hold -> later(() -> runBlock(hold)));
+      pending.handle(Driver::report).join();
+      return;
+    }
     try {
-      DistLock.run(words[1], options, hold -> {
-        log("enter", hold);
-        System.out.println("held " + hold.token() + " " + hold.slot());
-        serve(hold);
-      });
-      System.out.println("ok");
-    } catch (DistLock.LockException e) {
-      System.out.println(e.getClass().getSimpleName() + " " + e.getMessage());
-    } catch (IllegalStateException e) {
-      System.out.println("failed");
-    } catch (InterruptedException e) {
-      System.out.println("canceled");
+      report(DistLock.call(words[1], parse(words), Driver::runBlock), null);
+    } catch (DistLock.LockException | IllegalStateException | InterruptedException e) {
+      report(null, e);
     }
     Thread.interrupted();
+  }
+
+  static void writeOnce(String[] words) {
+    DistLock.callAsync(words[1], parse(words), hold -> {
+      log("enter", hold);
+      return later(() -> {
+        log("write", hold);
+        return null;
+      });
+    }).handle(Driver::report);
   }
 
   static void use(DistLock.Hold hold, String[] words) throws IOException, InterruptedException {
     switch (words[0]) {
       case "write" -> {
         try {
-          hold.check();
+          hold.ensureHeld();
           log("write", hold);
           System.out.println("written");
-        } catch (DistLock.Lost e) {
+        } catch (DistLock.UncheckedLost e) {
           System.out.println("Lost " + e.getMessage());
         }
       }
@@ -80,8 +122,9 @@ public class Driver {
 
   static void cancelOn(Path file, Thread requester) {
     CompletableFuture.delayedExecutor(50, TimeUnit.MILLISECONDS).execute(() -> {
-      if (Files.exists(file)) requester.interrupt();
-      else cancelOn(file, requester);
+      if (!Files.exists(file)) cancelOn(file, requester);
+      else if (async) pending.cancel(true);
+      else requester.interrupt();
     });
   }
 
@@ -92,6 +135,7 @@ public class Driver {
       String[] words = line.split(" ");
       switch (words[0]) {
         case "hold" -> acquire(words);
+        case "background" -> writeOnce(words);
         case "cancel-on" -> cancelOn(Path.of(words[1]), Thread.currentThread());
         default -> use(hold, words);
       }
@@ -99,6 +143,7 @@ public class Driver {
   }
 
   public static void main(String[] arguments) throws Exception {
+    async = arguments.length > 0 && arguments[0].equals("async");
     serve(null);
   }
 }

@@ -20,15 +20,28 @@ function report(error) {
 }
 
 /** @param {string[]} words */
-async function acquire([lock, ...words]) {
+function parse(words) {
   /** @type {Record<string, unknown>} */
   const literals = { true: true, null: undefined };
-  const options = Object.fromEntries(words.map((word) => {
+  return Object.fromEntries(words.map((word) => {
     const [name, value] = word.split("=");
     if (/^\d+$/.test(value)) return [name, Number(value)];
     return [name, value in literals ? literals[value] : value];
   }));
-  await distlock.hold(lock, { ...options, signal: cancellation.signal }, (hold) => {
+}
+
+/** @param {string[]} words */
+function writeOnce([lock, ...words]) {
+  distlock.hold(lock, parse(words), async (hold) => {
+    log("enter", hold);
+    await sleep(20);
+    log("write", hold);
+  }).then(() => console.log("ok"), report);
+}
+
+/** @param {string[]} words */
+async function acquire([lock, ...words]) {
+  await distlock.hold(lock, { ...parse(words), signal: cancellation.signal }, (hold) => {
     log("enter", hold);
     console.log(`held ${hold.token} ${hold.slot}`);
     return serve(hold);
@@ -74,6 +87,7 @@ async function serve(hold) {
     const [command, ...words] = line.done ? ["end"] : line.value.split(" ");
     if (command === "end") return;
     if (command === "hold") await acquire(words);
+    else if (command === "background") writeOnce(words);
     else if (command === "cancel-on") void cancelOn(words[0]);
     else if (hold) await use(hold, command, words[0]);
   }

@@ -1,0 +1,78 @@
+import dev.distlock.DistLock;
+import java.io.IOException;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+
+/** Runs the case of TestClients_LanguageHabits that its argument names. */
+public class Habits {
+  static final DistLock.Options defaults = new DistLock.Options();
+
+  static void expire() throws IOException, InterruptedException {
+    var request = HttpRequest.newBuilder(URI.create("http://" + System.getenv("DISTLOCK_AGENT") + "/test/expire/ledger"))
+        .header("Authorization", "Bearer " + System.getenv("DISTLOCK_AGENT_SECRET"))
+        .POST(HttpRequest.BodyPublishers.noBody());
+    HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build().send(request.build(), HttpResponse.BodyHandlers.discarding());
+  }
+
+  static String outcome(CompletableFuture<?> result) {
+    return result.handle((value, error) -> error == null ? String.valueOf(value) : error.getClass().getSimpleName()).join();
+  }
+
+  static String request(DistLock.Options options) {
+    return outcome(DistLock.callAsync("ledger", options, hold -> CompletableFuture.completedFuture("ran")));
+  }
+
+  static void lossInTransaction() throws Exception {
+    try {
+      DistLock.run("ledger", defaults, hold -> {
+        hold.ensureHeld();
+        expire();
+        List.of("credit").forEach(entry -> hold.ensureHeld());
+      });
+    } catch (RuntimeException e) { // the default rule of @Transactional
+      System.out.println("rolled back after " + e.getCause().getClass().getSimpleName());
+    }
+  }
+
+  static void unfinishedFuture() throws Exception {
+    System.setErr(System.out);
+    System.setProperty("java.util.logging.SimpleFormatter.format", "%5$s%n");
+    DistLock.call("ledger", defaults, hold -> CompletableFuture.completedStage("finished"));
+    for (int i = 0; i < 2; i++) DistLock.call("ledger", defaults, hold -> new CompletableFuture<>().minimalCompletionStage());
+  }
+
+  static void canceledResult() {
+    var started = new CompletableFuture<Void>();
+    var work = new CompletableFuture<String>();
+    var result = DistLock.callAsync("ledger", defaults.once("work"), hold -> {
+      started.complete(null);
+      return work;
+    });
+    started.join();
+    result.cancel(true);
+    System.out.println(request(defaults.waitAtMost(Duration.ofMillis(500))));
+    work.complete("done");
+    System.out.println(request(defaults.once("work")));
+  }
+
+  static void durations() {
+    System.out.println(request(defaults.lease(Duration.ofMillis(2001)).ahead(Duration.ofMinutes(1)).waitAtMost(Duration.ofDays(1))));
+    System.out.println(request(defaults.lease(Duration.ofSeconds(2))));
+    System.out.println(request(defaults.waitAtMost(Duration.ofSeconds(1L << 32))));
+  }
+
+  public static void main(String[] arguments) throws Exception {
+    switch (arguments[0]) {
+      case "LossInTransaction" -> lossInTransaction();
+      case "UnfinishedFuture" -> unfinishedFuture();
+      case "CanceledResult" -> canceledResult();
+      case "Durations" -> durations();
+      default -> throw new IllegalArgumentException(arguments[0]);
+    }
+  }
+}
