@@ -77,7 +77,7 @@ print(outcome("ledger", wait=30))
 for thread in set(threading.enumerate()) - {threading.current_thread()}:
     thread.join(30)
 print(threading.active_count(), "thread")`},
-		{name: "CanceledWaiter", program: "python3", want: "1 thread", script: `
+		{name: "CanceledWaiter", program: "python3", want: "canceled True\nleaked 0", script: `
 async def work():
     async with distlock.hold("ledger"):
         print("ran")
@@ -85,13 +85,15 @@ async def main():
     waiter = asyncio.create_task(work())
     await asyncio.sleep(0)
     waiter.cancel()
+    await asyncio.wait([waiter])
+    print("canceled", waiter.cancelled())
 fresh = contextvars.copy_context()
 with distlock.hold("ledger"):
     before = set(threading.enumerate())
     fresh.run(asyncio.run, main())
     for thread in set(threading.enumerate()) - before:
         thread.join(30)
-    print(threading.active_count() - len(before) + 1, "thread")`},
+    print("leaked", threading.active_count() - len(before))`},
 		{name: "LoopIsNeverBlocked", program: "python3", want: "ran", script: `
 async def relay(reader, writer):  # it makes progress only while the loop is running
     with contextlib.closing(writer), contextlib.suppress(OSError):

@@ -298,7 +298,7 @@ var scenarios = []scenario{
 		}
 	}},
 	{name: "Background_OutlivesBlock", also: []string{asyncio}, spec: endless, play: func(s *scene) {
-		s.CreateLock("other")
+		s.CreateLock("other", fixture.Spec(endless))
 		holder := s.holder()
 		waits := make(chan int, 10)
 		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
@@ -323,25 +323,27 @@ var scenarios = []scenario{
 			s.Errorf("waited for %d seconds, and then for %d", first, second)
 		}
 	}},
-	{name: "Background_EnclosingHoldLost", also: []string{asyncio}, spec: expiring, play: func(s *scene) {
-		s.CreateLock("other")
-		s.client().do("hold other", "held")
+	{name: "Background_EnclosingHoldLost", also: []string{asyncio}, spec: endless, play: func(s *scene) {
+		s.startTestAgent()
+		lease := "leaseSeconds=" + strconv.Itoa(endlessLease)
+		s.client().do("hold other "+lease, "held")
+		var requested atomic.Bool
 		ended := make(chan struct{})
 		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
 			if r.URL.Path == "/v1/locks/other" { // the response arrives only after the block has ended
-				agent.ServeHTTP(delayedWriter{w, r.Context(), ended}, r)
-				return
+				requested.Store(true)
+				w = delayedWriter{w, r.Context(), ended}
 			}
 			agent.ServeHTTP(w, r)
 		})
-		p := s.holder()
+		p := s.holder(lease)
 		p.send("background other")
-		s.AwaitLock("other", "awaited", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
-		s.revoke()
+		fixture.Until(s.T, "the request is sent", requested.Load)
+		s.expire("ledger", "")
 		p.do("await-loss", "notified")
 		p.do("end", "Lost the lock was lost")
 		close(ended)
-		p.expect("Lost within")
+		p.expect("Lost")
 	}},
 	{name: "TestAgent", also: asynchronous, spec: endless, play: func(s *scene) {
 		expectStatus := func(want int, lock, body string) {

@@ -121,6 +121,9 @@ func (w delayedWriter) WriteHeader(status int) {
 	w.ResponseWriter.WriteHeader(status)
 }
 
+// Unwrap lets the proxy flush a stream.
+func (w delayedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
 // environment returns the variables of a driver.
 func (s *scene) environment() []string {
 	return []string{secret, "DISTLOCK_AGENT=" + s.address, "LOG=" + s.log, "PYTHONPATH=../../../clients/python"}
