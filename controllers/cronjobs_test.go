@@ -13,7 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/podspec"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
@@ -176,7 +176,7 @@ func TestOutdated_EditsAndAdmission(t *testing.T) {
 				edited.Spec.Schedule = "1 0 29 2 *"
 				c.edit(podSpecOf(edited))
 			})
-			if got := objects.IsOutdated(run, cron); got != c.outdated {
+			if got := podspec.IsOutdated(run, cron); got != c.outdated {
 				t.Errorf("outdated is %t", got)
 			}
 		})
@@ -190,7 +190,7 @@ func TestOutdated_RewrittenImage(t *testing.T) {
 	run := scheduleRun(t, cron, "run")
 	run.Spec.Template.Spec.Containers[0].Image = "mirror.example.com/work"
 	run.CreationTimestamp.Time = run.CreationTimestamp.Add(time.Minute)
-	if objects.IsOutdated(run, cron) {
+	if podspec.IsOutdated(run, cron) {
 		t.Error("the run is outdated")
 	}
 }
@@ -203,7 +203,7 @@ func TestOutdated_AddedToleration(t *testing.T) {
 	run := scheduleRun(t, cron, "run")
 	run.Spec.Template.Spec.Tolerations = append(run.Spec.Template.Spec.Tolerations, corev1.Toleration{Key: "added"})
 	editCronJob(t, cron, func(c *batchv1.CronJob) { c.Spec.Schedule = "1 0 29 2 *" })
-	if !objects.IsOutdated(run, cron) {
+	if !podspec.IsOutdated(run, cron) {
 		t.Error("the run is not outdated, so the reference should no longer state this limit")
 	}
 }

@@ -195,11 +195,16 @@ const (
 	// FirstGrantedAnnotation is on a Job that has yielded. It is when the first of its consecutive holds without work
 	// began, in RFC 3339.
 	FirstGrantedAnnotation = "gate.distlock.dev/first-granted"
+	// YieldCauseAnnotation is why a Job has yielded. No decision depends on it.
+	YieldCauseAnnotation = "gate.distlock.dev/yield-cause"
 	// OutdatedAnnotation is why a scheduled run that has yielded fails with ReasonOutdated once its pods have terminated.
 	OutdatedAnnotation = "gate.distlock.dev/outdated"
 	// LostPodAnnotation is the decimal fencing token of the hold under which a Job has lost a pod that its status did
 	// not count. That pod may have done work, so the Job does not yield.
 	LostPodAnnotation = "gate.distlock.dev/lost-pod"
+	// EarlierPodsAnnotation is how many ended pods a Job's status counted when it was last resumed, unless that was zero.
+	// Those pods did no work under its current hold.
+	EarlierPodsAnnotation = "gate.distlock.dev/earlier-pods"
 	// TouchedAnnotation is when the controller last changed a holder without pods, so that the Job controller syncs it.
 	TouchedAnnotation = "gate.distlock.dev/touched"
 	// RevokedTokenAnnotation is the decimal fencing token of the Job's last revoked hold.

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -53,6 +55,14 @@ func HoldOutcome(j *batchv1.Job) (token int64, outcome v1alpha1.Outcome) {
 	return r.RevokedToken, v1alpha1.OutcomeRequeued
 }
 
+// YieldCause returns a clause that says why a Job is not running after a yield, or "" if its last hold did not end in one.
+func YieldCause(j *batchv1.Job) string {
+	if _, outcome := HoldOutcome(j); outcome != v1alpha1.OutcomeYielded {
+		return ""
+	}
+	return cmp.Or(request.FromJob(j).YieldCause, protocol.NotStarted)
+}
+
 // PastRunOf returns the record of a scheduled run, as far as its Job shows it.
 func PastRunOf(j *batchv1.Job, lockNamespace string) v1alpha1.PastRuns {
 	at := metav1.NewTime(request.ScheduledTime(j).Truncate(time.Minute)) // as in its name; an @every schedule has seconds
@@ -64,6 +74,8 @@ func PastRunOf(j *batchv1.Job, lockNamespace string) v1alpha1.PastRuns {
 	case j.Namespace != lockNamespace: // the message can describe the pod spec
 	case run.Outcome == v1alpha1.OutcomeOutdated:
 		run.Detail = jobstate.Decision(j).Message
+	case run.Outcome == v1alpha1.OutcomeTimedOut:
+		run.Detail = YieldCause(j)
 	case run.Reason == v1alpha1.ReasonMaxHoldExceeded: // a failure at a yield has this reason too, and its cause in the message
 		_, run.Detail, _ = strings.Cut(jobstate.Decision(j).Message, ", because ")
 	}

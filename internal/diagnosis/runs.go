@@ -29,6 +29,15 @@ func RunsOf(cron *batchv1.CronJob, jobs []*batchv1.Job) (runs []*batchv1.Job) {
 	return runs
 }
 
+// RunsWithoutLock returns the existing runs of a CronJob that do not request the lock because the CronJob did not, oldest
+// first.
+func (u *Usage) RunsWithoutLock(cron *batchv1.CronJob) []*batchv1.Job {
+	return slices.DeleteFunc(RunsOf(cron, u.runs), func(j *batchv1.Job) bool {
+		choseOtherLock := j.Annotations["gate.distlock.dev/replaced-lock"] != ""
+		return choseOtherLock || slices.Contains(LocksNamedBy(j), u.Key)
+	})
+}
+
 // CronJobName returns the name of a Job's CronJob as in v1alpha1.SkippedRuns, or "".
 func CronJobName(j *batchv1.Job, lockNamespace string) string {
 	switch owner := request.CronJobOf(j); {
@@ -66,12 +75,10 @@ func (u *Usage) isHolder(j *batchv1.Job) bool {
 // for another lock are reported together.
 func (u *Usage) outdatedRuns() (found []Problem) {
 	for _, cron := range u.CronJobs {
-		for _, j := range RunsOf(cron, u.runs) {
-			choseOtherLock := j.Annotations["gate.distlock.dev/replaced-lock"] != ""
-			if !IsActive(j) || choseOtherLock || slices.Contains(LocksNamedBy(j), u.Key) {
-				continue
+		for _, j := range u.RunsWithoutLock(cron) {
+			if IsActive(j) {
+				found = append(found, u.outdatedRun(cron, j))
 			}
-			found = append(found, u.outdatedRun(cron, j))
 		}
 	}
 	return Distinct(found)
@@ -183,6 +190,9 @@ func (u *Usage) failedRun(cron *batchv1.CronJob) []Problem {
 		return nil
 	}
 	message := fmt.Sprintf("The last run of %s, %s, has failed: %s", u.ObjectName("CronJob", cron), last.Name, cmp.Or(outcome.Message, outcome.Reason))
+	if couldNotStart := PastRunOf(last, last.Namespace).Detail != ""; couldNotStart {
+		return []Problem{{RunFailed, message, remedy.RepairYieldedJob.Text(last.Namespace, last.Name)}}
+	}
 	return []Problem{{RunFailed, message, remedy.RaiseLimit.Text(limit)}}
 }
 

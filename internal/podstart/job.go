@@ -1,67 +1,128 @@
 package podstart
 
 import (
+	"cmp"
+	"math"
 	"slices"
+	"strconv"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
+
+// maxPodBackoff is the longest time for which the Job controller delays the replacement of a failed pod.
+const maxPodBackoff = 10 * time.Minute
 
 // ShowsWork reports whether a Job's status alone proves that it has started a regular container.
 func ShowsWork(job *batchv1.Job) bool {
 	return ptr.Deref(job.Status.Ready, 0) > 0 || jobstate.Successes(job) > 0
 }
 
+// Counted returns the number of ended pods that a Job's status records.
+func Counted(job *batchv1.Job) int {
+	return int(jobstate.Successes(job) + jobstate.Failures(job))
+}
+
+// CountedInHold returns the part of Counted that may belong to the Job's current hold.
+func CountedInHold(job *batchv1.Job) int {
+	earlier, _ := strconv.Atoi(job.Annotations[v1alpha1.EarlierPodsAnnotation]) // without it, every pod counts
+	return Counted(job) - max(earlier, 0)
+}
+
+// HasLostPod reports whether a Job is marked as having lost a pod under its current hold.
+func HasLostPod(job *batchv1.Job) bool {
+	token := job.Annotations[v1alpha1.LostPodAnnotation]
+	return token != "" && token == job.Spec.Template.Annotations[v1alpha1.TokenAnnotation]
+}
+
+// Watched is what an observer has seen of a hold that no pod may record. Its times are on the control plane's clock.
+type Watched struct {
+	// Now is the current time, and Since is when the observer first saw the hold.
+	Now, Since time.Time
+	// Restarted is when the Job last lost a pod, or was last released from a gate or a parallelism of zero. It can be zero.
+	Restarted time.Time
+	// MayHaveWorked reports whether the Job has had a ready pod, or has lost one that may have been running.
+	MayHaveWorked bool
+}
+
+// LimitsOf returns the limits of a holder. locks has the specs of all its locks, beginning with the one to decide.
+func LimitsOf(job *batchv1.Job, locks []v1alpha1.DistLockSpec) protocol.StartLimits {
+	deadline := min(ptr.Deref(job.Spec.ActiveDeadlineSeconds, 0), math.MaxInt32) // a greater value could overflow a Duration
+	return protocol.StartLimits{Lock: locks[0], OtherLocks: locks[1:], ActiveDeadline: time.Duration(deadline) * time.Second}
+}
+
 // OfJob describes the start of a whole Job from all its pods.
-func OfJob(job *batchv1.Job, pods []corev1.Pod) protocol.StartingPods {
+func OfJob(job *batchv1.Job, pods []corev1.Pod, watched Watched) protocol.StartingPods {
+	start := protocol.StartingPods{HasWorked: ptr.Deref(job.Status.Ready, 0) > 0, Since: watched.Restarted}
 	var current []*corev1.Pod
-	var failure Failure
+	var backoffEnd time.Time
+	gone := CountedInHold(job)
 	for i := range pods {
-		if pods[i].Status.Phase == corev1.PodFailed || pods[i].Status.Phase == corev1.PodSucceeded {
-			continue
+		pod := &pods[i]
+		inHold := pod.Annotations[v1alpha1.TokenAnnotation] == job.Spec.Template.Annotations[v1alpha1.TokenAnnotation]
+		start.HasWorked = start.HasWorked || (inHold && hasStartedWork(pod))
+		start.Since = latest(start.Since, lastProgress(pod))
+		switch {
+		case !hasEnded(pod):
+			current = append(current, pod)
+			start.Placed = latest(start.Placed, placedAt(pod))
+		case inHold:
+			gone--
 		}
-		current = append(current, &pods[i])
-		if BlockedContainer(&pods[i]) != nil {
-			failure = FailureOf(&pods[i])
+		if pod.Status.Phase == corev1.PodFailed {
+			backoffEnd = latest(backoffEnd, lastProgress(pod).Add(maxPodBackoff))
 		}
 	}
-	start := protocol.StartingPods{
-		Progress:    progressOf(job, pods, current),
-		Detail:      failure.Detail,
-		InitEnded:   lastInitEnd(current),
-		HasEndedPod: len(current) < len(pods) || jobstate.Failures(job)+jobstate.Successes(job) > 0,
+	lostPod := gone > 0 || HasLostPod(job)
+	start.MayHaveWorked = start.HasWorked || lostPod || watched.MayHaveWorked
+	start.Fault, start.Detail = faultOf(job, current)
+	start.FailsIfRevoked = failsIfSuspended(job, current) || jobstate.Of(job).Stopped // admission rejects its updates
+	if len(current) > 0 {
+		return start
 	}
+
+	// A pod that is gone has left no time behind. Under an Ignore rule, it has not even left a count.
+	start.SinceIsObserved = lostPod || ignoresPods(job)
+	observed := latest(watched.Since, watched.Restarted)
 	switch {
-	case len(current) == 0:
-		start.Trouble = protocol.NoPod
-		start.Detail = "no pod was created"
-	case failure.Cause != None && !slices.ContainsFunc(current, runsContainer):
-		start.Trouble = protocol.FailingPod
+	case job.Status.Active > 0: // the Job controller has yet to notice
+		start.Since = watched.Now
+	case start.SinceIsObserved && start.MayHaveWorked:
+		start.Since = observed.Add(maxPodBackoff)
+	case start.SinceIsObserved:
+		start.Since = observed
 	}
+	start.Since = latest(start.Since, backoffEnd)
 	return start
 }
 
-// progressOf judges a Job by all its pods. current are those that have not ended.
-func progressOf(job *batchv1.Job, pods []corev1.Pod, current []*corev1.Pod) protocol.Progress {
-	isRejected := len(pods) == 0 && jobstate.Of(job).MaxPods > 0
-	isBlocked := slices.ContainsFunc(current, func(pod *corev1.Pod) bool { return BlockedContainer(pod) != nil })
+// faultOf judges a Job by its pods that have not ended.
+func faultOf(job *batchv1.Job, pods []*corev1.Pod) (fault protocol.Fault, detail string) {
 	switch {
-	case ShowsWork(job), slices.ContainsFunc(pods, hasStartedWork):
-		return protocol.Working
-	case int(jobstate.Failures(job)) > len(pods)-len(current):
-		return protocol.Retrying
-	case slices.ContainsFunc(current, isPreparing):
-		return protocol.Preparing
-	case isRejected, isBlocked && !failsIfSuspended(job, current):
-		return protocol.Broken
+	case len(pods) == 0 && ptr.Deref(job.Spec.Parallelism, 1) == 0:
+		return protocol.Slow, "spec.parallelism is 0"
+	case len(pods) == 0:
+		return protocol.Broken, NoPod
+	case slices.ContainsFunc(pods, isUnderway):
+		return protocol.NoFault, ""
 	}
-	return protocol.Pending
+	for _, pod := range pods {
+		if BlockedContainer(pod) != nil {
+			return protocol.Broken, FailureOf(pod).Detail
+		}
+		detail = cmp.Or(detail, Obstacle(pod))
+	}
+	return protocol.Slow, detail
 }
+
+// NoPod is the detail of a Job that should have a pod, and has none.
+const NoPod = "no pod was created"
 
 // BlockedContainer returns the state behind a pod's image or configuration failure, or nil if it has none.
 func BlockedContainer(pod *corev1.Pod) *corev1.ContainerStateWaiting {
@@ -77,18 +138,36 @@ func BlockedContainer(pod *corev1.Pod) *corev1.ContainerStateWaiting {
 	return nil
 }
 
-// lastInitEnd returns when an ordinary init container of these pods last succeeded, or the zero time.
-func lastInitEnd(pods []*corev1.Pod) (last time.Time) {
-	for _, pod := range pods {
-		for _, c := range pod.Status.InitContainerStatuses {
-			exit := c.State.Terminated
-			succeeded := exit != nil && exit.ExitCode == 0 && !isSidecar(pod, c.Name)
-			if succeeded && exit.FinishedAt.After(last) {
-				last = exit.FinishedAt.Time
-			}
+// lastProgress returns when a pod was created, or last ran a container other than a native sidecar.
+func lastProgress(pod *corev1.Pod) time.Time {
+	last := pod.CreationTimestamp.Time
+	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		if exit := cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated); exit != nil && !isSidecar(pod, c.Name) {
+			last = latest(last, exit.FinishedAt.Time)
 		}
 	}
-	return last
+	for _, c := range pod.Status.Conditions {
+		if hasEnded(pod) { // a pod on a lost node ends without an exit
+			last = latest(last, c.LastTransitionTime.Time)
+		}
+	}
+	return last.Add(time.Second) // it is truncated
+}
+
+// placedAt returns when a pod got its node, or the zero time.
+func placedAt(pod *corev1.Pod) time.Time {
+	for _, c := range pod.Status.Conditions {
+		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionTrue {
+			return c.LastTransitionTime.Add(time.Second) // it is truncated
+		}
+	}
+	return time.Time{}
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+func hasEnded(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded
 }
 
 // The kubelet reports this reason and exit code for a container that was still waiting when its pod was deleted.
@@ -97,7 +176,7 @@ const (
 	neverRanCode   = 137
 )
 
-func hasStartedWork(pod corev1.Pod) bool {
+func hasStartedWork(pod *corev1.Pod) bool {
 	if pod.Status.Phase == corev1.PodRunning || pod.Status.Phase == corev1.PodSucceeded {
 		return true
 	}
@@ -109,21 +188,15 @@ func hasStartedWork(pod corev1.Pod) bool {
 
 func isRunning(c corev1.ContainerStatus) bool { return c.State.Running != nil }
 
-// isPreparing reports whether a pod is running an ordinary init container, or would lose its place in another queue,
-// such as Kueue's.
-func isPreparing(pod *corev1.Pod) bool {
-	return len(pod.Spec.SchedulingGates) > 0 || runsInitContainer(pod)
-}
-
-// runsContainer reports whether a pod is running any container but a native sidecar.
-func runsContainer(pod *corev1.Pod) bool {
-	return runsInitContainer(pod) || slices.ContainsFunc(pod.Status.ContainerStatuses, isRunning)
-}
-
-func runsInitContainer(pod *corev1.Pod) bool {
-	return slices.ContainsFunc(pod.Status.InitContainerStatuses, func(c corev1.ContainerStatus) bool {
+// isUnderway reports whether a pod is running any container but a native sidecar, or only waits for the kubelet to restart
+// one. A pod with scheduling gates counts too, because it would lose its place in another queue, such as Kueue's.
+func isUnderway(pod *corev1.Pod) bool {
+	runsInitContainer := slices.ContainsFunc(pod.Status.InitContainerStatuses, func(c corev1.ContainerStatus) bool {
 		return isRunning(c) && !isSidecar(pod, c.Name)
 	})
+	runsContainer := runsInitContainer || slices.ContainsFunc(pod.Status.ContainerStatuses, isRunning)
+	hasStarted := hasStartedWork(pod) && BlockedContainer(pod) == nil
+	return runsContainer || hasStarted || len(pod.Spec.SchedulingGates) > 0
 }
 
 func isSidecar(pod *corev1.Pod, name string) bool {
@@ -132,9 +205,19 @@ func isSidecar(pod *corev1.Pod, name string) bool {
 	})
 }
 
+func failureRules(job *batchv1.Job) []batchv1.PodFailurePolicyRule {
+	return ptr.Deref(job.Spec.PodFailurePolicy, batchv1.PodFailurePolicy{}).Rules
+}
+
+func ignoresPods(job *batchv1.Job) bool {
+	return slices.ContainsFunc(failureRules(job), func(rule batchv1.PodFailurePolicyRule) bool {
+		return rule.Action == batchv1.PodFailurePolicyActionIgnore
+	})
+}
+
 // failsIfSuspended reports whether a FailJob rule can match one of the pods that a suspension deletes.
 func failsIfSuspended(job *batchv1.Job, pods []*corev1.Pod) bool {
-	for _, rule := range ptr.Deref(job.Spec.PodFailurePolicy, batchv1.PodFailurePolicy{}).Rules {
+	for _, rule := range failureRules(job) {
 		matches := func(pod *corev1.Pod) bool { return mayMatchDeleted(rule, pod) }
 		if rule.Action == batchv1.PodFailurePolicyActionFailJob && slices.ContainsFunc(pods, matches) {
 			return true

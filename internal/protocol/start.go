@@ -15,14 +15,12 @@ import (
 const (
 	// DefaultStartTimeout applies to scheduled runs if a lock has no spec.startTimeoutSeconds.
 	DefaultStartTimeout = 10 * time.Minute
-	// RepairDelay is how long a fault must last before a corrected CronJob's run fails. A shorter one may be transient.
+	// RepairDelay is how long a request must be ungrantable before a corrected CronJob's run fails.
 	RepairDelay = time.Minute
 	// overdueAfter is when a holder is reported as not started. The alert waits another five minutes.
 	overdueAfter = 10 * time.Minute
-	// podPollInterval is how often the pods of a holder that is late are read.
+	// podPollInterval is how often the pods of a holder that may be stuck are read.
 	podPollInterval = 15 * time.Second
-	// maxPodBackoff is the longest time for which the Job controller delays the replacement of a failed pod.
-	maxPodBackoff = 10 * time.Minute
 	// replicaLag is how far the times of two replicas can differ. Each reads the control plane's clock to the second.
 	replicaLag = 2 * time.Second
 )
@@ -65,18 +63,17 @@ type StartingHolder struct {
 	StartLimits
 	// BlocksWaiter reports whether the lock's holds leave no room for a waiter.
 	BlocksWaiter bool
-	// Revoked and ExceedsMaxHold describe the hold.
-	Revoked, ExceedsMaxHold bool
+	// Revoked and Held describe the hold.
+	Revoked bool
+	Held    time.Duration
 	// Now, Resumed and FirstGranted are on the control plane's clock. FirstGranted is earlier than Resumed only if the
 	// Job has yielded before.
 	Now, Resumed, FirstGranted time.Time
 
 	// ShowsWork reports whether the Job's status has a ready or successful pod.
 	ShowsWork bool
-	// Watched is what this replica has observed during the hold.
-	Watched WatchedStart
-	// TroubleAge is how long Watched.Trouble has lasted.
-	TroubleAge time.Duration
+	// Suspected is the fault that the watches suggest. It only determines whether to read the pods.
+	Suspected Fault
 	// Pods is the latest live read, or nil. PodsAge is its age. PodsAreFresh is true if it was made for this decision.
 	Pods         *StartingPods
 	PodsAge      time.Duration
@@ -92,56 +89,33 @@ type StartLimits struct {
 	ActiveDeadline time.Duration
 }
 
-// WatchedStart is what a replica has observed of a Job during one hold.
-type WatchedStart struct {
-	// HadPod reports whether the Job has had a pod.
-	HadPod bool
-	// MayHaveWorked reports whether it has had a running regular container, or has lost a pod that may have had one.
-	MayHaveWorked bool
-	Trouble       Trouble
-}
-
-// Trouble is a state of a Job that a change of its pod spec may cure.
-type Trouble int
+// Fault is why a Job is running no container. A native sidecar does not count as a container.
+type Fault int
 
 const (
-	// NoTrouble means that it is running, or may only be slow.
-	NoTrouble Trouble = iota
-	// FailingPod means that a pod has an image or configuration failure.
-	FailingPod
-	// NoPod means that the Job should have a pod, and has none.
-	NoPod
+	// NoFault means that it is running one, is restarting one that has run, or that a pod has scheduling gates.
+	NoFault Fault = iota
+	// Slow means any cause but Broken, such as a wait for a node or a volume.
+	Slow
+	// Broken means that its pod is rejected, or has an image or configuration error.
+	Broken
 )
 
 // StartingPods is what a live read has shown of a holder's pods.
 type StartingPods struct {
-	Progress Progress
-	// Trouble is NoTrouble if any container is running, other than a native sidecar.
-	Trouble Trouble
+	Fault Fault
 	// Detail says why the Job has not started, for people. It can be empty.
 	Detail string
-	// InitEnded is when an init container of a current pod last succeeded, or zero.
-	InitEnded time.Time
-	// HasEndedPod reports whether any pod of the Job has ended, under this hold or an earlier one.
-	HasEndedPod bool
+	// Since is the time from which the Job has been unable to start a container, or zero for the whole hold. It is in the
+	// future during the Job controller's backoff. Placed is when a pod last got its node, or zero.
+	Since, Placed time.Time
+	// SinceIsObserved reports whether no object records Since, so that another observer can have an earlier time.
+	SinceIsObserved bool
+	// HasWorked reports whether a regular container has run under the hold, and MayHaveWorked whether one may have.
+	HasWorked, MayHaveWorked bool
+	// FailsIfRevoked reports whether the Job may fail instead of being requeued.
+	FailsIfRevoked bool
 }
-
-// Progress is how far a Job has come towards starting its work.
-type Progress int
-
-const (
-	// Working means that it has started a regular container.
-	Working Progress = iota + 1
-	// Preparing means that it is running an ordinary init container, or that a pod has scheduling gates.
-	Preparing
-	// Retrying means that it has no started pod, but that a failed pod, which is gone, may have done work.
-	Retrying
-	// Broken means that an image can't be pulled, a container's configuration is invalid, or its pod is rejected, and
-	// that suspending the Job does not fail it.
-	Broken
-	// Pending means that it has not started for any other reason.
-	Pending
-)
 
 // StartAnswer is the kind of a StartVerdict.
 type StartAnswer int
@@ -167,6 +141,8 @@ type StartVerdict struct {
 	Answer StartAnswer
 	// Why is a clause that follows "because". It is set if the Job yields or fails.
 	Why string
+	// At is when a holder yields or fails. It is not before StartingHolder.Now.
+	At time.Time
 	// RecheckAfter is when to ask again even without an event, or zero.
 	RecheckAfter time.Duration
 	// Overdue reports whether a holder has blocked a waiter for too long without starting.
@@ -215,157 +191,113 @@ func (f StartFacts) verdictOnWaiter() StartVerdict {
 	return StartVerdict{}
 }
 
-func (f StartFacts) verdictOnHolder() StartVerdict {
-	h := holderCase{StartingHolder: f.Holder, scheduled: f.Scheduled}
-	yields := h.mustYield()
-	stuck := h.isStuck()
-	overdue := h.isOverdue()
-	if !yields && !stuck && !overdue && !h.isLate() {
-		return StartVerdict{RecheckAfter: h.untilNextLimit()}
-	}
-	isRecent := h.Pods != nil && h.PodsAge < podPollInterval
-	canReuse := isRecent && !h.holdEnds() && !h.Revoked
-	if !h.PodsAreFresh && !canReuse {
-		return StartVerdict{Answer: ReadPods, Overdue: overdue}
-	}
-	repairable := stuck && h.PodsAreFresh && h.Pods.Trouble == h.Watched.Trouble
-	switch {
-	case repairable && f.CronJob == nil:
-		return StartVerdict{Answer: ReadCronJob, Overdue: overdue}
-	case repairable && f.CronJob.PodSpec:
-		return StartVerdict{Answer: FailAsOutdated, Why: h.withDetail("the CronJob's pod spec has changed, and the run cannot start"), Overdue: overdue}
-	case yields && h.hasReachedLimit():
-		return StartVerdict{Answer: FailAtLimit, Why: h.withDetail(h.WhyFailed()), Overdue: overdue}
-	case yields:
-		return StartVerdict{Answer: Requeue, Why: h.withDetail(NotStarted), Overdue: overdue}
-	}
-	return StartVerdict{RecheckAfter: Soonest(podPollInterval-h.PodsAge, h.untilNextLimit()), Overdue: overdue}
-}
-
 // NotStarted is the Why of Requeue, without its detail.
 const NotStarted = "the Job has not started in time"
 
-// holderCase has the parts of the verdict on a holder. Before its pods are read, they only show whether to read them.
-type holderCase struct {
-	*StartingHolder
-	scheduled bool
-}
-
-// timeout returns how long the holder may take to start. Zero means indefinitely.
-func (h holderCase) timeout() time.Duration {
-	hasStrictOrder := slices.ContainsFunc(h.OtherLocks, func(spec v1alpha1.DistLockSpec) bool { return StartTimeout(spec, true) == 0 })
-	if hasStrictOrder {
-		return 0
-	}
-	return StartTimeout(h.Lock, h.scheduled)
-}
-
-// untilTimeout returns the time that is left to start. The time of init containers does not count.
-func (h holderCase) untilTimeout() time.Duration {
-	since := h.Resumed
-	if h.Pods != nil && h.Pods.InitEnded.After(since) {
-		since = h.Pods.InitEnded
-	}
-	return h.timeout() - h.Now.Sub(since) - h.tolerance()
-}
-
-// tolerance makes a replica agree with the one that has just revoked the hold, because either may update the Job.
-func (h holderCase) tolerance() time.Duration {
-	if h.Revoked {
-		return replicaLag
-	}
-	return 0
-}
-
-// hasTimedOut also counts a shorter maxHoldSeconds for a scheduled run. No run would otherwise reach the start timeout,
-// and each one in a backlog would block the lock in turn.
-func (h holderCase) hasTimedOut() bool {
-	cutShort := h.scheduled && h.ExceedsMaxHold
-	return h.timeout() > 0 && (h.untilTimeout() <= 0 || cutShort)
-}
-
-// mayHaveWorked reports whether a regular container may have run under the hold.
-func (h holderCase) mayHaveWorked() bool {
-	return h.ShowsWork || h.Watched.MayHaveWorked
-}
-
-// isLate reports whether the holder must yield unless its pods show a reason not to. A revoked hold has blocked a waiter.
-func (h holderCase) isLate() bool {
-	return (h.BlocksWaiter || h.Revoked) && h.hasTimedOut() && !h.mayHaveWorked()
-}
-
-func (h holderCase) mustYield() bool {
-	if !h.isLate() || h.Pods == nil {
-		return false
-	}
-	anyCause := h.Lock.StartTimeoutSeconds != nil
-	return h.Pods.Progress == Broken || (anyCause && h.Pods.Progress == Pending)
-}
-
-// holdEnds reports whether the hold ends now, whatever has happened to the CronJob.
-func (h holderCase) holdEnds() bool { return h.mustYield() || h.ExceedsMaxHold }
-
-// isStuck reports whether a scheduled run's trouble has lasted too long to be transient.
-func (h holderCase) isStuck() bool {
-	if !h.scheduled || h.timeout() == 0 || h.Watched.Trouble == NoTrouble {
-		return false
-	}
-	if h.Watched.Trouble == NoPod {
-		return h.hasTimedOut() && h.untilStuck() <= replicaLag
-	}
-	// A hold that is this short ends before a failure can last long enough, and would do so each time.
-	endsEarly := h.holdEnds() && h.longestStart() <= 2*RepairDelay
-	return endsEarly || h.untilStuck() <= h.tolerance()
-}
-
-// longestStart returns the start timeout, or maxHoldSeconds if that is shorter.
-func (h holderCase) longestStart() time.Duration {
-	if h.Lock.MaxHoldSeconds == nil {
-		return h.timeout()
-	}
-	return min(h.timeout(), time.Duration(*h.Lock.MaxHoldSeconds)*time.Second)
-}
-
-// untilStuck returns how much longer the holder's trouble must last.
-func (h holderCase) untilStuck() time.Duration {
-	// An ended pod can be from an earlier hold, which must not prevent the repair each time that a hold ends.
-	missedPod := h.Pods != nil && h.Pods.HasEndedPod && !h.holdEnds()
+// Forecast returns what happens to a holder if nothing changes, and when. Holder.Pods must be set. Verdict gives this
+// answer once its time has come, so advice that is based on it can't differ from what the controller does.
+func (f StartFacts) Forecast() StartVerdict {
+	h := f.Holder
+	at, getsStuck := f.stuckAt()
+	at = latest(at, h.Now)
+	isProtected := h.Pods.MayHaveWorked || (h.Pods.FailsIfRevoked && h.Lock.StartTimeoutSeconds == nil)
+	limit, limitName := h.failLimit()
+	answer, why := Requeue, NotStarted
 	switch {
-	case h.Watched.Trouble == FailingPod:
-		return min(RepairDelay, h.timeout()) - h.TroubleAge
-	case h.Watched.HadPod || missedPod:
-		return h.timeout() + maxPodBackoff - h.TroubleAge
+	case !getsStuck:
+		return StartVerdict{}
+	case f.Scheduled && f.CronJob != nil && f.CronJob.PodSpec:
+		answer, why = FailAsOutdated, "the CronJob's pod spec has changed, and the run cannot start"
+	case isProtected, !h.BlocksWaiter && !h.Revoked: // a revoked hold has blocked a waiter
+		return StartVerdict{}
+	case limitName != "" && at.Sub(h.FirstGranted) >= limit:
+		answer, why = FailAtLimit, h.WhyFailed()
 	}
-	return h.longestStart() - h.TroubleAge
+	return StartVerdict{Answer: answer, Why: strings.TrimSuffix(why+": "+h.Pods.Detail, ": "), At: at}
 }
 
-func (h holderCase) isOverdue() bool {
-	works := h.ShowsWork || (h.Pods != nil && h.Pods.Progress == Working)
-	return h.BlocksWaiter && !works && h.Now.Sub(h.Resumed) >= overdueAfter
-}
-
-// untilNextLimit returns the time until one of the above can change without an event, or zero.
-func (h holderCase) untilNextLimit() (next time.Duration) {
-	mayRepair := h.scheduled && h.Watched.Trouble != NoTrouble
-	mayYield := h.BlocksWaiter && !h.mayHaveWorked()
-	if h.timeout() > 0 && (mayRepair || mayYield) {
-		next = Soonest(h.untilTimeout(), h.untilStuck())
+// stuckAt returns when a holder is stuck, if that happens under its hold.
+func (f StartFacts) stuckAt() (at time.Time, getsStuck bool) {
+	h := f.Holder
+	if !f.counts(h.Pods.Fault) {
+		return at, false
 	}
-	if h.BlocksWaiter && !h.ShowsWork {
-		next = Soonest(next, overdueAfter-h.Now.Sub(h.Resumed))
+	since := latest(h.Resumed, h.Pods.Since)
+	if h.Lock.StartTimeoutSeconds == nil {
+		since = latest(since, h.Pods.Placed)
 	}
-	return next
+	at = since.Add(f.timeout())
+	left, isLimited := h.holdLeft()
+	if end := h.Now.Add(left); isLimited && end.Before(at) {
+		// No run would ever reach the start timeout, and each one in a backlog would block the lock in turn.
+		return end, f.Scheduled && !h.Pods.MayHaveWorked && since.Before(end.Add(replicaLag))
+	}
+	return at, true
 }
 
-// hasReachedLimit reports whether a holder that yields must fail.
-func (h holderCase) hasReachedLimit() bool {
-	limit, name := h.failLimit()
-	return name != "" && h.Now.Sub(h.FirstGranted) >= limit
+// counts reports whether a holder gets stuck with a fault.
+func (f StartFacts) counts(fault Fault) bool {
+	isStrict := func(spec v1alpha1.DistLockSpec) bool { return StartTimeout(spec, true) == 0 }
+	if StartTimeout(f.Holder.Lock, f.Scheduled) == 0 || slices.ContainsFunc(f.Holder.OtherLocks, isStrict) {
+		return false
+	}
+	return fault == Broken || (fault == Slow && f.Holder.Lock.StartTimeoutSeconds != nil)
 }
 
-func (h holderCase) withDetail(why string) string {
-	return strings.TrimSuffix(why+": "+h.Pods.Detail, ": ")
+// timeout returns the start timeout. After a revocation it is slightly shorter, so that a replica agrees with the one
+// that has revoked the hold, because either may update the Job.
+func (f StartFacts) timeout() time.Duration {
+	timeout := StartTimeout(f.Holder.Lock, f.Scheduled)
+	if f.Holder.Revoked {
+		return timeout - replicaLag
+	}
+	return timeout
 }
+
+// verdictOnHolder asks for the reads that Forecast needs, and returns its answer if that is due.
+func (f StartFacts) verdictOnHolder() StartVerdict {
+	h := f.Holder
+	untilTimeout := h.Resumed.Add(f.timeout()).Sub(h.Now)
+	untilOverdue := h.Resumed.Add(overdueAfter).Sub(h.Now)
+	left, isLimited := h.holdLeft()
+	atMaxHold := isLimited && left == 0
+	mayBeStuck := f.counts(h.Suspected) && (f.Scheduled || h.BlocksWaiter || h.Revoked)
+	hasWorked := h.ShowsWork || (h.Pods != nil && h.Pods.HasWorked)
+	wait := StartVerdict{Overdue: h.BlocksWaiter && !hasWorked && untilOverdue <= 0, RecheckAfter: Soonest(untilTimeout, untilOverdue)}
+	if isLate := untilTimeout <= 0 || atMaxHold; !wait.Overdue && (!mayBeStuck || !isLate) {
+		return wait
+	}
+	if h.Pods == nil {
+		return StartVerdict{Answer: ReadPods, Overdue: wait.Overdue}
+	}
+	at, getsStuck := f.stuckAt()
+	untilStuck := at.Sub(h.Now)
+	isStuck := getsStuck && untilStuck <= 0
+	verdict := f.Forecast()
+	verdict.Overdue = wait.Overdue
+	wasReadBefore := -untilStuck < h.PodsAge+replicaLag
+	isNews := isStuck && (verdict.Answer != GoOn || wasReadBefore)
+	switch {
+	case !h.PodsAreFresh && (h.PodsAge >= podPollInterval || isNews || atMaxHold || h.Revoked):
+		return StartVerdict{Answer: ReadPods, Overdue: wait.Overdue}
+	case h.PodsAreFresh && isStuck && f.Scheduled && f.CronJob == nil:
+		return StartVerdict{Answer: ReadCronJob, Overdue: wait.Overdue}
+	case isStuck && verdict.Answer != GoOn:
+		return verdict
+	}
+	wait.RecheckAfter = Soonest(wait.RecheckAfter, untilStuck, podPollInterval-h.PodsAge)
+	return wait
+}
+
+// holdLeft returns the time until maxHoldSeconds ends the hold, if the lock has that limit. It is never negative.
+func (h *StartingHolder) holdLeft() (left time.Duration, isLimited bool) {
+	if h.Lock.MaxHoldSeconds == nil {
+		return 0, false
+	}
+	return max(time.Duration(*h.Lock.MaxHoldSeconds)*time.Second-h.Held, 0), true
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
 // failLimit returns the time from the first grant after which a yield fails the Job, and the setting that causes this.
 // The name is empty if there is none.
@@ -401,7 +333,7 @@ func (l StartLimits) WhyFailed() string {
 	}
 }
 
-// StartTimeout returns how long a Job that has not started can block a waiter. Zero means indefinitely.
+// StartTimeout returns how long a holder can be unable to start before it is stuck. Zero means indefinitely.
 func StartTimeout(spec v1alpha1.DistLockSpec, scheduled bool) time.Duration {
 	switch {
 	case spec.StartTimeoutSeconds != nil:

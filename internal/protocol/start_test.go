@@ -30,23 +30,23 @@ func livePods(change func(*StartingPods)) startChange {
 
 var resumedAt = time.Unix(1_000_000, 0)
 
-// aged sets the time since the Job was resumed, and for how long it has had its trouble.
-func aged(hold, trouble time.Duration) startChange {
-	return holder(func(h *StartingHolder) {
-		h.Now = resumedAt.Add(hold)
-		h.TroubleAge = trouble
-	})
+// aged sets the time since the Job was resumed, and for how long it has been unable to start a container.
+func aged(hold, unable time.Duration) startChange {
+	return func(f *StartFacts, pods *StartingPods, _ *CronJobChange) {
+		f.Holder.Held = hold
+		f.Holder.Now = resumedAt.Add(hold)
+		pods.Since = f.Holder.Now.Add(-unable)
+	}
 }
 
 func withStartTimeout(seconds int32) startChange {
 	return holder(func(h *StartingHolder) { h.Lock.StartTimeoutSeconds = &seconds })
 }
 
-func inTrouble(trouble Trouble, progress Progress) startChange {
+func withFault(fault Fault) startChange {
 	return func(f *StartFacts, pods *StartingPods, _ *CronJobChange) {
-		f.Holder.Watched.Trouble = trouble
-		pods.Trouble = trouble
-		pods.Progress = progress
+		f.Holder.Suspected = fault
+		pods.Fault = fault
 	}
 }
 
@@ -56,7 +56,7 @@ func notScheduled(f *StartFacts, _ *StartingPods, _ *CronJobChange) { f.Schedule
 // check applies the changes to the facts, and follows the verdict's reads to its final answer.
 func (c startCase) check(t *testing.T, f StartFacts) {
 	t.Helper()
-	pods := StartingPods{Progress: Broken, Trouble: FailingPod, Detail: "ErrImagePull"}
+	pods := StartingPods{Fault: Broken, Detail: "ErrImagePull"}
 	var cron CronJobChange
 	for _, change := range c.changes {
 		change(&f, &pods, &cron)
@@ -85,70 +85,64 @@ func TestStartVerdict_Holder(t *testing.T) {
 	type changes = []startChange
 	var (
 		blocks         = holder(func(h *StartingHolder) { h.BlocksWaiter = true })
-		worked         = holder(func(h *StartingHolder) { h.Watched.MayHaveWorked = true })
-		hadPod         = holder(func(h *StartingHolder) { h.Watched.HadPod = true })
-		exceedsMaxHold = holder(func(h *StartingHolder) {
-			h.Lock.MaxHoldSeconds = new(int32(h.Now.Sub(h.Resumed).Seconds()))
-			h.ExceedsMaxHold = true
-		})
-		revoked       = holder(func(h *StartingHolder) { h.Revoked = true })
-		failPolicy    = holder(func(h *StartingHolder) { h.Lock.MaxHoldPolicy = v1alpha1.MaxHoldFail })
-		maxHold       = holder(func(h *StartingHolder) { h.Lock.MaxHoldSeconds = new(int32(1800)) })
-		deadline      = holder(func(h *StartingHolder) { h.ActiveDeadline = 30 * minute })
-		yieldedBefore = holder(func(h *StartingHolder) { h.FirstGranted = resumedAt.Add(-20 * minute) })
-		strictPeer    = holder(func(h *StartingHolder) { h.OtherLocks = []v1alpha1.DistLockSpec{{StartTimeoutSeconds: new(int32(0))}} })
-		limitedPeer   = holder(func(h *StartingHolder) {
+		worked         = livePods(func(p *StartingPods) { p.MayHaveWorked = true })
+		exceedsMaxHold = holder(func(h *StartingHolder) { h.Lock.MaxHoldSeconds = new(int32(h.Held.Seconds())) })
+		revoked        = holder(func(h *StartingHolder) { h.Revoked = true })
+		failPolicy     = holder(func(h *StartingHolder) { h.Lock.MaxHoldPolicy = v1alpha1.MaxHoldFail })
+		maxHold        = holder(func(h *StartingHolder) { h.Lock.MaxHoldSeconds = new(int32(1800)) })
+		deadline       = holder(func(h *StartingHolder) { h.ActiveDeadline = 30 * minute })
+		yieldedBefore  = holder(func(h *StartingHolder) { h.FirstGranted = resumedAt.Add(-20 * minute) })
+		strictPeer     = holder(func(h *StartingHolder) { h.OtherLocks = []v1alpha1.DistLockSpec{{StartTimeoutSeconds: new(int32(0))}} })
+		limitedPeer    = holder(func(h *StartingHolder) {
 			h.OtherLocks = []v1alpha1.DistLockSpec{{MaxHoldSeconds: new(int32(1800)), MaxHoldPolicy: v1alpha1.MaxHoldFail}}
 		})
-		justRead     = holder(func(h *StartingHolder) { h.Pods = &StartingPods{Progress: Broken, Trouble: FailingPod} })
-		initEnded    = livePods(func(p *StartingPods) { p.InitEnded = resumedAt.Add(9 * minute) })
-		hasEndedPod  = livePods(func(p *StartingPods) { p.HasEndedPod = true })
-		hasRecovered = livePods(func(p *StartingPods) { p.Trouble = NoTrouble })
-		noPod        = inTrouble(NoPod, Broken)
-		slow         = inTrouble(NoTrouble, Pending)
-		late         = aged(10*minute, 10*minute)
+		justRead        = holder(func(h *StartingHolder) { h.Pods = &StartingPods{Fault: Broken} })
+		readBeforeStuck = holder(func(h *StartingHolder) { h.Pods, h.PodsAge = &StartingPods{Fault: Broken}, 5*time.Second })
+		placedLate      = livePods(func(p *StartingPods) { p.Placed = resumedAt.Add(9 * minute) })
+		hasRecovered    = livePods(func(p *StartingPods) { p.Fault = NoFault })
+		failJobRule     = livePods(func(p *StartingPods) { p.FailsIfRevoked = true })
+		slow            = withFault(Slow)
+		late            = aged(10*minute, 10*minute)
 	)
 	// Each case changes a scheduled run whose image can't be pulled, on a lock without settings or waiters.
 	for _, c := range []startCase{
-		{name: "within a minute", changes: changes{aged(59*time.Second, 59*time.Second), corrected, blocks}},
-		{name: "not corrected", changes: changes{aged(minute, minute)}, reads: both},
-		{name: "corrected", changes: changes{aged(minute, minute), corrected}, want: FailAsOutdated, reads: both, why: "ErrImagePull"},
-		{name: "corrected, read just now", changes: changes{aged(minute, minute), corrected, justRead}},
-		{name: "corrected, new failure", changes: changes{aged(time.Hour, time.Second), corrected}},
+		{name: "within the timeout", changes: changes{aged(599*time.Second, 599*time.Second), corrected, blocks}},
+		{name: "not corrected", changes: changes{late}, reads: both},
+		{name: "corrected", changes: changes{late, corrected}, want: FailAsOutdated, reads: both, why: "ErrImagePull"},
+		{name: "corrected, read just now", changes: changes{aged(time.Hour, time.Hour), corrected, justRead}},
+		{name: "corrected, read before it was stuck", changes: changes{late, corrected, readBeforeStuck}, want: FailAsOutdated, reads: both},
+		{name: "corrected, new pod", changes: changes{aged(time.Hour, 9*minute), corrected, blocks}, reads: "pods"},
 		{name: "corrected, recovered", changes: changes{late, corrected, hasRecovered}, reads: "pods"},
+		{name: "corrected, running", changes: changes{late, corrected, withFault(NoFault), withStartTimeout(60)}},
 		{name: "corrected, slow", changes: changes{late, corrected, slow}},
+		{name: "corrected, slow, with a timeout", changes: changes{late, corrected, slow, withStartTimeout(600)}, want: FailAsOutdated, reads: both},
+		{name: "corrected, waited for a node", changes: changes{late, corrected, placedLate}, reads: "pods"},
+		{name: "corrected, waited for a node, with a timeout", changes: changes{late, corrected, placedLate, withStartTimeout(600)}, want: FailAsOutdated, reads: both},
 		{name: "corrected, after work", changes: changes{late, corrected, worked}, want: FailAsOutdated, reads: both},
-		{name: "corrected, after a lost pod", changes: changes{late, corrected, inTrouble(FailingPod, Retrying)}, want: FailAsOutdated, reads: both},
-		{name: "corrected, manual run", changes: changes{late, corrected, notScheduled}},
+		{name: "corrected, FailJob rule", changes: changes{late, corrected, failJobRule}, want: FailAsOutdated, reads: both},
+		{name: "corrected, manual run", changes: changes{late, corrected, notScheduled, withStartTimeout(600)}},
 		{name: "corrected, timeout of zero", changes: changes{late, corrected, withStartTimeout(0)}},
 		{name: "corrected, zero on another lock", changes: changes{late, corrected, strictPeer}},
 		{name: "corrected, short timeout", changes: changes{aged(10*time.Second, 10*time.Second), corrected, withStartTimeout(10)}, want: FailAsOutdated, reads: both},
-		{name: "corrected, short timeout yields", changes: changes{aged(10*time.Second, time.Second), corrected, withStartTimeout(10), blocks}, want: FailAsOutdated, reads: both},
-		{name: "corrected, long timeout yields", changes: changes{aged(10*minute, time.Second), corrected, blocks}, want: Requeue, reads: "pods"},
+		{name: "corrected, short timeout, new pod", changes: changes{aged(10*time.Second, time.Second), corrected, withStartTimeout(10), blocks}, reads: "pods"},
+		{name: "corrected, revoked by another replica", changes: changes{aged(599*time.Second, 599*time.Second), corrected, revoked}, want: FailAsOutdated, reads: both},
 
-		{name: "corrected, short timeout does not yield", changes: changes{aged(5*minute, time.Second), corrected, withStartTimeout(120), blocks, inTrouble(FailingPod, Retrying)}, reads: "pods"},
-		{name: "corrected, revoked by another replica", changes: changes{aged(minute, 59*time.Second), corrected, revoked}, want: FailAsOutdated, reads: both},
-
-		{name: "no pod since a moment ago", changes: changes{aged(time.Hour, time.Second), noPod, corrected}},
-		{name: "no pod yet", changes: changes{aged(9*minute, 9*minute), noPod, corrected}},
-		{name: "no pod", changes: changes{late, noPod, corrected}, want: FailAsOutdated, reads: both},
-		{name: "no pod until maxHoldSeconds", changes: changes{aged(minute, minute), noPod, corrected, exceedsMaxHold, hasEndedPod}, want: FailAsOutdated, reads: both},
-		{name: "no pod during a backoff", changes: changes{aged(time.Hour, 10*minute), noPod, corrected, hadPod}},
-		{name: "no pod after a backoff", changes: changes{aged(time.Hour, 20*minute), noPod, corrected, hadPod}, want: FailAsOutdated, reads: both},
-		{name: "no pod, after an unobserved one", changes: changes{late, noPod, corrected, hasEndedPod}, reads: "pods"},
+		{name: "corrected, at maxHoldSeconds", changes: changes{aged(minute, time.Second), corrected, exceedsMaxHold}, want: FailAsOutdated, reads: both},
+		{name: "corrected, at maxHoldSeconds after work", changes: changes{aged(minute, time.Second), corrected, exceedsMaxHold, worked}, reads: "pods"},
+		{name: "corrected, at maxHoldSeconds during a backoff", changes: changes{aged(minute, -minute), corrected, exceedsMaxHold}, reads: "pods"},
 
 		{name: "blocks a waiter", changes: changes{late, blocks}, want: Requeue, reads: both, why: "not started in time: ErrImagePull"},
-		{name: "revoked by another replica", changes: changes{aged(599*time.Second, 0), revoked}, want: Requeue, reads: "pods"},
-		{name: "blocks a waiter, in time", changes: changes{aged(9*minute, 0), blocks}},
-		{name: "blocks until maxHoldSeconds", changes: changes{aged(3*minute, 0), blocks, exceedsMaxHold}, want: Requeue, reads: "pods"},
+		{name: "revoked by another replica", changes: changes{aged(599*time.Second, 599*time.Second), revoked}, want: Requeue, reads: both},
+		{name: "blocks until maxHoldSeconds", changes: changes{aged(3*minute, 0), blocks, exceedsMaxHold}, want: Requeue, reads: both},
 		{name: "slow", changes: changes{late, blocks, slow}, reads: "pods"},
-		{name: "slow, with a timeout", changes: changes{late, blocks, slow, withStartTimeout(600)}, want: Requeue, reads: "pods"},
+		{name: "slow, with a timeout", changes: changes{late, blocks, slow, withStartTimeout(600)}, want: Requeue, reads: both},
 		{name: "plain Job", changes: changes{late, blocks, notScheduled}, reads: "pods"},
 		{name: "plain Job, with a timeout", changes: changes{late, blocks, notScheduled, withStartTimeout(600)}, want: Requeue, reads: "pods"},
-		{name: "init container is running", changes: changes{late, blocks, inTrouble(NoTrouble, Preparing), withStartTimeout(60)}, reads: "pods"},
-		{name: "init container has just ended", changes: changes{aged(10*minute, 0), blocks, initEnded}, reads: "pods"},
-		{name: "init container ended long ago", changes: changes{aged(19*minute, 0), blocks, initEnded}, want: Requeue, reads: "pods"},
-		{name: "has worked", changes: changes{aged(10*minute, 0), blocks, worked}, reads: "pods"},
+		{name: "plain Job, at maxHoldSeconds", changes: changes{aged(minute, minute), blocks, notScheduled, withStartTimeout(600), exceedsMaxHold}, reads: "pods"},
+		{name: "init container is running", changes: changes{late, blocks, hasRecovered, withStartTimeout(60)}, reads: "pods"},
+		{name: "has worked", changes: changes{late, blocks, worked}, reads: both},
+		{name: "FailJob rule", changes: changes{late, blocks, failJobRule}, reads: both},
+		{name: "FailJob rule, with a timeout", changes: changes{late, blocks, failJobRule, withStartTimeout(600)}, want: Requeue, reads: both},
 		{name: "zero on another lock", changes: changes{late, blocks, strictPeer, withStartTimeout(5)}, reads: "pods"},
 
 		{name: "Fail with a timeout", changes: changes{late, blocks, failPolicy, withStartTimeout(600)}, want: FailAtLimit, reads: both, why: "startTimeoutSeconds"},
@@ -158,7 +152,7 @@ func TestStartVerdict_Holder(t *testing.T) {
 		{name: "past maxHoldSeconds with Fail", changes: changes{late, blocks, maxHold, failPolicy, yieldedBefore}, want: FailAtLimit, reads: both, why: "maxHoldSeconds (1800)"},
 		{name: "past another lock's limit", changes: changes{late, blocks, limitedPeer, yieldedBefore}, want: FailAtLimit, reads: both, why: "maxHoldSeconds (1800)"},
 	} {
-		h := &StartingHolder{Resumed: resumedAt, FirstGranted: resumedAt, Watched: WatchedStart{Trouble: FailingPod}}
+		h := &StartingHolder{Resumed: resumedAt, FirstGranted: resumedAt, Suspected: Broken}
 		c.check(t, StartFacts{Scheduled: true, Holder: h})
 	}
 }

@@ -86,14 +86,14 @@ type Move struct {
 // YieldedAt returns the Unix time of request.Request.YieldedAt, or zero.
 func YieldedAt(r request.Request) int64 { return max(r.YieldedAt().Unix(), 0) }
 
-// CronJobKey identifies the runs that move together. It is empty for a Job without a CronJob. It includes the namespace,
-// because a Job can name any UID as its owner.
+// CronJobKey identifies the runs that move together. It is empty unless the Job is a scheduled run: no correction fails a
+// manual run, so it would keep the corrected runs behind it. It includes the namespace, because a Job can name any UID as
+// its owner.
 func CronJobKey(job metav1.Object) string {
-	owner := request.CronJobOf(job)
-	if owner == nil {
+	if !request.IsScheduledRun(job) {
 		return ""
 	}
-	return job.GetNamespace() + "/" + string(owner.UID)
+	return job.GetNamespace() + "/" + string(request.CronJobOf(job).UID)
 }
 
 // After returns the position after a move.

@@ -45,8 +45,10 @@ const (
 // Remedies for a holder that keeps its lock without working.
 const (
 	DeleteJob            Remedy = "Fix the cause, or free the lock: kubectl delete -n %s job %s"
+	RequeueJob           Remedy = "Fix the cause, or requeue the Job now: kubectl distlock revoke -n %s %s %s"
+	FailJob              Remedy = "Fix the cause, or fail the Job now: kubectl distlock revoke -n %s %s %s --fail"
 	DeleteStalledJob     Remedy = "See " + Manual + "operations/troubleshooting.md#stalled-job-controller to keep the Job. To free the lock in about a minute: kubectl delete -n %s job %s"
-	DeleteBacklog        Remedy = "Fix the cause. If it is in the CronJob, correct that, and DistLock fails each run that still cannot start. To delete them all now: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
+	DeleteBacklog        Remedy = "Fix the cause, or end all unfinished runs of the CronJob now: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
 	AllowJobUpdate       Remedy = "Either a policy rejects its update, or the controller is down. To see which: kubectl describe -n %s job %s"
 	AllowPodUpdates      Remedy = "Check for a policy or webhook that rejects pod updates. The lock is released a minute after the Job's outcome was decided."
 	CheckStartingPod     Remedy = "Check its events and logs: kubectl describe -n %s pod %s"
@@ -79,7 +81,7 @@ const (
 	DeleteOutdatedBacklog Remedy = "To delete all its runs that request that lock: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
 	BoundBacklog          Remedy = "To prevent that: kubectl patch -n %s cronjob %s -p '{\"spec\":{\"concurrencyPolicy\":\"Forbid\"}}'"
 	ClearBacklog          Remedy = "To delete its unfinished runs: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
-	RepairYieldedJob      Remedy = "Correct the CronJob. Also delete the Job if it was not scheduled, or its pod is waiting for a node or a volume. To see the cause: kubectl describe -n %s job %s"
+	RepairYieldedJob      Remedy = "Fix what keeps it from starting. If that is in its manifest, correct the CronJob, or recreate any other Job. To see the cause: kubectl describe -n %s job %s"
 	FailOutdatedRuns      Remedy = "To fail such runs instead, annotate the CronJob with distlock.dev/if-outdated: Fail."
 	RunManually           Remedy = "If the CronJob has not started another run, you can start one: kubectl create job -n %s %s --from=cronjob/%s"
 	AllowRuns             Remedy = "Fix the cause. Waiting Jobs count against a quota: limit them with distlock.dev/wait-timeout or concurrencyPolicy: Forbid."

@@ -57,6 +57,7 @@ func (r Request) yielded(a annotations) Request {
 	r.WaitedSince, _ = time.Parse(time.RFC3339, a[v1alpha1.YieldedAnnotation])
 	if r.HasYielded() {
 		r.Skip = false // it found the lock free, and has only lent it to the waiters
+		r.YieldCause = a[v1alpha1.YieldCauseAnnotation]
 		r.FirstGranted, _ = time.Parse(time.RFC3339, a[v1alpha1.FirstGrantedAnnotation])
 	}
 	return r

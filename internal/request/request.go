@@ -52,6 +52,8 @@ type Request struct {
 	WaitedSince time.Time
 	// FirstGranted is when a Job that has yielded was first granted its lock, or zero if that is unknown.
 	FirstGranted time.Time
+	// YieldCause is why the Job has yielded, if that is known.
+	YieldCause string
 	// Outdated is why a Job that has yielded must fail, or empty.
 	Outdated string
 	// InheritedOrder orders a Job within the second of an inherited position. Zero means none.

@@ -182,7 +182,8 @@ func (r *Recorder) describeRun(lock *v1alpha1.DistLock, job *batchv1.Job, outcom
 	if isGone && note.outcome != "" && !jobstate.Of(job).WasGranted {
 		run.Outcome = note.outcome
 	}
-	if run.Outcome == v1alpha1.OutcomeSkipped || run.Outcome == v1alpha1.OutcomeTimedOut {
+	hasOnlyWaited := run.Outcome == v1alpha1.OutcomeTimedOut && run.Detail == "" // otherwise it has yielded
+	if run.Outcome == v1alpha1.OutcomeSkipped || hasOnlyWaited {
 		run.Reason = string(note.cause)
 		run.Detail = note.holder
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/podspec"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -95,6 +96,7 @@ func EntryOfJob(job *batchv1.Job) queue.Entry {
 		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: r.InheritedOrder,
 		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r), ReservationDelay: protocol.ReservationDelay(r),
 		CronJob: shared(protocol.CronJobKey(job)), YieldedAt: protocol.YieldedAt(r), InBacklog: diagnosis.IsInBacklog(job),
+		PodSpec: shared(podspec.DigestOf(job)),
 	}
 }
 

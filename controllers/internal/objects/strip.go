@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/podspec"
 	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -62,6 +63,7 @@ var (
 		v1alpha1.QueuedAtAnnotation, v1alpha1.QueueOrderAnnotation, v1alpha1.SequenceAnnotation, v1alpha1.RevokedTokenAnnotation,
 		v1alpha1.RejectedAnnotation, v1alpha1.RetryInterruptedAnnotation, v1alpha1.BypassesKueueAnnotation, v1alpha1.WaitingAnnotation,
 		v1alpha1.YieldedAnnotation, v1alpha1.FirstGrantedAnnotation, v1alpha1.OutdatedAnnotation, v1alpha1.LostPodAnnotation,
+		v1alpha1.YieldCauseAnnotation, v1alpha1.EarlierPodsAnnotation,
 		batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
 	templateAnnotations = []string{v1alpha1.TokenAnnotation, v1alpha1.LockAnnotation}
 	claimAnnotations    = []string{
@@ -109,7 +111,7 @@ func (s *stripper) job(job *batchv1.Job) {
 		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions, CompletionMode: job.Spec.CompletionMode,
 		BackoffLimit: job.Spec.BackoffLimit, ActiveDeadlineSeconds: job.Spec.ActiveDeadlineSeconds,
 		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{
-			Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations), ResourceVersion: podSpecDigestOf(job),
+			Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations), ResourceVersion: shared(podspec.DigestOf(job)),
 		}},
 	}
 	if s.keepValues {

@@ -40,6 +40,8 @@ type Entry struct {
 	CronJob   string
 	YieldedAt int64
 	movedTo   int64
+	// PodSpec is the podspec.DigestOf a Job.
+	PodSpec string
 	// InBacklog is diagnosis.IsInBacklog.
 	InBacklog bool
 	// Leased is true for a claim with a lease, whose client watches the lock.

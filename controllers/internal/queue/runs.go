@@ -77,6 +77,16 @@ func (s *Index) NewestRun(lock types.NamespacedName, cronJob string) (newest Ent
 	return newest, found
 }
 
+// WaitingRuns returns the waiting runs of a CronJob that have this Entry.PodSpec, and can have no pods.
+func (s *Index) WaitingRuns(lock types.NamespacedName, cronJob, podSpec string) (runs []Entry) {
+	s.eachWaitingRun(lock, func(e *Entry) {
+		if e.CronJob == cronJob && e.PodSpec == podSpec && !e.Job.MayHavePods() {
+			runs = append(runs, *e)
+		}
+	})
+	return runs
+}
+
 // SetUngrantable records since when a run can't be granted. The zero value means that it can.
 func (s *Index) SetUngrantable(lock types.NamespacedName, run types.UID, times Ungrantable) {
 	s.change(lock, run, func(e *Entry) { e.Ungrantable = times })

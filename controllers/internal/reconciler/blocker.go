@@ -2,12 +2,14 @@ package reconciler
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
@@ -17,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // StuckIndex indexes the cached pods that can't run by the UID of their Job.
@@ -61,7 +64,26 @@ func (t *blockerTracker) update(ctx context.Context, d *decision) (_ report.Bloc
 			recheck = protocol.Soonest(recheck, diagnosis.Grace-d.Observed.Holds[h.Owner].Held)
 		}
 	}
-	return report.Blocker{Blocker: b, Persistent: b.Detail != "" && left <= 0}, recheck
+	forecast := func() string { return t.forecast(ctx, d, b.Hold) }
+	return report.Blocker{Blocker: b, Persistent: b.Detail != "" && left <= 0, Forecast: forecast}, recheck
+}
+
+// forecast says what happens to a holder that can't run. It returns "" if a read fails.
+func (t *blockerTracker) forecast(ctx context.Context, d *decision, h v1alpha1.Hold) string {
+	job, pods, err := readJobAndPods(ctx, t.cluster.Live, h, d.Key.Namespace)
+	if err != nil || job == nil {
+		return ""
+	}
+	start := diagnosis.Start{Job: job, Pods: pods}
+	if request.IsScheduledRun(job) {
+		start.CronJob, err = liveCronJob(ctx, t.cluster.Live, job)
+	}
+	others, othersErr := readLocks(ctx, t.cluster.Client, slices.DeleteFunc(objects.LocksOf(job), func(name types.NamespacedName) bool { return name == d.Key }))
+	if err != nil || othersErr != nil {
+		return ""
+	}
+	start.Locks = append([]protocol.State{{Spec: d.Stored.Spec, Status: d.Stored.Status}}, others.States...)
+	return start.Forecast(t.cluster.Clock.Now()).Text
 }
 
 func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Blocker {

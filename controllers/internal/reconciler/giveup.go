@@ -95,8 +95,12 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 		err = w.claims.setNotGranted(ctx, claim, reason, giveUpMessage(d, req, reason, claim.Spec.LockName, timeout))
 	} else {
 		timeout := job.Annotations[v1alpha1.WaitTimeoutAnnotation]
+		message := giveUpMessage(d, req, reason, request.LockOf(job), timeout)
+		if cause := diagnosis.YieldCause(job); cause != "" && reason == v1alpha1.ReasonWaitTimeout {
+			message = fmt.Sprintf("reached its wait-timeout of %s after it had yielded DistLock %s, because %s", timeout, request.LockOf(job), cause)
+		}
 		w.announceGiveUp(d, req, reason)
-		err = w.jobs.endWaiting(ctx, d, job, reason, giveUpMessage(d, req, reason, request.LockOf(job), timeout))
+		err = w.jobs.endWaiting(ctx, d, job, reason, message)
 	}
 	if err != nil {
 		return err

@@ -266,7 +266,7 @@ func (w *jobWriter) resume(ctx context.Context, job *batchv1.Job, h v1alpha1.Hol
 		}
 	}
 	return w.patcher.Patch(ctx, job, slices.Concat(objects.TestUnchanged(job, true), objects.SetPodHold(job, protocol.TokenText(h), slots), clearWaitReason(job),
-		objects.JobPatch{objects.MarkPodsGated(job), objects.Set("/spec/suspend", false)}))
+		markEarlierPods(job), objects.JobPatch{objects.MarkPodsGated(job), objects.Set("/spec/suspend", false)}))
 }
 
 // end makes the Job controller mark a Job as Failed or Complete, which requires a start time. The Job gets no pod,

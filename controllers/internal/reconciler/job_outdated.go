@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -15,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/podspec"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -42,11 +44,11 @@ func readCronJobChange(ctx context.Context, live client.Reader, run *batchv1.Job
 		return change, err
 	}
 	change.Suspended = ptr.Deref(cron.Spec.Suspend, false)
-	if !objects.MayBeOutdated(run, cron) {
+	if !podspec.MayBeOutdated(run, cron) {
 		return change, nil
 	}
 	whole, err := liveJob(ctx, live, protocol.JobRef(run.Name, run.UID), run.Namespace)
-	change.PodSpec = whole != nil && objects.IsOutdated(whole, cron)
+	change.PodSpec = whole != nil && podspec.IsOutdated(whole, cron)
 	return change, err
 }
 
@@ -83,6 +85,39 @@ func (w *jobWriter) failOutdatedWaiter(ctx context.Context, d *decision, run *ba
 		return err
 	}
 	w.index.Deactivate(d.Key, run.UID) // the watch may lag
+	return nil
+}
+
+// maxBacklogTime is how long one reconcile fails the runs of a backlog, so that it does not occupy a worker.
+const maxBacklogTime = 2 * time.Second
+
+// failBacklog fails the waiting runs that have the pod spec of an outdated holder (rule: repair). Call it before the
+// holder's Job records the verdict. Until then the hold can't end, so none of them is granted the lock in its place, and
+// any replica continues after an interruption.
+func (w *jobWriter) failBacklog(ctx context.Context, d *decision, holder *batchv1.Job, verdict protocol.StartVerdict) error {
+	if verdict.Answer != protocol.FailAsOutdated {
+		return nil
+	}
+	began := w.cluster.Clock.Now()
+	why := fmt.Sprintf("it has the pod spec of Job %s, which has failed: %s", holder.Name, verdict.Why)
+	for _, entry := range w.index.WaitingRuns(d.Key, protocol.CronJobKey(holder), podspec.DigestOf(holder)) {
+		if w.cluster.Clock.Since(began) > maxBacklogTime {
+			return ErrStale
+		}
+		run, err := liveJob(ctx, w.cluster.Live, entry.Ref(), d.Key.Namespace)
+		if err != nil {
+			return err
+		}
+		if state := stateOf(run); !state.CanStart() || !state.IsAtRest() || entry.UID == holder.UID {
+			continue
+		}
+		switch err := w.failOutdated(ctx, d, run, why); {
+		case err == nil:
+			w.index.Deactivate(d.Key, run.UID) // the watch may lag
+		case !isRejectedUpdate(err):
+			return err
+		}
+	}
 	return nil
 }
 

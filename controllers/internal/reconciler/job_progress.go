@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -37,28 +39,29 @@ type startingJob struct {
 
 // readStartLimits returns the limits of a holder. It reads the Job's other locks from the cache.
 func readStartLimits(ctx context.Context, in *reader, lock lockSnapshot, job *batchv1.Job) (protocol.StartLimits, error) {
-	deadline := min(ptr.Deref(job.Spec.ActiveDeadlineSeconds, 0), math.MaxInt32) // a greater value could overflow a Duration
-	limits := protocol.StartLimits{Lock: lock.Lock.Spec, ActiveDeadline: time.Duration(deadline) * time.Second}
 	names := slices.DeleteFunc(objects.LocksOf(job), func(name types.NamespacedName) bool { return name == lock.Key })
 	others, err := readLocks(ctx, in.cache, names)
+	specs := []v1alpha1.DistLockSpec{lock.Lock.Spec}
 	for _, other := range others.States {
-		limits.OtherLocks = append(limits.OtherLocks, other.Spec)
+		specs = append(specs, other.Spec)
 	}
-	return limits, err
+	return podstart.LimitsOf(job, specs), err
 }
 
 // judgeStart performs the live reads that the verdict on a holder asks for, and records what it learns in the tracker.
 // If it fails, only Overdue is valid.
 func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID, s startingJob) (jobYield, error) {
-	notes, err := watchStart(ctx, in, s, r.tracker.Notes(lock, s.hold))
+	stuckPods, err := cachedStuckPods(ctx, in.cache, s.job)
 	if err != nil {
 		return jobYield{}, err
 	}
+	notes := watchStart(s.hold, s.job, stuckPods, r.tracker.Notes(lock, s.hold), in.clock.Now())
 	defer func() { r.tracker.SetNotes(lock, s.hold, notes) }()
 	holder := startingHolderOf(in, s, notes)
 	if holder == nil {
 		return jobYield{}, nil
 	}
+	holder.Suspected = suspectedFault(s.job, stuckPods)
 	facts := protocol.StartFacts{Scheduled: request.IsScheduledRun(s.job), Holder: holder}
 	verdict := facts.Verdict()
 	if verdict.Answer != protocol.GoOn && !startTimeOf(s.hold, s.job).IsZero() { // the estimate of the time may be too late
@@ -69,19 +72,23 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 	}
 	whole := s.job
 	if verdict.Answer == protocol.ReadPods {
-		if whole, holder.Pods, err = readStartingPods(ctx, in, s.hold); whole == nil {
+		var pods []corev1.Pod
+		if whole, pods, err = readJobAndPods(ctx, in.live, s.hold, in.key.Namespace); whole == nil {
 			return jobYield{StartVerdict: protocol.StartVerdict{Overdue: verdict.Overdue}}, err
 		}
-		notes.Pods = holder.Pods
 		notes.ReadAt = in.clock.Now()
-		notes.Start.MayHaveWorked = notes.Start.MayHaveWorked || holder.Pods.Progress == protocol.Working
+		// The cache may lag. These notes are not kept, because its next version would then look like another lost pod.
+		current := watchStart(s.hold, whole, stuckPods, notes, notes.ReadAt)
+		notes.Pods = new(podstart.OfJob(whole, pods, watchedAt(holder.Now, notes.ReadAt, current)))
+		notes.MayHaveWorked = notes.MayHaveWorked || notes.Pods.HasWorked
+		holder.Pods = notes.Pods
 		holder.PodsAge = 0
 		holder.PodsAreFresh = true
 		verdict = facts.Verdict()
 	}
 	if verdict.Answer == protocol.ReadCronJob {
 		change, err := readCronJobChange(ctx, in.live, whole)
-		if err != nil { // a holder that is late must still yield
+		if err != nil { // a holder that is stuck must still yield
 			log.FromContext(ctx).Error(err, "can't determine whether a holder is outdated; retrying soon", "holder", s.hold.Owner)
 		}
 		facts.CronJob = &change
@@ -89,7 +96,7 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 	}
 	if verdict.Yield() != protocol.NoYield {
 		notes.ReadAt = time.Time{} // if the revocation conflicts, the retry must read again
-		if holder.Pods.Trouble == protocol.NoPod {
+		if holder.Pods.Detail == podstart.NoPod {
 			verdict.Why += fmt.Sprintf("%.300s", explainNoPod(ctx, in.live, whole))
 		}
 	}
@@ -97,33 +104,49 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 	return jobYield{StartVerdict: verdict, firstGranted: holder.FirstGranted}, nil
 }
 
-// watchStart returns the notes about a holder, updated with what the cache shows.
-func watchStart(ctx context.Context, in *reader, s startingJob, notes tracker.HolderNotes) (tracker.HolderNotes, error) {
-	if jobstate.Of(s.job).WasResumedFor(s.hold) {
-		notes = watchPodCount(s, notes)
+// watchStart returns the notes about a holder, updated with a version of its Job and with its pods that can't run.
+func watchStart(h v1alpha1.Hold, job *batchv1.Job, stuckPods []corev1.Pod, notes tracker.HolderNotes, now time.Time) tracker.HolderNotes {
+	notes.Since = cmp.Or(notes.Since, now)
+	state := jobstate.Of(job)
+	if !state.WasResumedFor(h) {
+		return notes
 	}
-	trouble, pod, err := cachedTrouble(ctx, in, s.job)
-	if trouble != notes.Start.Trouble || pod != notes.FailingPod {
-		notes.Start.Trouble = trouble
-		notes.FailingPod = pod
-		notes.TroubleSince = in.clock.Now()
+	isRevoked := state.Suspended || h.RevokeTime != nil
+	lostPod := job.Status.Active < notes.Active && !isRevoked
+	isLosingPod := ptr.Deref(job.Status.Terminating, 0) > 0 && !isRevoked
+	heldBack := ptr.Deref(job.Spec.Parallelism, 1) == 0 || slices.ContainsFunc(stuckPods, isGated)
+	if lostPod || isLosingPod || (notes.HeldBack && !heldBack) {
+		notes.Restarted = now
 	}
-	return notes, err
+	isRecorded := podstart.CountedInHold(job) > 0 || podstart.HasLostPod(job)
+	notes.Active = job.Status.Active
+	notes.HeldBack = heldBack
+	notes.MustMarkLostPod = (notes.MustMarkLostPod || lostPod) && !isRecorded
+	notes.MayHaveWorked = notes.MayHaveWorked || state.HasReadyPod || notes.MustMarkLostPod
+	return notes
 }
 
-// watchPodCount returns the notes about a resumed holder, updated with the pods that its status counts.
-func watchPodCount(s startingJob, notes tracker.HolderNotes) tracker.HolderNotes {
-	state := jobstate.Of(s.job)
-	isMarked := s.job.Annotations[v1alpha1.LostPodAnnotation] == state.Token
-	isRevoked := state.Suspended || s.hold.RevokeTime != nil
-	lostPod := s.job.Status.Active < notes.Active && !isRevoked
-	isCounted := jobstate.Successes(s.job)+jobstate.Failures(s.job) > 0
+// isGated reports whether a cached pod has scheduling gates.
+func isGated(pod corev1.Pod) bool {
+	return strings.HasPrefix(diagnosis.PodProblem(&pod), corev1.PodReasonSchedulingGated)
+}
 
-	notes.Active = s.job.Status.Active
-	notes.MustMarkLostPod = (notes.MustMarkLostPod || lostPod) && !isCounted && !isMarked
-	notes.Start.HadPod = notes.Start.HadPod || notes.Active > 0 || isMarked
-	notes.Start.MayHaveWorked = notes.Start.MayHaveWorked || state.HasReadyPod || isMarked || notes.MustMarkLostPod
-	return notes
+// watchedAt converts notes to the control plane's clock. now and localNow are the same instant.
+func watchedAt(now, localNow time.Time, notes tracker.HolderNotes) podstart.Watched {
+	watched := podstart.Watched{Now: now, Since: now.Add(notes.Since.Sub(localNow)), MayHaveWorked: notes.MayHaveWorked}
+	if !notes.Restarted.IsZero() {
+		watched.Restarted = now.Add(notes.Restarted.Sub(localNow))
+	}
+	return watched
+}
+
+// markEarlierPods returns the operations that set v1alpha1.EarlierPodsAnnotation in a Job that is being resumed.
+func markEarlierPods(job *batchv1.Job) objects.JobPatch {
+	count := ""
+	if n := podstart.Counted(job); n > 0 {
+		count = strconv.Itoa(n)
+	}
+	return objects.ReplaceAnnotation(job, v1alpha1.EarlierPodsAnnotation, count)
 }
 
 // markLostPod records in a holder's Job that it has lost a pod without counting it, as it does under an Ignore rule. A
@@ -143,27 +166,25 @@ func (w *jobWriter) markLostPod(ctx context.Context, d *decision, job *batchv1.J
 	return nil
 }
 
-// cachedTrouble returns the trouble of a holder according to the cache, and the pod that has it, if any.
-func cachedTrouble(ctx context.Context, in *reader, job *batchv1.Job) (protocol.Trouble, types.UID, error) {
-	switch {
-	case jobstate.Of(job).HasReadyPod, ptr.Deref(job.Spec.Parallelism, 1) == 0:
-		return protocol.NoTrouble, "", nil
-	case job.Status.Active == 0:
-		return protocol.NoPod, "", nil
-	}
+// cachedStuckPods returns the cached pods of a Job that can't run. The caller must not change them.
+func cachedStuckPods(ctx context.Context, cache client.Reader, job *batchv1.Job) ([]corev1.Pod, error) {
 	var stuck corev1.PodList
-	err := in.cache.List(ctx, &stuck, client.InNamespace(job.Namespace), client.MatchingFields{StuckIndex: string(job.UID)},
+	err := cache.List(ctx, &stuck, client.InNamespace(job.Namespace), client.MatchingFields{StuckIndex: string(job.UID)},
 		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
-	var failing []types.UID
-	for i := range stuck.Items {
-		if podstart.BlockedContainer(&stuck.Items[i]) != nil {
-			failing = append(failing, stuck.Items[i].UID)
-		}
+	return stuck.Items, err
+}
+
+// suspectedFault returns the worst fault that a holder can have, according to the cache.
+func suspectedFault(job *batchv1.Job, stuckPods []corev1.Pod) protocol.Fault {
+	isBlocked := slices.ContainsFunc(stuckPods, func(pod corev1.Pod) bool { return podstart.BlockedContainer(&pod) != nil })
+	lacksPod := job.Status.Active == 0 && ptr.Deref(job.Spec.Parallelism, 1) > 0
+	switch {
+	case jobstate.Of(job).HasReadyPod:
+		return protocol.NoFault
+	case isBlocked, lacksPod:
+		return protocol.Broken
 	}
-	if len(failing) == 0 {
-		return protocol.NoTrouble, "", err
-	}
-	return protocol.FailingPod, slices.Min(failing), nil
+	return protocol.Slow
 }
 
 // startingHolderOf returns the facts about a holder that need no request. It returns nil unless the Job was resumed for
@@ -180,32 +201,33 @@ func startingHolderOf(in *reader, s startingJob, notes tracker.HolderNotes) *pro
 	default:
 		return nil
 	}
-	exceedsMaxHold := protocol.ExceedsMaxHold(s.limits.Lock, s.facts) || diagnosis.ExceededMaxHold(s.limits.Lock, s.hold)
+	held := s.facts.Held
+	if diagnosis.ExceededMaxHold(s.limits.Lock, s.hold) { // another replica may have measured it
+		held = math.MaxInt64
+	}
 	return &protocol.StartingHolder{
-		StartLimits:    s.limits,
-		BlocksWaiter:   s.blocksWaiter,
-		Revoked:        s.hold.RevokeTime != nil,
-		ExceedsMaxHold: exceedsMaxHold,
-		Now:            now,
-		Resumed:        resumed,
-		FirstGranted:   cmp.Or(request.FromJob(s.job).FirstGranted, resumed),
-		ShowsWork:      podstart.ShowsWork(s.job),
-		Watched:        notes.Start,
-		TroubleAge:     in.clock.Since(notes.TroubleSince),
-		Pods:           notes.Pods,
-		PodsAge:        in.clock.Since(notes.ReadAt),
+		StartLimits:  s.limits,
+		BlocksWaiter: s.blocksWaiter,
+		Revoked:      s.hold.RevokeTime != nil,
+		Held:         held,
+		Now:          now,
+		Resumed:      resumed,
+		FirstGranted: cmp.Or(request.FromJob(s.job).FirstGranted, resumed),
+		ShowsWork:    podstart.ShowsWork(s.job),
+		Pods:         notes.Pods,
+		PodsAge:      in.clock.Since(notes.ReadAt),
 	}
 }
 
-// readStartingPods reads a holder's whole Job and its pods from the API server. The Job is nil if it is gone.
-func readStartingPods(ctx context.Context, in *reader, h v1alpha1.Hold) (*batchv1.Job, *protocol.StartingPods, error) {
-	job, err := liveJob(ctx, in.live, h.Ref, in.key.Namespace)
+// readJobAndPods reads a holder's whole Job and its pods from the API server. The Job is nil if it is gone.
+func readJobAndPods(ctx context.Context, live client.Reader, h v1alpha1.Hold, lockNamespace string) (*batchv1.Job, []corev1.Pod, error) {
+	job, err := liveJob(ctx, live, h.Ref, lockNamespace)
 	if job == nil {
 		return nil, nil, err
 	}
-	pods, err := listPods(ctx, in.live, job.Namespace, h.Ref.UID, fields.Everything(), 0)
+	pods, err := listPods(ctx, live, job.Namespace, h.Ref.UID, fields.Everything(), 0)
 	if err != nil {
 		return nil, nil, err
 	}
-	return job, new(podstart.OfJob(job, pods)), nil
+	return job, pods, nil
 }

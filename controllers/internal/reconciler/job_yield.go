@@ -127,17 +127,20 @@ func (r *startReader) judgeHolder(ctx context.Context, in *reader, lock lockSnap
 
 // markYield returns the operations that record in a requeued Job whether it has yielded, and with which verdict.
 func markYield(job *batchv1.Job, yield jobYield) objects.JobPatch {
-	var waitStart, firstGranted, outdated string
+	var waitStart, firstGranted, cause, outdated string
 	if yield.Yield() != protocol.NoYield {
 		waitStart = waitStartOf(job)
 		firstGranted = yield.firstGranted.UTC().Format(time.RFC3339)
 	}
 	if yield.Answer == protocol.FailAsOutdated {
 		outdated = yield.Why
+	} else {
+		cause = yield.Why
 	}
 	return slices.Concat(
 		objects.ReplaceAnnotation(job, v1alpha1.YieldedAnnotation, waitStart),
 		objects.ReplaceAnnotation(job, v1alpha1.FirstGrantedAnnotation, firstGranted),
+		objects.ReplaceAnnotation(job, v1alpha1.YieldCauseAnnotation, cause),
 		objects.ReplaceAnnotation(job, v1alpha1.OutdatedAnnotation, outdated))
 }
 
@@ -147,10 +150,14 @@ func waitStartOf(job *batchv1.Job) string {
 }
 
 // moveRunsBack moves the waiting runs of a yielding holder's CronJob to the end of the queue, by marking the newest
-// (see protocol.Move). A rejection does not keep the holder from yielding.
+// (see protocol.Move). It first fails those that are outdated with the holder. A rejection does not keep the holder from
+// yielding.
 func (w *jobWriter) moveRunsBack(ctx context.Context, d *decision, holder *batchv1.Job, h v1alpha1.Hold) error {
 	if _, yields := d.Starts.Yields[h.Owner]; !yields {
 		return nil
+	}
+	if err := w.failBacklog(ctx, d, holder, d.Starts.Yields[h.Owner].StartVerdict); err != nil {
+		return err
 	}
 	entry, found := w.index.NewestRun(d.Key, protocol.CronJobKey(holder))
 	if !found || entry.UID == holder.UID {

@@ -20,23 +20,37 @@ const (
 	rejectedPod     obstacle = "rejected"
 	slowInit        obstacle = "init container"
 	schedulingGates obstacle = "scheduling gates"
+	noNode          obstacle = "Unschedulable"
 )
 
-// keepPending reports the request's obstacle as a kubelet would, until the pod is deleted or the obstacle is removed.
-func (r *request) keepPending(p *pod) {
+// keepPending reports an obstacle as the scheduler or a kubelet would, until the pod is deleted or started. The obstacle
+// replaces any earlier one.
+func (p *pod) keepPending(o obstacle) {
 	p.edit("kubelet", func(stored *corev1.Pod) {
-		stored.Status.Phase = corev1.PodPending
-		switch r.obstacle {
+		status, now := &stored.Status, metav1.Now().Rfc3339Copy()
+		unscheduled := corev1.PodCondition{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable, LastTransitionTime: now}
+		status.Phase, status.ContainerStatuses, stored.Spec.SchedulingGates = corev1.PodPending, nil, nil
+		if len(status.Conditions) > 0 && status.Conditions[0].Status == corev1.ConditionFalse {
+			status.Conditions[0] = corev1.PodCondition{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, LastTransitionTime: now}
+		}
+		if len(status.InitContainerStatuses) > 0 {
+			status.InitContainerStatuses[0].State = corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{FinishedAt: now}}
+		}
+		switch o {
 		case slowInit:
-			stored.Status.InitContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
+			status.InitContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
 		case schedulingGates:
 			stored.Spec.SchedulingGates = []corev1.PodSchedulingGate{{Name: "quota"}}
+			unscheduled.Reason = corev1.PodReasonSchedulingGated
+			fallthrough
+		case noNode:
+			status.Conditions = []corev1.PodCondition{unscheduled}
 		default:
-			waiting := &corev1.ContainerStateWaiting{Reason: string(r.obstacle)}
-			stored.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: waiting}}}
+			waiting := &corev1.ContainerStateWaiting{Reason: string(o)}
+			status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: waiting}}}
 		}
 	})
-	w := r.cluster.world
+	w := p.cluster.world
 	p.onDelete = func() {
 		w.after(w.randomDuration(2*time.Second), nil, func() {
 			p.edit("kubelet", func(stored *corev1.Pod) {
@@ -54,10 +68,28 @@ func (r *request) removeObstacle() {
 	r.controller.rejectsPods = false
 	r.controller.syncAt(r.cluster.world.now + time.Second)
 	for _, p := range r.controller.pods {
-		if p.stored != nil && p.stored.Status.Phase == corev1.PodPending && p.stored.DeletionTimestamp == nil {
-			p.edit("kubelet", func(stored *corev1.Pod) { stored.Status = corev1.PodStatus{Phase: corev1.PodRunning} })
-			r.runPod(p)
-		}
+		r.startAfter(p, nil)
+	}
+}
+
+// delay is an obstacle that ends by itself.
+type delay struct {
+	obstacle obstacle
+	lasts    time.Duration
+}
+
+// startAfter starts a pending pod after some delays, unless it is deleted first.
+func (r *request) startAfter(p *pod, delays []delay) {
+	switch {
+	case p.stored == nil || p.stored.Status.Phase != corev1.PodPending || p.stored.DeletionTimestamp != nil:
+	case len(delays) > 0:
+		p.keepPending(delays[0].obstacle)
+		r.cluster.world.after(delays[0].lasts, nil, func() { r.startAfter(p, delays[1:]) })
+	default:
+		p.edit("kubelet", func(stored *corev1.Pod) {
+			stored.Spec.SchedulingGates, stored.Status = nil, corev1.PodStatus{Phase: corev1.PodRunning}
+		})
+		r.startWork(p)
 	}
 }
 

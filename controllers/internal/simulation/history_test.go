@@ -346,7 +346,7 @@ func TestHistory_RepairedHolder(t *testing.T) {
 		cron := w.local.createCronJob("poll", "a")
 		run := w.local.submit(request{kind: job, locks: "a", cronJob: cron, scheduledTime: time.Now().Unix(), obstacle: badImage})
 		w.local.editCronJob(cron, changeImage)
-		w.within(5*time.Minute, "the run fails", run.ended)
+		w.within(11*time.Minute, "the run fails", run.ended)
 		w.runFor(3 * time.Minute)
 		h := w.storedHistory(histories)
 		if len(h.Turns) == 0 || h.Turns[0].Outcome != v1alpha1.OutcomeOutdated {

@@ -112,12 +112,20 @@ func (r *request) runJob() {
 	}
 }
 
-// runPod starts the work of a new pod.
+// runPod starts a new pod, if it can start.
 func (r *request) runPod(p *pod) {
-	if r.obstacle != "" {
-		r.keepPending(p)
-		return
+	switch {
+	case r.obstacle != "":
+		p.keepPending(r.obstacle)
+	case r.podDelays != nil:
+		p.keepPending(slowPull)
+		r.startAfter(p, r.podDelays())
+	default:
+		r.startWork(p)
 	}
+}
+
+func (r *request) startWork(p *pod) {
 	w, annotations := r.cluster.world, p.stored.Annotations
 	work := w.begin(r, must(strconv.ParseInt(annotations[v1alpha1.TokenAnnotation], 10, 64)), annotations[v1alpha1.SlotAnnotation])
 	c := container{duration: r.duration, stopCode: 143, sidecarStop: r.sidecarStop, exited: func() { w.end(work) }}

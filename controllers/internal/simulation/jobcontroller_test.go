@@ -36,6 +36,30 @@ type jobController struct {
 	rejectsPods bool
 	// retryAt is the end of the backoff after a pod failure, and dueAt the time of a sync without an event.
 	retryAt, dueAt time.Duration
+	pace           podPace
+	// admitAt is when admission stops rejecting the next pod, or zero before the first attempt to create it.
+	admitAt time.Duration
+}
+
+// podPace delays the creation of a Job's pods.
+type podPace struct {
+	// backoff replaces podFailureBackoff. Kubernetes doubles that with each failure.
+	backoff time.Duration
+	// rejection returns for how long admission rejects a new pod. It can be nil.
+	rejection func() time.Duration
+}
+
+// admits reports whether admission accepts a pod now. Otherwise it schedules the next attempt.
+func (jc *jobController) admits() bool {
+	if jc.admitAt == 0 && jc.pace.rejection != nil {
+		jc.admitAt = jc.world.now + jc.pace.rejection()
+	}
+	if jc.world.now < jc.admitAt {
+		jc.syncAt(jc.admitAt)
+		return false
+	}
+	jc.admitAt = 0
+	return true
 }
 
 const (

@@ -80,7 +80,7 @@ func (s *jobSync) countPods() {
 			}
 			fallthrough
 		default:
-			s.retryAt = s.world.now + podFailureBackoff
+			s.retryAt = s.world.now + cmp.Or(s.pace.backoff, podFailureBackoff)
 		}
 	}
 	if isIndexed(s.job) {
@@ -92,7 +92,8 @@ func (s *jobSync) countPods() {
 func (s *jobSync) actionFor(p *corev1.Pod) batchv1.PodFailurePolicyAction {
 	for _, rule := range ptr.Deref(s.job.Spec.PodFailurePolicy, batchv1.PodFailurePolicy{}).Rules {
 		code := exitCodeOf(p)
-		if rule.OnExitCodes != nil && code != 0 && !slices.Contains(rule.OnExitCodes.Values, code) || rule.OnExitCodes == nil && len(p.Status.Conditions) > 0 {
+		disrupted := slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.DisruptionTarget })
+		if rule.OnExitCodes != nil && code != 0 && !slices.Contains(rule.OnExitCodes.Values, code) || rule.OnExitCodes == nil && disrupted {
 			return rule.Action
 		}
 	}
@@ -158,6 +159,9 @@ func (s *jobSync) managePods() {
 	missing := want - len(s.active) - int(s.terminating)
 	if missing > 0 && s.world.now < s.retryAt && s.job.Spec.BackoffLimitPerIndex == nil {
 		s.syncAt(s.retryAt)
+		return
+	}
+	if missing > 0 && !s.admits() {
 		return
 	}
 	for index := 0; missing > 0 && (!isIndexed(s.job) || index < int(*s.job.Spec.Completions)); index++ {

@@ -80,7 +80,8 @@ func exitCodeOf(p *corev1.Pod) int32 {
 }
 
 func exitedWith(code int32) []corev1.ContainerStatus {
-	return []corev1.ContainerStatus{{Name: "main", State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: code}}}}
+	exit := &corev1.ContainerStateTerminated{ExitCode: code, FinishedAt: metav1.Now().Rfc3339Copy()}
+	return []corev1.ContainerStatus{{Name: "main", State: corev1.ContainerState{Terminated: exit}}}
 }
 
 func phaseAfter(code int32) corev1.PodPhase {

@@ -16,9 +16,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// repairTime bounds, together with the start timeout, how long one broken run keeps its lock after its CronJob was
-// corrected, as docs/concepts/guarantees.md states.
-const repairTime = 12 * time.Minute
+// maxBackoff is the time for which DistLock allows the Job controller to delay the replacement of a lost pod.
+const maxBackoff = 10 * time.Minute
 
 // schedule models a CronJob and the CronJob controller.
 type schedule struct {
@@ -119,7 +118,71 @@ func (w *world) disturb(runs []*request) {
 	}
 }
 
-// Once its manifest is correct, each CronJob runs again without any other command.
+// If a CronJob's runs start each pod within the start timeout, DistLock neither fails nor requeues any of them, whatever
+// is deployed meanwhile.
+func TestRandomSchedules_NoHarmToRunsThatStart(t *testing.T) {
+	forSeeds(t, func(w *world) {
+		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 0, 30, 150)), MaxHoldPolicy: pick(w, "", v1alpha1.MaxHoldFail)}
+		s.Capacity = new(pick[int32](w, 1, 1, 2))
+		timeout := protocol.StartTimeout(s, true)
+		run := w.withDelays(s, request{locks: w.withRandomLocks(s), duration: pick(w, time.Second, time.Second, timeout+time.Minute)})
+		c := w.local.startSchedule("cron", run, pick(w, 1, 1, 3), timeout/2)
+		w.delayRate = pick(w, 0, 0, 0.05)
+		for range 2 + w.rand.IntN(5) {
+			w.runFor(w.randomDuration(pick(w, 20*time.Second, timeout)))
+			disturb := func() { w.disturb(c.runs) }
+			pick(w, c.deploy, c.deploy, disturb, disturb, func() { w.local.submit(request{kind: job, locks: run.locks}) })()
+		}
+		w.delayRate = 0
+		c.stopped = true
+		w.within(24*time.Hour, "all runs end", func() bool { return c.active() == 0 })
+		w.settle()
+		for _, r := range c.runs {
+			if yielded := r.storedJob().Annotations[v1alpha1.FirstGrantedAnnotation] != ""; yielded || r.outcome != succeeded {
+				w.failf("%s has ended as %s; yielded: %t", r.name, r.outcome, yielded)
+			}
+		}
+		for _, version := range w.local.history {
+			l, isLock := version.Object.(*v1alpha1.DistLock)
+			if isLock && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.RevokeTime != nil }) {
+				w.failf("a hold was revoked: %+v", l.Status.Holders)
+			}
+		}
+	})
+}
+
+// withDelays returns a run that meets every kind of fault, each for less than the lock's start timeout. The time of init
+// containers, of the Job controller's backoff and, by default, of the wait for a node can be longer.
+func (w *world) withDelays(s spec, run request) request {
+	timeout := protocol.StartTimeout(s, true)
+	inTime := func() time.Duration {
+		longest := timeout - 5*time.Second // the Job controller needs the rest
+		return pick(w, 0, w.randomDuration(longest), longest)
+	}
+	run.jobShape = jobShape{completions: pick[int32](w, 1, 2, 3), parallelism: pick[int32](w, 1, 1, 2), backoffLimit: 20, failures: pick(w, 0, 0, 1)}
+	switch pick(w, "", "Ignore rule", "long backoff") {
+	case "Ignore rule":
+		run.ignoresDisruptions = true
+	case "long backoff":
+		run.pace.backoff = w.randomDuration(maxBackoff - 10*time.Second)
+	}
+	if w.chance(0.4) {
+		run.pace.rejection = inTime
+	}
+	run.podDelays = func() (delays []delay) {
+		if s.StartTimeoutSeconds == nil && w.chance(0.3) {
+			delays = append(delays, delay{noNode, w.randomDuration(2 * timeout)})
+		}
+		if w.chance(0.2) {
+			return append(delays, delay{slowInit, w.randomDuration(2 * timeout)}, delay{badImage, inTime()})
+		}
+		return append(delays, delay{pick(w, badImage, missingSecret, slowPull, noNode), inTime()})
+	}
+	return run
+}
+
+// Once its manifest is correct, each CronJob runs again without any other command. As docs/concepts/guarantees.md
+// states, that takes one start timeout for each broken pod spec, however many runs have it.
 func TestRandomSchedules_CorrectedCronJobRunsAgain(t *testing.T) {
 	forSeeds(t, func(w *world) {
 		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 0, 10, 60, 150)), MaxHoldSeconds: nonZero(pick[int32](w, 0, 0, 0, 100, 400))}
@@ -128,16 +191,20 @@ func TestRandomSchedules_CorrectedCronJobRunsAgain(t *testing.T) {
 		healthy := request{locks: w.withRandomLocks(s), jobShape: jobShape{backoffLimit: 6, ignoresDisruptions: w.chance(0.3)}}
 		var schedules []*schedule
 		for _, name := range pick(w, []string{"x"}, []string{"x"}, []string{"x", "y"}) {
-			schedules = append(schedules, w.local.startSchedule(name, w.withMistake(healthy), pick(w, 1, 1, 3), 2*time.Minute))
+			c := w.local.startSchedule(name, w.withMistake(s, healthy), pick(w, 1, 1, 3, 10), 2*time.Minute)
+			c.runs = append(c.runs, w.local.submitRuns(w.rand.IntN(c.maxActive), c.next)...)
+			schedules = append(schedules, c)
 		}
 		w.delayRate = pick(w, 0, 0, 0.05)
 		w.lossRate = pick(w, 0, 0, 0.02)
 		for range w.rand.IntN(5) {
 			w.runFor(w.randomDuration(pick(w, 20*time.Second, 4*time.Minute)))
 			victim := pick(w, schedules...)
-			switch pick(w, "disturb", "disturb", "waiter", "delete", "unblock") {
+			switch pick(w, "disturb", "disturb", "deploy", "waiter", "delete", "unblock") {
 			case "disturb":
 				w.disturb(victim.runs)
+			case "deploy":
+				victim.deploy()
 			case "waiter":
 				w.local.submit(request{kind: job, locks: healthy.locks})
 			case "delete":
@@ -149,16 +216,15 @@ func TestRandomSchedules_CorrectedCronJobRunsAgain(t *testing.T) {
 		w.delayRate = 0
 		w.lossRate = 0
 
-		backlog := 0
+		bound := 4 * time.Minute // an ungrantable request fails, and the next run is due
 		for _, c := range schedules {
+			bound += c.repairTime(protocol.StartTimeout(s, true))
 			c.apply(healthy)
-			backlog += c.active()
 		}
-		perRun := protocol.StartTimeout(s, true) + repairTime
 		hasRunAgain := func(c *schedule) bool {
 			return slices.ContainsFunc(c.runs, func(r *request) bool { return r.cronJob == c.cron && r.started() })
 		}
-		w.within(time.Duration(backlog)*perRun+3*time.Minute, "each CronJob runs again", func() bool {
+		w.within(bound, "each CronJob runs again", func() bool {
 			return !slices.ContainsFunc(schedules, func(c *schedule) bool { return !hasRunAgain(c) })
 		})
 		for _, c := range schedules {
@@ -168,8 +234,28 @@ func TestRandomSchedules_CorrectedCronJobRunsAgain(t *testing.T) {
 	})
 }
 
+// repairTime returns for how long the unfinished runs can keep the lock after a correction.
+func (s *schedule) repairTime(timeout time.Duration) (total time.Duration) {
+	byPodSpec := map[string]time.Duration{}
+	for _, r := range s.runs {
+		if r.ended() {
+			continue
+		}
+		allowed := timeout + yieldTime
+		if slices.ContainsFunc(r.controller.pods, func(p *pod) bool { return !p.discarded && (!p.mayRun() || p.stored.DeletionTimestamp != nil) }) {
+			allowed += maxBackoff
+		}
+		image := r.cronJob.Spec.JobTemplate.Spec.Template.Spec.Containers[0].Image
+		byPodSpec[image] = max(byPodSpec[image], allowed)
+	}
+	for _, allowed := range byPodSpec {
+		total += allowed
+	}
+	return total
+}
+
 // withMistake returns a request that never starts.
-func (w *world) withMistake(r request) request {
+func (w *world) withMistake(s spec, r request) request {
 	mistake := pick(w, "pod", "pod", "pod", "lock", "permits", "once")
 	switch {
 	case mistake == "lock":
@@ -178,6 +264,8 @@ func (w *world) withMistake(r request) request {
 		r.permits = 3
 	case mistake == "once" && !protocol.IsMultiLock(r.locks):
 		r.once = "work"
+	case s.StartTimeoutSeconds != nil:
+		r.obstacle = pick(w, badImage, missingSecret, rejectedPod, noNode, slowPull)
 	default:
 		r.obstacle = pick(w, badImage, missingSecret, rejectedPod)
 	}
@@ -203,7 +291,7 @@ func (w *world) workThenLosePod(r *request) {
 }
 
 // Obstacles come and go, and deploys change the pod spec. A run fails as outdated only if it has been unable to start
-// for long enough, and still is.
+// for the start timeout, and still is.
 func TestRandomSchedules_NoRunFailsThatCouldStart(t *testing.T) {
 	forSeeds(t, func(w *world) {
 		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 20, 60, 150))}
@@ -229,15 +317,13 @@ func TestRandomSchedules_NoRunFailsThatCouldStart(t *testing.T) {
 		c.stopped = true
 		w.settle()
 
-		mustLast, counts := map[obstacle]time.Duration{
-			badImage: min(timeout, time.Minute), missingSecret: min(timeout, time.Minute), rejectedPod: timeout,
-		}[run.obstacle]
+		counts := slices.Contains([]obstacle{badImage, missingSecret, rejectedPod}, run.obstacle) || (run.obstacle == slowPull && s.StartTimeoutSeconds != nil)
 		for _, r := range c.runs {
 			if r.outcome != v1alpha1.ReasonOutdated {
 				continue
 			}
 			failed := jobstate.Decision(r.storedJob()).LastTransitionTime.Add(time.Second) // it is truncated
-			if !counts || failed.Sub(began) < mustLast || failed.Sub(cleared) > yieldTime {
+			if !counts || failed.Sub(began) < timeout || failed.Sub(cleared) > yieldTime {
 				w.failf("%s has failed as outdated after %s, and its obstacle %q lasted %s", r.name, failed.Sub(began), run.obstacle, cleared.Sub(began))
 			}
 		}
@@ -252,8 +338,8 @@ func TestRepair_LoneCronJob(t *testing.T) {
 		notBefore, within time.Duration
 		message           string
 	}{
-		"image":        {request{locks: "a", obstacle: badImage}, time.Minute, 80 * time.Second, "ImagePullBackOff"},
-		"FailJob rule": {request{locks: "a", obstacle: missingSecret, jobShape: jobShape{failsOnExitCode: true}}, time.Minute, 80 * time.Second, ""},
+		"image":        {request{locks: "a", obstacle: badImage}, 10 * time.Minute, 10*time.Minute + 10*time.Second, "ImagePullBackOff"},
+		"FailJob rule": {request{locks: "a", obstacle: missingSecret, jobShape: jobShape{failsOnExitCode: true}}, 10 * time.Minute, 10*time.Minute + 10*time.Second, ""},
 		"rejected pod": {request{locks: "a", obstacle: rejectedPod}, 10 * time.Minute, 11 * time.Minute, "no pod was created"},
 		"lock name":    {request{locks: "typo"}, time.Minute, 65 * time.Second, "does not exist"},
 		"one of two":   {request{locks: "a,typo"}, time.Minute, 65 * time.Second, "does not exist"},
@@ -315,16 +401,70 @@ func TestRepair_FarBackInQueue(t *testing.T) {
 	})
 }
 
-// While a corrected backlog drains, a waiter is delayed by one broken run, and not by all of them.
-func TestRepair_BacklogLetsWaiterPass(t *testing.T) {
+// The waiting runs with the pod spec of an outdated holder fail with it, and never get a pod. Those with another pod spec
+// and manual runs get their turn. That also holds if the lock's limit fails the holder, and across a restart.
+func TestRepair_BacklogFailsWithHolder(t *testing.T) {
+	for _, s := range []spec{{}, {MaxHoldSeconds: new(int32(600)), MaxHoldPolicy: v1alpha1.MaxHoldFail}} {
+		scenario(t, func(w *world) {
+			w.withLocks(s, "a")
+			cron := w.local.createCronJob("cron", "a")
+			runs := w.local.submitRuns(40, request{locks: "a", cronJob: cron, obstacle: badImage})
+			spared := []*request{
+				w.local.submit(request{kind: job, locks: "a", cronJob: cron, manual: true}),
+				w.local.submit(request{kind: job, locks: "a", cronJob: w.local.createCronJob("other", "a")}),
+				w.local.submit(request{kind: job, locks: "a", cronJob: w.local.editCronJob(cron, changeImage)}),
+			}
+			w.within(10*time.Minute, "a waiting run fails", func() bool { return jobstate.Decision(runs[1].storedJob()) != nil })
+			w.local.replaceControllers()
+			w.runFor(time.Minute)
+			for _, r := range runs[1:] {
+				w.within(0, r.name+" has failed with the holder", func() bool {
+					return r.failedWith(v1alpha1.ReasonOutdated, "ImagePullBackOff") && len(r.controller.pods) == 0
+				})
+			}
+			for _, r := range spared {
+				w.within(time.Minute, r.name+" succeeds", func() bool { return r.outcome == succeeded })
+			}
+		})
+	}
+}
+
+// No correction fails a manual run, so the scheduled runs do not move back with one.
+func TestYield_ManualRunLetsScheduledRunPass(t *testing.T) {
 	scenario(t, func(w *world) {
-		w.withLocks(spec{}, "a")
+		w.withLocks(withStartTimeout(60), "a")
 		cron := w.local.createCronJob("cron", "a")
-		runs := w.local.submitRuns(6, request{locks: "a", cronJob: cron, obstacle: badImage})
+		w.local.submitRuns(1, request{locks: "a", cronJob: cron, manual: true, obstacle: badImage})
+		corrected := w.local.submit(request{kind: job, locks: "a", cronJob: w.local.editCronJob(cron, changeImage)})
+		w.within(time.Minute+yieldTime, "the corrected run starts", corrected.started)
+		w.removeObstacles()
+	})
+}
+
+// Work under an earlier hold does not keep a stuck Job from yielding.
+func TestYield_AfterWorkUnderEarlierHold(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(withStartTimeout(60), "a")
+		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Second, jobShape: jobShape{completions: 2}})
+		holder.obstacle = badImage
 		healthy := w.local.submit(request{kind: job, locks: "a"})
+		w.staysWaiting(2*time.Minute, healthy)
+		w.local.revoke("a")
+		w.within(time.Minute, "it holds the lock again", func() bool { return healthy.ended() && w.local.holds(holder) })
+		w.within(time.Minute+yieldTime, "the next Job starts", w.local.submit(request{kind: job, locks: "a"}).started)
+		w.removeObstacles()
+	})
+}
+
+// A run gets the whole start timeout after its pod's scheduling gates are removed.
+func TestRepair_NotRightAfterGates(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(withStartTimeout(60), "a")
+		cron := w.local.createCronJob("cron", "a")
+		delays := func() []delay { return []delay{{schedulingGates, 5 * time.Minute}, {slowPull, 55 * time.Second}} }
+		run := w.local.submit(request{kind: job, locks: "a", cronJob: cron, podDelays: delays})
 		w.local.editCronJob(cron, changeImage)
-		w.within(time.Minute+yieldTime, "the healthy Job starts", healthy.started)
-		w.within(6*time.Minute, "the last run fails", func() bool { return runs[5].outcome == v1alpha1.ReasonOutdated })
+		w.within(7*time.Minute, "the run succeeds", func() bool { return run.outcome == succeeded })
 	})
 }
 
@@ -415,7 +555,8 @@ func TestYield_StrictOrderOnOtherLock(t *testing.T) {
 	})
 }
 
-// A new replica lets a Job with an Ignore rule yield if it has never had a pod.
+// A new replica lets a Job with an Ignore rule yield if it has never had a pod. It counts the start timeout again, because
+// such a Job can have lost a pod a moment ago without any trace.
 func TestYield_IgnoreRuleAfterRestart(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(withStartTimeout(60), "a")
@@ -423,7 +564,8 @@ func TestYield_IgnoreRuleAfterRestart(t *testing.T) {
 		healthy := w.local.submit(request{kind: job, locks: "a"})
 		w.runFor(30 * time.Second)
 		w.local.replaceControllers()
-		w.within(30*time.Second+yieldTime, "the healthy Job starts", healthy.started)
+		w.staysWaiting(55*time.Second, healthy)
+		w.within(yieldTime, "the healthy Job starts", healthy.started)
 		w.removeObstacles()
 	})
 }
@@ -452,7 +594,7 @@ func TestRepair_BusySemaphore(t *testing.T) {
 		cron := w.local.createCronJob("cron", "a")
 		run := w.local.submitRuns(1, request{locks: "a", cronJob: cron, obstacle: badImage})[0]
 		w.local.editCronJob(cron, changeImage)
-		w.runFor(55 * time.Second)
+		w.runFor(protocol.DefaultStartTimeout - 4*time.Second)
 		w.slowWrites = true
 		w.extraDelay = func(*connection, client.Object) time.Duration { return 20 * time.Millisecond }
 		for end := w.now + 7*time.Second; w.now < end && !run.ended(); w.runFor(w.randomDuration(500 * time.Millisecond)) {
@@ -469,7 +611,7 @@ func TestRepair_OrphanedRun(t *testing.T) {
 		cron := w.local.createCronJob("cron", "a")
 		run := w.local.submitRuns(1, request{locks: "a", cronJob: cron, obstacle: badImage})[0]
 		w.local.editCronJob(cron, changeImage)
-		w.within(2*time.Minute, "the run is requeued", run.wasRevoked)
+		w.within(11*time.Minute, "the run is requeued", run.wasRevoked)
 		run.editJob(func(j *batchv1.Job) { j.OwnerReferences = nil })
 		w.runFor(time.Minute)
 		w.removeObstacles()

@@ -52,8 +52,11 @@ type request struct {
 	lostPod      bool  // the eviction has begun
 
 	cronJob         *batchv1.CronJob // the version that has scheduled this run
+	manual          bool             // cronJob owns it, but has not scheduled it
 	failsIfOutdated bool
 	obstacle        obstacle
+	podDelays       func() []delay // returns the delays of a new pod; it can be nil
+	pace            podPace
 
 	podName    string // makes a claim the startup claim of a new pod
 	unprobed   bool   // that pod has no readiness probe
@@ -93,7 +96,7 @@ func (c *cluster) submit(r request) *request {
 	switch r.kind {
 	case job:
 		r.object = must(c.create(r.name, r.asJob()))
-		r.controller = &jobController{cluster: c, job: r.object.(*batchv1.Job), run: r.runPod, rejectsPods: r.obstacle == rejectedPod}
+		r.controller = &jobController{cluster: c, job: r.object.(*batchv1.Job), run: r.runPod, rejectsPods: r.obstacle == rejectedPod, pace: r.pace}
 		w.spawn(nil, r.runJob)
 	case claim:
 		if r.podName != "" {
@@ -168,7 +171,7 @@ func (r *request) asJob() *batchv1.Job {
 	if r.failsIfOutdated {
 		j.Annotations[v1alpha1.IfOutdatedAnnotation] = v1alpha1.FailIfOutdated
 	}
-	if r.scheduledTime != 0 || r.scheduled || r.cronJob != nil {
+	if r.scheduledTime != 0 || r.scheduled || (r.cronJob != nil && !r.manual) {
 		j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = time.Unix(r.scheduledTime, 0).UTC().Format(time.RFC3339)
 	}
 	return j

@@ -229,7 +229,7 @@ func TestYield_CorrectedCronJob(t *testing.T) {
 					cron = w.local.editCronJob(cron, changeImage)
 				})
 				for _, r := range runs {
-					w.within(2*time.Minute, r.name+" has failed", func() bool { return r.outcome == v1alpha1.ReasonOutdated })
+					w.within(11*time.Minute, r.name+" has failed", func() bool { return r.outcome == v1alpha1.ReasonOutdated })
 				}
 				w.local.start(request{kind: job, locks: "a", cronJob: cron})
 			})
@@ -261,7 +261,7 @@ func TestYield_AtShorterMaxHold(t *testing.T) {
 				healthy := w.local.submit(request{kind: job, locks: "a"})
 				w.within(time.Duration(seconds)*time.Second+yieldTime, "the healthy Job starts", healthy.started)
 				w.local.editCronJob(cron, changeImage)
-				w.within(6*time.Minute, "the backlog fails", func() bool { return runs[3].outcome == v1alpha1.ReasonOutdated })
+				w.within(time.Duration(seconds)*time.Second+yieldTime, "the backlog fails", func() bool { return runs[3].outcome == v1alpha1.ReasonOutdated })
 			})
 		}
 	}

@@ -13,10 +13,11 @@ import (
 // HolderNotes is what this process has observed of the Job behind one hold. The times are on its own clock, and are
 // zero if they do not apply.
 type HolderNotes struct {
-	// Start is what the watches have shown. Its Trouble began at TroubleSince, and is that of FailingPod if a pod has it.
-	Start        protocol.WatchedStart
-	TroubleSince time.Time
-	FailingPod   types.UID
+	// Since, Restarted and MayHaveWorked are as in podstart.Watched, but on the replica's clock.
+	Since, Restarted time.Time
+	MayHaveWorked    bool
+	// HeldBack reports whether the Job had a pod with scheduling gates, or a parallelism of zero.
+	HeldBack bool
 	// Active is the Job's last status.active. MustMarkLostPod is true from when that fell until the Job records it.
 	Active          int32
 	MustMarkLostPod bool

@@ -213,11 +213,11 @@ spec:
                 x-kubernetes-list-type: set
               startTimeoutSeconds:
                 description: |-
-                  How long a Job can block waiters without starting a regular container, in seconds, from 0 to
-                  86400 (one day). Its hold is then revoked, unless an init container is running or its pod has
-                  scheduling gates. If this is unset, only the scheduled runs of CronJobs yield: they are
-                  requeued after ten minutes if an image cannot be pulled, a container's configuration is
-                  invalid, or the pod is rejected. Zero means that no Job yields.
+                  How long a holder's Job can be unable to start a container before it is stuck, in seconds,
+                  from 0 to 86400 (one day). A stuck scheduled run fails if its CronJob has another pod spec.
+                  Otherwise a stuck Job lets waiters pass, unless it may have done work. If this is unset, the
+                  time is ten minutes, and applies only to scheduled runs whose pod is rejected, or has an image
+                  or configuration error. Zero means that no Job is ever stuck.
                 format: int32
                 maximum: 86400
                 minimum: 0

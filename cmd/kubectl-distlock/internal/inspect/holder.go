@@ -54,7 +54,7 @@ func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
 			c.Warn("the state of %s is unknown: %v", name, err)
 			continue
 		}
-		blocker = u.WithWaitingPods(blocker)
+		blocker = c.withForecast(ctx, u, holder, u.WithWaitingPods(blocker))
 		awaited, outlook := explainHold(holder, blocker)
 		r.WaitingFor[h.Owner] = cmp.Or(attribution.Person(u.Attribution(h.Owner, h.Ref)), name) + awaited
 		r.Outlook[h.Owner] = outlook

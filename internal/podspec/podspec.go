@@ -1,4 +1,5 @@
-package objects
+// Package podspec compares the pod spec of a scheduled run with that of its CronJob. It does no I/O.
+package podspec
 
 import (
 	"encoding/json"
@@ -17,16 +18,16 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// podSpecDigestOf returns the digest of a scheduled run's pod spec, and "" for any other Job. A stripped Job has no
+// DigestOf returns the digest of a scheduled run's pod spec, and "" for any other Job. A stripped Job has no
 // containers, and keeps the digest as the resourceVersion of its pod template.
-func podSpecDigestOf(job *batchv1.Job) string {
+func DigestOf(job *batchv1.Job) string {
 	switch {
 	case !request.IsScheduledRun(job):
 		return ""
 	case len(job.Spec.Template.Spec.Containers) == 0:
 		return job.Spec.Template.ResourceVersion
 	}
-	return shared(digest(&job.Spec.Template.Spec))
+	return digest(&job.Spec.Template.Spec)
 }
 
 func digest(spec *corev1.PodSpec) string {
@@ -38,7 +39,7 @@ func digest(spec *corev1.PodSpec) string {
 
 // MayBeOutdated reports whether a scheduled run, which may be stripped, differs from a CronJob that has ever been edited.
 func MayBeOutdated(run *batchv1.Job, cron *batchv1.CronJob) bool {
-	return cron.Generation > 1 && podSpecDigestOf(run) != digest(&cron.Spec.JobTemplate.Spec.Template.Spec)
+	return cron.Generation > 1 && DigestOf(run) != digest(&cron.Spec.JobTemplate.Spec.Template.Spec)
 }
 
 // cronJobLag is how long after an edit the CronJob controller can still create a run from the previous version.
