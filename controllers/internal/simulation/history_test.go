@@ -422,3 +422,20 @@ func TestHistory_OtherLockWasInTheWay(t *testing.T) {
 		})
 	}
 }
+
+// A run that holds the lock is counted as running only once its pod is.
+func TestHistory_PendingRun(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		run := w.local.submit(request{
+			kind: job, locks: "a", cronJob: w.local.createCronJob("poll", "a"), scheduledTime: time.Now().Unix(), obstacle: noNode, duration: time.Minute,
+		})
+		for _, want := range []string{"1 is pending.", "1 is running."} {
+			w.runFor(10 * time.Second)
+			if summary, _ := w.local.summarize(&sharedStore{objects: store{}}, time.Hour, "poll"); !strings.Contains(summary, want) {
+				w.failf("the summary lacks %q: %s", want, summary)
+			}
+			run.removeObstacle()
+		}
+	})
+}

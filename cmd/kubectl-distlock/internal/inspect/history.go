@@ -7,9 +7,11 @@ import (
 	"strings"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -17,7 +19,9 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // ShownEvents is the number of recent events that describe and the web UI show.
@@ -48,8 +52,24 @@ func (c Client) Timeline(ctx context.Context, u *diagnosis.Usage, since time.Dur
 	history, historyErr := c.History(ctx, u.Lock)
 	events, eventsErr := c.Events(ctx, u.Lock)
 	now := time.Now()
-	t := timeline.Build(timeline.Sources{Usage: u, History: history, Events: events}, now.Add(-since), now)
+	t := timeline.Build(timeline.Sources{Usage: u, History: history, Events: events, Pending: c.pendingRuns(ctx, u)}, now.Add(-since), now)
 	return t, events, cmp.Or(historyErr, c.tolerate("events", eventsErr))
+}
+
+// pendingRuns returns the scheduled runs that hold a lock and have no running pod. If the pods of a run can't be read, it
+// is included for having no ready one.
+func (c Client) pendingRuns(ctx context.Context, u *diagnosis.Usage) sets.Set[types.UID] {
+	pending := sets.New[types.UID]()
+	for _, j := range u.Jobs {
+		if !request.IsScheduledRun(j) || !diagnosis.IsActive(j) || diagnosis.IsWaiting(j) || jobstate.Of(j).HasReadyPod {
+			continue
+		}
+		pods, _ := List[*corev1.Pod](ctx, c, &corev1.PodList{}, nil, client.InNamespace(j.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(j.UID)}, NotTerminated)
+		if !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return hasStarted(*pod) }) {
+			pending.Insert(j.UID)
+		}
+	}
+	return pending
 }
 
 // StartupLocks returns the names of the locks in a namespace that a starting pod is requesting, or has held according to

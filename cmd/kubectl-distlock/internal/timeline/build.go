@@ -8,6 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -20,6 +22,8 @@ type Sources struct {
 	*diagnosis.Usage
 	History *v1alpha1.LockHistory
 	Events  []corev1.Event // on the lock and on the Jobs that request it
+	// Pending are the Jobs that hold the lock and have no running pod.
+	Pending sets.Set[types.UID]
 }
 
 // Build returns the timeline of a lock from a given time, or from its creation if that is later. It prefers the
@@ -28,7 +32,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 	if created := s.Lock.CreationTimestamp.Time; created.After(from) {
 		from = created
 	}
-	b := builder{Sources: s, now: now}
+	b := builder{Sources: s, now: now, cronJobs: map[string]cronJobFacts{}}
 	b.addHistory(from)
 	b.addRecordedRuns(from)
 	b.addHolders()
@@ -63,7 +67,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 	}
 	return Timeline{
 		Incomplete: incomplete, Namespace: s.Lock.Namespace, Lock: s.Lock.Name, From: from, To: now,
-		Entries: entries, Runs: b.runsOfPeriod(from), Notes: notesFromEvents(s.Events, entries, from),
+		Entries: entries, Runs: b.runsOfPeriod(from), Notes: notesFromEvents(s.Events, entries, from), cronJobs: b.cronJobs,
 	}
 }
 
@@ -87,6 +91,7 @@ type builder struct {
 
 	runs        []v1alpha1.PastRuns
 	runsWritten time.Time // when the history's runs were last written, or zero
+	cronJobs    map[string]cronJobFacts
 }
 
 // compareEntries orders holders before waiters, and waiters by queue position.

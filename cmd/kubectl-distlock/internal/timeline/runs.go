@@ -19,6 +19,7 @@ import (
 // The outcomes of runs that have not ended.
 const (
 	stillRunning v1alpha1.Outcome = "Running"
+	stillPending v1alpha1.Outcome = "Pending"
 	stillWaiting v1alpha1.Outcome = "Waiting"
 )
 
@@ -107,6 +108,9 @@ func (b *builder) addUnrecordedRuns(from time.Time) {
 		if diagnosis.IsWaiting(j) {
 			run.Outcome = cmp.Or(run.Outcome, stillWaiting)
 		}
+		if b.Pending.Has(j.UID) {
+			run.Outcome = cmp.Or(run.Outcome, stillPending)
+		}
 		run.Outcome = cmp.Or(run.Outcome, stillRunning)
 		b.addRun(run, ptr.Deref(jobstate.Decision(j), batchv1.JobCondition{}).LastTransitionTime.Time)
 	}
@@ -122,13 +126,18 @@ func (b *builder) addUnrecordedRuns(from time.Time) {
 		b.addRun(run, e.Until)
 	}
 	for _, cron := range b.CronJobs {
+		name := strings.TrimPrefix(b.ObjectName("CronJob", cron), "CronJob/")
+		facts := b.describeCronJob(cron, name)
+		b.cronJobs[name] = facts
 		last := timeOf(cron.Status.LastScheduleTime)
-		run := unknownRun(strings.TrimPrefix(b.ObjectName("CronJob", cron), "CronJob/"), last.Truncate(time.Minute))
-		if last.Before(from) || diagnosis.HasRun(b.runs, run, true) {
+		run := unknownRun(name, last.Truncate(time.Minute))
+		if last.Before(from) || !last.After(facts.hasLockSince) || diagnosis.HasRun(b.runs, run, true) {
 			continue
 		}
 		if b.now.Sub(last) < maxRecordDelay {
 			run.Outcome = notRecordedYet
+			facts.known = append(facts.known, run) // it is no sign of a gap
+			b.cronJobs[name] = facts
 		}
 		b.runs = diagnosis.AddRuns(b.runs, run)
 		if !b.runsWritten.IsZero() { // otherwise the whole period is a gap
@@ -148,7 +157,7 @@ func (b *builder) addRun(run v1alpha1.PastRuns, ended time.Time) {
 }
 
 func isUnfinished(r v1alpha1.PastRuns) bool {
-	return r.Outcome == stillRunning || r.Outcome == stillWaiting
+	return r.Outcome == stillRunning || r.Outcome == stillPending || r.Outcome == stillWaiting
 }
 
 func unknownRun(cronJob string, scheduled time.Time) v1alpha1.PastRuns {

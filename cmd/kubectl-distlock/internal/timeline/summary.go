@@ -24,6 +24,7 @@ var predicates = []predicate{
 	{v1alpha1.OutcomeSucceeded, "succeeded", "succeeded"},
 	{v1alpha1.OutcomeFailed, "failed", "failed"},
 	{stillRunning, "is running", "are running"},
+	{stillPending, "is pending", "are pending"},
 	{stillWaiting, "is waiting", "are waiting"},
 	{v1alpha1.OutcomeDeleted, "was deleted", "were deleted"},
 	{v1alpha1.OutcomeAlreadyDone, "was already done", "were already done"},
@@ -118,13 +119,31 @@ func (t Timeline) cronJobNamed(given string) string {
 	return inOtherNamespace
 }
 
-// runsOf returns the runs of a CronJob, and the gaps that can hide some.
-func (t Timeline) runsOf(cronJob string) []v1alpha1.PastRuns {
-	return slices.DeleteFunc(slices.Clone(t.Runs), func(r v1alpha1.PastRuns) bool { return r.CronJob != cronJob && r.CronJob != "" })
+// runsOf returns the runs of a CronJob since it has had the lock, and the gaps that can hide some.
+func (t Timeline) runsOf(cronJob string) (runs []v1alpha1.PastRuns) {
+	facts := t.cronJobs[cronJob]
+	from := laterOf(t.From, facts.hasLockSince)
+	for _, all := range t.Runs {
+		r, isSinceAdoption := runsSince(all, facts.hasLockSince)
+		switch {
+		case r.CronJob != cronJob && r.CronJob != "":
+		case r.Outcome == v1alpha1.OutcomeGap && !facts.mayLackRun(laterOf(r.First.Time, from), r.Last.Time):
+		case isUnfinished(all):
+			runs = append(runs, all)
+		case isSinceAdoption:
+			runs = append(runs, r)
+		}
+	}
+	return runs
 }
 
 // Summarize counts the runs of a CronJob by outcome, and says which may be missing.
 func (t Timeline) Summarize(cronJob string) string {
+	lock := ""
+	if since := t.cronJobs[cronJob].hasLockSince; since.After(t.From) {
+		t.From = since
+		lock = ", when it got this lock"
+	}
 	var total int64
 	var counted, gaps, undivided, earlier []v1alpha1.PastRuns
 	for _, r := range t.runsOf(cronJob) {
@@ -140,7 +159,7 @@ func (t Timeline) Summarize(cronJob string) string {
 			undivided = append(undivided, r)
 		}
 	}
-	summary := fmt.Sprintf("CronJob/%s since %s: %s.", printable.Line(cronJob), t.minute(t.From), countRuns(total))
+	summary := fmt.Sprintf("CronJob/%s since %s%s: %s.", printable.Line(cronJob), t.minute(t.From), lock, countRuns(total))
 	if len(counted) > 0 {
 		summary += " " + t.describeByOutcome(counted) + "."
 	}

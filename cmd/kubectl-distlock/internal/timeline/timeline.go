@@ -21,10 +21,12 @@ type Timeline struct {
 	// Entries are the holds and gaps in grant order, followed by the waiters in arrival order.
 	Entries []Entry `json:"entries"`
 	// Runs are the scheduled runs of the period and the gaps in their record, by scheduled time. In addition to the outcomes
-	// of a LockHistory, they can be Running or Waiting. Such runs are included even if they were scheduled earlier.
+	// of a LockHistory, they can be Running, Pending or Waiting. Such runs are included even if they were scheduled earlier.
 	Runs []v1alpha1.PastRuns `json:"runs,omitempty"`
 	// Notes are the events that the entries don't cover, oldest first.
 	Notes []Note `json:"notes,omitempty"`
+
+	cronJobs map[string]cronJobFacts // those that request the lock, by their name in Runs
 }
 
 // Entry is a hold, a wait, several merged holds, runs of a CronJob that ended without the lock, or a gap in the record.
