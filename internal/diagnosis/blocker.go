@@ -211,8 +211,8 @@ func (h Holder) terminating(state string, now time.Time) Blocker {
 
 // StartRemedy is the remedy for a holder that can't run for a known reason.
 func (h Holder) StartRemedy() string {
-	if request.IsScheduledRun(h.Job) {
-		return remedy.DeleteBacklog.Text(h.Lock.Namespace, h.Lock.Name, CronJobName(h.Job, h.Lock.Namespace))
+	if cronJob := CronJobName(h.Job, h.Lock.Namespace); cronJob != "" {
+		return remedy.DeleteBacklog.Text(h.Lock.Namespace, h.Lock.Name, cronJob)
 	}
 	return remedy.DeleteJob.Text(h.Job.Namespace, h.Job.Name)
 }
