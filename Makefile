@@ -273,7 +273,8 @@ clean: ## Remove bin/. The control plane stays cached.
 ## Release
 
 .PHONY: release-check
-release-check: $(GORELEASER) $(HELM) ## Build the release into bin/release without publishing. VERSION=v1.2.3 also checks its notes.
+release-check: $(GORELEASER) $(HELM) ## Build the release into bin/release without publishing. VERSION=v1.2.3 also checks its notes, the clients' versions and the manual.
+	hack/release-check.sh $(VERSION)
 	hack/release-notes.sh $(VERSION) >bin/release-notes.md
 	$(GORELEASER) release --snapshot --clean $$(docker info >/dev/null 2>&1 || echo --skip=docker)
 
