@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -11,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
@@ -84,10 +86,13 @@ func TestCronJobs_BadImageYields(t *testing.T) {
 }
 
 // A lone CronJob with Forbid has no waiter, so its broken run never yields. Correcting the tag is still the whole repair.
+// The run fails once its pod has been unable to start for the whole start timeout, and no sooner.
 func TestCronJobs_LoneCronJobIsRepaired(t *testing.T) {
+	const startTimeout = 45 * time.Second
 	s := newNodeFixture(t)
+	l := s.lock("ledger", func(spec *v1alpha1.DistLockSpec) { spec.StartTimeoutSeconds = new(int32(startTimeout.Seconds())) })
 	cron := &batchv1.CronJob{
-		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "invoices", Annotations: map[string]string{v1alpha1.LockAnnotation: s.lock("ledger").Name}},
+		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "invoices", Annotations: map[string]string{v1alpha1.LockAnnotation: l.Name}},
 		Spec: batchv1.CronJobSpec{
 			Schedule:          "* * * * *",
 			ConcurrencyPolicy: batchv1.ForbidConcurrent,
@@ -99,12 +104,18 @@ func TestCronJobs_LoneCronJobIsRepaired(t *testing.T) {
 	corrected := cron.DeepCopy()
 	cron.Spec.JobTemplate.Spec.Template.Spec.Containers[0].Image += "-typo"
 	fixture.Must(t, c.Create(t.Context(), cron))
-	fixture.AwaitEvent(t, c, s.ns, "LockGranted", "ledger")
+	pod := fixture.AwaitAny(t, c, s.ns, "of the broken run", func(p *corev1.Pod) bool { return p.Labels[batchv1.JobNameLabel] != "" })
 
 	patch := client.MergeFrom(cron.DeepCopy())
 	cron.Spec.JobTemplate.Spec.Template.Spec.Containers = corrected.Spec.JobTemplate.Spec.Template.Spec.Containers
 	fixture.Must(t, c.Patch(t.Context(), cron, patch))
 	fixture.AwaitEvent(t, c, s.ns, "OutdatedRun", "Image")
+	var run batchv1.Job
+	fixture.Must(t, c.Get(t.Context(), client.ObjectKey{Namespace: s.ns, Name: pod.Labels[batchv1.JobNameLabel]}, &run))
+	failure := jobstate.Decision(&run)
+	if failure == nil || failure.Reason != v1alpha1.ReasonOutdated || failure.LastTransitionTime.Sub(pod.CreationTimestamp.Time) < startTimeout {
+		t.Errorf("the pod was created at %s, and the run has ended with %+v", pod.CreationTimestamp, failure)
+	}
 	s.awaitEntry(1, guard.Ended, cron.Name)
 }
 
