@@ -130,7 +130,7 @@ tier_compat() {
   run . -skip="$slow|$weekly" ./controllers ./cmd/kubectl-distlock/internal/doctor
   run . -run='^TestWaiting_|_Conformance_' ./cmd/kubectl-distlock ./controllers/internal/simulation
   run test -skip="$weekly|$same_with_both_gates" ./integration/jobs ./integration/policy ./e2e/upgrade
-  run test -run='^Test(Scope_|Install_FlowControlGuard|Deploy_RolloutTimeout)' ./e2e/chart ./integration/tenants ./e2e/deploy
+  run test -run='^Test(Scope_|Install_FlowControlGuard|Undeploy_WaitingJobs|Deploy_RolloutTimeout)' ./e2e/chart ./integration/tenants ./e2e/deploy
 }
 
 tier_weekly() {
