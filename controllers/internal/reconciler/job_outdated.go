@@ -111,12 +111,14 @@ func (w *jobWriter) failBacklog(ctx context.Context, d *decision, holder *batchv
 		if state := stateOf(run); !state.CanStart() || !state.IsAtRest() || entry.UID == holder.UID {
 			continue
 		}
-		switch err := w.failOutdated(ctx, d, run, why); {
-		case err == nil:
-			w.index.Deactivate(d.Key, run.UID) // the watch may lag
-		case !isRejectedUpdate(err):
+		err = w.failOutdated(ctx, d, run, why)
+		if isRejectedUpdate(err) {
+			return nil // the other runs would be rejected too, and could use up the time of every attempt
+		}
+		if err != nil {
 			return err
 		}
+		w.index.Deactivate(d.Key, run.UID) // the watch may lag
 	}
 	return nil
 }

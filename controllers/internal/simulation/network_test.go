@@ -133,6 +133,9 @@ func (c *connection) Patch(ctx context.Context, o client.Object, p client.Patch,
 
 func (c *connection) patch(o client.Object, p client.Patch, status bool) (client.Object, error) {
 	before, isJob := latest(c.cluster, o).(*batchv1.Job)
+	if isJob && status && c.cluster.world.denyJobStatus {
+		return nil, invalid(errors.New("denied by a policy"))
+	}
 	after, err := c.cluster.patch(c.process.name, o, p, status)
 	if isJob && err == nil {
 		c.cluster.checkStop(before, after.(*batchv1.Job))

@@ -429,6 +429,20 @@ func TestRepair_BacklogFailsWithHolder(t *testing.T) {
 	}
 }
 
+// An outdated holder lets waiters pass even if admission rejects the failure of every run in a long backlog.
+func TestRepair_RejectedBacklogDoesNotKeepHold(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{}, "a")
+		cron := w.local.createCronJob("cron", "a")
+		w.local.submitRuns(100, request{locks: "a", cronJob: cron, obstacle: badImage})
+		healthy := w.local.submit(request{kind: job, locks: "a"})
+		w.local.editCronJob(cron, changeImage)
+		w.slowWrites = true
+		w.denyJobStatus = true
+		w.within(protocol.DefaultStartTimeout, "the healthy Job starts", healthy.started)
+	})
+}
+
 // No correction fails a manual run, so the scheduled runs do not move back with one.
 func TestYield_ManualRunLetsScheduledRunPass(t *testing.T) {
 	scenario(t, func(w *world) {

@@ -48,6 +48,7 @@ type world struct {
 	guestDisallowedSince map[string]time.Duration // by lock name
 	allowInvalid         bool                     // a rejected status is not a failure
 	denyDeletions        bool                     // a policy rejects the controller's deletions
+	denyJobStatus        bool                     // a policy rejects the controller's updates of a Job's status
 	strictOrder          bool                     // no fault in this simulation can reorder waiters
 	keepsStartTime       bool                     // suspending a Job keeps its startTime, as before Kubernetes 1.36
 
