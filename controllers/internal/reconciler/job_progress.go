@@ -76,6 +76,9 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 		if whole, pods, err = readJobAndPods(ctx, in.live, s.hold, in.key.Namespace); whole == nil {
 			return jobYield{StartVerdict: protocol.StartVerdict{Overdue: verdict.Overdue}}, err
 		}
+		if !startTimeOf(s.hold, whole).Equal(startTimeOf(s.hold, s.job)) { // a suspension may have deleted the pods
+			return jobYield{StartVerdict: protocol.StartVerdict{Overdue: verdict.Overdue}}, nil
+		}
 		notes.ReadAt = in.clock.Now()
 		// The cache may lag. These notes are not kept, because its next version would then look like another lost pod.
 		current := watchStart(s.hold, whole, stuckPods, notes, notes.ReadAt)

@@ -632,3 +632,24 @@ func TestRepair_OrphanedRun(t *testing.T) {
 		w.within(time.Minute, "the run starts", run.started)
 	})
 }
+
+// A holder has no pod once it is suspended. A replica whose cache does not show the suspension yet must not conclude
+// that the holder is stuck, and fail the backlog.
+func TestRepair_StaleJobSparesBacklog(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		cron := w.local.createCronJob("cron", "a")
+		runs := w.local.submitRuns(3, request{locks: "a", cronJob: cron, obstacle: slowInit})
+		w.local.editCronJob(cron, changeImage)
+		w.runFor(15*time.Minute - 5*time.Second)
+		for _, r := range w.local.replicas {
+			r.informers["Job"].busyUntil = w.now + 20*time.Second
+		}
+		runs[0].editJob(func(j *batchv1.Job) { j.Spec.Suspend = new(true) })
+		w.runFor(time.Minute)
+		w.removeObstacles()
+		for _, r := range runs {
+			w.within(time.Minute, r.name+" succeeds", func() bool { return r.outcome == succeeded })
+		}
+	})
+}
