@@ -429,6 +429,20 @@ func TestRepair_BacklogFailsWithHolder(t *testing.T) {
 	}
 }
 
+// An outdated holder lets waiters pass even if admission rejects the failure of every run in a long backlog.
+func TestRepair_RejectedBacklogDoesNotKeepHold(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{}, "a")
+		cron := w.local.createCronJob("cron", "a")
+		w.local.submitRuns(100, request{locks: "a", cronJob: cron, obstacle: badImage})
+		healthy := w.local.submit(request{kind: job, locks: "a"})
+		w.local.editCronJob(cron, changeImage)
+		w.slowWrites = true
+		w.denyJobStatus = true
+		w.within(protocol.DefaultStartTimeout, "the healthy Job starts", healthy.started)
+	})
+}
+
 // No correction fails a manual run, so the scheduled runs do not move back with one.
 func TestYield_ManualRunLetsScheduledRunPass(t *testing.T) {
 	scenario(t, func(w *world) {
@@ -616,5 +630,26 @@ func TestRepair_OrphanedRun(t *testing.T) {
 		w.runFor(time.Minute)
 		w.removeObstacles()
 		w.within(time.Minute, "the run starts", run.started)
+	})
+}
+
+// A holder has no pod once it is suspended. A replica whose cache does not show the suspension yet must not conclude
+// that the holder is stuck, and fail the backlog.
+func TestRepair_StaleJobSparesBacklog(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		cron := w.local.createCronJob("cron", "a")
+		runs := w.local.submitRuns(3, request{locks: "a", cronJob: cron, obstacle: slowInit})
+		w.local.editCronJob(cron, changeImage)
+		w.runFor(15*time.Minute - 5*time.Second)
+		for _, r := range w.local.replicas {
+			r.informers["Job"].busyUntil = w.now + 20*time.Second
+		}
+		runs[0].editJob(func(j *batchv1.Job) { j.Spec.Suspend = new(true) })
+		w.runFor(time.Minute)
+		w.removeObstacles()
+		for _, r := range runs {
+			w.within(time.Minute, r.name+" succeeds", func() bool { return r.outcome == succeeded })
+		}
 	})
 }
