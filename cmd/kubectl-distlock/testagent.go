@@ -49,7 +49,7 @@ POST /test/expire/NAME ends the hold of a lock as lost. For an example, see
 
 func serveTestAgent(ctx context.Context, p *cli.Plugin, port int, args []string) error {
 	server := locktest.NewServer()
-	defer server.Close()
+	defer server.Close() //nolint:contextcheck // it runs after ctx has ended
 	for _, arg := range args {
 		names, err := cli.NameOfKind("DistLock", "NAME", arg)
 		if err != nil {

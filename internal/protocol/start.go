@@ -259,17 +259,22 @@ func (f StartFacts) verdictOnHolder() StartVerdict {
 	h := f.Holder
 	untilTimeout := h.Resumed.Add(f.timeout()).Sub(h.Now)
 	untilOverdue := h.Resumed.Add(overdueAfter).Sub(h.Now)
-	left, isLimited := h.holdLeft()
-	atMaxHold := isLimited && left == 0
 	mayBeStuck := f.counts(h.Suspected) && (f.Scheduled || h.BlocksWaiter || h.Revoked)
+	isLate := untilTimeout <= 0 || h.isAtMaxHold()
 	hasWorked := h.ShowsWork || (h.Pods != nil && h.Pods.HasWorked)
 	wait := StartVerdict{Overdue: h.BlocksWaiter && !hasWorked && untilOverdue <= 0, RecheckAfter: Soonest(untilTimeout, untilOverdue)}
-	if isLate := untilTimeout <= 0 || atMaxHold; !wait.Overdue && (!mayBeStuck || !isLate) {
+	switch {
+	case !wait.Overdue && (!mayBeStuck || !isLate):
 		return wait
-	}
-	if h.Pods == nil {
+	case h.Pods == nil:
 		return StartVerdict{Answer: ReadPods, Overdue: wait.Overdue}
 	}
+	return f.verdictFromPods(wait)
+}
+
+// verdictFromPods is verdictOnHolder once the pods have been read. wait is the verdict if nothing is due.
+func (f StartFacts) verdictFromPods(wait StartVerdict) StartVerdict {
+	h := f.Holder
 	at, getsStuck := f.stuckAt()
 	untilStuck := at.Sub(h.Now)
 	isStuck := getsStuck && untilStuck <= 0
@@ -278,7 +283,7 @@ func (f StartFacts) verdictOnHolder() StartVerdict {
 	wasReadBefore := -untilStuck < h.PodsAge+replicaLag
 	isNews := isStuck && (verdict.Answer != GoOn || wasReadBefore)
 	switch {
-	case !h.PodsAreFresh && (h.PodsAge >= podPollInterval || isNews || atMaxHold || h.Revoked):
+	case !h.PodsAreFresh && (h.PodsAge >= podPollInterval || isNews || h.isAtMaxHold() || h.Revoked):
 		return StartVerdict{Answer: ReadPods, Overdue: wait.Overdue}
 	case h.PodsAreFresh && isStuck && f.Scheduled && f.CronJob == nil:
 		return StartVerdict{Answer: ReadCronJob, Overdue: wait.Overdue}
@@ -295,6 +300,11 @@ func (h *StartingHolder) holdLeft() (left time.Duration, isLimited bool) {
 		return 0, false
 	}
 	return max(time.Duration(*h.Lock.MaxHoldSeconds)*time.Second-h.Held, 0), true
+}
+
+func (h *StartingHolder) isAtMaxHold() bool {
+	left, isLimited := h.holdLeft()
+	return isLimited && left == 0
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }

@@ -21,6 +21,8 @@ import * as distlock from "../../../clients/node/distlock.mjs";`
 
 // Common habits of a language neither let work run unnoticed without the lock, nor cause a misleading error.
 // The scripts of the Java cases are in testdata/Habits.java.
+//
+//nolint:dupword // the programs and their output repeat words
 func TestClients_LanguageHabits(t *testing.T) {
 	classes, compile := javaClasses(t, "testdata/Habits.java")
 	for _, c := range []struct{ name, program, script, want string }{

@@ -129,7 +129,7 @@ func TestClients_ReleasedPrograms(t *testing.T) {
 			requireProgram(t, program)
 			command := append([]string{program}, prepare(t)...)
 			s := newScene(t, nil, v1alpha1.DistLockSpec{PerKey: true, Remember: 10})
-			if out := run(t, "", s.environment(), command...); strings.ToLower(out) != want {
+			if out := run(t, "", s.environment(), command...); !strings.EqualFold(out, want) {
 				t.Errorf("printed %q, want %q", out, want)
 			}
 		})

@@ -12,7 +12,7 @@ func TestRelease_Check(t *testing.T) {
 	root := t.TempDir()
 	write(t, root, "hack/release-check.sh", read(t, env.Root(t), "hack/release-check.sh"))
 	setVersions := func(version string) {
-		field := regexp.MustCompile(`(?m)^(version = |  "version": )"[^"]*"`)
+		field := regexp.MustCompile(`(?m)^(version = | {2}"version": )"[^"]*"`)
 		for _, file := range []string{"clients/python/pyproject.toml", "clients/node/package.json"} {
 			write(t, root, file, field.ReplaceAllString(read(t, env.Root(t), file), `$1"`+version+`"`))
 		}
