@@ -46,6 +46,9 @@ func TestRevoke_SuspensionObservedLate(t *testing.T) {
 	a := jobOn(t, ns, "a", "nightly", canSucceedWhileTerminating)
 	pod := podOf(t, untilStarted(t, ns, "a"))
 	second := startController(t, ns)
+	fixture.Until(t, "the second controller has cached the Job", func() bool { // the first one may have answered for it
+		return second.mgr.GetCache().Get(t.Context(), client.ObjectKeyFromObject(a), &batchv1.Job{}) == nil
+	})
 	reconcileAndGet(t, ns, "nightly")
 	second.watchMutex("jobs").Lock()
 	var seen atomic.Bool
