@@ -66,6 +66,9 @@ type StartingHolder struct {
 	// Revoked and Held describe the hold.
 	Revoked bool
 	Held    time.Duration
+	// RevokedAtHub reports whether the lock's hub has revoked the hold. A member does not know the hub's maxHoldSeconds,
+	// so this counts as reaching it.
+	RevokedAtHub bool
 	// Now, Resumed and FirstGranted are on the control plane's clock. FirstGranted is earlier than Resumed only if the
 	// Job has yielded before.
 	Now, Resumed, FirstGranted time.Time
@@ -296,6 +299,9 @@ func (f StartFacts) verdictFromPods(wait StartVerdict) StartVerdict {
 
 // holdLeft returns the time until maxHoldSeconds ends the hold, if the lock has that limit. It is never negative.
 func (h *StartingHolder) holdLeft() (left time.Duration, isLimited bool) {
+	if h.RevokedAtHub {
+		return 0, true
+	}
 	if h.Lock.MaxHoldSeconds == nil {
 		return 0, false
 	}

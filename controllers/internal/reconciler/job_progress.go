@@ -35,6 +35,7 @@ type startingJob struct {
 	job          *batchv1.Job
 	limits       protocol.StartLimits
 	blocksWaiter bool // the lock's holds leave no room for a waiter
+	revokedAtHub bool
 }
 
 // readStartLimits returns the limits of a holder. It reads the Job's other locks from the cache.
@@ -213,6 +214,7 @@ func startingHolderOf(in *reader, s startingJob, notes tracker.HolderNotes) *pro
 		BlocksWaiter: s.blocksWaiter,
 		Revoked:      s.hold.RevokeTime != nil,
 		Held:         held,
+		RevokedAtHub: s.revokedAtHub,
 		Now:          now,
 		Resumed:      resumed,
 		FirstGranted: cmp.Or(request.FromJob(s.job).FirstGranted, resumed),

@@ -87,7 +87,13 @@ func (r *startReader) judge(
 		if job == nil {
 			continue
 		}
-		yield, err := r.judgeHolder(ctx, in, lock, startingJob{hold: h, facts: holds[h.Owner], job: job, blocksWaiter: blocksWaiter()})
+		yield, err := r.judgeHolder(ctx, in, lock, startingJob{
+			hold:         h,
+			facts:        holds[h.Owner],
+			job:          job,
+			blocksWaiter: blocksWaiter(),
+			revokedAtHub: reasonOf(atHub.Claims[job.UID]) == v1alpha1.ReasonRevoked,
+		})
 		starts.Overdue = starts.Overdue || yield.Overdue
 		if err != nil {
 			log.FromContext(ctx).Error(err, "can't determine whether a holder has started; retrying soon", "holder", h.Owner)

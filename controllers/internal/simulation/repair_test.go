@@ -89,7 +89,7 @@ func (w *world) withRandomLocks(s spec) (locks string) {
 	switch pick(w, "local", "local", "key", "multi-lock", "hub") {
 	case "hub":
 		w.withHubLock(s)
-		w.hub.editSpec("a", func(atHub *spec) { atHub.MaxHoldSeconds = nil }) // the manual puts it in the member
+		pick(w, w.hub, w.local).editSpec("a", func(s *spec) { s.MaxHoldSeconds = nil }) // only the other has the limit
 	case "key":
 		s.PerKey = true
 		w.withLocks(s, "a")

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -265,6 +266,21 @@ func TestYield_AtShorterMaxHold(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A member does not know the maxHoldSeconds of its hub. That limit does not prevent the repair either.
+func TestYield_AtShorterMaxHoldOfHub(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{})
+		w.hub.editSpec("a", func(atHub *spec) { atHub.MaxHoldSeconds = new(int32(120)) })
+		cron := w.local.createCronJob("cron", "a")
+		runs := w.local.submitRuns(4, request{locks: "a", cronJob: cron, obstacle: badImage})
+		w.runFor(5 * time.Minute)
+		w.local.editCronJob(cron, changeImage)
+		w.within(2*time.Minute+yieldTime, "every run fails", func() bool {
+			return !slices.ContainsFunc(runs, func(r *request) bool { return r.outcome != v1alpha1.ReasonOutdated })
+		})
+	})
 }
 
 // A deleted pod may have done work, so its Job keeps the lock. The alert reports a replacement that does not start.
