@@ -33,14 +33,18 @@ func TestReconnect_NoGrantToDeletedRequest(t *testing.T) {
 			gone := request(t, ns)
 			l := untilQueued(t, ns, "nightly", 1)
 
-			reached, unblock := c.block(func(req *http.Request) bool { return resourceOf(req) == resource && req.URL.Query().Has("watch") })
+			// The controller first asks for the current version. A deletion after that is no longer part of the outage.
+			reconnects := func(req *http.Request) bool { return req.Method == http.MethodGet && resourceOf(req) == resource }
+			reached, unblock := c.block(reconnects)
 			t.Cleanup(unblock)
 			c.endWatches(resource)
-			await(t, reached, "a new watch on "+resource)
+			await(t, reached, "a request to reconnect")
+			opened := c.responseCodes(func(req *http.Request) bool { return reconnects(req) && req.URL.Query().Has("watch") })
 			c.watchMutex(resource).Lock()
 			t.Cleanup(c.watchMutex(resource).Unlock)
 			fixture.Must(t, admin.Delete(t.Context(), gone, client.PropagationPolicy("Background")))
 			unblock()
+			await(t, opened, "a new watch on "+resource)
 
 			// Another replica has removed the waiter, and the holder has released the lock.
 			token := l.Status.FencingToken
