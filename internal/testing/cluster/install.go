@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"strings"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // inClusterKinds matches the kinds in config/default that run the controller in the cluster. They are skipped, because the
@@ -53,5 +56,24 @@ func (c *Cluster) InstallFrom(ctx context.Context, dir string) error {
 		"crd/distlocks.distlock.dev", "crd/lockclaims.distlock.dev"); err != nil {
 		return fmt.Errorf("installing DistLock: %w", err)
 	}
+	if err := c.AwaitCRDs(ctx); err != nil {
+		return fmt.Errorf("installing DistLock: %w", err)
+	}
 	return c.AwaitPolicies(ctx)
+}
+
+// AwaitCRDs waits until the installed CRDs of DistLock are served, and lists each kind once. The API server initializes
+// a kind's storage on first use. If that use is the deletion of the CRD, the deletion can stall for five minutes.
+func (c *Cluster) AwaitCRDs(ctx context.Context) error {
+	out, err := c.Kubectl(ctx, "get", "crds", `--output=jsonpath={.items[?(@.spec.group=="distlock.dev")].spec.names.plural}`)
+	if err != nil {
+		return err
+	}
+	for resource := range strings.FieldsSeq(string(out)) {
+		list := c.client.Discovery().RESTClient().Get().AbsPath("/apis/distlock.dev/v1alpha1", resource).Param("limit", "1")
+		if err := fixture.Retry(ctx, func(ctx context.Context) error { return list.Do(ctx).Error() }); err != nil {
+			return fmt.Errorf("listing %s: %w", resource, err)
+		}
+	}
+	return nil
 }

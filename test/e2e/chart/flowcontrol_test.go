@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -28,6 +27,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/compat"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // flowControlObjects are the optional objects, which 0.7.0 has installed by default.
@@ -140,8 +140,8 @@ func sourceOf(t *testing.T, version string) string {
 	git := func(args ...string) error {
 		return exec.CommandContext(t.Context(), "git", append([]string{"-C", env.Root(t)}, args...)...).Run()
 	}
-	if git("cat-file", "-e", versions[i].Commit+"^{commit}") != nil && os.Getenv("CI") != "true" {
-		t.Skipf("this clone lacks the commit of %s: run git fetch --unshallow", version)
+	if git("cat-file", "-e", versions[i].Commit+"^{commit}") != nil {
+		suite.MissingTool(t, "the commit of "+version, "run git fetch --unshallow")
 	}
 	dir := t.TempDir()
 	archive := filepath.Join(dir, "source.tar")
@@ -153,6 +153,7 @@ func sourceOf(t *testing.T, version string) string {
 // removeInstallation deletes what any tool has installed, except the namespace.
 func (s helmCluster) removeInstallation() {
 	s.t.Helper()
+	fixture.Must(s.t, s.AwaitCRDs(s.t.Context()))
 	kinds, err := s.Kubectl(s.t.Context(), "api-resources", "--api-group=admissionregistration.k8s.io", "--output=name")
 	fixture.Must(s.t, err)
 	all := append(strings.Fields(string(kinds)), "crds", "clusterroles", "clusterrolebindings", "priorityclasses", "flowschemas", "prioritylevelconfigurations",
