@@ -125,13 +125,13 @@ func TestRecipes_Output(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
 	page := read(t, path(t, "docs/tasks/recipes.md"))
-	for _, heading := range []string{"Limit concurrency", "Assign a device or shard", "Run a final step"} {
+	for _, heading := range []string{"Limit concurrency", "Limit each tenant and all tenants together", "Assign a device or shard", "Run a final step"} {
 		text := section(t, page, heading)
 		manifest := strings.ReplaceAll(firstManifest(t, text), "- name: main\n", "- name: main\n        command: [sh, -c, sleep 3600]\n")
 		ns := namespace(t)
-		for i, object := range strings.Split(manifest, "---\n") {
+		for object := range strings.SplitSeq(manifest, "---\n") {
 			apply(t, ns, object)
-			if i == 1 { // the first Job
+			if strings.Contains(object, "\nkind: Job\n") { // the first Job must hold the lock before the next one arrives
 				fixture.AwaitEvent(t, testEnv.Client(), ns, "", "Holds DistLock")
 			}
 		}
