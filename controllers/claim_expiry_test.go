@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -92,7 +93,7 @@ func TestClaim_Unconfirmed(t *testing.T) {
 	}
 	annotate(t, confirmed, v1alpha1.UnconfirmedAnnotation, "")
 	next := untilClaim(t, claimWith(t, ns, "next", v1alpha1.LockClaimSpec{}), v1alpha1.ReasonWaiting) // by now the controller has seen the others
-	clk.step(2 * protocol.UnconfirmedPeriod)
+	clk.step(2 * lockclaim.UnconfirmedPeriod)
 	annotate(t, next, "example.com/wake", "1")
 	untilClaim(t, next, v1alpha1.ReasonGranted)
 	untilLock(t, ns, "ledger", "held by the confirmed claim and the next", func(l *v1alpha1.DistLock) bool {
@@ -163,7 +164,7 @@ func TestClaim_StartupOverrunCountsAsExpiry(t *testing.T) {
 	}
 	fixture.Must(t, admin.Create(t.Context(), pod))
 	claim := claimWith(t, ns, "shop", v1alpha1.LockClaimSpec{})
-	annotate(t, claim, v1alpha1.UntilReadyAnnotation, protocol.Startup{Pod: pod.Name, UID: pod.UID, Run: "firstrun"}.String())
+	annotate(t, claim, v1alpha1.UntilReadyAnnotation, lockclaim.Startup{Pod: pod.Name, UID: pod.UID, Run: "firstrun"}.String())
 	annotate(t, claim, v1alpha1.HoldForAnnotation, "1s")
 	i.awaitMetric(t, "distlock_expiries_total", 1, `lock="ledger"`)
 	warning := client.MatchingFields{"involvedObject.uid": string(pod.UID), "reason": "LeaseExpired", "type": corev1.EventTypeWarning}

@@ -26,6 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -242,7 +243,7 @@ func (o *acquireOptions) newClaim(c *cli.Cluster, lock string) *v1alpha1.LockCla
 		Spec:       v1alpha1.LockClaimSpec{LockName: lock, Mode: o.Mode(), Permits: o.RequestedPermits()},
 	}
 	if o.holdFor > 0 {
-		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, v1alpha1.HoldForAnnotation, protocol.HoldForValue(o.holdFor))
+		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, v1alpha1.HoldForAnnotation, lockclaim.HoldForValue(o.holdFor))
 	}
 	protocol.AnnotateWait(claim, o.Wait)
 	if o.Ahead > 0 {
@@ -279,7 +280,7 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 			return true
 		}
 		claim = now
-		condition := acquisition.GrantedCondition(claim)
+		condition := lockclaim.Condition(claim)
 		keepsWaiting := waits && condition != nil && condition.Reason == v1alpha1.ReasonWaiting
 		switch {
 		case condition == nil || keepsWaiting:
@@ -334,9 +335,9 @@ func warnIfOwnHold(ctx context.Context, c *cli.Cluster, names string) {
 	held := own[0].Spec.LockName
 	remedy := "to keep it longer instead, run: " + c.Suggest("extend", held, "--for", "1h")
 	switch {
-	case acquisition.IsRevoked(own[0]):
+	case lockclaim.IsRevoked(own[0]):
 		remedy = "it was revoked, so stop its work and run: " + c.Suggest("release", held)
-	case protocol.HoldFor(own[0]) == 0: // extend would give it an end
+	case lockclaim.HoldFor(own[0]) == 0: // extend would give it an end
 		remedy = "it has no end time, so cancel this request and keep using that hold"
 	}
 	c.Infof("warning: you already hold DistLock %q, and this request waits behind that hold; %s", held, remedy)

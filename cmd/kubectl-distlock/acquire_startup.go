@@ -14,7 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 func (o *acquireOptions) addStartupFlags(cmd *cobra.Command) {
@@ -81,7 +81,7 @@ func (o *acquireOptions) extendEarlierHold(ctx context.Context, c *cli.Cluster, 
 		return nil, err
 	}
 	claim, err = (&extendOptions{duration: o.holdFor}).extend(ctx, c, server, claim)
-	if err == nil && protocol.HoldFor(claim) > 2*o.holdFor {
+	if err == nil && lockclaim.HoldFor(claim) > 2*o.holdFor {
 		return nil, cli.ExitWith(cli.ExitLost, "the pod has held the lock for more than %s, so its next run queues again", o.holdFor)
 	}
 	return claim, err

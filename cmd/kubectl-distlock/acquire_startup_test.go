@@ -29,7 +29,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/remedy/remedytest"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -195,10 +195,10 @@ func TestUntilReady_Lifecycle(t *testing.T) {
 		terminate()
 		<-exited
 	}
-	position := second.untilClaim("interrupted", protocol.IsInterrupted)
+	position := second.untilClaim("interrupted", lockclaim.IsInterrupted)
 	next := second.init(ctx)
-	second.untilClaim("taken over", func(c *v1alpha1.LockClaim) bool { return c.UID == position.UID && !protocol.IsInterrupted(c) })
-	leaving := deleted.untilClaim("interrupted", protocol.IsInterrupted)
+	second.untilClaim("taken over", func(c *v1alpha1.LockClaim) bool { return c.UID == position.UID && !lockclaim.IsInterrupted(c) })
+	leaving := deleted.untilClaim("interrupted", lockclaim.IsInterrupted)
 	fixture.Must(t, admin.Delete(ctx, deleted.Pod))
 	fixture.AwaitGone(t, admin, leaving)
 	fixture.AwaitGone(t, admin, claimOn(t, s.ns, "of-no-pod", "ledger", func(c *v1alpha1.LockClaim) {
@@ -309,7 +309,7 @@ func TestUntilReady_RestartLateInHold(t *testing.T) {
 		return <-p.init(t.Context())
 	}
 	restartAfter(9 * time.Minute).expectSuccess(t)
-	if left := time.Until(protocol.HoldEnd(p.untilClaim("granted", hasStatus))); left < 9*time.Minute {
+	if left := time.Until(lockclaim.HoldEnd(p.untilClaim("granted", hasStatus))); left < 9*time.Minute {
 		t.Fatalf("the second start has %s of 10m", left)
 	}
 	restartAfter(11*time.Minute).expectExit(t, cli.ExitLost, "queues again")
@@ -329,5 +329,5 @@ func TestUntilReady_YieldFlagAndUnexpandedKey(t *testing.T) {
 		return r.code == 0
 	})
 	r.expectExit(t, 0, "define NODE_NAME in the env")
-	p.untilClaim("marked", protocol.YieldsOnFailure)
+	p.untilClaim("marked", lockclaim.YieldsOnFailure)
 }

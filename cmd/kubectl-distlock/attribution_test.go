@@ -10,7 +10,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -92,7 +92,7 @@ func TestAttribution_HiddenFromOtherNamespaces(t *testing.T) {
 	ns, guest := testEnv.Namespace(t), testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{guest} })
 	distlock(t, ns, "acquire", "ledger", "--reason", "secret").expectSuccess(t)
-	claimOn(t, guest, "guest", ns+"/ledger", func(c *v1alpha1.LockClaim) { protocol.Annotate(c, v1alpha1.Attribution{Reason: "secret"}) })
+	claimOn(t, guest, "guest", ns+"/ledger", func(c *v1alpha1.LockClaim) { lockclaim.Annotate(c, v1alpha1.Attribution{Reason: "secret"}) })
 	said := fmt.Sprint(untilClaim(t, guest, "guest", v1alpha1.ReasonWaiting).Status)
 	jobOn(t, guest, "guest", ns+"/ledger", "true", 0)
 	said += untilEvent(t, guest, "guest", "WaitingForLock", "").Message

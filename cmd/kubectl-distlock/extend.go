@@ -21,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
@@ -93,7 +94,7 @@ func (o *extendOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 		return err
 	}
 	result := heldUntil(awaitEndTime(ctx, c, extended))
-	if protocol.HoldFor(extended) == protocol.HoldFor(claim) {
+	if lockclaim.HoldFor(extended) == lockclaim.HoldFor(claim) {
 		result += " (unchanged: extend never shortens a hold)"
 	}
 	return c.Printf("distlock.distlock.dev/%s %s", claim.Spec.LockName, result)
@@ -175,11 +176,11 @@ func (o *extendOptions) extend(ctx context.Context, c *cli.Cluster, server *serv
 			}
 			wanted += now.Sub(next.Status.GrantTime.Time)
 		}
-		if wanted <= protocol.HoldFor(next) {
+		if wanted <= lockclaim.HoldFor(next) {
 			return nil
 		}
 		patch := client.MergeFromWithOptions(next.DeepCopy(), client.MergeFromWithOptimisticLock{})
-		metav1.SetMetaDataAnnotation(&next.ObjectMeta, v1alpha1.HoldForAnnotation, protocol.HoldForValue(wanted))
+		metav1.SetMetaDataAnnotation(&next.ObjectMeta, v1alpha1.HoldForAnnotation, lockclaim.HoldForValue(wanted))
 		err := c.Patch(ctx, next, patch)
 		if apierrors.IsNotFound(err) {
 			return cli.ExitWith(cli.ExitLost, "the hold has ended: LockClaim %q reached its end time or was deleted", claim.Name)
@@ -221,10 +222,10 @@ func isRunning(pid int) bool {
 
 // heldUntil describes the end of a granted claim's hold.
 func heldUntil(claim *v1alpha1.LockClaim) string {
-	switch end := protocol.HoldEnd(claim); {
+	switch end := lockclaim.HoldEnd(claim); {
 	case !end.IsZero():
 		return "held until " + end.Local().Format(time.DateTime+" MST")
-	case protocol.HoldFor(claim) > 0:
+	case lockclaim.HoldFor(claim) > 0:
 		return "held with no end time yet, because the controller has not responded or is outdated"
 	}
 	return "held until you release it"

@@ -12,6 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -28,10 +29,10 @@ func TestAcquire_ForCountsFromGrant(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
 	distlock(t, ns, "acquire", "ledger", "--for", "5s", "--claim", "first").expectSuccess(t)
-	first := protocol.HoldEnd(claimNamed(t, ns, "first"))
+	first := lockclaim.HoldEnd(claimNamed(t, ns, "first"))
 	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "second").expectSuccess(t)
 	second := claimNamed(t, ns, "second")
-	if end := protocol.HoldEnd(second); first.IsZero() || end.Before(first.Add(time.Hour)) || protocol.RenewalPeriod(second) != 0 {
+	if end := lockclaim.HoldEnd(second); first.IsZero() || end.Before(first.Add(time.Hour)) || lockclaim.RenewalPeriod(second) != 0 {
 		t.Errorf("the holds end at %v and %v, and the second has the annotations %v", first, end, second.Annotations)
 	}
 	untilEvent(t, ns, "ledger", "LeaseExpired", "LockClaim first reached its end time")
@@ -46,7 +47,7 @@ func TestExtend_NeverShortens(t *testing.T) {
 		want time.Duration
 	}{{"1m", time.Hour}, {"3h", 3 * time.Hour}} {
 		distlock(t, ns, "extend", "ledger", "--for", step.by).expectExit(t, 0, "held until 20")
-		if left := time.Until(protocol.HoldEnd(claimNamed(t, ns, "mine"))); left < step.want-waitTimeout || left > step.want+2*time.Second {
+		if left := time.Until(lockclaim.HoldEnd(claimNamed(t, ns, "mine"))); left < step.want-waitTimeout || left > step.want+2*time.Second {
 			t.Errorf("after --for %s, %s are left", step.by, left)
 		}
 	}

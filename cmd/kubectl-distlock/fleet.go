@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/printers"
 	"k8s.io/utils/ptr"
@@ -18,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
@@ -96,12 +96,12 @@ func memberUsage(member string, claims []v1alpha1.LockClaim) (holds string, wait
 	var held []string
 	for i := range claims {
 		c := &claims[i]
-		who := c.Annotations[v1alpha1.ForAnnotation]
-		switch granted := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition); {
+		who := lockclaim.Requester(c)
+		switch {
 		case c.Namespace != member || who == "":
-		case granted != nil && granted.Status == metav1.ConditionTrue:
+		case lockclaim.IsGranted(c):
 			held = append(held, fmt.Sprintf("%s (%s)", c.Spec.LockName, who))
-		case granted != nil && granted.Reason == v1alpha1.ReasonRevoked: // it holds the lock until the cluster has stopped it
+		case lockclaim.IsRevoked(c): // it holds the lock until the cluster has stopped it
 			held = append(held, fmt.Sprintf("%s (%s, revoked)", c.Spec.LockName, who))
 		default:
 			waiting++

@@ -15,7 +15,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 // actor is a person or a pipeline. The pipeline has anna's credentials.
@@ -92,7 +92,7 @@ func (c modelCommand) apply(t *testing.T, step int, r result) {
 	case "acquire":
 		l.holder, l.claim = c.by, fmt.Sprint("step-", step)
 	case "extend":
-		if left := time.Until(protocol.HoldEnd(claimNamed(t, l.ns, l.claim))); left < 2*time.Hour-waitTimeout {
+		if left := time.Until(lockclaim.HoldEnd(claimNamed(t, l.ns, l.claim))); left < 2*time.Hour-waitTimeout {
 			t.Fatalf("%s are left", left)
 		}
 	case "run", "run --reentrant":

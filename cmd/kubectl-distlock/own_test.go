@@ -10,7 +10,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -119,7 +119,7 @@ func TestExtend_AddsEndTime(t *testing.T) {
 	holder := holderRoleFlags(t, ns)
 	distlock(t, ns, "acquire", "ledger", "--claim", "mine", "--as", holder).expectSuccess(t)
 	distlock(t, ns, "extend", "ledger", "--for", "2h", "--as", holder).expectSuccess(t)
-	fixture.Await(t, admin, claimNamed(t, ns, "mine"), "limited", func(c *v1alpha1.LockClaim) bool { return time.Until(protocol.HoldEnd(c)) > time.Hour })
+	fixture.Await(t, admin, claimNamed(t, ns, "mine"), "limited", func(c *v1alpha1.LockClaim) bool { return time.Until(lockclaim.HoldEnd(c)) > time.Hour })
 	distlock(t, ns, "extend", "ledger", "--for", "1h", "--as", holder).expectExit(t, 0, "unchanged")
 }
 

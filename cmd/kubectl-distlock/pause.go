@@ -21,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -166,7 +167,7 @@ func (o *pauseOptions) request(ctx context.Context, c *cli.Cluster, l *v1alpha1.
 	}
 	claim := protocol.PauseClaim(c.Key(l.Name), o.reason, o.duration)
 	claim.Name = acquisition.NewClaimName(protocol.PausePrefix + l.Name)
-	protocol.Annotate(claim, by)
+	lockclaim.Annotate(claim, by)
 	claim, err := acquisition.CreateClaim(ctx, c, claim)
 	if err != nil {
 		return nil, fmt.Errorf("pausing DistLock %q: %w", l.Name, err)

@@ -13,7 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/enclosing"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 // claimEnv is the variable through which acquire passes its claim to release.
@@ -67,9 +67,9 @@ func (o *releaseOptions) run(ctx context.Context, c *cli.Cluster, args []string)
 		return err
 	}
 	switch {
-	case acquisition.IsLost(claim):
+	case lockclaim.IsLost(claim):
 		return cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted, but had already lost DistLock %q: another holder may have overlapped", claim.Name, claim.Spec.LockName)
-	case protocol.ClaimWaits(claim):
+	case lockclaim.IsWaiting(claim):
 		c.Infof("withdrew the waiting request for DistLock %q", claim.Spec.LockName)
 	case printers.IsTerminal(c.Stdout):
 		c.Infof("released DistLock %q", claim.Spec.LockName)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -31,7 +31,7 @@ func TestTerminal_LeadsWithPerson(t *testing.T) {
 	untilLock(t, ns, "ledger", "shown with its end", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Attributions) == 1 && l.Status.Attributions[0].EndTime != nil
 	})
-	want := "anna, until " + protocol.HoldEnd(claimNamed(t, ns, "x7k2pq9d")).In(zone).Format("2006-01-02 15:04") + ", load test"
+	want := "anna, until " + lockclaim.HoldEnd(claimNamed(t, ns, "x7k2pq9d")).In(zone).Format("2006-01-02 15:04") + ", load test"
 	cmd := pluginScript(t, ns, `read go; for verb in list describe timeline acquire; do echo "== $verb"; $plugin $verb ledger; done`)
 	cmd.Env = append(cmd.Env, plainTerminal...)
 	keyboard, screen := onTerminal(t, cmd)
@@ -123,11 +123,11 @@ func TestRun_StopsBeforeReservationEnds_Slow(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
 	distlock(t, ns, "acquire", "ledger", "--for", "25s", "--claim", "mine").expectSuccess(t)
-	first := protocol.HoldEnd(claimNamed(t, ns, "mine"))
+	first := lockclaim.HoldEnd(claimNamed(t, ns, "mine"))
 	r := startRun(t, ns, `trap '' TERM; while :; do date +%s%N; sleep 0.05; done`, "--reentrant")
 	r.until(t, "1")
 	distlock(t, ns, "extend", "ledger", "--for", "30s").expectSuccess(t)
-	end := protocol.HoldEnd(claimNamed(t, ns, "mine"))
+	end := lockclaim.HoldEnd(claimNamed(t, ns, "mine"))
 	r.awaitExit(t, cli.ExitLost)
 	nanoseconds, err := strconv.ParseInt(r.seen[len(r.seen)-1], 10, 64)
 	fixture.Must(t, err)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/printable"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // Text formats an attribution as one printable line, which is empty for the zero value. Text that the
@@ -53,7 +53,7 @@ func Storable(a v1alpha1.Attribution) v1alpha1.Attribution {
 	if !IsWebLink(a.Link) {
 		a.Link = ""
 	}
-	return protocol.Bounded(a)
+	return request.BoundedAttribution(a)
 }
 
 // StorableText replaces invalid UTF-8, and the characters for which kubectl can't print an object as YAML.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -91,7 +92,7 @@ func IsJob(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.Kind == "Job" }
 func (h Holder) Blocker(now time.Time) Blocker {
 	b := Blocker{Reason: ForHolder}
 	switch {
-	case protocol.IsPause(h.Claim):
+	case lockclaim.IsPause(h.Claim):
 		b.Reason = ForPause
 	case h.awaitsOtherLocks():
 		b.Detail = "it has reserved this lock and is waiting for its other locks"
@@ -102,9 +103,9 @@ func (h Holder) Blocker(now time.Time) Blocker {
 			Reason: ForClaim, Lasts: now.Sub(h.Claim.DeletionTimestamp.Time), Detail: "the claim is being deleted and is waiting for its finalizers" + finalizersOf(h.Claim),
 			Remedy: remedy.RemoveClaimFinalizer.Text(),
 		}
-	case h.Claim != nil && !protocol.HoldEnd(h.Claim).IsZero() && now.Sub(protocol.HoldEnd(h.Claim)) > ResponseTime:
+	case h.Claim != nil && !lockclaim.HoldEnd(h.Claim).IsZero() && now.Sub(lockclaim.HoldEnd(h.Claim)) > ResponseTime:
 		b = Blocker{
-			Reason: ForClaim, Lasts: now.Sub(protocol.HoldEnd(h.Claim)), Detail: "the claim was not deleted at its end time, " + TimeText(protocol.HoldEnd(h.Claim)),
+			Reason: ForClaim, Lasts: now.Sub(lockclaim.HoldEnd(h.Claim)), Detail: "the claim was not deleted at its end time, " + TimeText(lockclaim.HoldEnd(h.Claim)),
 			Remedy: remedy.DeleteEndedClaim.Text(h.Claim.Namespace, h.Claim.Name),
 		}
 	case h.Claim != nil && len(h.Pods) > 0:
@@ -131,7 +132,7 @@ func (h Holder) awaitsOtherLocks() bool {
 	if h.Ref == nil || h.Ref.APIVersion != v1alpha1.SeveralLocks || h.RevokeTime != nil {
 		return false
 	}
-	claimWaits := h.Claim != nil && protocol.ClaimWaits(h.Claim)
+	claimWaits := h.Claim != nil && lockclaim.IsWaiting(h.Claim)
 	jobWaits := h.Job != nil && IsWaiting(h.Job)
 	return claimWaits || jobWaits
 }
@@ -357,14 +358,8 @@ const MaxPauseReason = 200
 // PauseText describes a pause, to follow "the lock is".
 func PauseText(c *v1alpha1.LockClaim) string {
 	text := "paused"
-	if end := protocol.PauseEnd(c); !end.IsZero() {
+	if end := lockclaim.PauseEnd(c); !end.IsZero() {
 		text += " until " + TimeText(end)
 	}
-	return fmt.Sprintf("%s: %.*q", text, MaxPauseReason, c.Annotations[v1alpha1.PauseAnnotation])
-}
-
-// Pauses reports whether a claim is a pause that holds the lock or is waiting for it.
-func Pauses(c *v1alpha1.LockClaim, l *v1alpha1.DistLock) bool {
-	_, holds := protocol.State{Status: l.Status}.Hold(protocol.ClaimOwner(c.UID))
-	return protocol.IsPause(c) && (holds || protocol.ClaimWaits(c))
+	return fmt.Sprintf("%s: %.*q", text, MaxPauseReason, lockclaim.PauseReason(c))
 }

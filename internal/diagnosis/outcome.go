@@ -15,7 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// GiveUpOutcomes has the outcome for each of protocol.GiveUpReasons.
+// GiveUpOutcomes has the outcome for each of request.GiveUpReasons.
 var GiveUpOutcomes = map[string]v1alpha1.Outcome{
 	v1alpha1.ReasonLockHeld:    v1alpha1.OutcomeSkipped,
 	v1alpha1.ReasonWaitTimeout: v1alpha1.OutcomeTimedOut,

@@ -12,6 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
@@ -259,7 +260,7 @@ func Summarize(names []string) string {
 func (u *Usage) Overdue(now time.Time) string {
 	late := func(since time.Time) bool { return now.Sub(since) > ResponseTime }
 	for _, c := range u.Claims {
-		if c.Spec.LeaseDurationSeconds == nil && protocol.ClaimWaits(c) && len(c.Status.Conditions) == 0 && late(c.CreationTimestamp.Time) {
+		if c.Spec.LeaseDurationSeconds == nil && lockclaim.IsWaiting(c) && len(c.Status.Conditions) == 0 && late(c.CreationTimestamp.Time) {
 			return u.ObjectName("LockClaim", c) + " has no status"
 		}
 	}

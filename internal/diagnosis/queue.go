@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -66,7 +67,7 @@ func (u *Usage) requests() (all []protocol.Request) {
 		}
 	}
 	for _, c := range u.Claims {
-		if protocol.ClaimWaits(c) {
+		if lockclaim.IsWaiting(c) {
 			all = append(all, protocol.ClaimRequest(spec, c))
 		}
 	}

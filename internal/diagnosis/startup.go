@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
@@ -25,7 +25,7 @@ func (u *Usage) IsStartup(h v1alpha1.Hold) bool {
 	if h.Ref == nil {
 		return false
 	}
-	_, isStartup := protocol.StartupOf(u.claims[h.Ref.UID])
+	_, isStartup := lockclaim.StartupOf(u.claims[h.Ref.UID])
 	return isStartup
 }
 
@@ -58,7 +58,7 @@ func (u *Usage) WithWaitingPods(b Blocker) Blocker {
 	}
 	var waiting []string
 	for _, c := range u.Claims {
-		if startup, isStartup := protocol.StartupOf(c); isStartup && protocol.ClaimWaits(c) {
+		if startup, isStartup := lockclaim.StartupOf(c); isStartup && lockclaim.IsWaiting(c) {
 			waiting = append(waiting, startup.Pod)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -119,7 +120,7 @@ func (u *Usage) For(workload metav1.Object) *Usage {
 	part.Jobs = slices.DeleteFunc(slices.Clone(u.Jobs), isOtherJob)
 	part.Unguarded = slices.DeleteFunc(slices.Clone(u.Unguarded), isOtherJob)
 	part.CronJobs = slices.DeleteFunc(slices.Clone(u.CronJobs), func(c *batchv1.CronJob) bool { return !isOwn(c) })
-	part.Claims = slices.DeleteFunc(slices.Clone(u.Claims), func(c *v1alpha1.LockClaim) bool { return !protocol.IsPause(c) && protocol.ClaimWaits(c) })
+	part.Claims = slices.DeleteFunc(slices.Clone(u.Claims), func(c *v1alpha1.LockClaim) bool { return !lockclaim.IsPause(c) && lockclaim.IsWaiting(c) })
 	return &part
 }
 
@@ -216,10 +217,10 @@ func (s *Snapshot) markMissing(all Usages) {
 // MemberName names what a member cluster's claim represents, such as east:Job/reports/nightly. It
 // returns "" for any other claim, and for nil.
 func MemberName(c *v1alpha1.LockClaim) string {
-	if c == nil || !protocol.IsFromMember(c) {
+	if c == nil || !lockclaim.IsFromMember(c) {
 		return ""
 	}
-	return c.Namespace + ":" + c.Annotations[v1alpha1.ForAnnotation]
+	return c.Namespace + ":" + lockclaim.Requester(c)
 }
 
 // Name returns the display name of a holder or waiter.
@@ -236,14 +237,14 @@ func (u *Usage) Attribution(owner string, ref *v1alpha1.ObjectRef) v1alpha1.Attr
 		return protocol.AttributionIn(u.state().Status, owner)
 	}
 	claim := u.claims[ref.UID]
-	a := protocol.AttributionOf(claim)
-	if protocol.IsPause(claim) {
-		a.Reason = claim.Annotations[v1alpha1.PauseAnnotation]
-		if end := protocol.PauseEnd(claim); !end.IsZero() {
+	a := lockclaim.AttributionOf(claim)
+	if lockclaim.IsPause(claim) {
+		a.Reason = lockclaim.PauseReason(claim)
+		if end := lockclaim.PauseEnd(claim); !end.IsZero() {
 			a.EndTime = &metav1.Time{Time: end}
 		}
 	}
-	return protocol.Bounded(a)
+	return request.BoundedAttribution(a)
 }
 
 // ObjectName returns the display name of an object that names the lock.
@@ -267,7 +268,7 @@ func anyIn[T metav1.Object](objects []T, namespace string) bool {
 // controller has stored it in the lock.
 func (u *Usage) Pause() *v1alpha1.LockClaim {
 	for _, c := range u.Claims {
-		if u.Lock == nil || !Pauses(c, u.Lock) {
+		if u.Lock == nil || !protocol.Pauses(c, u.Lock) {
 			continue
 		}
 		_, holds := u.state().Hold(protocol.ClaimOwner(c.UID))

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
@@ -44,8 +44,8 @@ var legacyHubRejection = regexp.MustCompile(`^waiting for DistLock .*( rejects t
 // ClaimWaitReason returns the reason that the controller has stored in a waiting claim that its hub rejects, or the
 // zero value.
 func ClaimWaitReason(c *v1alpha1.LockClaim) WaitReason {
-	granted := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
-	if granted == nil || !protocol.ClaimWaits(c) {
+	granted := lockclaim.Condition(c)
+	if granted == nil || !lockclaim.IsWaiting(c) {
 		return WaitReason{}
 	}
 	if legacyHubRejection.MatchString(granted.Message) {

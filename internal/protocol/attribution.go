@@ -1,11 +1,9 @@
 package protocol
 
 import (
-	"fmt"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/equality"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
@@ -19,53 +17,6 @@ func AttributionIn(status v1alpha1.DistLockStatus, owner string) v1alpha1.Attrib
 		return status.Attributions[i].Attribution
 	}
 	return v1alpha1.Attribution{}
-}
-
-// AttributionOf returns what a claim says about its creator, cut to the limits of the schema.
-func AttributionOf(c *v1alpha1.LockClaim) v1alpha1.Attribution {
-	a := Bounded(v1alpha1.Attribution{
-		User: c.Annotations[v1alpha1.UserAnnotation], DeclaredUser: c.Annotations[v1alpha1.DeclaredUserAnnotation],
-		Reason: c.Annotations[v1alpha1.ReasonAnnotation], Link: c.Annotations[v1alpha1.LinkAnnotation],
-	})
-	if end := HoldEnd(c); !end.IsZero() && end.Year() <= maxYear {
-		a.EndTime = &metav1.Time{Time: end}
-	}
-	return a
-}
-
-// maxYear is the last year that RFC 3339 can represent.
-const maxYear = 9999
-
-// Bounded truncates an attribution to the limits of the schema. It omits an overlong user or link, because a prefix
-// could identify a different one.
-func Bounded(a v1alpha1.Attribution) v1alpha1.Attribution {
-	a.DeclaredUser = cut(a.DeclaredUser, v1alpha1.MaxDeclaredUser)
-	a.Reason = cut(a.Reason, v1alpha1.MaxReason)
-	if cut(a.User, v1alpha1.MaxUser) != a.User {
-		a.User = ""
-	}
-	if cut(a.Link, v1alpha1.MaxLink) != a.Link {
-		a.Link = ""
-	}
-	return a
-}
-
-func cut(text string, characters int) string {
-	if len(text) <= characters {
-		return text
-	}
-	return fmt.Sprintf("%.*s", characters, text)
-}
-
-// Annotate records an attribution in a new claim.
-func Annotate(c *v1alpha1.LockClaim, a v1alpha1.Attribution) {
-	for key, value := range map[string]string{
-		v1alpha1.UserAnnotation: a.User, v1alpha1.DeclaredUserAnnotation: a.DeclaredUser, v1alpha1.ReasonAnnotation: a.Reason, v1alpha1.LinkAnnotation: a.Link,
-	} {
-		if value != "" {
-			metav1.SetMetaDataAnnotation(&c.ObjectMeta, key, value)
-		}
-	}
 }
 
 // Attribute stores the attributions of the given owners' holds, keeps those of the other holds, and removes the

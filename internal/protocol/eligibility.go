@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 // Reasons why a request is ineligible.
@@ -63,11 +64,10 @@ var permitAnnotations = []string{v1alpha1.LockAnnotation, v1alpha1.PermitsAnnota
 
 // AnnotationsAtFaultAtHub is AnnotationsAtFault for the hub's response in a request's claim, which may be nil.
 func AnnotationsAtFaultAtHub(c *v1alpha1.LockClaim) []string {
-	switch {
-	case c == nil:
-	case hasReason(c, v1alpha1.ReasonTooManyPermits):
+	switch lockclaim.Reason(c) {
+	case v1alpha1.ReasonTooManyPermits:
 		return permitAnnotations
-	case hasReason(c, v1alpha1.ReasonLockNotFound): // also if the hub's lock can't record run-once work
+	case v1alpha1.ReasonLockNotFound: // also if the hub's lock can't record run-once work
 		return []string{v1alpha1.LockAnnotation, v1alpha1.OnceAnnotation}
 	}
 	return nil

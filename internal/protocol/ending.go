@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // Ending is how a request ended. The history, the timeline, the metrics and the verdict on a Job all use it.
@@ -25,7 +26,7 @@ func EndingOf(reason string) Ending {
 	switch {
 	case reason == v1alpha1.ReasonLockHeld, reason == v1alpha1.ReasonWaitTimeout, reason == v1alpha1.ReasonOutdated:
 		return GaveUp
-	case slices.Contains(GiveUpReasons, reason):
+	case slices.Contains(request.GiveUpReasons, reason):
 		return Ending(reason)
 	case slices.Contains(FailReasons, reason):
 		return Revoked

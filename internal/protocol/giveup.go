@@ -1,9 +1,9 @@
 package protocol
 
-import "github.com/distlock-dev/distlock/api/v1alpha1"
-
-// GiveUpReasons are the reasons for which a request leaves the queue without the lock.
-var GiveUpReasons = []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone, v1alpha1.ReasonSuperseded, v1alpha1.ReasonOutdated}
+import (
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
+)
 
 // MayTimeOut reports whether a request may give up after its timeout. A try-lock keeps waiting if the lock is missing
 // or too small, so that the mistake is noticed.
@@ -28,7 +28,7 @@ func (s State) GiveUpReason(r Request) string {
 // TimedOutAtHub returns TimedOut for a hub lock. A try-lock waits for the hub's response to its claim,
 // which may be nil, unless the hub is unavailable.
 func (r Request) TimedOutAtHub(c *v1alpha1.LockClaim, hubUnavailable bool) bool {
-	heldAtHub := c != nil && hasReason(c, v1alpha1.ReasonLockHeld)
+	heldAtHub := lockclaim.Reason(c) == v1alpha1.ReasonLockHeld
 	responded := !r.AtHub.ConfirmedAt.IsZero() || heldAtHub
 	awaitsResponse := r.TryLock && !responded && !hubUnavailable
 	return r.TimedOut && !awaitsResponse

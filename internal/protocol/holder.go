@@ -1,6 +1,9 @@
 package protocol
 
-import "github.com/distlock-dev/distlock/api/v1alpha1"
+import (
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
+)
 
 // unstartedHolder describes the Job or LockClaim behind a hold, in the terms that apply to both.
 type unstartedHolder struct {
@@ -40,25 +43,25 @@ func (s State) EvaluateClaimHold(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespa
 	}
 	mayRecordWork := c.Status.FencingToken != 0 || Allows(s.Spec, namespace, c.Namespace)
 	switch {
-	case ClaimReleases(c, h):
+	case lockclaim.Releases(c, h):
 		return HoldFacts{Ended: true}
-	case bound && ClaimIsDone(c) && mayRecordWork:
+	case bound && lockclaim.IsDone(c) && mayRecordWork:
 		return HoldFacts{Ended: true, Done: c.Spec.Once}
 	case c.Status.FencingToken != 0:
-		revokedAtOtherLock := IsMultiLock(c.Spec.LockName) && hasReason(c, v1alpha1.ReasonRevoked)
-		return HoldFacts{Idle: IsPause(c), MustStop: revokedAtOtherLock}
+		revokedAtOtherLock := IsMultiLock(c.Spec.LockName) && lockclaim.IsRevoked(c)
+		return HoldFacts{Idle: lockclaim.IsPause(c), MustStop: revokedAtOtherLock}
 	}
 	allowed := AllowsMode(s.Spec, namespace, c.Namespace, h.Mode)
-	revokedForNamespace := !allowed && hasReason(c, v1alpha1.ReasonRevoked)
+	revokedForNamespace := !allowed && lockclaim.IsRevoked(c)
 	facts := s.evaluateUnstarted(h, unstartedHolder{
 		Work: c.Spec.Once, MultiLock: IsMultiLock(c.Spec.LockName), Allowed: allowed,
 		Withdrawn: c.Status.RevokedToken >= h.FencingToken || revokedForNamespace,
 	})
-	if bound && ClaimGaveUp(c) {
+	if bound && lockclaim.HasGivenUp(c) {
 		facts.Ended = true
 	}
-	facts.Idle = facts.Idle || IsPause(c)
-	facts.Claimed = !facts.Ended && ClaimWaits(c)
+	facts.Idle = facts.Idle || lockclaim.IsPause(c)
+	facts.Claimed = !facts.Ended && lockclaim.IsWaiting(c)
 	return facts
 }
 

@@ -155,3 +155,6 @@ func (l HubLease) RenewalIsDue() bool { return l.Limit > 0 && l.UntilRenewal() <
 
 // HasExpired reports whether the holder must stop.
 func (l HubLease) HasExpired() bool { return l.Limit > 0 && l.Age >= l.Limit }
+
+// MemberLost is the reason for deferring a request from a member whose Lease has expired.
+const MemberLost = "its cluster has stopped renewing Lease " + v1alpha1.MemberLease + " at the hub"

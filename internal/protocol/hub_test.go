@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -179,15 +180,15 @@ func TestHub_ClaimConditions(t *testing.T) {
 		{metav1.ConditionFalse, v1alpha1.ReasonAlreadyDone, false, true},
 	} {
 		c := &v1alpha1.LockClaim{Status: v1alpha1.LockClaimStatus{Conditions: []metav1.Condition{{Type: v1alpha1.GrantedCondition, Status: told.status, Reason: told.reason}}}}
-		if holds, over := protocol.HoldsAtHub(c), protocol.HasEndedAtHub(c); holds != told.holds || over != told.over {
+		if holds, over := lockclaim.HoldsAtHub(c), lockclaim.HasEndedAtHub(c); holds != told.holds || over != told.over {
 			t.Errorf("%s: holds %t, ended %t", told.reason, holds, over)
 		}
 		c.DeletionTimestamp = &metav1.Time{Time: time.Now()}
-		if protocol.HoldsAtHub(c) {
+		if lockclaim.HoldsAtHub(c) {
 			t.Errorf("%s: a claim that is being deleted holds nothing", told.reason)
 		}
 	}
-	if fresh := (&v1alpha1.LockClaim{}); protocol.HoldsAtHub(nil) || protocol.HoldsAtHub(fresh) || protocol.HasEndedAtHub(fresh) {
+	if fresh := (&v1alpha1.LockClaim{}); lockclaim.HoldsAtHub(nil) || lockclaim.HoldsAtHub(fresh) || lockclaim.HasEndedAtHub(fresh) {
 		t.Error("a claim without a response is waiting")
 	}
 }

@@ -1,7 +1,6 @@
 package protocol
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -19,35 +19,31 @@ import (
 // A greater token at the hub belongs to a later grant, so another cluster may have held the lock in between. A lower
 // token is accepted, because earlier versions stored local tokens above the hub's.
 func BacksHold(c *v1alpha1.LockClaim, token, revoked int64) bool {
-	return HoldsAtHub(c) && !IsWithdrawnAtHub(c, revoked) && c.Status.FencingToken <= token
+	return lockclaim.HoldsAtHub(c) && !lockclaim.IsWithdrawnAtHub(c, revoked) && c.Status.FencingToken <= token
 }
 
 // CanServe reports whether a waiting request can still acquire the lock through its hub claim.
 func (s State) CanServe(c *v1alpha1.LockClaim, r Request) bool {
-	spent := IsWithdrawnAtHub(c, r.RevokedToken) || HasEndedAtHub(c)
+	spent := lockclaim.IsWithdrawnAtHub(c, r.RevokedToken) || lockclaim.HasEndedAtHub(c)
 	return !spent && FitsAtHub(c, s.Spec) && !PredatesMove(c, r)
 }
 
 // PredatesMove reports whether a hub claim has a position from before a yield, and must be replaced.
 func PredatesMove(c *v1alpha1.LockClaim, r Request) bool {
-	moved, _ := strconv.ParseInt(c.Annotations[movedToAnnotation], 10, 64)
-	return r.IsMoved() && moved < r.Move.To
+	return r.IsMoved() && lockclaim.MovedTo(c) < r.Move.To
 }
-
-// movedToAnnotation is the Move.To of the request for which a hub claim was created.
-const movedToAnnotation = "gate.distlock.dev/moved-to"
 
 // ClaimAtHub returns the hub claim for a request. waited is its local waiting time, grace is its pods' termination
 // grace period, and skips makes it a try-lock.
 func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request, waited, grace time.Duration, skips bool) *v1alpha1.LockClaim {
-	c := &v1alpha1.LockClaim{
-		ObjectMeta: metav1.ObjectMeta{
-			Name:        NameAtHub(r.Ref),
-			Annotations: map[string]string{v1alpha1.ForAnnotation: r.Ref.Kind + "/" + NamespaceOf(r.Ref, lock.Namespace) + "/" + r.Ref.Name},
-		},
-		Spec: v1alpha1.LockClaimSpec{LockName: lock.Namespace + "/" + lock.Name, Mode: &r.Mode, Once: r.Once},
+	annotations := map[string]string{
+		v1alpha1.ForAnnotation:          r.Ref.Kind + "/" + NamespaceOf(r.Ref, lock.Namespace) + "/" + r.Ref.Name,
+		v1alpha1.InitialAheadAnnotation: strconv.Itoa(int(r.Ahead / time.Second)),
 	}
-	c.Annotations[v1alpha1.InitialAheadAnnotation] = strconv.Itoa(int(r.Ahead / time.Second))
+	c := &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Name: NameAtHub(r.Ref), Annotations: annotations},
+		Spec:       v1alpha1.LockClaimSpec{LockName: lock.Namespace + "/" + lock.Name, Mode: &r.Mode, Once: r.Once},
+	}
 	if r.Mode == v1alpha1.Shared {
 		c.Spec.Permits = &r.Permits
 		if spec.Capacity != nil { // without a capacity at the hub, the lock is a mutex
@@ -55,14 +51,14 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 		}
 	}
 	if r.modeDependsOnHub() {
-		c.Annotations[v1alpha1.SlotCountAnnotation] = strconv.Itoa(int(r.OnSemaphore.Permits))
+		annotations[v1alpha1.SlotCountAnnotation] = strconv.Itoa(int(r.OnSemaphore.Permits))
 	}
 	if ahead := int32(min(max(waited, 0)+r.Ahead, request.MaxAhead) / time.Second); ahead > 0 { //nolint:gosec // at most an hour
 		c.Spec.AheadSeconds = &ahead
 	}
 	if r.IsMoved() {
 		c.Spec.AheadSeconds = nil // the runs join the end of the hub's queue, in order
-		c.Annotations[movedToAnnotation] = strconv.FormatInt(r.Move.To, 10)
+		annotations[lockclaim.MovedToAnnotation] = strconv.FormatInt(r.Move.To, 10)
 	}
 	if skips {
 		c.Spec.IfHeld = v1alpha1.SkipIfHeld
@@ -77,29 +73,10 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 // whether it must be written. A claim's spec is immutable, and a new claim could not keep a position that is older than
 // request.MaxAhead. A claim that an older replica has created is not moved, because its initial priority is unknown.
 func MoveAtHub(c *v1alpha1.LockClaim, r Request) (seconds string, mustWrite bool) {
-	initial, known := aheadAnnotation(c, v1alpha1.InitialAheadAnnotation)
+	initial, known := lockclaim.InitialAhead(c)
 	moved := r.Ahead.Truncate(time.Second) - initial
-	canMove := known && ClaimWaits(c) && moved.Abs() <= request.MaxAhead
-	return strconv.Itoa(int(moved / time.Second)), canMove && moved != movedAhead(c)
-}
-
-// movedAhead returns how far a member has moved its claim in the hub's queue.
-func movedAhead(c *v1alpha1.LockClaim) time.Duration {
-	moved, _ := aheadAnnotation(c, v1alpha1.MovedAheadAnnotation)
-	return moved
-}
-
-// aheadAnnotation parses a priority in seconds on a member's claim. It returns zero and false unless that is valid.
-func aheadAnnotation(c *v1alpha1.LockClaim, key string) (time.Duration, bool) {
-	if c.Annotations[key] == "" || !IsFromMember(c) {
-		return 0, false
-	}
-	seconds, err := strconv.ParseInt(c.Annotations[key], 10, 32)
-	ahead := time.Duration(seconds) * time.Second
-	if err != nil || ahead.Abs() > request.MaxAhead {
-		return 0, false
-	}
-	return ahead, true
+	canMove := known && lockclaim.IsWaiting(c) && moved.Abs() <= request.MaxAhead
+	return strconv.Itoa(int(moved / time.Second)), canMove && moved != lockclaim.MovedAhead(c)
 }
 
 // AnySemaphore returns a spec for computing Request.OnSemaphore.
@@ -119,33 +96,6 @@ func FitsAtHub(c *v1alpha1.LockClaim, spec v1alpha1.DistLockSpec) bool {
 	return time.Duration(*c.Spec.RenewSeconds)*time.Second >= lost+Margin(lost)+StopTime
 }
 
-// IsFromMember reports whether a member cluster created a claim, with ClaimAtHub.
-func IsFromMember(c *v1alpha1.LockClaim) bool { return request.FromClaim(c).FromMember }
-
-// HoldsAtHub reports whether a claim at the hub has a hold that was not revoked.
-func HoldsAtHub(c *v1alpha1.LockClaim) bool {
-	return c != nil && c.DeletionTimestamp == nil && slices.ContainsFunc(c.Status.Conditions, func(c metav1.Condition) bool {
-		return c.Type == v1alpha1.GrantedCondition && c.Status == metav1.ConditionTrue
-	})
-}
-
-// HasEndedAtHub reports whether the hub can no longer grant a claim.
-func HasEndedAtHub(c *v1alpha1.LockClaim) bool {
-	return ClaimGaveUp(c) || hasReason(c, v1alpha1.ReasonRevoked, v1alpha1.ReasonLost)
-}
-
-// AwaitsRecordAtHub reports whether a granted claim is marked as done, and the hub has not yet recorded its work.
-// A lagging replica can also mark a duplicate claim as done, which has no token and is never recorded.
-func AwaitsRecordAtHub(c *v1alpha1.LockClaim) bool {
-	return ClaimIsDone(c) && c.Status.FencingToken != 0 && !hasReason(c, v1alpha1.ReasonLost)
-}
-
-// IsWithdrawnAtHub reports whether the token of a hub claim is unusable for a Job or claim with the
-// given revoked token. Such a hub claim is about to be deleted.
-func IsWithdrawnAtHub(c *v1alpha1.LockClaim, revoked int64) bool {
-	return c.Status.FencingToken != 0 && c.Status.FencingToken <= revoked
-}
-
 // NameAtHub returns the name of the LockClaim at the hub for a Job or LockClaim.
 func NameAtHub(ref *v1alpha1.ObjectRef) string {
 	const most = 200 // of 253, with the uid
@@ -158,7 +108,7 @@ const uidLength = 36
 // RepresentedBy returns the Job or LockClaim that a claim from ClaimAtHub represents, and its namespace. It returns
 // nil for any other claim.
 func RepresentedBy(c *v1alpha1.LockClaim) (ref *v1alpha1.ObjectRef, namespace string) {
-	who, start := c.Annotations[v1alpha1.ForAnnotation], len(c.Name)-uidLength
+	who, start := lockclaim.Requester(c), len(c.Name)-uidLength
 	if who == "" || start <= 0 {
 		return nil, ""
 	}
@@ -197,13 +147,13 @@ type HubClaimRequester struct {
 // DisposalOf decides what to do with a hub claim that a decision no longer needs.
 func DisposalOf(c *v1alpha1.LockClaim, user HubClaimRequester) Disposal {
 	switch {
-	case !user.Waiting && !user.Running, ClaimGaveUp(c), IsWithdrawnAtHub(c, user.RevokedToken):
+	case !user.Waiting && !user.Running, lockclaim.HasGivenUp(c), lockclaim.IsWithdrawnAtHub(c, user.RevokedToken):
 		return DeleteClaim
 	case user.Running:
 		return KeepClaim
 	case c.Status.FencingToken != 0:
 		return WithdrawFirst
-	case HasEndedAtHub(c):
+	case lockclaim.HasEndedAtHub(c):
 		return DeleteClaim
 	}
 	return KeepClaim

@@ -6,6 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 // Margin is how early a holder stops before its lease ends, and how much longer observers wait (rule: the holder stops
@@ -71,11 +72,11 @@ func expiryOf(h v1alpha1.Hold) *metav1.MicroTime {
 // UntilClaimExpires returns how much longer a renewable claim stays valid, given the time since its last observed
 // renewal.
 func UntilClaimExpires(c *v1alpha1.LockClaim, unrenewed time.Duration) time.Duration {
-	period := RenewalPeriod(c)
+	period := lockclaim.RenewalPeriod(c)
 	return period + Margin(period) - unrenewed
 }
 
 // ClaimRenewalIsDue reports whether the creator of a claim with spec.renewSeconds should renew it.
 func ClaimRenewalIsDue(c *v1alpha1.LockClaim, unrenewed time.Duration) bool {
-	return unrenewed >= RenewalPeriod(c)/4
+	return unrenewed >= lockclaim.RenewalPeriod(c)/4
 }

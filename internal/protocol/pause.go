@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -37,13 +38,8 @@ func PauseClaim(lock types.NamespacedName, reason string, d time.Duration) *v1al
 	return c
 }
 
-// IsPause reports whether a claim, which may be nil, pauses its lock.
-func IsPause(c *v1alpha1.LockClaim) bool { return c != nil && request.FromClaim(c).Pause }
-
-// PauseEnd returns when a pause ends by the API server's clock, or zero if it has no duration.
-func PauseEnd(c *v1alpha1.LockClaim) time.Time {
-	if c.Spec.RenewSeconds == nil {
-		return time.Time{}
-	}
-	return c.CreationTimestamp.Add(time.Duration(*c.Spec.RenewSeconds+1) * time.Second) // the timestamp is truncated
+// Pauses reports whether a claim is a pause that holds the lock or is waiting for it.
+func Pauses(c *v1alpha1.LockClaim, l *v1alpha1.DistLock) bool {
+	_, holds := State{Status: l.Status}.Hold(ClaimOwner(c.UID))
+	return lockclaim.IsPause(c) && (holds || lockclaim.IsWaiting(c))
 }

@@ -6,6 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -25,7 +26,7 @@ func ClaimRequest(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) Request {
 	r := newRequest(spec, parsed, ClaimOwner(c.UID), RefFor(ClaimRef(c.Name, c.UID), parsed.Lock, c.Namespace))
 	r.LeaseDurationSeconds = c.Spec.LeaseDurationSeconds
 	r.Client = c.Spec.Client
-	r.Ahead += movedAhead(c)
+	r.Ahead += lockclaim.MovedAhead(c)
 	return r
 }
 

@@ -1,57 +1,19 @@
 package protocol
 
 import (
-	"regexp"
 	"time"
 
-	"k8s.io/apimachinery/pkg/types"
-
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
-
-// Startup identifies the start of a pod that a startup claim covers. The pod is in the claim's namespace.
-//
-// The pod does not own the claim, because a foreground deletion would collect the claim while the containers run.
-type Startup struct {
-	Pod string
-	UID types.UID
-	// Run is unique to each run of the init container, which repeats it in its termination message. A pod status
-	// without it may describe an earlier start, as after a reboot.
-	Run string
-}
-
-// String returns the value of UntilReadyAnnotation.
-func (s Startup) String() string { return s.Pod + "/" + string(s.UID) + "/" + s.Run }
-
-var untilReady = regexp.MustCompile(`^([-.a-z0-9]{1,253})/([-\w]{1,128})/(\w{8,64})$`)
-
-// StartupOf returns the start that a claim covers. It reports false for nil, and for a claim with a lease or without a
-// valid UntilReadyAnnotation.
-func StartupOf(c *v1alpha1.LockClaim) (Startup, bool) {
-	if c == nil || c.Spec.LeaseDurationSeconds != nil {
-		return Startup{}, false
-	}
-	parts := untilReady.FindStringSubmatch(c.Annotations[v1alpha1.UntilReadyAnnotation])
-	if parts == nil {
-		return Startup{}, false
-	}
-	return Startup{Pod: parts[1], UID: types.UID(parts[2]), Run: parts[3]}, true
-}
-
-// IsInterrupted reports whether the init container of a startup claim has exited on a signal, without the lock. Its
-// pod is being deleted, or else its next run confirms the claim.
-func IsInterrupted(c *v1alpha1.LockClaim) bool {
-	_, isStartup := StartupOf(c)
-	return isStartup && c.Annotations[v1alpha1.UnconfirmedAnnotation] == "true"
-}
 
 // StartupPod is an observer's knowledge of the pod of a startup claim. With the zero value, the claim continues.
 type StartupPod struct {
-	// Ready means that one status shows both that the pod is Ready and that Startup.Run has succeeded.
+	// Ready means that one status shows both that the pod is Ready and that the run of the init container has succeeded.
 	Ready bool
 	// Stopped means that the pod has terminated, and that none of its containers is running.
 	Stopped bool
-	// CrashLooping means that one status shows both that Startup.Run has succeeded and that a container keeps exiting.
+	// CrashLooping means that one status shows both that the run of the init container has succeeded and that a container keeps exiting.
 	CrashLooping bool
 	// Blocked means the same for an image or configuration error. Every status has shown one for the last BlockedFor.
 	Blocked    bool
@@ -86,7 +48,7 @@ const (
 //
 // No kubelet reports on a pod that was deleted by force, so its containers get their grace period to stop.
 func EndOfStartup(c *v1alpha1.LockClaim, pod StartupPod) (StartupEnd, time.Duration) {
-	mayHaveStarted := c.Status.FencingToken != 0 && !IsInterrupted(c)
+	mayHaveStarted := c.Status.FencingToken != 0 && !lockclaim.IsInterrupted(c)
 	nothingRuns := pod.Stopped || !mayHaveStarted
 	switch {
 	case pod.Ready:

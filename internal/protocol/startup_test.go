@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 func TestEndOfStartup_Table(t *testing.T) {
@@ -43,7 +44,7 @@ func TestEndOfStartup_Table(t *testing.T) {
 func TestStartupOf_Values(t *testing.T) {
 	for value, want := range map[string]bool{"web-0/uid/12345678": true, "other/web-0/uid/12345678": false, "web-0/uid/": false, "true": false, "": false} {
 		c := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{v1alpha1.UntilReadyAnnotation: value}}}
-		if startup, valid := StartupOf(c); valid != want || valid && startup.String() != value {
+		if startup, valid := lockclaim.StartupOf(c); valid != want || valid && startup.String() != value {
 			t.Errorf("%q: %+v, %t", value, startup, valid)
 		}
 	}

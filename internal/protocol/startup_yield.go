@@ -48,11 +48,6 @@ func (y StartupYields) PassesOverAny(queue []v1alpha1.Waiter) bool {
 	return slices.ContainsFunc(queue, func(w v1alpha1.Waiter) bool { return w.Ref != nil && y.PassedOver[w.Ref.UID] })
 }
 
-// YieldsOnFailure reports whether a startup claim was created with --yield-on-failure.
-func YieldsOnFailure(c *v1alpha1.LockClaim) bool {
-	return c.Annotations[v1alpha1.YieldOnFailureAnnotation] == "true"
-}
-
 // maxBlockedTime is how long an image or configuration error must last to count as a failed start. The kubelet reports a
 // transient one, such as its own limit on the rate of pulls, in the same way, and retries a pull after ten seconds.
 const maxBlockedTime = 30 * time.Second

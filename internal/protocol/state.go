@@ -3,7 +3,7 @@
 //
 // Leases, hold limits and cooldowns are judged by durations on the caller's monotonic clock. Wall times affect the order
 // of requests and of a multi-lock request's reservations, and when a wait or a pause ends. Safety depends on them only
-// in HubLeaseOf and HoldEnd, which must be used with the API server's clock.
+// in HubLeaseOf and lockclaim.HoldEnd, which must be used with the API server's clock.
 //
 // Store a new state only over the version that it was derived from (rule: one way to write). After a conflict, read
 // and decide again. Fencing depends on every caller doing so: see State.nextToken.

@@ -1,5 +1,6 @@
-// Package request turns the annotations of a Job, or a LockClaim, into one value. No other package
-// interprets a request's annotations. It does no I/O.
+// Package request turns the annotations of a Job, or a LockClaim, into one value: what was requested. Decisions
+// get that value, and never read the annotations themselves. Package lockclaim reads a claim's other annotations, and
+// package workload finds the request that a Job inherits. It does no I/O.
 package request
 
 import (
@@ -19,6 +20,9 @@ const MaxAhead = time.Hour
 
 // MaxLocks is the number of locks that one request can name.
 const MaxLocks = 8
+
+// GiveUpReasons are the reasons for which a request leaves the queue without the lock.
+var GiveUpReasons = []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone, v1alpha1.ReasonSuperseded, v1alpha1.ReasonOutdated}
 
 // Request is what a Job or LockClaim requests, independently of any lock's spec.
 type Request struct {

@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -99,7 +100,7 @@ func (h *Hub) watch(ctx context.Context) error {
 // for that would loop.
 func isRenewal(before, after *v1alpha1.LockClaim) bool {
 	return before != nil && after != nil && before.UID == after.UID && after.DeletionTimestamp == nil &&
-		protocol.ClaimIsDone(before) == protocol.ClaimIsDone(after) && equality.Semantic.DeepEqual(before.Status, after.Status)
+		lockclaim.IsDone(before) == lockclaim.IsDone(after) && equality.Semantic.DeepEqual(before.Status, after.Status)
 }
 
 // Claims returns this cluster's claims for a lock, by the UID of the local Job or claim. It fails if the hub is

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 func newDesc(name, help string, labels ...string) *prometheus.Desc {
@@ -150,7 +150,7 @@ func (r *row) collect(ch chan<- prometheus.Metric) {
 	send(grantsDesc, prometheus.CounterValue, float64(r.grants))
 	send(releasesDesc, prometheus.CounterValue, float64(r.releases))
 	send(expiriesDesc, prometheus.CounterValue, float64(r.expiries))
-	for _, reason := range protocol.GiveUpReasons {
+	for _, reason := range request.GiveUpReasons {
 		send(givenUpDesc, prometheus.CounterValue, float64(r.givenUp[reason]), reason)
 	}
 	for by, n := range r.revocations {

@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -59,14 +60,14 @@ func TestCache_TrimmedObjectIsEquivalent(t *testing.T) {
 	expectSameFacts(t, func(c *v1alpha1.LockClaim) map[string]any {
 		return map[string]any{
 			"asker":   objects.EntryOfClaim(c),
-			"granted": objects.ClaimIsGranted(c, 1),
+			"granted": lockclaim.IsGranted(c) && c.Status.FencingToken == 1,
 			"joined":  metrics.WaitsSince(c),
 			"lock":    objects.LocksOfClaim(c),
-			"lost":    objects.ClaimIsLost(c, &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{FencingToken: 1}}),
-			"pod":     objects.PodOfClaim(c),
-			"reason":  objects.ClaimReason(c),
+			"lost":    protocol.ClaimHoldIsGone(c, &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{FencingToken: 1}}),
+			"pod":     lockclaim.OwnerPod(c),
+			"reason":  lockclaim.Reason(c),
 			"request": objects.Claim{LockClaim: c}.Request(v1alpha1.DistLockSpec{}),
-			"waits":   protocol.ClaimWaits(c),
+			"waits":   lockclaim.IsWaiting(c),
 		}
 	})
 }

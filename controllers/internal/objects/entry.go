@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/podspec"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -56,16 +57,16 @@ func multiLockNames(names string) string {
 func EntryOfClaim(c *v1alpha1.LockClaim) queue.Entry {
 	r := request.FromClaim(c)
 	phase := queue.Inactive
-	if protocol.ClaimWaits(c) {
+	if lockclaim.IsWaiting(c) {
 		phase = queue.Waiting
-	} else if c.Status.FencingToken != 0 && ClaimReason(c) != v1alpha1.ReasonLost {
+	} else if lockclaim.IsHolding(c) {
 		phase = queue.Granted
 	}
 	return queue.Entry{
 		Kind: queue.Claim, UID: c.UID, Name: c.Name, Since: c.CreationTimestamp.Add(-protocol.ClaimAhead(c)), Version: VersionOf(c),
 		Phase: phase, Leased: c.Spec.LeaseDurationSeconds != nil, Locks: multiLockNames(c.Spec.LockName), Namespace: foreignNamespace(c.Namespace, c.Spec.LockName),
 		Deadline: deadlineOf(r), ReservationDelay: protocol.ReservationDelay(r),
-		Interrupted: protocol.IsInterrupted(c) && foreignNamespace(c.Namespace, c.Spec.LockName) == "",
+		Interrupted: lockclaim.IsInterrupted(c) && foreignNamespace(c.Namespace, c.Spec.LockName) == "",
 	}
 }
 

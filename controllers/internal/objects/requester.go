@@ -8,6 +8,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -59,4 +60,4 @@ func (c Claim) Request(spec v1alpha1.DistLockSpec) protocol.Request {
 func (c Claim) Locks() []types.NamespacedName { return LocksOfClaim(c.LockClaim) }
 
 // AwaitsStart implements Requester.
-func (c Claim) AwaitsStart() bool { return protocol.ClaimWaits(c.LockClaim) }
+func (c Claim) AwaitsStart() bool { return lockclaim.IsWaiting(c.LockClaim) }

@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/podspec"
 	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -234,7 +235,7 @@ var gatedLabels = map[string]string{v1alpha1.GatedLabel: v1alpha1.GatedValue("")
 // owners keeps only the controller reference and the first pod reference.
 func (s *stripper) owners(all []metav1.OwnerReference) (kept []metav1.OwnerReference) {
 	controller := slices.IndexFunc(all, func(o metav1.OwnerReference) bool { return o.Controller != nil && *o.Controller })
-	pod := slices.IndexFunc(all, isPod)
+	pod := slices.IndexFunc(all, lockclaim.IsPodOwner)
 	for i, o := range all {
 		if i != controller && i != pod {
 			continue

@@ -20,7 +20,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -117,7 +117,7 @@ func maxJSONSize(t *testing.T, path string, schema apiextensionsv1.JSONSchemaPro
 func TestStrip_LongestAttributionIsKept(t *testing.T) {
 	wide := func(n int) string { return strings.Repeat("😀", n) }
 	claim := &v1alpha1.LockClaim{}
-	protocol.Annotate(claim, v1alpha1.Attribution{User: wide(v1alpha1.MaxUser), DeclaredUser: wide(v1alpha1.MaxDeclaredUser), Reason: wide(v1alpha1.MaxReason), Link: wide(v1alpha1.MaxLink)})
+	lockclaim.Annotate(claim, v1alpha1.Attribution{User: wide(v1alpha1.MaxUser), DeclaredUser: wide(v1alpha1.MaxDeclaredUser), Reason: wide(v1alpha1.MaxReason), Link: wide(v1alpha1.MaxLink)})
 	objects.Strip(claim)
 	if objects.IsTruncated(claim) {
 		t.Error("it is truncated")

@@ -48,7 +48,7 @@ type Entry struct {
 	Leased bool
 	// Released is true for a claim whose hold has ended, although its status may not say so.
 	Released bool
-	// Interrupted is protocol.IsInterrupted for a claim in the lock's namespace. Others could delay the lock with it.
+	// Interrupted is lockclaim.IsInterrupted for a claim in the lock's namespace. Others could delay the lock with it.
 	Interrupted bool
 	// NeedsReport is true until the waiter has been notified of why it waits.
 	NeedsReport bool

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -20,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
@@ -75,7 +75,7 @@ func (s *queueScan) loadClaim(ctx context.Context, entry queue.Entry) (*v1alpha1
 
 func (s *queueScan) requestOfClaim(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
 	claim, err := s.loadClaim(ctx, entry)
-	if err != nil || claim == nil || !protocol.ClaimWaits(claim) {
+	if err != nil || claim == nil || !lockclaim.IsWaiting(claim) {
 		return nil, err
 	}
 	req := objects.Claim{LockClaim: claim}.Request(s.lock.Lock.Spec)
@@ -84,7 +84,7 @@ func (s *queueScan) requestOfClaim(ctx context.Context, entry queue.Entry) (*pro
 	statusIsSilent := claim.Spec.LeaseDurationSeconds != nil && !req.MultiLock
 	wasGranted := entry.Released || s.lock.Lock.Status.LastGranted == req.Owner
 	holdHasEnded := statusIsSilent && wasGranted && !holds
-	if holdHasEnded || protocol.ReleasedToken(claim) != 0 {
+	if holdHasEnded || lockclaim.ReleasedToken(claim) != 0 {
 		s.noteFinishedClaim(claim)
 		return nil, nil
 	}
@@ -109,14 +109,14 @@ func (w *claimWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hol
 	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && h.RevokeTime == nil {
 		return nil // see multiLockWriter.start
 	}
-	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && protocol.ClaimWaits(claim) { // a revoked reservation
+	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && lockclaim.IsWaiting(claim) { // a revoked reservation
 		w.reporter.Revoked(d.view(), h)
 		return w.withdraw(ctx, claim, h.FencingToken)
 	}
 	if claim == nil || h.LeaseDurationSeconds != nil || claim.Spec.LeaseDurationSeconds != nil {
 		return nil
 	}
-	showsRevocation := h.RevokeTime != nil && objects.ClaimReason(claim) == v1alpha1.ReasonRevoked
+	showsRevocation := h.RevokeTime != nil && lockclaim.IsRevoked(claim)
 	if claim.Status.RevokedToken >= h.FencingToken || showsRevocation {
 		return nil
 	}
@@ -127,7 +127,7 @@ func (w *claimWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hol
 		w.reporter.Revoked(d.view(), h)
 		return nil
 	}
-	if objects.ClaimIsGranted(claim, h.FencingToken) {
+	if lockclaim.IsGranted(claim) && claim.Status.FencingToken == h.FencingToken {
 		return nil
 	}
 	slots, err := confirmHold(ctx, w.cluster.Live, w.server, d, h)
@@ -176,7 +176,7 @@ func (w *claimWriter) reportWaiting(ctx context.Context, d *decision) error {
 func (w *claimWriter) endLost(ctx context.Context, d *decision) error {
 	var errs []error
 	for _, c := range queue.ByUID(d.Claims) {
-		lost := objects.ClaimIsLost(c, d.Stored)
+		lost := protocol.ClaimHoldIsGone(c, d.Stored)
 		if d.State.Missing && c.Status.FencingToken != 0 { // the lock may have been created and granted since it was read
 			err := confirmUnchanged(ctx, w.cluster.Live, d)
 			lost, errs = err == nil, append(errs, err)
@@ -222,7 +222,7 @@ func (w *claimWriter) setNotGranted(ctx context.Context, c *v1alpha1.LockClaim, 
 func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protocol.Request, c *v1alpha1.LockClaim) error {
 	wait := d.view().Explain(req)
 	reason, message := waitingCondition(d, req, c, wait)
-	shown := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
+	shown := lockclaim.Condition(c)
 	single := !protocol.IsMultiLock(c.Spec.LockName) // several locks would overwrite each other's messages
 	pauseMatters := single && (w.memory.Reported.Clear(c.UID, events.Paused) || d.Pause != nil)
 	var err error
@@ -250,7 +250,7 @@ func (w *claimWriter) setGrantedCondition(ctx context.Context, before, next *v1a
 	if watchesItself || before.DeletionTimestamp != nil {
 		return nil
 	}
-	now := meta.FindStatusCondition(before.Status.Conditions, v1alpha1.GrantedCondition)
+	now := lockclaim.Condition(before)
 	sameCondition := now != nil && now.Status == status && now.Reason == reason
 	if sameCondition && before.Status.FencingToken == next.Status.FencingToken {
 		return nil
@@ -262,9 +262,7 @@ func (w *claimWriter) setGrantedCondition(ctx context.Context, before, next *v1a
 }
 
 func (w *claimWriter) writeGrantedCondition(ctx context.Context, next *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) error {
-	meta.SetStatusCondition(&next.Status.Conditions, metav1.Condition{
-		Type: v1alpha1.GrantedCondition, Status: status, Reason: reason, Message: message, ObservedGeneration: next.Generation,
-	})
+	lockclaim.SetCondition(next, status, reason, message)
 	return w.writeStatus(ctx, next)
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -59,7 +60,7 @@ type renewalReader struct {
 // each claim's renewal and each member's status in the tracker.
 func (r *renewalReader) findExpired(ctx context.Context, in *reader, lock lockSnapshot, claims map[types.UID]*v1alpha1.LockClaim) (expired []expiredClaim) {
 	for _, c := range queue.ByUID(claims) {
-		if protocol.RenewalPeriod(c) == 0 || protocol.IsPause(c) {
+		if lockclaim.RenewalPeriod(c) == 0 || lockclaim.IsPause(c) {
 			continue
 		}
 		left := protocol.UntilClaimExpires(c, r.tracker.RenewalAge(c))
@@ -68,7 +69,7 @@ func (r *renewalReader) findExpired(ctx context.Context, in *reader, lock lockSn
 			in.recheckAfter(left)
 			continue
 		}
-		why := fmt.Sprintf("was not renewed within %.0f seconds", protocol.RenewalPeriod(c).Seconds())
+		why := fmt.Sprintf("was not renewed within %.0f seconds", lockclaim.RenewalPeriod(c).Seconds())
 		expired = append(expired, expiredClaim{c, metrics.ByFault, why})
 	}
 	return append(expired, r.findUnusedGrants(ctx, in, lock, claims)...)
@@ -175,7 +176,7 @@ func (w *claimWriter) expire(ctx context.Context, d *decision, c expiredClaim) e
 	w.warnStartingPod(c.LockClaim)
 	lead := ""
 	if c.Namespace == d.Key.Namespace { // other namespaces' users are not disclosed
-		lead = report.Lead(protocol.AttributionOf(c.LockClaim), w.cluster.Clock.Now())
+		lead = report.Lead(lockclaim.AttributionOf(c.LockClaim), w.cluster.Clock.Now())
 	}
 	w.cluster.Events.Eventf(d.Stored, nil, corev1.EventTypeWarning, events.Expired, "Expire", "%sLockClaim %s %s, and has expired", lead, c.Name, c.Why)
 	return nil
@@ -183,12 +184,12 @@ func (w *claimWriter) expire(ctx context.Context, d *decision, c expiredClaim) e
 
 // warnStartingPod warns on the pod of an expired startup claim, if that pod was starting under the lock.
 func (w *claimWriter) warnStartingPod(c *v1alpha1.LockClaim) {
-	startup, isStartup := protocol.StartupOf(c)
-	if !isStartup || c.Status.FencingToken == 0 || protocol.IsInterrupted(c) {
+	startup, isStartup := lockclaim.StartupOf(c)
+	if !isStartup || c.Status.FencingToken == 0 || lockclaim.IsInterrupted(c) {
 		return
 	}
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: startup.Pod, UID: startup.UID}}
 	w.cluster.Events.Eventf(pod, nil, corev1.EventTypeWarning, events.Expired, "Expire",
 		"The hold of DistLock %s expired after %s (--for), before pod %s was Ready, so the next pod can start concurrently",
-		c.Spec.LockName, protocol.HoldFor(c), pod.Name)
+		c.Spec.LockName, lockclaim.HoldFor(c), pod.Name)
 }

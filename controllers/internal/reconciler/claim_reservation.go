@@ -13,14 +13,14 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 // findEndedReservations returns the claims whose time limit has elapsed. The grant time is stored and comes from the API
 // server's clock, so every replica computes the same end time.
 func findEndedReservations(ctx context.Context, in *reader, claims map[types.UID]*v1alpha1.LockClaim) (ended []expiredClaim, err error) {
 	for _, c := range queue.ByUID(claims) {
-		end := protocol.HoldEnd(c)
+		end := lockclaim.HoldEnd(c)
 		passed, err := in.checkDeadline(ctx, end)
 		if err != nil {
 			return nil, err
@@ -33,7 +33,7 @@ func findEndedReservations(ctx context.Context, in *reader, claims map[types.UID
 }
 
 func expiryAtEndTime(c *v1alpha1.LockClaim) metrics.Expiry {
-	if _, isStartup := protocol.StartupOf(c); isStartup {
+	if _, isStartup := lockclaim.StartupOf(c); isStartup {
 		return metrics.ByFault
 	}
 	return metrics.AsPlanned
@@ -41,19 +41,15 @@ func expiryAtEndTime(c *v1alpha1.LockClaim) metrics.Expiry {
 
 // setGrantTime starts the time limit of a granted claim, if it has one that has not started, and shows its end.
 func (w *claimWriter) setGrantTime(ctx context.Context, c *v1alpha1.LockClaim) error {
-	if lacksGrantTime(c) {
+	if lockclaim.LacksGrantTime(c) {
 		now, err := w.server.Time(ctx)
 		if err != nil {
 			return err
 		}
 		c.Status.GrantTime = &metav1.Time{Time: now.Truncate(time.Second)}
 	}
-	c.Status.EndTime = protocol.AttributionOf(c).EndTime
+	c.Status.EndTime = lockclaim.AttributionOf(c).EndTime
 	return nil
-}
-
-func lacksGrantTime(c *v1alpha1.LockClaim) bool {
-	return c.Status.FencingToken != 0 && c.Status.GrantTime == nil && protocol.HoldFor(c) > 0
 }
 
 // restoreGrantTimes starts the time limit of each claim whose status an older replica has written. The hold then
@@ -61,7 +57,7 @@ func lacksGrantTime(c *v1alpha1.LockClaim) bool {
 func (w *claimWriter) restoreGrantTimes(ctx context.Context, d *decision) error {
 	var errs []error
 	for _, c := range queue.ByUID(d.Claims) {
-		if !lacksGrantTime(c) && c.Status.EndTime.Equal(protocol.AttributionOf(c).EndTime) {
+		if !lockclaim.LacksGrantTime(c) && c.Status.EndTime.Equal(lockclaim.AttributionOf(c).EndTime) {
 			continue
 		}
 		next := c.DeepCopy()

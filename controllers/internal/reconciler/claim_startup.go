@@ -12,6 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
@@ -59,7 +60,7 @@ func (d *decision) startupPods() map[holdKey]*watchedPod {
 	status := d.Stored.Status
 	interrupted := 0
 	for _, c := range queue.ByUID(d.Claims) {
-		startup, isStartup := protocol.StartupOf(c)
+		startup, isStartup := lockclaim.StartupOf(c)
 		if !isStartup {
 			continue
 		}
@@ -77,7 +78,7 @@ func (d *decision) startupPods() map[holdKey]*watchedPod {
 		isFirstInterrupted := isInterrupted && interrupted == 1
 		pods[startupKey(c)] = &watchedPod{
 			key: types.NamespacedName{Namespace: c.Namespace, Name: startup.Pod}, uid: startup.UID, run: startup.Run,
-			yieldsOnFailure: protocol.YieldsOnFailure(c), optional: !holds && !isNext && !isFirstInterrupted,
+			yieldsOnFailure: lockclaim.YieldsOnFailure(c), optional: !holds && !isNext && !isFirstInterrupted,
 		}
 	}
 	return pods
@@ -89,7 +90,7 @@ func (w *claimWriter) endStartup(ctx context.Context, d *decision, c endedStartu
 	if err := w.deleteIfUnchanged(ctx, c.LockClaim, "has ended"); err != nil || c.why != protocol.PodReady || c.unprobed == "" {
 		return err
 	}
-	startup, _ := protocol.StartupOf(c.LockClaim)
+	startup, _ := lockclaim.StartupOf(c.LockClaim)
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: startup.Pod, UID: startup.UID}}
 	const note = "Pod %s has no readiness probe for container %s, so it released DistLock %s without waiting for that container to be ready. %s"
 	w.cluster.Events.Eventf(pod, nil, corev1.EventTypeWarning, events.NoReadinessProbe, "Release", note, pod.Name, c.unprobed, c.Spec.LockName, remedy.AddReadinessProbe.Text())

@@ -22,6 +22,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -55,7 +56,7 @@ type watchedPod struct {
 	key             types.NamespacedName
 	uid             types.UID
 	run             string // of a startup claim
-	yieldsOnFailure bool   // see protocol.YieldsOnFailure
+	yieldsOnFailure bool   // see lockclaim.YieldsOnFailure
 	optional        bool   // the watch only lets a deleted pod leave the queue sooner
 }
 
@@ -299,7 +300,7 @@ func (d *decision) podOfHold(h v1alpha1.Hold) *v1alpha1.ObjectRef {
 		return h.Ref
 	}
 	if claim := d.Claims[h.Ref.UID]; claim != nil {
-		return objects.PodOfClaim(claim)
+		return lockclaim.OwnerPod(claim)
 	}
 	return d.SessionPods[h.Ref.UID]
 }

@@ -9,16 +9,15 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
@@ -52,7 +51,7 @@ func (h *hubSnapshot) Available() bool { return h.Hub != nil && h.Err == nil }
 
 // hasQueued reports whether the hub has found no room for a request.
 func (h *hubSnapshot) hasQueued(r protocol.Request) bool {
-	reason := reasonOf(h.Claims[r.Ref.UID])
+	reason := lockclaim.Reason(h.Claims[r.Ref.UID])
 	return reason == v1alpha1.ReasonWaiting || reason == v1alpha1.ReasonLockHeld
 }
 
@@ -236,7 +235,7 @@ func (h *hubSnapshot) confirm(ctx context.Context, ref *v1alpha1.ObjectRef, toke
 // recordWork records a holder's successful work, if there is any, at the hub. It reports false if it must be retried.
 func (h *hubSnapshot) recordWork(ctx context.Context, ref *v1alpha1.ObjectRef, work string) (done bool) {
 	c := h.Claims[ref.UID]
-	recorded := c != nil && protocol.ClaimIsDone(c)
+	recorded := c != nil && lockclaim.IsDone(c)
 	if work == "" || recorded {
 		return true
 	}
@@ -254,7 +253,7 @@ func (h *hubSnapshot) recordWork(ctx context.Context, ref *v1alpha1.ObjectRef, w
 // unreachable.
 func (w *hubWriter) addResponse(ctx context.Context, lock lockSnapshot, atHub *hubSnapshot, req *protocol.Request, revokedToken int64) error {
 	c, response := atHub.Claims[req.Ref.UID], &req.AtHub
-	reason := reasonOf(c)
+	reason := lockclaim.Reason(c)
 	w.renewIfDue(ctx, atHub, c)
 	switch {
 	case errors.Is(atHub.Err, hub.ErrConnecting):
@@ -263,9 +262,9 @@ func (w *hubWriter) addResponse(ctx context.Context, lock lockSnapshot, atHub *h
 		atHub.note(req, diagnosis.CauseHubUnavailable, "%v", atHub.Err)
 	case reason == v1alpha1.ReasonAlreadyDone:
 		response.Done = true
-	case protocol.HoldsAtHub(c) && lock.State.CheckHubToken(c.Status.FencingToken) != nil:
+	case lockclaim.HoldsAtHub(c) && lock.State.CheckHubToken(c.Status.FencingToken) != nil:
 		response.Token = c.Status.FencingToken // never granted, and a renewal would make the claim's deletion conflict
-	case protocol.HoldsAtHub(c) && lock.State.CanServe(c, *req):
+	case lockclaim.HoldsAtHub(c) && lock.State.CanServe(c, *req):
 		now, err := w.server.Time(ctx)
 		if err != nil {
 			return err
@@ -289,15 +288,15 @@ func (w *hubWriter) addResponse(ctx context.Context, lock lockSnapshot, atHub *h
 
 // noteClaim records the response in a hub claim that has no usable grant, if there is one. The claim may be nil.
 func (h *hubSnapshot) noteClaim(r *protocol.Request, lock types.NamespacedName, c *v1alpha1.LockClaim, now time.Time) {
-	switch reason, backoff := reasonOf(c), h.BackoffReason(lock, now); {
+	switch reason, backoff := lockclaim.Reason(c), h.BackoffReason(lock, now); {
 	case backoff != nil:
 		h.note(r, diagnosis.CauseHubRejected, "%v", backoff)
 	case isUnanswered(c, now):
 		h.note(r, diagnosis.CauseHubUnavailable, "hub %s has not responded: check the DistLock controller there", h.Name)
 	case reason == v1alpha1.ReasonWaiting || reason == v1alpha1.ReasonLockHeld:
-		h.note(r, diagnosis.CauseHub, "hub %s reports: %s", h.Name, messageOf(c))
+		h.note(r, diagnosis.CauseHub, "hub %s reports: %s", h.Name, lockclaim.Condition(c).Message)
 	case !slices.Contains([]string{"", v1alpha1.ReasonGranted, v1alpha1.ReasonRevoked, v1alpha1.ReasonLost}, reason): // these are retried
-		h.note(r, diagnosis.CauseHubRejected, "hub %s rejects the request of member %s: %s", h.Name, h.Namespace, messageOf(c))
+		h.note(r, diagnosis.CauseHubRejected, "hub %s rejects the request of member %s: %s", h.Name, h.Namespace, lockclaim.Condition(c).Message)
 	}
 }
 
@@ -317,18 +316,6 @@ func (w *hubWriter) renewIfDue(ctx context.Context, atHub *hubSnapshot, c *v1alp
 	if now, err := w.server.Time(ctx); err == nil {
 		_, _ = atHub.Renew(ctx, c.Name, now) // it is tried again soon
 	}
-}
-
-func reasonOf(c *v1alpha1.LockClaim) string {
-	if c == nil {
-		return ""
-	}
-	return objects.ClaimReason(c)
-}
-
-// messageOf returns the message of a claim that has a Granted condition.
-func messageOf(c *v1alpha1.LockClaim) string {
-	return meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition).Message
 }
 
 // confirmHoldAtHub verifies that the hub confirmed a hold after its Job or claim was read. It returns the slots that the

@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -121,7 +122,7 @@ func (s *snapshot) hubHasReachedLocalToken() bool {
 // longer start, or the claim was never granted. Otherwise the requester is updated first, so that the start conflicts.
 func (w *hubWriter) release(ctx context.Context, d *decision, uid types.UID, c *v1alpha1.LockClaim) error {
 	holds := slices.ContainsFunc(d.Stored.Status.Holders, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.UID == uid })
-	if holds || c.DeletionTimestamp != nil || protocol.AwaitsRecordAtHub(c) {
+	if holds || c.DeletionTimestamp != nil || lockclaim.AwaitsRecordAtHub(c) {
 		return nil
 	}
 	requester, state, err := w.readRequester(ctx, d.Key, c)
@@ -164,12 +165,12 @@ func (w *hubWriter) readRequester(ctx context.Context, lock types.NamespacedName
 // deleteAtHub deletes a hub claim. If its run-once work has succeeded, it first marks the claim as done, and deletes
 // it only after the hub has recorded that.
 func deleteAtHub(ctx context.Context, d *decision, h *hub.Hub, c *v1alpha1.LockClaim) error {
-	holds := c.Status.FencingToken != 0 && !protocol.HasEndedAtHub(c)
+	holds := c.Status.FencingToken != 0 && !lockclaim.HasEndedAtHub(c)
 	succeeded := d.Stored != nil && protocol.State{Status: d.Stored.Status}.HasDone(c.Spec.Once)
 	if !holds || !succeeded {
 		return h.Delete(ctx, c)
 	}
-	if protocol.ClaimIsDone(c) {
+	if lockclaim.IsDone(c) {
 		return nil
 	}
 	return h.MarkDone(ctx, c.Name)

@@ -12,6 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -20,7 +21,7 @@ import (
 // checkMember reports whether a claim comes from a member whose Lease has expired, and caches the result in the
 // tracker. Only progress depends on the result, so a Lease that can't be read counts as valid.
 func checkMember(ctx context.Context, in *reader, t *tracker.Tracker, spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) (lost bool) {
-	if !protocol.IsFromMember(c) || !protocol.Allows(spec, in.key.Namespace, c.Namespace) {
+	if !lockclaim.IsFromMember(c) || !protocol.Allows(spec, in.key.Namespace, c.Namespace) {
 		return false
 	}
 	lost, validFor := t.MemberStatus(c.Namespace)
@@ -70,7 +71,7 @@ func (r *renewalReader) findUnusedGrants(ctx context.Context, in *reader, lock l
 			continue
 		}
 		c := claims[h.Ref.UID]
-		if c == nil || !protocol.IsUnusedGrant(c) {
+		if c == nil || !lockclaim.IsUnusedGrant(c) {
 			continue
 		}
 		if lost := checkMember(ctx, in, r.tracker, lock.Lock.Spec, c); lost {

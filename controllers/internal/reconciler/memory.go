@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -75,7 +76,7 @@ func (m *Memory) Transform(obj any) (any, error) {
 			m.Index.Update(lock, objects.EntryOfJob(o))
 		}
 	case *v1alpha1.LockClaim:
-		if protocol.ClaimIsDone(o) && o.Status.FencingToken != 0 {
+		if lockclaim.IsDone(o) && o.Status.FencingToken != 0 {
 			m.Tracker.RecordSuccess(o.UID, o.Spec.Once)
 		}
 		for _, lock := range objects.LocksOfClaim(o) {

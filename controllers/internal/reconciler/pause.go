@@ -7,20 +7,20 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // findPauses returns the claim that pauses the lock, if any, and the pauses whose duration has passed.
 func findPauses(ctx context.Context, in *reader, lock *v1alpha1.DistLock, claims map[types.UID]*v1alpha1.LockClaim) (active *v1alpha1.LockClaim, ended []*v1alpha1.LockClaim, err error) {
 	for _, c := range queue.ByUID(claims) {
-		if !protocol.IsPause(c) {
+		if !lockclaim.IsPause(c) {
 			continue
 		}
-		if diagnosis.Pauses(c, lock) {
+		if protocol.Pauses(c, lock) {
 			active = c
 		}
-		passed, err := in.checkDeadline(ctx, protocol.PauseEnd(c))
+		passed, err := in.checkDeadline(ctx, lockclaim.PauseEnd(c))
 		if err != nil {
 			return nil, nil, err
 		}

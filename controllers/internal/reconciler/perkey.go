@@ -10,7 +10,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -21,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -118,14 +118,13 @@ func (w *keyWriter) handleRejection(ctx context.Context, s snapshot, rejection k
 // other claims wait for the lock.
 func (w *keyWriter) rejectLeasedClaims(ctx context.Context, s snapshot) error {
 	for _, claim := range queue.ByUID(s.Claims) {
-		next := claim.DeepCopy()
-		rejected := metav1.Condition{
-			Type: v1alpha1.GrantedCondition, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonTooManyKeys, Message: s.Absent.Text, ObservedGeneration: claim.Generation,
-		}
-		if claim.Spec.LeaseDurationSeconds == nil || !protocol.ClaimWaits(claim) || meta.IsStatusConditionFalse(claim.Status.Conditions, rejected.Type) {
+		shown := lockclaim.Condition(claim)
+		isRejected := shown != nil && shown.Status == metav1.ConditionFalse
+		if claim.Spec.LeaseDurationSeconds == nil || !lockclaim.IsWaiting(claim) || isRejected {
 			continue
 		}
-		meta.SetStatusCondition(&next.Status.Conditions, rejected)
+		next := claim.DeepCopy()
+		lockclaim.SetCondition(next, metav1.ConditionFalse, v1alpha1.ReasonTooManyKeys, s.Absent.Text)
 		if err := w.cluster.Client.Status().Update(ctx, next); client.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("writing the status of LockClaim %s/%s: %w", claim.Namespace, claim.Name, err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -51,7 +52,7 @@ func (s requesters) requestOf(ref *v1alpha1.ObjectRef, spec v1alpha1.DistLockSpe
 func (s requesters) attributions() map[string]v1alpha1.Attribution {
 	all := make(map[string]v1alpha1.Attribution, len(s.Claims))
 	for uid, c := range s.Claims {
-		all[protocol.ClaimOwner(uid)] = protocol.AttributionOf(c)
+		all[protocol.ClaimOwner(uid)] = lockclaim.AttributionOf(c)
 	}
 	return all
 }

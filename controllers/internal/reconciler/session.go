@@ -8,8 +8,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -64,7 +64,7 @@ func findSessionPod(ctx context.Context, in *reader, heartbeat v1alpha1.Hold) (*
 	if found, err := in.find(ctx, heartbeat.Ref, claim); !found {
 		return nil, err
 	}
-	return objects.PodOfClaim(claim), nil
+	return lockclaim.OwnerPod(claim), nil
 }
 
 // enqueueSessionLocks enqueues the locks that were held by an ended session. There may be thousands, so those without

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -113,7 +114,7 @@ func mayBeWaitingPod(lock lockSnapshot, e queue.Entry) bool {
 func readRevision(ctx context.Context, in *reader, e queue.Entry) (protocol.Revision, error) {
 	claim := &v1alpha1.LockClaim{}
 	found, err := in.find(ctx, e.Ref(), claim)
-	startup, isStartup := protocol.StartupOf(claim)
+	startup, isStartup := lockclaim.StartupOf(claim)
 	if !found || !isStartup {
 		return protocol.Revision{}, err
 	}

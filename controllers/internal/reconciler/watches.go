@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -100,7 +101,7 @@ func (w *Watches) OnLocks() handler.EventHandler {
 // OnClaims returns the handler for LockClaim events.
 func (w *Watches) OnClaims() handler.EventHandler {
 	return watchOf(func(q workQueue, _, now *v1alpha1.LockClaim) {
-		if protocol.RenewalPeriod(now) > 0 {
+		if lockclaim.RenewalPeriod(now) > 0 {
 			w.Memory.Tracker.ObserveRenewal(now)
 		}
 		enqueueAll(q, objects.LocksOfClaim(now))

@@ -11,6 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
@@ -50,7 +51,7 @@ func heldBy(v View) string {
 // attributionOf returns who is behind a hold. It discloses nothing about a claim in another namespace.
 func attributionOf(v View, h v1alpha1.Hold) v1alpha1.Attribution {
 	if c := v.Claims[ptr.Deref(h.Ref, v1alpha1.ObjectRef{}).UID]; c != nil && c.Namespace == v.Key.Namespace {
-		return protocol.AttributionOf(c) // the lock has only the first few
+		return lockclaim.AttributionOf(c) // the lock has only the first few
 	}
 	return protocol.AttributionIn(v.Lock.Status, h.Owner)
 }

@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -46,7 +47,7 @@ func (c *cluster) claimWaits(period, interval time.Duration, tick func()) (waits
 			run()
 		}
 		waits = append(waits, (w.now - began).Round(10*time.Millisecond))
-		h.stateRelease(protocol.AnyToken)
+		h.stateRelease(lockclaim.AnyToken)
 		for range 30 {
 			run()
 		}

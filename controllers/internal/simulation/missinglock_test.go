@@ -8,7 +8,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 // Waiters for a missing lock are counted until they leave.
@@ -51,7 +51,7 @@ func TestMissingLock_ClaimNotReportedLost(t *testing.T) {
 		}
 		holder := w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
 		if w.runUntil(5*time.Second, func() bool {
-			return objects.ClaimReason(latest(w.local, holder.object.(*v1alpha1.LockClaim))) != v1alpha1.ReasonGranted
+			return lockclaim.Reason(latest(w.local, holder.object.(*v1alpha1.LockClaim))) != v1alpha1.ReasonGranted
 		}) {
 			w.failf("%s was reported as lost while it held the lock", holder.name)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -26,7 +27,7 @@ func (c *cluster) checkPause(l *v1alpha1.DistLock) {
 	head, _ := c.store["LockClaim"][lockKey(before.Status.Queue[0].Ref.Name)].(*v1alpha1.LockClaim)
 	for _, h := range l.Status.Holders {
 		_, held := protocol.State{Status: before.Status}.Hold(h.Owner)
-		if protocol.IsPause(head) && !held && h.RevokeTime == nil && (h.Ref == nil || !strings.HasPrefix(h.Ref.Name, protocol.PausePrefix)) {
+		if lockclaim.IsPause(head) && !held && h.RevokeTime == nil && (h.Ref == nil || !strings.HasPrefix(h.Ref.Name, protocol.PausePrefix)) {
 			c.world.failf("pause: %s was granted to %s while it was paused", l.Name, h.Owner)
 		}
 	}

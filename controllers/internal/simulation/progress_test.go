@@ -8,6 +8,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -84,7 +85,7 @@ func (w *world) unusedHubGrant() string {
 		return ""
 	}
 	for _, o := range w.hub.list("LockClaim", client.InNamespace(memberNamespace)) {
-		if c := o.(*v1alpha1.LockClaim); protocol.HoldsAtHub(c) && c.Annotations[v1alpha1.RenewedAnnotation] == "" {
+		if c := o.(*v1alpha1.LockClaim); lockclaim.HoldsAtHub(c) && c.Annotations[v1alpha1.RenewedAnnotation] == "" {
 			return "the hub keeps a lock for the lost waiter " + c.Name
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 type requestKind string
@@ -181,7 +181,7 @@ func (r *request) asJob() *batchv1.Job {
 func (r *request) runScript() {
 	c, w := r.cluster, r.cluster.world
 	current := func() *v1alpha1.LockClaim { return latest(c, r.object.(*v1alpha1.LockClaim)) }
-	reason := func() string { return objects.ClaimReason(current()) }
+	reason := func() string { return lockclaim.Reason(current()) }
 	w.await(&c.changed, func() bool { return !keepsWaiting(reason()) })
 	outcome := reason()
 	if outcome == v1alpha1.ReasonGranted {

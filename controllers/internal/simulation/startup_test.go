@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
@@ -186,7 +187,7 @@ func TestStartup_OtherTenantsPod(t *testing.T) {
 		var claims []*v1alpha1.LockClaim
 		for i, podName := range []string{"secret", "absent"} {
 			c := (&request{process: &process{name: podName}, locks: "ab"[i : i+1], guest: true}).asClaim()
-			c.Annotations = map[string]string{v1alpha1.UntilReadyAnnotation: protocol.Startup{Pod: podName, UID: victim.starting.uid, Run: "run00001"}.String()}
+			c.Annotations = map[string]string{v1alpha1.UntilReadyAnnotation: lockclaim.Startup{Pod: podName, UID: victim.starting.uid, Run: "run00001"}.String()}
 			claims = append(claims, must(w.local.create("guest", c)).(*v1alpha1.LockClaim))
 		}
 		w.runFor(34 * time.Second)

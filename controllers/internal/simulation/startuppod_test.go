@@ -15,6 +15,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -59,8 +60,8 @@ func (p *startingPod) boot() {
 	p.boots++
 	boot, run := p.boots, fmt.Sprintf("run%05d", p.boots)
 	annotations := map[string]string{
-		v1alpha1.HoldForAnnotation:    protocol.HoldForValue(startupEndTime),
-		v1alpha1.UntilReadyAnnotation: protocol.Startup{Pod: r.podName, UID: p.uid, Run: run}.String(),
+		v1alpha1.HoldForAnnotation:    lockclaim.HoldForValue(startupEndTime),
+		v1alpha1.UntilReadyAnnotation: lockclaim.Startup{Pod: r.podName, UID: p.uid, Run: run}.String(),
 	}
 	if r.yields {
 		annotations[v1alpha1.YieldOnFailureAnnotation] = "true"
@@ -81,16 +82,16 @@ func (p *startingPod) boot() {
 // start waits for the grant, and then runs the application until it is Ready.
 func (p *startingPod) start(run string, killed func() bool) {
 	c, r, w := p.cluster, p.request, p.cluster.world
-	w.await(&c.changed, func() bool { return killed() || p.claim() == nil || !keepsWaiting(objects.ClaimReason(p.claim())) })
+	w.await(&c.changed, func() bool { return killed() || p.claim() == nil || !keepsWaiting(lockclaim.Reason(p.claim())) })
 	switch claim := p.claim(); {
 	case killed():
 		return
 	case claim == nil:
 		w.failf("startup: the claim of %s was deleted while its init container was waiting", r.name)
 		return
-	case objects.ClaimReason(claim) != v1alpha1.ReasonGranted:
+	case lockclaim.Reason(claim) != v1alpha1.ReasonGranted:
 		must(c.delete(r.name, claim))
-		w.finish(r, objects.ClaimReason(claim))
+		w.finish(r, lockclaim.Reason(claim))
 		return
 	}
 	p.work = w.begin(r, p.claim().Status.FencingToken, p.claim().Status.Slot)
@@ -153,7 +154,7 @@ func (p *startingPod) kill() {
 
 // signal sends SIGTERM to an init container that is waiting.
 func (p *startingPod) signal() {
-	if claim := p.claim(); claim != nil && protocol.ClaimWaits(claim) {
+	if claim := p.claim(); claim != nil && lockclaim.IsWaiting(claim) {
 		claim = clone(claim)
 		claim.Annotations[v1alpha1.UnconfirmedAnnotation] = "true"
 		claim.Annotations[v1alpha1.RenewedAnnotation] = p.cluster.world.now.String()

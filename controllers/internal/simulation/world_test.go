@@ -18,9 +18,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
@@ -160,7 +160,7 @@ func describe(c change) string {
 		}
 		words = append(words, fmt.Sprintf("token=%d cooldown=%d done=%v", o.Status.FencingToken, o.Status.ClosedSeconds, o.Status.Done))
 	case *v1alpha1.LockClaim:
-		words = append(words, fmt.Sprintf("%s token=%d done=%t", objects.ClaimReason(o), o.Status.FencingToken, protocol.ClaimIsDone(o)))
+		words = append(words, fmt.Sprintf("%s token=%d done=%t", lockclaim.Reason(o), o.Status.FencingToken, lockclaim.IsDone(o)))
 	case *batchv1.Job:
 		f := jobstate.Of(o)
 		words = append(words, fmt.Sprintf("suspend=%t token=%s revoked=%d active=%d succeeded=%d", f.Suspended, f.Token, f.RevokedToken, o.Status.Active, o.Status.Succeeded))

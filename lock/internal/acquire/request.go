@@ -14,11 +14,11 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
@@ -136,7 +136,7 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 			LeaseDurationSeconds: r.waiter(spec).LeaseDurationSeconds, Client: b.ID,
 		},
 	}
-	protocol.Annotate(claim, r.attribution)
+	lockclaim.Annotate(claim, r.attribution)
 	outerHolds(ctx, b).Annotate(claim)
 	if deadline, limited := ctx.Deadline(); limited {
 		protocol.AnnotateWait(claim, time.Until(deadline))
@@ -181,7 +181,7 @@ func (r *request) refreshClaim(ctx context.Context) error {
 	if err == nil {
 		r.claim = claim
 	}
-	if c := meta.FindStatusCondition(r.claim.Status.Conditions, v1alpha1.GrantedCondition); c != nil && c.Reason == v1alpha1.ReasonTooManyKeys {
+	if c := lockclaim.Condition(r.claim); c != nil && c.Reason == v1alpha1.ReasonTooManyKeys {
 		return fmt.Errorf("DistLock %s: %w: %s", lockerr.LockName(r.name()), lockerr.ErrTooManyKeys, c.Message)
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
@@ -76,7 +77,7 @@ func (r *request) withdrawsThroughClaim() bool {
 // would leave holds that only direct writes can release, and those would keep the controller from writing.
 func (r *request) withdrawThroughClaim(ctx context.Context, stated func()) {
 	b, t, began := r.backend, r.targets[0], time.Now()
-	token := strconv.FormatInt(protocol.AnyToken, 10)
+	token := strconv.FormatInt(lockclaim.AnyToken, 10)
 	ctx, cancel := retry.Either(transport.Urgent(ctx), b.Open) // Close does not wait for the controller
 	defer cancel()
 	if _, err := b.Requests.AnnotateClaim(ctx, r.claimName, v1alpha1.ReleasedTokenAnnotation, token, retry.RequestTimeout); err != nil {

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -65,7 +66,7 @@ func (c *Cluster) annotateClaim(name string, annotations map[string]string) (*v1
 	for key, value := range annotations {
 		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, key, value)
 	}
-	if protocol.ReleasedToken(stored.LockClaim) != 0 {
+	if lockclaim.ReleasedToken(stored.LockClaim) != 0 {
 		c.stopWaiting(stored)
 	}
 	c.stamp("LockClaim", &stored.TypeMeta, &stored.ObjectMeta)

@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -154,7 +155,7 @@ func (c *Cluster) gather(e *entry, waiting []*claim) protocol.Observed {
 			facts.Idle = true
 			facts.Ended = c.claims[h.Ref.Name] == nil
 		}
-		if h.Ref != nil && c.claims[h.Ref.Name] != nil && protocol.ClaimReleases(c.claims[h.Ref.Name].LockClaim, h) {
+		if h.Ref != nil && c.claims[h.Ref.Name] != nil && lockclaim.Releases(c.claims[h.Ref.Name].LockClaim, h) {
 			facts.Ended = true
 		}
 		if protocol.InSession(h) {

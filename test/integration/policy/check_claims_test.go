@@ -8,6 +8,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -35,7 +36,7 @@ func TestCheckClaims_HoldFor(t *testing.T) {
 	namespace := newNamespace(t)
 	for _, value := range []string{"90s", "30m", "99999h", "999999h", "0s", "1d", "1h30m", "-1h", " 2h", "2", ""} {
 		claim, want := newClaim(namespace, "mine", nil), ""
-		if claim.Annotations = map[string]string{v1alpha1.HoldForAnnotation: value}; protocol.HoldFor(claim) == 0 {
+		if claim.Annotations = map[string]string{v1alpha1.HoldForAnnotation: value}; lockclaim.HoldFor(claim) == 0 {
 			want = "such as 90s"
 		}
 		expect(t, author.Create(t.Context(), claim, client.DryRunAll), want)
@@ -48,7 +49,7 @@ func TestCheckClaims_HoldFor(t *testing.T) {
 // Another user can extend a claim, but can't change its attribution.
 func TestCheckClaims_UpdateByAnotherUser(t *testing.T) {
 	claim := newClaim(newNamespace(t), "mine", nil)
-	protocol.Annotate(claim, v1alpha1.Attribution{User: authorUser, Reason: "load test"})
+	lockclaim.Annotate(claim, v1alpha1.Attribution{User: authorUser, Reason: "load test"})
 	fixture.Must(t, author.Create(t.Context(), claim))
 	claim.Annotations[v1alpha1.HoldForAnnotation] = "3h"
 	expect(t, admin.Update(t.Context(), claim), "")

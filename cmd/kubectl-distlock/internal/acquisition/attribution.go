@@ -15,7 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/attribution"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // AttributionFlags are the flags --reason and --link.
@@ -63,5 +63,5 @@ func (f *AttributionFlags) attributionWithin(ctx context.Context, c *cli.Cluster
 			a.User = review.Status.UserInfo.Username
 		}
 	}
-	return protocol.Bounded(a)
+	return request.BoundedAttribution(a)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/attribution"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 // The annotations with which acquire records its Caller, in addition to the attribution. Version 0.4.0 wrote neither.
@@ -83,7 +83,7 @@ func homeID() string {
 
 // Annotate records the caller in a new claim.
 func (me Caller) Annotate(claim *v1alpha1.LockClaim) {
-	protocol.Annotate(claim, me.Attribution)
+	lockclaim.Annotate(claim, me.Attribution)
 	if me.origin != "" {
 		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, originAnnotation, me.origin)
 	}
@@ -93,12 +93,12 @@ func (me Caller) Annotate(claim *v1alpha1.LockClaim) {
 }
 
 func callerOf(claim *v1alpha1.LockClaim) Caller {
-	return Caller{Attribution: protocol.AttributionOf(claim), origin: claim.Annotations[originAnnotation], job: claim.Annotations[jobAnnotation]}
+	return Caller{Attribution: lockclaim.AttributionOf(claim), origin: claim.Annotations[originAnnotation], job: claim.Annotations[jobAnnotation]}
 }
 
 // Owns reports whether acquire created a claim for this caller. Every subcommand decides that here.
 func (me Caller) Owns(claim *v1alpha1.LockClaim) bool {
-	return claim.Annotations[AttemptAnnotation] != "" && !protocol.IsPause(claim) && me.is(callerOf(claim))
+	return claim.Annotations[AttemptAnnotation] != "" && !lockclaim.IsPause(claim) && me.is(callerOf(claim))
 }
 
 // is reports whether two callers are the same. Credentials are often shared, and host names change, so neither decides alone.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/rand"
 	"k8s.io/apimachinery/pkg/util/uuid"
@@ -35,28 +34,6 @@ func Handle(c *v1alpha1.LockClaim) string {
 // DeleteCommand returns a kubectl command that deletes a claim.
 func DeleteCommand(c *cli.Cluster, claim *v1alpha1.LockClaim) string {
 	return c.Qualify(fmt.Sprintf("kubectl delete -n %s lockclaim %s", claim.Namespace, claim.Name))
-}
-
-// GrantedCondition returns a claim's Granted condition, or nil if the controller has not responded.
-func GrantedCondition(c *v1alpha1.LockClaim) *metav1.Condition {
-	return meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
-}
-
-// IsLost reports whether the controller has found a claim's hold to be gone.
-func IsLost(claim *v1alpha1.LockClaim) bool {
-	condition := GrantedCondition(claim)
-	return condition != nil && condition.Reason == v1alpha1.ReasonLost
-}
-
-// IsRevoked reports whether the controller has marked a claim's hold as revoked. The claim still blocks other requests.
-func IsRevoked(claim *v1alpha1.LockClaim) bool {
-	condition := GrantedCondition(claim)
-	return condition != nil && condition.Reason == v1alpha1.ReasonRevoked
-}
-
-// IsHolding reports whether a claim was granted, and is not known to have lost its hold.
-func IsHolding(claim *v1alpha1.LockClaim) bool {
-	return claim.Status.FencingToken != 0 && !IsLost(claim)
 }
 
 // CreateClaim creates a claim exactly once, despite lost responses (rule: lost replies). It continues after ctx ends,

@@ -16,7 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 // The controller deletes an unconfirmed claim that is not renewed. This removes a killed waiter from the queue, and
@@ -31,7 +31,7 @@ const firstRenewalDelay = 500 * time.Millisecond
 func KeepWaiting(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (lapsed func() bool) {
 	var renewed atomic.Int64 // by the wall clock, which also advances while the machine is asleep
 	go func() {
-		for count, delay := 1, firstRenewalDelay; ; count, delay = count+1, protocol.UnconfirmedPeriod/4 {
+		for count, delay := 1, firstRenewalDelay; ; count, delay = count+1, lockclaim.UnconfirmedPeriod/4 {
 			select {
 			case <-ctx.Done():
 				return
@@ -46,19 +46,19 @@ func KeepWaiting(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 		}
 	}()
 	return func() bool {
-		return renewed.Load() != 0 && time.Since(time.Unix(renewed.Load(), 0)) >= protocol.UnconfirmedPeriod
+		return renewed.Load() != 0 && time.Since(time.Unix(renewed.Load(), 0)) >= lockclaim.UnconfirmedPeriod
 	}
 }
 
 // renew updates the claim only if it is not yet granted, so a delayed renewal can't undo a confirmation.
 func renew(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, count int) error {
-	ctx, cancel := context.WithTimeout(ctx, protocol.UnconfirmedPeriod/4)
+	ctx, cancel := context.WithTimeout(ctx, lockclaim.UnconfirmedPeriod/4)
 	defer cancel()
 	now := &v1alpha1.LockClaim{}
 	if err := c.Get(ctx, client.ObjectKeyFromObject(claim), now); err != nil {
 		return err
 	}
-	if now.UID != claim.UID || !protocol.ClaimWaits(now) {
+	if now.UID != claim.UID || !lockclaim.IsWaiting(now) {
 		return errors.New("the claim is no longer waiting")
 	}
 	patch := client.MergeFromWithOptions(now.DeepCopy(), client.MergeFromWithOptimisticLock{})
@@ -69,7 +69,7 @@ func renew(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, count
 
 // Confirm marks a granted claim as no longer needing renewals, and returns the updated claim.
 func Confirm(ctx context.Context, c *cli.Cluster, granted *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
-	if protocol.RenewalPeriod(granted) == 0 {
+	if lockclaim.RenewalPeriod(granted) == 0 {
 		return granted, nil
 	}
 	patch := fmt.Appendf(nil, `{"metadata": {"uid": %q, "annotations": {%q: null}}}`, granted.UID, v1alpha1.UnconfirmedAnnotation)

@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -109,7 +110,7 @@ func PausesOf(ctx context.Context, c *cli.Cluster, lock string) ([]*v1alpha1.Loc
 
 // Pauses returns the pauses in the current namespace, by lock name.
 func Pauses(ctx context.Context, c *cli.Cluster) (map[string][]*v1alpha1.LockClaim, error) {
-	isPause := func(o metav1.Object) bool { return protocol.IsPause(o.(*v1alpha1.LockClaim)) }
+	isPause := func(o metav1.Object) bool { return lockclaim.IsPause(o.(*v1alpha1.LockClaim)) }
 	claims, err := inspect.List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, isPause, c.NamespaceOption(false))
 	byLock := map[string][]*v1alpha1.LockClaim{}
 	for _, claim := range claims {

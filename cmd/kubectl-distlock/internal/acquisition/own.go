@@ -21,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -122,7 +123,7 @@ func (t Target) findByLockOrClaim(ctx context.Context, c *cli.Cluster, name stri
 		return nil, err
 	}
 	if _, err := c.Lock(ctx, name); err == nil { // scripts name a claim after its lock, and release it from elsewhere
-		if protocol.HoldFor(found) > 0 || hasAllLocks(reservedInEnv(c, name), name) {
+		if lockclaim.HoldFor(found) > 0 || hasAllLocks(reservedInEnv(c, name), name) {
 			return t.findOwn(ctx, c, name)
 		}
 		c.Infof("warning: %q is both a lock and a claim; selecting the claim, which is not necessarily yours", name)
@@ -140,7 +141,7 @@ func checkAcquired(c *cli.Cluster, claim *v1alpha1.LockClaim) error {
 // manifestAdvice gives the kubectl commands that extend and release a claim that acquire did not create.
 func manifestAdvice(c *cli.Cluster, claim *v1alpha1.LockClaim) string {
 	text := fmt.Sprintf("LockClaim %q was not created by kubectl distlock acquire.", claim.Name)
-	if protocol.HoldFor(claim) > 0 {
+	if lockclaim.HoldFor(claim) > 0 {
 		annotate := fmt.Sprintf("kubectl annotate -n %s lockclaim %s --overwrite %s=DURATION", claim.Namespace, claim.Name, v1alpha1.HoldForAnnotation)
 		text += "\nTo extend it, set the total duration of its hold, such as 2h:\n  " + c.Qualify(annotate)
 	}
@@ -180,7 +181,7 @@ func (t Target) findOwn(ctx context.Context, c *cli.Cluster, lock string) (*v1al
 	}
 	related := keep(all, me.Owns)
 	own := keep(related, func(claim *v1alpha1.LockClaim) bool { return sameLocks(claim.Spec.LockName, lock) })
-	own = prefer(own, IsHolding)
+	own = prefer(own, lockclaim.IsHolding)
 	own = prefer(own, func(claim *v1alpha1.LockClaim) bool { return me.SiblingJob(claim) == "" })
 	switch {
 	case stale && len(own) > 0: // a script must not end the hold of its successor
@@ -195,7 +196,9 @@ func (t Target) findOwn(ctx context.Context, c *cli.Cluster, lock string) (*v1al
 	case len(related) > 0:
 		return nil, cli.UsageError("NAME: %q does not identify one hold of yours. If you mean one of these, run:%s", lock, t.choices(c, related))
 	}
-	return nil, t.notHeld(ctx, c, me, lock, keep(all, func(claim *v1alpha1.LockClaim) bool { return sameLocks(claim.Spec.LockName, lock) && IsHolding(claim) }))
+	return nil, t.notHeld(ctx, c, me, lock, keep(all, func(claim *v1alpha1.LockClaim) bool {
+		return sameLocks(claim.Spec.LockName, lock) && lockclaim.IsHolding(claim)
+	}))
 }
 
 // notHeld returns the error for a lock on which the caller has no claim. others are the claims that hold it.
@@ -244,7 +247,7 @@ func (t Target) choices(c *cli.Cluster, claims []*v1alpha1.LockClaim) string {
 	var lines strings.Builder
 	for _, claim := range claims[:min(len(claims), shown)] {
 		command := t.command(c, "lockclaim/"+claim.Name)
-		summary := attribution.Summary(protocol.AttributionOf(claim), "unknown user", time.Now())
+		summary := attribution.Summary(lockclaim.AttributionOf(claim), "unknown user", time.Now())
 		comment := printable.Line(lockerr.LockName(claim.Spec.LockName)) + ": " + summary
 		fmt.Fprintf(&lines, "\n  # %s\n  %s", cli.ShellWords([]string{comment}), command)
 	}
@@ -289,7 +292,7 @@ func Announce(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, ar
 		return nil
 	}
 	what := "held"
-	if protocol.ClaimWaits(claim) {
+	if lockclaim.IsWaiting(claim) {
 		what = "requested"
 	}
 	c.Infof("DistLock %q is %s by %s", claim.Spec.LockName, what, Describe(claim))
@@ -302,7 +305,9 @@ func Announce(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, ar
 // OwnHolds returns the caller's claims that hold any of the comma-separated locks. In a pipeline, those of other jobs
 // are left out, because jobs run concurrently.
 func OwnHolds(ctx context.Context, c *cli.Cluster, locks string) ([]*v1alpha1.LockClaim, error) {
-	holding, err := listClaims(ctx, c, func(claim *v1alpha1.LockClaim) bool { return IsHolding(claim) && shareLock(claim.Spec.LockName, locks) })
+	holding, err := listClaims(ctx, c, func(claim *v1alpha1.LockClaim) bool {
+		return lockclaim.IsHolding(claim) && shareLock(claim.Spec.LockName, locks)
+	})
 	if len(holding) == 0 {
 		return nil, err
 	}
@@ -338,7 +343,7 @@ func SelectToShare(ctx context.Context, c *cli.Cluster, own []*v1alpha1.LockClai
 func exports(claims []*v1alpha1.LockClaim) string {
 	var lines strings.Builder
 	for _, claim := range claims {
-		summary := attribution.Summary(protocol.AttributionOf(claim), "you", time.Now())
+		summary := attribution.Summary(lockclaim.AttributionOf(claim), "you", time.Now())
 		comment := printable.Line(cmp.Or(claim.Status.Slot, claim.Spec.LockName)) + ": " + summary
 		fmt.Fprintf(&lines, "\n  # %s\n  export %s=%s", cli.ShellWords([]string{comment}), enclosing.ClaimEnv, Handle(claim))
 	}
@@ -364,7 +369,7 @@ func CompleteOwnLocks(p *cli.Plugin) cobra.CompletionFunc {
 func listClaims(ctx context.Context, c *cli.Cluster, match func(*v1alpha1.LockClaim) bool) ([]*v1alpha1.LockClaim, error) {
 	return inspect.List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, func(o metav1.Object) bool {
 		claim := o.(*v1alpha1.LockClaim)
-		return claim.Annotations[AttemptAnnotation] != "" && !protocol.IsPause(claim) && match(claim)
+		return claim.Annotations[AttemptAnnotation] != "" && !lockclaim.IsPause(claim) && match(claim)
 	}, c.NamespaceOption(false))
 }
 

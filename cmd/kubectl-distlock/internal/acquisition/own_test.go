@@ -11,13 +11,13 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 // A holder's reason stays text in a shell that has no comments, as an interactive zsh by default.
 func TestChoices_PastedWithoutComments(t *testing.T) {
 	claim := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: "staging"}}
-	protocol.Annotate(claim, v1alpha1.Attribution{User: "anna", Reason: "$(echo expanded); echo anna's test"})
+	lockclaim.Annotate(claim, v1alpha1.Attribution{User: "anna", Reason: "$(echo expanded); echo anna's test"})
 	c := &cli.Cluster{Plugin: cli.New(genericiooptions.IOStreams{}, "")}
 	lines := Target{Command: []string{"release"}}.choices(c, []*v1alpha1.LockClaim{claim})
 	comment, _, _ := strings.Cut(strings.TrimSpace(lines), "\n")

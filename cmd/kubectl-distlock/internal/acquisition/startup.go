@@ -17,13 +17,14 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // StartingPod is the pod whose init container runs this command.
 type StartingPod struct {
-	protocol.Startup
+	lockclaim.Startup
 	// YieldsOnFailure gives its claim the YieldOnFailureAnnotation.
 	YieldsOnFailure bool
 	user, account   string
@@ -45,7 +46,7 @@ func FindStartingPod(ctx context.Context, c *cli.Cluster) (*StartingPod, error) 
 	if !inNamespace {
 		return nil, cli.UsageError("--namespace: %q: --until-ready requires a lock in the namespace of the pod: remove the flag", c.Namespace)
 	}
-	return &StartingPod{Startup: protocol.Startup{Pod: names[0], UID: types.UID(uids[0]), Run: rand.Text()}, user: user.Username, account: account}, nil
+	return &StartingPod{Startup: lockclaim.Startup{Pod: names[0], UID: types.UID(uids[0]), Run: rand.Text()}, user: user.Username, account: account}, nil
 }
 
 // Claim turns a new claim into the pod's startup claim, and stores it. If an earlier run of the init container has left
@@ -66,7 +67,7 @@ func (p *StartingPod) Claim(ctx context.Context, c *cli.Cluster, claim *v1alpha1
 	}
 	a.User = p.user
 	a.DeclaredUser = "Pod/" + p.Pod
-	protocol.Annotate(claim, protocol.Bounded(a))
+	lockclaim.Annotate(claim, request.BoundedAttribution(a))
 	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, v1alpha1.UntilReadyAnnotation, p.String())
 	if p.YieldsOnFailure {
 		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, v1alpha1.YieldOnFailureAnnotation, "true")

@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
@@ -100,11 +101,11 @@ func checkClaims(c *Check, u *diagnosis.Usage) {
 	}
 	for _, claim := range u.Claims {
 		h, holds := protocol.State{Status: u.Lock.Status}.Hold(protocol.ClaimOwner(claim.UID))
-		managed := claim.Spec.LeaseDurationSeconds != nil || protocol.RenewalPeriod(claim) > 0 || protocol.HoldFor(claim) > 0 || len(claim.OwnerReferences) > 0 || protocol.IsFromMember(claim)
-		if holds && !managed && !protocol.IsPause(claim) && time.Since(h.AcquireTime.Time) > longClaim {
+		managed := claim.Spec.LeaseDurationSeconds != nil || lockclaim.RenewalPeriod(claim) > 0 || lockclaim.HoldFor(claim) > 0 || len(claim.OwnerReferences) > 0 || lockclaim.IsFromMember(claim)
+		if holds && !managed && !lockclaim.IsPause(claim) && time.Since(h.AcquireTime.Time) > longClaim {
 			c.warnf("ClaimNeverExpires", remedy.DeleteStoppedClaim.Text(claim.Namespace, claim.Name),
 				"LockClaim %s acquired DistLock %s %s, and holds it until it is deleted%s",
-				claim.Name, u.Key, inspect.Relative(h.AcquireTime.Time), attribution.Suffix(protocol.AttributionOf(claim)))
+				claim.Name, u.Key, inspect.Relative(h.AcquireTime.Time), attribution.Suffix(lockclaim.AttributionOf(claim)))
 		}
 	}
 }

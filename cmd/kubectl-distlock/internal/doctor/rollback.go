@@ -12,7 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
@@ -32,7 +32,7 @@ func (d *doctor) checkRollback(ctx context.Context, c *Check) {
 		}
 	}
 	for _, claim := range snapshot.Claims {
-		if protocol.HoldFor(claim) > 0 {
+		if lockclaim.HoldFor(claim) > 0 {
 			c.warnf("HoldNeverEnds", remedy.EndReservation.Text(),
 				"LockClaim %s/%s has an end time, which version 0.3.0 ignores", claim.Namespace, claim.Name)
 		}

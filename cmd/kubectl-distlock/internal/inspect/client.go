@@ -26,6 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -144,7 +145,7 @@ func (c Client) AddKeptLocks(ctx context.Context, s *diagnosis.Snapshot) {
 	for before := -1; before != len(known); {
 		before = len(known)
 		for _, claim := range s.Claims {
-			if protocol.ClaimWaits(claim) {
+			if lockclaim.IsWaiting(claim) {
 				add(claim.Spec.LockName, slices.Collect(maps.Keys(enclosing.OfClaim(claim))))
 			}
 		}

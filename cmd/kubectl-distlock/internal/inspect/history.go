@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -78,7 +79,7 @@ func (c Client) StartupLocks(ctx context.Context, namespace string) (sets.Set[st
 	names := sets.New[string]()
 	claims, claimsErr := List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, nil, client.InNamespace(namespace))
 	for _, claim := range claims {
-		if _, isStartup := protocol.StartupOf(claim); isStartup {
+		if _, isStartup := lockclaim.StartupOf(claim); isStartup {
 			names.Insert(protocol.LockNames(claim.Spec.LockName)...)
 		}
 	}

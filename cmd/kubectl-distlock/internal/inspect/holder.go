@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
@@ -158,7 +159,7 @@ func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) 
 
 // startupPod returns the pod of a startup claim, if it has one that the user may read.
 func (c Client) startupPod(ctx context.Context, claim *v1alpha1.LockClaim) ([]corev1.Pod, error) {
-	startup, isStartup := protocol.StartupOf(claim)
+	startup, isStartup := lockclaim.StartupOf(claim)
 	if !isStartup {
 		return nil, nil
 	}
@@ -172,7 +173,7 @@ func (c Client) startupPod(ctx context.Context, claim *v1alpha1.LockClaim) ([]co
 
 // explainHold says what has to happen for a hold to end. awaited continues "waiting for NAME", and outlook stands alone.
 func explainHold(h diagnosis.Holder, b diagnosis.Blocker) (awaited, outlook string) {
-	startup, isStartup := protocol.StartupOf(h.Claim)
+	startup, isStartup := lockclaim.StartupOf(h.Claim)
 	switch {
 	case b.Reason == diagnosis.ForPause:
 		return " to resume the lock", "the hold ends when the lock is resumed"
@@ -188,10 +189,10 @@ func explainHold(h diagnosis.Holder, b diagnosis.Blocker) (awaited, outlook stri
 		return ": " + detail, detail
 	case h.Job != nil || diagnosis.MemberName(h.Claim) != "":
 		return " to finish" + podStates(h.Pods), "the hold ends when the Job has finished" + podStates(h.Pods)
-	case h.Claim != nil && !protocol.HoldEnd(h.Claim).IsZero():
-		end := Relative(protocol.HoldEnd(h.Claim))
+	case h.Claim != nil && !lockclaim.HoldEnd(h.Claim).IsZero():
+		end := Relative(lockclaim.HoldEnd(h.Claim))
 		return " to release the lock, or for the end time " + end, "the hold ends on release, or " + end
-	case h.Claim != nil && attribution.Person(protocol.AttributionOf(h.Claim)) != "":
+	case h.Claim != nil && attribution.Person(lockclaim.AttributionOf(h.Claim)) != "":
 		return " to release the lock", "the hold ends on release"
 	}
 	return " to be deleted", "the hold ends when the claim is deleted"

@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
@@ -70,9 +71,9 @@ func (c Client) AfterRevocation(ctx context.Context, l *v1alpha1.DistLock, h v1a
 			" exit code of a terminated pod; the hold ends when its pods have terminated"
 	case diagnosis.IsJob(h):
 		return "requested that the controller suspend and requeue " + name + "; the hold ends when its pods have terminated"
-	case holder.Claim != nil && protocol.IsMultiLock(holder.Claim.Spec.LockName) && protocol.ClaimWaits(holder.Claim):
+	case holder.Claim != nil && protocol.IsMultiLock(holder.Claim.Spec.LockName) && lockclaim.IsWaiting(holder.Claim):
 		return name + " is still waiting for its other locks and keeps waiting; the controller ends its hold on this one"
-	case protocol.IsPause(holder.Claim):
+	case lockclaim.IsPause(holder.Claim):
 		return "the lock stays paused until you run kubectl distlock resume -n " + namespace + " " + l.Name
 	case diagnosis.MemberName(holder.Claim) != "":
 		return "the hold ends when the member cluster has stopped " + diagnosis.MemberName(holder.Claim) + "; if kubectl distlock fleet shows it as lost, see " + remedy.Manual + "tasks/multi-cluster.md"

@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
@@ -41,7 +42,7 @@ func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) (enclosing.
 	}
 	own, _ := acquisition.OwnHolds(ctx, c, names) // after an error, the request queues as any other
 	for _, claim := range own {
-		if acquisition.IsRevoked(claim) {
+		if lockclaim.IsRevoked(claim) {
 			c.Infof("you hold DistLock %q, but it was revoked, so stop its work and run: %s", claim.Spec.LockName, c.Suggest("release", claim.Spec.LockName))
 		}
 	}
@@ -80,8 +81,8 @@ func (o *runOptions) warnIfOwnHold(ctx context.Context, c *cli.Cluster, names st
 		return
 	}
 	held := own[0].Spec.LockName
-	c.Infof("you hold %s yourself: %s", lockerr.LockName(held), attribution.Summary(protocol.AttributionOf(own[0]), "you", time.Now()))
-	if o.once == "" && held == names && !acquisition.InPipeline() && !acquisition.IsRevoked(own[0]) {
+	c.Infof("you hold %s yourself: %s", lockerr.LockName(held), attribution.Summary(lockclaim.AttributionOf(own[0]), "you", time.Now()))
+	if o.once == "" && held == names && !acquisition.InPipeline() && !lockclaim.IsRevoked(own[0]) {
 		c.Infof("to run under that hold instead of waiting for it, add --reentrant")
 		return
 	}
@@ -161,7 +162,7 @@ func (r *reservation) read(ctx context.Context) error {
 		return err
 	}
 	r.locks = claim.Spec.LockName
-	end := protocol.HoldEnd(claim)
+	end := lockclaim.HoldEnd(claim)
 	if end.IsZero() || protocol.ClaimOwner(claim.UID) != r.hold.Owner() {
 		return nil
 	}

@@ -6,12 +6,12 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -86,15 +86,15 @@ func (b *builder) addClaim(c *v1alpha1.LockClaim) {
 		}
 		return
 	}
-	if protocol.ClaimGaveUp(c) {
-		ended := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
+	if lockclaim.HasGivenUp(c) {
+		ended := lockclaim.Condition(c)
 		e := Entry{Holder: holder, State: State(protocol.EndingOf(ended.Reason)), WaitingSince: since, Until: ended.LastTransitionTime.Time}
 		if ended.Reason == v1alpha1.ReasonWaitTimeout { // the condition was False before, so its time is older
 			e.Until = since.Add(request.FromClaim(c).Timeout)
 		}
 		b.entries = append(b.entries, e)
 	}
-	if protocol.ClaimWaits(c) {
-		b.entries = append(b.entries, Entry{Holder: holder, State: Waiting, WaitingSince: since, Attribution: protocol.AttributionOf(c)})
+	if lockclaim.IsWaiting(c) {
+		b.entries = append(b.entries, Entry{Holder: holder, State: Waiting, WaitingSince: since, Attribution: lockclaim.AttributionOf(c)})
 	}
 }

@@ -1,16 +1,16 @@
-package protocol_test
+package lockclaim_test
 
 import (
 	"strconv"
 	"testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 // A claim with a lease releases the hold whose token it names, or any hold if its request has given up.
-func TestClaimReleases_Table(t *testing.T) {
-	anyToken := strconv.FormatInt(protocol.AnyToken, 10)
+func TestReleases_Table(t *testing.T) {
+	anyToken := strconv.FormatInt(lockclaim.AnyToken, 10)
 	for name, c := range map[string]struct {
 		annotation  string
 		bound, want bool
@@ -26,7 +26,7 @@ func TestClaimReleases_Table(t *testing.T) {
 		if !c.bound {
 			claim.Spec.LeaseDurationSeconds = new(int32(15))
 		}
-		if got := protocol.ClaimReleases(claim, v1alpha1.Hold{FencingToken: 7}); got != c.want {
+		if got := lockclaim.Releases(claim, v1alpha1.Hold{FencingToken: 7}); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
 		}
 	}

@@ -1,4 +1,4 @@
-package protocol
+package lockclaim
 
 import (
 	"fmt"
@@ -53,4 +53,9 @@ func HoldEnd(c *v1alpha1.LockClaim) time.Time {
 		return time.Time{}
 	}
 	return c.Status.GrantTime.Add(HoldFor(c) + time.Second) // the timestamp is truncated
+}
+
+// LacksGrantTime reports whether a granted claim has a time limit that the controller has yet to start.
+func LacksGrantTime(c *v1alpha1.LockClaim) bool {
+	return c.Status.FencingToken != 0 && c.Status.GrantTime == nil && HoldFor(c) > 0
 }

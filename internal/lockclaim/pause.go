@@ -1,0 +1,22 @@
+package lockclaim
+
+import (
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+// IsPause reports whether a claim, which may be nil, pauses its lock.
+func IsPause(c *v1alpha1.LockClaim) bool { return c != nil && request.FromClaim(c).Pause }
+
+// PauseEnd returns when a pause ends by the API server's clock, or zero if it has no duration.
+func PauseEnd(c *v1alpha1.LockClaim) time.Time {
+	if c.Spec.RenewSeconds == nil {
+		return time.Time{}
+	}
+	return c.CreationTimestamp.Add(time.Duration(*c.Spec.RenewSeconds+1) * time.Second) // the timestamp is truncated
+}
+
+// PauseReason returns why a pause was requested, in the words of its creator.
+func PauseReason(c *v1alpha1.LockClaim) string { return c.Annotations[v1alpha1.PauseAnnotation] }
