@@ -5,56 +5,56 @@ import (
 	"errors"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 )
-
-// staleRetryDelay is the retry delay after a Job update that was stale or premature. It is a fallback, because the
-// Job's next change usually triggers a reconcile.
-const staleRetryDelay = time.Second
 
 // apply updates a lock's Jobs and claims to match its stored status. A failure doesn't stop the other updates. It
 // returns when to retry those that were stale.
 func (r *Reconciler) apply(ctx context.Context, d *decision) (time.Duration, error) {
+	// A Job in a supersede group starts only after the group's older waiters have ended (rule: newest wins).
 	d, withheld, errs := r.groups.apply(ctx, *d)
-	// A client may have handed the lock over without knowing of pods that are running without it.
-	podsWithoutLock := len(d.Effects.Waiting) > 0 && d.Effects.Waiting[0].Running
-	for _, h := range d.Stored.Status.Holders {
-		switch kind := queue.KindOf(h.Ref); {
-		case podsWithoutLock && h.RevokeTime == nil:
-		case kind == queue.Job && (h.RevokeTime != nil || !withheld.Has(h.Owner)):
-			errs = append(errs, r.jobs.applyHold(ctx, d, h))
-		case kind == queue.Claim:
-			errs = append(errs, r.claims.applyHold(ctx, d, h))
-		}
-	}
-	errs = append(errs, r.jobs.restoreStartTimes(ctx, d)...)
-	errs = append(errs, r.jobs.suspendWithoutLock(ctx, d)...)
-	errs = append(errs, errors.Join(r.claims.reportWaiting(ctx, d), r.claims.endLost(ctx, d)), r.claims.restoreGrantTimes(ctx, d))
-	for _, ready := range d.Effects.MultiLockReady {
-		r.memory.Index.SetReported(d.Key, ready.Ref.UID, true) // the lock that is not free reports why
-	}
-	for _, leaving := range d.Effects.GaveUp {
-		errs = append(errs, r.requests.giveUp(ctx, d, leaving))
-	}
-	errs = append(errs, r.hubs.apply(ctx, d)) // after giveUp, with which a withdrawal would conflict
-	return splitStale(append(errs, r.claims.deleteEnded(ctx, d)...))
+	errs = append(errs, r.applyHolds(ctx, d, withheld))
+
+	errs = append(errs, r.jobs.restoreStartTimes(ctx, d))
+	errs = append(errs, r.jobs.suspendWithoutLock(ctx, d))
+
+	errs = append(errs, r.claims.reportWaiting(ctx, d))
+	errs = append(errs, r.claims.endLost(ctx, d))
+	errs = append(errs, r.claims.restoreGrantTimes(ctx, d))
+
+	r.requests.skipReportsIfReady(d)
+	errs = append(errs, r.requests.giveUpAll(ctx, d))
+	errs = append(errs, r.hubs.apply(ctx, d)) // after giveUpAll, with which a withdrawal would conflict
+	errs = append(errs, r.claims.deleteEnded(ctx, d))
+	return splitStale(errs)
 }
 
-// splitStale separates ErrStale from other errors, also within joined ones, and converts it to a retry delay.
-func splitStale(errs []error) (time.Duration, error) {
-	var retryAfter time.Duration
-	var others []error
-	for _, err := range errs {
-		joined, isJoined := err.(interface{ Unwrap() []error })
-		switch {
-		case !errors.Is(err, ErrStale):
-			others = append(others, err)
-		case isJoined:
-			retryAfter, err = splitStale(joined.Unwrap())
-			others = append(others, err)
-		default:
-			retryAfter = staleRetryDelay
+// applyHolds starts the Job or claim of each new hold, and stops that of each revoked one. withheld has the owners of
+// the Jobs that must not start yet.
+func (r *Reconciler) applyHolds(ctx context.Context, d *decision, withheld sets.Set[string]) error {
+	// A client may have handed the lock over without knowing of pods that are running without it.
+	podsWithoutLock := len(d.Effects.Waiting) > 0 && d.Effects.Waiting[0].Running
+	var errs []error
+	for _, h := range d.Stored.Status.Holders {
+		isWithheld := queue.KindOf(h.Ref) == queue.Job && withheld.Has(h.Owner)
+		mayStart := !podsWithoutLock && !isWithheld
+		if mayStart || h.RevokeTime != nil {
+			errs = append(errs, r.applyHold(ctx, d, h))
 		}
 	}
-	return retryAfter, errors.Join(others...)
+	return errors.Join(errs...)
+}
+
+func (r *Reconciler) applyHold(ctx context.Context, d *decision, h v1alpha1.Hold) error {
+	switch queue.KindOf(h.Ref) {
+	case queue.Job:
+		return r.jobs.applyHold(ctx, d, h)
+	case queue.Claim:
+		return r.claims.applyHold(ctx, d, h)
+	default:
+		return nil // its client watches the lock
+	}
 }

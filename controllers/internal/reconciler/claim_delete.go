@@ -88,7 +88,8 @@ func (s *queueScan) noteFinishedClaim(claim *v1alpha1.LockClaim) {
 }
 
 // deleteEnded deletes the claims of ended holds and of dead clients, expired claims and ended startup claims.
-func (w *claimWriter) deleteEnded(ctx context.Context, d *decision) (errs []error) {
+func (w *claimWriter) deleteEnded(ctx context.Context, d *decision) error {
+	var errs []error
 	for _, h := range d.Effects.ClaimsToDelete {
 		errs = append(errs, w.deleteAfterHold(ctx, d, h))
 	}
@@ -105,7 +106,7 @@ func (w *claimWriter) deleteEnded(ctx context.Context, d *decision) (errs []erro
 	for _, c := range d.ClaimsExpired {
 		errs = append(errs, w.expire(ctx, d, c))
 	}
-	return errs
+	return errors.Join(errs...)
 }
 
 // deleteAfterHold deletes the claim of a stale or ended hold. The next reconcile ends the hold, once the claim can no

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -72,6 +73,23 @@ func (w *requestWriter) withdraw(ctx context.Context, requester objects.Requeste
 		return w.claims.withdraw(ctx, claim.LockClaim, token)
 	}
 	return w.jobs.withdraw(ctx, requester.(objects.Job).Job, token)
+}
+
+// skipReportsIfReady marks the multi-lock requests for which this lock is free as reported. The lock that is not free
+// reports why they wait.
+func (w *requestWriter) skipReportsIfReady(d *decision) {
+	for _, ready := range d.Effects.MultiLockReady {
+		w.index.SetReported(d.Key, ready.Ref.UID, true)
+	}
+}
+
+// giveUpAll ends the requests that a decision has removed from the queue without the lock.
+func (w *requestWriter) giveUpAll(ctx context.Context, d *decision) error {
+	var errs []error
+	for _, leaving := range d.Effects.GaveUp {
+		errs = append(errs, w.giveUp(ctx, d, leaving))
+	}
+	return errors.Join(errs...)
 }
 
 // giveUp ends a request that has timed out, was skipped, or whose work is already done.

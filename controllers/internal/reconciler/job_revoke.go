@@ -3,6 +3,7 @@ package reconciler
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -85,7 +86,8 @@ func (w *jobWriter) awaitCounting(ctx context.Context, d *decision, job *batchv1
 
 // restoreStartTimes sets the start time of the Jobs whose outcome was decided while they were suspended. Since
 // Kubernetes 1.36, a suspension clears that time, and a Job can't finish without it.
-func (w *jobWriter) restoreStartTimes(ctx context.Context, d *decision) (errs []error) {
+func (w *jobWriter) restoreStartTimes(ctx context.Context, d *decision) error {
+	var errs []error
 	for _, uid := range slices.Sorted(maps.Keys(d.Jobs)) {
 		if job := d.Jobs[uid]; job != nil && jobstate.Of(job).NeedsStartTime {
 			decided := jobstate.Decision(job).LastTransitionTime
@@ -93,7 +95,7 @@ func (w *jobWriter) restoreStartTimes(ctx context.Context, d *decision) (errs []
 			errs = append(errs, w.patcher.patchStatus(ctx, job, patch))
 		}
 	}
-	return errs
+	return errors.Join(errs...)
 }
 
 // moveToEnd returns the operation that queues a Job behind every waiter. Their times come from the API server's clock,

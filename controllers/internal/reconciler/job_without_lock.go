@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 
@@ -99,7 +100,7 @@ func blockingRequest(spec v1alpha1.DistLockSpec, owner string, ref *v1alpha1.Obj
 
 // suspendWithoutLock suspends the Jobs that run without the lock. They stay at the head of the queue until their
 // pods have ended, which blocks other grants.
-func (w *jobWriter) suspendWithoutLock(ctx context.Context, d *decision) []error {
+func (w *jobWriter) suspendWithoutLock(ctx context.Context, d *decision) error {
 	var errs []error
 	for _, req := range d.Effects.Waiting {
 		if !req.Running {
@@ -109,7 +110,7 @@ func (w *jobWriter) suspendWithoutLock(ctx context.Context, d *decision) []error
 			errs = append(errs, w.suspendStarted(ctx, job))
 		}
 	}
-	return errs
+	return errors.Join(errs...)
 }
 
 func (w *jobWriter) suspendStarted(ctx context.Context, job *batchv1.Job) error {

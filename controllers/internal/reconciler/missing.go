@@ -83,13 +83,11 @@ func (r *Reconciler) reconcileOutOfScope(ctx context.Context, key types.Namespac
 	}
 	guests.Requests = r.starts.markOutdated(ctx, in, lock, guests, hubSnapshot{})
 	s := snapshot{lockSnapshot: lock, requesters: guests.requesters, Observed: protocol.Observed{Requests: guests.Requests}}
-	_, effects := protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
+	_, effects := r.decide(s)
 	d := &decision{snapshot: s, Effects: effects, Stored: lock.Lock}
 	r.recordProblems(d)
 	errs := []error{r.claims.reportWaiting(ctx, d)}
-	for _, leaving := range effects.GaveUp {
-		errs = append(errs, r.requests.giveUp(ctx, d, leaving))
-	}
+	errs = append(errs, r.requests.giveUpAll(ctx, d))
 	errs = append(errs, r.reporter.Report(ctx, d.view(), effects))
 	afterReasons := r.storeWaitReasons(ctx, d)
 	afterStale, err := splitStale(errs)

@@ -148,13 +148,13 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 }
 
 func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
-	d, err := r.decide(ctx, key, fromCache)
+	d, err := r.advance(ctx, key, fromCache)
 	for retries := conflictBackoff; isStale(err) && retries.Steps > 0; {
 		if left := r.gaps.take(key); left > 0 {
 			return left, nil
 		}
 		r.sleep(retries.Step())
-		d, err = r.decide(ctx, key, fromServer) // after a conflict the cache may lag
+		d, err = r.advance(ctx, key, fromServer) // after a conflict the cache may lag
 	}
 	if err != nil {
 		return 0, err
@@ -186,8 +186,9 @@ func (r *Reconciler) recordProblems(d *decision) {
 	r.metrics.SetProblem(d.Key, metrics.Backlog, hasBacklog)
 }
 
-// decide reads a snapshot, decides, and stores the decision.
-func (r *Reconciler) decide(ctx context.Context, key types.NamespacedName, source lockSource) (*decision, error) {
+// advance makes one attempt to bring a lock's status up to date: it reads, decides and stores. After a stale error, the
+// caller must try again.
+func (r *Reconciler) advance(ctx context.Context, key types.NamespacedName, source lockSource) (*decision, error) {
 	s, err := r.read(ctx, key, source)
 	if err == nil && s.KeyToCreate != nil {
 		s, err = r.createKey(ctx, s)
@@ -195,30 +196,39 @@ func (r *Reconciler) decide(ctx context.Context, key types.NamespacedName, sourc
 	if err != nil || s.Lock == nil {
 		return &decision{snapshot: s}, err
 	}
-	next, effects := protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
-	if s, err = r.keys.followParent(ctx, s, effects); err != nil {
+
+	next, effects := r.decide(s)
+	// Whether a key's parent must be read live depends on the planned grants, so this follows the decision.
+	s, err = r.keys.followParent(ctx, s, effects)
+	if err != nil {
 		return nil, err
 	}
-	if s.State.BehindParent {
-		next, effects = protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
+	if s.State.BehindParent { // the first decision did not know that
+		next, effects = r.decide(s)
 	}
 	r.metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)
-	next, untilTimesAreDue := addTokenTimes(ctx, r.server, s.State, next, s.Observed)
-	s.recheckAfter(untilTimesAreDue)
-	stored, err := r.store(ctx, s, next.Attribute(s.attributions()))
-	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: stored != s.Lock}, r.metrics.CountConflict(err)
+
+	return r.store(ctx, s, next, effects)
 }
 
-// store writes a lock's next status, and starts the gap that must follow.
-func (r *Reconciler) store(ctx context.Context, s snapshot, next protocol.State) (*v1alpha1.DistLock, error) {
-	clock := r.cluster.Clock
-	began := clock.Now()
+// decide returns the next state of a lock, and what follows from it. It reads only the clock, and writes nothing.
+func (r *Reconciler) decide(s snapshot) (protocol.State, protocol.Effects) {
+	return protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
+}
+
+// store writes a decided state with its token times and attributions, and starts the gap that must follow.
+func (r *Reconciler) store(ctx context.Context, s snapshot, next protocol.State, effects protocol.Effects) (*decision, error) {
+	next, untilTimesAreDue := addTokenTimes(ctx, r.server, s.State, next, s.Observed)
+	s.recheckAfter(untilTimesAreDue)
+	next = next.Attribute(s.attributions())
+
+	began := r.cluster.Clock.Now()
 	stored, err := storeStatus(ctx, r.cluster.Client, s.Lock, next)
-	took := clock.Since(began)
-	if isStale(err) || stored != s.Lock {
-		r.gaps.begin(stored, took, isStale(err))
+	written := stored != s.Lock
+	if written || isStale(err) {
+		r.gaps.begin(stored, r.cluster.Clock.Since(began), isStale(err))
 	}
-	return stored, err
+	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: written}, r.metrics.CountConflict(err)
 }
 
 // applyAndReport applies a decision and reports it. It returns the delay until the next retry or report.

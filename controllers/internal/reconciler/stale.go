@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"errors"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
@@ -29,4 +30,27 @@ func (e staleError) Unwrap() error { return e.cause }
 
 func isStale(err error) bool {
 	return apierrors.IsConflict(err) || errors.Is(err, ErrStale)
+}
+
+// staleRetryDelay is the retry delay after a Job update that was stale or premature. It is a fallback, because the
+// Job's next change usually triggers a reconcile.
+const staleRetryDelay = time.Second
+
+// splitStale separates ErrStale from other errors, also within joined ones, and converts it to a retry delay.
+func splitStale(errs []error) (time.Duration, error) {
+	var retryAfter time.Duration
+	var others []error
+	for _, err := range errs {
+		joined, isJoined := err.(interface{ Unwrap() []error })
+		switch {
+		case !errors.Is(err, ErrStale):
+			others = append(others, err)
+		case isJoined:
+			retryAfter, err = splitStale(joined.Unwrap())
+			others = append(others, err)
+		default:
+			retryAfter = staleRetryDelay
+		}
+	}
+	return retryAfter, errors.Join(others...)
 }
