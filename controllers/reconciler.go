@@ -52,7 +52,7 @@ type Reconciler struct {
 	KeyRetention time.Duration
 
 	core      *reconciler.Reconciler // nil before SetupWithManager
-	memory    *reconciler.Memory
+	replica   *reconciler.ReplicaState
 	watches   *reconciler.Watches
 	metrics   *metrics.Collector
 	queue     *lockQueue // nil until the controller starts

@@ -46,18 +46,18 @@ func New(clk clock.PassiveClock) *Reconciler {
 
 // initialize creates the internal state on first use, so that a struct literal works like New.
 func (r *Reconciler) initialize() {
-	if r.memory != nil {
+	if r.replica != nil {
 		return
 	}
 	if r.Clock == nil {
 		r.Clock = clock.RealClock{}
 	}
 	r.Cluster = &reconciler.Cluster{Clock: clockField{r}, Live: liveField{r}, Events: eventsField{r}}
-	r.memory = reconciler.NewMemory(r.Cluster)
+	r.replica = reconciler.NewReplicaState(r.Cluster)
 	r.metrics = metrics.New(r.Cluster.Clock, r.Leads)
 	r.scope = &scope.Scope{}
 	r.caches = &reconnect.Caches{}
-	r.watches = &reconciler.Watches{Cluster: r.Cluster, Memory: r.memory, Scope: r.scope}
+	r.watches = &reconciler.Watches{Cluster: r.Cluster, Replica: r.replica, Scope: r.scope}
 }
 
 // Metrics returns the metrics of this process. Register them once.
@@ -75,10 +75,10 @@ func (r *Reconciler) CacheOptions() cache.Options {
 		gated = gated.Add(*marked)
 	}
 	return cache.Options{NewInformer: r.caches.Track(r.scope.NewInformer), DefaultTransform: policies.StripOther, ByObject: map[client.Object]cache.ByObject{
-		&batchv1.Job{}:        {Label: gated, Transform: r.memory.Transform},
-		&corev1.Pod{}:         {Label: gated, Transform: r.memory.Transform},
-		&v1alpha1.LockClaim{}: {Transform: r.memory.Transform},
-		&v1alpha1.DistLock{}:  {Transform: r.memory.Transform},
+		&batchv1.Job{}:        {Label: gated, Transform: r.replica.Transform},
+		&corev1.Pod{}:         {Label: gated, Transform: r.replica.Transform},
+		&v1alpha1.LockClaim{}: {Transform: r.replica.Transform},
+		&v1alpha1.DistLock{}:  {Transform: r.replica.Transform},
 	}}
 }
 
@@ -146,14 +146,14 @@ func (r *Reconciler) addComponents(ctx context.Context, mgr ctrl.Manager, api ku
 	if r.histories, err = history.AddTo(mgr, r.Clock, r.Leads); err != nil {
 		return o, err
 	}
-	r.memory.Keys.Max = r.MaxKeys
-	r.memory.Keys.Retention = r.KeyRetention
-	r.metrics.Keys = r.memory.Keys.Usage
+	r.replica.Keys.Max = r.MaxKeys
+	r.replica.Keys.Retention = r.KeyRetention
+	r.metrics.Keys = r.replica.Keys.Usage
 	r.metrics.OnHolds = r.histories.Observe
 	r.histories.OnSkips = r.metrics.SetRunsSkipped
 	r.metrics.Hubs = func() map[string]bool { return hubs.Reachable(ctx, mgr.GetCache()) }
 	return reconciler.Options{
-		Cluster: r.Cluster, Memory: r.memory, Metrics: r.metrics, Scope: r.scope, Server: server, Hubs: hubs,
+		Cluster: r.Cluster, Replica: r.replica, Metrics: r.metrics, Scope: r.scope, Server: server, Hubs: hubs,
 		Pods: reconciler.NewHolderPodWatcher(ctx, api, r.Cluster.Clock), OnSkip: r.histories.ObserveSkip, OnGiveUp: r.histories.ExpectGiveUp, Wake: r.wake,
 		Sleep: func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
 	}, r.metrics.Watch(ctx, mgr)
@@ -195,9 +195,9 @@ func (r *Reconciler) WatchPolicies(ctx context.Context, mgr ctrl.Manager, about 
 	if self, ok := about.(*corev1.ObjectReference); ok {
 		namespace = self.Namespace
 	}
-	patcher := &reconciler.JobPatcher{Cluster: r.Cluster, Metrics: r.metrics, Reported: r.memory.Reported}
+	patcher := &reconciler.JobPatcher{Cluster: r.Cluster, Metrics: r.metrics, Reported: r.replica.Reported}
 	s, err := adoption.New(ctx, mgr, adoption.Options{
-		Cluster: r.Cluster, Index: r.memory.Index, Scope: r.scope, PatchJob: patcher.Patch,
+		Cluster: r.Cluster, Index: r.replica.Index, Scope: r.scope, PatchJob: patcher.Patch,
 		Watch: policies.Options{Namespace: namespace, Events: r.Cluster.Events, Subject: about, Count: r.metrics.SetMissingPolicies},
 	})
 	if err != nil {

@@ -228,7 +228,7 @@ func TestRemedy_RecreateJob(t *testing.T) {
 		"no lock":      {"", relock},
 		"another lock": {"legal", relock},
 		"not adopted":  {"", text(remedy.ReplaceJob)},
-		"outdated run": {"", text(remedy.DeleteOutdatedRun)},
+		"outdated run": {"", text(remedy.DeleteRunWithoutLock)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -19,7 +19,7 @@ const (
 	CauseQueued         Cause = "Queued"   // it has room, but an earlier waiter comes first
 	CauseCooldown       Cause = "Cooldown" // see Cooldown
 	CauseDeferred       Cause = "Deferred" // see protocol.Request.Deferred
-	CauseBehindParent   Cause = "Outdated" // see protocol.ErrBehindParent
+	CauseBehindParent   Cause = "Outdated" // see protocol.ErrBehindParent; the value is published, and is unrelated to an outdated run
 	CausePaused         Cause = "Paused"
 	CauseHub            Cause = "AtHub"   // the hub has queued the request
 	CauseGranted        Cause = "Granted" // the request holds it, but has not started

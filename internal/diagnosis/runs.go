@@ -71,28 +71,28 @@ func (u *Usage) isHolder(j *batchv1.Job) bool {
 	return holds
 }
 
-// outdatedRuns reports the unfinished runs that do not request the lock, although their CronJob does. The runs that wait
+// activeRunsWithoutLock reports the unfinished runs that do not request the lock, although their CronJob does. The runs that wait
 // for another lock are reported together.
-func (u *Usage) outdatedRuns() (found []Problem) {
+func (u *Usage) activeRunsWithoutLock() (found []Problem) {
 	for _, cron := range u.CronJobs {
 		for _, j := range u.RunsWithoutLock(cron) {
 			if IsActive(j) {
-				found = append(found, u.outdatedRun(cron, j))
+				found = append(found, u.runWithoutLock(cron, j))
 			}
 		}
 	}
 	return Distinct(found)
 }
 
-func (u *Usage) outdatedRun(cron *batchv1.CronJob, j *batchv1.Job) Problem {
+func (u *Usage) runWithoutLock(cron *batchv1.CronJob, j *batchv1.Job) Problem {
 	if others := LocksNamedBy(j); len(others) > 0 && IsWaiting(j) {
 		other := others[0]
 		message := fmt.Sprintf("%s requests DistLock %s, but some of its runs wait for DistLock %s instead", u.ObjectName("CronJob", cron), u.Key, other)
-		return Problem{RunWithoutLock, message, remedy.DeleteOutdatedBacklog.Text(other.Namespace, other.Name, CronJobName(j, other.Namespace))}
+		return Problem{RunWithoutLock, message, remedy.DeleteBacklogAtOtherLock.Text(other.Namespace, other.Name, CronJobName(j, other.Namespace))}
 	}
 	message := fmt.Sprintf("%s does not request DistLock %s as %s does, so it can overlap the lock's holders",
 		u.ObjectName("Job", j), u.Key, u.ObjectName("CronJob", cron))
-	return Problem{RunWithoutLock, message, remedy.DeleteOutdatedRun.Text(j.Namespace, j.Name)}
+	return Problem{RunWithoutLock, message, remedy.DeleteRunWithoutLock.Text(j.Namespace, j.Name)}
 }
 
 // ExceededMaxHold reports whether a hold was revoked when it had reached spec.maxHoldSeconds. Its two times can come

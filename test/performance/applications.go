@@ -112,8 +112,8 @@ func (s *testbed) prepareApplications(ctx context.Context) (time.Duration, error
 	}
 	var total time.Duration
 	for written := -2 * warmUp; written < writeSamples; written += 2 {
-		if written%10 == 0 { // otherwise the client would leave its gaps within the measured time
-			faults.Pause(ctx, protocol.MaxGap)
+		if written%10 == 0 { // otherwise the client would leave its lulls within the measured time
+			faults.Pause(ctx, protocol.MaxLull)
 		}
 		began := time.Now()
 		if err := runOnce(ctx, process); err != nil {

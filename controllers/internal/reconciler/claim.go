@@ -98,7 +98,7 @@ func (s *queueScan) requestOfClaim(ctx context.Context, entry queue.Entry) (*pro
 type claimWriter struct {
 	cluster  *Cluster
 	server   *serverclock.Clock
-	memory   *Memory
+	replica  *ReplicaState
 	metrics  *metrics.Collector
 	reporter *report.Reporter
 }
@@ -224,7 +224,7 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 	reason, message := waitingCondition(d, req, c, wait)
 	shown := lockclaim.Condition(c)
 	single := !protocol.IsMultiLock(c.Spec.LockName) // several locks would overwrite each other's messages
-	pauseMatters := single && (w.memory.Reported.Clear(c.UID, events.Paused) || d.Pause != nil)
+	pauseMatters := single && (w.replica.Reported.Clear(c.UID, events.Paused) || d.Pause != nil)
 	var err error
 	_, hubResponded := d.Hub.responses[req.Owner]
 	rejectionEnded := hubResponded && diagnosis.ClaimWaitReason(c).Cause == diagnosis.CauseHubRejected
@@ -236,9 +236,9 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 		err = w.setNotGranted(ctx, c, reason, message)
 	}
 	if pauseMatters && (d.Pause != nil || err != nil) {
-		w.memory.Reported.MarkIfNew(c.UID, events.Paused) // update the message again after the pause
+		w.replica.Reported.MarkIfNew(c.UID, events.Paused) // update the message again after the pause
 	}
-	w.memory.Index.SetReported(d.Key, c.UID, err == nil && (reason == v1alpha1.ReasonWaiting || req.Ineligible))
+	w.replica.Index.SetReported(d.Key, c.UID, err == nil && (reason == v1alpha1.ReasonWaiting || req.Ineligible))
 	return err
 }
 

@@ -94,7 +94,7 @@ func (w *claimWriter) deleteEnded(ctx context.Context, d *decision) error {
 		errs = append(errs, w.deleteAfterHold(ctx, d, h))
 	}
 	for _, req := range d.Effects.Abandoned {
-		w.memory.Index.MarkReleased(d.Key, req.Ref.UID) // the watch may lag
+		w.replica.Index.MarkReleased(d.Key, req.Ref.UID) // the watch may lag
 		errs = append(errs, w.deleteClaim(ctx, d.Claims[req.Ref.UID]))
 	}
 	for _, c := range d.ClaimsToDelete {
@@ -119,7 +119,7 @@ func (w *claimWriter) deleteAfterHold(ctx context.Context, d *decision, h v1alph
 	if err := w.cluster.Live.Get(ctx, d.Key, lock); err != nil {
 		return fmt.Errorf("reading DistLock %s: %w", d.Key, err) // the claims of a deleted lock wait for its replacement
 	}
-	w.memory.observeLock(lock)
+	w.replica.observeLock(lock)
 	now, holds := protocol.State{Status: lock.Status}.Hold(h.Owner)
 	if !holds || now.FencingToken != h.FencingToken || !now.RenewTime.Equal(&h.RenewTime) {
 		return ErrStale
@@ -129,8 +129,8 @@ func (w *claimWriter) deleteAfterHold(ctx context.Context, d *decision, h v1alph
 	if err == nil {
 		return nil
 	}
-	w.memory.Tracker.MarkEnded(claim.UID)
-	if w.memory.Tracker.SinceEnded(claim.UID) < claimDeletionGrace {
+	w.replica.Tracker.MarkEnded(claim.UID)
+	if w.replica.Tracker.SinceEnded(claim.UID) < claimDeletionGrace {
 		return err
 	}
 	next := claim.DeepCopy()

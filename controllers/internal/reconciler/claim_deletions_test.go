@@ -18,9 +18,9 @@ func TestClaimDeletions_RelistIsNoProof(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: a.lock.Namespace, Name: "waiter", UID: "waiter", CreationTimestamp: metav1.NewTime(a.now)},
 		Spec:       v1alpha1.LockClaimSpec{LockName: a.lock.Name, LeaseDurationSeconds: new(int32(15))},
 	}
-	_, _ = a.watches.Memory.Transform(a.claim)
+	_, _ = a.watches.Replica.Transform(a.claim)
 	a.watches.OnClaims().Delete(t.Context(), event.DeleteEvent{Object: a.claim, DeleteStateUnknown: true}, a.queue)
-	_, _ = a.watches.Memory.Transform(a.claim)
+	_, _ = a.watches.Replica.Transform(a.claim)
 	a.watches.OnClaims().Create(t.Context(), event.CreateEvent{Object: a.claim}, a.queue)
 
 	s, err := a.reconciler.read(t.Context(), client.ObjectKeyFromObject(a.lock), fromCache)

@@ -29,9 +29,9 @@ func jobsWithoutHold(pods *queue.Pods, lock types.NamespacedName, s protocol.Sta
 
 // notePodsWithoutHold marks the Job of each such pod in the index. The queue's stage then judges the Job, even if the
 // replica has never seen it.
-func (m *Memory) notePodsWithoutHold(lock lockSnapshot) {
-	for _, job := range jobsWithoutHold(m.Pods, lock.Key, lock.State) {
-		m.Index.UpdateJob(lock.Key, job, protocol.JobRecord.ObservePod)
+func (s *ReplicaState) notePodsWithoutHold(lock lockSnapshot) {
+	for _, job := range jobsWithoutHold(s.Pods, lock.Key, lock.State) {
+		s.Index.UpdateJob(lock.Key, job, protocol.JobRecord.ObservePod)
 	}
 }
 

@@ -56,7 +56,7 @@ func fromResponse(created *v1alpha1.DistLock) lockSource {
 
 // lockReader is the stage that reads the lock itself.
 type lockReader struct {
-	memory *Memory
+	replica *ReplicaState
 }
 
 // read returns the lock, and records its version in the replica's memory.
@@ -64,7 +64,7 @@ func (r *lockReader) read(ctx context.Context, in *reader, source lockSource) (l
 	lock := &v1alpha1.DistLock{}
 	err := source(ctx, in, lock)
 	// A stale cache could return an old version, which would be mistaken for a new change.
-	stale := err == nil && r.memory.Tracker.HasSeenNewer(lock)
+	stale := err == nil && r.replica.Tracker.HasSeenNewer(lock)
 	if apierrors.IsNotFound(err) || stale {
 		err = in.live.Get(ctx, in.key, lock)
 	}
@@ -74,7 +74,7 @@ func (r *lockReader) read(ctx context.Context, in *reader, source lockSource) (l
 	if err != nil {
 		return lockSnapshot{}, fmt.Errorf("reading DistLock %s: %w", in.key, err)
 	}
-	r.memory.observeLock(lock)
+	r.replica.observeLock(lock)
 	state, err := protocol.StateOf(lock)
 	return lockSnapshot{Key: in.key, Lock: lock, State: state}, err
 }

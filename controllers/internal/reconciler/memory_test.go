@@ -11,7 +11,7 @@ import (
 
 // A revocation that is reported after its Job's deletion leaves no record in the deduplicator.
 func TestEvents_RecordIsForgottenWhenHoldEnds(t *testing.T) {
-	m := NewMemory(&Cluster{Clock: clock.RealClock{}})
+	m := NewReplicaState(&Cluster{Clock: clock.RealClock{}})
 	held := &v1alpha1.DistLock{}
 	held.UID = "lock"
 	held.Status.Holders = []v1alpha1.Hold{{Owner: "job/a/job", FencingToken: 1, Ref: &v1alpha1.ObjectRef{Kind: "Job", UID: "job"}}}

@@ -31,7 +31,7 @@ func missingLock(key types.NamespacedName) lockSnapshot {
 // readMissing returns the snapshot of a lock that was not found. There is nothing to decide if the lock has no
 // requests, or during an uninstall.
 func (r *lockReader) readMissing(ctx context.Context, in *reader) (lockSnapshot, error) {
-	if !r.memory.Index.IsRequested(in.key) {
+	if !r.replica.Index.IsRequested(in.key) {
 		return lockSnapshot{Key: in.key}, nil
 	}
 	lock, err := r.explainMissing(ctx, in)
@@ -49,7 +49,7 @@ func (r *lockReader) readMissing(ctx context.Context, in *reader) (lockSnapshot,
 func (r *lockReader) explainMissing(ctx context.Context, in *reader) (lockSnapshot, error) {
 	lock := missingLock(in.key)
 	lock.Absent = lockNotFound(in.key.Name, nil)
-	if !r.memory.Index.AnyFrom(in.key, func(string) bool { return true }) {
+	if !r.replica.Index.AnyFrom(in.key, func(string) bool { return true }) {
 		return lock, nil
 	}
 	parent, err := liveParent(ctx, in.live, in.key)
@@ -61,7 +61,7 @@ func (r *lockReader) explainMissing(ctx context.Context, in *reader) (lockSnapsh
 		return lock, err
 	}
 	allowed := func(namespace string) bool { return protocol.Allows(parent.Spec, in.key.Namespace, namespace) }
-	if !r.memory.Index.AnyFrom(in.key, allowed) {
+	if !r.replica.Index.AnyFrom(in.key, allowed) {
 		return lock, nil
 	}
 	lock.KeyToCreate = protocol.LockForKey(parent, in.key.Name)

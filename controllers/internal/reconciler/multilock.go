@@ -358,7 +358,7 @@ func isRegranted(lock *v1alpha1.DistLock, uid types.UID) bool {
 // enqueueMultiLockPeers enqueues the locks that are requested together with this one, because their multi-lock
 // requests may now advance.
 func (w *Watches) enqueueMultiLockPeers(q workQueue, lock *v1alpha1.DistLock) {
-	for _, entry := range w.Memory.Index.MultiLockWaiters(client.ObjectKeyFromObject(lock), protocol.Limits.MultiLock) {
+	for _, entry := range w.Replica.Index.MultiLockWaiters(client.ObjectKeyFromObject(lock), protocol.Limits.MultiLock) {
 		for _, name := range protocol.LockNames(entry.Locks) {
 			enqueue(q, types.NamespacedName{Namespace: lock.Namespace, Name: name})
 		}

@@ -242,7 +242,7 @@ func (w *keyWriter) saveTokenInParent(ctx context.Context, parent types.Namespac
 // enqueueRequestedKeys enqueues the requested keys of a parent, which can now be created.
 func (w *Watches) enqueueRequestedKeys(q workQueue, parent *v1alpha1.DistLock) {
 	isForKey := func(name string) bool { return protocol.ParentOf(name) == parent.Name }
-	for _, lock := range w.Memory.Index.Locks(parent.Namespace, isForKey) {
+	for _, lock := range w.Replica.Index.Locks(parent.Namespace, isForKey) {
 		enqueue(q, lock)
 	}
 }

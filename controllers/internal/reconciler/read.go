@@ -33,7 +33,7 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 		return snapshot{}, err
 	}
 
-	r.memory.notePodsWithoutHold(lock) // the queue's stage finds these Jobs in the index
+	r.replica.notePodsWithoutHold(lock) // the queue's stage finds these Jobs in the index
 	startupYields := r.startups.planYields(ctx, in, lock, holds)
 	waiters, err := r.queue.read(ctx, in, lock, holds, atHub.Claims, startupYields.PassedOver)
 	if err != nil {

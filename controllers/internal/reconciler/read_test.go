@@ -31,8 +31,8 @@ func newDeletingCluster() *deletingCluster {
 	a := &deletingCluster{scriptedCluster: newScriptedCluster(v1alpha1.DistLockSpec{}), queue: delayRecorder{delays: map[string]time.Duration{}}}
 	cluster := a.reconciler.cluster
 	cluster.Client, cluster.Live = a, a
-	a.reconciler = New(Options{Cluster: cluster, Memory: a.reconciler.memory, Scope: &scope.Scope{}, Server: a.reconciler.jobs.server, Pods: &HolderPodWatcher{clock: cluster.Clock}})
-	a.watches = &Watches{Cluster: cluster, Memory: a.reconciler.memory, Scope: &scope.Scope{}}
+	a.reconciler = New(Options{Cluster: cluster, Replica: a.reconciler.replica, Scope: &scope.Scope{}, Server: a.reconciler.jobs.server, Pods: &HolderPodWatcher{clock: cluster.Clock}})
+	a.watches = &Watches{Cluster: cluster, Replica: a.reconciler.replica, Scope: &scope.Scope{}}
 	return a
 }
 
@@ -62,7 +62,7 @@ func (a *deletingCluster) update(ctx context.Context, name string, change func(*
 	version, _ := strconv.Atoi(job.ResourceVersion)
 	job.ResourceVersion, a.jobs[name] = strconv.Itoa(version+10), job
 	change(job)
-	_, _ = a.watches.Memory.Transform(job)
+	_, _ = a.watches.Replica.Transform(job)
 	a.watches.OnJobs().Update(ctx, event.UpdateEvent{ObjectOld: before, ObjectNew: job}, a.queue)
 }
 
@@ -73,14 +73,14 @@ func TestFindings_DeletedClaimIsForgotten(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: a.lock.Namespace, Name: "released", UID: "released", CreationTimestamp: metav1.NewTime(a.now.Add(-time.Minute))},
 		Spec:       v1alpha1.LockClaimSpec{LockName: a.lock.Name, LeaseDurationSeconds: new(int32(15))},
 	}
-	_, _ = a.watches.Memory.Transform(a.claim)
+	_, _ = a.watches.Replica.Transform(a.claim)
 	a.lock.Status.LastGranted = protocol.ClaimOwner(a.claim.UID)
-	a.watches.Memory.Index.MarkHoldEnded(client.ObjectKeyFromObject(a.lock), a.claim.UID)
+	a.watches.Replica.Index.MarkHoldEnded(client.ObjectKeyFromObject(a.lock), a.claim.UID)
 	a.arrive("next", time.Second)
 	a.onRead["next"] = func() { a.watches.OnClaims().Delete(t.Context(), event.DeleteEvent{Object: a.claim}, a.queue) }
 	a.wantGranted(t, "next")
 	a.watches.Cluster.Clock.(*testingclock.FakeClock).Step(time.Hour)
-	if since := a.watches.Memory.Tracker.SinceEnded(a.claim.UID); since != 0 {
+	if since := a.watches.Replica.Tracker.SinceEnded(a.claim.UID); since != 0 {
 		t.Errorf("the tracker still has the claim %v after its deletion", since)
 	}
 }

@@ -36,7 +36,7 @@ type Scope interface {
 // Options holds the dependencies of a Reconciler. All fields but OnGiveUp are required.
 type Options struct {
 	Cluster *Cluster
-	Memory  *Memory
+	Replica *ReplicaState
 	Metrics *metrics.Collector
 	Scope   Scope
 	Pods    *HolderPodWatcher
@@ -56,7 +56,7 @@ type Options struct {
 // Reconciler reconciles locks for one replica. It is safe for concurrent use for different locks.
 type Reconciler struct {
 	cluster    *Cluster
-	memory     *Memory
+	replica    *ReplicaState
 	metrics    *metrics.Collector
 	server     *serverclock.Clock
 	scope      Scope
@@ -64,7 +64,7 @@ type Reconciler struct {
 	sleep      func(time.Duration)
 	wake       func(types.NamespacedName)
 	hubWorkers *hubWorkers
-	gaps       *gaps
+	lulls      *lulls
 
 	// The stages of read.
 	locks      *lockReader
@@ -89,31 +89,31 @@ type Reconciler struct {
 
 // New returns a Reconciler.
 func New(o Options) *Reconciler {
-	c, m := o.Cluster, o.Memory
-	reporter := &report.Reporter{Events: c.Events, Live: c.Live, Clock: c.Clock, Index: m.Index, Reported: m.Reported}
-	patcher := &JobPatcher{Cluster: c, Metrics: o.Metrics, Reported: m.Reported}
-	multiLocks := &multiLockReader{index: m.Index, pods: m.Pods}
-	jobs := &jobWriter{cluster: c, server: o.Server, index: m.Index, tracker: m.Tracker, patcher: patcher, reporter: reporter}
-	claims := &claimWriter{cluster: c, server: o.Server, memory: m, metrics: o.Metrics, reporter: reporter}
-	requests := &requestWriter{live: c.Live, index: m.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip, onGiveUp: o.OnGiveUp}
+	c, replica := o.Cluster, o.Replica
+	reporter := &report.Reporter{Events: c.Events, Live: c.Live, Clock: c.Clock, Index: replica.Index, Reported: replica.Reported}
+	patcher := &JobPatcher{Cluster: c, Metrics: o.Metrics, Reported: replica.Reported}
+	multiLocks := &multiLockReader{index: replica.Index, pods: replica.Pods}
+	jobs := &jobWriter{cluster: c, server: o.Server, index: replica.Index, tracker: replica.Tracker, patcher: patcher, reporter: reporter}
+	claims := &claimWriter{cluster: c, server: o.Server, replica: replica, metrics: o.Metrics, reporter: reporter}
+	requests := &requestWriter{live: c.Live, index: replica.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip, onGiveUp: o.OnGiveUp}
 	return &Reconciler{
-		cluster: c, memory: m, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
-		hubWorkers: newHubWorkers(), gaps: newGaps(c, m.Tracker),
+		cluster: c, replica: replica, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
+		hubWorkers: newHubWorkers(), lulls: newLulls(c, replica.Tracker),
 
-		locks:      &lockReader{memory: m},
-		holds:      &holdReader{index: m.Index, tracker: m.Tracker, pods: o.Pods},
-		startups:   &startupReader{index: m.Index, pods: o.Pods},
+		locks:      &lockReader{replica: replica},
+		holds:      &holdReader{index: replica.Index, tracker: replica.Tracker, pods: o.Pods},
+		startups:   &startupReader{index: replica.Index, pods: o.Pods},
 		multiLocks: multiLocks,
-		queue:      &queueReader{index: m.Index, tracker: m.Tracker, scope: o.Scope, multiLocks: multiLocks},
-		renewals:   &renewalReader{tracker: m.Tracker},
-		starts:     &startReader{index: m.Index, tracker: m.Tracker},
+		queue:      &queueReader{index: replica.Index, tracker: replica.Tracker, scope: o.Scope, multiLocks: multiLocks},
+		renewals:   &renewalReader{tracker: replica.Tracker},
+		starts:     &startReader{index: replica.Index, tracker: replica.Tracker},
 
 		jobs: jobs, claims: claims, requests: requests, reporter: reporter,
 		groups:         &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
-		multiLockPlans: &multiLockWriter{cluster: c, reported: m.Reported, jobs: jobs, claims: claims, requests: requests},
-		keys:           &keyWriter{cluster: c, keys: m.Keys, index: m.Index, tracker: m.Tracker},
-		hubs:           &hubWriter{cluster: c, server: o.Server, hubs: o.Hubs, tracker: m.Tracker, requests: requests},
-		blockers:       &blockerTracker{cluster: c, tracker: m.Tracker},
+		multiLockPlans: &multiLockWriter{cluster: c, reported: replica.Reported, jobs: jobs, claims: claims, requests: requests},
+		keys:           &keyWriter{cluster: c, keys: replica.Keys, index: replica.Index, tracker: replica.Tracker},
+		hubs:           &hubWriter{cluster: c, server: o.Server, hubs: o.Hubs, tracker: replica.Tracker, requests: requests},
+		blockers:       &blockerTracker{cluster: c, tracker: replica.Tracker},
 	}
 }
 
@@ -136,7 +136,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 		r.pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
 		return r.reconcileOutOfScope(ctx, key)
 	}
-	if left := r.gaps.take(key); left > 0 {
+	if left := r.lulls.take(key); left > 0 {
 		return left, nil
 	}
 	after, err := r.reconcile(ctx, key)
@@ -150,7 +150,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
 	d, err := r.advance(ctx, key, fromCache)
 	for retries := conflictBackoff; isStale(err) && retries.Steps > 0; {
-		if left := r.gaps.take(key); left > 0 {
+		if left := r.lulls.take(key); left > 0 {
 			return left, nil
 		}
 		r.sleep(retries.Step())
@@ -182,7 +182,7 @@ func (r *Reconciler) recordProblems(d *decision) {
 	r.metrics.SetMissingLock(d.Key, d.missingLockWaiters(d.Effects))
 	r.metrics.SetProblem(d.Key, metrics.UnknownHub, errors.Is(d.Hub.Err, hub.ErrUnknown))
 	r.metrics.SetProblem(d.Key, metrics.HolderNotStarted, d.Starts.Overdue)
-	hasBacklog := !d.State.Missing && r.memory.Index.LongestBacklog(d.Key) >= diagnosis.MinBacklog
+	hasBacklog := !d.State.Missing && r.replica.Index.LongestBacklog(d.Key) >= diagnosis.MinBacklog
 	r.metrics.SetProblem(d.Key, metrics.Backlog, hasBacklog)
 }
 
@@ -216,7 +216,7 @@ func (r *Reconciler) decide(s snapshot) (protocol.State, protocol.Effects) {
 	return protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
 }
 
-// store writes a decided state with its token times and attributions, and starts the gap that must follow.
+// store writes a decided state with its token times and attributions, and starts the lull that must follow.
 func (r *Reconciler) store(ctx context.Context, s snapshot, next protocol.State, effects protocol.Effects) (*decision, error) {
 	next, untilTimesAreDue := addTokenTimes(ctx, r.server, s.State, next, s.Observed)
 	s.recheckAfter(untilTimesAreDue)
@@ -226,7 +226,7 @@ func (r *Reconciler) store(ctx context.Context, s snapshot, next protocol.State,
 	stored, err := storeStatus(ctx, r.cluster.Client, s.Lock, next)
 	written := stored != s.Lock
 	if written || isStale(err) {
-		r.gaps.begin(stored, r.cluster.Clock.Since(began), isStale(err))
+		r.lulls.begin(stored, r.cluster.Clock.Since(began), isStale(err))
 	}
 	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: written}, r.metrics.CountConflict(err)
 }

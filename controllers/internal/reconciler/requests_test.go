@@ -45,7 +45,7 @@ func newScriptedCluster(spec v1alpha1.DistLockSpec) *scriptedCluster {
 	clock := testingclock.NewFakeClock(a.now)
 	cluster := &Cluster{Client: a, Live: a, Clock: clock}
 	server, _ := serverclock.New(clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: a})
-	a.reconciler = New(Options{Pods: &HolderPodWatcher{clock: cluster.Clock}, Cluster: cluster, Memory: NewMemory(cluster), Scope: &scope.Scope{}, Server: server})
+	a.reconciler = New(Options{Pods: &HolderPodWatcher{clock: cluster.Clock}, Cluster: cluster, Replica: NewReplicaState(cluster), Scope: &scope.Scope{}, Server: server})
 	return a
 }
 
@@ -83,7 +83,7 @@ func (a *scriptedCluster) arrive(name string, age time.Duration, annotations ...
 		job.Annotations[annotations[i]] = annotations[i+1]
 	}
 	a.jobs[name] = job
-	a.reconciler.memory.Index.Update(client.ObjectKeyFromObject(a.lock), objects.EntryOfJob(job))
+	a.reconciler.replica.Index.Update(client.ObjectKeyFromObject(a.lock), objects.EntryOfJob(job))
 }
 
 // wantGranted reconciles once and checks which Jobs acquire the lock.
@@ -145,7 +145,7 @@ func TestQueue_DepartingWaitersDoNotBlockNext(t *testing.T) {
 				a.arrive(fmt.Sprint("leaves-", i), time.Minute, append(leaves, exclusive...)...)
 			}
 			a.arrive("exclusive", 2*time.Second, exclusive...)
-			a.reconciler.memory.Index.SetReported(client.ObjectKeyFromObject(a.lock), "exclusive", true)
+			a.reconciler.replica.Index.SetReported(client.ObjectKeyFromObject(a.lock), "exclusive", true)
 			a.arrive("last", time.Second)
 			a.wantGranted(t, "first")
 		})

@@ -78,7 +78,7 @@ func (w *Watches) enqueueSessionLocks(q workQueue, session *v1alpha1.DistLock) {
 	}
 	for i := range bound.Items {
 		lock := client.ObjectKeyFromObject(&bound.Items[i])
-		if w.Memory.Index.IsRequested(lock) {
+		if w.Replica.Index.IsRequested(lock) {
 			enqueue(q, lock)
 		} else {
 			q.AddAfter(reconcile.Request{NamespacedName: lock}, time.Duration(i)*idleLockInterval)

@@ -44,8 +44,8 @@ func (q delayRecorder) AddAfter(r reconcile.Request, d time.Duration) { q.delays
 // The cleanup after a large session is rate limited, but delays neither a lock with a waiter nor another session.
 func TestSession_CleanupIsSpacedPerSession(t *testing.T) {
 	cluster := &Cluster{Client: sessionLocks{count: map[string]int{"large": 1000, "small": 2}}, Clock: clock.RealClock{}}
-	w, q := &Watches{Cluster: cluster, Memory: NewMemory(cluster)}, delayRecorder{delays: map[string]time.Duration{}}
-	w.Memory.Index.Update(types.NamespacedName{Namespace: "large", Name: "lock-998"}, queue.Entry{Kind: queue.Job, UID: "waiter", Phase: queue.Waiting})
+	w, q := &Watches{Cluster: cluster, Replica: NewReplicaState(cluster)}, delayRecorder{delays: map[string]time.Duration{}}
+	w.Replica.Index.Update(types.NamespacedName{Namespace: "large", Name: "lock-998"}, queue.Entry{Kind: queue.Job, UID: "waiter", Phase: queue.Waiting})
 	for _, namespace := range []string{"large", "small"} {
 		session := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "session", UID: types.UID(namespace)}}
 		w.OnLocks().Delete(t.Context(), event.DeleteEvent{Object: session}, q)

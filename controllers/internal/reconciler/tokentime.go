@@ -26,7 +26,7 @@ type lockAges struct {
 
 // readAges returns a lock's ages. It first backdates a cooldown that began before this replica started.
 func (r *lockReader) readAges(ctx context.Context, in *reader, lock *v1alpha1.DistLock) lockAges {
-	t := r.memory.Tracker
+	t := r.replica.Tracker
 	times := t.TokenTimes(lock.UID)
 	if lock.Status.ClosedSeconds > 0 {
 		token := lock.Status.FencingToken

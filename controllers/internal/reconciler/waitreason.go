@@ -46,8 +46,8 @@ func (r *Reconciler) storeWaitReasons(ctx context.Context, d *decision) (recheck
 			continue
 		}
 		period := fmt.Sprint(now.Truncate(PollInterval).Unix()) // bounds the writes if two writers disagree
-		if written < maxWaitReasons && r.memory.Reported.MarkIfNew(job.UID, events.WaitReasonPeriod, period) {
-			if !r.memory.Reported.MarkIfNew(job.UID, events.WaitReason, job.ResourceVersion) {
+		if written < maxWaitReasons && r.replica.Reported.MarkIfNew(job.UID, events.WaitReasonPeriod, period) {
+			if !r.replica.Reported.MarkIfNew(job.UID, events.WaitReason, job.ResourceVersion) {
 				continue // this version was written or rejected already
 			}
 			written++
@@ -55,7 +55,7 @@ func (r *Reconciler) storeWaitReasons(ctx context.Context, d *decision) (recheck
 				continue
 			}
 		}
-		r.memory.Index.SetReported(d.Key, job.UID, false)
+		r.replica.Index.SetReported(d.Key, job.UID, false)
 		recheck = time.Second
 	}
 	return protocol.Soonest(recheck, r.sweepWaiters(d, now))
@@ -75,7 +75,7 @@ func (r *Reconciler) storeWaitReason(ctx context.Context, job *batchv1.Job, reas
 			return true
 		}
 	}
-	r.memory.Reported.Clear(job.UID, events.WaitReason)
+	r.replica.Reported.Clear(job.UID, events.WaitReason)
 	return false
 }
 
@@ -85,8 +85,8 @@ func (r *Reconciler) sweepWaiters(d *decision, now time.Time) time.Duration {
 	period := now.Truncate(waitReasonSweep)
 	hasMultiLock := slices.ContainsFunc(d.Observed.Requests, func(req protocol.Request) bool { return req.MultiLock })
 	someUnread := !d.State.Missing && (d.HasUnread || hasMultiLock)
-	if someUnread && r.memory.Reported.MarkIfNew(d.Stored.UID, events.WaitReason, fmt.Sprint(period.Unix(), d.Stored.Generation)) {
-		r.memory.Index.ResetReported(d.Key)
+	if someUnread && r.replica.Reported.MarkIfNew(d.Stored.UID, events.WaitReason, fmt.Sprint(period.Unix(), d.Stored.Generation)) {
+		r.replica.Index.ResetReported(d.Key)
 		r.wake(d.Key)
 	}
 	return period.Add(waitReasonSweep).Sub(now)

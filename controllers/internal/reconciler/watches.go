@@ -25,11 +25,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// Watches provides the event handlers of a replica, which update its Memory and enqueue the affected locks. Each
+// Watches provides the event handlers of a replica, which update its ReplicaState and enqueue the affected locks. Each
 // handler records its event first, so a reconcile always sees what triggered it.
 type Watches struct {
 	Cluster *Cluster
-	Memory  *Memory
+	Replica *ReplicaState
 	Scope   Scope
 }
 
@@ -67,11 +67,11 @@ func enqueueAll(q workQueue, locks []types.NamespacedName) {
 // OnLocks returns the handler for DistLock events.
 func (w *Watches) OnLocks() handler.EventHandler {
 	return watchOf(func(q workQueue, before, now *v1alpha1.DistLock) {
-		if !w.Memory.Tracker.HasSeenNewer(now) { // a live read may have returned a newer version
-			w.Memory.observeLock(now)
+		if !w.Replica.Tracker.HasSeenNewer(now) { // a live read may have returned a newer version
+			w.Replica.observeLock(now)
 		}
 		enqueue(q, client.ObjectKeyFromObject(now))
-		enqueueAll(q, w.Memory.Keys.Observe(now))
+		enqueueAll(q, w.Replica.Keys.Observe(now))
 		specChanged := before != nil && before.Generation != now.Generation
 		edited := specChanged && (before.Spec.PerKey || now.Spec.PerKey)
 		newParent := now.Spec.PerKey && before == nil
@@ -86,13 +86,13 @@ func (w *Watches) OnLocks() handler.EventHandler {
 			w.enqueueSessionLocks(q, now)
 		}
 	}, func(q workQueue, last *v1alpha1.DistLock, _ bool) {
-		w.Memory.Tracker.ForgetLock(last.UID)
-		w.Memory.Reported.Forget(last.UID)
+		w.Replica.Tracker.ForgetLock(last.UID)
+		w.Replica.Reported.Forget(last.UID)
 		key := client.ObjectKeyFromObject(last)
-		if !w.Memory.Keys.Evicting(key) || w.Memory.Index.IsRequested(key) { // an evicted key leaves nothing to do
+		if !w.Replica.Keys.Evicting(key) || w.Replica.Index.IsRequested(key) { // an evicted key leaves nothing to do
 			enqueue(q, key)
 		}
-		enqueueAll(q, w.Memory.Keys.Forget(key))
+		enqueueAll(q, w.Replica.Keys.Forget(key))
 		w.enqueueMultiLockPeers(q, last)
 		w.enqueueSessionLocks(q, last)
 	})
@@ -102,7 +102,7 @@ func (w *Watches) OnLocks() handler.EventHandler {
 func (w *Watches) OnClaims() handler.EventHandler {
 	return watchOf(func(q workQueue, _, now *v1alpha1.LockClaim) {
 		if lockclaim.RenewalPeriod(now) > 0 {
-			w.Memory.Tracker.ObserveRenewal(now)
+			w.Replica.Tracker.ObserveRenewal(now)
 		}
 		enqueueAll(q, objects.LocksOfClaim(now))
 	}, func(q workQueue, last *v1alpha1.LockClaim, known bool) {
@@ -110,9 +110,9 @@ func (w *Watches) OnClaims() handler.EventHandler {
 		if objects.IsOutOfScope(last) {
 			return
 		}
-		w.Memory.forgetRequester(last)
+		w.Replica.forgetRequester(last)
 		if known && last.Spec.LeaseDurationSeconds != nil {
-			w.Memory.Tracker.RecordDeletion(last.UID)
+			w.Replica.Tracker.RecordDeletion(last.UID)
 		}
 	})
 }
@@ -128,14 +128,14 @@ func (w *Watches) OnJobs() handler.EventHandler {
 			}
 			if was.Lock != f.Lock {
 				for _, lock := range objects.LocksOf(before) {
-					w.Memory.Index.Remove(lock, before.UID)
+					w.Replica.Index.Remove(lock, before.UID)
 				}
 				enqueueAll(q, objects.LocksOf(before))
 			}
 		}
 		for _, lock := range objects.LocksOf(now) {
-			if _, indexed := w.Memory.Index.Find(lock, now.UID); indexed && f.Deleted {
-				w.Memory.startGrace(lock, protocol.JobRef(now.Name, now.UID))
+			if _, indexed := w.Replica.Index.Find(lock, now.UID); indexed && f.Deleted {
+				w.Replica.startGrace(lock, protocol.JobRef(now.Name, now.UID))
 			}
 		}
 		enqueueAll(q, objects.LocksOf(now))
@@ -145,19 +145,19 @@ func (w *Watches) OnJobs() handler.EventHandler {
 			return
 		}
 		if !w.Scope.Contains(last.Namespace) {
-			w.Memory.forgetRequester(last)
+			w.Replica.forgetRequester(last)
 			return
 		}
 		for _, lock := range objects.LocksOf(last) {
-			if _, indexed := w.Memory.Index.Find(lock, last.UID); indexed && known {
-				w.Memory.Index.UpdateJob(lock, protocol.JobRef(last.Name, last.UID), func(r protocol.JobRecord) protocol.JobRecord {
+			if _, indexed := w.Replica.Index.Find(lock, last.UID); indexed && known {
+				w.Replica.Index.UpdateJob(lock, protocol.JobRef(last.Name, last.UID), func(r protocol.JobRecord) protocol.JobRecord {
 					return r.ObserveDeletion(jobstate.Of(last))
 				})
 			}
-			w.Memory.Index.MarkDeleted(lock, last.UID, w.Cluster.Clock.Now())
+			w.Replica.Index.MarkDeleted(lock, last.UID, w.Cluster.Clock.Now())
 		}
-		w.Memory.Tracker.Forget(last.UID)
-		w.Memory.Reported.Forget(last.UID)
+		w.Replica.Tracker.Forget(last.UID)
+		w.Replica.Reported.Forget(last.UID)
 	})
 }
 
@@ -168,7 +168,7 @@ func (w *Watches) OnPods() handler.EventHandler {
 		before = cmp.Or(before, &corev1.Pod{})
 		if request.LockOf(before) != request.LockOf(now) { // only while the policies are missing
 			dropped := slices.DeleteFunc(objects.LocksOf(before), func(lock types.NamespacedName) bool { return slices.Contains(objects.LocksOf(now), lock) })
-			w.Memory.Pods.Remove(dropped, before.UID)
+			w.Replica.Pods.Remove(dropped, before.UID)
 		}
 		justEnded := objects.IsTerminal(now) && !objects.IsTerminal(before)
 		if justEnded || now.Status.Reason != before.Status.Reason {
@@ -176,7 +176,7 @@ func (w *Watches) OnPods() handler.EventHandler {
 		}
 	}, func(q workQueue, last *corev1.Pod, _ bool) {
 		if !objects.IsOutOfScope(last) {
-			w.Memory.forgetRequester(last)
+			w.Replica.forgetRequester(last)
 		}
 		enqueueAll(q, objects.LocksOf(last))
 	})
@@ -184,8 +184,8 @@ func (w *Watches) OnPods() handler.EventHandler {
 
 // OnElection wakes every requested lock when this replica becomes the leader, which reports to waiters.
 func (w *Watches) OnElection(q workQueue) {
-	w.Memory.Reported.ForgetAll()
-	enqueueAll(q, w.Memory.Index.ResetAllReported())
+	w.Replica.Reported.ForgetAll()
+	enqueueAll(q, w.Replica.Index.ResetAllReported())
 }
 
 // FindDeletedHolders starts the grace period of each holder's Job that was deleted before this replica started (rule:
@@ -200,12 +200,12 @@ func (w *Watches) FindDeletedHolders(ctx context.Context) {
 			if queue.KindOf(h.Ref) != queue.Job {
 				continue
 			}
-			if _, exists := w.Memory.Index.Find(client.ObjectKeyFromObject(l), h.Ref.UID); exists {
+			if _, exists := w.Replica.Index.Find(client.ObjectKeyFromObject(l), h.Ref.UID); exists {
 				continue
 			}
 			if job, err := liveJob(ctx, w.Cluster.Live, h.Ref, l.Namespace); err == nil && job == nil {
-				w.Memory.observeLock(l)
-				w.Memory.startGrace(client.ObjectKeyFromObject(l), h.Ref)
+				w.Replica.observeLock(l)
+				w.Replica.startGrace(client.ObjectKeyFromObject(l), h.Ref)
 			}
 		}
 	}

@@ -25,14 +25,14 @@ const (
 // namespaces are waiting for that permit. Requested locks and evicted keys come next, so that new keys can't starve
 // evictions.
 func (r *Reconciler) Classify(lock types.NamespacedName) fair.Class {
-	class := fair.Class{Namespace: r.memory.Index.RequestingNamespace(lock)}
+	class := fair.Class{Namespace: r.replica.Index.RequestingNamespace(lock)}
 	if class.Namespace != lock.Namespace && r.cluster.Client.Get(context.Background(), lock, &v1alpha1.DistLock{}, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) == nil {
 		class.Namespace = lock.Namespace // only a missing lock counts against the requester's namespace
 	}
 	switch {
 	case r.hubWorkers.hasPermit(lock):
 		class.Priority = 2
-	case r.memory.Index.IsRequested(lock) || r.memory.Keys.Evicting(lock):
+	case r.replica.Index.IsRequested(lock) || r.replica.Keys.Evicting(lock):
 		class.Priority = 1
 	}
 	return class

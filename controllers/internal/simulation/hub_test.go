@@ -114,7 +114,7 @@ func TestHub_RenewalRecordsEndWithClaim(t *testing.T) {
 			w.failf("the waiter's hub claim expired")
 		}
 		w.settle()
-		observations := reflect.ValueOf(w.local.replicas[0].options.Memory.Tracker).Elem()
+		observations := reflect.ValueOf(w.local.replicas[0].options.Replica.Tracker).Elem()
 		lock := observations.FieldByName("locks").MapIndex(reflect.ValueOf(w.local.lock("a").UID))
 		if observations.FieldByName("renewals").Len() > 0 || lock.FieldByName("hubRenewals").Len() > 0 {
 			w.failf("the renewal of a deleted hub claim is still in memory")

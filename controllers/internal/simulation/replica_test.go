@@ -59,14 +59,14 @@ func (c *cluster) startReplica() *replica {
 		Clock: clock.RealClock{}, Events: &clientevents.FakeRecorder{Events: w.events}, Elected: r.elected,
 	}
 	r.options = reconciler.Options{
-		Cluster: clients, Memory: reconciler.NewMemory(clients), Metrics: metrics.New(clients.Clock, clients.Leads), Scope: &scope.Scope{},
+		Cluster: clients, Replica: reconciler.NewReplicaState(clients), Metrics: metrics.New(clients.Clock, clients.Leads), Scope: &scope.Scope{},
 		Pods: reconciler.NewHolderPodWatcher(w.ctx, nil, clients.Clock), Hubs: reconciler.NewHubs(w.ctx, clients, ""), Sleep: w.sleep,
 		Server: must(serverclock.New(clients.Clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: live})),
 		OnSkip: func(*v1alpha1.DistLock, string, time.Time) {},
 		Wake:   func(key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) },
 	}
 	r.options.Pods.Start = r.watchPod(c)
-	r.reconciler, r.watches = reconciler.New(r.options), &reconciler.Watches{Cluster: clients, Memory: r.options.Memory, Scope: r.options.Scope}
+	r.reconciler, r.watches = reconciler.New(r.options), &reconciler.Watches{Cluster: clients, Replica: r.options.Replica, Scope: r.options.Scope}
 	r.watch(c, "DistLock", r.watches.OnLocks())
 	r.watch(c, "LockClaim", r.watches.OnClaims())
 	r.watch(c, "Job", r.watches.OnJobs())
@@ -84,7 +84,7 @@ func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
 	ctx := r.world.ctx
 	r.informers[kind] = c.watch(&informer{
 		process: r.process, kind: kind,
-		transform: func(o client.Object) { must(r.options.Memory.Transform(o)) },
+		transform: func(o client.Object) { must(r.options.Replica.Transform(o)) },
 		handle: func(before client.Object, c change) {
 			if job, ok := c.object.(*batchv1.Job); ok && !c.deleted && finish.IsDue(job) {
 				r.world.spawn(r.process, func() { r.finishJob(job) })

@@ -51,10 +51,10 @@ type entry struct {
 	cooldown  protocol.ObservedCooldown[time.Time]
 	turnover  protocol.Turnover // zero without a lag, which keeps the stored queue complete
 	timer     *time.Timer
-	lastWrite time.Time    // when the newest write takes effect
-	writing   bool         // the controller is writing
-	gap       protocol.Gap // after its last write
-	counted   time.Time    // when status.waiting last changed; zero without a lag, which keeps it exact
+	lastWrite time.Time     // when the newest write takes effect
+	writing   bool          // the controller is writing
+	gap       protocol.Lull // after its last write
+	counted   time.Time     // when status.waiting last changed; zero without a lag, which keeps it exact
 }
 
 // New returns an empty Cluster.

@@ -64,7 +64,7 @@ func (c *Cluster) storeSlowly(e *entry, d decision) {
 		if !conflicted {
 			c.apply(e, d)
 		}
-		e.gap = protocol.Gap{Began: time.Now(), Took: time.Since(began), Holds: e.lock.Status.Holders, Conflicted: conflicted}
+		e.gap = protocol.Lull{Began: time.Now(), Took: time.Since(began), Holds: e.lock.Status.Holders, Conflicted: conflicted}
 	}
 	write := func() { c.after(c.writeDelay(e), store) }
 	process := c.latency.Process
@@ -87,7 +87,7 @@ func (e *entry) gapLeft() time.Duration {
 		return 0
 	})
 	if left == 0 {
-		e.gap = protocol.Gap{}
+		e.gap = protocol.Lull{}
 	}
 	return left
 }

@@ -61,7 +61,7 @@ func (r rhythm) withShortBackoff() rhythm {
 
 func (r rhythm) isSlow() bool { return r.took > slowWrite }
 
-func (r rhythm) gap() time.Duration { return min(readAndWrite*r.took, protocol.MaxGap) }
+func (r rhythm) gap() time.Duration { return min(readAndWrite*r.took, protocol.MaxLull) }
 
 // pause returns how long the next write must wait, which can be negative. overdue is the result of
 // renewalOverdue, and random is in [0, 1).
@@ -71,7 +71,7 @@ func (r rhythm) pause(now time.Time, overdue time.Duration, random float64) time
 		pause = max(pause, r.gap())
 	}
 	if overdue > 0 { // the gap grows, because a distant holder needs more time between its read and its write
-		pause = max(pause, min(r.took+overdue, protocol.LongestGap(r.took)))
+		pause = max(pause, min(r.took+overdue, protocol.LongestLull(r.took)))
 	}
 	return pause - now.Sub(r.lastWrite)
 }

@@ -12,21 +12,21 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-var gapNow = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+var lullNow = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// renewedAgo returns Shared holds with the default lease, which were renewed at the given times before gapNow.
+// renewedAgo returns Shared holds with the default lease, which were renewed at the given times before lullNow.
 func renewedAgo(ages ...time.Duration) []v1alpha1.Hold {
 	var holds []v1alpha1.Hold
 	for i, age := range ages {
 		holds = append(holds, v1alpha1.Hold{
-			Owner: fmt.Sprint(i), Mode: v1alpha1.Shared, LeaseDurationSeconds: new(int32(15)), RenewTime: metav1.NewMicroTime(gapNow.Add(-age)),
+			Owner: fmt.Sprint(i), Mode: v1alpha1.Shared, LeaseDurationSeconds: new(int32(15)), RenewTime: metav1.NewMicroTime(lullNow.Add(-age)),
 		})
 	}
 	return holds
 }
 
 // The controller pauses only for Shared holders that write to the lock, and longer while their renewals need it.
-func TestGapLeft_Table(t *testing.T) {
+func TestLullLeft_Table(t *testing.T) {
 	const (
 		ms                          = time.Millisecond
 		write                       = 30 * ms
@@ -39,18 +39,18 @@ func TestGapLeft_Table(t *testing.T) {
 	for name, c := range map[string]struct {
 		holds               []v1alpha1.Hold
 		conflicted          bool
-		renewed             time.Duration // unless it is zero, how long ago the first holder renewed, during the gap
+		renewed             time.Duration // unless it is zero, how long ago the first holder renewed, during the lull
 		took, elapsed, want time.Duration
 	}{
 		"mutex":                        {holds: mutex, took: write},
 		"Job":                          {holds: job, took: write},
 		"nothing is due":               {holds: renewedAgo(renewed), took: write, elapsed: 10 * ms, want: 20 * ms},
-		"after one very slow write":    {holds: renewedAgo(renewed), took: time.Second, want: protocol.MaxGap},
+		"after one very slow write":    {holds: renewedAgo(renewed), took: time.Second, want: protocol.MaxLull},
 		"due":                          {holds: renewedAgo(due), took: write, elapsed: 100 * ms, want: 150 * ms},
 		"due, slow writes":             {holds: renewedAgo(due), took: 200 * ms, want: 800 * ms},
 		"due, and another was stored":  {holds: renewedAgo(due, due), renewed: ms, took: write, elapsed: 100 * ms},
 		"due, beside a new grant":      {holds: renewedAgo(due, 90*ms), took: write, elapsed: 100 * ms, want: 150 * ms},
-		"crashed":                      {holds: renewedAgo(late), took: write, elapsed: protocol.MaxGap},
+		"crashed":                      {holds: renewedAgo(late), took: write, elapsed: protocol.MaxLull},
 		"crashed, beside live holders": {holds: renewedAgo(due, late), renewed: ms, took: write, elapsed: 100 * ms},
 		"lease has ended":              {holds: renewedAgo(expired), took: write, want: write},
 		"late, and being stored":       {holds: renewedAgo(late, late), renewed: 50 * ms, took: write, elapsed: time.Second, want: 200 * ms},
@@ -59,23 +59,23 @@ func TestGapLeft_Table(t *testing.T) {
 		"late, and none is stored":     {holds: renewedAgo(late, due), took: write, elapsed: time.Second},
 		"late, for too long":           {holds: renewedAgo(late, late, due), renewed: 50 * ms, took: write, elapsed: 3 * time.Second},
 		"conflict":                     {holds: renewedAgo(due), conflicted: true, took: write},
-		"conflict, late":               {holds: renewedAgo(late, late), renewed: ms, conflicted: true, took: write, want: protocol.MaxGap},
+		"conflict, late":               {holds: renewedAgo(late, late), renewed: ms, conflicted: true, took: write, want: protocol.MaxLull},
 		"conflict, crashed":            {holds: renewedAgo(due, late), renewed: ms, conflicted: true, took: write},
 	} {
 		ages := map[string]time.Duration{}
 		for _, h := range c.holds {
-			ages[h.Owner] = gapNow.Sub(h.RenewTime.Time)
+			ages[h.Owner] = lullNow.Sub(h.RenewTime.Time)
 		}
 		ages["0"] = cmp.Or(c.renewed, ages["0"])
-		gap := protocol.Gap{Began: gapNow.Add(-c.elapsed), Took: c.took, Holds: c.holds, Conflicted: c.conflicted}
-		if got := gap.Left(gapNow, func(owner string) time.Duration { return ages[owner] }); got != c.want {
+		lull := protocol.Lull{Began: lullNow.Add(-c.elapsed), Took: c.took, Holds: c.holds, Conflicted: c.conflicted}
+		if got := lull.Left(lullNow, func(owner string) time.Duration { return ages[owner] }); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
 }
 
 // After a conflict, a follower leaves a Shared lock alone while another writer keeps granting it.
-func TestGapLeftForLeader_Table(t *testing.T) {
+func TestLullLeftForLeader_Table(t *testing.T) {
 	const write = 200 * time.Millisecond
 	for name, c := range map[string]struct {
 		mode                      v1alpha1.Mode
@@ -96,9 +96,9 @@ func TestGapLeftForLeader_Table(t *testing.T) {
 			holds[0].Ref.Kind = "Pod"
 		}
 		granted := v1alpha1.DistLockStatus{FencingToken: 1, LastGranted: holds[0].Owner, Holders: holds}
-		turnover := protocol.Turnover{}.Observe(granted, gapNow.Add(-c.sinceGrant))
-		gap := protocol.Gap{Began: gapNow.Add(-c.elapsed), Took: write, Holds: holds, Conflicted: c.conflicted}
-		if got := gap.LeftForLeader(gapNow, turnover); got != c.want {
+		turnover := protocol.Turnover{}.Observe(granted, lullNow.Add(-c.sinceGrant))
+		lull := protocol.Lull{Began: lullNow.Add(-c.elapsed), Took: write, Holds: holds, Conflicted: c.conflicted}
+		if got := lull.LeftForLeader(lullNow, turnover); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
@@ -108,11 +108,11 @@ func TestGapLeftForLeader_Table(t *testing.T) {
 func TestRenewalsAhead_Table(t *testing.T) {
 	const second = time.Second
 	holds := renewedAgo(6*second, 7*second, 6*second, second, 9*second, 9*second, 9*second)
-	holds[4].RevokeTime = new(metav1.NewMicroTime(gapNow))
+	holds[4].RevokeTime = new(metav1.NewMicroTime(lullNow))
 	holds[5].LeaseDurationSeconds = nil
 	holds[6].LeaseDurationSeconds = new(int32(60))
 	for owner, want := range map[string]int{"1": 0, "0": 1, "2": 2, "3": 3, "no holder": 0} {
-		if got := len(protocol.RenewalsAhead(holds, owner, gapNow)); got != want {
+		if got := len(protocol.RenewalsAhead(holds, owner, lullNow)); got != want {
 			t.Errorf("%s: got %d, want %d", owner, got, want)
 		}
 	}

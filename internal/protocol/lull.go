@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	// MaxGap is the longest gap, unless a renewal is due and maxGapWrites writes take longer. That bounds how much a
+	// MaxLull is the longest lull, unless a renewal is due and maxLullWrites writes take longer. That bounds how much a
 	// dead holder slows a busy lock until its lease expires.
-	MaxGap       = 250 * time.Millisecond
-	maxGapWrites = 4
-	// maxExtendedGap bounds a gap that late renewals keep extending.
-	maxExtendedGap = 3 * time.Second
+	MaxLull       = 250 * time.Millisecond
+	maxLullWrites = 4
+	// maxExtendedLull bounds a lull that late renewals keep extending.
+	maxExtendedLull = 3 * time.Second
 )
 
 // RenewalInterval returns the time between the renewals of a lease.
@@ -47,12 +47,13 @@ func RenewalsAhead(holds []v1alpha1.Hold, owner string, now time.Time) []v1alpha
 // renewalTime returns when a hold is due to be renewed, on the clock of its last writer.
 func renewalTime(h v1alpha1.Hold) time.Time { return h.RenewTime.Add(RenewalInterval(Lease(h))) }
 
-// LongestGap returns how long a writer waits for a renewal after its own write of the given duration.
-func LongestGap(took time.Duration) time.Duration { return max(MaxGap, maxGapWrites*took) }
+// LongestLull returns how long a writer waits for a renewal after its own write of the given duration.
+func LongestLull(took time.Duration) time.Duration { return max(MaxLull, maxLullWrites*took) }
 
-// Gap is the pause after one of the controller's writes to a lock with Shared leases. The controller would write a busy
-// semaphore continuously, and a writer that must read first would always lose against that. The zero value has ended.
-type Gap struct {
+// Lull is the time without writes that follows one of the controller's writes to a lock with Shared leases. The
+// controller would write a busy semaphore continuously, and a writer that must read first would always lose against
+// that. The zero value has ended.
+type Lull struct {
 	// Began is when the write was answered, and Took is its duration.
 	Began time.Time
 	Took  time.Duration
@@ -62,58 +63,58 @@ type Gap struct {
 	Conflicted bool
 }
 
-// Left returns the rest of the gap, or zero. unchanged returns the time since an owner's last renewal was observed, and
+// Left returns the rest of the lull, or zero. unchanged returns the time since an owner's last renewal was observed, and
 // zero once its hold has ended.
 //
-// A short gap after each successful write lets try-locks and older clients through. While renewals are due, the gap
+// A short lull after each successful write lets try-locks and older clients through. While renewals are due, the lull
 // lasts until one is stored, so that they alternate with the controller's writes. If a stored renewal was late, that is
-// too slow. The gap then continues for the next late one, which also lets a saturated API server catch up. Being late is
+// too slow. The lull then continues for the next late one, which also lets a saturated API server catch up. Being late is
 // not enough for that, because a crashed holder is late too.
-func (g Gap) Left(now time.Time, unchanged func(owner string) time.Duration) time.Duration {
-	if !slices.ContainsFunc(g.Holds, isSharedLease) {
+func (l Lull) Left(now time.Time, unchanged func(owner string) time.Duration) time.Duration {
+	if !slices.ContainsFunc(l.Holds, isSharedLease) {
 		return 0
 	}
-	elapsed := now.Sub(g.Began)
-	r := g.renewals(now, unchanged)
-	renewedInGap := r.sinceStored > 0 && r.sinceStored < elapsed-g.shortest()
+	elapsed := now.Sub(l.Began)
+	r := l.renewals(now, unchanged)
+	renewedInLull := r.sinceStored > 0 && r.sinceStored < elapsed-l.shortest()
 	var left time.Duration
 	switch {
 	case r.isLate && r.sinceLateStored > 0:
 		quiet := min(elapsed, r.sinceLateStored)
-		left = min(LongestGap(g.Took)-quiet, maxExtendedGap-elapsed)
-	case g.Conflicted:
-	case r.isDue && !renewedInGap:
-		left = LongestGap(g.Took) - elapsed
+		left = min(LongestLull(l.Took)-quiet, maxExtendedLull-elapsed)
+	case l.Conflicted:
+	case r.isDue && !renewedInLull:
+		left = LongestLull(l.Took) - elapsed
 	default:
-		left = g.shortest() - elapsed
+		left = l.shortest() - elapsed
 	}
 	return max(left, 0)
 }
 
-func (g Gap) shortest() time.Duration { return min(g.Took, MaxGap) }
+func (l Lull) shortest() time.Duration { return min(l.Took, MaxLull) }
 
-// renewals summarizes the Shared leases of a gap that still exist.
+// renewals summarizes the Shared leases of a lull that still exist.
 type renewals struct {
 	// isDue means that a holder is probably trying to renew, and isLate that it has been for half an interval.
 	isDue, isLate bool
 	// sinceStored is the age of the newest renewal or grant. sinceLateStored is that of the newest late renewal since
-	// the gap's write began. Each is zero if there is none.
+	// the lull's write began. Each is zero if there is none.
 	sinceStored, sinceLateStored time.Duration
 }
 
-func (g Gap) renewals(now time.Time, unchanged func(owner string) time.Duration) (r renewals) {
-	sinceWriteBegan := now.Sub(g.Began) + g.Took
-	for _, h := range g.Holds {
+func (l Lull) renewals(now time.Time, unchanged func(owner string) time.Duration) (r renewals) {
+	sinceWriteBegan := now.Sub(l.Began) + l.Took
+	for _, h := range l.Holds {
 		age := unchanged(h.Owner)
 		if !isSharedLease(h) || age == 0 {
 			continue
 		}
 		lateAfter := RenewalInterval(Lease(h)) / 2
-		overdue := RenewalOverdue(h, age+g.shortest()) // a holder counts from the beginning of its write
+		overdue := RenewalOverdue(h, age+l.shortest()) // a holder counts from the beginning of its write
 		r.isDue = r.isDue || overdue > 0
 		r.isLate = r.isLate || overdue > lateAfter
 		r.sinceStored = Soonest(r.sinceStored, age)
-		wasLate := now.Add(-age).Sub(renewalTime(h)) > lateAfter // a wrong clock only changes the length of a gap
+		wasLate := now.Add(-age).Sub(renewalTime(h)) > lateAfter // a wrong clock only changes the length of a lull
 		if wasLate && age <= sinceWriteBegan {
 			r.sinceLateStored = Soonest(r.sinceLateStored, age)
 		}
@@ -124,11 +125,11 @@ func (g Gap) renewals(now time.Time, unchanged func(owner string) time.Duration)
 // LeftForLeader returns how much longer a follower leaves the lock to the leader, or zero.
 //
 // A busy Shared lock always has pending changes, and a write that conflicts costs the API server as much as one that
-// succeeds. So after a conflict, each grant to a claim or Job extends a follower's gap.
-func (g Gap) LeftForLeader(now time.Time, t Turnover) time.Duration {
-	if !g.Conflicted || !slices.ContainsFunc(g.Holds, isSharedLease) {
+// succeeds. So after a conflict, each grant to a claim or Job extends a follower's lull.
+func (l Lull) LeftForLeader(now time.Time, t Turnover) time.Duration {
+	if !l.Conflicted || !slices.ContainsFunc(l.Holds, isSharedLease) {
 		return 0
 	}
-	quiet := min(now.Sub(g.Began), now.Sub(t.lastQueuedGrant))
-	return max(LongestGap(g.Took)-quiet, 0)
+	quiet := min(now.Sub(l.Began), now.Sub(t.lastQueuedGrant))
+	return max(LongestLull(l.Took)-quiet, 0)
 }

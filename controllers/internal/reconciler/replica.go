@@ -18,12 +18,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Memory is what a replica remembers between reconciles. Watch events, the stages of read and the writers update it. It
+// ReplicaState is what a replica remembers between reconciles. Watch events, the stages of read and the writers update it. It
 // is safe for concurrent use.
 //
 // A stage must record what it has learned about an object before it reads the next one. A late update can undo a watch
 // event, or miss an entry that the event has removed.
-type Memory struct {
+type ReplicaState struct {
 	Index    *queue.Index
 	Pods     *queue.Pods
 	Tracker  *tracker.Tracker
@@ -32,75 +32,75 @@ type Memory struct {
 	clock    clock.PassiveClock
 }
 
-// NewMemory returns the Memory of a replica that has observed nothing yet.
-func NewMemory(c *Cluster) *Memory {
-	return &Memory{
+// NewReplicaState returns the ReplicaState of a replica that has observed nothing yet.
+func NewReplicaState(c *Cluster) *ReplicaState {
+	return &ReplicaState{
 		Index: queue.NewIndex(), Pods: &queue.Pods{}, Tracker: tracker.New(c.Clock), Keys: keys.NewIndex(),
 		Reported: events.NewDeduplicator(c.Leads), clock: c.Clock,
 	}
 }
 
 // startGrace starts the grace period of a deleted Job.
-func (m *Memory) startGrace(lock types.NamespacedName, job *v1alpha1.ObjectRef) {
-	m.Index.UpdateJob(lock, job, func(r protocol.JobRecord) protocol.JobRecord { return r.StartGrace(m.clock.Now()) })
+func (s *ReplicaState) startGrace(lock types.NamespacedName, job *v1alpha1.ObjectRef) {
+	s.Index.UpdateJob(lock, job, func(r protocol.JobRecord) protocol.JobRecord { return r.StartGrace(s.clock.Now()) })
 }
 
 // observeLock records a version of a lock, and the holds that have ended since the previous one.
-func (m *Memory) observeLock(lock *v1alpha1.DistLock) {
+func (s *ReplicaState) observeLock(lock *v1alpha1.DistLock) {
 	key := client.ObjectKeyFromObject(lock)
-	for _, uid := range m.Tracker.ObserveLock(lock) {
+	for _, uid := range s.Tracker.ObserveLock(lock) {
 		if isRegranted(lock, uid) {
 			continue
 		}
-		m.Index.MarkHoldEnded(key, uid)
-		if _, indexed := m.Index.Find(key, uid); !indexed {
-			m.Reported.Forget(uid) // an event may have been recorded after the Job's deletion
+		s.Index.MarkHoldEnded(key, uid)
+		if _, indexed := s.Index.Find(key, uid); !indexed {
+			s.Reported.Forget(uid) // an event may have been recorded after the Job's deletion
 		}
 	}
 }
 
 // Transform strips each object before it is cached, and then indexes it. The indexes see only stripped objects, so it
 // makes no difference whether the informer has stripped an object already.
-func (m *Memory) Transform(obj any) (any, error) {
+func (s *ReplicaState) Transform(obj any) (any, error) {
 	if o, ok := obj.(client.Object); ok && objects.IsOutOfScope(o) {
-		m.forgetRequester(o) // not in the handler, which could run after the namespace has returned
+		s.forgetRequester(o) // not in the handler, which could run after the namespace has returned
 		return obj, nil
 	}
 	objects.Strip(obj)
 	switch o := obj.(type) {
 	case *corev1.Pod:
-		m.indexPod(o)
+		s.indexPod(o)
 	case *batchv1.Job:
-		m.Tracker.RecordSuccess(o.UID, jobstate.Of(o).SucceededWork())
+		s.Tracker.RecordSuccess(o.UID, jobstate.Of(o).SucceededWork())
 		for _, lock := range objects.LocksOf(o) {
-			m.Index.Update(lock, objects.EntryOfJob(o))
+			s.Index.Update(lock, objects.EntryOfJob(o))
 		}
 	case *v1alpha1.LockClaim:
 		if lockclaim.IsDone(o) && o.Status.FencingToken != 0 {
-			m.Tracker.RecordSuccess(o.UID, o.Spec.Once)
+			s.Tracker.RecordSuccess(o.UID, o.Spec.Once)
 		}
 		for _, lock := range objects.LocksOfClaim(o) {
-			m.Index.Update(lock, objects.EntryOfClaim(o))
+			s.Index.Update(lock, objects.EntryOfClaim(o))
 		}
 	}
 	return obj, nil
 }
 
 // indexPod records whether a pod may be running.
-func (m *Memory) indexPod(pod *corev1.Pod) {
+func (s *ReplicaState) indexPod(pod *corev1.Pod) {
 	if objects.IsTerminal(pod) {
-		m.Pods.Remove(objects.LocksOf(pod), pod.UID)
+		s.Pods.Remove(objects.LocksOf(pod), pod.UID)
 	} else if job := objects.JobOfPod(pod); job != nil {
 		for _, lock := range objects.LocksOf(pod) {
 			if protocol.NamespaceOf(job, lock.Namespace) == pod.Namespace { // a hand-written list can name any namespace
-				m.Pods.Add(lock, pod.UID, job)
+				s.Pods.Add(lock, pod.UID, job)
 			}
 		}
 	}
 }
 
 // forgetRequester removes a Job, claim or pod without starting a grace period for its pods.
-func (m *Memory) forgetRequester(o client.Object) {
+func (s *ReplicaState) forgetRequester(o client.Object) {
 	var locks []types.NamespacedName
 	switch o := o.(type) {
 	case *batchv1.Job:
@@ -108,14 +108,14 @@ func (m *Memory) forgetRequester(o client.Object) {
 	case *v1alpha1.LockClaim:
 		locks = objects.LocksOfClaim(o)
 	case *corev1.Pod:
-		m.Pods.Remove(objects.LocksOf(o), o.UID)
+		s.Pods.Remove(objects.LocksOf(o), o.UID)
 		return
 	default:
 		return
 	}
 	for _, lock := range locks {
-		m.Index.Remove(lock, o.GetUID())
+		s.Index.Remove(lock, o.GetUID())
 	}
-	m.Tracker.Forget(o.GetUID())
-	m.Reported.Forget(o.GetUID())
+	s.Tracker.Forget(o.GetUID())
+	s.Reported.Forget(o.GetUID())
 }
