@@ -22,9 +22,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/progress"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/lockerr"
@@ -35,9 +36,9 @@ import (
 const formatShell = "sh"
 
 type acquireOptions struct {
-	acquisition.LockFlags
-	acquisition.KeyFlag
-	acquisition.AttributionFlags
+	claimant.LockFlags
+	claimant.KeyFlag
+	claimant.AttributionFlags
 	claim     string
 	holdFor   time.Duration
 	tokenFile string
@@ -48,7 +49,7 @@ type acquireOptions struct {
 	untilReady     bool
 	yieldOnFailure bool
 	terminationLog string
-	pod            *acquisition.StartingPod // nil without --until-ready
+	pod            *claimant.StartingPod // nil without --until-ready
 }
 
 func acquireCommand(p *cli.Plugin) *cobra.Command {
@@ -135,7 +136,7 @@ func (o *acquireOptions) acquireAndPrint(ctx context.Context, c *cli.Cluster, ar
 		err = printer.PrintObj(claim, c.Out)
 	}
 	if err != nil {
-		return errors.Join(err, acquisition.DeleteClaim(ctx, c, claim))
+		return errors.Join(err, claimant.DeleteClaim(ctx, c, claim))
 	}
 	endTimeUnconfirmed := o.holdFor > 0 && claim.Status.GrantTime == nil
 	if forPerson || endTimeUnconfirmed {
@@ -193,7 +194,7 @@ func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names stri
 	for _, name := range protocol.LockNames(names) {
 		if l, err := c.LockToAcquire(ctx, name); err == nil {
 			warnIfRevokedEarlier(c, l, o.holdFor)
-			acquisition.WarnIfParent(c, l)
+			claimant.WarnIfParent(c, l)
 		}
 	}
 	if o.pod != nil {
@@ -205,7 +206,7 @@ func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names stri
 	inTime, cancel := o.withTimeout(ctx, c, names)
 	defer cancel()
 	for {
-		claim, err := acquisition.CreateClaim(ctx, c, template.DeepCopy())
+		claim, err := claimant.CreateClaim(ctx, c, template.DeepCopy())
 		if err != nil {
 			return nil, err
 		}
@@ -221,10 +222,10 @@ func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names stri
 func (o *acquireOptions) waitAndConfirm(ctx, inTime context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	renewing, stop := context.WithCancel(ctx)
 	defer stop()
-	lapsed := acquisition.KeepWaiting(renewing, c, claim)
+	lapsed := claimant.KeepWaiting(renewing, c, claim)
 	granted, err := o.waitForGrant(ctx, inTime, c, claim)
 	if err == nil {
-		if granted, err = acquisition.Confirm(ctx, c, granted); apierrors.IsNotFound(err) {
+		if granted, err = claimant.Confirm(ctx, c, granted); apierrors.IsNotFound(err) {
 			err = cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted while waiting", claim.Name)
 		}
 	}
@@ -232,14 +233,14 @@ func (o *acquireOptions) waitAndConfirm(ctx, inTime context.Context, c *cli.Clus
 	case err == nil:
 		return granted, nil
 	case cli.ExitCode(err) == cli.ExitLost && lapsed():
-		return claim, cmp.Or(acquisition.DeleteClaim(ctx, c, claim), errLapsed)
+		return claim, cmp.Or(claimant.DeleteClaim(ctx, c, claim), errLapsed)
 	}
 	return claim, err
 }
 
 func (o *acquireOptions) newClaim(c *cli.Cluster, lock string) *v1alpha1.LockClaim {
 	claim := &v1alpha1.LockClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: cmp.Or(o.claim, acquisition.NewClaimName(lock))},
+		ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: cmp.Or(o.claim, claimant.NewClaimName(lock))},
 		Spec:       v1alpha1.LockClaimSpec{LockName: lock, Mode: o.Mode(), Permits: o.RequestedPermits()},
 	}
 	if o.holdFor > 0 {
@@ -265,10 +266,10 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 	defer stop(nil)
 	ignoreTimeout := context.AfterFunc(inTime, func() { stop(context.Cause(inTime)) })
 	defer ignoreTimeout()
-	w := acquisition.NewProgress(following, c.Plugin)
+	w := progress.Start(following, c.Plugin)
 	defer w.Stop()
-	late := time.AfterFunc(acquisition.ResponseWarningDelay, func() {
-		w.Report(acquisition.WaitStatus{Target: name, Note: "the controller has not responded yet"})
+	late := time.AfterFunc(claimant.ResponseWarningDelay, func() {
+		w.Report(progress.WaitStatus{Target: name, Note: "the controller has not responded yet"})
 	})
 	defer late.Stop()
 	var refusal error
@@ -300,7 +301,7 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 				return false
 			}
 			warnIfOwnHold(inTime, c, name)
-			acquisition.ReportLocks(c, w, name, protocol.ClaimOwner(claim.UID))
+			progress.ReportLocks(c, w, name, protocol.ClaimOwner(claim.UID))
 			return false
 		}
 	}, c.NameSelector(claim.Name))
@@ -309,7 +310,7 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 	case !waits:
 		err = fmt.Errorf("%w: the controller has not responded yet", err)
 	default:
-		err = fmt.Errorf("%w: %s", err, acquisition.StateNow(ctx, c, name))
+		err = fmt.Errorf("%w: %s", err, progress.StateNow(ctx, c, name))
 	}
 	return claim, cmp.Or(refusal, err)
 }
@@ -328,16 +329,16 @@ func warnIfOwnHold(ctx context.Context, c *cli.Cluster, names string) {
 			return
 		}
 	}
-	own, _ := acquisition.OwnHolds(ctx, c, names) // the warning is optional
-	if len(own) == 0 {
+	own := claimant.FirstOwnHold(ctx, c, names)
+	if own == nil {
 		return
 	}
-	held := own[0].Spec.LockName
+	held := own.Spec.LockName
 	remedy := "to keep it longer instead, run: " + c.Suggest("extend", held, "--for", "1h")
 	switch {
-	case lockclaim.IsRevoked(own[0]):
+	case lockclaim.IsRevoked(own):
 		remedy = "it was revoked, so stop its work and run: " + c.Suggest("release", held)
-	case lockclaim.HoldFor(own[0]) == 0: // extend would give it an end
+	case lockclaim.HoldFor(own) == 0: // extend would give it an end
 		remedy = "it has no end time, so cancel this request and keep using that hold"
 	}
 	c.Infof("warning: you already hold DistLock %q, and this request waits behind that hold; %s", held, remedy)
@@ -347,8 +348,8 @@ func warnIfOwnHold(ctx context.Context, c *cli.Cluster, names string) {
 func (o *acquireOptions) withTimeout(ctx context.Context, c *cli.Cluster, lock string) (context.Context, context.CancelFunc) {
 	switch {
 	case o.NoWait:
-		return context.WithTimeoutCause(ctx, acquisition.ResponseTimeout, cli.ExitWith(cli.ExitFailed,
-			"the controller did not report within %s whether DistLock %q is free: run %s", acquisition.ResponseTimeout, lock, c.Suggest("doctor")))
+		return context.WithTimeoutCause(ctx, claimant.ResponseTimeout, cli.ExitWith(cli.ExitFailed,
+			"the controller did not report within %s whether DistLock %q is free: run %s", claimant.ResponseTimeout, lock, c.Suggest("doctor")))
 	case o.Wait > 0:
 		return context.WithTimeoutCause(ctx, o.Wait-o.outage, cli.ExitWith(cli.ExitTimedOut, "DistLock %q was not granted within %s", lock, o.Wait))
 	}
@@ -362,7 +363,7 @@ func claimError(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, 
 	}
 	switch condition.Reason {
 	case v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaiting:
-		return cli.ExitWith(cli.ExitHeld, "DistLock %q is %s", claim.Spec.LockName, acquisition.StateNow(ctx, c, claim.Spec.LockName))
+		return cli.ExitWith(cli.ExitHeld, "DistLock %q is %s", claim.Spec.LockName, progress.StateNow(ctx, c, claim.Spec.LockName))
 	case v1alpha1.ReasonLockNotFound:
 		return cli.ExitWith(cli.ExitNoLock, "LockClaim %q: %s", claim.Name, condition.Message)
 	case v1alpha1.ReasonTooManyPermits:
@@ -378,7 +379,7 @@ func (o *acquireOptions) printer() (printers.ResourcePrinter, error) {
 	}
 	return printers.ResourcePrinterFunc(func(o runtime.Object, w io.Writer) error {
 		claim := o.(*v1alpha1.LockClaim)
-		_, err := fmt.Fprintf(w, "export %s=%s\nexport %s=%s\nexport %s=%d\nexport %s=%s\n", claimEnv, acquisition.Handle(claim),
+		_, err := fmt.Fprintf(w, "export %s=%s\nexport %s=%s\nexport %s=%d\nexport %s=%s\n", claimEnv, claimant.Handle(claim),
 			v1alpha1.LockNameEnv, claim.Spec.LockName, v1alpha1.TokenEnv, claim.Status.FencingToken,
 			v1alpha1.SlotEnv, claim.Status.Slot)
 		return err

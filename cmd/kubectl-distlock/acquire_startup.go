@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
@@ -36,7 +36,7 @@ func (o *acquireOptions) runInPod(ctx context.Context, c *cli.Cluster, args []st
 	if o.holdFor == 0 {
 		return cli.UsageError("--for: missing: --until-ready needs an end time for a pod that never becomes Ready, such as --for=10m")
 	}
-	if o.pod, err = acquisition.FindStartingPod(ctx, c); err != nil {
+	if o.pod, err = claimant.FindStartingPod(ctx, c); err != nil {
 		return err
 	}
 	if err := appendTo(o.terminationLog, ""); err != nil {
@@ -57,11 +57,11 @@ func (o *acquireOptions) acquireForPod(ctx context.Context, c *cli.Cluster, name
 		return nil, err
 	}
 	granted, err := o.waitForGrant(ctx, inTime, c, claim)
-	if ctx.Err() != nil && acquisition.MarkInterrupted(ctx, c, claim) == nil {
+	if ctx.Err() != nil && claimant.MarkInterrupted(ctx, c, claim) == nil {
 		return nil, context.Cause(ctx)
 	}
 	if err == nil {
-		granted, err = acquisition.Confirm(ctx, c, granted)
+		granted, err = claimant.Confirm(ctx, c, granted)
 	}
 	if err == nil && claim.Status.GrantTime != nil {
 		granted, err = o.extendEarlierHold(ctx, c, granted)

@@ -18,8 +18,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -34,7 +35,7 @@ func TestAcquire_ShellOutput(t *testing.T) {
 	fixture.Must(t, err)
 	held := untilLock(t, ns, "ledger", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	h := held.Status.Holders[0]
-	want := ns + "/" + h.Ref.Name + "/" + string(h.Ref.UID) + " ledger " + acquisition.TokenText(h) + "\nledger\n"
+	want := ns + "/" + h.Ref.Name + "/" + string(h.Ref.UID) + " ledger " + protocol.TokenText(h) + "\nledger\n"
 	if string(printed) != want {
 		t.Errorf("the shell knows %q, want %q", printed, want)
 	}
@@ -203,12 +204,12 @@ func TestAcquire_CreateResponseLost(t *testing.T) {
 	fixture.Must(t, err)
 	o := &acquireOptions{claim: "mine"}
 	in := &cli.Cluster{WithWatch: c, Namespace: ns}
-	claim, err := acquisition.CreateClaim(t.Context(), in, o.newClaim(in, "ledger"))
+	claim, err := claimant.CreateClaim(t.Context(), in, o.newClaim(in, "ledger"))
 	fixture.Must(t, err)
 	if claim.UID == "" || lost != 2 {
 		t.Errorf("after %d lost replies the claim is %+v", lost, claim)
 	}
-	fixture.Must(t, acquisition.DeleteClaim(t.Context(), in, claim))
+	fixture.Must(t, claimant.DeleteClaim(t.Context(), in, claim))
 	expectNoClaims(t, ns)
 }
 
@@ -245,7 +246,7 @@ func TestAcquire_ClaimReplacedWhileDisconnected(t *testing.T) {
 	other := acquire(t, ns, "ledger", "deploy")
 	newProxyAt(t, testEnv.Config().Host, p.l.Addr().String())
 	(<-done).expectExit(t, cli.ExitLost, "deleted while waiting")
-	if now := acquisition.Handle(claimNamed(t, ns, "deploy")); now != other {
+	if now := claimant.Handle(claimNamed(t, ns, "deploy")); now != other {
 		t.Errorf("the other caller's claim %s was replaced by %s", other, now)
 	}
 }
@@ -262,7 +263,7 @@ func TestAcquire_UsageErrorFailsCallingScript(t *testing.T) {
 // In a pod, the claim's name includes the pod's UID.
 func TestAcquire_ClaimNameHasPodUID(t *testing.T) {
 	uid := string(uuid.NewUUID())
-	t.Setenv(acquisition.PodEnv, uid)
+	t.Setenv(claimant.PodEnv, uid)
 	name := (&acquireOptions{}).newClaim(&cli.Cluster{}, strings.Repeat("l", 253)).Name
 	if !strings.HasSuffix(name, "-"+uid) || len(validation.IsDNS1123Subdomain(name)) > 0 {
 		t.Errorf("a claim named %q", name)

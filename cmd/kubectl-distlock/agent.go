@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/agent"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
 	"github.com/distlock-dev/distlock/internal/remedy"
@@ -79,7 +79,7 @@ func (o *agentOptions) run(ctx context.Context, c *cli.Cluster, _ []string) erro
 	if err == nil {
 		err = (&agent.Agent{Locks: locks, Secret: secret, Logf: c.Infof}).Serve(ctx, listener)
 	}
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), acquisition.CloseTimeout)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimant.CloseTimeout)
 	defer cancel()
 	if closed := locks.Close(closing); closed != nil {
 		c.Infof("locks might stay held until their leases expire: %v", closed)

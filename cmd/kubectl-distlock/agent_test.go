@@ -15,9 +15,9 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/agent"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -29,7 +29,7 @@ func TestAgent_MutualExclusion(t *testing.T) {
 	a := startAgent(t, ns)
 	first := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t)
 	h := untilHeld(t, ns).Status.Holders[0]
-	if first.Token != acquisition.TokenText(h) || first.Name != "ledger" || first.ValidForSeconds <= 0 || h.LeaseDurationSeconds == nil || *h.LeaseDurationSeconds != 3600 {
+	if first.Token != protocol.TokenText(h) || first.Name != "ledger" || first.ValidForSeconds <= 0 || h.LeaseDurationSeconds == nil || *h.LeaseDurationSeconds != 3600 {
 		t.Errorf("%+v, and the lock has %+v", first, h)
 	}
 	a.send(t, http.MethodPost, "/v1/locks/ledger", `{"waitSeconds": 0}`).expectLine(t, http.StatusConflict, "is held by", first.Token)
@@ -311,7 +311,7 @@ func TestAgent_DocumentedCurlScript(t *testing.T) {
 	script = strings.Replace(script, work, "kubectl get distlock ledger -o jsonpath='{.status.fencingToken}'; echo \" is $token\"; echo \"$line\" >line\n", 1)
 	dir := t.TempDir()
 	out := testEnv.Shell(t, dir, ns, "export "+agent.SecretEnv+"='"+agentSecret+"'\n"+script)
-	token := acquisition.TokenText(v1alpha1.Hold{FencingToken: untilLock(t, ns, "ledger", "free", isFree).Status.FencingToken})
+	token := protocol.TokenText(v1alpha1.Hold{FencingToken: untilLock(t, ns, "ledger", "free", isFree).Status.FencingToken})
 	if out != token+" is "+token+"\n" {
 		t.Errorf("prints %q, and the token is %s", out, token)
 	}

@@ -10,7 +10,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
@@ -52,7 +52,7 @@ distlock.spec. To delete a lock, run kubectl delete distlock NAME.`,
 	cmd.Flags().BoolVar(&o.perKey, "per-key", false, "Create a lock named NAME.KEY when it is first requested.")
 	cmd.Flags().Int32Var(&o.remember, "remember", 0, "Keep this many records of run-once work, which run --once requires.")
 	cli.Restrict(cmd, "remember", "must be from 1 to 100", func() bool { return o.remember >= 1 && o.remember <= 100 })
-	cli.Restrict(cmd, "capacity", fmt.Sprintf("must be from 1 to %d", acquisition.MaxPermits), func() bool { return o.capacity >= 1 && o.capacity <= acquisition.MaxPermits })
+	cli.Restrict(cmd, "capacity", fmt.Sprintf("must be from 1 to %d", claimant.MaxPermits), func() bool { return o.capacity >= 1 && o.capacity <= claimant.MaxPermits })
 	return cmd
 }
 

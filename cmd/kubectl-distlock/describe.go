@@ -15,7 +15,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
@@ -182,9 +181,9 @@ func describeHolders(p *page, u *diagnosis.Usage) {
 		a := u.Attribution(h.Owner, h.Ref)
 		name, notes := introduce(a, u.Name(h.Owner, h.Ref))
 		if h.RevokeTime != nil {
-			notes = append(notes, "revoked "+acquisition.Revoked(h))
+			notes = append(notes, "revoked "+inspect.Relative(h.RevokeTime.Time))
 		}
-		cells := []string{name, inspect.HoldMode(l, h), acquisition.TokenText(h), acquired, inspect.Expiry(h, a)}
+		cells := []string{name, inspect.HoldMode(l, h), protocol.TokenText(h), acquired, inspect.Expiry(h, a)}
 		rows = append(rows, row{cells, strings.Join(notes, "; ")})
 	}
 	p.table("Holders", "", []string{"Holder", "Mode", "Token", "Acquired", "Expires"}, rows)

@@ -14,7 +14,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -70,7 +69,7 @@ func TestDiagnosis_StuckPodWithoutWaiters(t *testing.T) {
 	jobOn(t, ns, "stuck", "ledger", "true", 0, func(j *batchv1.Job) {
 		j.Spec.Template.Spec.SchedulingGates = []corev1.PodSchedulingGate{{Name: "example.com/never"}}
 	})
-	if e := untilEvent(t, ns, "stuck", "LockGranted", ""); e.Annotations[v1alpha1.TokenAnnotation] != acquisition.TokenText(untilHeld(t, ns).Status.Holders[0]) {
+	if e := untilEvent(t, ns, "stuck", "LockGranted", ""); e.Annotations[v1alpha1.TokenAnnotation] != protocol.TokenText(untilHeld(t, ns).Status.Holders[0]) {
 		t.Errorf("the event has the annotations %v", e.Annotations)
 	}
 	untilEvent(t, ns, "stuck", "LockHeldUp", "SchedulingGated")

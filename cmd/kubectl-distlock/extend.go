@@ -19,7 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -27,7 +27,7 @@ import (
 )
 
 type extendOptions struct {
-	acquisition.Target
+	claimant.Target
 	duration time.Duration
 	whilePID int
 }
@@ -49,7 +49,7 @@ code 0 proves that the lock was held throughout. For a hub lock, that requires a
 			# Keep the lock while this script is alive, and for at most two minutes longer
 			kubectl distlock extend "$DISTLOCK_CLAIM" --for 2m --while-pid $$ &`),
 		Args:              cli.CheckArguments,
-		ValidArgsFunction: acquisition.CompleteOwnLocks(p),
+		ValidArgsFunction: claimant.CompleteOwnLocks(p),
 		RunE:              p.RunE(o.run),
 	}
 	o.AddKey(cmd)
@@ -76,14 +76,14 @@ func (o *extendOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	o.Command = []string{"extend", "--for", shortDuration(o.duration)}
 	claim, err := o.Find(ctx, c, args)
 	switch {
-	case errors.Is(err, acquisition.ErrEnded), errors.Is(err, acquisition.ErrNoOwnHold), cli.ExitCode(err) == cli.ExitNoLock:
+	case errors.Is(err, claimant.ErrEnded), errors.Is(err, claimant.ErrNoOwnHold), cli.ExitCode(err) == cli.ExitNoLock:
 		return cli.ExitError{Code: cli.ExitLost, Err: err}
 	case err != nil:
 		return err
 	case o.whilePID != 0:
 		return o.keepExtending(ctx, c, server, claim)
 	}
-	if err := acquisition.Announce(ctx, c, claim, args, "Change"); err != nil {
+	if err := claimant.Announce(ctx, c, claim, args, "Change"); err != nil {
 		return err
 	}
 	if err := o.checkStillHeld(ctx, c, claim); err != nil {
@@ -110,7 +110,7 @@ func awaitEndTime(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim
 	if claim.Status.GrantTime != nil {
 		return claim
 	}
-	ctx, cancel := context.WithTimeout(ctx, acquisition.ResponseWarningDelay)
+	ctx, cancel := context.WithTimeout(ctx, claimant.ResponseWarningDelay)
 	defer cancel()
 	_ = c.Follow(ctx, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool { // the time is only for display
 		now, there := found.(*v1alpha1.LockClaim)

@@ -10,7 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -126,7 +126,7 @@ func TestRelease_ByLockNameKeepsOthersHolds(t *testing.T) {
 	ns := newLedgerNamespace(t)
 	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "ledger").expectSuccess(t)
 	distlock(t, ns, "release", "ledger", "--as", "bob", "--as-group", "system:masters").expectExit(t, cli.ExitUsage, "you do not hold it", "kubectl distlock release lockclaim/ledger -n "+ns)
-	first := acquisition.Handle(claimNamed(t, ns, "ledger"))
+	first := claimant.Handle(claimNamed(t, ns, "ledger"))
 	distlock(t, ns, "release", "ledger").expectSuccess(t)
 	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "successor").expectSuccess(t)
 	t.Setenv(claimEnv, first)

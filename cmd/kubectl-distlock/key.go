@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
@@ -24,11 +24,11 @@ name in a Job's annotation or with other subcommands. This does not contact the 
 			if err != nil {
 				return err
 			}
-			name, err := acquisition.NamesForKey(parent, args[1])
+			name, err := claimant.NamesForKey(parent, args[1])
 			if err != nil {
 				return err
 			}
-			acquisition.WarnIfEmpty(cmd, args[1])
+			claimant.WarnIfEmpty(cmd, args[1])
 			return p.Printf("%s", name)
 		},
 	}

@@ -19,7 +19,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
@@ -191,7 +190,7 @@ func locksTable(usages diagnosis.Usages, locks ...v1alpha1.DistLock) *metav1.Tab
 			details = s.Name(l.Status.Holders[0].Owner, l.Status.Holders[0].Ref) + ": " + attribution.Text(by)
 		}
 		t.Rows = append(t.Rows, cli.Row(l, l.Name, string(s.State), holders, l.Status.FencingToken, held, expires, inspect.Permits(l),
-			s.Waiting, inspect.Age(s.WaitingSince), inspect.Age(l.CreationTimestamp.Time), details, acquisition.Owners(l)))
+			s.Waiting, inspect.Age(s.WaitingSince), inspect.Age(l.CreationTimestamp.Time), details, holdOwners(l)))
 	}
 	return t
 }
@@ -255,4 +254,13 @@ func (o *listOptions) narrow(t *metav1.Table, columns int) {
 			byName[name].Priority = 1
 		}
 	}
+}
+
+// holdOwners lists the owners of a lock's holds.
+func holdOwners(l *v1alpha1.DistLock) string {
+	all := make([]string, 0, len(l.Status.Holders))
+	for _, h := range l.Status.Holders {
+		all = append(all, h.Owner)
+	}
+	return cli.OrNone(strings.Join(all, ","))
 }

@@ -16,7 +16,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
@@ -103,7 +103,7 @@ func TestRun_NoWaitWithTooLowPriority(t *testing.T) {
 	untilLock(t, ns, "ledger", "with the writer", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	began := time.Now()
 	distlock(t, ns, "run", "ledger", "--shared", "--no-wait", "--ahead=1m", "--", "true").expectExit(t, cli.ExitHeld)
-	if took := time.Since(began); took >= acquisition.ResponseTimeout {
+	if took := time.Since(began); took >= claimant.ResponseTimeout {
 		t.Errorf("run waited for %s", took)
 	}
 }

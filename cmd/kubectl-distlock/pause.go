@@ -17,9 +17,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/progress"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -89,12 +90,12 @@ func (o *pauseOptions) run(ctx context.Context, c *cli.Cluster, args []string) e
 	if len(locks) == 0 {
 		return notFound
 	}
-	earlier, err := acquisition.Pauses(ctx, c)
+	earlier, err := c.Pauses(ctx)
 	if err != nil {
 		return err
 	}
 	// Request every pause before waiting for any, so that a slow lock does not leave the others open.
-	by := (&acquisition.AttributionFlags{}).Attribution(ctx, c)
+	by := (&claimant.AttributionFlags{}).Attribution(ctx, c)
 	var claims []*v1alpha1.LockClaim
 	notRequested := cli.ForEach(c.Plugin, locks, func(l *v1alpha1.DistLock) error {
 		claim, err := o.request(ctx, c, l, by)
@@ -105,7 +106,7 @@ func (o *pauseOptions) run(ctx context.Context, c *cli.Cluster, args []string) e
 	})
 	deadline := time.Now().Add(diagnosis.ResponseTime)
 	notInEffect := cli.ForEach(c.Plugin, claims, func(claim *v1alpha1.LockClaim) error {
-		timeout := max(time.Until(deadline), acquisition.ResponseWarningDelay)
+		timeout := max(time.Until(deadline), claimant.ResponseWarningDelay)
 		inTime, cancel := context.WithTimeoutCause(ctx, timeout, notPausedError(c, claim))
 		defer cancel()
 		return completePause(inTime, c, claim, earlier[claim.Spec.LockName])
@@ -166,9 +167,9 @@ func (o *pauseOptions) request(ctx context.Context, c *cli.Cluster, l *v1alpha1.
 		return nil, cli.UsageError("DistLock %q is not paused, because that would not pause its per-key locks: pause a key, such as %[1]s.KEY; kubectl distlock key %[1]s KEY prints its name", l.Name)
 	}
 	claim := protocol.PauseClaim(c.Key(l.Name), o.reason, o.duration)
-	claim.Name = acquisition.NewClaimName(protocol.PausePrefix + l.Name)
+	claim.Name = claimant.NewClaimName(protocol.PausePrefix + l.Name)
 	lockclaim.Annotate(claim, by)
-	claim, err := acquisition.CreateClaim(ctx, c, claim)
+	claim, err := claimant.CreateClaim(ctx, c, claim)
 	if err != nil {
 		return nil, fmt.Errorf("pausing DistLock %q: %w", l.Name, err)
 	}
@@ -181,7 +182,7 @@ func completePause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClai
 		return err
 	}
 	for _, old := range earlier {
-		if err := acquisition.DeleteClaim(ctx, c, old); err != nil {
+		if err := claimant.DeleteClaim(ctx, c, old); err != nil {
 			return err
 		}
 		c.Infof("replaced an earlier pause: %s was %s", old.Spec.LockName, diagnosis.PauseText(old))
@@ -205,7 +206,7 @@ func awaitPause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, 
 		next := position > 0 && !slices.ContainsFunc(l.Status.Queue[:position], func(w v1alpha1.Waiter) bool { return !pauses.Has(w.Owner) })
 		if next && len(l.Status.Holders) > 0 && !pauses.Has(l.Status.Holders[0].Owner) {
 			c.Infof("still held by %s; to wait until all holders have finished, run %s",
-				acquisition.Holder(l), c.SuggestKubectl("wait", "lockclaim/"+claim.Name, "--for=condition=Granted", "--timeout=1h"))
+				progress.Holder(l), c.SuggestKubectl("wait", "lockclaim/"+claim.Name, "--for=condition=Granted", "--timeout=1h"))
 		}
 		_, holds := protocol.State{Status: l.Status}.Hold(owner)
 		return holds || next
@@ -217,7 +218,7 @@ func awaitPause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, 
 func notPausedError(c *cli.Cluster, claim *v1alpha1.LockClaim) error {
 	return cli.ExitWith(cli.ExitFailed,
 		"DistLock %q is not paused yet: LockClaim %s has not reached the head of the queue. To find out why, run %s; to cancel, run %s",
-		claim.Spec.LockName, claim.Name, c.Suggest("doctor"), acquisition.DeleteCommand(c, claim))
+		claim.Spec.LockName, claim.Name, c.Suggest("doctor"), claimant.DeleteCommand(c, claim))
 }
 
 func resumeCommand(p *cli.Plugin) *cobra.Command {
@@ -239,7 +240,7 @@ func resumeCommand(p *cli.Plugin) *cobra.Command {
 
 // resume ends the pauses of the named locks, or of all locks if there are no names.
 func resume(ctx context.Context, c *cli.Cluster, names []string) error {
-	pauses, err := acquisition.Pauses(ctx, c)
+	pauses, err := c.Pauses(ctx)
 	if err != nil {
 		return err
 	}
@@ -260,7 +261,7 @@ func endPauses(ctx context.Context, c *cli.Cluster, lock string, pauses []*v1alp
 		c.Infof("DistLock %q is not paused in this cluster", lock)
 		return nil
 	}
-	if err := cli.ForEach(c.Plugin, pauses, func(claim *v1alpha1.LockClaim) error { return acquisition.DeleteClaim(ctx, c, claim) }); err != nil {
+	if err := cli.ForEach(c.Plugin, pauses, func(claim *v1alpha1.LockClaim) error { return claimant.DeleteClaim(ctx, c, claim) }); err != nil {
 		return err
 	}
 	return c.Printf("distlock.distlock.dev/%s resumed", lock)

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/progress"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -24,7 +24,7 @@ func TestPause_HoldersFinishAndNothingStarts(t *testing.T) {
 	untilEvent(t, ns, "next", "LockPaused", `"upgrade"`)
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "held by the pause", func(l *v1alpha1.DistLock) bool {
-		return strings.HasSuffix(acquisition.Holder(l), "(paused)") && waiting(1)(l)
+		return strings.HasSuffix(progress.Holder(l), "(paused)") && waiting(1)(l)
 	})
 	distlock(t, ns, "describe", "ledger", "--show-events=false").expectExit(t, 0, `"upgrade"`)
 	distlock(t, ns, "list").expectExit(t, 0, ", until ", ", upgrade (paused)")

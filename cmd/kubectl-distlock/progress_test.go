@@ -15,8 +15,8 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/progress"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -107,14 +107,14 @@ func TestProgress_EscapesNames(t *testing.T) {
 
 // A wait of a day produces few log lines.
 func TestProgress_LongWaitPrintsFewLines(t *testing.T) {
-	var log acquisition.ProgressLimiter
+	var log progress.Limiter
 	var lines []time.Duration
 	for since := time.Duration(0); since < 24*time.Hour; since += time.Second {
 		if log.IsDue(strconv.Itoa(int(since/time.Minute)), time.Unix(0, 0).Add(since)) {
 			lines = append(lines, since)
 		}
 	}
-	if len(lines) < 24 || len(lines) > 40 || lines[0] != 0 || lines[1] < acquisition.FirstInterval {
+	if len(lines) < 24 || len(lines) > 40 || lines[0] != 0 || lines[1] < progress.FirstInterval {
 		t.Errorf("with news every minute, lines after %s", lines)
 	}
 	if log.IsDue(log.Last, time.Unix(0, 0).Add(48*time.Hour)) {

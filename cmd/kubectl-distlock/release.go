@@ -10,7 +10,7 @@ import (
 	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
@@ -19,7 +19,7 @@ import (
 // claimEnv is the variable through which acquire passes its claim to release.
 const claimEnv = enclosing.ClaimEnv
 
-type releaseOptions struct{ acquisition.Target }
+type releaseOptions struct{ claimant.Target }
 
 func releaseCommand(p *cli.Plugin) *cobra.Command {
 	o := &releaseOptions{}
@@ -42,7 +42,7 @@ not prove that the lock was held throughout: $DISTLOCK_CLAIM also returns 0 afte
 			# Release the hold of a colleague or a crashed script, by the name that describe shows
 			kubectl distlock release lockclaim/staging-x7k2pq9d`),
 		Args:              cli.CheckArguments,
-		ValidArgsFunction: acquisition.CompleteOwnLocks(p),
+		ValidArgsFunction: claimant.CompleteOwnLocks(p),
 		RunE:              p.RunE(o.run),
 	}
 	o.AddKey(cmd)
@@ -52,7 +52,7 @@ not prove that the lock was held throughout: $DISTLOCK_CLAIM also returns 0 afte
 func (o *releaseOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
 	o.Command = []string{"release"}
 	claim, err := o.Find(ctx, c, args)
-	if errors.Is(err, acquisition.ErrEnded) {
+	if errors.Is(err, claimant.ErrEnded) {
 		c.Infof("%v: nothing to release", err)
 		warnIfStillHeld(ctx, c, args)
 		return nil
@@ -60,10 +60,10 @@ func (o *releaseOptions) run(ctx context.Context, c *cli.Cluster, args []string)
 	if err != nil {
 		return err
 	}
-	if err := acquisition.Announce(ctx, c, claim, args, "Release"); err != nil {
+	if err := claimant.Announce(ctx, c, claim, args, "Release"); err != nil {
 		return err
 	}
-	if err := acquisition.DeleteClaim(ctx, c, claim); err != nil {
+	if err := claimant.DeleteClaim(ctx, c, claim); err != nil {
 		return err
 	}
 	switch {
@@ -82,7 +82,7 @@ func warnIfStillHeld(ctx context.Context, c *cli.Cluster, args []string) {
 	if len(args) > 0 {
 		return
 	}
-	own, _ := acquisition.OwnHolds(ctx, c, os.Getenv(v1alpha1.LockNameEnv)) // the warning is optional
+	own, _ := claimant.OwnHolds(ctx, c, os.Getenv(v1alpha1.LockNameEnv)) // the warning is optional
 	for _, claim := range own {
 		c.Infof("warning: you have a later hold of DistLock %q; to release it, run: %s", claim.Spec.LockName, c.Suggest("release", "lockclaim/"+claim.Name))
 	}

@@ -20,9 +20,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/progress"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -153,8 +153,9 @@ func TestRemedy_CancelPause(t *testing.T) {
 	ns := newLedgerNamespace(t)
 	c := clusterIn(ns, io.Discard)
 	distlock(t, ns, "pause", "ledger", "--reason", "upgrade").expectSuccess(t)
-	pauses, err := acquisition.PausesOf(t.Context(), c, "ledger")
+	byLock, err := c.Pauses(t.Context())
 	fixture.Must(t, err)
+	pauses := byLock["ledger"]
 	second := claimOn(t, ns, pauses[0].Name+"-2", "ledger", func(claim *v1alpha1.LockClaim) {
 		claim.Labels = pauses[0].Labels
 		claim.Annotations = pauses[0].Annotations
@@ -199,7 +200,7 @@ func TestRemedy_StopHolder(t *testing.T) {
 			})
 			paste(t, said, "distlock pause")
 			paste(t, said, "distlock revoke")
-			untilLock(t, ns, "ledger", "held by the pause", func(l *v1alpha1.DistLock) bool { return strings.HasSuffix(acquisition.Holder(l), "(paused)") })
+			untilLock(t, ns, "ledger", "held by the pause", func(l *v1alpha1.DistLock) bool { return strings.HasSuffix(progress.Holder(l), "(paused)") })
 			distlock(t, ns, "resume", "ledger").expectSuccess(t)
 			untilRuns(t, from, "nightly")
 			claimOn(t, ns, "next", "ledger")

@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/attribution"
@@ -149,12 +149,12 @@ func (o *revokeOptions) deleteBacklog(ctx context.Context, c *cli.Cluster, l *v1
 // choose returns the holds that the arguments name.
 func (o *revokeOptions) choose(u *diagnosis.Usage, owner []string) ([]v1alpha1.Hold, error) {
 	l := u.Lock
-	holds, names := l.Status.Holders, cli.OrNone(strings.Join(acquisition.HolderNames(u), ", "))
+	holds, names := l.Status.Holders, cli.OrNone(strings.Join(inspect.HolderNames(u), ", "))
 	switch {
 	case o.all && len(owner) > 0:
 		return nil, cli.UsageError("--all: cannot be combined with OWNER: use only one")
 	case len(owner) > 0:
-		found := slices.DeleteFunc(slices.Clone(holds), func(h v1alpha1.Hold) bool { return !acquisition.MatchesHolder(u, owner[0], h) })
+		found := slices.DeleteFunc(slices.Clone(holds), func(h v1alpha1.Hold) bool { return !inspect.MatchesHolder(u, owner[0], h) })
 		switch {
 		case len(found) == 0:
 			return nil, cli.ExitWith(cli.ExitFailed, "OWNER: %q does not hold DistLock %q; its holders are: %s%s", owner[0], l.Name, names, remoteHoldsHint(l))
@@ -212,7 +212,7 @@ func holderCompletion(p *cli.Plugin) cobra.CompletionFunc {
 		if err != nil {
 			return nil, err
 		}
-		return acquisition.HolderNames(diagnosis.Usages{}.Of(l)), nil
+		return inspect.HolderNames(diagnosis.Usages{}.Of(l)), nil
 	})
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) != 1 {
@@ -239,7 +239,7 @@ func expeditePods(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold) error {
 	if err := endPods(ctx, c, h, jobstate.WorkHasEnded); err != nil {
 		return err
 	}
-	slow := time.AfterFunc(acquisition.ResponseWarningDelay, func() { c.Infof("waiting for the controller to stop Job/%s (timeout %s)", h.Ref.Name, suspendTimeout) })
+	slow := time.AfterFunc(claimant.ResponseWarningDelay, func() { c.Infof("waiting for the controller to stop Job/%s (timeout %s)", h.Ref.Name, suspendTimeout) })
 	err := waitForStop(ctx, c, h)
 	slow.Stop()
 	if errors.Is(err, errNotSuspended) {

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -48,7 +48,7 @@ func TestRun_TokenAndExitCode(t *testing.T) {
 	r := startRun(t, ns, `echo "$DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN"; read go; exit 7`)
 	h := untilHeld(t, ns).Status.Holders[0]
 	fixture.Must(t, r.stdin.Close())
-	if out := r.awaitExit(t, 7); out != "ledger "+acquisition.TokenText(h) {
+	if out := r.awaitExit(t, 7); out != "ledger "+protocol.TokenText(h) {
 		t.Errorf("the command finds %q, want ledger %d", out, h.FencingToken)
 	}
 	awaitFree(t, ns)

@@ -13,7 +13,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui/backend"
@@ -78,7 +77,7 @@ func TestUI_BackendRevokeResponseLost(t *testing.T) {
 	c, err := client.NewWithWatch(config, client.Options{Scheme: cli.Scheme})
 	fixture.Must(t, err)
 	b := backend.New(t.Context(), c, "", ns)
-	asked := ui.HoldRef{Namespace: ns, Lock: "ledger", Owner: h.Owner, Token: acquisition.TokenText(h)}
+	asked := ui.HoldRef{Namespace: ns, Lock: "ledger", Owner: h.Owner, Token: protocol.TokenText(h)}
 	if said, err := b.Revoke(t.Context(), asked); err != nil || !strings.Contains(said, "may have been revoked") {
 		t.Errorf("got %q, error %v", said, err)
 	}

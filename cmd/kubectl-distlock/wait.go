@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -140,7 +140,7 @@ func isFinalAnswer(err error) bool {
 
 // readLockInTime reads a lock. It returns in time even if the client's API discovery, which takes no context, hangs.
 func readLockInTime(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1.DistLock, error) {
-	ctx, cancel := context.WithTimeout(ctx, acquisition.ResponseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, claimant.ResponseTimeout)
 	defer cancel()
 	var l *v1alpha1.DistLock
 	read := make(chan error, 1)

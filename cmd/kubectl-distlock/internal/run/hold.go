@@ -11,8 +11,9 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/progress"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockerr"
@@ -30,7 +31,7 @@ const remoteLease = 2 * time.Minute
 
 // defaultLease returns zero in a pod, where the lock's default applies.
 func defaultLease() time.Duration {
-	if os.Getenv("KUBERNETES_SERVICE_HOST") != "" || os.Getenv(acquisition.PodEnv) != "" {
+	if os.Getenv("KUBERNETES_SERVICE_HOST") != "" || os.Getenv(claimant.PodEnv) != "" {
 		return 0
 	}
 	return remoteLease
@@ -86,11 +87,11 @@ func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Cl
 	case errors.Is(err, lock.ErrNoLock) && !protocol.IsMultiLock(name):
 		return nil, c.LockNotFound(ctx, name)
 	case held && o.NoWait:
-		return nil, cli.ExitWith(cli.ExitHeld, "%s %s", subject, acquisition.StateNow(ctx, c, name))
+		return nil, cli.ExitWith(cli.ExitHeld, "%s %s", subject, progress.StateNow(ctx, c, name))
 	case held && protocol.IsMultiLock(name):
-		return nil, cli.ExitWith(cli.ExitTimedOut, "DistLocks %q were not granted within %s: they are %s", name, o.Wait, acquisition.StateNow(ctx, c, name))
+		return nil, cli.ExitWith(cli.ExitTimedOut, "DistLocks %q were not granted within %s: they are %s", name, o.Wait, progress.StateNow(ctx, c, name))
 	case held:
-		return nil, cli.ExitWith(cli.ExitTimedOut, "DistLock %q was not granted within %s: %s", name, o.Wait, acquisition.StateNow(ctx, c, name))
+		return nil, cli.ExitWith(cli.ExitTimedOut, "DistLock %q was not granted within %s: %s", name, o.Wait, progress.StateNow(ctx, c, name))
 	}
 	return nil, o.withExitCode(name, err)
 }
@@ -103,7 +104,7 @@ func warnAboutParents(ctx context.Context, c *cli.Cluster, names string) (await 
 		for _, name := range protocol.LockNames(names) {
 			l := &v1alpha1.DistLock{}
 			if c.Get(ctx, c.Key(name), l) == nil {
-				acquisition.WarnIfParent(c, l)
+				claimant.WarnIfParent(c, l)
 			}
 		}
 	}()
@@ -161,7 +162,7 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 		if o.NoWait && o.Ahead > 0 && !o.waitsForOthers(ctx, c, name, nil) {
 			return o.tryToOvertake(ctx, locks, name)
 		}
-		o.warnIfOwnHold(ctx, c, name)
+		o.suggestReentrant(ctx, c, name)
 	}
 	notCreated := errors.Is(err, lock.ErrNotMade)
 	outage := errors.Is(err, lock.ErrUnavailable) && o.Wait > 0
@@ -169,16 +170,16 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 	if o.NoWait || ctx.Err() != nil || errors.Is(err, lock.ErrNested) || !temporary {
 		return h, err
 	}
-	w := acquisition.NewProgress(ctx, c.Plugin)
+	w := progress.Start(ctx, c.Plugin)
 	defer w.Stop()
 	switch {
 	case notCreated:
-		w.Report(acquisition.WaitStatus{Target: name, Note: "the controller has not created the lock yet"})
+		w.Report(progress.WaitStatus{Target: name, Note: "the controller has not created the lock yet"})
 	case outage:
-		w.Report(acquisition.WaitStatus{Target: name, Note: err.Error()})
+		w.Report(progress.WaitStatus{Target: name, Note: err.Error()})
 	}
 	report := lock.OnWait(func(now lock.Waiting) {
-		w.Report(acquisition.WithPauseReason(ctx, c, acquisition.WaitStatusOf(name, now), name))
+		w.Report(progress.WithPauseReason(ctx, c, progress.WaitStatusOf(name, now), name))
 	})
 	h, waitErr := locks.Acquire(ctx, name, append(o.lockOptions(), report)...)
 	if errors.Is(waitErr, lockerr.ErrNoResponse) && o.Wait > 0 && o.Wait < preflightTimeout { // too short to observe the lock again
@@ -197,7 +198,7 @@ func (o *runOptions) tryToOvertake(ctx context.Context, locks *lock.Client, name
 			giveUp()
 		}
 	})
-	return locks.Acquire(ctx, name, append(o.lockOptions(), whenQueued, lock.Wait(acquisition.ResponseTimeout))...)
+	return locks.Acquire(ctx, name, append(o.lockOptions(), whenQueued, lock.Wait(claimant.ResponseTimeout))...)
 }
 
 func (o *runOptions) acquireAll(ctx context.Context, c *cli.Cluster, locks *lock.Client, names string) (*lock.Hold, error) {
@@ -207,25 +208,25 @@ func (o *runOptions) acquireAll(ctx context.Context, c *cli.Cluster, locks *lock
 	if _, err := o.FindLocks(ctx, c, names); isFinal(err) {
 		return nil, err
 	}
-	options, reportAfter, outer := o.lockOptions(), acquisition.ResponseWarningDelay, runcontext.From(ctx).Enclosing
+	options, reportAfter, outer := o.lockOptions(), claimant.ResponseWarningDelay, runcontext.From(ctx).Enclosing
 	if outer == nil {
 		outer = enclosing.FromEnv("")
 	}
 	held := slices.ContainsFunc(protocol.LockNames(names), func(name string) bool { return o.waitsForOthers(ctx, c, name, outer) })
 	if held {
-		o.warnIfOwnHold(ctx, c, names)
+		o.suggestReentrant(ctx, c, names)
 	}
 	switch {
 	case o.NoWait && held:
 		return nil, lock.ErrHeld
 	case o.NoWait:
-		options = append(options, lock.Wait(acquisition.ResponseTimeout)) // for the controller to grant them
+		options = append(options, lock.Wait(claimant.ResponseTimeout)) // for the controller to grant them
 	case held:
 		reportAfter = 0
 	}
-	w := acquisition.NewProgress(ctx, c.Plugin)
+	w := progress.Start(ctx, c.Plugin)
 	defer w.Stop()
-	defer time.AfterFunc(reportAfter, func() { acquisition.ReportLocks(c, w, names, "") }).Stop()
+	defer time.AfterFunc(reportAfter, func() { progress.ReportLocks(c, w, names, "") }).Stop()
 	return locks.AcquireAll(ctx, protocol.LockNames(names), options...)
 }
 

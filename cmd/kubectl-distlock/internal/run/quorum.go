@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/internal/attribution"
@@ -81,7 +81,7 @@ const minorityTimeout = time.Second
 
 // closeClients closes all clients. If the lock was held, it reports the clusters where the release failed.
 func (o *runOptions) closeClients(ctx context.Context, p *cli.Plugin, clients []*lock.Client, held bool) {
-	ctx, cancel := context.WithTimeout(ctx, acquisition.CloseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, claimant.CloseTimeout)
 	defer cancel()
 	errs, closed := make([]error, len(clients)), atomic.Int32{}
 	var closing sync.WaitGroup
@@ -134,7 +134,7 @@ func clientsOf(ctx context.Context, p *cli.Plugin, contexts []string, lockName s
 
 func (o *runOptions) runUnderQuorum(ctx context.Context, q *lock.Quorum, name string, scopes []enclosing.Scope, cmd supervisor.Command, s *supervisor.Supervisor) error {
 	h, err := untilSignal(ctx, s.Signals, func(ctx context.Context) (*lock.QuorumHold, error) {
-		defer time.AfterFunc(acquisition.ResponseWarningDelay, func() { s.Logf("waiting for %s in a majority of %s", name, strings.Join(o.contexts, ", ")) }).Stop()
+		defer time.AfterFunc(claimant.ResponseWarningDelay, func() { s.Logf("waiting for %s in a majority of %s", name, strings.Join(o.contexts, ", ")) }).Stop()
 		return q.Acquire(attribution.NewContext(ctx, o.Declared()), name, o.lockOptions()...)
 	})
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/enclosing"
@@ -37,10 +37,10 @@ const (
 // pipeline, where the parallel jobs of a matrix look like one caller, so only the variables from acquire share a hold.
 // It fails if it would have to guess which reservation the command is meant for.
 func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) (enclosing.Holds, error) {
-	if acquisition.InPipeline() {
+	if claimant.InPipeline() {
 		return nil, nil
 	}
-	own, _ := acquisition.OwnHolds(ctx, c, names) // after an error, the request queues as any other
+	own, _ := claimant.OwnHolds(ctx, c, names) // after an error, the request queues as any other
 	for _, claim := range own {
 		if lockclaim.IsRevoked(claim) {
 			c.Infof("you hold DistLock %q, but it was revoked, so stop its work and run: %s", claim.Spec.LockName, c.Suggest("release", claim.Spec.LockName))
@@ -50,7 +50,7 @@ func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) (enclosing.
 	if len(own) == 0 || enclosesAll(ctx, c, outer, names) {
 		return nil, nil
 	}
-	own, err := acquisition.SelectToShare(ctx, c, own, names)
+	own, err := claimant.SelectToShare(ctx, c, own, names)
 	for _, claim := range own {
 		outer = outer.With(claim.Spec.LockName, claim.Status.FencingToken, enclosing.Owner(protocol.ClaimOwner(claim.UID)))
 	}
@@ -70,19 +70,19 @@ func enclosesAll(ctx context.Context, c *cli.Cluster, outer enclosing.Holds, nam
 	return true
 }
 
-// warnIfOwnHold explains that the caller's own reservation blocks the request. This is not an error, because another
-// script of the same user may release it.
-func (o *runOptions) warnIfOwnHold(ctx context.Context, c *cli.Cluster, names string) {
+// suggestReentrant explains that the caller's own reservation blocks the request. This is not an error, because
+// another script of the same user may release it.
+func (o *runOptions) suggestReentrant(ctx context.Context, c *cli.Cluster, names string) {
 	if o.reentrant {
 		return
 	}
-	own, _ := acquisition.OwnHolds(ctx, c, names) // the warning is optional
-	if len(own) == 0 {
+	own := claimant.FirstOwnHold(ctx, c, names)
+	if own == nil {
 		return
 	}
-	held := own[0].Spec.LockName
-	c.Infof("you hold %s yourself: %s", lockerr.LockName(held), attribution.Summary(lockclaim.AttributionOf(own[0]), "you", time.Now()))
-	if o.once == "" && held == names && !acquisition.InPipeline() && !lockclaim.IsRevoked(own[0]) {
+	held := own.Spec.LockName
+	c.Infof("you hold %s yourself: %s", lockerr.LockName(held), attribution.Summary(lockclaim.AttributionOf(own), "you", time.Now()))
+	if o.once == "" && held == names && !claimant.InPipeline() && !lockclaim.IsRevoked(own) {
 		c.Infof("to run under that hold instead of waiting for it, add --reentrant")
 		return
 	}

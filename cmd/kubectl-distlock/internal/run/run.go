@@ -22,7 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/internal/enclosing"
@@ -31,9 +31,9 @@ import (
 )
 
 type runOptions struct {
-	acquisition.LockFlags
-	acquisition.KeyFlag
-	acquisition.AttributionFlags
+	claimant.LockFlags
+	claimant.KeyFlag
+	claimant.AttributionFlags
 	reentrant bool
 	once      string
 	lease     time.Duration
@@ -172,7 +172,7 @@ func (o *runOptions) run(ctx context.Context, c *cli.Cluster, args []string) err
 	}
 	s := &supervisor.Supervisor{Signals: caught, Grace: o.grace, LimitsForwarded: o.hasGrace, Logf: c.Infof, ObserveKeyboard: o.once != ""}
 	err = o.runUnderLock(ctx, c, locks, name, command, s)
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), acquisition.CloseTimeout)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimant.CloseTimeout)
 	defer cancel()
 	if closed := locks.Close(closing); closed != nil {
 		c.Infof("cleanup failed, so the lock might stay held until its lease expires: %v", closed)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package acquisition
+package claimant
 
 import (
 	"os/exec"

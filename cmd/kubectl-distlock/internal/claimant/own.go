@@ -1,4 +1,4 @@
-package acquisition
+package claimant
 
 import (
 	"cmp"
@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/progress"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/enclosing"
@@ -213,14 +214,14 @@ func (t Target) notHeld(ctx context.Context, c *cli.Cluster, me Caller, lock str
 			return err
 		}
 		if err == nil && len(l.Status.Holders) > 0 {
-			holder = HolderNames(diagnosis.Usages{}.Of(l))[0]
+			holder = inspect.HolderNames(diagnosis.Usages{}.Of(l))[0]
 			fromManifest = manifestClaimOf(ctx, c, l.Status.Holders[0])
 			if slices.ContainsFunc(l.Status.Holders, protocol.IsPauseHold) {
 				paused = name
 			}
 		}
 	}
-	text := "It is " + StateNow(ctx, c, lock)
+	text := "It is " + progress.StateNow(ctx, c, lock)
 	switch {
 	case len(others) > 0:
 		text += ".\nEnding another's hold does not stop their work, so ask them first. Then run:" + t.choices(c, others)
@@ -313,6 +314,16 @@ func OwnHolds(ctx context.Context, c *cli.Cluster, locks string) ([]*v1alpha1.Lo
 	}
 	me := FindCaller(ctx, c)
 	return keep(holding, func(claim *v1alpha1.LockClaim) bool { return me.Owns(claim) && me.SiblingJob(claim) == "" }), err
+}
+
+// FirstOwnHold returns the first of OwnHolds, behind which a new request of the caller would wait. It is meant for
+// warnings, so it also returns nil if the claims can't be read.
+func FirstOwnHold(ctx context.Context, c *cli.Cluster, locks string) *v1alpha1.LockClaim {
+	own, _ := OwnHolds(ctx, c, locks)
+	if len(own) == 0 {
+		return nil
+	}
+	return own[0]
 }
 
 // SelectToShare narrows the result of OwnHolds, so that at most one claim holds all the locks: the one in

@@ -1,4 +1,4 @@
-package acquisition
+package claimant
 
 import (
 	"context"

@@ -1,5 +1,6 @@
-// Package acquisition contains the flags, claim handling and progress output of the subcommands that wait for a lock.
-package acquisition
+// Package claimant is the plugin in the role of a claim's creator: who the caller is, what its flags request, and how
+// its claims are created, confirmed, found again and deleted.
+package claimant
 
 import (
 	"context"

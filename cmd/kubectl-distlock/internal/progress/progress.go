@@ -1,4 +1,5 @@
-package acquisition
+// Package progress tells a user why a request is waiting, during the wait and after it has failed.
+package progress
 
 import (
 	"context"
@@ -18,9 +19,9 @@ const (
 	maxInterval   = time.Hour
 )
 
-// Progress reports the progress of a wait. On a terminal it updates one line, and clears it at the end. Otherwise it
+// Reporter reports the progress of a wait. On a terminal it updates one line, and clears it at the end. Otherwise it
 // prints a line for each change.
-type Progress struct {
+type Reporter struct {
 	*cli.Plugin
 	statuses chan WaitStatus // the latest unreported status
 	ctx      context.Context //nolint:containedctx // of the wait
@@ -28,16 +29,16 @@ type Progress struct {
 	ended    chan struct{}
 }
 
-// NewProgress starts reporting until ctx ends or Stop is called.
-func NewProgress(ctx context.Context, p *cli.Plugin) *Progress {
+// Start starts reporting until ctx ends or Stop is called.
+func Start(ctx context.Context, p *cli.Plugin) *Reporter {
 	ctx, end := context.WithCancel(ctx)
-	w := &Progress{Plugin: p, statuses: make(chan WaitStatus, 1), ctx: ctx, end: end, ended: make(chan struct{})}
+	w := &Reporter{Plugin: p, statuses: make(chan WaitStatus, 1), ctx: ctx, end: end, ended: make(chan struct{})}
 	go w.run()
 	return w
 }
 
 // Stop ends reporting and clears the line. It does not wait for a blocked terminal, as after Ctrl-S.
-func (w *Progress) Stop() {
+func (w *Reporter) Stop() {
 	w.end()
 	select {
 	case <-w.ended:
@@ -46,7 +47,7 @@ func (w *Progress) Stop() {
 }
 
 // Report sets the current status. It does not block.
-func (w *Progress) Report(now WaitStatus) {
+func (w *Reporter) Report(now WaitStatus) {
 	for {
 		select {
 		case w.statuses <- now:
@@ -57,7 +58,7 @@ func (w *Progress) Report(now WaitStatus) {
 }
 
 // ReportLocks watches the given locks, and reports the owner's status.
-func ReportLocks(c *cli.Cluster, w *Progress, asked, owner string) {
+func ReportLocks(c *cli.Cluster, w *Reporter, asked, owner string) {
 	names := protocol.LockNames(asked)
 	locks := make([]*v1alpha1.DistLock, len(names))
 	var mu sync.Mutex
@@ -79,7 +80,7 @@ func ReportLocks(c *cli.Cluster, w *Progress, asked, owner string) {
 	}
 }
 
-func (w *Progress) run() {
+func (w *Reporter) run() {
 	defer close(w.ended)
 	stopped := &supervisor.CtrlZ{}
 	if supervisor.Columns(w.ErrOut) > 0 {
@@ -90,7 +91,7 @@ func (w *Progress) run() {
 	second := time.NewTicker(time.Second) // refresh the elapsed time and the terminal width
 	defer second.Stop()
 	var now WaitStatus
-	var log ProgressLimiter
+	var log Limiter
 	for {
 		select {
 		case <-w.ctx.Done():
@@ -118,8 +119,8 @@ func (w *Progress) run() {
 	}
 }
 
-// ProgressLimiter limits the rate of progress lines in a log.
-type ProgressLimiter struct {
+// Limiter limits the rate of progress lines in a log.
+type Limiter struct {
 	Last  string        // the status that was printed last
 	seen  string        // the status of the previous call
 	pause time.Duration // the delay after the last line
@@ -128,7 +129,7 @@ type ProgressLimiter struct {
 
 // IsDue reports whether to print a status: the first one immediately, and later ones once they have been unchanged for
 // a second. Call it once a second.
-func (p *ProgressLimiter) IsDue(status string, now time.Time) bool {
+func (p *Limiter) IsDue(status string, now time.Time) bool {
 	stable := p.Last == "" || p.seen == status
 	p.seen = status
 	if !stable || status == p.Last || now.Before(p.next) {

@@ -1,4 +1,4 @@
-package acquisition
+package progress
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -104,3 +105,8 @@ func waitStatusFor(asked string, locks []*v1alpha1.DistLock, owner string) (s Wa
 func isUnavailable(l *v1alpha1.DistLock) bool {
 	return l != nil && (len(l.Status.Holders) > 0 || l.Status.ClosedSeconds > 0)
 }
+
+// Holder describes a lock's holders from its status alone, without reading their Jobs or claims.
+func Holder(l *v1alpha1.DistLock) string { return inspect.Holders(&diagnosis.Usage{Lock: l}) }
+
+func lockState(l *v1alpha1.DistLock) string { return inspect.State(&diagnosis.Usage{Lock: l}) }
