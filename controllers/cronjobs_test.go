@@ -13,10 +13,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/podspec"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // cronJobOn creates a CronJob that requests the lock "nightly", and is never due.
@@ -114,11 +113,11 @@ func TestOutdated_ChangedAnnotations(t *testing.T) {
 	cron := cronJobOn(t, uncheckedNamespace(t))
 	run := scheduleRun(t, cron, "run")
 	run.Annotations[v1alpha1.PermitsAnnotation] = "3" // as a policy would
-	if changed := jobspec.ChangedAnnotations(run, cron); len(changed) > 0 {
+	if changed := workload.ChangedAnnotations(run, cron); len(changed) > 0 {
 		t.Errorf("%v have changed without an edit", changed)
 	}
 	editCronJob(t, cron, func(c *batchv1.CronJob) { delete(c.Annotations, v1alpha1.LockAnnotation) })
-	if changed := jobspec.ChangedAnnotations(run, cron); !slices.Equal(changed, []string{v1alpha1.LockAnnotation}) {
+	if changed := workload.ChangedAnnotations(run, cron); !slices.Equal(changed, []string{v1alpha1.LockAnnotation}) {
 		t.Errorf("%v have changed, want the lock", changed)
 	}
 }
@@ -176,7 +175,7 @@ func TestOutdated_EditsAndAdmission(t *testing.T) {
 				edited.Spec.Schedule = "1 0 29 2 *"
 				c.edit(podSpecOf(edited))
 			})
-			if got := podspec.IsOutdated(run, cron); got != c.outdated {
+			if got := workload.IsOutdated(run, cron); got != c.outdated {
 				t.Errorf("outdated is %t", got)
 			}
 		})
@@ -190,7 +189,7 @@ func TestOutdated_RewrittenImage(t *testing.T) {
 	run := scheduleRun(t, cron, "run")
 	run.Spec.Template.Spec.Containers[0].Image = "mirror.example.com/work"
 	run.CreationTimestamp.Time = run.CreationTimestamp.Add(time.Minute)
-	if podspec.IsOutdated(run, cron) {
+	if workload.IsOutdated(run, cron) {
 		t.Error("the run is outdated")
 	}
 }
@@ -203,7 +202,7 @@ func TestOutdated_AddedToleration(t *testing.T) {
 	run := scheduleRun(t, cron, "run")
 	run.Spec.Template.Spec.Tolerations = append(run.Spec.Template.Spec.Tolerations, corev1.Toleration{Key: "added"})
 	editCronJob(t, cron, func(c *batchv1.CronJob) { c.Spec.Schedule = "1 0 29 2 *" })
-	if !podspec.IsOutdated(run, cron) {
+	if !workload.IsOutdated(run, cron) {
 		t.Error("the run is not outdated, so the reference should no longer state this limit")
 	}
 }

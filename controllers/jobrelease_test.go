@@ -13,9 +13,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 func withRunOnce(work string) func(*batchv1.Job) {
@@ -55,7 +55,7 @@ func expectStillHeld(t *testing.T, job *batchv1.Job) {
 func untilSkippedAsDone(t *testing.T, ns, name string) {
 	t.Helper()
 	job := untilJob(t, ns, name, "started or skipped", func(j *batchv1.Job) bool { return !fixture.Suspended(j) })
-	if end := jobstate.Outcome(job); end == nil || end.Reason != v1alpha1.ReasonAlreadyDone {
+	if end := workload.FinalCondition(job); end == nil || end.Reason != v1alpha1.ReasonAlreadyDone {
 		t.Errorf("%s repeats the work: %+v", name, job.Status)
 	}
 }
@@ -149,7 +149,7 @@ func TestRevoke_AfterTheWorkHasEnded(t *testing.T) {
 				setPhase(t, pod, corev1.PodSucceeded)
 			}
 			untilSkippedAsDone(t, a.Namespace, "b")
-			if a = untilJob(t, a.Namespace, "a", "finished", func(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil }); !fixture.Complete(a) {
+			if a = untilJob(t, a.Namespace, "a", "finished", func(j *batchv1.Job) bool { return workload.FinalCondition(j) != nil }); !fixture.Complete(a) {
 				t.Errorf("the Job has failed: %+v", a.Status)
 			}
 		})

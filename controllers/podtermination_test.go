@@ -16,8 +16,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // The next Job waits until the revoked Job's pod has terminated.
@@ -62,7 +62,7 @@ func TestRevoke_JobFailsWhileSuspended(t *testing.T) {
 	untilJob(t, ns, "a", "failing", func(j *batchv1.Job) bool { return j.Status.Failed > 0 })
 	reconcileAndGet(t, ns, "nightly")
 	setPhase(t, slow, corev1.PodFailed)
-	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil })
+	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return workload.FinalCondition(j) != nil })
 	untilFree(t, ns, "nightly")
 }
 
@@ -78,7 +78,7 @@ func TestRevoke_JobFailsWhileRequeued(t *testing.T) {
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilLock(t, ns, "nightly", "held by b", heldBy(b))
 	fixture.Must(t, admin.Patch(t.Context(), a.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec": {"backoffLimit": 0}}`))))
-	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil })
+	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return workload.FinalCondition(j) != nil })
 }
 
 // The holder ignores SIGTERM, and keeps a file named alive while it runs. The next holder checks that the file is

@@ -7,8 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Work that has succeeded does not run again.
@@ -47,7 +47,7 @@ func TestRunOnce_NotRecordedIfJobExceedsDeadline(t *testing.T) {
 	late := jobOn(t, ns, "late", "ledger", once, func(j *batchv1.Job) { j.Spec.ActiveDeadlineSeconds = new(int64(2)) })
 	pod := podOf(t, late)
 	untilJob(t, ns, late.Name, "out of time", func(j *batchv1.Job) bool {
-		return objects.HasCondition(j, batchv1.JobFailureTarget) && j.Status.Active == 0
+		return workload.HasCondition(j, batchv1.JobFailureTarget) && j.Status.Active == 0
 	})
 	setPhase(t, pod, corev1.PodSucceeded)
 	again := jobOn(t, ns, "again", "ledger", once)

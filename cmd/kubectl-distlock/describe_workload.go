@@ -16,8 +16,8 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // workloadArgument matches a Job or CronJob in kubectl's notation. The first group is empty for a Job.
@@ -26,19 +26,19 @@ var workloadArgument = regexp.MustCompile(`^(?i:jobs?|(cronjobs?|cj))(?i:(?:\.v1
 // readWorkload reads the Job or CronJob that an argument names. The argument must match workloadArgument.
 func readWorkload(ctx context.Context, c *cli.Cluster, argument string) (client.Object, error) {
 	parts := workloadArgument.FindStringSubmatch(argument)
-	kind, name, workload := "Job", parts[2], client.Object(&batchv1.Job{})
+	kind, name, object := "Job", parts[2], client.Object(&batchv1.Job{})
 	if parts[1] != "" {
-		kind, workload = "CronJob", &batchv1.CronJob{}
+		kind, object = "CronJob", &batchv1.CronJob{}
 	}
 	if len(validation.IsDNS1123Subdomain(name)) > 0 {
 		return nil, cli.UsageError("NAME: %q is not the name of a %s; use -n to select a namespace", argument, kind)
 	}
-	err := c.Get(ctx, c.Key(name), workload)
+	err := c.Get(ctx, c.Key(name), object)
 	if apierrors.IsNotFound(err) {
 		return nil, cli.ExitWith(cli.ExitFailed, "%s %q does not exist in namespace %q. If it was deleted, the history of its lock may have it: %s",
 			kind, name, c.Namespace, c.Suggest("timeline", "LOCK", name))
 	}
-	return workload, err
+	return object, err
 }
 
 // pointToWorkload follows the failure to read some locks with a hint on Jobs and CronJobs: their notation after an invalid
@@ -67,13 +67,13 @@ const (
 
 // describeWorkload answers why a Job or CronJob is not running.
 func describeWorkload(ctx context.Context, c *cli.Cluster, argument string) error {
-	workload, err := readWorkload(ctx, c, argument)
+	object, err := readWorkload(ctx, c, argument)
 	if err != nil {
 		return err
 	}
 	p := &page{}
 	var e inspect.Explanation
-	switch w := workload.(type) {
+	switch w := object.(type) {
 	case *batchv1.Job:
 		p.field("Job", w.Name)
 		e, err = c.Inspector().ExplainJob(ctx, w)
@@ -86,7 +86,7 @@ func describeWorkload(ctx context.Context, c *cli.Cluster, argument string) erro
 		return err
 	}
 	p.field("Namespace", c.Namespace)
-	cron, isCronJob := workload.(*batchv1.CronJob)
+	cron, isCronJob := object.(*batchv1.CronJob)
 	if isCronJob {
 		p.field("Last Success", lastSuccess(cron))
 	}
@@ -146,14 +146,14 @@ func describeRuns(p *page, runs []*batchv1.Job) {
 	rows := make([]row, 0, len(latest))
 	for _, j := range latest {
 		state := "Running"
-		switch outcome := jobstate.Decision(j); {
+		switch outcome := workload.Decision(j); {
 		case outcome != nil && (outcome.Type == batchv1.JobFailed || outcome.Type == batchv1.JobFailureTarget):
 			state = "Failed: " + outcome.Reason
 		case outcome != nil:
 			state = "Complete: " + outcome.Reason
 		case j.DeletionTimestamp != nil:
 			state = "Terminating"
-		case diagnosis.IsWaiting(j):
+		case workload.IsWaiting(j):
 			state = "Waiting"
 		}
 		rows = append(rows, row{cells: []string{"Job/" + j.Name, inspect.Age(j.CreationTimestamp.Time), strings.TrimSuffix(state, ": ")}})

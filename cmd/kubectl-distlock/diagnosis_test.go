@@ -15,9 +15,9 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // untilEvent waits for an event about the named object whose message contains a text.
@@ -118,7 +118,7 @@ func TestRevoke_FailHungJob(t *testing.T) {
 	claimOn(t, ns, "next", "ledger")
 	distlock(t, ns, "revoke", "ledger", "hung", "--fail", "--now").expectExit(t, 0, "requested that the controller fail Job/hung")
 	for name, reason := range map[string]string{"hung": v1alpha1.ReasonRevoked, "overdue": v1alpha1.ReasonMaxHoldExceeded} {
-		if c := jobstate.Outcome(untilJob(t, ns, name, "finished", jobHasEnded)); c.Type != batchv1.JobFailed || c.Reason != reason {
+		if c := workload.FinalCondition(untilJob(t, ns, name, "finished", jobHasEnded)); c.Type != batchv1.JobFailed || c.Reason != reason {
 			t.Errorf("%s ended with %+v", name, c)
 		}
 	}

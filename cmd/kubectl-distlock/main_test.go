@@ -20,11 +20,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // asPluginEnv makes the test binary act as the plugin, for tests that run the plugin as a process.
@@ -223,7 +223,7 @@ func awaitFree(t *testing.T, ns string) {
 	expectNoClaims(t, ns)
 }
 
-func jobHasEnded(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil }
+func jobHasEnded(j *batchv1.Job) bool { return workload.FinalCondition(j) != nil }
 
 func ledgerWithRemember(t *testing.T) string {
 	t.Helper()

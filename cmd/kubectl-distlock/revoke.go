@@ -22,11 +22,11 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 type revokeOptions struct {
@@ -236,7 +236,7 @@ var errNotSuspended = errors.New("the Job was not suspended")
 // until the Job can't replace them. It never uses force.
 func expeditePods(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold) error {
 	// The controller doesn't stop a Job while the sidecars of its finished pods are terminating.
-	if err := endPods(ctx, c, h, jobstate.WorkHasEnded); err != nil {
+	if err := endPods(ctx, c, h, workload.WorkHasEnded); err != nil {
 		return err
 	}
 	slow := time.AfterFunc(claimant.ResponseWarningDelay, func() { c.Infof("waiting for the controller to stop Job/%s (timeout %s)", h.Ref.Name, suspendTimeout) })
@@ -290,8 +290,8 @@ func waitForStop(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold) error {
 		if !there || job.UID != h.Ref.UID {
 			return true
 		}
-		token, _ := strconv.ParseInt(job.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
-		outlook := jobstate.Of(job).Pods
+		token := workload.Token(job)
+		outlook := workload.StateOf(job).Pods
 		if outlook == protocol.StoppedUntilResumed {
 			return request.FromJob(job).RevokedToken >= h.FencingToken
 		}

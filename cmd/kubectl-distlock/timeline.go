@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 type timelineOptions struct {
@@ -103,11 +104,11 @@ func (o *timelineOptions) explainWorkload(ctx context.Context, c *cli.Cluster, n
 	if len(names) > 1 {
 		return cli.UsageError("JOB: %q cannot follow %s: omit it, or name a lock first", names[1], names[0])
 	}
-	workload, err := readWorkload(ctx, c, names[0])
+	object, err := readWorkload(ctx, c, names[0])
 	if err != nil {
 		return err
 	}
-	locks := diagnosis.LocksNamedBy(workload)
+	locks := workload.LocksNamedBy(object)
 	switch {
 	case len(locks) == 0:
 		return cli.ExitWith(cli.ExitFailed, "%s has no timeline, because it requests no lock", names[0])
@@ -119,7 +120,7 @@ func (o *timelineOptions) explainWorkload(ctx context.Context, c *cli.Cluster, n
 		l := &v1alpha1.DistLock{}
 		err := c.Get(ctx, key, l)
 		if apierrors.IsNotFound(err) {
-			l, err = deletedKey(ctx, c, key, workload), nil
+			l, err = deletedKey(ctx, c, key, object), nil
 		}
 		if err != nil {
 			return err
@@ -127,7 +128,7 @@ func (o *timelineOptions) explainWorkload(ctx context.Context, c *cli.Cluster, n
 		if l == nil {
 			return cli.ExitWith(cli.ExitNoLock, "DistLock %s does not exist. For details: %s", key, c.Suggest("describe", names[0]))
 		}
-		return o.explainAtLock(ctx, c, l, workload)
+		return o.explainAtLock(ctx, c, l, object)
 	})
 }
 
@@ -136,10 +137,10 @@ const deletedUID = "deleted"
 
 // deletedKey returns a stand-in for a per-key lock that a workload may have used, and that no longer exists. It returns
 // nil for any other missing lock.
-func deletedKey(ctx context.Context, c *cli.Cluster, key types.NamespacedName, workload client.Object) *v1alpha1.DistLock {
-	job, isJob := workload.(*batchv1.Job)
+func deletedKey(ctx context.Context, c *cli.Cluster, key types.NamespacedName, object client.Object) *v1alpha1.DistLock {
+	job, isJob := object.(*batchv1.Job)
 	ancestors := c.Inspector().Ancestors(ctx, key)
-	awaitsLock := isJob && diagnosis.IsActive(job)
+	awaitsLock := isJob && workload.IsActive(job)
 	if awaitsLock || len(ancestors) == 0 {
 		return nil
 	}
@@ -153,13 +154,13 @@ func deletedKey(ctx context.Context, c *cli.Cluster, key types.NamespacedName, w
 // keyWasDeleted explains the missing history of a per-key lock.
 const keyWasDeleted = "DistLock deletes an idle per-key lock together with its history, by default after an hour. For the time until then, only the existing Jobs are known."
 
-func (o *timelineOptions) explainAtLock(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, workload client.Object) error {
+func (o *timelineOptions) explainAtLock(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, object client.Object) error {
 	created := l.CreationTimestamp.Time
-	isNewer := created.Sub(workload.GetCreationTimestamp().Time) > diagnosis.ResponseTime
+	isNewer := created.Sub(object.GetCreationTimestamp().Time) > diagnosis.ResponseTime
 	mayBeRecreated := protocol.ParentRef(l) != nil && isNewer && time.Since(created) < o.since
 	mayHaveBeenDeleted := l.UID == deletedUID || mayBeRecreated
 	if mayHaveBeenDeleted {
-		l.CreationTimestamp = workload.GetCreationTimestamp() // a timeline begins no earlier
+		l.CreationTimestamp = object.GetCreationTimestamp() // a timeline begins no earlier
 	}
 	t, err := o.read(ctx, c, l)
 	if err != nil {
@@ -168,14 +169,14 @@ func (o *timelineOptions) explainAtLock(ctx context.Context, c *cli.Cluster, l *
 	if mayHaveBeenDeleted {
 		t.Incomplete = strings.TrimSpace(t.Incomplete + " " + keyWasDeleted)
 	}
-	name := diagnosis.Usages{}.Of(l).ObjectName("Job", workload)
+	name := diagnosis.Usages{}.Of(l).ObjectName("Job", object)
 	part, found := t.Explain(name)
-	_, isCronJob := workload.(*batchv1.CronJob)
+	_, isCronJob := object.(*batchv1.CronJob)
 	if isCronJob {
 		part, found = t.ExplainCronJob(strings.TrimPrefix(name, "Job/")), true
 	}
 	if !found {
-		return cli.ExitWith(cli.ExitFailed, "no wait or hold of %q on DistLock %q is recorded in the last %s: increase --since", workload.GetName(), l.Name, o.since)
+		return cli.ExitWith(cli.ExitFailed, "no wait or hold of %q on DistLock %q is recorded in the last %s: increase --since", object.GetName(), l.Name, o.since)
 	}
 	if o.output != "text" {
 		return o.renderer(part)(c.Out)

@@ -10,24 +10,19 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // MinBacklog is the number of a CronJob's waiting runs from which they are a problem.
 const MinBacklog = 10
-
-// IsInBacklog reports whether a Job is a scheduled run that waits indefinitely. A timeout bounds a backlog.
-func IsInBacklog(j *batchv1.Job) bool {
-	return request.IsScheduledRun(j) && IsWaiting(j) && request.FromJob(j).Timeout == 0
-}
 
 // backlogs reports the CronJobs whose waiting runs accumulate. Clearing and preventing that are separate problems, so
 // that each ends with its command.
 func (u *Usage) backlogs() (found []Problem) {
 	waiting := map[string][]*batchv1.Job{}
 	for _, j := range u.Jobs {
-		if IsInBacklog(j) {
-			name := CronJobName(j, u.Key.Namespace)
+		if workload.IsInBacklog(j) {
+			name := workload.CronJobName(j, u.Key.Namespace)
 			waiting[name] = append(waiting[name], j)
 		}
 	}
@@ -50,6 +45,6 @@ func (u *Usage) backlogs() (found []Problem) {
 }
 
 func boundsBacklog(cron *batchv1.CronJob) bool {
-	r := request.FromJob(jobspec.RunOf(cron))
+	r := request.FromJob(workload.RequestOfRuns(cron))
 	return cron.Spec.ConcurrencyPolicy == batchv1.ForbidConcurrent || r.Timeout > 0 || r.Skip || r.Group != ""
 }

@@ -16,11 +16,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Reason is what the next waiter is waiting for. It is the reason label of distlock_waiting_for.
@@ -133,7 +133,7 @@ func (h Holder) awaitsOtherLocks() bool {
 		return false
 	}
 	claimWaits := h.Claim != nil && lockclaim.IsWaiting(h.Claim)
-	jobWaits := h.Job != nil && IsWaiting(h.Job)
+	jobWaits := h.Job != nil && workload.IsWaiting(h.Job)
 	return claimWaits || jobWaits
 }
 
@@ -146,13 +146,13 @@ func (h Holder) jobBlocker(now time.Time) Blocker {
 		return Blocker{Reason: ForLatePods, Detail: "the Job was deleted, but a pod might still be created for up to a minute"}
 	case deleted:
 		return h.terminating("was deleted", now)
-	case len(h.Pods) == 0 && jobstate.Of(h.Job).Decided:
+	case len(h.Pods) == 0 && workload.StateOf(h.Job).Decided:
 		return h.finishing(now)
 	case h.RevokeTime != nil && len(h.Pods) == 0:
 		return h.stopping(now)
 	case h.RevokeTime != nil:
 		return h.terminating("was revoked", now)
-	case jobstate.Of(h.Job).Decided:
+	case workload.StateOf(h.Job).Decided:
 		return h.terminating("has finished", now)
 	}
 	return h.starting(now)
@@ -160,9 +160,9 @@ func (h Holder) jobBlocker(now time.Time) Blocker {
 
 // finishing diagnoses a Job whose outcome is decided and whose pods have terminated.
 func (h Holder) finishing(now time.Time) Blocker {
-	decision := jobstate.Decision(h.Job)
+	decision := workload.Decision(h.Job)
 	lasts := now.Sub(decision.LastTransitionTime.Time)
-	if lasts < Grace || !jobstate.AwaitsFinalizerRemoval(h.Job) {
+	if lasts < Grace || !workload.AwaitsFinalizerRemoval(h.Job) {
 		return Blocker{Reason: ForHolder}
 	}
 	return Blocker{
@@ -175,7 +175,7 @@ func (h Holder) finishing(now time.Time) Blocker {
 // stopping diagnoses the Job of a revoked hold. The Job controller acknowledges a suspension at once, unless it is down or
 // has missed a pod's creation (see docs/operations/troubleshooting.md).
 func (h Holder) stopping(now time.Time) Blocker {
-	state := jobstate.Of(h.Job)
+	state := workload.StateOf(h.Job)
 	if !state.Suspended || state.Stopped || state.Draining {
 		return Blocker{Reason: ForPods, Detail: "the hold was revoked and ends when the Job has stopped"}
 	}
@@ -212,7 +212,7 @@ func (h Holder) terminating(state string, now time.Time) Blocker {
 
 // StartRemedy is the remedy for a holder that can't run for a known reason.
 func (h Holder) StartRemedy() string {
-	if cronJob := CronJobName(h.Job, h.Lock.Namespace); cronJob != "" {
+	if cronJob := workload.CronJobName(h.Job, h.Lock.Namespace); cronJob != "" {
 		return remedy.DeleteBacklog.Text(h.Lock.Namespace, h.Lock.Name, cronJob)
 	}
 	return remedy.DeleteJob.Text(h.Job.Namespace, h.Job.Name)
@@ -228,8 +228,8 @@ func (h Holder) starting(now time.Time) Blocker {
 	}
 	b := Blocker{Reason: ForStart, Remedy: h.StartRemedy()}
 	for i := range h.Pods {
-		if pod := &h.Pods[i]; PodProblem(pod) != "" {
-			b.Detail = fmt.Sprintf("its pod %s is not running: %s", pod.Name, PodProblem(pod))
+		if pod := &h.Pods[i]; workload.PodProblem(pod) != "" {
+			b.Detail = fmt.Sprintf("its pod %s is not running: %s", pod.Name, workload.PodProblem(pod))
 			b.Lasts = now.Sub(pod.CreationTimestamp.Time)
 			b.Unscheduled = slices.ContainsFunc(pod.Status.Conditions, isUnscheduled)
 			return b
@@ -247,7 +247,7 @@ func (h Holder) starting(now time.Time) Blocker {
 		b.Lasts = h.Held
 	case h.Held < Grace:
 		return Blocker{Reason: ForHolder}
-	case IsWaiting(j):
+	case workload.IsWaiting(j):
 		b.Detail = "the Job is still suspended"
 		b.Remedy = remedy.AllowJobUpdate.Text(j.Namespace, j.Name)
 	case j.Status.Failed > ptr.Deref(j.Spec.BackoffLimit, math.MaxInt32): // for the same reasons as in stopping
@@ -261,7 +261,7 @@ func (h Holder) starting(now time.Time) Blocker {
 	default:
 		b.Detail = "the Job has no pod"
 	}
-	if jobstate.Successes(j) == 0 && j.Status.Failed == 0 && !jobstate.AwaitsFinalizerRemoval(j) { // otherwise it may be between two pods
+	if workload.Successes(j) == 0 && j.Status.Failed == 0 && !workload.AwaitsFinalizerRemoval(j) { // otherwise it may be between two pods
 		b.Lasts = h.Held
 	}
 	return b

@@ -12,12 +12,10 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
-	"github.com/distlock-dev/distlock/internal/jobstate"
-	"github.com/distlock-dev/distlock/internal/podspec"
-	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // This file puts protocol.StartFacts.Forecast into words. It has no rule of its own about who is stuck.
@@ -43,16 +41,16 @@ type Forecast struct {
 
 // Forecast says what happens to the Job as things are, and what a waiter or a correction would change.
 func (s Start) Forecast(now time.Time) Forecast {
-	if state := jobstate.Of(s.Job); !state.Started || !state.CanStart() {
+	if state := workload.StateOf(s.Job); !state.Started || !state.CanStart() {
 		return Forecast{}
 	}
-	pods := podstart.OfJob(s.Job, s.Pods, podstart.Watched{Now: now, Since: now})
-	outdated := s.CronJob != nil && podspec.MayBeOutdated(s.Job, s.CronJob) && podspec.IsOutdated(s.Job, s.CronJob)
+	pods := workload.StartOf(s.Job, s.Pods, workload.WatchedStart{Now: now, Since: now})
+	outdated := s.CronJob != nil && workload.MayBeOutdated(s.Job, s.CronJob) && workload.IsOutdated(s.Job, s.CronJob)
 	actual := s.firstVerdict(pods, now, outdated, false)
 	contended := s.firstVerdict(pods, now, outdated, true)
 	corrected := s.firstVerdict(pods, now, true, false)
 
-	deadline := podstart.LimitsOf(s.Job, make([]v1alpha1.DistLockSpec, 1)).ActiveDeadline
+	deadline := workload.StartLimitsOf(s.Job, make([]v1alpha1.DistLockSpec, 1)).ActiveDeadline
 	end := s.Job.Status.StartTime.Add(deadline)
 	if deadline > 0 && end.After(now) && end.Before(cmp.Or(contended.At, corrected.At)) {
 		return Forecast{Text: "Kubernetes fails this Job at " + TimeText(end) + ", because of its activeDeadlineSeconds."}
@@ -90,7 +88,7 @@ func (s Start) firstVerdict(pods protocol.StartingPods, now time.Time, outdated,
 			Scheduled: request.IsScheduledRun(s.Job),
 			CronJob:   &protocol.CronJobChange{PodSpec: outdated},
 			Holder: &protocol.StartingHolder{
-				StartLimits:  podstart.LimitsOf(s.Job, slices.Concat(specs[i:], specs[:i])),
+				StartLimits:  workload.StartLimitsOf(s.Job, slices.Concat(specs[i:], specs[:i])),
 				BlocksWaiter: assumeWaiter || blocksStoredWaiter(l),
 				Held:         now.Sub(h.AcquireTime.Time),
 				Now:          now,

@@ -6,9 +6,12 @@ import (
 	"strings"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // The runs of a v1alpha1.PastRuns are evenly spaced unless it is merged. One entry therefore identifies each of any
@@ -118,4 +121,31 @@ func RunNamed(holder string) (cronJob string, scheduled time.Time) {
 		return "", time.Time{}
 	}
 	return cronJob, time.Unix(minutes*60, 0)
+}
+
+// FinishedLongBefore returns when a Job finished, if that was at least Grace before t, and otherwise nil.
+func FinishedLongBefore(j *batchv1.Job, t time.Time) *metav1.Time {
+	if c := workload.FinalCondition(j); c != nil && t.Sub(c.LastTransitionTime.Time) >= Grace {
+		return &c.LastTransitionTime
+	}
+	return nil
+}
+
+// PastRunOf returns the record of a scheduled run, as far as its Job shows it.
+func PastRunOf(j *batchv1.Job, lockNamespace string) v1alpha1.PastRuns {
+	at := metav1.NewTime(request.ScheduledTime(j).Truncate(time.Minute)) // as in its name; an @every schedule has seconds
+	run := v1alpha1.PastRuns{CronJob: workload.CronJobName(j, lockNamespace), Outcome: workload.OutcomeOf(j), Runs: 1, First: at, Last: at}
+	if run.Outcome == v1alpha1.OutcomeFailed {
+		run.Reason = workload.Decision(j).Reason
+	}
+	switch {
+	case j.Namespace != lockNamespace: // the message can describe the pod spec
+	case run.Outcome == v1alpha1.OutcomeOutdated:
+		run.Detail = workload.Decision(j).Message
+	case run.Outcome == v1alpha1.OutcomeTimedOut:
+		run.Detail = workload.YieldCause(j)
+	case run.Reason == v1alpha1.ReasonMaxHoldExceeded:
+		run.Detail = workload.FailedAtYieldCause(j)
+	}
+	return run
 }

@@ -11,11 +11,10 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Problem is something that needs attention.
@@ -93,7 +92,7 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 	}
 	var running []string
 	for _, j := range u.Unguarded {
-		if IsActive(j) && !IsWaiting(j) {
+		if workload.IsActive(j) && !workload.IsWaiting(j) {
 			running = append(running, u.ObjectName("Job", j))
 		}
 	}
@@ -127,7 +126,7 @@ func (u *Usage) rejectedRequests() (found []Problem) {
 		names[p] = append(names[p], name)
 	}
 	for _, c := range u.CronJobs {
-		if r := protocol.JobRequest(situation.State.Spec, jobspec.RunOf(c)); r.Invalid == nil { // the gate normalizes the spelling of each Job
+		if r := protocol.JobRequest(situation.State.Spec, workload.RequestOfRuns(c)); r.Invalid == nil { // the gate normalizes the spelling of each Job
 			add(r, u.ObjectName("CronJob", c))
 		}
 	}
@@ -176,7 +175,7 @@ func (u *Usage) missingLock(now time.Time) []Problem {
 		return nil
 	}
 	advice := u.Missing + "."
-	if slices.ContainsFunc(u.Jobs, IsWaiting) {
+	if slices.ContainsFunc(u.Jobs, workload.IsWaiting) {
 		advice += " " + remedy.RecreateJob.Text()
 	}
 	return []Problem{{LockNotFound, fmt.Sprintf("DistLock %s does not exist, but is requested by %s", u.Key, Summarize(users)), advice}}
@@ -269,7 +268,7 @@ func (u *Usage) Overdue(now time.Time) string {
 	}
 	for _, h := range u.Lock.Status.Holders {
 		expired := h.ExpiryTime != nil && late(h.ExpiryTime.Add(protocol.Lease(h)))
-		if expired && slices.ContainsFunc(u.Jobs, IsWaiting) { // a waiting client ends the hold itself
+		if expired && slices.ContainsFunc(u.Jobs, workload.IsWaiting) { // a waiting client ends the hold itself
 			return "the lease of " + u.Name(h.Owner, h.Ref) + " has expired, but its hold has not ended"
 		}
 	}
@@ -286,11 +285,11 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 	r := protocol.JobRequest(s.Spec, j)
 	h, holds := s.Hold(r.Owner)
 	switch {
-	case holds && jobstate.Outcome(j) != nil && late(jobstate.Outcome(j).LastTransitionTime.Time) && (s.Spec.Hub == nil || r.Once == ""):
+	case holds && workload.FinalCondition(j) != nil && late(workload.FinalCondition(j).LastTransitionTime.Time) && (s.Spec.Hub == nil || r.Once == ""):
 		return "has finished but still holds the lock"
-	case h.RevokeTime != nil && late(h.RevokeTime.Add(jobstate.TimeToStop(&j.Spec.Template.Spec))) && IsActive(j) && !IsWaiting(j) && !jobstate.Of(j).Decided:
+	case h.RevokeTime != nil && late(h.RevokeTime.Add(workload.TimeToStop(&j.Spec.Template.Spec))) && workload.IsActive(j) && !workload.IsWaiting(j) && !workload.StateOf(j).Decided:
 		return "was revoked but has not been stopped"
-	case !IsWaiting(j) || r.MultiLock || jobstate.Of(j).Decided:
+	case !workload.IsWaiting(j) || r.MultiLock || workload.StateOf(j).Decided:
 		return ""
 	case !holds && late(r.Since) && u.belongsInStoredQueue(r):
 		return "has not been queued"

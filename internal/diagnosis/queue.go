@@ -1,10 +1,10 @@
 package diagnosis
 
 import (
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Waiter is a waiting request. Since is zero if its Job or claim was not read.
@@ -60,7 +60,7 @@ func (u *Usage) requests() (all []protocol.Request) {
 		}
 	}
 	for _, j := range u.Jobs {
-		if IsWaiting(j) && !jobstate.Of(j).Decided {
+		if workload.IsWaiting(j) && !workload.StateOf(j).Decided {
 			r := protocol.JobRequest(spec, j)
 			r.Move = protocol.Move{To: movedTo[protocol.CronJobKey(j)], Created: j.CreationTimestamp.Unix()}
 			all = append(all, r)

@@ -5,49 +5,24 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
-
-// RunsOf returns the scheduled and manual runs of a CronJob among some Jobs, oldest first.
-func RunsOf(cron *batchv1.CronJob, jobs []*batchv1.Job) (runs []*batchv1.Job) {
-	for _, j := range jobs {
-		if metav1.IsControlledBy(j, cron) {
-			runs = append(runs, j)
-		}
-	}
-	slices.SortStableFunc(runs, func(a, b *batchv1.Job) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
-	return runs
-}
 
 // RunsWithoutLock returns the existing runs of a CronJob that do not request the lock because the CronJob did not, oldest
 // first.
 func (u *Usage) RunsWithoutLock(cron *batchv1.CronJob) []*batchv1.Job {
-	return slices.DeleteFunc(RunsOf(cron, u.runs), func(j *batchv1.Job) bool {
+	return slices.DeleteFunc(workload.RunsOf(cron, u.runs), func(j *batchv1.Job) bool {
 		choseOtherLock := j.Annotations["gate.distlock.dev/replaced-lock"] != ""
-		return choseOtherLock || slices.Contains(LocksNamedBy(j), u.Key)
+		return choseOtherLock || slices.Contains(workload.LocksNamedBy(j), u.Key)
 	})
-}
-
-// CronJobName returns the name of a Job's CronJob as in v1alpha1.SkippedRuns, or "".
-func CronJobName(j *batchv1.Job, lockNamespace string) string {
-	switch owner := request.CronJobOf(j); {
-	case owner == nil:
-		return ""
-	case j.Namespace != lockNamespace:
-		return j.Namespace + "/" + owner.Name
-	default:
-		return owner.Name
-	}
 }
 
 // Backlog returns the unfinished runs of a CronJob that request the lock. Holders come last, so that deleting the runs
@@ -56,7 +31,7 @@ func (u *Usage) Backlog(cronJob string) []*batchv1.Job {
 	var waiters, holders []*batchv1.Job
 	for _, j := range u.Jobs {
 		switch {
-		case !IsActive(j) || request.CronJobOf(j) == nil || CronJobName(j, u.Key.Namespace) != cronJob:
+		case !workload.IsActive(j) || request.CronJobOf(j) == nil || workload.CronJobName(j, u.Key.Namespace) != cronJob:
 		case u.isHolder(j):
 			holders = append(holders, j)
 		default:
@@ -76,7 +51,7 @@ func (u *Usage) isHolder(j *batchv1.Job) bool {
 func (u *Usage) activeRunsWithoutLock() (found []Problem) {
 	for _, cron := range u.CronJobs {
 		for _, j := range u.RunsWithoutLock(cron) {
-			if IsActive(j) {
+			if workload.IsActive(j) {
 				found = append(found, u.runWithoutLock(cron, j))
 			}
 		}
@@ -85,30 +60,14 @@ func (u *Usage) activeRunsWithoutLock() (found []Problem) {
 }
 
 func (u *Usage) runWithoutLock(cron *batchv1.CronJob, j *batchv1.Job) Problem {
-	if others := LocksNamedBy(j); len(others) > 0 && IsWaiting(j) {
+	if others := workload.LocksNamedBy(j); len(others) > 0 && workload.IsWaiting(j) {
 		other := others[0]
 		message := fmt.Sprintf("%s requests DistLock %s, but some of its runs wait for DistLock %s instead", u.ObjectName("CronJob", cron), u.Key, other)
-		return Problem{RunWithoutLock, message, remedy.DeleteBacklogAtOtherLock.Text(other.Namespace, other.Name, CronJobName(j, other.Namespace))}
+		return Problem{RunWithoutLock, message, remedy.DeleteBacklogAtOtherLock.Text(other.Namespace, other.Name, workload.CronJobName(j, other.Namespace))}
 	}
 	message := fmt.Sprintf("%s does not request DistLock %s as %s does, so it can overlap the lock's holders",
 		u.ObjectName("Job", j), u.Key, u.ObjectName("CronJob", cron))
 	return Problem{RunWithoutLock, message, remedy.DeleteRunWithoutLock.Text(j.Namespace, j.Name)}
-}
-
-// ExceededMaxHold reports whether a hold was revoked when it had reached spec.maxHoldSeconds. Its two times can come
-// from different clocks, so it is not exact.
-func ExceededMaxHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold) bool {
-	if spec.MaxHoldSeconds == nil || h.RevokeTime == nil || protocol.IsPauseHold(h) {
-		return false
-	}
-	limit := time.Duration(*spec.MaxHoldSeconds) * time.Second
-	tolerance := min(2*time.Second, limit/2)
-	return h.RevokeTime.Sub(h.AcquireTime.Time) >= limit-tolerance
-}
-
-// MaxHoldMark returns the value of v1alpha1.MaxHoldAnnotation for a lock's current limit.
-func MaxHoldMark(l *v1alpha1.DistLock) string {
-	return fmt.Sprintf("%s=%d", l.Name, ptr.Deref(l.Spec.MaxHoldSeconds, 0))
 }
 
 // restartedJobs reports the unfinished Jobs that the lock's current limit has stopped before.
@@ -116,7 +75,7 @@ func (u *Usage) restartedJobs() []Problem {
 	var names []string
 	for _, j := range u.Jobs {
 		restored := request.FromJob(j).RevokedToken == 0
-		if IsActive(j) && !restored && j.Annotations[v1alpha1.MaxHoldAnnotation] == MaxHoldMark(u.Lock) {
+		if workload.IsActive(j) && !restored && j.Annotations[v1alpha1.MaxHoldAnnotation] == protocol.MaxHoldMark(u.Lock) {
 			names = append(names, u.ObjectName("Job", j))
 		}
 	}
@@ -133,7 +92,7 @@ func (u *Usage) yieldedJobs() []Problem {
 	var names []string
 	var first *batchv1.Job
 	for _, j := range u.Jobs {
-		if IsWaiting(j) && jobstate.Of(j).WasGranted && request.FromJob(j).HasYielded() {
+		if workload.IsWaiting(j) && workload.StateOf(j).WasGranted && request.FromJob(j).HasYielded() {
 			names = append(names, u.ObjectName("Job", j))
 			first = cmp.Or(first, j)
 		}
@@ -149,7 +108,7 @@ func (u *Usage) yieldedJobs() []Problem {
 func (u *Usage) Warnings() (found []Problem) {
 	for _, j := range u.Jobs {
 		slots := j.Spec.Template.Annotations[v1alpha1.SlotAnnotation]
-		running := IsActive(j) && !IsWaiting(j)
+		running := workload.IsActive(j) && !workload.IsWaiting(j)
 		hasSlots := u.Lock != nil && (len(u.Lock.Spec.Slots) > 0 || u.Lock.Spec.Hub != nil)
 		if running && hasSlots {
 			found = append(found, SharedSlots(j, slots)...)
@@ -175,12 +134,12 @@ func SharedSlots(j *batchv1.Job, slots string) []Problem {
 
 // failedRun reports a CronJob whose last finished run was ended by a time limit.
 func (u *Usage) failedRun(cron *batchv1.CronJob) []Problem {
-	finished := slices.DeleteFunc(RunsOf(cron, u.Jobs), func(j *batchv1.Job) bool { return jobstate.Outcome(j) == nil })
+	finished := slices.DeleteFunc(workload.RunsOf(cron, u.Jobs), func(j *batchv1.Job) bool { return workload.FinalCondition(j) == nil })
 	if len(finished) == 0 || ptr.Deref(cron.Spec.Suspend, false) {
 		return nil
 	}
 	last := finished[len(finished)-1]
-	outcome := jobstate.Outcome(last)
+	outcome := workload.FinalCondition(last)
 	limit := map[string]string{
 		v1alpha1.ReasonWaitTimeout:     "the CronJob's " + v1alpha1.WaitTimeoutAnnotation,
 		v1alpha1.ReasonMaxHoldExceeded: "that limit of the lock",

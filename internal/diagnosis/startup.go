@@ -3,22 +3,14 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
-
-// ReadyCondition returns a pod's Ready condition, or the zero value.
-func ReadyCondition(pod *corev1.Pod) corev1.PodCondition {
-	if i := slices.IndexFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady }); i >= 0 {
-		return pod.Status.Conditions[i]
-	}
-	return corev1.PodCondition{}
-}
 
 // IsStartup reports whether a hold belongs to a startup claim that was read.
 func (u *Usage) IsStartup(h v1alpha1.Hold) bool {
@@ -32,7 +24,7 @@ func (u *Usage) IsStartup(h v1alpha1.Hold) bool {
 // awaitingReady diagnoses the hold of a startup claim whose pod was read.
 func (h Holder) awaitingReady() Blocker {
 	pod := &h.Pods[0]
-	ready := ReadyCondition(pod)
+	ready := workload.ReadyCondition(pod)
 	b := Blocker{Reason: ForHolder, Lasts: h.Held, Remedy: remedy.CheckStartingPod.Text(pod.Namespace, pod.Name)}
 	switch {
 	case pod.DeletionTimestamp != nil:
@@ -40,10 +32,10 @@ func (h Holder) awaitingReady() Blocker {
 		b.Remedy = remedy.CheckTerminatingPod.Text(pod.Namespace, pod.Name)
 	case ready.Status == corev1.ConditionTrue:
 		b.Detail = fmt.Sprintf("its pod %s is Ready, but its init container has not reported this hold, or the controller has yet to release it", pod.Name)
-	case PodProblem(pod) != "":
+	case workload.PodProblem(pod) != "":
 		b.Reason = ForStart
 		b.Remedy = remedy.DeleteFailedPod.Text(pod.Namespace, pod.Name)
-		b.Detail = fmt.Sprintf("its pod %s is not Ready: %s", pod.Name, PodProblem(pod))
+		b.Detail = fmt.Sprintf("its pod %s is not Ready: %s", pod.Name, workload.PodProblem(pod))
 	default:
 		b.Detail = fmt.Sprintf("its pod %s is not Ready: %.300s", pod.Name, cmp.Or(ready.Message, "its kubelet reports no reason"))
 	}

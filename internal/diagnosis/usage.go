@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -18,7 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Snapshot is what was read from the cluster. Any part can be incomplete.
@@ -83,37 +82,11 @@ func (all Usages) Of(l *v1alpha1.DistLock) *Usage {
 	return &u
 }
 
-// LockNamedBy returns the lock that a Job or CronJob requests, or "".
-func LockNamedBy(o metav1.Object) string {
-	switch o := o.(type) {
-	case *batchv1.CronJob:
-		return request.LockOf(jobspec.RunOf(o))
-	case *batchv1.Job:
-		return request.LockOf(jobspec.WithInheritedRequest(o))
-	}
-	return request.LockOf(o)
-}
-
-// LocksNamedBy returns the locks that a Job or CronJob requests.
-func LocksNamedBy(o metav1.Object) []types.NamespacedName {
-	return lockKeys(LockNamedBy(o), o.GetNamespace())
-}
-
-func lockKeys(locks, from string) (keys []types.NamespacedName) {
-	for _, requested := range protocol.LockNames(locks) {
-		namespace, name := protocol.SplitLock(strings.TrimSpace(requested), from)
-		if name != "" {
-			keys = append(keys, types.NamespacedName{Namespace: namespace, Name: name})
-		}
-	}
-	return keys
-}
-
 // For returns the usage without the requests that can't delay a Job or CronJob. It keeps the workload, its runs, the
 // holders and the pauses.
-func (u *Usage) For(workload metav1.Object) *Usage {
+func (u *Usage) For(object metav1.Object) *Usage {
 	isOwn := func(o metav1.Object) bool {
-		return o.GetUID() == workload.GetUID() || metav1.IsControlledBy(o, workload)
+		return o.GetUID() == object.GetUID() || metav1.IsControlledBy(o, object)
 	}
 	isOtherJob := func(j *batchv1.Job) bool { return !isOwn(j) && !u.isHolder(j) }
 	part := *u
@@ -128,7 +101,7 @@ func (u *Usage) For(workload metav1.Object) *Usage {
 func (s *Snapshot) Usages() Usages {
 	all, pods := Usages{}, s.podsByJob()
 	each := func(locks, from string, add func(*Usage)) {
-		for _, key := range lockKeys(locks, from) {
+		for _, key := range protocol.LockKeys(locks, from) {
 			if all[key] == nil {
 				all[key] = &Usage{Key: key, MissesJobs: s.MissesJobs, pods: pods, runs: s.Runs}
 			}
@@ -139,10 +112,10 @@ func (s *Snapshot) Usages() Usages {
 		each(l.Name, l.Namespace, func(u *Usage) { u.Lock = l })
 	}
 	for _, j := range s.Jobs {
-		each(LockNamedBy(j), j.Namespace, func(u *Usage) { u.addJob(j) })
+		each(workload.LockNamedBy(j), j.Namespace, func(u *Usage) { u.addJob(j) })
 	}
 	for _, c := range s.CronJobs {
-		each(LockNamedBy(c), c.Namespace, func(u *Usage) { u.CronJobs = append(u.CronJobs, c) })
+		each(workload.LockNamedBy(c), c.Namespace, func(u *Usage) { u.CronJobs = append(u.CronJobs, c) })
 	}
 	for _, c := range s.Claims {
 		each(c.Spec.LockName, c.Namespace, func(u *Usage) { u.addClaim(c) })
@@ -158,7 +131,7 @@ func (s *Snapshot) podsByJob() map[types.UID][]corev1.Pod {
 	}
 	pods := map[types.UID][]corev1.Pod{}
 	for _, p := range s.Pods {
-		if job := types.UID(p.Labels[batchv1.ControllerUidLabel]); p.Status.Phase != corev1.PodSucceeded && p.Status.Phase != corev1.PodFailed {
+		if job := types.UID(p.Labels[batchv1.ControllerUidLabel]); !workload.IsTerminal(p) {
 			pods[job] = append(pods[job], *p)
 		}
 	}
@@ -166,7 +139,7 @@ func (s *Snapshot) podsByJob() map[types.UID][]corev1.Pod {
 }
 
 func (u *Usage) addJob(j *batchv1.Job) {
-	if IsUnguarded(j) {
+	if workload.IsUnguarded(j) {
 		u.Unguarded = append(u.Unguarded, j)
 	} else {
 		u.Jobs = append(u.Jobs, j)

@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // WaitReason is a Wait as it is stored in v1alpha1.WaitingAnnotation, and in the condition of a claim that its hub
@@ -72,7 +73,7 @@ func (u *Usage) reported(j *batchv1.Job) Wait {
 	namespace, name := protocol.SplitLock(reason.Lock, j.Namespace)
 	isLocal := u.Lock != nil && u.Lock.Spec.Hub == nil
 	switch {
-	case !IsWaiting(j), namespace != u.Key.Namespace, name != u.Key.Name:
+	case !workload.IsWaiting(j), namespace != u.Key.Namespace, name != u.Key.Name:
 		return Wait{}
 	case reason.Cause.IsHubProblem() && isLocal: // the reason is stale, or the Job's author wrote it
 		return Wait{}
@@ -99,7 +100,7 @@ func (u *Usage) PlaceOf(j *batchv1.Job) Place {
 	r := protocol.JobRequest(s.State.Spec, j)
 	_, holds := s.State.Hold(r.Owner)
 	switch {
-	case holds && r.MultiLock && IsWaiting(j):
+	case holds && r.MultiLock && workload.IsWaiting(j):
 		return Place{Wait: Wait{Cause: CauseGranted, Text: "the Job has reserved it, and is waiting for its other locks"}}
 	case holds:
 		return Place{Wait: Wait{Cause: CauseGranted, Text: "the Job holds it"}}

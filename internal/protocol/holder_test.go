@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // A hold ends without a pod check only if its Job never started. It ends without a grace period only if no pod creation
@@ -28,7 +28,7 @@ func TestEvaluateJobHold_RequiresEvidenceAboutPods(t *testing.T) {
 		for condition, present := range map[batchv1.JobConditionType]bool{batchv1.JobSuspended: acknowledged, batchv1.JobFailed: final, batchv1.JobFailureTarget: decided} {
 			job.Status.Conditions = append(job.Status.Conditions, batchv1.JobCondition{Type: condition, Status: valueIf(present, corev1.ConditionTrue)})
 		}
-		j := jobstate.Of(job)
+		j := workload.StateOf(job)
 		j.Lock, j.Once, j.Token, j.RevokedToken = valueIf(multiLock, "a,b"), valueIf(workIsDone, "w"), valueIf(resumed, "1"), valueIf(withdrawn, int64(1))
 		j.Counting = uncounted && !j.Decided
 		h := v1alpha1.Hold{FencingToken: 1, RevokeTime: valueIf(revoked, &metav1.MicroTime{})}

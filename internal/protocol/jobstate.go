@@ -7,7 +7,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// JobState is what DistLock may conclude about a Job. Package jobstate derives it, and docs/development/design.md
+// JobState is what DistLock may conclude about a Job. Package workload derives it, and docs/development/design.md
 // has a diagram.
 type JobState struct {
 	Pods PodOutlook

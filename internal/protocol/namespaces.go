@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
@@ -46,4 +48,16 @@ func RefsIn(status v1alpha1.DistLockStatus) []*v1alpha1.ObjectRef {
 		refs = append(refs, w.Ref)
 	}
 	return slices.DeleteFunc(refs, func(ref *v1alpha1.ObjectRef) bool { return ref == nil })
+}
+
+// LockKeys returns the locks in a comma-separated list that a request in the namespace from names. It ignores white
+// space and empty names.
+func LockKeys(locks, from string) (keys []types.NamespacedName) {
+	for _, requested := range LockNames(locks) {
+		namespace, name := SplitLock(strings.TrimSpace(requested), from)
+		if name != "" {
+			keys = append(keys, types.NamespacedName{Namespace: namespace, Name: name})
+		}
+	}
+	return keys
 }

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"fmt"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -52,4 +53,24 @@ func (s State) FailReason(h v1alpha1.Hold) string {
 		}
 	}
 	return ""
+}
+
+// ExceededMaxHold reports whether a hold was revoked when it had reached spec.maxHoldSeconds. Its two times can come
+// from different clocks, so it is not exact.
+func ExceededMaxHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold) bool {
+	if spec.MaxHoldSeconds == nil || h.RevokeTime == nil || IsPauseHold(h) {
+		return false
+	}
+	limit := time.Duration(*spec.MaxHoldSeconds) * time.Second
+	tolerance := min(2*time.Second, limit/2)
+	return h.RevokeTime.Sub(h.AcquireTime.Time) >= limit-tolerance
+}
+
+// MaxHoldMark returns the value of v1alpha1.MaxHoldAnnotation for a lock's current limit.
+func MaxHoldMark(l *v1alpha1.DistLock) string {
+	var seconds int32
+	if l.Spec.MaxHoldSeconds != nil {
+		seconds = *l.Spec.MaxHoldSeconds
+	}
+	return fmt.Sprintf("%s=%d", l.Name, seconds)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/internal/request"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // needsReadmission reports whether admission would change or reject a stored CronJob. That includes a CronJob with a
@@ -28,20 +28,20 @@ func needsReadmission(cron *batchv1.CronJob) bool {
 		return slices.ContainsFunc(v1alpha1.RequestAnnotations, func(key string) bool { return metav1.HasAnnotation(m, key) })
 	}
 	requestsTwice := hasRequest(cron.ObjectMeta) && hasRequest(cron.Spec.JobTemplate.ObjectMeta)
-	replacesLockedRuns := request.LockOf(jobspec.RunOf(cron)) != "" && cron.Spec.ConcurrencyPolicy == batchv1.ReplaceConcurrent
+	replacesLockedRuns := request.LockOf(workload.RequestOfRuns(cron)) != "" && cron.Spec.ConcurrencyPolicy == batchv1.ReplaceConcurrent
 	return !hasCurrentCopy(cron) || requestsTwice || replacesLockedRuns
 }
 
 // hasCurrentCopy reports whether a CronJob's pod template has an exact copy of its request.
 func hasCurrentCopy(cron *batchv1.CronJob) bool {
-	return maps.Equal(jobspec.RunOf(cron).Annotations, jobspec.CopiedRequest(&cron.Spec.JobTemplate.Spec))
+	return maps.Equal(workload.RequestOfRuns(cron).Annotations, workload.CopiedRequest(&cron.Spec.JobTemplate.Spec))
 }
 
 // gatesScheduledRuns reports whether a CronJob's jobTemplate carries its request, in the Job's or the pod template's
 // metadata.
 func gatesScheduledRuns(cron *batchv1.CronJob) bool {
 	template := &batchv1.CronJob{Spec: cron.Spec}
-	return hasCurrentCopy(cron) || maps.Equal(jobspec.RunOf(cron).Annotations, jobspec.RunOf(template).Annotations)
+	return hasCurrentCopy(cron) || maps.Equal(workload.RequestOfRuns(cron).Annotations, workload.RequestOfRuns(template).Annotations)
 }
 
 // adoptCronJob sends an empty patch, so that admission processes the CronJob again. It returns the number of adopted
@@ -61,7 +61,7 @@ func (s *Scanner) adoptCronJob(ctx context.Context, cron *batchv1.CronJob) (foun
 		return 0, nil
 	case hasCurrentCopy(now) && !gatesScheduledRuns(cron):
 		s.Cluster.Events.Eventf(now, nil, corev1.EventTypeWarning, events.Adopted, "Gate",
-			"Adopted this CronJob, which was annotated while the gate was inactive; later runs acquire DistLock %s", request.LockOf(jobspec.RunOf(now)))
+			"Adopted this CronJob, which was annotated while the gate was inactive; later runs acquire DistLock %s", request.LockOf(workload.RequestOfRuns(now)))
 	}
 	return 1, nil
 }

@@ -23,12 +23,10 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/gate"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // +kubebuilder:rbac:groups=batch,resources=cronjobs,verbs=list;patch
@@ -92,7 +90,7 @@ func (s *Scanner) forEachObject(ctx context.Context, empty client.ObjectList, f 
 
 // adopted returns a copy of a Job with its request as the gate stores it and, if that is invalid, the reason.
 func adopted(ctx context.Context, job *batchv1.Job) *batchv1.Job {
-	job = jobspec.WithInheritedRequest(job).DeepCopy()
+	job = workload.WithInheritedRequest(job).DeepCopy()
 	// Older controllers misread other spellings of these two; see gate-jobs.yaml.
 	job.Annotations[v1alpha1.LockAnnotation] = request.LockOf(job)
 	if ptr.Deref(request.FromJob(job).Mode, "") == v1alpha1.Exclusive {
@@ -139,12 +137,12 @@ func (s *Scanner) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 			errs = append(errs, client.IgnoreNotFound(err))
 			return
 		}
-		job := jobspec.WithInheritedRequest(stored)
-		f := jobstate.Of(job)
+		job := workload.WithInheritedRequest(stored)
+		f := workload.StateOf(job)
 		if !f.IsActive() || f.Lock == "" || !mayBeUngated(job, cronJobs) {
 			return
 		}
-		if err := cmp.Or(request.ValidateLock(job), jobspec.ValidateControl(job)); err != nil {
+		if err := cmp.Or(request.ValidateLock(job), workload.ValidateControl(job)); err != nil {
 			s.warnNotAdopted(job, fmt.Errorf("%w. The Job runs without the lock. %s", err, remedy.ReplaceJob.Text(job.Namespace, job.Name)))
 			return
 		}
@@ -222,5 +220,5 @@ func (s *Scanner) warnNotAdopted(o client.Object, why error) {
 		return
 	}
 	s.Cluster.Events.Eventf(o, nil, corev1.EventTypeWarning, events.AdoptionFailed, "Gate",
-		"Requests DistLock %q, but could not be gated: %v", diagnosis.LockNamedBy(o), why)
+		"Requests DistLock %q, but could not be gated: %v", workload.LockNamedBy(o), why)
 }

@@ -25,9 +25,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // AddTo adds the controller to a manager that caches gated Jobs. It runs on the leader.
@@ -41,7 +41,7 @@ func AddTo(mgr ctrl.Manager, recorder clientevents.EventRecorder) error {
 // IsDue reports whether the Reconciler has to act on a Job: it has ended while suspended, or DistLock has failed it
 // without a failed pod.
 func IsDue(job *batchv1.Job) bool {
-	outcome := jobstate.Outcome(job)
+	outcome := workload.FinalCondition(job)
 	if outcome == nil || job.DeletionTimestamp != nil {
 		return false
 	}
@@ -86,7 +86,7 @@ func (f Reconciler) finish(ctx context.Context, job *batchv1.Job) error {
 	if alreadyDone {
 		countAsSucceeded(job)
 	}
-	if jobstate.Outcome(job).Type == batchv1.JobFailed {
+	if workload.FinalCondition(job).Type == batchv1.JobFailed {
 		job.Status.Failed = max(job.Status.Failed, 1)
 	}
 	if err := f.Client.Status().Patch(ctx, job, patch); apierrors.IsInvalid(err) { // a retry would fail too
@@ -101,7 +101,7 @@ func (f Reconciler) finish(ctx context.Context, job *batchv1.Job) error {
 	}
 	if alreadyDone { // the Job controller reports the reason of a failure, but not of a success
 		f.Events.Eventf(job, nil, corev1.EventTypeNormal, events.AlreadyDone, "Complete",
-			"Completed without running a pod: DistLock %s has already recorded the work %s", request.LockOf(job), jobstate.Of(job).Once)
+			"Completed without running a pod: DistLock %s has already recorded the work %s", request.LockOf(job), workload.StateOf(job).Once)
 	}
 	return nil
 }

@@ -19,10 +19,10 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Outcomes come from the watch on Jobs. It shows each end once, regardless of which writer caused it and whether that
@@ -51,7 +51,7 @@ type holdKey struct {
 // ExpectGiveUp notes why a waiting Job is about to be ended. The note has no effect unless the Job then ends that way. It
 // does not block.
 func (r *Recorder) ExpectGiveUp(lock *v1alpha1.DistLock, job types.UID, reason string, cause diagnosis.Cause) {
-	r.notes.Set(giveUpKey{lock.UID, job}, newGiveUp(lock, diagnosis.GiveUpOutcomes[reason], cause), noteTTL)
+	r.notes.Set(giveUpKey{lock.UID, job}, newGiveUp(lock, workload.GiveUpOutcomes[reason], cause), noteTTL)
 }
 
 func newGiveUp(lock *v1alpha1.DistLock, outcome v1alpha1.Outcome, cause diagnosis.Cause) giveUp {
@@ -93,20 +93,20 @@ func (r *Recorder) OnJobs() handler.EventHandler {
 	}
 }
 
-func hasEnded(job *batchv1.Job) bool { return !jobstate.Of(job).IsActive() }
+func hasEnded(job *batchv1.Job) bool { return !workload.StateOf(job).IsActive() }
 
 // observeJob handles a version of a Job. endedEarlier is true if this version can't be the one that ended it.
 func (r *Recorder) observeJob(ctx context.Context, job *batchv1.Job, endedEarlier bool) {
 	r.noteHoldOutcome(job)
 	if !endedEarlier && hasEnded(job) {
-		r.recordRun(ctx, job, diagnosis.OutcomeOf(job))
+		r.recordRun(ctx, job, workload.OutcomeOf(job))
 	}
 }
 
 // observeDeletion handles a Job that is gone before it was seen to finish. known is false if the watch has missed its
 // last versions.
 func (r *Recorder) observeDeletion(ctx context.Context, last *batchv1.Job, known bool) {
-	if !known && jobstate.Decision(last) == nil {
+	if !known && workload.Decision(last) == nil {
 		r.recordRun(ctx, last, v1alpha1.OutcomeUnknown)
 		return
 	}
@@ -118,7 +118,7 @@ func (r *Recorder) observeDeletion(ctx context.Context, last *batchv1.Job, known
 // noteHoldOutcome keeps the outcome of a Job's last hold until the end of that hold is written. Followers do so too,
 // because they may be the leader by then.
 func (r *Recorder) noteHoldOutcome(job *batchv1.Job) {
-	token, outcome := diagnosis.HoldOutcome(job)
+	token, outcome := workload.HoldOutcome(job)
 	if outcome == "" {
 		return
 	}
@@ -127,7 +127,7 @@ func (r *Recorder) noteHoldOutcome(job *batchv1.Job) {
 		if token > 0 {
 			r.notes.Set(holdKey{lock, holder, token}, outcome, noteTTL)
 		}
-		if diagnosis.OutcomeOf(job) == v1alpha1.OutcomeOutdated { // it can fail at a grant, whose token it does not record
+		if workload.OutcomeOf(job) == v1alpha1.OutcomeOutdated { // it can fail at a grant, whose token it does not record
 			r.notes.Set(holdKey{lock, holder, 0}, v1alpha1.OutcomeOutdated, noteTTL)
 		}
 	}
@@ -179,7 +179,7 @@ func (r *Recorder) describeRun(lock *v1alpha1.DistLock, job *batchv1.Job, outcom
 	run.Outcome = outcome
 	note := r.giveUpOf(lock, job)
 	isGone := outcome == v1alpha1.OutcomeDeleted || outcome == v1alpha1.OutcomeUnknown
-	if isGone && note.outcome != "" && !jobstate.Of(job).WasGranted {
+	if isGone && note.outcome != "" && !workload.StateOf(job).WasGranted {
 		run.Outcome = note.outcome
 	}
 	hasOnlyWaited := run.Outcome == v1alpha1.OutcomeTimedOut && run.Detail == "" // otherwise it has yielded
@@ -213,7 +213,7 @@ func (r *Recorder) giveUpOf(lock *v1alpha1.DistLock, job *batchv1.Job) giveUp {
 	switch {
 	case found:
 	case state.HasDone(req.Once), req.TryLock && state.MayTimeOut(req): // such a request never stays in the queue
-		note.outcome = diagnosis.GiveUpOutcomes[state.GiveUpReason(req)]
+		note.outcome = workload.GiveUpOutcomes[state.GiveUpReason(req)]
 	case req.Group != "", req.Once != "": // it may have been superseded, or the cached lock may lack its record
 		note.outcome = v1alpha1.OutcomeUnknown
 	}

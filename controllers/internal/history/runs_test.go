@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 func atMinute(n int) time.Time { return start.Add(time.Duration(n) * time.Minute) }
@@ -138,7 +139,7 @@ func TestRuns_CauseFromMessage(t *testing.T) {
 	} {
 		run := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace}}
 		run.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobFailed, Status: corev1.ConditionTrue, Reason: c.reason, Message: c.message}}
-		if got := r.describeRun(newLock(t).lock, run, diagnosis.OutcomeOf(run)).Detail; got != c.want {
+		if got := r.describeRun(newLock(t).lock, run, workload.OutcomeOf(run)).Detail; got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

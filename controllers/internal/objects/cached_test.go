@@ -17,10 +17,10 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // The caches keep only part of each object. These tests check that the controller derives the same facts from that
@@ -29,7 +29,7 @@ import (
 // A trimmed, cached object yields the same facts as the full object.
 func TestCache_TrimmedObjectIsEquivalent(t *testing.T) {
 	expectSameFacts(t, func(j *batchv1.Job) map[string]any {
-		f := jobstate.Of(j)
+		f := workload.StateOf(j)
 		says := map[string]any{
 			"asker":   objects.EntryOfJob(j),
 			"joined":  metrics.WaitsSince(j),
@@ -39,7 +39,7 @@ func TestCache_TrimmedObjectIsEquivalent(t *testing.T) {
 			"patch":   append(append(objects.TestUnchanged(j, true), objects.SetPodHold(j, "1", "red")...), objects.MarkPodsGated(j)),
 			"ref":     protocol.JobRef(j.Name, j.UID),
 			"mode":    ptr.Deref(j.Spec.CompletionMode, ""),
-			"stuck":   jobstate.AwaitsFinalizerRemoval(j),
+			"stuck":   workload.AwaitsFinalizerRemoval(j),
 			"gated":   j.Labels[v1alpha1.GatedLabel],
 		}
 		r := objects.Job{Job: j}.Request(v1alpha1.DistLockSpec{})
@@ -55,7 +55,7 @@ func TestCache_TrimmedObjectIsEquivalent(t *testing.T) {
 		return says
 	})
 	expectSameFacts(t, func(p *corev1.Pod) map[string]any {
-		return map[string]any{"ended": objects.IsTerminal(p), "lock": request.LockOf(p)}
+		return map[string]any{"ended": workload.IsTerminal(p), "lock": request.LockOf(p)}
 	})
 	expectSameFacts(t, func(c *v1alpha1.LockClaim) map[string]any {
 		return map[string]any{

@@ -6,20 +6,15 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
-	"github.com/distlock-dev/distlock/internal/podspec"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // LocksOfClaim returns the locks that a claim requests.
@@ -90,14 +85,14 @@ func LocksOf(o client.Object) []types.NamespacedName {
 // EntryOfJob returns a Job's entry for the queue.
 func EntryOfJob(job *batchv1.Job) queue.Entry {
 	r := request.FromJob(job)
-	record := protocol.JobRecord{}.Observe(jobstate.Of(job))
+	record := protocol.JobRecord{}.Observe(workload.StateOf(job))
 	return queue.Entry{
 		Kind: queue.Job, UID: job.UID, Name: job.Name, Version: VersionOf(job), Phase: phaseOf(record), Job: record,
 		Locks: multiLockNames(r.Lock), Namespace: foreignNamespace(job.Namespace, r.Lock),
 		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: r.InheritedOrder,
 		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r), ReservationDelay: protocol.ReservationDelay(r),
-		CronJob: shared(protocol.CronJobKey(job)), YieldedAt: protocol.YieldedAt(r), InBacklog: diagnosis.IsInBacklog(job),
-		PodSpec: shared(podspec.DigestOf(job)),
+		CronJob: shared(protocol.CronJobKey(job)), YieldedAt: protocol.YieldedAt(r), InBacklog: workload.IsInBacklog(job),
+		PodSpec: shared(workload.PodSpecDigest(job)),
 	}
 }
 
@@ -110,25 +105,4 @@ func deadlineOf(r request.Request) time.Time {
 		return r.WaitStart().Add(r.Timeout + time.Second) // the time of creation is truncated
 	}
 	return time.Time{}
-}
-
-// JobOfPod returns the Job that created a pod under a hold, if the pod may be running, and otherwise nil. The Job may
-// be gone.
-//
-// Only the Job controller can create a pod with a token, except for a virtual cluster's copies, which its Service owns.
-func JobOfPod(pod *corev1.Pod) *v1alpha1.ObjectRef {
-	owner := metav1.GetControllerOfNoCopy(pod)
-	name, uid := pod.Labels[batchv1.JobNameLabel], types.UID(pod.Labels[batchv1.ControllerUidLabel])
-	hasToken := pod.Annotations[v1alpha1.TokenAnnotation] != ""
-	isCopy := owner != nil && owner.Kind != "Job"
-	namesJob := uid != "" && len(validation.IsDNS1123Subdomain(name)) == 0
-	if !hasToken || isCopy || !namesJob || IsTerminal(pod) {
-		return nil
-	}
-	return protocol.RefFor(protocol.JobRef(name, uid), request.LockOf(pod), pod.Namespace)
-}
-
-// IsTerminal reports whether a pod has ended, according to its phase.
-func IsTerminal(pod *corev1.Pod) bool {
-	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
 }

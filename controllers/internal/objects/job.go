@@ -8,7 +8,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -17,11 +16,6 @@ import (
 // reads.
 func SameAnnotations(a, b *batchv1.Job) bool {
 	return !slices.ContainsFunc(jobAnnotations, func(key string) bool { return a.Annotations[key] != b.Annotations[key] })
-}
-
-// HasCondition reports whether this condition of a Job is true.
-func HasCondition(job *batchv1.Job, t batchv1.JobConditionType) bool {
-	return jobstate.Condition(job, t) != nil
 }
 
 // phaseOf returns the queue phase of a Job.

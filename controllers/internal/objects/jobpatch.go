@@ -11,8 +11,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // JobPatch is a JSON Patch (RFC 6902). Its tests replace a resourceVersion precondition, which would conflict with the
@@ -125,6 +125,6 @@ var pointerEscape = strings.NewReplacer("~", "~0", "/", "~1")
 
 // SameForPatch reports whether the tests of a patch give the same result for both Jobs.
 func SameForPatch(a, b *batchv1.Job) bool {
-	return jobstate.Of(a) == jobstate.Of(b) && (a.Status.StartTime == nil) == (b.Status.StartTime == nil) &&
+	return workload.StateOf(a) == workload.StateOf(b) && (a.Status.StartTime == nil) == (b.Status.StartTime == nil) &&
 		equality.Semantic.DeepEqual(a.Status.Conditions, b.Status.Conditions) && slices.Equal(TestUnchanged(a, true), TestUnchanged(b, true))
 }

@@ -7,9 +7,9 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Requester is the common interface of Jobs and LockClaims. Code that starts or stops one depends on its kind.
@@ -45,7 +45,7 @@ func (j Job) Locks() []types.NamespacedName { return LocksOf(j) }
 
 // AwaitsStart implements Requester.
 func (j Job) AwaitsStart() bool {
-	return jobstate.Of(j.Job).Pods == protocol.StoppedUntilResumed
+	return workload.StateOf(j.Job).Pods == protocol.StoppedUntilResumed
 }
 
 // Claim is the Requester for a LockClaim.

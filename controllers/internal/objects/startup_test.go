@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 func TestRevisionOf_Owners(t *testing.T) {
@@ -19,7 +19,7 @@ func TestRevisionOf_Owners(t *testing.T) {
 		{"DaemonSet", "agent", "controller-revision-hash", "agent"},
 		{"DaemonSet", "agent", "app", ""},
 	} {
-		got := objects.RevisionOf(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{
+		got := workload.RevisionOf(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{
 			Labels:          map[string]string{c.label: "abc"},
 			OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: c.kind, Name: c.name, Controller: new(true)}},
 		}})
@@ -46,7 +46,7 @@ func TestUnprobedApplication_Sidecars(t *testing.T) {
 	} {
 		pod := &corev1.Pod{Spec: corev1.PodSpec{Containers: c.containers}}
 		pod.Annotations = map[string]string{"kubectl.kubernetes.io/default-container": c.annotated}
-		if got := objects.UnprobedApplication(pod); got != c.want {
+		if got := workload.UnprobedApplication(pod); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -59,7 +59,7 @@ func TestStartupPodOf_StaleFailure(t *testing.T) {
 		ContainerStatuses:     []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}}},
 	}}
 	for run, want := range map[string]bool{"first": true, "second": false} {
-		if got := objects.StartupPodOf(pod, run).CrashLooping; got != want {
+		if got := workload.StartupPodOf(pod, run).CrashLooping; got != want {
 			t.Errorf("the %s start has failed: %t", run, got)
 		}
 	}

@@ -17,12 +17,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
-	"github.com/distlock-dev/distlock/internal/podspec"
-	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // The maximum sizes of cached objects, in bytes of JSON, without escaping. A lock's status is kept
@@ -112,7 +109,7 @@ func (s *stripper) job(job *batchv1.Job) {
 		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions, CompletionMode: job.Spec.CompletionMode,
 		BackoffLimit: job.Spec.BackoffLimit, ActiveDeadlineSeconds: job.Spec.ActiveDeadlineSeconds,
 		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{
-			Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations), ResourceVersion: shared(podspec.DigestOf(job)),
+			Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations), ResourceVersion: shared(workload.PodSpecDigest(job)),
 		}},
 	}
 	if s.keepValues {
@@ -120,7 +117,7 @@ func (s *stripper) job(job *batchv1.Job) {
 		return
 	}
 	status := &job.Status
-	if jobstate.AwaitsFinalizerRemoval(job) {
+	if workload.AwaitsFinalizerRemoval(job) {
 		s.trimUncountedPods(status)
 	} else {
 		status.UncountedTerminatedPods = nil
@@ -155,7 +152,7 @@ func (s *stripper) trimUncountedPods(status *batchv1.JobStatus) {
 
 // decisiveConditions returns the conditions that a verdict depends on, in their order.
 func decisiveConditions(job *batchv1.Job) (kept []batchv1.JobCondition) {
-	decisive := []*batchv1.JobCondition{jobstate.Decision(job), jobstate.Outcome(job), jobstate.Condition(job, batchv1.JobSuspended)}
+	decisive := []*batchv1.JobCondition{workload.Decision(job), workload.FinalCondition(job), workload.Condition(job, batchv1.JobSuspended)}
 	for i := range job.Status.Conditions {
 		if c := &job.Status.Conditions[i]; slices.Contains(decisive, c) {
 			kept = append(kept, *c)
@@ -166,13 +163,13 @@ func decisiveConditions(job *batchv1.Job) (kept []batchv1.JobCondition) {
 
 func (s *stripper) pod(pod *corev1.Pod) {
 	pod.Spec = corev1.PodSpec{}
-	blocked := podstart.BlockedContainer(pod)
-	pod.Status = corev1.PodStatus{Phase: shared(corev1.PodPhase(s.text(string(pod.Status.Phase), maxUID))), Reason: s.text(diagnosis.PodProblem(pod), maxText)}
-	if blocked != nil && !IsTerminal(pod) {
+	blocked := workload.BlockedContainer(pod)
+	pod.Status = corev1.PodStatus{Phase: shared(corev1.PodPhase(s.text(string(pod.Status.Phase), maxUID))), Reason: s.text(workload.PodProblem(pod), maxText)}
+	if blocked != nil && !workload.IsTerminal(pod) {
 		waiting := &corev1.ContainerStateWaiting{Reason: shared(blocked.Reason), Message: (&stripper{}).text(blocked.Message, maxText)}
 		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: waiting}}}
 	}
-	job := JobOfPod(pod)
+	job := workload.JobOfPod(pod)
 	pod.ObjectMeta = s.metadata(pod, templateAnnotations)
 	if job != nil {
 		pod.Labels = labels.Merge(pod.Labels, labels.Set{batchv1.JobNameLabel: job.Name, batchv1.ControllerUidLabel: string(job.UID)})

@@ -40,9 +40,9 @@ type Entry struct {
 	CronJob   string
 	YieldedAt int64
 	movedTo   int64
-	// PodSpec is the podspec.DigestOf a Job.
+	// PodSpec is the workload.PodSpecDigest a Job.
 	PodSpec string
-	// InBacklog is diagnosis.IsInBacklog.
+	// InBacklog is workload.IsInBacklog.
 	InBacklog bool
 	// Leased is true for a claim with a lease, whose client watches the lock.
 	Leased bool

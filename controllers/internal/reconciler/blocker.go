@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // StuckIndex indexes the cached pods that can't run by the UID of their Job.
@@ -27,7 +28,7 @@ const StuckIndex = "distlock-stuck"
 
 // StuckPodOf computes the keys of StuckIndex.
 func StuckPodOf(o client.Object) []string {
-	if owner := metav1.GetControllerOfNoCopy(o); owner != nil && diagnosis.PodProblem(o.(*corev1.Pod)) != "" {
+	if owner := metav1.GetControllerOfNoCopy(o); owner != nil && workload.PodProblem(o.(*corev1.Pod)) != "" {
 		return []string{string(owner.UID)}
 	}
 	return nil

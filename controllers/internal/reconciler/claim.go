@@ -204,7 +204,7 @@ func waitingCondition(d *decision, req protocol.Request, c *v1alpha1.LockClaim, 
 		message = allLocks + "; " + d.Key.Name + ": " + wait.Text
 	case req.MultiLock && wait.Cause != diagnosis.CauseDeferred:
 		message = allLocks
-	case wait.Cause == diagnosis.CauseRejected:
+	case d.State.ExceedsCapacity(req.Waiter):
 		return v1alpha1.ReasonTooManyPermits, message
 	case wait.Cause == diagnosis.CauseHubRejected:
 		message = diagnosis.WaitReason{Cause: wait.Cause, Lock: c.Spec.LockName, Message: wait.Text}.String()

@@ -21,7 +21,7 @@ import (
 type endedStartup struct {
 	*v1alpha1.LockClaim
 	why      protocol.StartupEnd
-	unprobed string // see objects.UnprobedApplication
+	unprobed string // see workload.UnprobedApplication
 }
 
 // startupKey identifies the watch on the pod of a startup claim. Each run of the init container gets a new one.

@@ -21,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // addTimedOut adds the requests whose wait has timed out, regardless of their position. Creation times come from the
@@ -114,7 +115,7 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 	} else {
 		timeout := job.Annotations[v1alpha1.WaitTimeoutAnnotation]
 		message := giveUpMessage(d, req, reason, request.LockOf(job), timeout)
-		if cause := diagnosis.YieldCause(job); cause != "" && reason == v1alpha1.ReasonWaitTimeout {
+		if cause := workload.YieldCause(job); cause != "" && reason == v1alpha1.ReasonWaitTimeout {
 			message = fmt.Sprintf("reached its wait-timeout of %s after it had yielded DistLock %s, because %s", timeout, request.LockOf(job), cause)
 		}
 		w.announceGiveUp(d, req, reason)
@@ -125,8 +126,8 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 	}
 	w.recordGiveUp(d, req, reason)
 	lockWasHeld := reason == v1alpha1.ReasonLockHeld && !req.Ineligible && !d.State.Missing
-	if lockWasHeld && job != nil && isUnstartedScheduledRun(job) {
-		w.onSkip(d.Stored, diagnosis.CronJobName(job, d.Key.Namespace), job.CreationTimestamp.Time)
+	if lockWasHeld && job != nil && workload.IsUnstartedScheduledRun(job) {
+		w.onSkip(d.Stored, workload.CronJobName(job, d.Key.Namespace), job.CreationTimestamp.Time)
 	}
 	return nil
 }
@@ -158,7 +159,7 @@ func giveUpMessage(d *decision, req protocol.Request, reason, lock, timeout stri
 // deleted instead, unless it has timed out, it has a hold, or its deletion is rejected.
 func (w *jobWriter) endWaiting(ctx context.Context, d *decision, job *batchv1.Job, reason, message string) error {
 	_, holds := d.State.Hold(objects.JobOwner(job)) // only the Job proves that the hold was never used
-	if reason != v1alpha1.ReasonWaitTimeout && isUnstartedScheduledRun(job) && !holds {
+	if reason != v1alpha1.ReasonWaitTimeout && workload.IsUnstartedScheduledRun(job) && !holds {
 		if err := w.deleteScheduledRun(ctx, d, job, message); !IsRejection(err) {
 			return err
 		}
@@ -167,11 +168,6 @@ func (w *jobWriter) endWaiting(ctx context.Context, d *decision, job *batchv1.Jo
 		return w.end(ctx, job, batchv1.JobSuccessCriteriaMet, reason, message)
 	}
 	return w.end(ctx, job, batchv1.JobFailureTarget, reason, message)
-}
-
-// isUnstartedScheduledRun reports whether a Job is a CronJob's scheduled run that has never held its lock.
-func isUnstartedScheduledRun(job *batchv1.Job) bool {
-	return request.IsScheduledRun(job) && job.Status.StartTime == nil && job.Spec.Template.Annotations[v1alpha1.TokenAnnotation] == ""
 }
 
 // deleteScheduledRun deletes a Job unless it has changed, and records an event on its CronJob.

@@ -21,9 +21,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // HolderPodWatcher watches single pods: those of startup claims, and those of leased holds while the lock has waiters,
@@ -71,7 +71,7 @@ type podState struct {
 	protocol.StartupPod
 	revision     protocol.Revision
 	yields       bool   // its claim yields on failure, and it has a revision
-	unprobed     string // see objects.UnprobedApplication
+	unprobed     string // see workload.UnprobedApplication
 	blockedSince time.Time
 	goneSince    time.Time
 	ended        bool // by kubeletEnded. A pod that was only deleted from the API may still run.
@@ -223,7 +223,7 @@ func (p *HolderPodWatcher) observe(lock types.NamespacedName, w *podWatch, pod *
 	before := w.podState
 	switch {
 	case pod != nil && pod.UID == w.uid:
-		w.podState = podState{StartupPod: objects.StartupPodOf(pod, w.run), revision: objects.RevisionOf(pod), unprobed: objects.UnprobedApplication(pod), ended: kubeletEnded(pod)}
+		w.podState = podState{StartupPod: workload.StartupPodOf(pod, w.run), revision: workload.RevisionOf(pod), unprobed: workload.UnprobedApplication(pod), ended: kubeletEnded(pod)}
 		w.Ready = w.Ready || before.Ready
 		w.yields = w.yieldsOnFailure && w.revision != protocol.Revision{}
 		w.blockedSince = before.blockedSince
@@ -272,7 +272,7 @@ func (p *HolderPodWatcher) state(lock types.NamespacedName, hold holdKey) podSta
 // kubeletEnded reports whether the kubelet has reported all of a pod's containers as stopped. The phase is not enough,
 // because pod garbage collection sets it without contacting the node.
 func kubeletEnded(pod *corev1.Pod) bool {
-	if !objects.IsTerminal(pod) || len(pod.Status.ContainerStatuses) < len(pod.Spec.Containers) {
+	if !workload.IsTerminal(pod) || len(pod.Status.ContainerStatuses) < len(pod.Spec.Containers) {
 		return false
 	}
 	for _, statuses := range [][]corev1.ContainerStatus{pod.Status.ContainerStatuses, pod.Status.EphemeralContainerStatuses} {

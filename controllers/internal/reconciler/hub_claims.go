@@ -17,9 +17,9 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // hubBackoff is the retry delay after a hub has issued a token that is too low. Other clusters can use the lock
@@ -154,7 +154,7 @@ func (w *hubWriter) readRequester(ctx context.Context, lock types.NamespacedName
 	}
 	state := protocol.HubClaimRequester{Waiting: requester.AwaitsStart(), RevokedToken: requester.Request(v1alpha1.DistLockSpec{}).RevokedToken}
 	if job, ok := requester.(objects.Job); ok {
-		f := jobstate.Of(job.Job)
+		f := workload.StateOf(job.Job)
 		canStart, suspended := f.CanStart(), f.Suspended
 		state.Waiting = canStart && suspended
 		state.Running = canStart && !suspended && slices.Contains(job.Locks(), lock)

@@ -17,12 +17,11 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
 	"github.com/distlock-dev/distlock/internal/serverclock"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // findJob returns the referenced Job, or nil if it is gone.
@@ -40,7 +39,7 @@ func liveJob(ctx context.Context, live client.Reader, ref *v1alpha1.ObjectRef, n
 	if found, err := findLive(ctx, live, namespace, ref, job); err != nil || !found {
 		return nil, err
 	}
-	return jobspec.WithInheritedRequest(job), nil
+	return workload.WithInheritedRequest(job), nil
 }
 
 // readJob returns the Job of a hold and the facts about the hold. It checks the Job's pods if the hold ends with them.
@@ -122,7 +121,7 @@ func stateOf(job *batchv1.Job) protocol.JobState {
 	if job == nil {
 		return protocol.DeletedJob()
 	}
-	return jobstate.Of(job)
+	return workload.StateOf(job)
 }
 
 // jobOfHold returns the Job of a hold, or nil if it is gone. A cached Job that contradicts the hold may date from an
@@ -132,7 +131,7 @@ func jobOfHold(ctx context.Context, in *reader, h v1alpha1.Hold) (*batchv1.Job, 
 	if err != nil || job == nil {
 		return nil, err
 	}
-	if h.RevokeTime != nil || !jobstate.Of(job).OutOfSync(h) {
+	if h.RevokeTime != nil || !workload.StateOf(job).OutOfSync(h) {
 		return job, nil
 	}
 	in.recheckAfter(PollInterval) // the watch may have stopped delivering events
@@ -213,7 +212,7 @@ func (w *jobWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hold)
 	if job == nil {
 		return nil
 	}
-	f := jobstate.Of(job)
+	f := workload.StateOf(job)
 	switch {
 	case !f.CanStart():
 		return nil // it is ending; see also restoreStartTimes
@@ -280,7 +279,7 @@ func (w *jobWriter) end(ctx context.Context, job *batchv1.Job, how batchv1.JobCo
 	ending := batchv1.JobCondition{
 		Type: how, Status: corev1.ConditionTrue, Reason: reason, Message: message, LastProbeTime: now, LastTransitionTime: now,
 	}
-	patch := append(objects.TestUnchanged(job, jobstate.Of(job).Suspended), objects.TestConditions(job), objects.Set("/status/conditions", append(slices.Clone(job.Status.Conditions), ending)))
+	patch := append(objects.TestUnchanged(job, workload.StateOf(job).Suspended), objects.TestConditions(job), objects.Set("/status/conditions", append(slices.Clone(job.Status.Conditions), ending)))
 	patch = append(patch, clearWaitReason(job)...)
 	if job.Status.StartTime == nil {
 		patch = append(patch, objects.Set("/status/startTime", now))

@@ -16,10 +16,10 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/internal/podspec"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // liveCronJob reads the CronJob of a run from the API server. It returns nil if that is gone, in which case the garbage
@@ -44,11 +44,11 @@ func readCronJobChange(ctx context.Context, live client.Reader, run *batchv1.Job
 		return change, err
 	}
 	change.Suspended = ptr.Deref(cron.Spec.Suspend, false)
-	if !podspec.MayBeOutdated(run, cron) {
+	if !workload.MayBeOutdated(run, cron) {
 		return change, nil
 	}
 	whole, err := liveJob(ctx, live, protocol.JobRef(run.Name, run.UID), run.Namespace)
-	change.PodSpec = whole != nil && podspec.IsOutdated(whole, cron)
+	change.PodSpec = whole != nil && workload.IsOutdated(whole, cron)
 	return change, err
 }
 
@@ -100,7 +100,7 @@ func (w *jobWriter) failBacklog(ctx context.Context, d *decision, holder *batchv
 	}
 	began := w.cluster.Clock.Now()
 	why := fmt.Sprintf("it has the pod spec of Job %s, which has failed: %s", holder.Name, verdict.Why)
-	for _, entry := range w.index.WaitingRuns(d.Key, protocol.CronJobKey(holder), podspec.DigestOf(holder)) {
+	for _, entry := range w.index.WaitingRuns(d.Key, protocol.CronJobKey(holder), workload.PodSpecDigest(holder)) {
 		if w.cluster.Clock.Since(began) > maxBacklogTime {
 			return ErrStale
 		}

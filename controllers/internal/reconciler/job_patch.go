@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // JobPatcher patches Jobs, and reports the patches that admission rejects.
@@ -74,7 +75,7 @@ func (p *JobPatcher) handleError(ctx context.Context, job *batchv1.Job, err erro
 // never run.
 func isTemplateStillImmutable(job *batchv1.Job, err error) bool {
 	var refused apierrors.APIStatus
-	stopped := objects.HasCondition(job, batchv1.JobSuspended) && job.Status.Active == 0
+	stopped := workload.HasCondition(job, batchv1.JobSuspended) && job.Status.Active == 0
 	if !errors.As(err, &refused) || refused.Status().Details == nil || stopped {
 		return false
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // podCheck is the final verdict on a Job's pods.
@@ -69,7 +69,7 @@ func liveJobState(ctx context.Context, live client.Reader, job *v1alpha1.ObjectR
 	if current == nil {
 		return protocol.DeletedJob(), err
 	}
-	return jobstate.Of(current, pods...), nil
+	return workload.StateOf(current, pods...), nil
 }
 
 // mayRunSelector selects the pods that may still run.

@@ -21,11 +21,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
-	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // startingJob is a holder whose Job can still start.
@@ -46,7 +44,7 @@ func readStartLimits(ctx context.Context, in *reader, lock lockSnapshot, job *ba
 	for _, other := range others.States {
 		specs = append(specs, other.Spec)
 	}
-	return podstart.LimitsOf(job, specs), err
+	return workload.StartLimitsOf(job, specs), err
 }
 
 // judgeStart performs the live reads that the verdict on a holder asks for, and records what it learns in the tracker.
@@ -83,7 +81,7 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 		notes.ReadAt = in.clock.Now()
 		// The cache may lag. These notes are not kept, because its next version would then look like another lost pod.
 		current := watchStart(s.hold, whole, stuckPods, notes, notes.ReadAt)
-		notes.Pods = new(podstart.OfJob(whole, pods, watchedAt(holder.Now, notes.ReadAt, current)))
+		notes.Pods = new(workload.StartOf(whole, pods, watchedAt(holder.Now, notes.ReadAt, current)))
 		notes.MayHaveWorked = notes.MayHaveWorked || notes.Pods.HasWorked
 		holder.Pods = notes.Pods
 		holder.PodsAge = 0
@@ -100,7 +98,7 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 	}
 	if verdict.Yield() != protocol.NoYield {
 		notes.ReadAt = time.Time{} // if the revocation conflicts, the retry must read again
-		if holder.Pods.Detail == podstart.NoPod {
+		if holder.Pods.Detail == workload.NoPod {
 			verdict.Why += fmt.Sprintf("%.300s", explainNoPod(ctx, in.live, whole))
 		}
 	}
@@ -111,7 +109,7 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 // watchStart returns the notes about a holder, updated with a version of its Job and with its pods that can't run.
 func watchStart(h v1alpha1.Hold, job *batchv1.Job, stuckPods []corev1.Pod, notes tracker.HolderNotes, now time.Time) tracker.HolderNotes {
 	notes.Since = cmp.Or(notes.Since, now)
-	state := jobstate.Of(job)
+	state := workload.StateOf(job)
 	if !state.WasResumedFor(h) {
 		return notes
 	}
@@ -122,7 +120,7 @@ func watchStart(h v1alpha1.Hold, job *batchv1.Job, stuckPods []corev1.Pod, notes
 	if lostPod || isLosingPod || (notes.HeldBack && !heldBack) {
 		notes.Restarted = now
 	}
-	isRecorded := podstart.CountedInHold(job) > 0 || podstart.HasLostPod(job)
+	isRecorded := workload.CountedPodsInHold(job) > 0 || workload.HasLostPod(job)
 	notes.Active = job.Status.Active
 	notes.HeldBack = heldBack
 	notes.MustMarkLostPod = (notes.MustMarkLostPod || lostPod) && !isRecorded
@@ -132,12 +130,12 @@ func watchStart(h v1alpha1.Hold, job *batchv1.Job, stuckPods []corev1.Pod, notes
 
 // isGated reports whether a cached pod has scheduling gates.
 func isGated(pod corev1.Pod) bool {
-	return strings.HasPrefix(diagnosis.PodProblem(&pod), corev1.PodReasonSchedulingGated)
+	return strings.HasPrefix(workload.PodProblem(&pod), corev1.PodReasonSchedulingGated)
 }
 
 // watchedAt converts notes to the control plane's clock. now and localNow are the same instant.
-func watchedAt(now, localNow time.Time, notes tracker.HolderNotes) podstart.Watched {
-	watched := podstart.Watched{Now: now, Since: now.Add(notes.Since.Sub(localNow)), MayHaveWorked: notes.MayHaveWorked}
+func watchedAt(now, localNow time.Time, notes tracker.HolderNotes) workload.WatchedStart {
+	watched := workload.WatchedStart{Now: now, Since: now.Add(notes.Since.Sub(localNow)), MayHaveWorked: notes.MayHaveWorked}
 	if !notes.Restarted.IsZero() {
 		watched.Restarted = now.Add(notes.Restarted.Sub(localNow))
 	}
@@ -147,7 +145,7 @@ func watchedAt(now, localNow time.Time, notes tracker.HolderNotes) podstart.Watc
 // markEarlierPods returns the operations that set v1alpha1.EarlierPodsAnnotation in a Job that is being resumed.
 func markEarlierPods(job *batchv1.Job) objects.JobPatch {
 	count := ""
-	if n := podstart.Counted(job); n > 0 {
+	if n := workload.CountedPods(job); n > 0 {
 		count = strconv.Itoa(n)
 	}
 	return objects.ReplaceAnnotation(job, v1alpha1.EarlierPodsAnnotation, count)
@@ -180,10 +178,10 @@ func cachedStuckPods(ctx context.Context, cache client.Reader, job *batchv1.Job)
 
 // suspectedFault returns the worst fault that a holder can have, according to the cache.
 func suspectedFault(job *batchv1.Job, stuckPods []corev1.Pod) protocol.Fault {
-	isBlocked := slices.ContainsFunc(stuckPods, func(pod corev1.Pod) bool { return podstart.BlockedContainer(&pod) != nil })
+	isBlocked := slices.ContainsFunc(stuckPods, func(pod corev1.Pod) bool { return workload.BlockedContainer(&pod) != nil })
 	lacksPod := job.Status.Active == 0 && ptr.Deref(job.Spec.Parallelism, 1) > 0
 	switch {
-	case jobstate.Of(job).HasReadyPod:
+	case workload.StateOf(job).HasReadyPod:
 		return protocol.NoFault
 	case isBlocked, lacksPod:
 		return protocol.Broken
@@ -206,7 +204,7 @@ func startingHolderOf(in *reader, s startingJob, notes tracker.HolderNotes) *pro
 		return nil
 	}
 	held := s.facts.Held
-	if diagnosis.ExceededMaxHold(s.limits.Lock, s.hold) { // another replica may have measured it
+	if protocol.ExceededMaxHold(s.limits.Lock, s.hold) { // another replica may have measured it
 		held = math.MaxInt64
 	}
 	return &protocol.StartingHolder{
@@ -218,7 +216,7 @@ func startingHolderOf(in *reader, s startingJob, notes tracker.HolderNotes) *pro
 		Now:          now,
 		Resumed:      resumed,
 		FirstGranted: cmp.Or(request.FromJob(s.job).FirstGranted, resumed),
-		ShowsWork:    podstart.ShowsWork(s.job),
+		ShowsWork:    workload.ShowsWork(s.job),
 		Pods:         notes.Pods,
 		PodsAge:      in.clock.Since(notes.ReadAt),
 	}

@@ -16,10 +16,9 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // requeueRevoked suspends the Job of a revoked hold, and moves it to the end of the queue. It waits for a resumed
@@ -74,7 +73,7 @@ func (w *jobWriter) noteRejection(d *decision, h v1alpha1.Hold, err error) (last
 
 // awaitCounting returns ErrStale if stopping a revoked Job now could discard work that has already succeeded.
 func (w *jobWriter) awaitCounting(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold) error {
-	if jobstate.Of(job).Token == "" && jobstate.Of(job).Stopped {
+	if workload.StateOf(job).Token == "" && workload.StateOf(job).Stopped {
 		return nil // it has never had a pod
 	}
 	live, err := liveJobState(ctx, w.cluster.Live, protocol.JobRef(job.Name, job.UID), job.Namespace)
@@ -89,8 +88,8 @@ func (w *jobWriter) awaitCounting(ctx context.Context, d *decision, job *batchv1
 func (w *jobWriter) restoreStartTimes(ctx context.Context, d *decision) error {
 	var errs []error
 	for _, uid := range slices.Sorted(maps.Keys(d.Jobs)) {
-		if job := d.Jobs[uid]; job != nil && jobstate.Of(job).NeedsStartTime {
-			decided := jobstate.Decision(job).LastTransitionTime
+		if job := d.Jobs[uid]; job != nil && workload.StateOf(job).NeedsStartTime {
+			decided := workload.Decision(job).LastTransitionTime
 			patch := append(objects.TestUnchanged(job, true), objects.TestConditions(job), objects.Set("/status/startTime", decided))
 			errs = append(errs, w.patcher.patchStatus(ctx, job, patch))
 		}
@@ -110,10 +109,10 @@ func (w *jobWriter) moveToEnd(lock types.NamespacedName) objects.PatchOp {
 
 // markMaxHold returns the operations that record in a Job that its hold has exceeded the lock's limit, if it has.
 func markMaxHold(lock *v1alpha1.DistLock, h v1alpha1.Hold) objects.JobPatch {
-	if !diagnosis.ExceededMaxHold(lock.Spec, h) {
+	if !protocol.ExceededMaxHold(lock.Spec, h) {
 		return nil
 	}
-	return objects.JobPatch{objects.SetAnnotation(v1alpha1.MaxHoldAnnotation, diagnosis.MaxHoldMark(lock))}
+	return objects.JobPatch{objects.SetAnnotation(v1alpha1.MaxHoldAnnotation, protocol.MaxHoldMark(lock))}
 }
 
 // failureMessage explains the reason for which the lock's status says that a holder must fail.
@@ -124,7 +123,7 @@ func failureMessage(d *decision, h v1alpha1.Hold, reason string) string {
 	case reason != v1alpha1.ReasonMaxHoldExceeded:
 		return "An administrator revoked the hold on DistLock " + d.Key.Name
 	case d.Observed.Holds[h.Owner].Yield == protocol.YieldAndFail:
-		return "The hold on DistLock " + d.Key.Name + " was revoked, because " + d.Starts.Yields[h.Owner].Why
+		return workload.FailedAtYieldMessage(d.Key.Name, d.Starts.Yields[h.Owner].Why)
 	}
 	return "The Job held DistLock " + d.Key.Name + " for longer than spec.maxHoldSeconds"
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // touchInterval exceeds the five minutes after which the Job controller stops expecting a pod whose creation it has missed.
@@ -48,7 +48,7 @@ func (w *jobWriter) touchPodless(ctx context.Context, d *decision) (recheck time
 // awaitsJobController reports whether a holder has no pod, and the Job controller has to create one, or to record the
 // Job's outcome or suspension.
 func awaitsJobController(job *batchv1.Job, h v1alpha1.Hold) bool {
-	state := jobstate.Of(job)
+	state := workload.StateOf(job)
 	scaledToZero := ptr.Deref(job.Spec.Parallelism, 1) == 0 && !state.Suspended
 	mayStartPods := state.WasResumedFor(h) && state.Pods == protocol.MayStartPods
 	return mayStartPods && job.Status.Active == 0 && !scaledToZero

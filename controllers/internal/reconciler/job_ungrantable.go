@@ -12,7 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // cronJobPollInterval is how often the CronJob of a run that can't be granted is read. CronJobs are not watched.
@@ -118,12 +118,12 @@ func (c liveCronJobs) readChangedAnnotations(ctx context.Context, live client.Re
 		c[key], err = liveCronJob(ctx, live, run)
 	}
 	isAtFault := func(annotation string) bool { return slices.Contains(atFault, annotation) }
-	if c[key] == nil || !slices.ContainsFunc(jobspec.DifferingAnnotations(run, c[key]), isAtFault) {
+	if c[key] == nil || !slices.ContainsFunc(workload.DifferingAnnotations(run, c[key]), isAtFault) {
 		return nil, err
 	}
 	whole, err := liveJob(ctx, live, protocol.JobRef(run.Name, run.UID), run.Namespace)
 	if whole == nil {
 		return nil, err
 	}
-	return jobspec.ChangedAnnotations(whole, c[key]), nil
+	return workload.ChangedAnnotations(whole, c[key]), nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // jobsWithoutHold returns the Jobs that do not hold a lock, although the watch shows a pod of theirs that may be running.
@@ -106,7 +106,7 @@ func (w *jobWriter) suspendWithoutLock(ctx context.Context, d *decision) error {
 		if !req.Running {
 			break // running requests sort first
 		}
-		if job := d.Jobs[req.Ref.UID]; job != nil && jobstate.Of(job).CanStart() {
+		if job := d.Jobs[req.Ref.UID]; job != nil && workload.StateOf(job).CanStart() {
 			errs = append(errs, w.suspendStarted(ctx, job))
 		}
 	}
@@ -114,7 +114,7 @@ func (w *jobWriter) suspendWithoutLock(ctx context.Context, d *decision) error {
 }
 
 func (w *jobWriter) suspendStarted(ctx context.Context, job *batchv1.Job) error {
-	if !jobstate.Of(job).Started {
+	if !workload.StateOf(job).Started {
 		return nil // the Job's start triggers another reconcile
 	}
 	return w.patcher.Patch(ctx, job, append(objects.TestUnchanged(job, false), objects.Set("/spec/suspend", true)))

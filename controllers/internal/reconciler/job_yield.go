@@ -15,11 +15,10 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
-	"github.com/distlock-dev/distlock/internal/podstart"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // jobYield is the verdict on a holder. The zero value means that it keeps the lock.
@@ -92,7 +91,7 @@ func (r *startReader) judge(
 			facts:        holds[h.Owner],
 			job:          job,
 			blocksWaiter: blocksWaiter(),
-			revokedAtHub: reasonOf(atHub.Claims[job.UID]) == v1alpha1.ReasonRevoked,
+			revokedAtHub: lockclaim.Reason(atHub.Claims[job.UID]) == v1alpha1.ReasonRevoked,
 		})
 		starts.Overdue = starts.Overdue || yield.Overdue
 		if err != nil {
@@ -117,11 +116,11 @@ func (r *startReader) judgeHolder(ctx context.Context, in *reader, lock lockSnap
 	if s.limits, err = readStartLimits(ctx, in, lock, s.job); err != nil {
 		return jobYield{}, err
 	}
-	state := jobstate.Of(s.job)
-	failsEarly := lock.State.FailReason(s.hold) == v1alpha1.ReasonMaxHoldExceeded && !diagnosis.ExceededMaxHold(lock.Lock.Spec, s.hold)
+	state := workload.StateOf(s.job)
+	failsEarly := lock.State.FailReason(s.hold) == v1alpha1.ReasonMaxHoldExceeded && !protocol.ExceededMaxHold(lock.Lock.Spec, s.hold)
 	requeued := s.hold.RevokeTime != nil && state.WasRequeuedAfter(s.hold)
 	switch {
-	case failsEarly && s.limits.WhyFailed() != "" && !podstart.ShowsWork(s.job):
+	case failsEarly && s.limits.WhyFailed() != "" && !workload.ShowsWork(s.job):
 		yield.StartVerdict = protocol.StartVerdict{Answer: protocol.FailAtLimit, Why: s.limits.WhyFailed()}
 	case requeued && request.FromJob(s.job).HasYielded():
 		yield.StartVerdict = protocol.StartVerdict{Answer: protocol.Requeue, Why: cmp.Or(request.FromJob(s.job).Outdated, protocol.NotStarted)}

@@ -20,9 +20,9 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // lockSet holds the locks of a multi-lock request, in request order. A nonexistent lock has a Missing state. They may
@@ -337,7 +337,7 @@ func (w *multiLockWriter) start(ctx context.Context, d *decision, requester obje
 		return w.claims.grant(ctx, claim.LockClaim, h, strings.Join(slots, ","))
 	}
 	job := requester.(objects.Job).Job
-	if !jobstate.Of(job).CanResume(h) {
+	if !workload.StateOf(job).CanResume(h) {
 		return nil
 	}
 	err := w.jobs.start(ctx, d, job, h, strings.Join(slots, ","))

@@ -13,9 +13,9 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // ReplicaState is what a replica remembers between reconciles. Watch events, the stages of read and the writers update it. It
@@ -71,7 +71,7 @@ func (s *ReplicaState) Transform(obj any) (any, error) {
 	case *corev1.Pod:
 		s.indexPod(o)
 	case *batchv1.Job:
-		s.Tracker.RecordSuccess(o.UID, jobstate.Of(o).SucceededWork())
+		s.Tracker.RecordSuccess(o.UID, workload.StateOf(o).SucceededWork())
 		for _, lock := range objects.LocksOf(o) {
 			s.Index.Update(lock, objects.EntryOfJob(o))
 		}
@@ -88,9 +88,9 @@ func (s *ReplicaState) Transform(obj any) (any, error) {
 
 // indexPod records whether a pod may be running.
 func (s *ReplicaState) indexPod(pod *corev1.Pod) {
-	if objects.IsTerminal(pod) {
+	if workload.IsTerminal(pod) {
 		s.Pods.Remove(objects.LocksOf(pod), pod.UID)
-	} else if job := objects.JobOfPod(pod); job != nil {
+	} else if job := workload.JobOfPod(pod); job != nil {
 		for _, lock := range objects.LocksOf(pod) {
 			if protocol.NamespaceOf(job, lock.Namespace) == pod.Namespace { // a hand-written list can name any namespace
 				s.Pods.Add(lock, pod.UID, job)

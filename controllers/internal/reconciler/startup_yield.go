@@ -15,10 +15,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // maxRevisionReads limits how many waiting pods one reconcile reads. The next continues after revisionReadPause.
@@ -122,8 +122,8 @@ func readRevision(ctx context.Context, in *reader, e queue.Entry) (protocol.Revi
 	err = in.live.List(ctx, &pods, client.InNamespace(claim.Namespace), client.MatchingFields{metav1.ObjectNameField: startup.Pod})
 	for i := range pods.Items {
 		pod := &pods.Items[i]
-		if pod.UID == startup.UID && pod.DeletionTimestamp == nil && !objects.IsTerminal(pod) {
-			return objects.RevisionOf(pod), nil
+		if pod.UID == startup.UID && pod.DeletionTimestamp == nil && !workload.IsTerminal(pod) {
+			return workload.RevisionOf(pod), nil
 		}
 	}
 	return protocol.Revision{}, err

@@ -13,9 +13,9 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // addGroups adds the Jobs that may supersede each other, whatever their position. It returns the groups that have
@@ -29,7 +29,7 @@ func (s *queueScan) addGroups(ctx context.Context) (groups [][]protocol.GroupMem
 			}
 			if job := s.Jobs[entry.UID]; job != nil && protocol.JobGroup(job) == entry.Group {
 				members = append(members, entry.UID)
-				group = append(group, protocol.GroupMember{Object: job, Request: request.FromJob(job), FirstVersion: entry.FirstVersion, JobState: jobstate.Of(job)})
+				group = append(group, protocol.GroupMember{Object: job, Request: request.FromJob(job), FirstVersion: entry.FirstVersion, JobState: workload.StateOf(job)})
 			}
 		}
 		if len(group) > 1 {
@@ -78,7 +78,7 @@ func (w *groupWriter) apply(ctx context.Context, d decision) (_ *decision, withh
 func (w *groupWriter) supersede(ctx context.Context, d *decision, p protocol.Supersession) error {
 	for _, annotation := range p.Annotations {
 		job := d.Jobs[annotation.Job.GetUID()].DeepCopy()
-		patch := append(objects.TestUnchanged(job, jobstate.Of(job).Suspended), objects.SetAnnotation(annotation.Key, annotation.Value))
+		patch := append(objects.TestUnchanged(job, workload.StateOf(job).Suspended), objects.SetAnnotation(annotation.Key, annotation.Value))
 		if err := w.patcher.Patch(ctx, job, patch); err != nil {
 			return err
 		}

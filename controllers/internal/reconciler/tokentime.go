@@ -11,9 +11,9 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // lockAges is how long the parts of a lock's status have been unchanged. The fields are those of protocol.Observed.
@@ -41,7 +41,7 @@ func startTimeOf(h v1alpha1.Hold, job *batchv1.Job) time.Time {
 	if job == nil {
 		return time.Time{}
 	}
-	if state := jobstate.Of(job); !state.Started || !state.WasResumedFor(h) {
+	if state := workload.StateOf(job); !state.Started || !state.WasResumedFor(h) {
 		return time.Time{}
 	}
 	return job.Status.StartTime.Add(time.Second) // it is truncated

@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 const (
@@ -98,7 +99,7 @@ func (d *decision) waitingJob(req protocol.Request) *batchv1.Job {
 	_, holds := protocol.State{Status: d.Stored.Status}.Hold(req.Owner)
 	gaveUp := slices.ContainsFunc(d.Effects.GaveUp, func(other protocol.Request) bool { return other.Owner == req.Owner })
 	starts := holds && req.Ref.APIVersion != v1alpha1.SeveralLocks
-	waited := job != nil && diagnosis.IsWaiting(job) && !req.Running
+	waited := job != nil && workload.IsWaiting(job) && !req.Running
 	if !waited || gaveUp || starts {
 		return nil
 	}

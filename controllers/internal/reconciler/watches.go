@@ -19,10 +19,10 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Watches provides the event handlers of a replica, which update its ReplicaState and enqueue the affected locks. Each
@@ -120,9 +120,9 @@ func (w *Watches) OnClaims() handler.EventHandler {
 // OnJobs returns the handler for Job events.
 func (w *Watches) OnJobs() handler.EventHandler {
 	return watchOf(func(q workQueue, before, now *batchv1.Job) {
-		f := jobstate.Of(now)
+		f := workload.StateOf(now)
 		if before != nil {
-			was := jobstate.Of(before)
+			was := workload.StateOf(before)
 			if f == was && objects.SameAnnotations(before, now) {
 				return // no relevant field has changed
 			}
@@ -151,7 +151,7 @@ func (w *Watches) OnJobs() handler.EventHandler {
 		for _, lock := range objects.LocksOf(last) {
 			if _, indexed := w.Replica.Index.Find(lock, last.UID); indexed && known {
 				w.Replica.Index.UpdateJob(lock, protocol.JobRef(last.Name, last.UID), func(r protocol.JobRecord) protocol.JobRecord {
-					return r.ObserveDeletion(jobstate.Of(last))
+					return r.ObserveDeletion(workload.StateOf(last))
 				})
 			}
 			w.Replica.Index.MarkDeleted(lock, last.UID, w.Cluster.Clock.Now())
@@ -170,7 +170,7 @@ func (w *Watches) OnPods() handler.EventHandler {
 			dropped := slices.DeleteFunc(objects.LocksOf(before), func(lock types.NamespacedName) bool { return slices.Contains(objects.LocksOf(now), lock) })
 			w.Replica.Pods.Remove(dropped, before.UID)
 		}
-		justEnded := objects.IsTerminal(now) && !objects.IsTerminal(before)
+		justEnded := workload.IsTerminal(now) && !workload.IsTerminal(before)
 		if justEnded || now.Status.Reason != before.Status.Reason {
 			enqueueAll(q, objects.LocksOf(now))
 		}

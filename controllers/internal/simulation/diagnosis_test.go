@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // healthyFeatures are those with which nothing ever needs an intervention.
@@ -98,7 +99,7 @@ func TestDiagnosis_RandomWaits(t *testing.T) {
 // misdiagnosis describes a waiting Job whose diagnosis is wrong, or returns "". It adds the known causes to seen.
 func (o *observer) misdiagnosis(g *generator, seen sets.Set[diagnosis.Cause]) string {
 	for _, r := range g.requests {
-		if r.kind != job || r.cluster != o.cluster || r.storedJob() == nil || !diagnosis.IsWaiting(r.storedJob()) {
+		if r.kind != job || r.cluster != o.cluster || r.storedJob() == nil || !workload.IsWaiting(r.storedJob()) {
 			continue
 		}
 		locks := o.describe(r).Locks

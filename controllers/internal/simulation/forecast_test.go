@@ -11,9 +11,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // forecastSentence matches a condition, what DistLock does, and when.
@@ -120,7 +120,7 @@ func (s *scene) awaitEndOfHold(limit time.Duration) (action string, at time.Time
 	}
 	at = time.Now()
 	s.runFor(time.Minute)
-	if jobstate.Decision(s.holder.storedJob()) != nil {
+	if workload.Decision(s.holder.storedJob()) != nil {
 		return "fails", at
 	}
 	return "requeues", at

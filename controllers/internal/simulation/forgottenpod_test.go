@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // delayWatch makes every replica's watch of a kind deliver nothing for a while.
@@ -47,7 +47,7 @@ func TestPodWithoutHold_SucceededWhileWatchLags(t *testing.T) {
 			w.local.delayWatch("Pod", time.Minute)
 			pod.report(phaseAfter(0), 0)
 			w.local.handOverWithoutHolder("a")
-			if w.runUntil(500*time.Millisecond, func() bool { return jobstate.Of(r.storedJob()).Suspended }) {
+			if w.runUntil(500*time.Millisecond, func() bool { return workload.StateOf(r.storedJob()).Suspended }) {
 				w.failf("the Job was suspended after its pod had succeeded")
 			}
 		})

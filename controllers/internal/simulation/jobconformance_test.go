@@ -14,8 +14,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // jobStep is an operation of a user or a kubelet. Pod operations apply to the first pod, by index and age,
@@ -109,7 +109,7 @@ var exitCodes = map[jobStep]int32{exitZero: 0, exitOne: 1, stopWithZero: 0, stop
 func podFor(step jobStep, pods []*corev1.Pod) *corev1.Pod {
 	slices.SortStableFunc(pods, func(a, b *corev1.Pod) int { return indexOf(a) - indexOf(b) })
 	return pods[slices.IndexFunc(pods, func(p *corev1.Pod) bool {
-		return !objects.IsTerminal(p) && (p.DeletionTimestamp != nil) == (step == stopWithZero || step == stopWith143)
+		return !workload.IsTerminal(p) && (p.DeletionTimestamp != nil) == (step == stopWithZero || step == stopWith143)
 	})]
 }
 
@@ -122,7 +122,7 @@ func stateOf(job *batchv1.Job, pods []*corev1.Pod) string {
 		}
 	}
 	for _, p := range pods {
-		podStates = append(podStates, fmt.Sprintf("[index=%d terminal=%t deleted=%t tracked=%t]", indexOf(p), objects.IsTerminal(p), p.DeletionTimestamp != nil, len(p.Finalizers) > 0))
+		podStates = append(podStates, fmt.Sprintf("[index=%d terminal=%t deleted=%t tracked=%t]", indexOf(p), workload.IsTerminal(p), p.DeletionTimestamp != nil, len(p.Finalizers) > 0))
 	}
 	s, listed := &job.Status, ptr.Deref(job.Status.UncountedTerminatedPods, batchv1.UncountedTerminatedPods{})
 	return fmt.Sprintf("%v started=%t active=%d terminating=%d succeeded=%d+%d failed=%d+%d indexes=%v/%v pods=%v",

@@ -12,9 +12,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // checkCountedPods reports run-once work that succeeded because of an interrupted pod.
@@ -77,7 +77,7 @@ func (w *world) decidedHolder() string {
 			continue
 		}
 		j := latest(r.cluster, r.controller.job)
-		if j != nil && (objects.HasCondition(j, batchv1.JobFailureTarget) || objects.HasCondition(j, batchv1.JobSuccessCriteriaMet)) && r.cluster.holds(r) {
+		if j != nil && (workload.HasCondition(j, batchv1.JobFailureTarget) || workload.HasCondition(j, batchv1.JobSuccessCriteriaMet)) && r.cluster.holds(r) {
 			return r.name + " holds its lock although its outcome is decided"
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // jobSync is one sync of the Job controller model.
@@ -65,9 +65,9 @@ func (s *jobSync) countPods() {
 	s.completed, s.lostIndexes = parseIndexes(status.CompletedIndexes), parseIndexes(ptr.Deref(status.FailedIndexes, ""))
 	for _, p := range s.pods {
 		switch {
-		case !objects.IsTerminal(p) && p.DeletionTimestamp == nil:
+		case !workload.IsTerminal(p) && p.DeletionTimestamp == nil:
 			s.active = append(s.active, p)
-		case !objects.IsTerminal(p):
+		case !workload.IsTerminal(p):
 			s.terminating++
 		case !s.isUncounted(p):
 		case p.Status.Phase == corev1.PodSucceeded:
@@ -165,7 +165,7 @@ func (s *jobSync) managePods() {
 		return
 	}
 	for index := 0; missing > 0 && (!isIndexed(s.job) || index < int(*s.job.Spec.Completions)); index++ {
-		inUse := func(p *corev1.Pod) bool { return !objects.IsTerminal(p) && indexOf(p) == index }
+		inUse := func(p *corev1.Pod) bool { return !workload.IsTerminal(p) && indexOf(p) == index }
 		if isIndexed(s.job) && (s.completed.Has(index) || s.lostIndexes.Has(index) || slices.ContainsFunc(s.pods, inUse)) {
 			continue
 		}
@@ -185,7 +185,7 @@ func (s *jobSync) completeOrSuspend() {
 	switch {
 	case len(s.active) == 0 && s.succeeded >= ptr.Deref(s.job.Spec.Completions, 1):
 		s.decision = s.addCondition(batchv1.JobSuccessCriteriaMet, batchv1.JobReasonCompletionsReached)
-	case suspend == objects.HasCondition(s.job, batchv1.JobSuspended):
+	case suspend == workload.HasCondition(s.job, batchv1.JobSuspended):
 	case !suspend: // the gate drops the condition instead of storing it as False
 		status.Conditions = slices.DeleteFunc(status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobSuspended })
 	default:
@@ -240,7 +240,7 @@ func (s *jobSync) countReady() (ready int32) {
 func (s *jobSync) listEndedPods() (ended []*corev1.Pod) {
 	listed := s.job.Status.UncountedTerminatedPods
 	for _, p := range s.pods {
-		if len(p.Finalizers) == 0 || !objects.IsTerminal(p) && s.decision == nil {
+		if len(p.Finalizers) == 0 || !workload.IsTerminal(p) && s.decision == nil {
 			continue
 		}
 		ended = append(ended, p)

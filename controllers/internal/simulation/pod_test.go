@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // pod is a stored pod together with what only its kubelet knows.
@@ -70,7 +70,7 @@ func (p *pod) release() {
 	p.edit("kubelet", func(*corev1.Pod) {})
 }
 
-func (p *pod) mayRun() bool { return p.stored != nil && !objects.IsTerminal(p.stored) }
+func (p *pod) mayRun() bool { return p.stored != nil && !workload.IsTerminal(p.stored) }
 
 func exitCodeOf(p *corev1.Pod) int32 {
 	if len(p.Status.ContainerStatuses) == 0 || p.Status.ContainerStatuses[0].State.Terminated == nil {

@@ -12,8 +12,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // maxBackoff is the time for which DistLock allows the Job controller to delay the replacement of a lost pod.
@@ -322,7 +322,7 @@ func TestRandomSchedules_NoRunFailsThatCouldStart(t *testing.T) {
 			if r.outcome != v1alpha1.ReasonOutdated {
 				continue
 			}
-			failed := jobstate.Decision(r.storedJob()).LastTransitionTime.Add(time.Second) // it is truncated
+			failed := workload.Decision(r.storedJob()).LastTransitionTime.Add(time.Second) // it is truncated
 			if !counts || failed.Sub(began) < timeout || failed.Sub(cleared) > yieldTime {
 				w.failf("%s has failed as outdated after %s, and its obstacle %q lasted %s", r.name, failed.Sub(began), run.obstacle, cleared.Sub(began))
 			}
@@ -352,7 +352,7 @@ func TestRepair_LoneCronJob(t *testing.T) {
 				s := w.local.startSchedule("cron", c.broken, 1, time.Minute)
 				s.apply(request{locks: "a"})
 				run := s.runs[0]
-				isDecided := func() bool { return jobstate.Decision(run.storedJob()) != nil }
+				isDecided := func() bool { return workload.Decision(run.storedJob()) != nil }
 				if w.runUntil(c.notBefore-time.Second, isDecided) {
 					w.failf("the run has failed early")
 				}
@@ -372,7 +372,7 @@ func TestRepair_LoneCronJob(t *testing.T) {
 // failedWith reports whether a Job has failed with a reason and a part of a message, and counts a failure.
 func (r *request) failedWith(reason, message string) bool {
 	j := r.storedJob()
-	return r.outcome == reason && strings.Contains(jobstate.Decision(j).Message, message) && j.Status.Failed >= 1
+	return r.outcome == reason && strings.Contains(workload.Decision(j).Message, message) && j.Status.Failed >= 1
 }
 
 // A waiter that only has to wait is never failed, whatever its CronJob requests now.
@@ -414,7 +414,7 @@ func TestRepair_BacklogFailsWithHolder(t *testing.T) {
 				w.local.submit(request{kind: job, locks: "a", cronJob: w.local.createCronJob("other", "a")}),
 				w.local.submit(request{kind: job, locks: "a", cronJob: w.local.editCronJob(cron, changeImage)}),
 			}
-			w.within(10*time.Minute, "a waiting run fails", func() bool { return jobstate.Decision(runs[1].storedJob()) != nil })
+			w.within(10*time.Minute, "a waiting run fails", func() bool { return workload.Decision(runs[1].storedJob()) != nil })
 			w.local.replaceControllers()
 			w.runFor(time.Minute)
 			for _, r := range runs[1:] {

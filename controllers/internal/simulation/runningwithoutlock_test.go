@@ -7,7 +7,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // drainWithoutLock resumes and suspends a Job while no replica is running, as an earlier replica would have. It returns
@@ -20,7 +20,7 @@ func (c *cluster) drainWithoutLock(r request) (*request, *pod) {
 	draining.editJob(func(j *batchv1.Job) { j.Spec.Suspend = new(false) })
 	c.world.within(time.Minute, "the Job has a pod", func() bool { return stored().Status.Active == 1 })
 	draining.editJob(func(j *batchv1.Job) { j.Spec.Suspend = new(true) })
-	c.world.within(time.Minute, "the Job is suspended", func() bool { return jobstate.Of(stored()).Stopped })
+	c.world.within(time.Minute, "the Job is suspended", func() bool { return workload.StateOf(stored()).Stopped })
 	c.startControllers()
 	c.world.runFor(time.Second)
 	return draining, draining.controller.pods[0]

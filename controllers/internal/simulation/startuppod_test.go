@@ -14,9 +14,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // startupEndTime is the end time of every startup claim. No random schedule needs it.
@@ -204,7 +204,7 @@ func (p *startingPod) remove(stopping time.Duration, force bool) {
 func (g *generator) disturb(p *startingPod) {
 	w := g.world
 	switch {
-	case p.stored == nil || p.stored.DeletionTimestamp != nil || objects.IsTerminal(p.stored):
+	case p.stored == nil || p.stored.DeletionTimestamp != nil || workload.IsTerminal(p.stored):
 	case w.chance(0.5):
 		if w.chance(0.5) {
 			p.signal()

@@ -19,11 +19,11 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 var traceLines = flag.Int("trace-lines", 40, "number of trace lines to print for a failure")
@@ -162,7 +162,7 @@ func describe(c change) string {
 	case *v1alpha1.LockClaim:
 		words = append(words, fmt.Sprintf("%s token=%d done=%t", lockclaim.Reason(o), o.Status.FencingToken, lockclaim.IsDone(o)))
 	case *batchv1.Job:
-		f := jobstate.Of(o)
+		f := workload.StateOf(o)
 		words = append(words, fmt.Sprintf("suspend=%t token=%s revoked=%d active=%d succeeded=%d", f.Suspended, f.Token, f.RevokedToken, o.Status.Active, o.Status.Succeeded))
 		for _, c := range o.Status.Conditions {
 			words = append(words, string(c.Type)+"/"+c.Reason)

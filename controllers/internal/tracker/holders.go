@@ -13,7 +13,7 @@ import (
 // HolderNotes is what this process has observed of the Job behind one hold. The times are on its own clock, and are
 // zero if they do not apply.
 type HolderNotes struct {
-	// Since, Restarted and MayHaveWorked are as in podstart.Watched, but on the replica's clock.
+	// Since, Restarted and MayHaveWorked are as in workload.WatchedStart, but on the replica's clock.
 	Since, Restarted time.Time
 	MayHaveWorked    bool
 	// HeldBack reports whether the Job had a pod with scheduling gates, or a parallelism of zero.

@@ -20,8 +20,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Missing policies are reported, and the Jobs that the gate missed are adopted when they return.
@@ -100,7 +100,7 @@ var policyNames = []string{
 }
 
 func inheritedRequest(c *batchv1.CronJob) bool {
-	return jobspec.CopiedRequest(&c.Spec.JobTemplate.Spec)[v1alpha1.LockAnnotation] == c.Annotations[v1alpha1.LockAnnotation]
+	return workload.CopiedRequest(&c.Spec.JobTemplate.Spec)[v1alpha1.LockAnnotation] == c.Annotations[v1alpha1.LockAnnotation]
 }
 
 // The Jobs are created before the policies, and the controller starts last. A gated waiter must not overlap an ungated

@@ -98,7 +98,7 @@ var guards = []guard{
 		"a Job holds its lock until its pods have ended, and not until none is active",
 		[]string{"pod deleted"},
 		[]patch{ignorePodsPatch, {
-			"internal/jobstate/jobstate.go", "\ts.Stopped = ", "\ts.Finished = hasStartTime && job.Status.Active == 0\n\ts.Stopped = ",
+			"internal/workload/state.go", "\ts.Stopped = ", "\ts.Finished = hasStartTime && job.Status.Active == 0\n\ts.Stopped = ",
 		}},
 		safety,
 	},

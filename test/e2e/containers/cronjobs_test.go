@@ -12,8 +12,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
@@ -112,7 +112,7 @@ func TestCronJobs_LoneCronJobIsRepaired(t *testing.T) {
 	fixture.AwaitEvent(t, c, s.ns, "OutdatedRun", "Image")
 	var run batchv1.Job
 	fixture.Must(t, c.Get(t.Context(), client.ObjectKey{Namespace: s.ns, Name: pod.Labels[batchv1.JobNameLabel]}, &run))
-	failure := jobstate.Decision(&run)
+	failure := workload.Decision(&run)
 	if failure == nil || failure.Reason != v1alpha1.ReasonOutdated || failure.LastTransitionTime.Sub(pod.CreationTimestamp.Time) < startTimeout {
 		t.Errorf("the pod was created at %s, and the run has ended with %+v", pod.CreationTimestamp, failure)
 	}

@@ -18,10 +18,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
@@ -92,7 +91,7 @@ func (s *nodeFixture) reportHandover(from, to string) {
 	var before, next corev1.Pod
 	fixture.Must(s, c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: from}, &before))
 	fixture.Must(s, c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: to}, &next))
-	ready := diagnosis.ReadyCondition(&before).LastTransitionTime
+	ready := workload.ReadyCondition(&before).LastTransitionTime
 	took := next.Status.InitContainerStatuses[0].State.Terminated.FinishedAt.Sub(ready.Time)
 	s.Logf("the init container of %s ended %s after %s became Ready", to, took, from)
 	if took < 0 {
@@ -154,14 +153,14 @@ func TestStartup_Walkthrough(t *testing.T) {
 // is waitTimeout, because the failed pod yields.
 func TestStartup_RollbackAfterBadRelease(t *testing.T) {
 	t.Parallel()
-	for cause, image := range map[podstart.Cause]string{podstart.Crash: imageBrokenShop, podstart.Image: "example.com/shop:absent"} {
+	for cause, image := range map[workload.FailureCause]string{workload.CrashLoop: imageBrokenShop, workload.ImageFailure: "example.com/shop:absent"} {
 		t.Run(string(cause), func(t *testing.T) {
 			r := newReader(t, "startup.md")
 			keepLeader(t)
 			r.must(applyOneReplica + awaitRollout)
 			healthy := r.awaitPod("ready", isReady)
 			r.must(`kubectl patch deployment shop -p 'spec: {template: {spec: {containers: [{name: main, imagePullPolicy: Never, image: "` + image + `"}]}}}'`)
-			r.awaitPod("failed", func(p *corev1.Pod) bool { return podstart.FailureOf(p).Cause == cause })
+			r.awaitPod("failed", func(p *corev1.Pod) bool { return workload.StartFailureOf(p).Cause == cause })
 			r.evict(healthy)
 			began := time.Now()
 			r.must("kubectl rollout undo deployment/shop" + awaitRollout)
@@ -186,13 +185,13 @@ func TestStartup_CrashLoopIsFailedThroughout(t *testing.T) {
 		if !isPod || len(pod.Status.ContainerStatuses) == 0 {
 			return false, nil
 		}
-		status, failure := pod.Status.ContainerStatuses[0], podstart.FailureOf(pod)
+		status, failure := pod.Status.ContainerStatuses[0], workload.StartFailureOf(pod)
 		exits := status.RestartCount
 		if status.State.Running == nil {
 			exits++
 		}
 		t.Logf("restarts %d, running %t, terminated %t: %q", status.RestartCount, status.State.Running != nil, status.State.Terminated != nil, failure.Detail)
-		if exits >= 2 && failure.Cause != podstart.Crash {
+		if exits >= 2 && failure.Cause != workload.CrashLoop {
 			t.Errorf("no failure in %s", text(status))
 		}
 		return exits >= 3, nil
@@ -204,7 +203,7 @@ func TestStartup_CrashLoopIsFailedThroughout(t *testing.T) {
 	}
 }
 
-func isReady(p *corev1.Pod) bool { return diagnosis.ReadyCondition(p).Status == corev1.ConditionTrue }
+func isReady(p *corev1.Pod) bool { return workload.ReadyCondition(p).Status == corev1.ConditionTrue }
 
 func (r *reader) awaitPod(what string, matches func(*corev1.Pod) bool) *corev1.Pod {
 	r.Helper()

@@ -12,9 +12,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // A run that is stuck under one version is repaired by the other, after an upgrade and after a rollback. Each has yielded
@@ -31,7 +31,7 @@ func TestUpgrade_StuckRunAndRollback(t *testing.T) {
 	s.correct(t, cron, runs)
 	// Either can be the holder by now, because a new replica does not know the order of Jobs from one second.
 	failedWithHolder := func(run *batchv1.Job) bool {
-		return strings.Contains(jobstate.Outcome(run).Message, "it has the pod spec of")
+		return strings.Contains(workload.FinalCondition(run).Message, "it has the pod spec of")
 	}
 	if !slices.ContainsFunc(runs, failedWithHolder) {
 		t.Error("the waiting run got its own turn, instead of failing with the holder")
@@ -81,7 +81,7 @@ func (s *releasedCluster) correct(t *testing.T, cron *batchv1.CronJob, broken []
 	next := s.scheduleRun(cron, "-corrected")
 	for _, run := range broken {
 		s.refreshUntil(t, run, func() bool { return fixture.Finished(run) })
-		if end := jobstate.Outcome(run); end.Reason != v1alpha1.ReasonOutdated {
+		if end := workload.FinalCondition(run); end.Reason != v1alpha1.ReasonOutdated {
 			t.Errorf("%s has ended with %s: %s", run.Name, end.Reason, end.Message)
 		}
 	}

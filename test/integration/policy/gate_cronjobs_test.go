@@ -16,8 +16,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/internal/request"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 type annotations = map[string]string
@@ -32,7 +32,7 @@ func runOf(t *testing.T, cron *batchv1.CronJob, edits ...edit) annotations {
 	}
 	job := &batchv1.Job{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 	job.Namespace, job.Name = cron.Namespace, "run"
-	adopted := requestIn(jobspec.WithInheritedRequest(job).Annotations)
+	adopted := requestIn(workload.WithInheritedRequest(job).Annotations)
 	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	if !maps.Equal(adopted, requestIn(job.Annotations)) {
 		t.Errorf("the gate derives %v, and adoption %v", requestIn(job.Annotations), adopted)
@@ -105,7 +105,7 @@ func TestGateJobs_ManualRunIsNotRunOnce(t *testing.T) {
 	fixture.Must(t, author.Create(t.Context(), cron))
 	job := &batchv1.Job{ObjectMeta: cron.Spec.JobTemplate.ObjectMeta, Spec: cron.Spec.JobTemplate.Spec}
 	job.Namespace, job.Name = cron.Namespace, "monday"
-	if work := request.FromJob(jobspec.WithInheritedRequest(job)).Work; work != "" {
+	if work := request.FromJob(workload.WithInheritedRequest(job)).Work; work != "" {
 		t.Errorf("if the gate missed it, the run would be recorded as %q", work)
 	}
 	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))

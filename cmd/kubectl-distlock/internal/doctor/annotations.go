@@ -14,9 +14,9 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // checkAnnotations finds workloads whose author asked for a lock in a way that has no effect.
@@ -62,7 +62,7 @@ func metadataOf(o metav1.Object) []metav1.ObjectMeta {
 	case *batchv1.CronJob:
 		return []metav1.ObjectMeta{o.ObjectMeta, o.Spec.JobTemplate.ObjectMeta, o.Spec.JobTemplate.Spec.Template.ObjectMeta}
 	case *batchv1.Job:
-		if diagnosis.IsActive(o) {
+		if workload.IsActive(o) {
 			return []metav1.ObjectMeta{o.ObjectMeta, o.Spec.Template.ObjectMeta}
 		}
 	case *appsv1.Deployment:

@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // recentHistory is how long after its last use of a lock a CronJob is expected to request it.
@@ -41,7 +42,7 @@ func (d *doctor) checkFormerUsers(ctx context.Context, c *Check) {
 	for _, cron := range cronJobs {
 		key := client.ObjectKeyFromObject(cron)
 		for _, lock := range used[key] {
-			if slices.Contains(diagnosis.LocksNamedBy(cron), lock) || d.injectsLocks(ctx, cron.Namespace) {
+			if slices.Contains(workload.LocksNamedBy(cron), lock) || d.injectsLocks(ctx, cron.Namespace) {
 				continue
 			}
 			c.warnf("LockNoLongerRequested", remedy.RestoreRequest.Text(strings.TrimPrefix(lock.String(), cron.Namespace+"/")),

@@ -38,6 +38,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 var cluster *env.Env // without a controller
@@ -245,7 +246,7 @@ func (p brokenCluster) breakWorkloads() {
 	replaceWithJob := func(old client.Object) error {
 		job := &batchv1.Job{ObjectMeta: p.named("corrected-"+old.GetName(), v1alpha1.LockAnnotation, "ledger"), Spec: *spec.DeepCopy()}
 		err := errors.Join(p.Delete(p.Context(), old, client.PropagationPolicy(metav1.DeletePropagationBackground)), p.Create(p.Context(), job))
-		if err == nil && !diagnosis.IsWaiting(job) {
+		if err == nil && !workload.IsWaiting(job) {
 			return errors.New("the corrected Job does not wait for its lock")
 		}
 		return err

@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 func (d *doctor) checkGate(ctx context.Context, c *Check) {
@@ -63,7 +64,7 @@ func (d *doctor) probeGate(ctx context.Context, c *Check, namespace string) {
 	job := probeJob(namespace)
 	job.Annotations = map[string]string{v1alpha1.LockAnnotation: "doctor"}
 	switch err := d.Create(ctx, job, client.DryRunAll); {
-	case err == nil && (diagnosis.IsUnguarded(job) || !diagnosis.IsWaiting(job)):
+	case err == nil && (workload.IsUnguarded(job) || !workload.IsWaiting(job)):
 		c.problemf("GateOpen", remedy.Reinstall.Text(), "A dry run admitted an annotated Job unsuspended in namespace %s, so new Jobs run without their lock", namespace)
 	case err == nil:
 	case apierrors.IsNotFound(err):

@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // checkRollback reports what must change before version 0.3.0 is installed again.
@@ -26,7 +27,7 @@ func (d *doctor) checkRollback(ctx context.Context, c *Check) {
 		c.Problems = append(c.Problems, diagnosis.MalformedStatus(l)...)
 	}
 	for _, j := range snapshot.Jobs {
-		if diagnosis.IsActive(j) && !diagnosis.IsUnguarded(j) && !hasTokenInTemplate(j) {
+		if workload.IsActive(j) && !workload.IsUnguarded(j) && !hasTokenInTemplate(j) {
 			c.problemf("JobNeedsPodGate", remedy.FinishJob.Text(),
 				"Job %s/%s would get no new pods, because version 0.3.0 does not add the fencing token to pods", j.Namespace, j.Name)
 		}

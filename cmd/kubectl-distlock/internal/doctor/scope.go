@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // readScope reads the installation's namespace selector. Without permission, every namespace counts as in scope.
@@ -51,12 +52,12 @@ func (d *doctor) checkScope(ctx context.Context, c *Check, u *diagnosis.Usage) (
 		}
 	}
 	for _, j := range u.Unguarded {
-		if diagnosis.IsActive(j) {
+		if workload.IsActive(j) {
 			add("Job", j, " (without the lock)")
 		}
 	}
 	for _, j := range u.Jobs {
-		if diagnosis.IsActive(j) {
+		if workload.IsActive(j) {
 			add("Job", j, "")
 		}
 	}

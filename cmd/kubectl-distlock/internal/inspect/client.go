@@ -31,6 +31,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/retry"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Client inspects a cluster.
@@ -86,7 +87,7 @@ func List[T client.Object](ctx context.Context, c client.Reader, kind client.Obj
 }
 
 // NamesLock reports whether a Job or CronJob has a lock annotation.
-func NamesLock(o metav1.Object) bool { return diagnosis.LockNamedBy(o) != "" }
+func NamesLock(o metav1.Object) bool { return workload.LockNamedBy(o) != "" }
 
 // Snapshot reads the locks of a namespace, or of all if it is empty, and the objects that name locks.
 func (c Client) Snapshot(ctx context.Context, namespace string) (*diagnosis.Snapshot, error) {
@@ -150,8 +151,8 @@ func (c Client) AddKeptLocks(ctx context.Context, s *diagnosis.Snapshot) {
 			}
 		}
 		for _, job := range s.Jobs {
-			if diagnosis.IsWaiting(job) {
-				add(diagnosis.LockNamedBy(job), nil)
+			if workload.IsWaiting(job) {
+				add(workload.LockNamedBy(job), nil)
 			}
 		}
 	}
@@ -206,10 +207,10 @@ func (c Client) addAllGuests(ctx context.Context, s *diagnosis.Snapshot) (comple
 
 // removeUsers removes the Jobs, CronJobs and claims that match by their namespace and the lock that they name.
 func removeUsers(s *diagnosis.Snapshot, match func(from, lock string) bool) {
-	matchJob := func(j *batchv1.Job) bool { return match(j.Namespace, diagnosis.LockNamedBy(j)) }
+	matchJob := func(j *batchv1.Job) bool { return match(j.Namespace, workload.LockNamedBy(j)) }
 	s.Jobs = slices.DeleteFunc(s.Jobs, matchJob)
 	s.Runs = slices.DeleteFunc(s.Runs, matchJob)
-	s.CronJobs = slices.DeleteFunc(s.CronJobs, func(c *batchv1.CronJob) bool { return match(c.Namespace, diagnosis.LockNamedBy(c)) })
+	s.CronJobs = slices.DeleteFunc(s.CronJobs, func(c *batchv1.CronJob) bool { return match(c.Namespace, workload.LockNamedBy(c)) })
 	s.Claims = slices.DeleteFunc(s.Claims, func(c *v1alpha1.LockClaim) bool { return match(c.Namespace, c.Spec.LockName) })
 }
 

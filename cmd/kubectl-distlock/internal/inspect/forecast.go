@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // withForecast adds to the remedy of a holder that has not started what DistLock is going to do with it. If something
@@ -34,7 +35,7 @@ func hasStarted(pod corev1.Pod) bool { return pod.Status.Phase != corev1.PodPend
 
 func (c Client) readStart(ctx context.Context, u *diagnosis.Usage, job *batchv1.Job) (diagnosis.Start, error) {
 	start := diagnosis.Start{Job: job}
-	for _, key := range diagnosis.LocksNamedBy(job) {
+	for _, key := range workload.LocksNamedBy(job) {
 		l := u.Lock
 		if key != u.Key {
 			l = &v1alpha1.DistLock{}

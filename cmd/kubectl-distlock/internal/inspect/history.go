@@ -19,10 +19,10 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // ShownEvents is the number of recent events that describe and the web UI show.
@@ -62,7 +62,7 @@ func (c Client) Timeline(ctx context.Context, u *diagnosis.Usage, since time.Dur
 func (c Client) pendingRuns(ctx context.Context, u *diagnosis.Usage) sets.Set[types.UID] {
 	pending := sets.New[types.UID]()
 	for _, j := range u.Jobs {
-		if !request.IsScheduledRun(j) || !diagnosis.IsActive(j) || diagnosis.IsWaiting(j) || jobstate.Of(j).HasReadyPod {
+		if !request.IsScheduledRun(j) || !workload.IsActive(j) || workload.IsWaiting(j) || workload.StateOf(j).HasReadyPod {
 			continue
 		}
 		pods, _ := List[*corev1.Pod](ctx, c, &corev1.PodList{}, nil, client.InNamespace(j.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(j.UID)}, NotTerminated)

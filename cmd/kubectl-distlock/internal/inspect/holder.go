@@ -19,10 +19,10 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Report is the diagnosis of one lock.
@@ -184,7 +184,7 @@ func explainHold(h diagnosis.Holder, b diagnosis.Blocker) (awaited, outlook stri
 		return " to become Ready or stop", "the hold ends when pod " + startup.Pod + " is Ready or has stopped, or at the end time"
 	case h.LeaseDurationSeconds != nil:
 		return " to release the lock, or for its lease to expire", "the hold ends on release or lease expiry"
-	case h.Job != nil && jobstate.Outcome(h.Job) != nil:
+	case h.Job != nil && workload.FinalCondition(h.Job) != nil:
 		const detail = "the Job has finished, and the controller has yet to release the lock"
 		return ": " + detail, detail
 	case h.Job != nil || diagnosis.MemberName(h.Claim) != "":

@@ -14,10 +14,10 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // ErrHoldEnded means that there was nothing left to revoke.
@@ -62,7 +62,7 @@ func (c Client) AfterRevocation(ctx context.Context, l *v1alpha1.DistLock, h v1a
 		return "the hold ends when " + name + " releases it or its lease expires"
 	case diagnosis.IsJob(h) && err == nil && (holder.Job == nil || holder.Job.DeletionTimestamp != nil):
 		return name + " was deleted and does not queue again; the hold ends when none of its pods can run"
-	case holder.Job != nil && jobstate.Of(holder.Job).Decided:
+	case holder.Job != nil && workload.StateOf(holder.Job).Decided:
 		return name + " is already ending and does not queue again; the hold ends when its pods have terminated"
 	case diagnosis.IsJob(h) && fail:
 		return "requested that the controller fail " + name + "; the hold ends when its pods have terminated"

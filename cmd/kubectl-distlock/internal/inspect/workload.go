@@ -13,10 +13,9 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
-	"github.com/distlock-dev/distlock/internal/request/jobspec"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Explanation says why a Job or CronJob is or is not running.
@@ -43,7 +42,7 @@ type LockExplanation struct {
 // ExplainJob explains the state of a Job.
 func (c Client) ExplainJob(ctx context.Context, job *batchv1.Job) (Explanation, error) {
 	e := Explanation{Status: JobStatus(job)}
-	if !NamesLock(job) || !diagnosis.IsActive(job) {
+	if !NamesLock(job) || !workload.IsActive(job) {
 		return e, nil
 	}
 	s, err := c.snapshotFor(ctx, job)
@@ -66,20 +65,20 @@ func (c Client) ExplainCronJob(ctx context.Context, cron *batchv1.CronJob) (e Ex
 	if !slices.ContainsFunc(s.CronJobs, func(other *batchv1.CronJob) bool { return other.UID == cron.UID }) {
 		s.CronJobs = append(s.CronJobs, cron)
 	}
-	e.Runs = diagnosis.RunsOf(cron, s.Runs)
-	active := slices.DeleteFunc(slices.Clone(e.Runs), func(j *batchv1.Job) bool { return !diagnosis.IsActive(j) })
+	e.Runs = workload.RunsOf(cron, s.Runs)
+	active := slices.DeleteFunc(slices.Clone(e.Runs), func(j *batchv1.Job) bool { return !workload.IsActive(j) })
 	e.Status = cronJobStatus(cron, active)
 	e.Problems, err = c.RunsNotCreated(ctx, cron.Namespace, []*batchv1.CronJob{cron})
 	if err := c.tolerate("events", err); err != nil {
 		return e, err
 	}
-	run := &batchv1.Job{ObjectMeta: *jobspec.RunOf(cron)}
+	run := &batchv1.Job{ObjectMeta: *workload.RequestOfRuns(cron)}
 	if len(active) > 0 && NamesLock(active[0]) {
 		run = active[0]
 	}
 	usages := s.Usages()
 	c.explainLocks(ctx, &e, usages, cron, run)
-	for _, key := range diagnosis.LocksNamedBy(cron) {
+	for _, key := range workload.LocksNamedBy(cron) {
 		u := usages[key].For(cron)
 		skipped, err := c.SkippedRuns(ctx, u)
 		if err != nil {
@@ -92,24 +91,24 @@ func (c Client) ExplainCronJob(ctx context.Context, cron *batchv1.CronJob) (e Ex
 }
 
 // snapshotFor reads the namespace of a workload and that of its lock.
-func (c Client) snapshotFor(ctx context.Context, workload metav1.Object) (*diagnosis.Snapshot, error) {
-	locks := diagnosis.LocksNamedBy(workload)
-	if len(locks) == 0 || locks[0].Namespace == workload.GetNamespace() {
-		return c.Snapshot(ctx, workload.GetNamespace())
+func (c Client) snapshotFor(ctx context.Context, object metav1.Object) (*diagnosis.Snapshot, error) {
+	locks := workload.LocksNamedBy(object)
+	if len(locks) == 0 || locks[0].Namespace == object.GetNamespace() {
+		return c.Snapshot(ctx, object.GetNamespace())
 	}
 	quiet := Client{c.Client, func(string, ...any) {}} // the explanation says if the lock can't be read
 	s, err := quiet.Snapshot(ctx, locks[0].Namespace)
 	if err != nil {
 		return nil, err
 	}
-	removeUsers(s, func(from, _ string) bool { return from == workload.GetNamespace() }) // it may have some of them as guests
-	return s, c.addNamespace(ctx, s, workload.GetNamespace())
+	removeUsers(s, func(from, _ string) bool { return from == object.GetNamespace() }) // it may have some of them as guests
+	return s, c.addNamespace(ctx, s, object.GetNamespace())
 }
 
-func (c Client) explainLocks(ctx context.Context, e *Explanation, usages diagnosis.Usages, workload metav1.Object, job *batchv1.Job) {
-	for _, key := range diagnosis.LocksNamedBy(job) {
+func (c Client) explainLocks(ctx context.Context, e *Explanation, usages diagnosis.Usages, object metav1.Object, job *batchv1.Job) {
+	for _, key := range workload.LocksNamedBy(job) {
 		u := usages[key]
-		report := c.Diagnose(ctx, u.For(workload))
+		report := c.Diagnose(ctx, u.For(object))
 		wait := u.PlaceOf(job)
 		wait.Text = attribution.Localize(wait.Text, time.Now(), time.Now())
 		e.Locks = append(e.Locks, LockExplanation{u, wait, report.Outlook})
@@ -119,20 +118,20 @@ func (c Client) explainLocks(ctx context.Context, e *Explanation, usages diagnos
 
 // JobStatus says in one sentence what a Job is doing.
 func JobStatus(job *batchv1.Job) string {
-	locks := "DistLock " + diagnosis.LockNamedBy(job)
-	if protocol.IsMultiLock(diagnosis.LockNamedBy(job)) {
-		locks = "DistLocks " + diagnosis.LockNamedBy(job)
+	locks := "DistLock " + workload.LockNamedBy(job)
+	if protocol.IsMultiLock(workload.LockNamedBy(job)) {
+		locks = "DistLocks " + workload.LockNamedBy(job)
 	}
-	switch decision := jobstate.Decision(job); {
+	switch decision := workload.Decision(job); {
 	case decision != nil:
 		return outcomeText(decision)
 	case job.DeletionTimestamp != nil:
 		return "Being deleted"
 	case !NamesLock(job):
 		return "Requests no lock, so DistLock does not delay it"
-	case diagnosis.IsUnguarded(job):
+	case workload.IsUnguarded(job):
 		return "Admitted without the gate, so it does not wait for " + locks
-	case diagnosis.IsWaiting(job):
+	case workload.IsWaiting(job):
 		return waitText(request.FromJob(job), locks)
 	}
 	return "Started under " + locks

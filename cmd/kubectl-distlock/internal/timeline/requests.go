@@ -2,7 +2,6 @@ package timeline
 
 import (
 	"slices"
-	"strconv"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -10,18 +9,18 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // addJob adds the wait and the hold that a Job records.
 func (b *builder) addJob(j *batchv1.Job) {
 	holder, since := b.ObjectName("Job", j), request.FromJob(j).Since
-	outcome := ptr.Deref(jobstate.Outcome(j), batchv1.JobCondition{})
+	outcome := ptr.Deref(workload.FinalCondition(j), batchv1.JobCondition{})
 	finished, ending := outcome.LastTransitionTime.Time, protocol.EndingOf(outcome.Reason)
-	token, _ := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
+	token := workload.Token(j)
 	e, holds := b.find(holder, token), b.holds(protocol.JobOwner(j.Name, j.UID))
 	if outcome.Reason == v1alpha1.ReasonOutdated { // it has failed instead of using its last grant
 		b.entries = slices.DeleteFunc(b.entries, func(hold Entry) bool {
@@ -32,10 +31,10 @@ func (b *builder) addJob(j *batchv1.Job) {
 	case ending.IsWithoutGrant():
 		b.entries = append(b.entries, Entry{Holder: holder, State: State(ending), WaitingSince: since, Until: finished})
 		if ending == protocol.GaveUp {
-			b.entries[len(b.entries)-1].Outcome = diagnosis.OutcomeOf(j)
+			b.entries[len(b.entries)-1].Outcome = workload.OutcomeOf(j)
 		}
 		return
-	case !holds && diagnosis.IsWaiting(j):
+	case !holds && workload.IsWaiting(j):
 		b.entries = append(b.entries, Entry{Holder: holder, State: Waiting, WaitingSince: since}) // perhaps once more, after a revocation
 		return
 	case e != nil:
@@ -64,8 +63,8 @@ func (b *builder) addJob(j *batchv1.Job) {
 // addUnguarded adds the Jobs that ran without passing the gate.
 func (b *builder) addUnguarded() {
 	for _, j := range b.Unguarded {
-		if j.Status.StartTime != nil && !diagnosis.IsWaiting(j) {
-			until := ptr.Deref(jobstate.Outcome(j), batchv1.JobCondition{}).LastTransitionTime.Time
+		if j.Status.StartTime != nil && !workload.IsWaiting(j) {
+			until := ptr.Deref(workload.FinalCondition(j), batchv1.JobCondition{}).LastTransitionTime.Time
 			b.entries = append(b.entries, Entry{Holder: b.ObjectName("Job", j), State: Unguarded, HeldSince: j.Status.StartTime.Time, Until: until})
 		}
 	}

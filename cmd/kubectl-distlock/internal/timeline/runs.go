@@ -12,8 +12,8 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // The outcomes of runs that have not ended.
@@ -105,14 +105,14 @@ func (b *builder) addUnrecordedRuns(from time.Time) {
 	slices.SortFunc(jobs, func(x, y *batchv1.Job) int { return request.ScheduledTime(x).Compare(request.ScheduledTime(y)) })
 	for _, j := range jobs {
 		run := diagnosis.PastRunOf(j, b.Lock.Namespace)
-		if diagnosis.IsWaiting(j) {
+		if workload.IsWaiting(j) {
 			run.Outcome = cmp.Or(run.Outcome, stillWaiting)
 		}
 		if b.Pending.Has(j.UID) {
 			run.Outcome = cmp.Or(run.Outcome, stillPending)
 		}
 		run.Outcome = cmp.Or(run.Outcome, stillRunning)
-		b.addRun(run, ptr.Deref(jobstate.Decision(j), batchv1.JobCondition{}).LastTransitionTime.Time)
+		b.addRun(run, ptr.Deref(workload.Decision(j), batchv1.JobCondition{}).LastTransitionTime.Time)
 	}
 	for _, e := range slices.Backward(b.entries) { // the last hold of a run has its outcome
 		cronJob, scheduled := diagnosis.RunNamed(e.Holder)
@@ -212,7 +212,7 @@ func (b *builder) runsOfPeriod(from time.Time) (runs []v1alpha1.PastRuns) {
 // addOutcomes sets the outcome of the ended holds whose Jobs still exist. A released Job without one has an unknown outcome.
 func (b *builder) addOutcomes() {
 	for _, j := range b.Jobs {
-		token, outcome := diagnosis.HoldOutcome(j)
+		token, outcome := workload.HoldOutcome(j)
 		if e := b.find(b.ObjectName("Job", j), token); token > 0 && e != nil && e.State != Holding {
 			e.Outcome = cmp.Or(e.Outcome, outcome)
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // matchingRequests returns the waiters, holders and former holders whose names match a search. They are sorted newest
@@ -64,7 +64,7 @@ func requestsOn(u *diagnosis.Usage) (all []ui.Request) {
 		}
 	}
 	for _, j := range slices.Concat(u.Jobs, u.Unguarded) {
-		r, outcome := protocol.JobRequest(v1alpha1.DistLockSpec{}, j), jobstate.Outcome(j)
+		r, outcome := protocol.JobRequest(v1alpha1.DistLockSpec{}, j), workload.FinalCondition(j)
 		if outcome != nil {
 			r.Since = outcome.LastTransitionTime.Time
 		}
@@ -85,13 +85,13 @@ func afterWaiting(jobs []*batchv1.Job, h v1alpha1.Hold) string {
 // jobState describes a Job that neither holds its lock nor is queued.
 func jobState(u *diagnosis.Usage, j *batchv1.Job) string {
 	switch {
-	case diagnosis.IsUnguarded(j):
+	case workload.IsUnguarded(j):
 		return "was admitted without the gate, so the lock does not protect it"
-	case jobstate.Outcome(j) != nil:
+	case workload.FinalCondition(j) != nil:
 		return finishedState(j)
 	case j.DeletionTimestamp != nil:
 		return "is being deleted"
-	case !diagnosis.IsWaiting(j):
+	case !workload.IsWaiting(j):
 		return "has started"
 	case u.OnDemand:
 		return "is waiting for the controller to create this per-key lock"
@@ -102,7 +102,7 @@ func jobState(u *diagnosis.Usage, j *batchv1.Job) string {
 }
 
 func finishedState(j *batchv1.Job) string {
-	switch outcome := jobstate.Outcome(j); {
+	switch outcome := workload.FinalCondition(j); {
 	case protocol.EndingOf(outcome.Reason).IsWithoutGrant():
 		return "did not start: " + outcome.Message
 	case j.Status.StartTime == nil:

@@ -1,4 +1,4 @@
-package podstart
+package workload
 
 import (
 	"testing"
@@ -22,23 +22,23 @@ func TestFailureOf_ContainerStates(t *testing.T) {
 	for name, c := range map[string]struct {
 		status             status
 		init, job, deleted bool
-		want               Cause
+		want               FailureCause
 	}{
 		"being created":            {status: status{State: waiting("ContainerCreating")}},
-		"first pull failed":        {status: status{State: waiting("ErrImagePull")}, want: Image},
-		"between pulls":            {status: status{State: waiting("ImagePullBackOff")}, want: Image},
-		"missing Secret":           {status: status{State: waiting("CreateContainerConfigError")}, want: Configuration},
+		"first pull failed":        {status: status{State: waiting("ErrImagePull")}, want: ImageFailure},
+		"between pulls":            {status: status{State: waiting("ImagePullBackOff")}, want: ImageFailure},
+		"missing Secret":           {status: status{State: waiting("CreateContainerConfigError")}, want: ConfigurationFailure},
 		"first exit":               {status: status{State: crashed}},
 		"first retry":              {status: status{State: running, LastTerminationState: crashed, RestartCount: 1}},
-		"second exit":              {status: status{State: crashed, RestartCount: 1}, want: Crash},
-		"backoff":                  {status: status{State: waiting("CrashLoopBackOff"), RestartCount: 1}, want: Crash},
-		"second retry":             {status: status{State: running, LastTerminationState: crashed, RestartCount: 2}, want: Crash},
+		"second exit":              {status: status{State: crashed, RestartCount: 1}, want: CrashLoop},
+		"backoff":                  {status: status{State: waiting("CrashLoopBackOff"), RestartCount: 1}, want: CrashLoop},
+		"second retry":             {status: status{State: running, LastTerminationState: crashed, RestartCount: 2}, want: CrashLoop},
 		"recovered":                {status: status{State: running, LastTerminationState: crashed, RestartCount: 2, Ready: true}},
 		"after a reboot":           {status: status{State: running, LastTerminationState: exitedAt(5, 255), RestartCount: 7}},
 		"stopped by its deletion":  {status: status{State: crashed, RestartCount: 1}, deleted: true},
-		"server keeps exiting":     {status: status{State: exitedAt(20, 0), RestartCount: 1}, want: Crash},
+		"server keeps exiting":     {status: status{State: exitedAt(20, 0), RestartCount: 1}, want: CrashLoop},
 		"Job succeeds on a retry":  {status: status{State: exitedAt(20, 0), RestartCount: 1}, job: true},
-		"init keeps exiting":       {status: status{State: crashed, RestartCount: 1}, init: true, want: Crash},
+		"init keeps exiting":       {status: status{State: crashed, RestartCount: 1}, init: true, want: CrashLoop},
 		"init is retrying":         {status: status{State: running, LastTerminationState: crashed, RestartCount: 2}, init: true},
 		"init succeeds on a retry": {status: status{State: exitedAt(20, 0), RestartCount: 3}, init: true},
 	} {
@@ -55,7 +55,7 @@ func TestFailureOf_ContainerStates(t *testing.T) {
 		if c.deleted {
 			pod.DeletionTimestamp = &metav1.Time{}
 		}
-		if got := FailureOf(pod); got.Cause != c.want || Obstacle(pod) != got.Detail {
+		if got := StartFailureOf(pod); got.Cause != c.want || Obstacle(pod) != got.Detail {
 			t.Errorf("%s: %+v with the obstacle %q, want the cause %q", name, got, Obstacle(pod), c.want)
 		}
 	}
@@ -65,7 +65,7 @@ func TestFailureOf_ContainerStates(t *testing.T) {
 func TestObstacle_UnknownReason(t *testing.T) {
 	pod := &corev1.Pod{}
 	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "New"}}}}
-	if FailureOf(pod).Cause != None || Obstacle(pod) != "New" {
-		t.Errorf("the failure is %+v, and the obstacle %q", FailureOf(pod), Obstacle(pod))
+	if StartFailureOf(pod).Cause != NoFailure || Obstacle(pod) != "New" {
+		t.Errorf("the failure is %+v, and the obstacle %q", StartFailureOf(pod), Obstacle(pod))
 	}
 }

@@ -1,4 +1,4 @@
-package podstart
+package workload
 
 import (
 	"cmp"
@@ -12,7 +12,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -21,18 +20,18 @@ const maxPodBackoff = 10 * time.Minute
 
 // ShowsWork reports whether a Job's status alone proves that it has started a regular container.
 func ShowsWork(job *batchv1.Job) bool {
-	return ptr.Deref(job.Status.Ready, 0) > 0 || jobstate.Successes(job) > 0
+	return ptr.Deref(job.Status.Ready, 0) > 0 || Successes(job) > 0
 }
 
-// Counted returns the number of ended pods that a Job's status records.
-func Counted(job *batchv1.Job) int {
-	return int(jobstate.Successes(job) + jobstate.Failures(job))
+// CountedPods returns the number of ended pods that a Job's status records.
+func CountedPods(job *batchv1.Job) int {
+	return int(Successes(job) + Failures(job))
 }
 
-// CountedInHold returns the part of Counted that may belong to the Job's current hold.
-func CountedInHold(job *batchv1.Job) int {
+// CountedPodsInHold returns the part of CountedPods that may belong to the Job's current hold.
+func CountedPodsInHold(job *batchv1.Job) int {
 	earlier, _ := strconv.Atoi(job.Annotations[v1alpha1.EarlierPodsAnnotation]) // without it, every pod counts
-	return Counted(job) - max(earlier, 0)
+	return CountedPods(job) - max(earlier, 0)
 }
 
 // HasLostPod reports whether a Job is marked as having lost a pod under its current hold.
@@ -41,8 +40,8 @@ func HasLostPod(job *batchv1.Job) bool {
 	return token != "" && token == job.Spec.Template.Annotations[v1alpha1.TokenAnnotation]
 }
 
-// Watched is what an observer has seen of a hold that no pod may record. Its times are on the control plane's clock.
-type Watched struct {
+// WatchedStart is what an observer has seen of a hold that no pod may record. Its times are on the control plane's clock.
+type WatchedStart struct {
 	// Now is the current time, and Since is when the observer first saw the hold.
 	Now, Since time.Time
 	// Restarted is when the Job last lost a pod, or was last released from a gate or a parallelism of zero. It can be zero.
@@ -51,25 +50,25 @@ type Watched struct {
 	MayHaveWorked bool
 }
 
-// LimitsOf returns the limits of a holder. locks has the specs of all its locks, beginning with the one to decide.
-func LimitsOf(job *batchv1.Job, locks []v1alpha1.DistLockSpec) protocol.StartLimits {
+// StartLimitsOf returns the limits of a holder. locks has the specs of all its locks, beginning with the one to decide.
+func StartLimitsOf(job *batchv1.Job, locks []v1alpha1.DistLockSpec) protocol.StartLimits {
 	deadline := min(ptr.Deref(job.Spec.ActiveDeadlineSeconds, 0), math.MaxInt32) // a greater value could overflow a Duration
 	return protocol.StartLimits{Lock: locks[0], OtherLocks: locks[1:], ActiveDeadline: time.Duration(deadline) * time.Second}
 }
 
-// OfJob describes the start of a whole Job from all its pods.
-func OfJob(job *batchv1.Job, pods []corev1.Pod, watched Watched) protocol.StartingPods {
+// StartOf describes the start of a whole Job from all its pods.
+func StartOf(job *batchv1.Job, pods []corev1.Pod, watched WatchedStart) protocol.StartingPods {
 	start := protocol.StartingPods{HasWorked: ptr.Deref(job.Status.Ready, 0) > 0, Since: watched.Restarted}
 	var current []*corev1.Pod
 	var backoffEnd time.Time
-	gone := CountedInHold(job)
+	gone := CountedPodsInHold(job)
 	for i := range pods {
 		pod := &pods[i]
 		inHold := pod.Annotations[v1alpha1.TokenAnnotation] == job.Spec.Template.Annotations[v1alpha1.TokenAnnotation]
 		start.HasWorked = start.HasWorked || (inHold && hasStartedWork(pod))
 		start.Since = latest(start.Since, lastProgress(pod))
 		switch {
-		case !hasEnded(pod):
+		case !IsTerminal(pod):
 			current = append(current, pod)
 			start.Placed = latest(start.Placed, placedAt(pod))
 		case inHold:
@@ -82,7 +81,7 @@ func OfJob(job *batchv1.Job, pods []corev1.Pod, watched Watched) protocol.Starti
 	lostPod := gone > 0 || HasLostPod(job)
 	start.MayHaveWorked = start.HasWorked || lostPod || watched.MayHaveWorked
 	start.Fault, start.Detail = faultOf(job, current)
-	start.FailsIfRevoked = failsIfSuspended(job, current) || jobstate.Of(job).Stopped // admission rejects its updates
+	start.FailsIfRevoked = failsIfSuspended(job, current) || StateOf(job).Stopped // admission rejects its updates
 	if len(current) > 0 {
 		return start
 	}
@@ -114,7 +113,7 @@ func faultOf(job *batchv1.Job, pods []*corev1.Pod) (fault protocol.Fault, detail
 	}
 	for _, pod := range pods {
 		if BlockedContainer(pod) != nil {
-			return protocol.Broken, FailureOf(pod).Detail
+			return protocol.Broken, StartFailureOf(pod).Detail
 		}
 		detail = cmp.Or(detail, Obstacle(pod))
 	}
@@ -126,8 +125,8 @@ const NoPod = "no pod was created"
 
 // BlockedContainer returns the state behind a pod's image or configuration failure, or nil if it has none.
 func BlockedContainer(pod *corev1.Pod) *corev1.ContainerStateWaiting {
-	cause := FailureOf(pod).Cause
-	if cause != Image && cause != Configuration {
+	cause := StartFailureOf(pod).Cause
+	if cause != ImageFailure && cause != ConfigurationFailure {
 		return nil
 	}
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
@@ -147,7 +146,7 @@ func lastProgress(pod *corev1.Pod) time.Time {
 		}
 	}
 	for _, c := range pod.Status.Conditions {
-		if hasEnded(pod) { // a pod on a lost node ends without an exit
+		if IsTerminal(pod) { // a pod on a lost node ends without an exit
 			last = latest(last, c.LastTransitionTime.Time)
 		}
 	}
@@ -165,10 +164,6 @@ func placedAt(pod *corev1.Pod) time.Time {
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
-
-func hasEnded(pod *corev1.Pod) bool {
-	return pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded
-}
 
 // The kubelet reports this reason and exit code for a container that was still waiting when its pod was deleted.
 const (

@@ -1,6 +1,4 @@
-// Package podstart judges whether a pod has failed to start, from what its kubelet reports. Jobs, startup locks and
-// the diagnosis all use it. It does no I/O.
-package podstart
+package workload
 
 import (
 	"cmp"
@@ -12,52 +10,52 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// Cause is the kind of a failed start.
-type Cause string
+// FailureCause is the kind of a failed start.
+type FailureCause string
 
-// The values of Cause.
+// The values of FailureCause.
 const (
-	None          Cause = ""
-	Image         Cause = "image"         // an image can't be pulled
-	Configuration Cause = "configuration" // a container can't be created, for example because a Secret is missing
-	Crash         Cause = "crash"         // a container keeps exiting
+	NoFailure            FailureCause = ""
+	ImageFailure         FailureCause = "image"         // an image can't be pulled
+	ConfigurationFailure FailureCause = "configuration" // a container can't be created, for example because a Secret is missing
+	CrashLoop            FailureCause = "crash"         // a container keeps exiting
 )
 
-// Failure is a failed start. The zero value means that the pod has started or may only be slow.
-type Failure struct {
-	Cause Cause
+// StartFailure is a failed start. The zero value means that the pod has started or may only be slow.
+type StartFailure struct {
+	Cause FailureCause
 	// Detail is the kubelet's reason and message, for people.
 	Detail string
 }
 
 // waitingCauses classifies the reasons for which the kubelet keeps a container waiting.
-var waitingCauses = map[string]Cause{
-	"ErrImagePull":               Image,
-	"ImagePullBackOff":           Image,
-	"ErrImageNeverPull":          Image,
-	"InvalidImageName":           Image,
-	"ImageInspectError":          Image,
-	"RegistryUnavailable":        Image,
-	"SignatureValidationFailed":  Image,
-	"CreateContainerConfigError": Configuration,
-	"CreateContainerError":       Configuration,
-	"PreCreateHookError":         Configuration,
-	"PreStartHookError":          Crash,
-	"PostStartHookError":         Crash,
-	"RunContainerError":          Crash,
-	"CrashLoopBackOff":           Crash,
+var waitingCauses = map[string]FailureCause{
+	"ErrImagePull":               ImageFailure,
+	"ImagePullBackOff":           ImageFailure,
+	"ErrImageNeverPull":          ImageFailure,
+	"InvalidImageName":           ImageFailure,
+	"ImageInspectError":          ImageFailure,
+	"RegistryUnavailable":        ImageFailure,
+	"SignatureValidationFailed":  ImageFailure,
+	"CreateContainerConfigError": ConfigurationFailure,
+	"CreateContainerError":       ConfigurationFailure,
+	"PreCreateHookError":         ConfigurationFailure,
+	"PreStartHookError":          CrashLoop,
+	"PostStartHookError":         CrashLoop,
+	"RunContainerError":          CrashLoop,
+	"CrashLoopBackOff":           CrashLoop,
 }
 
-// FailureOf returns the first failure among a pod's containers. The pod must have its full status.
+// StartFailureOf returns the first failure among a pod's containers. The pod must have its full status.
 //
 // A crash loop begins with a container's second exit, because the kubelet retries the first without a delay. The
 // kubelet then reports the container as terminated, as waiting with CrashLoopBackOff, or as running. All three count,
 // until the container is ready. A running init container does not count, because it has no readiness to show a recovery.
-func FailureOf(pod *corev1.Pod) Failure {
+func StartFailureOf(pod *corev1.Pod) StartFailure {
 	since := initializedSince(pod)
 	for i, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		if w := c.State.Waiting; w != nil && waitingCauses[w.Reason] != None {
-			return Failure{Cause: waitingCauses[w.Reason], Detail: describe(w.Reason, w.Message)}
+		if w := c.State.Waiting; w != nil && waitingCauses[w.Reason] != NoFailure {
+			return StartFailure{Cause: waitingCauses[w.Reason], Detail: describe(w.Reason, w.Message)}
 		}
 		isInit := i < len(pod.Status.InitContainerStatuses)
 		exit := repeatedExit(c, isInit)
@@ -67,10 +65,10 @@ func FailureOf(pod *corev1.Pod) Failure {
 		mustKeepRunning := !isInit && pod.Spec.RestartPolicy == corev1.RestartPolicyAlways
 		if exit.ExitCode != 0 || mustKeepRunning {
 			message := fmt.Sprintf("container %s keeps exiting, last with code %d", c.Name, exit.ExitCode)
-			return Failure{Cause: Crash, Detail: describe(cmp.Or(exit.Reason, "Error"), message)}
+			return StartFailure{Cause: CrashLoop, Detail: describe(cmp.Or(exit.Reason, "Error"), message)}
 		}
 	}
-	return Failure{}
+	return StartFailure{}
 }
 
 // repeatedExit returns the last exit of a container that has exited at least twice and has not recovered, or nil.
@@ -103,7 +101,7 @@ func Obstacle(pod *corev1.Pod) string {
 			return describe(c.Reason, c.Message)
 		}
 	}
-	if failure := FailureOf(pod); failure.Cause != None {
+	if failure := StartFailureOf(pod); failure.Cause != NoFailure {
 		return failure.Detail
 	}
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
@@ -112,6 +110,15 @@ func Obstacle(pod *corev1.Pod) string {
 		}
 	}
 	return ""
+}
+
+// PodProblem returns the scheduler's or kubelet's reason why a pod can't run, or "". A pod whose status
+// is reduced to its phase, with the result as its reason, gives the same result.
+func PodProblem(pod *corev1.Pod) string {
+	if IsTerminal(pod) {
+		return ""
+	}
+	return cmp.Or(Obstacle(pod), pod.Status.Reason)
 }
 
 func describe(reason, message string) string {

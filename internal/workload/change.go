@@ -1,4 +1,4 @@
-package jobspec
+package workload
 
 import (
 	"cmp"
@@ -35,6 +35,6 @@ func ChangedAnnotations(run *batchv1.Job, cron *batchv1.CronJob) (keys []string)
 
 // requests reports whether a CronJob gives its runs this value of an annotation. An empty value means none.
 func requests(cron *batchv1.CronJob, key, value string) bool {
-	current := cmp.Or(RunOf(cron).Annotations[key], requestOfPods(&cron.Spec.JobTemplate.Spec.Template)[key])
+	current := cmp.Or(RequestOfRuns(cron).Annotations[key], requestOfPods(&cron.Spec.JobTemplate.Spec.Template)[key])
 	return grammar.CanonicalAnnotation(key, current) == grammar.CanonicalAnnotation(key, value)
 }

@@ -1,4 +1,4 @@
-package objects
+package workload
 
 import (
 	"slices"
@@ -11,8 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
-	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/podstart"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -24,11 +22,11 @@ func StartupPodOf(pod *corev1.Pod, run string) protocol.StartupPod {
 	})
 	containers := slices.Concat(status.InitContainerStatuses, status.ContainerStatuses)
 	running := slices.ContainsFunc(containers, func(c corev1.ContainerStatus) bool { return c.State.Running != nil })
-	cause := podstart.FailureOf(pod).Cause
+	cause := StartFailureOf(pod).Cause
 	return protocol.StartupPod{
-		Ready:        ran && diagnosis.ReadyCondition(pod).Status == corev1.ConditionTrue,
-		CrashLooping: ran && cause == podstart.Crash,
-		Blocked:      ran && (cause == podstart.Image || cause == podstart.Configuration),
+		Ready:        ran && ReadyCondition(pod).Status == corev1.ConditionTrue,
+		CrashLooping: ran && cause == CrashLoop,
+		Blocked:      ran && (cause == ImageFailure || cause == ConfigurationFailure),
 		Stopped:      IsTerminal(pod) && !running,
 		Deleted:      pod.DeletionTimestamp != nil,
 		GracePeriod:  time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second,

@@ -1,4 +1,4 @@
-package jobspec
+package workload
 
 import (
 	"maps"
@@ -7,15 +7,19 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/grammar"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// RunOf returns metadata with the request of a CronJob's runs. The CronJob's own annotations take
+const prefix = "distlock.dev/"
+
+// RequestOfRuns returns metadata with the request of a CronJob's runs. The CronJob's own annotations take
 // precedence over those of its jobTemplate.
-func RunOf(cron *batchv1.CronJob) *metav1.ObjectMeta {
+func RequestOfRuns(cron *batchv1.CronJob) *metav1.ObjectMeta {
 	run := &metav1.ObjectMeta{Namespace: cron.Namespace}
 	for _, annotations := range []map[string]string{cron.Spec.JobTemplate.Annotations, cron.Annotations} {
 		for _, key := range v1alpha1.RequestAnnotations {
@@ -80,4 +84,20 @@ func WithInheritedRequest(job *batchv1.Job) *batchv1.Job {
 		request.MarkIfManual(&heir.ObjectMeta)
 	}
 	return &heir
+}
+
+// LockNamedBy returns the lock that a Job or CronJob requests, or "".
+func LockNamedBy(o metav1.Object) string {
+	switch o := o.(type) {
+	case *batchv1.CronJob:
+		return request.LockOf(RequestOfRuns(o))
+	case *batchv1.Job:
+		return request.LockOf(WithInheritedRequest(o))
+	}
+	return request.LockOf(o)
+}
+
+// LocksNamedBy returns the locks that a Job or CronJob requests.
+func LocksNamedBy(o metav1.Object) []types.NamespacedName {
+	return protocol.LockKeys(LockNamedBy(o), o.GetNamespace())
 }

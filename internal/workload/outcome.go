@@ -1,16 +1,12 @@
-package diagnosis
+package workload
 
 import (
 	"cmp"
-	"strconv"
 	"strings"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -26,7 +22,7 @@ var GiveUpOutcomes = map[string]v1alpha1.Outcome{
 
 // OutcomeOf returns what has become of a Job, or "" if that is still open.
 func OutcomeOf(j *batchv1.Job) v1alpha1.Outcome {
-	switch c := jobstate.Decision(j); {
+	switch c := Decision(j); {
 	case c == nil && j.DeletionTimestamp != nil:
 		return v1alpha1.OutcomeDeleted
 	case c == nil:
@@ -41,7 +37,7 @@ func OutcomeOf(j *batchv1.Job) v1alpha1.Outcome {
 
 // HoldOutcome returns the last fencing token that a Job records, or zero, and what became of the Job under that hold.
 func HoldOutcome(j *batchv1.Job) (token int64, outcome v1alpha1.Outcome) {
-	token, _ = strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
+	token = Token(j)
 	r, outcome := request.FromJob(j), OutcomeOf(j)
 	wasRequeued := r.RevokedToken > 0 && r.RevokedToken >= token
 	switch {
@@ -63,21 +59,21 @@ func YieldCause(j *batchv1.Job) string {
 	return cmp.Or(request.FromJob(j).YieldCause, protocol.NotStarted)
 }
 
-// PastRunOf returns the record of a scheduled run, as far as its Job shows it.
-func PastRunOf(j *batchv1.Job, lockNamespace string) v1alpha1.PastRuns {
-	at := metav1.NewTime(request.ScheduledTime(j).Truncate(time.Minute)) // as in its name; an @every schedule has seconds
-	run := v1alpha1.PastRuns{CronJob: CronJobName(j, lockNamespace), Outcome: OutcomeOf(j), Runs: 1, First: at, Last: at}
-	if run.Outcome == v1alpha1.OutcomeFailed {
-		run.Reason = jobstate.Decision(j).Reason
+// because precedes the cause in a FailedAtYieldMessage. Stored Jobs have it, so it must not change.
+const because = ", because "
+
+// FailedAtYieldMessage returns the message of the condition that fails a Job at a yield. That message is the only record
+// of the cause, because the reason must stay v1alpha1.ReasonMaxHoldExceeded for older replicas.
+func FailedAtYieldMessage(lock, cause string) string {
+	return "The hold on DistLock " + lock + " was revoked" + because + cause
+}
+
+// FailedAtYieldCause returns the cause in a Job's FailedAtYieldMessage, or "" if the Job has not failed at a yield.
+func FailedAtYieldCause(j *batchv1.Job) string {
+	c := Decision(j)
+	if c == nil || c.Reason != v1alpha1.ReasonMaxHoldExceeded {
+		return ""
 	}
-	switch {
-	case j.Namespace != lockNamespace: // the message can describe the pod spec
-	case run.Outcome == v1alpha1.OutcomeOutdated:
-		run.Detail = jobstate.Decision(j).Message
-	case run.Outcome == v1alpha1.OutcomeTimedOut:
-		run.Detail = YieldCause(j)
-	case run.Reason == v1alpha1.ReasonMaxHoldExceeded: // a failure at a yield has this reason too, and its cause in the message
-		_, run.Detail, _ = strings.Cut(jobstate.Decision(j).Message, ", because ")
-	}
-	return run
+	_, cause, _ := strings.Cut(c.Message, because)
+	return cause
 }

@@ -1,4 +1,4 @@
-package jobstate
+package workload
 
 import (
 	"cmp"
@@ -11,9 +11,44 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
+
+// IsTerminal reports whether a pod has ended, according to its phase.
+func IsTerminal(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+}
+
+// JobOfPod returns the Job that created a pod under a hold, if the pod may be running, and otherwise nil. The Job may
+// be gone.
+//
+// Only the Job controller can create a pod with a token, except for a virtual cluster's copies, which its Service owns.
+func JobOfPod(pod *corev1.Pod) *v1alpha1.ObjectRef {
+	owner := metav1.GetControllerOfNoCopy(pod)
+	name, uid := pod.Labels[batchv1.JobNameLabel], types.UID(pod.Labels[batchv1.ControllerUidLabel])
+	hasToken := pod.Annotations[v1alpha1.TokenAnnotation] != ""
+	isCopy := owner != nil && owner.Kind != "Job"
+	namesJob := uid != "" && len(validation.IsDNS1123Subdomain(name)) == 0
+	if !hasToken || isCopy || !namesJob || IsTerminal(pod) {
+		return nil
+	}
+	return protocol.RefFor(protocol.JobRef(name, uid), request.LockOf(pod), pod.Namespace)
+}
+
+// ReadyCondition returns a pod's Ready condition, or the zero value.
+func ReadyCondition(pod *corev1.Pod) corev1.PodCondition {
+	if i := slices.IndexFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady }); i >= 0 {
+		return pod.Status.Conditions[i]
+	}
+	return corev1.PodCondition{}
+}
 
 // WorkHasEnded reports whether a pod has succeeded, or will once its sidecars have stopped.
 func WorkHasEnded(pod *corev1.Pod) bool {

@@ -1,6 +1,4 @@
-// Package jobstate derives a protocol.JobState from a Job and its pods. The controller, the
-// diagnosis and the plugin all use it. It does no I/O.
-package jobstate
+package workload
 
 import (
 	"slices"
@@ -14,13 +12,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// Of returns the state of a Job: whether it can still start a pod, and whether its work has succeeded. It relies
+// StateOf returns the state of a Job: whether it can still start a pod, and whether its work has succeeded. It relies
 // only on what the Job's status records. A pod's phase proves neither, because the Job controller may never count
 // that pod (see docs/development/design.md).
 //
 // Pods matter only for Counting and Completing. They must have been read before the Job, so that a pod that was
 // counted in between is not missed.
-func Of(job *batchv1.Job, pods ...corev1.Pod) protocol.JobState {
+func StateOf(job *batchv1.Job, pods ...corev1.Pod) protocol.JobState {
 	r, token := request.FromJob(job), job.Spec.Template.Annotations[v1alpha1.TokenAnnotation]
 	acknowledged, hasStartTime := Condition(job, batchv1.JobSuspended) != nil, job.Status.StartTime != nil
 	s := protocol.JobState{
@@ -34,7 +32,7 @@ func Of(job *batchv1.Job, pods ...corev1.Pod) protocol.JobState {
 		s.Decided = true
 		s.DecidedByKubernetes = ending == protocol.Released
 		neverRuns := ending.IsWithoutGrant() && s.Suspended
-		s.Finished = Outcome(job) != nil || neverRuns
+		s.Finished = FinalCondition(job) != nil || neverRuns
 		s.Succeeded = !ending.IsWithoutGrant() && hasCompletedWork(job, c)
 	}
 	s.NeedsStartTime = s.Decided && s.IsActive() && s.Suspended && !hasStartTime
@@ -85,13 +83,18 @@ func Condition(job *batchv1.Job, of ...batchv1.JobConditionType) *batchv1.JobCon
 	return nil
 }
 
+// HasCondition reports whether this condition of a Job is true.
+func HasCondition(job *batchv1.Job, t batchv1.JobConditionType) bool {
+	return Condition(job, t) != nil
+}
+
 // Decision returns the condition that decided a Job's outcome, or nil.
 func Decision(job *batchv1.Job) *batchv1.JobCondition {
 	return Condition(job, batchv1.JobSuccessCriteriaMet, batchv1.JobFailureTarget, batchv1.JobComplete, batchv1.JobFailed)
 }
 
-// Outcome returns the Complete or Failed condition of a finished Job, or nil.
-func Outcome(job *batchv1.Job) *batchv1.JobCondition {
+// FinalCondition returns the Complete or Failed condition of a finished Job, or nil.
+func FinalCondition(job *batchv1.Job) *batchv1.JobCondition {
 	return Condition(job, batchv1.JobComplete, batchv1.JobFailed)
 }
 

@@ -1,4 +1,4 @@
-package jobstate_test
+package workload_test
 
 import (
 	"testing"
@@ -10,8 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 func condition(kind batchv1.JobConditionType, reason string) []batchv1.JobCondition {
@@ -59,7 +59,7 @@ func TestVerdict_Outcome(t *testing.T) {
 		"failed after all succeeded": {two, batchv1.JobStatus{Succeeded: 2, Conditions: condition(batchv1.JobFailed, "DeadlineExceeded")}, protocol.NoMorePods, true},
 	} {
 		job := startedJob(c.completions, c.status)
-		if v := jobstate.Of(job, succeededPod(job, "0")); v.Pods != c.pods || v.Succeeded != c.succeeded {
+		if v := workload.StateOf(job, succeededPod(job, "0")); v.Pods != c.pods || v.Succeeded != c.succeeded {
 			t.Errorf("%s: got %+v", name, v)
 		}
 	}
@@ -93,7 +93,7 @@ func TestVerdict_UncountedPods(t *testing.T) {
 		"one index twice":        {indexed, []corev1.Pod{succeededPod(indexed, "1"), succeededPod(indexed, "1")}, true, false},
 		"the last two indexes":   {indexed, []corev1.Pod{succeededPod(indexed, "1"), succeededPod(indexed, "4")}, true, true},
 	} {
-		v := jobstate.Of(c.job, c.pods...)
+		v := workload.StateOf(c.job, c.pods...)
 		if v.Counting != c.counting || v.Completing != c.completing || v.DefersStop(0) != c.counting || v.DefersStop(4*time.Second) != c.completing {
 			t.Errorf("%s: got %+v", name, v)
 		}

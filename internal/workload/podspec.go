@@ -1,5 +1,4 @@
-// Package podspec compares the pod spec of a scheduled run with that of its CronJob. It does no I/O.
-package podspec
+package workload
 
 import (
 	"encoding/json"
@@ -18,9 +17,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// DigestOf returns the digest of a scheduled run's pod spec, and "" for any other Job. A stripped Job has no
+// PodSpecDigest returns the digest of a scheduled run's pod spec, and "" for any other Job. A stripped Job has no
 // containers, and keeps the digest as the resourceVersion of its pod template.
-func DigestOf(job *batchv1.Job) string {
+func PodSpecDigest(job *batchv1.Job) string {
 	switch {
 	case !request.IsScheduledRun(job):
 		return ""
@@ -39,7 +38,7 @@ func digest(spec *corev1.PodSpec) string {
 
 // MayBeOutdated reports whether a scheduled run, which may be stripped, differs from a CronJob that has ever been edited.
 func MayBeOutdated(run *batchv1.Job, cron *batchv1.CronJob) bool {
-	return cron.Generation > 1 && DigestOf(run) != digest(&cron.Spec.JobTemplate.Spec.Template.Spec)
+	return cron.Generation > 1 && PodSpecDigest(run) != digest(&cron.Spec.JobTemplate.Spec.Template.Spec)
 }
 
 // cronJobLag is how long after an edit the CronJob controller can still create a run from the previous version.
