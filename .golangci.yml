@@ -53,6 +53,7 @@ linters:
   settings:
     depguard:
       # Who may import whom: api <- internal/protocol <- {controllers, lock} <- {main, cmd}, and api <- fence.
+      # In internal: request <- lockclaim <- protocol <- workload <- diagnosis.
       rules:
         api:
           files: ["${config-path}/api/**", "!$test"]
@@ -60,6 +61,22 @@ linters:
           allow:
           - $gostd
           - k8s.io/apimachinery
+        request:
+          files: ["${config-path}/internal/request/**", "!$test"]
+          list-mode: strict
+          allow:
+          - $gostd
+          - k8s.io/apimachinery
+          - github.com/distlock-dev/distlock/api
+          - github.com/distlock-dev/distlock/internal/grammar
+        lockclaim:
+          files: ["${config-path}/internal/lockclaim/**", "!$test"]
+          list-mode: strict
+          allow:
+          - $gostd
+          - k8s.io/apimachinery
+          - github.com/distlock-dev/distlock/api
+          - github.com/distlock-dev/distlock/internal/request
         protocol:
           files: ["${config-path}/internal/protocol/**", "!$test"]
           list-mode: strict
@@ -70,9 +87,28 @@ linters:
           - k8s.io/apimachinery/pkg/types
           - github.com/distlock-dev/distlock/api
           - github.com/distlock-dev/distlock/internal/grammar
-          - github.com/distlock-dev/distlock/internal/request$
+          - github.com/distlock-dev/distlock/internal/lockclaim
+          - github.com/distlock-dev/distlock/internal/request
+        workload:
+          files: ["${config-path}/internal/workload/**", "!$test"]
+          list-mode: strict
+          allow:
+          - $gostd
+          - k8s.io/api/
+          - k8s.io/apimachinery
+          - k8s.io/utils/ptr
+          - github.com/distlock-dev/distlock/api
+          - github.com/distlock-dev/distlock/internal/grammar
+          - github.com/distlock-dev/distlock/internal/lockclaim
+          - github.com/distlock-dev/distlock/internal/protocol
+          - github.com/distlock-dev/distlock/internal/request
         protocol-is-pure:
-          files: ["${config-path}/internal/protocol/**", "${config-path}/internal/request/**", "!$test"]
+          files:
+          - "${config-path}/internal/request/**"
+          - "${config-path}/internal/lockclaim/**"
+          - "${config-path}/internal/protocol/**"
+          - "${config-path}/internal/workload/**"
+          - "!$test"
           deny:
           - {pkg: context, desc: "values in, values out"}
           - {pkg: io, desc: "the protocol does no IO"}
@@ -81,6 +117,30 @@ linters:
           - {pkg: net, desc: "the protocol does no IO"}
           - {pkg: os, desc: "the protocol does no IO"}
           - {pkg: sync, desc: "the protocol shares nothing"}
+        diagnosis-only-explains:
+          files:
+          - "${config-path}/controllers/**"
+          - "${config-path}/lock/**"
+          - "!$test"
+          # These packages only report.
+          - "!${config-path}/controllers/internal/events/**"
+          - "!${config-path}/controllers/internal/history/**"
+          - "!${config-path}/controllers/internal/metrics/**"
+          - "!${config-path}/controllers/internal/report/**"
+          # These files also word a message, or pass an explanation on.
+          - "!${config-path}/controllers/internal/reconciler/blocker.go"
+          - "!${config-path}/controllers/internal/reconciler/claim.go"
+          - "!${config-path}/controllers/internal/reconciler/claim_reservation.go"
+          - "!${config-path}/controllers/internal/reconciler/giveup.go"
+          - "!${config-path}/controllers/internal/reconciler/hub.go"
+          - "!${config-path}/controllers/internal/reconciler/lock.go"
+          - "!${config-path}/controllers/internal/reconciler/missing.go"
+          - "!${config-path}/controllers/internal/reconciler/multilock.go"
+          - "!${config-path}/controllers/internal/reconciler/perkey.go"
+          - "!${config-path}/controllers/internal/reconciler/reconciler.go"
+          - "!${config-path}/controllers/internal/reconciler/waitreason.go"
+          deny:
+          - {pkg: github.com/distlock-dev/distlock/internal/diagnosis, desc: "no decision depends on an explanation: put the fact in lockclaim, protocol or workload"}
         controllers:
           files: ["${config-path}/controllers/**"]
           deny:
@@ -102,6 +162,8 @@ linters:
           files: ["${config-path}/lock/**", "!$test"]
           deny:
           - {pkg: sigs.k8s.io/controller-runtime, desc: "the client helper needs client-go only"}
+          - {pkg: github.com/distlock-dev/distlock/internal/workload, desc: "the client knows nothing of Jobs and pods"}
+          - {pkg: k8s.io/api/, desc: "the client knows nothing of Jobs and pods"}
         fence:
           files: ["${base-path}/fence/**", "!$test"] # the folder here, not every one of that name
           list-mode: strict
@@ -143,6 +205,13 @@ linters:
       - pattern: ^synctest\.Test$
         msg: "use virtualtime.Run, which works with the race detector"
       - pattern: ^print(ln)?$
+      # The exclusions below say where the next three apply.
+      - pattern: ^v1alpha1\.GrantedCondition$
+        msg: "ask package lockclaim about a claim's condition"
+      - pattern: ^(v1alpha1\.LockClaim\.Annotations|.*\.GetAnnotations)$
+        msg: "the protocol gets annotations as values, from package request or lockclaim"
+      - pattern: ^(strings\.(Contains|Cut|Index|LastIndex|Split)\w*|regexp\.MustCompile)$
+        msg: "compare a typed cause instead of searching a message"
     gocritic:
       enabled-tags: [diagnostic, performance, style]
       disabled-checks:
@@ -243,6 +312,19 @@ linters:
     - path: _test\.go$
       linters: [modernize]
       text: "stringsbuilder:"
+    # Each of these forbidigo patterns protects one part of the tree.
+    - path: _test\.go$
+      linters: [forbidigo]
+      text: "ask package lockclaim|gets annotations as values|compare a typed cause"
+    - path: (^|/)internal/lockclaim/
+      linters: [forbidigo]
+      text: "ask package lockclaim"
+    - path-except: (^|/)internal/protocol/
+      linters: [forbidigo]
+      text: "gets annotations as values"
+    - path-except: (^|/)internal/(diagnosis|history|metrics|report)/
+      linters: [forbidigo]
+      text: "compare a typed cause"
 
 formatters:
   enable:

@@ -1,6 +1,8 @@
 // Package diagnosis explains the state of a lock: its queue, what blocks it, and what needs attention.
-// Events, metrics, the kubectl plugin and the web UI all take their answers from here. It does no I/O,
-// and no lock decision depends on it.
+// Events, metrics, the kubectl plugin and the web UI all take their answers from here. It does no I/O.
+//
+// Its results are only shown or recorded: no decision about a lock, a Job or a claim depends on them. A fact that a
+// decision needs belongs in package lockclaim, protocol or workload.
 package diagnosis
 
 import (

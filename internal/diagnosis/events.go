@@ -48,7 +48,7 @@ func (h EventHold) Annotations() map[string]string {
 
 // legacyHold matches the messages of controllers that set no annotations. Their plugins parse the same
 // fragments, so current messages must keep them.
-var legacyHold = regexp.MustCompile(`^(Holds DistLocks?|Revoked the hold of) .* with fencing token (\d+)(, shared)?`)
+var legacyHold = regexp.MustCompile(`^(Holds DistLocks?|Revoked the hold of) .* with fencing token (\d+)(, shared)?`) //nolint:forbidigo // those events have no typed field
 
 // HoldOf returns the hold of an EventGranted or EventRevoked event, or the zero value.
 func HoldOf(e *corev1.Event) (h EventHold) {

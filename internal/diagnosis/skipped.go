@@ -29,7 +29,7 @@ func AlertAfter(l *v1alpha1.DistLock) float64 {
 }
 
 // runName matches the display name of a CronJob's scheduled run.
-var runName = regexp.MustCompile(`^Job/(.+)-\d+$`)
+var runName = regexp.MustCompile(`^Job/(.+)-\d+$`) //nolint:forbidigo // a name, not a message
 
 // CronJobOf returns the CronJob, as in v1alpha1.SkippedRuns, of a holder's display name, or "".
 func CronJobOf(holder string) string {

@@ -40,7 +40,7 @@ func WaitReasonOf(j *batchv1.Job) WaitReason {
 }
 
 // legacyHubRejection matches the conditions of controllers that stored no cause in them.
-var legacyHubRejection = regexp.MustCompile(`^waiting for DistLock .*( rejects the request of member |the fencing tokens of its hub are too low)`)
+var legacyHubRejection = regexp.MustCompile(`^waiting for DistLock .*( rejects the request of member |the fencing tokens of its hub are too low)`) //nolint:forbidigo // those conditions have no cause
 
 // ClaimWaitReason returns the reason that the controller has stored in a waiting claim that its hub rejects, or the
 // zero value.
@@ -58,6 +58,9 @@ func ClaimWaitReason(c *v1alpha1.LockClaim) WaitReason {
 	return WaitReason{}
 }
 
+// decodeWaitReason is the inverse of WaitReason.String.
+//
+//nolint:forbidigo // it splits the stored format, and leaves the message whole
 func decodeWaitReason(stored string) WaitReason {
 	cause, rest, found := strings.Cut(stored, ": DistLock ")
 	if !found {

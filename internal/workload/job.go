@@ -1,6 +1,6 @@
 // Package workload has the facts about Jobs, CronJobs and pods: whether a Job is waiting, can still start a pod, or has
 // failed to start, and what it inherits from its CronJob. It turns them into the values that package protocol decides
-// from, so that neither that package nor package lock depends on k8s.io/api. It does no I/O.
+// from, so that neither that package nor package lock imports k8s.io/api. It does no I/O.
 package workload
 
 import (

@@ -18,7 +18,6 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -195,7 +194,8 @@ func (w *Watches) FindDeletedHolders(ctx context.Context) {
 	if err := w.Cluster.Client.List(ctx, &locks, client.UnsafeDisableDeepCopy); err != nil {
 		log.FromContext(ctx).Error(err, "can't list the locks; holds of deleted Jobs are found later")
 	}
-	for _, l := range diagnosis.Pointers(locks.Items) {
+	for i := range locks.Items {
+		l := &locks.Items[i]
 		for _, h := range l.Status.Holders {
 			if queue.KindOf(h.Ref) != queue.Job {
 				continue

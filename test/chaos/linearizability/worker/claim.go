@@ -97,7 +97,7 @@ func (b boundHold) granted(ctx context.Context) error {
 				continue
 			}
 			*b.claimed = *now
-			c := meta.FindStatusCondition(now.Status.Conditions, v1alpha1.GrantedCondition)
+			c := meta.FindStatusCondition(now.Status.Conditions, v1alpha1.GrantedCondition) //nolint:forbidigo // it uses only the public API
 			if c == nil || c.Status != metav1.ConditionTrue && c.Reason != v1alpha1.ReasonLockHeld && c.Reason != v1alpha1.ReasonWaitTimeout {
 				continue
 			}
