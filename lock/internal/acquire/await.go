@@ -24,20 +24,22 @@ type waiter interface {
 }
 
 // await waits until a request with a claim has a final outcome. The watch normally delivers the grant, and polling
-// finds what the watch missed (rule: progress).
+// finds what the watch missed (rule: progress). Each pass of the loop uses one subscription.
 func await(ctx context.Context, r *request, w waiter) outcome {
-	watched := false
+	hasSubscribed := false
 	for loop := retry.NewLoop(); ctx.Err() == nil; loop.Sleep(ctx) {
 		var err error
 		r.sub, err = w.subscribe(ctx)
-		rejectedAtOnce := !watched && retry.Rejected(err)
-		if loop.Permanent(err, r.backend.Now().Mono) || rejectedAtOnce {
+		staysRejected := loop.Permanent(err, r.backend.Now().Mono)
+		rejectedAtOnce := !hasSubscribed && retry.Rejected(err)
+		if staysRejected || rejectedAtOnce {
 			return outcomeOf(err)
 		}
-		watched = watched || err == nil
 		o := w.resync(ctx)
-		for watching := err == nil; r.proceed(o) && watching; {
-			o, watching = awaitChange(ctx, r, w)
+		r.reportIfQueued(o)
+		if err == nil {
+			hasSubscribed = true
+			o = follow(ctx, r, w, o)
 		}
 		if r.isFinal(o) {
 			return o
@@ -45,6 +47,16 @@ func await(ctx context.Context, r *request, w waiter) outcome {
 		r.sub.Close()
 	}
 	return outcomeOf(ctx.Err())
+}
+
+// follow continues from an outcome until there is a final one, or the request needs a new subscription.
+func follow(ctx context.Context, r *request, w waiter, o outcome) outcome {
+	watching := true
+	for watching && !r.isFinal(o) {
+		o, watching = awaitChange(ctx, r, w)
+		r.reportIfQueued(o)
+	}
+	return o
 }
 
 // awaitChange takes one step. watching is false if the request needs a new subscription.
@@ -61,15 +73,4 @@ func awaitChange(ctx context.Context, r *request, w waiter) (_ outcome, watching
 		o := w.poll(ctx)
 		return o, r.sub != nil || !w.wantsWatch()
 	}
-}
-
-// proceed returns false if an outcome is final. Otherwise it tells the caller if the request is waiting for others.
-func (r *request) proceed(o outcome) bool {
-	if r.isFinal(o) {
-		return false
-	}
-	if o.state == blocked {
-		r.progress.Queued()
-	}
-	return true
 }

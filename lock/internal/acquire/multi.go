@@ -55,9 +55,11 @@ type multi struct {
 func (m *multi) obtain(ctx context.Context) outcome {
 	after := m.backend.Now()
 	after.Mono -= m.backend.Line(m.name()).ReadInterval()
-	if o := m.survey(ctx, after); !m.proceed(o) {
-		return o
+	first := m.survey(ctx, after)
+	if m.isFinal(first) {
+		return first
 	}
+	m.reportIfQueued(first)
 	began := time.Now()
 	if o := m.waitOutside(ctx, m.survey); !o.canWait() {
 		return o

@@ -43,3 +43,10 @@ func (r *request) isFinal(o outcome) bool {
 	givesUp := o.state == blocked && r.options.NoWait
 	return !o.canWait() || givesUp
 }
+
+// reportIfQueued tells the caller if an outcome makes the request wait for others.
+func (r *request) reportIfQueued(o outcome) {
+	if o.state == blocked && !r.isFinal(o) {
+		r.progress.Queued()
+	}
+}

@@ -47,9 +47,10 @@ func (r *request) waitOutside(ctx context.Context, poll func(context.Context, cl
 		if errors.Is(o.err, lockerr.ErrUnavailable) { // like a queued request, it waits through an outage
 			continue
 		}
-		if !r.proceed(o) {
+		if r.isFinal(o) {
 			return o
 		}
+		r.reportIfQueued(o)
 		if now := r.deadline(ctx); !now.Equal(deadline) {
 			deadline = now
 			r.ticket.Leave()

@@ -84,9 +84,11 @@ func (s *single) obtain(ctx context.Context) outcome {
 	r := s.request
 	defer s.endCreation(false)
 	s.awaitRefill(ctx)
-	if o := s.tryOnce(ctx); !r.proceed(o) {
-		return o
+	first := s.tryOnce(ctx)
+	if r.isFinal(first) {
+		return first
 	}
+	r.reportIfQueued(first)
 	if r.options.NoWait {
 		return s.awaitNewKey(ctx)
 	}
