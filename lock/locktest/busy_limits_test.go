@@ -10,6 +10,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -326,4 +327,41 @@ func TestBusyLock_BrieflyFullWithoutController(t *testing.T) {
 			}
 		})
 	}
+}
+
+// denyGrantsToClaims imitates hold ownership, under which a client can't grant the lock to a claim outside the stored queue.
+func denyGrantsToClaims(s *locktest.Server) network {
+	return func(req *http.Request) (*http.Response, error) {
+		body, err := io.ReadAll(req.Body)
+		if err != nil {
+			return nil, err
+		}
+		if !bytes.Contains(body, []byte(`"lastGranted":"claim/`)) {
+			req.Body = io.NopCloser(bytes.NewReader(body))
+			return s.Config().Transport.RoundTrip(req)
+		}
+		response, err := respond(http.StatusForbidden, 0)(req)
+		response.Body = io.NopCloser(strings.NewReader(
+			`{"apiVersion":"v1","kind":"Status","status":"Failure","code":403,"reason":"Forbidden","details":{"causes":[{"message":"denied"}]}}`))
+		return response, err
+	}
+}
+
+// With hold ownership and no controller, requests give up their claims, and acquire free permits directly.
+func TestBusyLock_HoldOwnershipWithoutController(t *testing.T) {
+	simulate(t, "three requests", func(t *testing.T, s *locktest.Server) {
+		u := newUnluckyClient(t, s)
+		u.failMethod(http.MethodPut, denyGrantsToClaims(s))
+		restart := s.StopController()
+		results := every(100*time.Millisecond, 3, func() error { return u.Do(t.Context(), "a", nothing, lock.Wait(10*time.Second)) })
+		wantNoErrors(t, results.errorsExcept(nil))
+		if longest := results.percentile(100); longest > 2*time.Second {
+			t.Errorf("the longest call took %s", longest)
+		}
+		restart()
+		advance(time.Second)
+		if isHeld(s) {
+			t.Error("a claim was left behind")
+		}
+	})
 }

@@ -97,6 +97,10 @@ func (t *target) tryFrom(ctx context.Context, lock *v1alpha1.DistLock) (outcome,
 		return outcomeOf(err), result
 	case !result.isSettled():
 		return outcome{state: pending}, result
+	case result == leftAlone && d.isPlainGrant() && t.isShared(lock) && !t.request.options.NoWait:
+		// The controller has not acted, and a policy lets the client grant the lock only to a request without a claim.
+		t.view.AvoidClaims()
+		return outcomeOf(fmt.Errorf("%w: only the controller may grant its LockClaim", lockerr.ErrLost)), result
 	case t.granted == nil: // the write granted the lock to others
 		return t.report(ctx, cmp.Or(t.view.Latest(), lock), d.denied), result
 	}
@@ -117,7 +121,11 @@ func (t *target) prefersClaim(lock *v1alpha1.DistLock) bool {
 
 // isBusy reports whether the request is a Shared one, for a lock whose writes the client leaves to the controller.
 func (t *target) isBusy(lock *v1alpha1.DistLock) bool {
-	return t.request.waiter(lock.Spec).Mode == v1alpha1.Shared && t.view.PrefersClaims()
+	return t.isShared(lock) && t.view.PrefersClaims()
+}
+
+func (t *target) isShared(lock *v1alpha1.DistLock) bool {
+	return t.request.waiter(lock.Spec).Mode == v1alpha1.Shared
 }
 
 // mustWrite reports whether the request stores a decision itself. Otherwise there is nothing to store, or the controller
