@@ -47,6 +47,13 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
+// canceledAfter returns a context that has no deadline, and is canceled after d.
+func canceledAfter(t *testing.T, d time.Duration) context.Context {
+	ctx, cancel := context.WithCancel(t.Context())
+	time.AfterFunc(d, cancel)
+	return ctx
+}
+
 func background(f func() error) <-chan error {
 	result := make(chan error, 1)
 	go func() { result <- f() }()

@@ -173,3 +173,37 @@ func TestAcquire_SlowWriteBesideOthers(t *testing.T) {
 		})
 	}
 }
+
+// A request gives up while one slow write of the controller is granting it. The permit is free soon after that write.
+func TestBusyLock_GiveUpDuringSlowGrant(t *testing.T) {
+	const patience = 200 * time.Millisecond
+	for cause, giveUp := range map[string]func(*testing.T) context.Context{
+		"timeout":      func(t *testing.T) context.Context { return within(t, patience) },
+		"cancellation": func(t *testing.T) context.Context { return canceledAfter(t, patience) },
+	} {
+		for _, write := range []time.Duration{1500 * time.Millisecond, 4 * time.Second, 9 * time.Second} {
+			simulate(t, cause+"/"+write.String(), func(t *testing.T, s *locktest.Server) {
+				u := newUnluckyClient(t, s)
+				token := s.Status("a").FencingToken
+				s.SetLatency(locktest.Latency{
+					Lag: time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond },
+					Process: func(v1alpha1.DistLockStatus) { advance(write) },
+				})
+				stored := time.Now().Add(write)
+				u.failMethod(http.MethodPut, respond(http.StatusConflict, 0)) // the request must not acquire the lock itself
+				ctx := giveUp(t)
+				err := u.Do(ctx, "a", nothing)
+				wantIs(t, err, ctx.Err())
+				u.failMethod(http.MethodPut, nil)
+				s.SetLatency(locktest.Latency{Lag: time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond }})
+				advance(time.Until(stored) + 2*time.Second)
+				if s.Status("a").FencingToken == token {
+					t.Fatal("the request was not granted")
+				}
+				if isHeld(s) {
+					t.Error("the unused permit is still held")
+				}
+			})
+		}
+	}
+}

@@ -65,10 +65,15 @@ func (r *request) withdraw(ctx context.Context, started []*lease.Lease) {
 	retry.Await(waiting, done)
 }
 
+// isShared reports whether the request is for a Shared hold of a single lock, which it must have seen.
+func (r *request) isShared() bool {
+	t := r.targets[0]
+	return len(r.targets) == 1 && t.isShared(t.seen)
+}
+
 // withdrawsThroughClaim reports whether the request is for a busy Shared lock, whose writes are left to the controller.
 func (r *request) withdrawsThroughClaim() bool {
-	t := r.targets[0]
-	return r.claim != nil && len(r.targets) == 1 && t.isBusy(t.seen)
+	return r.claim != nil && r.isShared() && r.targets[0].view.PrefersClaims()
 }
 
 // withdrawThroughClaim states that the request will use no grant, calls stated, and gives the controller time to act.
@@ -89,8 +94,9 @@ func (r *request) withdrawThroughClaim(ctx context.Context, stated func()) {
 
 // removeLateArrivals repeats the removal in the background. Close does not wait for a late claim.
 func (r *request) removeLateArrivals() {
-	b := r.backend
+	b, t := r.backend, r.targets[0]
 	window, lifetime, since := lateGrantWindow, b.Lifetime, b.Now()
+	version := t.view.Version()
 	if r.claim == nil {
 		window, lifetime = lateClaimWindow, b.Open
 	}
@@ -102,10 +108,34 @@ func (r *request) removeLateArrivals() {
 		default: // few passes, because under overload many requests make them
 			retry.Sleep(ctx, min(lateGrantWindow/25+2*elapsed, lateGrantWindow-elapsed))
 		}
-		if err := r.remove(ctx); err != nil || b.Now().Observed(since) >= window {
+		isUnchanged := t.view.Version() == version
+		if err := r.remove(ctx); err != nil {
 			return err
 		}
-		return errCheckAgain
+		if b.Now().Observed(since) < window {
+			return errCheckAgain
+		}
+		if isUnchanged && r.claim != nil && r.isShared() && t.view.Latest() != nil {
+			t.removeSlowGrant(version) //nolint:contextcheck // it outlives the window
+		}
+		return nil
+	})
+}
+
+// removeSlowGrant keeps repeating the removal in the background, until the lock has changed from a version that was read
+// after the claim's deletion. A slow write of the controller can still replace that version, but conflicts with any
+// later one. Close does not wait for it.
+func (t *target) removeSlowGrant(version int64) {
+	b := t.request.backend
+	b.Cleanup(b.Open, retry.RequestTimeout, func(ctx context.Context) error {
+		for isUnchanged := true; isUnchanged; {
+			retry.Sleep(ctx, lateGrantWindow)
+			isUnchanged = t.view.Version() == version
+			if err := t.remove(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
