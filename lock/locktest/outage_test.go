@@ -162,3 +162,46 @@ func TestPerKey_NewKeyCostsThreeRequests(t *testing.T) {
 		}
 	})
 }
+
+// A request for a busy lock begins without a read. It still fails at once in an outage, unless it has Wait.
+func TestOutage_BusyLock(t *testing.T) {
+	for name, c := range map[string]struct {
+		full    bool
+		timeout time.Duration
+	}{
+		"free permits":           {timeout: time.Minute},
+		"full":                   {full: true, timeout: time.Minute},
+		"full, no time to queue": {full: true, timeout: 400 * time.Millisecond},
+	} {
+		begin := func(t *testing.T, s *locktest.Server) (_ *unluckyClient, restore func()) {
+			u := newUnluckyClient(t, s)
+			if c.full {
+				withPermits(s, bystanders)
+				for range 5 {
+					background(func() error { return s.Client().Do(within(t, 2*time.Second), "a", nothing) })
+				}
+				advance(time.Second)
+				wantIs(t, u.TryDo(t.Context(), "a", nothing), lock.ErrHeld)
+			}
+			advance(200 * time.Millisecond)
+			return u, s.Outage()
+		}
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			u, restore := begin(t, s)
+			began := time.Now()
+			err := u.Do(within(t, c.timeout), "a", nothing)
+			if took := time.Since(began); !errors.Is(err, lock.ErrUnavailable) || took > 200*time.Millisecond {
+				t.Errorf("after %s: %v", took, err)
+			}
+			restore()
+			advance(5 * time.Second) // no call may outlast the test
+		})
+		simulate(t, name+"/Wait", func(t *testing.T, s *locktest.Server) {
+			u, restore := begin(t, s)
+			withPermits(s, 10)
+			time.AfterFunc(3*time.Second, restore)
+			fixture.Must(t, u.Do(t.Context(), "a", nothing, lock.Wait(time.Minute)))
+			advance(5 * time.Second)
+		})
+	}
+}

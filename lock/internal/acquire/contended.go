@@ -78,6 +78,7 @@ func (s *single) tryOnce(ctx context.Context) outcome {
 		return s.trackCreation(ctx, outcomeOf(lockerr.NoLock(s.request.backend.Namespace, s.view.Name)))
 	}
 	if o, waits := s.waitOn(ctx, s.recentVersion()); waits {
+		s.request.skippedRead = time.Now()
 		s.skipResync = s.followsLocalWaiter()
 		return o
 	}

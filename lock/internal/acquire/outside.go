@@ -44,7 +44,7 @@ func (r *request) waitOutside(ctx context.Context, poll func(context.Context, cl
 			after.Mono = min(after.Mono, r.backend.Now().Mono-v.MinPollInterval())
 		}
 		o := poll(ctx, after)
-		if errors.Is(o.err, lockerr.ErrUnavailable) { // like a queued request, it waits through an outage
+		if errors.Is(o.err, lockerr.ErrUnavailable) && !r.failsInOutage() { // like a queued request, it waits through an outage
 			continue
 		}
 		if r.isFinal(o) {

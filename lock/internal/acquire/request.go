@@ -39,6 +39,7 @@ type request struct {
 	targets     []*target
 	sub         *watches.Subscription
 	ticket      *overload.Ticket // set once the request has to wait
+	skippedRead time.Time        // when a cached version replaced the request's first read, or zero
 
 	claimName    string              // set once the claim might exist
 	claim        *v1alpha1.LockClaim // set once it is known to exist
@@ -160,8 +161,21 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 			return fmt.Errorf("%w, or the installed CRDs are outdated: %w", lockerr.ErrInvalid, err)
 		case retry.Rejected(err):
 			return fmt.Errorf("creating LockClaim %s: %w", claim.Name, err)
+		case r.failsInOutage():
+			if _, err := r.targets[0].read(ctx, b.Now()); errors.Is(err, lockerr.ErrUnavailable) {
+				return err
+			}
 		}
 	}
+}
+
+// failsInOutage reports whether a request without Wait has relied on a cached version so far. It must fail if it cannot
+// read the lock, as it would have at its first read.
+func (r *request) failsInOutage() bool {
+	if r.options.Wait > 0 || r.skippedRead.IsZero() {
+		return false
+	}
+	return r.targets[0].view.Confirmed(time.Since(r.skippedRead)) == nil
 }
 
 func (r *request) adopt(claim *v1alpha1.LockClaim) {

@@ -2,6 +2,7 @@ package acquire
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -155,7 +156,8 @@ func (s *single) claimFreePermits(ctx context.Context) outcome {
 		}
 		err = o.err
 	}
-	if ctx.Err() != nil {
+	isOutage := errors.Is(err, lockerr.ErrUnavailable) && !retry.Rejected(err)
+	if ctx.Err() != nil || isOutage {
 		return outcomeOf(err)
 	}
 	s.view.AvoidClaims()
