@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // AnyToken is the released token of a LockClaim whose request has given up. It also releases a hold that the client has
@@ -19,8 +20,12 @@ func ReleasedToken(c *v1alpha1.LockClaim) int64 {
 	return max(token, 0)
 }
 
-// Releases reports whether a LockClaim states the release of its hold, by its token or with AnyToken.
+// Releases reports whether a LockClaim states the release of its hold, by its token or with AnyToken. Clients do that
+// only for a Shared hold of a single lock.
 func Releases(c *v1alpha1.LockClaim, h v1alpha1.Hold) bool {
+	if h.Mode != v1alpha1.Shared || request.IsMultiLock(c.Spec.LockName) {
+		return false
+	}
 	token := ReleasedToken(c)
 	namesHold := token != 0 && token == h.FencingToken
 	return namesHold || token == AnyToken

@@ -76,7 +76,10 @@ type Request struct {
 }
 
 // IsMultiLock reports whether the request names several locks.
-func (r Request) IsMultiLock() bool { return strings.Contains(r.Lock, ",") }
+func (r Request) IsMultiLock() bool { return IsMultiLock(r.Lock) }
+
+// IsMultiLock reports whether the lock name of a Job or LockClaim names several locks. It gets all or none.
+func IsMultiLock(requested string) bool { return strings.Contains(requested, ",") }
 
 // WaitStart returns the time from which Timeout counts. A revocation restarts it, but a yield does not.
 func (r Request) WaitStart() time.Time { return cmp.Or(r.WaitedSince, r.Since) }

@@ -81,6 +81,18 @@ func TestClaimRelease_NeedsToken(t *testing.T) {
 	})
 }
 
+// No client releases an Exclusive hold through its claim, so the annotation can only be a mistake.
+func TestClaimRelease_KeepsExclusiveHold(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		h := w.local.holdThroughClaim("working")
+		h.stateRelease(h.token)
+		if w.runUntil(50*time.Second, func() bool { return !h.holds() }) {
+			w.failf("the hold has ended before its lease")
+		}
+	})
+}
+
 // Holders whose claims are gone cost no live reads, which would make the decisions of a busy lock conflict.
 func TestRequestCount_HoldersWithoutClaims(t *testing.T) {
 	scenario(t, func(w *world) {
