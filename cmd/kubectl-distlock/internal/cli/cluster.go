@@ -14,7 +14,6 @@ import (
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
-	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -174,7 +173,7 @@ func (c *Cluster) Locks(ctx context.Context, names []string) (*v1alpha1.DistLock
 // ChangeLock reads a lock, applies change, and stores the status if change reports true. It retries on conflict (rule:
 // one way to write).
 func (c *Cluster) ChangeLock(ctx context.Context, name string, change func(*v1alpha1.DistLock) (bool, error)) error {
-	return retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+	return inspect.RetryConflicts(ctx, func() error {
 		l, err := c.Lock(ctx, name)
 		if err != nil {
 			return err

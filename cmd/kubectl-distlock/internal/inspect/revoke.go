@@ -8,7 +8,6 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	"k8s.io/client-go/util/retry"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -29,7 +28,7 @@ var ErrFailUnsupported = errors.New("the hold was revoked, but the installed CRD
 // Revoke revokes exactly this hold, and no later one of its owner. With fail, its Job fails instead of
 // queueing again. Apart from API errors, it returns ErrHoldEnded or ErrFailUnsupported.
 func (c Client) Revoke(ctx context.Context, l *v1alpha1.DistLock, h v1alpha1.Hold, fail bool) error {
-	return retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+	return RetryConflicts(ctx, func() error {
 		live := &v1alpha1.DistLock{}
 		if err := c.Get(ctx, client.ObjectKeyFromObject(l), live); client.IgnoreNotFound(err) != nil {
 			return err
