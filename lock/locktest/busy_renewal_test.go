@@ -2,7 +2,9 @@ package locktest_test
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -223,4 +225,32 @@ func TestBusyLock_OutageAfterOverload(t *testing.T) {
 		results := every(time.Second, 10, func() error { return u.Do(t.Context(), "a", nothing, lock.Wait(2*time.Second)) })
 		wantNoErrors(t, results.errorsExcept(nil))
 	})
+}
+
+// The error of a lost hold names conflicts if they have kept it from renewing, and not if an outage has.
+func TestSharedRenewal_LossNamesConflicts(t *testing.T) {
+	for name, c := range map[string]struct {
+		later         network // from a second after the first renewal
+		wantConflicts bool
+	}{
+		"conflicts":           {later: respond(http.StatusConflict, 0), wantConflicts: true},
+		"then a refusal":      {later: outages["refused"]},
+		"then a silent fault": {later: outages["silent"]},
+	} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			u := newUnluckyClient(t, s)
+			err := u.Do(t.Context(), "a", func(ctx context.Context, _ *lock.Hold) error {
+				u.failMethod(http.MethodPut, respond(http.StatusConflict, 0))
+				advance(6 * time.Second)
+				u.failMethod(http.MethodPut, c.later)
+				<-ctx.Done()
+				u.failMethod(http.MethodPut, nil)
+				return nil
+			})
+			wantIs(t, err, lock.ErrLost)
+			if got := strings.Contains(fmt.Sprint(err), "renewals kept conflicting"); got != c.wantConflicts {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
 }

@@ -34,6 +34,12 @@ type Backing interface {
 	Parts() []*Hold
 }
 
+// Explainer is a Backing that can know why it was not renewed.
+type Explainer interface {
+	// WhyExpired returns an error that matches ErrLost. It is called when nothing remains of the lease.
+	WhyExpired() error
+}
+
 // Grant describes a hold. It is immutable.
 type Grant struct {
 	Name, Owner, Slot string
@@ -156,10 +162,13 @@ func (h *Hold) EndWith(other *Hold) (stop func()) {
 
 // Err returns why the hold has ended, or nil. It ends a hold whose lease has run out.
 func (h *Hold) Err() error {
-	if h.Active() && h.Remaining() <= 0 {
-		return h.End(lockerr.ErrLost)
+	if !h.Active() || h.Remaining() > 0 {
+		return context.Cause(h.lifetime)
 	}
-	return context.Cause(h.lifetime)
+	if e, ok := h.backing.(Explainer); ok {
+		return h.End(e.WhyExpired())
+	}
+	return h.End(lockerr.ErrLost)
 }
 
 // Check is Err after a live read.

@@ -70,11 +70,12 @@ type Lease struct {
 	claimTried                 atomic.Bool // releaseThroughClaim was called
 	releaseStated              atomic.Bool // the claim names the hold as released
 
-	mu       sync.Mutex
-	start    clock.Instant // when the last successful renewal was sent
-	stored   time.Duration // the lease in the lock; longer than Duration once bound to a session
-	sessions Sessions
-	session  Session // that the hold is, or might be, bound to
+	mu         sync.Mutex
+	start      clock.Instant // when the last successful renewal was sent
+	stored     time.Duration // the lease in the lock; longer than Duration once bound to a session
+	sessions   Sessions
+	session    Session   // that the hold is, or might be, bound to
+	conflicted time.Time // when the last attempt to renew ended, if that was with a conflict
 }
 
 // Start begins renewing a grant. If half of the lease has passed, it renews first. It fails with

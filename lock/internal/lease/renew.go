@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -16,6 +17,9 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 )
+
+var errKeptConflicting = fmt.Errorf("%w, because its renewals kept conflicting with other writes to the lock: "+
+	"use a longer lease, or a reservation if the API server is distant", lockerr.ErrLost)
 
 // keepAlive renews the lease until the hold ends, and ends the hold when the lease runs out. It keeps
 // reading the clocks during a renewal, to detect a suspended machine (rule: the holder stops first).
@@ -146,12 +150,36 @@ func (l *Lease) renew(ctx context.Context, join Session) error {
 		if err == nil {
 			l.recordRenewal(sent, join != nil)
 		}
+		l.recordAttempt(ctx, err)
 		return err
 	})
 	if retry.Rejected(err) {
 		l.stopJoining()
 	}
 	return l.describe("renewing", err)
+}
+
+// recordAttempt records whether an attempt to renew has conflicted. One that was aborted or not made shows nothing.
+func (l *Lease) recordAttempt(ctx context.Context, err error) {
+	if ctx.Err() != nil || errors.Is(err, errRenewalAhead) {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.conflicted = time.Time{}
+	if apierrors.IsConflict(err) {
+		l.conflicted = time.Now()
+	}
+}
+
+// WhyExpired implements hold.Explainer. It blames conflicts only if they have lasted until the end of the lease.
+func (l *Lease) WhyExpired() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Since(l.conflicted) < protocol.RenewalInterval(l.Duration) {
+		return errKeptConflicting
+	}
+	return lockerr.ErrLost
 }
 
 func (l *Lease) recordRenewal(sent clock.Instant, bound bool) {
