@@ -51,22 +51,37 @@ type trial struct {
 	callers              int
 	perSecond            float64
 	warmUp               time.Duration // beyond applicationWarmUp
+	cancels              bool          // callers give up by cancellation
+	throughAgents        bool          // each client is an agent, except for the long holders
+	longLease            time.Duration // of the long holders, or zero for the default
 }
 
 // runTrial measures an application on a new lock.
 func (s *testbed) runTrial(ctx context.Context, a application, t trial) (load.Result, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	clients, err := s.connectTo(ctx, a.spec, t.clients+t.longHolders)
+	namespace, err := s.createApplicationLock(ctx, a.spec)
 	if err != nil {
 		return load.Result{}, err
 	}
 	w := &load.Workload{
-		Clients: clients[:t.clients], Lock: applicationLock, NewKeys: a.spec.PerKey, Permits: a.permits,
-		MinWork: a.minWork, ExtraWork: a.extraWork, Timeout: applicationTimeout,
+		Lock: applicationLock, NewKeys: a.spec.PerKey, Permits: a.permits,
+		MinWork: a.minWork, ExtraWork: a.extraWork, Timeout: applicationTimeout, Cancels: t.cancels, LongLease: t.longLease,
 		WarmUp: applicationWarmUp + t.warmUp, Period: time.Duration(*samples) * applicationPerSample,
 	}
-	result := w.HoldDuring(ctx, clients[t.clients:], func() load.Result {
+	if t.throughAgents {
+		w.Agents, err = s.startAgents(ctx, namespace, t.clients)
+	} else {
+		w.Clients, err = s.newClients(ctx, namespace, t.clients)
+	}
+	if err != nil {
+		return load.Result{}, err
+	}
+	holders, err := s.newClients(ctx, namespace, t.longHolders)
+	if err != nil {
+		return load.Result{}, err
+	}
+	result := w.HoldDuring(ctx, holders, func() load.Result {
 		if t.callers > 0 {
 			return w.Loop(ctx, t.callers)
 		}
@@ -78,20 +93,22 @@ func (s *testbed) runTrial(ctx context.Context, a application, t trial) (load.Re
 	return result, ctx.Err()
 }
 
-// applicationLock is the lock that connectTo creates.
+// applicationLock is the lock that createApplicationLock creates.
 const applicationLock = "application"
 
-// connectTo creates a lock in a new namespace. It returns clients for that namespace, which are closed when ctx ends.
-func (s *testbed) connectTo(ctx context.Context, spec v1alpha1.DistLockSpec, n int) ([]*lock.Client, error) {
-	namespace, err := s.newNamespace(ctx)
+// createApplicationLock creates a lock in a new namespace.
+func (s *testbed) createApplicationLock(ctx context.Context, spec v1alpha1.DistLockSpec) (namespace string, err error) {
+	namespace, err = s.newNamespace(ctx)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	l := newLock(namespace, applicationLock)
 	l.Spec = spec
-	if err := s.Client().Create(ctx, l); err != nil {
-		return nil, err
-	}
+	return namespace, s.Client().Create(ctx, l)
+}
+
+// newClients returns clients that are closed when ctx ends.
+func (s *testbed) newClients(ctx context.Context, namespace string, n int) (_ []*lock.Client, err error) {
 	clients := make([]*lock.Client, n)
 	for i := range clients {
 		if clients[i], err = s.newClient(ctx, namespace); err != nil {
@@ -173,37 +190,117 @@ func measureSemaphore(ctx context.Context, s *testbed) error {
 	return nil
 }
 
+// measureLongHolders compares the default lease with one of a minute, for holders whose renewals compete with many
+// requests. The longer lease is renewed every 20 seconds, so a measurement should last a minute.
+func measureLongHolders(ctx context.Context, s *testbed) error {
+	if _, err := s.prepareApplications(ctx); err != nil {
+		return err
+	}
+	for _, t := range []trial{
+		{perSecond: 15, clients: 10, longHolders: 30},
+		{perSecond: 100, clients: 30, longHolders: 10},
+	} {
+		for _, lease := range []time.Duration{v1alpha1.DefaultLeaseSeconds * time.Second, time.Minute} {
+			t.longLease = lease
+			t.warmUp = applicationWarmUp
+			result, err := s.runTrial(ctx, semaphoreApplication, t)
+			if err != nil {
+				return err
+			}
+			row := fmt.Sprintf("Semaphore, %.0f requests/s, %d long holders with a lease of %s", t.perSecond, t.longHolders, lease)
+			s.record(row, "Sections per second", result.PerSecond)
+			s.record(row, "Served, %", result.ServedPercent())
+			s.record(row, "Median wait, ms", ms(result.MedianWait()))
+			s.record(row, "Holders lost", float64(result.Lost))
+		}
+	}
+	return nil
+}
+
+// fullSemaphore has enough looping callers to measure the semaphore's capacity.
+var fullSemaphore = trial{callers: roomyPermits + v1alpha1.MaxQueue, longHolders: longHolders}
+
 func measureSemaphoreOverload(ctx context.Context, s *testbed) error {
-	return s.measureBeyondCapacity(ctx, "Semaphore", semaphoreApplication, trial{callers: roomyPermits + v1alpha1.MaxQueue, longHolders: longHolders})
+	return s.measureBeyondCapacity(ctx, "Semaphore", semaphoreApplication, fullSemaphore)
+}
+
+func measureCancellation(ctx context.Context, s *testbed) error {
+	return s.compareCancellation(ctx, "Go callers", trial{})
+}
+
+func measureAgentCancellation(ctx context.Context, s *testbed) error {
+	return s.compareCancellation(ctx, "Agent callers", trial{throughAgents: true})
+}
+
+// compareCancellation overloads the semaphore with callers that time out, and then with callers that cancel.
+func (s *testbed) compareCancellation(ctx context.Context, label string, t trial) error {
+	capacity, err := s.measureMaximum(ctx, label, semaphoreApplication, fullSemaphore)
+	if err != nil {
+		return err
+	}
+	t.clients = 10
+	t.longHolders = longHolders
+	t.warmUp = 2 * applicationTimeout // at twice the capacity, the wait needs that long to reach the timeout
+	for _, factor := range []float64{2, 4} {
+		t.perSecond = factor * capacity
+		t.cancels = false
+		timingOut, err := s.runTrial(ctx, semaphoreApplication, t)
+		if err != nil {
+			return err
+		}
+		t.cancels = true
+		canceling, err := s.runTrial(ctx, semaphoreApplication, t)
+		if err != nil {
+			return err
+		}
+		row := fmt.Sprintf("%s at %.0fx", label, factor)
+		s.record(row, "With timeouts, sections per second", timingOut.PerSecond)
+		s.record(row, "With timeouts, holders lost", float64(timingOut.Lost))
+		s.record(row, "Canceling, sections per second", canceling.PerSecond)
+		s.record(row, "Canceling, holders lost", float64(canceling.Lost))
+		if timingOut.PerSecond > 0 {
+			s.record(row, "Canceling, % of timeouts", 100*canceling.PerSecond/timingOut.PerSecond)
+		}
+	}
+	return nil
 }
 
 func measureNewKeys(ctx context.Context, s *testbed) error {
 	return s.measureBeyondCapacity(ctx, "New keys", keysApplication, trial{callers: 12})
 }
 
-// measureBeyondCapacity measures the capacity with looping callers, and then how much of it is served at higher rates.
-func (s *testbed) measureBeyondCapacity(ctx context.Context, label string, a application, looping trial) error {
+// measureMaximum prepares the testbed, and returns the sections per second of looping callers.
+func (s *testbed) measureMaximum(ctx context.Context, label string, a application, looping trial) (float64, error) {
 	if _, err := s.prepareApplications(ctx); err != nil {
-		return err
+		return 0, err
 	}
 	looping.clients = fewClients
-	capacity, err := s.runTrial(ctx, a, looping)
+	result, err := s.runTrial(ctx, a, looping)
+	if err != nil {
+		return 0, err
+	}
+	if result.PerSecond == 0 {
+		return 0, errBlocked
+	}
+	s.record(label, "Capacity, sections per second", result.PerSecond)
+	return result.PerSecond, nil
+}
+
+// measureBeyondCapacity measures the capacity, and then how much of it is served at higher rates.
+func (s *testbed) measureBeyondCapacity(ctx context.Context, label string, a application, looping trial) error {
+	capacity, err := s.measureMaximum(ctx, label, a, looping)
 	if err != nil {
 		return err
 	}
-	if capacity.PerSecond == 0 {
-		return errBlocked
-	}
-	s.record(label, "Capacity, sections per second", capacity.PerSecond)
 	for _, clients := range []int{fewClients, 30} {
 		for _, factor := range []float64{2, 4} {
-			t := trial{clients: clients, longHolders: looping.longHolders, perSecond: factor * capacity.PerSecond, warmUp: applicationTimeout}
+			t := trial{clients: clients, longHolders: looping.longHolders, perSecond: factor * capacity, warmUp: applicationTimeout}
 			result, err := s.runTrial(ctx, a, t)
 			if err != nil {
 				return err
 			}
 			row := fmt.Sprintf("%s at %.0fx, %d clients", label, factor, clients)
-			s.record(row, "Served, % of capacity", 100*result.PerSecond/capacity.PerSecond)
+			s.record(row, "Served, % of capacity", 100*result.PerSecond/capacity)
 			s.record(row, "Holders lost", float64(result.Lost))
 		}
 	}

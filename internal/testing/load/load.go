@@ -19,8 +19,9 @@ import (
 
 // Workload describes calls to Do. It must not be copied after its first use.
 type Workload struct {
-	// Clients share the calls.
+	// Clients and Agents share the calls.
 	Clients []*lock.Client
+	Agents  []*Agent
 	// Lock is the lock to request. With NewKeys, each call requests another key of it.
 	Lock    string
 	NewKeys bool
@@ -28,8 +29,11 @@ type Workload struct {
 	Permits int64
 	// Each callback works for MinWork, plus a random time below ExtraWork.
 	MinWork, ExtraWork time.Duration
-	// Timeout is the lock.Wait of each call.
+	// Timeout is the lock.Wait of each call. With Cancels, a call has no deadline, and is canceled after that time instead.
 	Timeout time.Duration
+	Cancels bool
+	// LongLease is the lease of HoldDuring's holders, or zero for that of the lock.
+	LongLease time.Duration
 	// WarmUp precedes the measured Period.
 	WarmUp, Period time.Duration
 
@@ -65,6 +69,7 @@ type run struct {
 	*Workload
 	from, until time.Time // the measured period
 	random      *faults.Rand
+	callers     []caller
 	calls       sync.WaitGroup
 
 	mu     sync.Mutex
@@ -73,7 +78,27 @@ type run struct {
 
 func (w *Workload) newRun() *run {
 	from := time.Now().Add(w.WarmUp)
-	return &run{Workload: w, from: from, until: from.Add(w.Period), random: faults.NewRand(1, 1)}
+	r := &run{Workload: w, from: from, until: from.Add(w.Period), random: faults.NewRand(1, 1)}
+	for _, c := range w.Clients {
+		r.callers = append(r.callers, callerOf(c))
+	}
+	for _, a := range w.Agents {
+		r.callers = append(r.callers, a.do)
+	}
+	return r
+}
+
+// caller runs work under a lock, and returns the errors of lock.Client.Do. A timeout of zero means none.
+type caller func(ctx context.Context, name string, timeout time.Duration, work func(context.Context) error) error
+
+func callerOf(c *lock.Client) caller {
+	return func(ctx context.Context, name string, timeout time.Duration, work func(context.Context) error) error {
+		var opts []lock.Option
+		if timeout > 0 {
+			opts = append(opts, lock.Wait(timeout))
+		}
+		return c.Do(ctx, name, func(ctx context.Context, _ *lock.Hold) error { return work(ctx) }, opts...)
+	}
 }
 
 // Arrive makes calls at random times, whatever becomes of the earlier ones. It returns when all have ended.
@@ -81,8 +106,8 @@ func (w *Workload) Arrive(ctx context.Context, perSecond float64) Result {
 	r := w.newRun()
 	arrivals := rand.New(rand.NewPCG(1, 2))
 	for at := time.Now(); at.Before(r.until) && faults.Pause(ctx, time.Until(at)); {
-		client := w.Clients[arrivals.IntN(len(w.Clients))]
-		r.calls.Go(func() { r.call(ctx, client) })
+		do := r.callers[arrivals.IntN(len(r.callers))]
+		r.calls.Go(func() { r.call(ctx, do) })
 		at = at.Add(time.Duration(arrivals.ExpFloat64() / perSecond * float64(time.Second)))
 	}
 	r.calls.Wait()
@@ -95,7 +120,7 @@ func (w *Workload) Loop(ctx context.Context, callers int) Result {
 	for i := range callers {
 		r.calls.Go(func() {
 			for ctx.Err() == nil && time.Now().Before(r.until) {
-				r.call(ctx, w.Clients[i%len(w.Clients)])
+				r.call(ctx, r.callers[i%len(r.callers)])
 			}
 		})
 	}
@@ -103,17 +128,27 @@ func (w *Workload) Loop(ctx context.Context, callers int) Result {
 	return r.result
 }
 
-func (r *run) call(ctx context.Context, client *lock.Client) {
+func (r *run) call(ctx context.Context, do caller) {
 	name := r.Lock
 	if r.NewKeys {
 		name = lock.Key(name, strconv.FormatInt(r.keys.Add(1), 10))
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timeout, keepRunning := r.Timeout, func() bool { return true }
+	if r.Cancels {
+		timeout = 0
+		keepRunning = time.AfterFunc(r.Timeout, cancel).Stop
+	}
 	requested := time.Now()
 	var started time.Time
-	err := client.Do(ctx, name, func(ctx context.Context, _ *lock.Hold) error {
+	err := do(ctx, name, timeout, func(ctx context.Context) error {
+		if !keepRunning() {
+			return context.Canceled
+		}
 		started = time.Now()
 		return r.work(ctx, r.MinWork+r.random.Duration(r.ExtraWork+1))
-	}, lock.Wait(r.Timeout))
+	})
 	r.record(requested, started, err)
 }
 
@@ -142,6 +177,7 @@ func (r *run) record(requested, started time.Time, err error) {
 	switch {
 	case errors.Is(err, lock.ErrLost):
 		r.result.Lost++
+	case r.Cancels && errors.Is(err, context.Canceled):
 	case !errors.Is(err, lock.ErrHeld) && !errors.Is(err, lock.ErrBusy):
 		r.result.Err = cmp.Or(r.result.Err, err)
 	}
@@ -151,9 +187,13 @@ func (r *run) isMeasured(t time.Time) bool { return !t.Before(r.from) && t.Befor
 
 // HoldDuring has each holder keep one permit while measure runs, and adds the holds that were lost to its result.
 func (w *Workload) HoldDuring(ctx context.Context, holders []*lock.Client, measure func() Result) Result {
+	var opts []lock.Option
+	if w.LongLease > 0 {
+		opts = append(opts, lock.Lease(w.LongLease))
+	}
 	var holds []*lock.Hold
 	for _, client := range holders {
-		h, err := client.Acquire(ctx, w.Lock)
+		h, err := client.Acquire(ctx, w.Lock, opts...)
 		if err != nil {
 			return Result{Err: err}
 		}
