@@ -365,3 +365,15 @@ func TestBusyLock_HoldOwnershipWithoutController(t *testing.T) {
 		}
 	})
 }
+
+// A request that has waited for the controller is no outage if its own write has only just begun at the deadline.
+func TestBusyLock_TimeoutDuringFallback(t *testing.T) {
+	simulate(t, "slow write", func(t *testing.T, s *locktest.Server) {
+		u := newUnluckyClient(t, s)
+		s.StopController()
+		u.failMethod(http.MethodPut, outages["silent"])
+		wantIs(t, u.Do(t.Context(), "a", nothing, lock.Wait(600*time.Millisecond)), lock.ErrBusy)
+		u.failMethod(http.MethodPut, nil)
+		advance(5 * time.Second) // no write may outlast the test
+	})
+}

@@ -54,7 +54,8 @@ func (p *Progress) BlockedBy(blocker error) {
 func (p *Progress) unblock(since time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if errors.Is(p.blocker, lockerr.ErrHeld) && since.After(p.contended) {
+	wasContended := errors.Is(p.blocker, lockerr.ErrHeld) || errors.Is(p.blocker, lockerr.ErrBusy)
+	if wasContended && since.After(p.contended) {
 		p.contended = since
 	}
 	p.blocker = nil
