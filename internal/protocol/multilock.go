@@ -24,7 +24,7 @@ func CheckLocks(names []string) error {
 func LockNames(requested string) []string { return strings.Split(requested, ",") }
 
 // IsMultiLock reports whether a Job or LockClaim names several locks. It gets all or none.
-func IsMultiLock(requested string) bool { return strings.Contains(requested, ",") }
+func IsMultiLock(requested string) bool { return request.IsMultiLock(requested) }
 
 // RefFor returns the reference for a hold or waiter. It gives a multi-lock or cross-namespace reference a distinct
 // apiVersion, so that older controllers leave the hold alone.
