@@ -143,7 +143,7 @@ func TestBatch_StalledWrite(t *testing.T) {
 }
 
 // A client that writes continuously lets long holders renew, whichever client they belong to.
-func TestBatch_LeavesGapsForRenewals(t *testing.T) {
+func TestBatch_LeavesLullsForRenewals(t *testing.T) {
 	simulate(t, "empty sections", func(t *testing.T, s *locktest.Server) {
 		s.Apply("a", v1alpha1.DistLockSpec{Capacity: new(int32(10)), LeaseDurationSeconds: 3})
 		busy, w := wiredClient(t, s)
@@ -163,7 +163,7 @@ func TestBatch_LeavesGapsForRenewals(t *testing.T) {
 }
 
 // One caller in a loop has no streak of combined writes, and still lets a more distant holder renew.
-func TestBatch_LeavesGapForLateRenewal(t *testing.T) {
+func TestBatch_LeavesLullForLateRenewal(t *testing.T) {
 	simulate(t, "one caller", func(t *testing.T, s *locktest.Server) {
 		s.Apply("a", v1alpha1.DistLockSpec{Capacity: new(int32(10)), LeaseDurationSeconds: 3})
 		busy, w := wiredClient(t, s)
@@ -179,7 +179,7 @@ func TestBatch_LeavesGapForLateRenewal(t *testing.T) {
 }
 
 // A client that acquires a mutex in a loop lets the controller queue another client's waiter.
-func TestBatch_LeavesGapForController(t *testing.T) {
+func TestBatch_LeavesLullForController(t *testing.T) {
 	for name, callers := range map[string]int{"one caller": 1, "five callers": 5} {
 		simulate(t, name, func(t *testing.T, s *locktest.Server) {
 			s.SetLatency(locktest.Latency{Lag: 5 * time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond }})

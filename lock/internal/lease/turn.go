@@ -51,7 +51,7 @@ func (t *turn) mustWait(s protocol.State) bool {
 }
 
 // delay returns the time until the attempt that follows a conflict or errRenewalAhead. The first in line retries promptly, to use
-// the controller's gap.
+// the controller's lull.
 func (t *turn) delay() time.Duration {
 	l := t.lease
 	longest := max(l.Remaining()/attemptsLeft, 0)

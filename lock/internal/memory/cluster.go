@@ -53,7 +53,7 @@ type entry struct {
 	timer     *time.Timer
 	lastWrite time.Time     // when the newest write takes effect
 	writing   bool          // the controller is writing
-	gap       protocol.Lull // after its last write
+	lull      protocol.Lull // after its last write
 	counted   time.Time     // when status.waiting last changed; zero without a lag, which keeps it exact
 }
 

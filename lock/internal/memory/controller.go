@@ -90,7 +90,7 @@ func (c *Cluster) reconcile(name string) {
 	if e.writing {
 		return
 	}
-	if left := e.gapLeft(); left > 0 {
+	if left := e.lullLeft(); left > 0 {
 		c.requeue(e, left)
 		return
 	}

@@ -53,7 +53,7 @@ func (c *Cluster) delayOf(req *http.Request, body []byte) time.Duration {
 }
 
 // storeSlowly stores a decision of the controller after the latency of a write, unless the lock changes first. The
-// controller ignores the lock until then, and during the gap that follows.
+// controller ignores the lock until then, and during the lull that follows.
 func (c *Cluster) storeSlowly(e *entry, d decision) {
 	read, began := e.lock, time.Now()
 	e.writing = true
@@ -64,7 +64,7 @@ func (c *Cluster) storeSlowly(e *entry, d decision) {
 		if !conflicted {
 			c.apply(e, d)
 		}
-		e.gap = protocol.Lull{Began: time.Now(), Took: time.Since(began), Holds: e.lock.Status.Holders, Conflicted: conflicted}
+		e.lull = protocol.Lull{Began: time.Now(), Took: time.Since(began), Holds: e.lock.Status.Holders, Conflicted: conflicted}
 	}
 	write := func() { c.after(c.writeDelay(e), store) }
 	process := c.latency.Process
@@ -78,16 +78,16 @@ func (c *Cluster) storeSlowly(e *entry, d decision) {
 	}()
 }
 
-// gapLeft returns how much longer the controller leaves a lock to other writers, or zero.
-func (e *entry) gapLeft() time.Duration {
-	left := e.gap.Left(time.Now(), func(owner string) time.Duration {
+// lullLeft returns how much longer the controller leaves a lock to other writers, or zero.
+func (e *entry) lullLeft() time.Duration {
+	left := e.lull.Left(time.Now(), func(owner string) time.Duration {
 		if seen, holds := e.holds[owner]; holds {
 			return time.Since(seen.Changed)
 		}
 		return 0
 	})
 	if left == 0 {
-		e.gap = protocol.Lull{}
+		e.lull = protocol.Lull{}
 	}
 	return left
 }

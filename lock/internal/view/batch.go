@@ -185,7 +185,7 @@ func (v *View) startRoundLocked(round int, delay time.Duration, startNext func()
 		v.startRoundLocked(round+1, 0, startNext)
 	}
 	r := b.rhythm
-	if v.PrefersClaims() { // the rival is then the controller, which leaves gaps
+	if v.PrefersClaims() { // the rival is then the controller, which leaves lulls
 		r = r.withShortBackoff()
 	}
 	delay = max(delay, r.pause(time.Now(), v.renewalOverdue(), rand.Float64()))

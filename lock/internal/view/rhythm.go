@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// maxStreak is how long writes follow each other without a gap. It bounds how long the controller can't queue
+	// maxStreak is how long writes follow each other without a lull. It bounds how long the controller can't queue
 	// another client's waiter.
 	maxStreak = time.Second
 	// slowWrite is the duration from which a write indicates a saturated API server.
@@ -21,7 +21,7 @@ const (
 
 // rhythm spaces a client's direct writes to one lock. It reads no clock.
 //
-// A writer that must read first always loses against one that writes continuously, so the client leaves gaps for
+// A writer that must read first always loses against one that writes continuously, so the client leaves lulls for
 // renewals and for the controller. After it has lost a race against other Shared holders, it also backs off. That costs
 // little throughput, because the next write then has more changes.
 type rhythm struct {
@@ -33,7 +33,7 @@ type rhythm struct {
 // after returns the rhythm after a write that has just been answered.
 func (r rhythm) after(began, now time.Time, lostRace bool) rhythm {
 	idle := began.Sub(r.lastWrite)
-	if idle >= r.gap() {
+	if idle >= r.lull() {
 		r.streakBegan = began
 	}
 	if idle > r.window+busyMemory {
@@ -61,16 +61,16 @@ func (r rhythm) withShortBackoff() rhythm {
 
 func (r rhythm) isSlow() bool { return r.took > slowWrite }
 
-func (r rhythm) gap() time.Duration { return min(readAndWrite*r.took, protocol.MaxLull) }
+func (r rhythm) lull() time.Duration { return min(readAndWrite*r.took, protocol.MaxLull) }
 
 // pause returns how long the next write must wait, which can be negative. overdue is the result of
 // renewalOverdue, and random is in [0, 1).
 func (r rhythm) pause(now time.Time, overdue time.Duration, random float64) time.Duration {
 	pause := time.Duration(random * float64(r.window))
 	if now.Sub(r.streakBegan) > maxStreak {
-		pause = max(pause, r.gap())
+		pause = max(pause, r.lull())
 	}
-	if overdue > 0 { // the gap grows, because a distant holder needs more time between its read and its write
+	if overdue > 0 { // the lull grows, because a distant holder needs more time between its read and its write
 		pause = max(pause, min(r.took+overdue, protocol.LongestLull(r.took)))
 	}
 	return pause - now.Sub(r.lastWrite)

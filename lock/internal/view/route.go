@@ -22,7 +22,7 @@ const (
 	// cost the callers a second.
 	minDirectTime, maxDirectTime = 2 * time.Second, 30 * time.Second
 	// A client waits between these times for the controller to store a change that the client could write itself. The
-	// minimum covers a follower replica's delay, a gap and a slow write.
+	// minimum covers a follower replica's delay, a lull and a slow write.
 	minControllerWait, maxControllerWait = time.Second, 10 * time.Second
 	// expiryWait is how long a client leaves an expired hold of a busy lock to the controller.
 	expiryWait = 5 * time.Second
@@ -115,7 +115,7 @@ func (v *View) RecordFallback() {
 // controller is down or too old.
 func (v *View) ControllerWait(ctx context.Context, lease, took time.Duration) time.Duration {
 	delay := max(minControllerWait, controllerWrites*took, v.waitForHolders())
-	delay += v.renewalOverdue() // the controller then leaves gaps that are not meant for this client
+	delay += v.renewalOverdue() // the controller then leaves lulls that are not meant for this client
 	delay = min(delay, maxControllerWait, lease/3)
 	if deadline, ok := ctx.Deadline(); ok {
 		return min(delay, time.Until(deadline)/2)
