@@ -59,7 +59,7 @@ func (p *pod) delete(actor string) {
 // evict deletes a pod as the Eviction API does.
 func (p *pod) evict() {
 	p.edit("admin", func(stored *corev1.Pod) {
-		stored.Status.Conditions = []corev1.PodCondition{{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue}}
+		stored.Status.Conditions = append(stored.Status.Conditions, corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue})
 	})
 	p.delete("admin")
 }
