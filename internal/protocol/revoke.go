@@ -55,9 +55,9 @@ func (s State) FailReason(h v1alpha1.Hold) string {
 	return ""
 }
 
-// ExceededMaxHold reports whether a hold was revoked when it had reached spec.maxHoldSeconds. Its two times can come
+// WasRevokedAtMaxHold reports whether a hold was revoked when it had reached spec.maxHoldSeconds. Its two times can come
 // from different clocks, so it is not exact.
-func ExceededMaxHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold) bool {
+func WasRevokedAtMaxHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold) bool {
 	if spec.MaxHoldSeconds == nil || h.RevokeTime == nil || IsPauseHold(h) {
 		return false
 	}

@@ -126,7 +126,7 @@ const NoPod = "no pod was created"
 // BlockedContainer returns the state behind a pod's image or configuration failure, or nil if it has none.
 func BlockedContainer(pod *corev1.Pod) *corev1.ContainerStateWaiting {
 	cause := StartFailureOf(pod).Cause
-	if cause != ImageFailure && cause != ConfigurationFailure {
+	if !cause.blocksContainer() {
 		return nil
 	}
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {

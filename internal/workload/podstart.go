@@ -21,6 +21,9 @@ const (
 	CrashLoop            FailureCause = "crash"         // a container keeps exiting
 )
 
+// blocksContainer reports whether a cause keeps a container from ever running.
+func (c FailureCause) blocksContainer() bool { return c == ImageFailure || c == ConfigurationFailure }
+
 // StartFailure is a failed start. The zero value means that the pod has started or may only be slow.
 type StartFailure struct {
 	Cause FailureCause

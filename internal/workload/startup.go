@@ -26,7 +26,7 @@ func StartupPodOf(pod *corev1.Pod, run string) protocol.StartupPod {
 	return protocol.StartupPod{
 		Ready:        ran && ReadyCondition(pod).Status == corev1.ConditionTrue,
 		CrashLooping: ran && cause == CrashLoop,
-		Blocked:      ran && (cause == ImageFailure || cause == ConfigurationFailure),
+		Blocked:      ran && cause.blocksContainer(),
 		Stopped:      IsTerminal(pod) && !running,
 		Deleted:      pod.DeletionTimestamp != nil,
 		GracePeriod:  time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second,

@@ -204,7 +204,7 @@ func startingHolderOf(in *reader, s startingJob, notes tracker.HolderNotes) *pro
 		return nil
 	}
 	held := s.facts.Held
-	if protocol.ExceededMaxHold(s.limits.Lock, s.hold) { // another replica may have measured it
+	if protocol.WasRevokedAtMaxHold(s.limits.Lock, s.hold) { // another replica may have measured it
 		held = math.MaxInt64
 	}
 	return &protocol.StartingHolder{

@@ -109,7 +109,7 @@ func (w *jobWriter) moveToEnd(lock types.NamespacedName) objects.PatchOp {
 
 // markMaxHold returns the operations that record in a Job that its hold has exceeded the lock's limit, if it has.
 func markMaxHold(lock *v1alpha1.DistLock, h v1alpha1.Hold) objects.JobPatch {
-	if !protocol.ExceededMaxHold(lock.Spec, h) {
+	if !protocol.WasRevokedAtMaxHold(lock.Spec, h) {
 		return nil
 	}
 	return objects.JobPatch{objects.SetAnnotation(v1alpha1.MaxHoldAnnotation, protocol.MaxHoldMark(lock))}

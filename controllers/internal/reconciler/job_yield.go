@@ -91,7 +91,7 @@ func (r *startReader) judge(
 			facts:        holds[h.Owner],
 			job:          job,
 			blocksWaiter: blocksWaiter(),
-			revokedAtHub: lockclaim.Reason(atHub.Claims[job.UID]) == v1alpha1.ReasonRevoked,
+			revokedAtHub: lockclaim.IsRevoked(atHub.Claims[job.UID]),
 		})
 		starts.Overdue = starts.Overdue || yield.Overdue
 		if err != nil {
@@ -117,7 +117,7 @@ func (r *startReader) judgeHolder(ctx context.Context, in *reader, lock lockSnap
 		return jobYield{}, err
 	}
 	state := workload.StateOf(s.job)
-	failsEarly := lock.State.FailReason(s.hold) == v1alpha1.ReasonMaxHoldExceeded && !protocol.ExceededMaxHold(lock.Lock.Spec, s.hold)
+	failsEarly := lock.State.FailReason(s.hold) == v1alpha1.ReasonMaxHoldExceeded && !protocol.WasRevokedAtMaxHold(lock.Lock.Spec, s.hold)
 	requeued := s.hold.RevokeTime != nil && state.WasRequeuedAfter(s.hold)
 	switch {
 	case failsEarly && s.limits.WhyFailed() != "" && !workload.ShowsWork(s.job):

@@ -113,7 +113,7 @@ func (r *Reporter) Granted(v View, h v1alpha1.Hold) {
 func (r *Reporter) Revoked(v View, h v1alpha1.Hold) {
 	if queue.KindOf(h.Ref) == queue.Other || r.Reported.MarkIfNew(h.Ref.UID, events.Revoked) {
 		why := cmp.Or(v.HubStops[h.Owner], v.YieldingJobs[h.Owner])
-		if why == "" && protocol.ExceededMaxHold(v.Lock.Spec, h) {
+		if why == "" && protocol.WasRevokedAtMaxHold(v.Lock.Spec, h) {
 			why = fmt.Sprintf("it has reached spec.maxHoldSeconds (%d)", *v.Lock.Spec.MaxHoldSeconds)
 		}
 		if (protocol.State{Status: v.Lock.Status}).FailReason(h) == v1alpha1.ReasonSupersededWhileRunning {
