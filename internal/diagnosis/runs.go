@@ -92,7 +92,9 @@ func (u *Usage) yieldedJobs() []Problem {
 	var names []string
 	var first *batchv1.Job
 	for _, j := range u.Jobs {
-		if workload.IsWaiting(j) && workload.StateOf(j).WasGranted && request.FromJob(j).HasYielded() {
+		r := request.FromJob(j)
+		waitsAgain := r.HasYielded() && r.Outdated == "" // an outdated run fails when its pods have terminated
+		if workload.IsWaiting(j) && workload.StateOf(j).WasGranted && waitsAgain {
 			names = append(names, u.ObjectName("Job", j))
 			first = cmp.Or(first, j)
 		}

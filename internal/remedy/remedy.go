@@ -48,7 +48,7 @@ const (
 	RequeueJob           Remedy = "Fix the cause, or requeue the Job now: kubectl distlock revoke -n %s %s %s"
 	FailJob              Remedy = "Fix the cause, or fail the Job now: kubectl distlock revoke -n %s %s %s --fail"
 	DeleteStalledJob     Remedy = "See " + Manual + "operations/troubleshooting.md#stalled-job-controller to keep the Job. To free the lock in about a minute: kubectl delete -n %s job %s"
-	DeleteBacklog        Remedy = "Fix the cause, or end all unfinished runs of the CronJob now: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
+	DeleteBacklog        Remedy = "Fix the cause first, or the next run blocks the lock again. To end all unfinished runs of the CronJob now: kubectl distlock revoke -n %s %s cronjob/%s --backlog"
 	AllowJobUpdate       Remedy = "Either a policy rejects its update, or the controller is down. To see which: kubectl describe -n %s job %s"
 	AllowPodUpdates      Remedy = "Check for a policy or webhook that rejects pod updates. The lock is released a minute after the Job's outcome was decided."
 	CheckStartingPod     Remedy = "Check its events and logs: kubectl describe -n %s pod %s"

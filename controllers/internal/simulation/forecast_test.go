@@ -165,3 +165,15 @@ func TestYield_FailureNamesCause(t *testing.T) {
 		})
 	}
 }
+
+// An outdated holder is suspended until its pod has terminated. Its CronJob is correct by then, so doctor advises no repair.
+func TestForecast_NoRepairAdviceForOutdatedRun(t *testing.T) {
+	withScene(t, func(s *scene) {
+		s.lock(spec{StartTimeoutSeconds: new(int32(20))}, "a")
+		cron := s.local.createCronJob("cron", "a")
+		run := s.local.submitRuns(1, request{locks: "a", cronJob: cron, obstacle: badImage})[0]
+		s.local.editCronJob(cron, changeImage)
+		s.within(time.Minute, "the run is marked", func() bool { return run.storedJob().Annotations[v1alpha1.OutdatedAnnotation] != "" })
+		s.within(0, "doctor reports no yield", func() bool { return !strings.Contains(s.user.said(), diagnosis.JobYielded+":") })
+	})
+}
