@@ -40,7 +40,7 @@ type Entry struct {
 	CronJob   string
 	YieldedAt int64
 	movedTo   int64
-	// PodSpec is the workload.PodSpecDigest a Job.
+	// PodSpec is the workload.PodSpecDigest of a Job.
 	PodSpec string
 	// InBacklog is workload.IsInBacklog.
 	InBacklog bool
