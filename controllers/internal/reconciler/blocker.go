@@ -62,7 +62,7 @@ func (t *blockerTracker) update(ctx context.Context, d *decision) (_ report.Bloc
 	for _, h := range d.Stored.Status.Holders { // a Job without a pod becomes a blocker after the grace period
 		isJob := h.Ref != nil && d.Jobs[h.Ref.UID] != nil
 		if isJob && d.Jobs[h.Ref.UID].Status.Active == 0 && len(d.Pods[h.Ref.UID].Left) == 0 {
-			recheck = protocol.Soonest(recheck, diagnosis.Grace-d.Observed.Holds[h.Owner].Held)
+			recheck = protocol.Soonest(recheck, diagnosis.Grace-d.heldFor(h))
 		}
 	}
 	forecast := func() string { return t.forecast(ctx, d, b.Hold) }
@@ -119,7 +119,7 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 
 // describeHolder describes a hold without sending a request.
 func (t *blockerTracker) describeHolder(ctx context.Context, d *decision, h v1alpha1.Hold) diagnosis.Holder {
-	holder := diagnosis.Holder{Lock: d.Key, Hold: h, Held: d.Observed.Holds[h.Owner].Held}
+	holder := diagnosis.Holder{Lock: d.Key, Hold: h, Held: d.heldFor(h)}
 	if h.Ref == nil {
 		return holder
 	}

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"context"
 	"fmt"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -24,6 +25,15 @@ type decision struct {
 	Written bool
 	// Blocker is known only on the leader.
 	Blocker report.Blocker
+}
+
+// heldFor returns the age of a stored hold. It is zero for a new one, even if this decision has ended an earlier hold of
+// the same owner.
+func (d *decision) heldFor(h v1alpha1.Hold) time.Duration {
+	if read, _ := d.State.Hold(h.Owner); read.FencingToken != h.FencingToken {
+		return 0
+	}
+	return d.Observed.Holds[h.Owner].Held
 }
 
 func (d *decision) view() report.View {

@@ -177,3 +177,17 @@ func TestForecast_NoRepairAdviceForOutdatedRun(t *testing.T) {
 		s.within(0, "doctor reports no yield", func() bool { return !strings.Contains(s.user.said(), diagnosis.JobYielded+":") })
 	})
 }
+
+// A run that yields only to its own backlog gets the lock again in the write that ends its hold. The new hold has no
+// age, so the run is not reported as one whose resumption is rejected.
+func TestYield_NewHoldIsNotReportedAsSuspended(t *testing.T) {
+	withScene(t, func(s *scene) {
+		s.lock(spec{StartTimeoutSeconds: new(int32(20))}, "a")
+		s.local.submitRuns(2, request{locks: "a", cronJob: s.local.createCronJob("cron", "a"), obstacle: rejectedPod})
+		for range 90 {
+			s.runFor(time.Second)
+			s.within(0, "nothing calls it suspended", func() bool { return !strings.Contains(s.user.said(), "still suspended") })
+		}
+		s.removeObstacles()
+	})
+}
