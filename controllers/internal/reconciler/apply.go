@@ -16,19 +16,20 @@ import (
 func (r *Reconciler) apply(ctx context.Context, d *decision) (time.Duration, error) {
 	// A Job in a supersede group starts only after the group's older waiters have ended (rule: newest wins).
 	d, withheld, errs := r.groups.apply(ctx, *d)
-	errs = append(errs, r.applyHolds(ctx, d, withheld))
-
-	errs = append(errs, r.jobs.restoreStartTimes(ctx, d))
-	errs = append(errs, r.jobs.suspendWithoutLock(ctx, d))
-
-	errs = append(errs, r.claims.reportWaiting(ctx, d))
-	errs = append(errs, r.claims.endLost(ctx, d))
-	errs = append(errs, r.claims.restoreGrantTimes(ctx, d))
-
+	errs = append(errs,
+		r.applyHolds(ctx, d, withheld),
+		r.jobs.restoreStartTimes(ctx, d),
+		r.jobs.suspendWithoutLock(ctx, d),
+		r.claims.reportWaiting(ctx, d),
+		r.claims.endLost(ctx, d),
+		r.claims.restoreGrantTimes(ctx, d),
+	)
 	r.requests.skipReportsIfReady(d)
-	errs = append(errs, r.requests.giveUpAll(ctx, d))
-	errs = append(errs, r.hubs.apply(ctx, d)) // after giveUpAll, with which a withdrawal would conflict
-	errs = append(errs, r.claims.deleteEnded(ctx, d))
+	errs = append(errs,
+		r.requests.giveUpAll(ctx, d),
+		r.hubs.apply(ctx, d), // after giveUpAll, with which a withdrawal would conflict
+		r.claims.deleteEnded(ctx, d),
+	)
 	return splitStale(errs)
 }
 

@@ -86,9 +86,11 @@ func (r *Reconciler) reconcileOutOfScope(ctx context.Context, key types.Namespac
 	_, effects := r.decide(s)
 	d := &decision{snapshot: s, Effects: effects, Stored: lock.Lock}
 	r.recordProblems(d)
-	errs := []error{r.claims.reportWaiting(ctx, d)}
-	errs = append(errs, r.requests.giveUpAll(ctx, d))
-	errs = append(errs, r.reporter.Report(ctx, d.view(), effects))
+	errs := []error{
+		r.claims.reportWaiting(ctx, d),
+		r.requests.giveUpAll(ctx, d),
+		r.reporter.Report(ctx, d.view(), effects),
+	}
 	afterReasons := r.storeWaitReasons(ctx, d)
 	afterStale, err := splitStale(errs)
 	return protocol.Soonest(in.recheck, afterStale, afterReasons), err

@@ -116,7 +116,7 @@ func (r *request) removeLateArrivals() {
 			return errCheckAgain
 		}
 		if isUnchanged && r.claim != nil && r.isShared() && t.view.Latest() != nil {
-			t.removeSlowGrant(version) //nolint:contextcheck // it outlives the window
+			t.removeSlowGrant(version)
 		}
 		return nil
 	})
