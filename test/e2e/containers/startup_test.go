@@ -70,8 +70,8 @@ func TestStartup_OneAtATime(t *testing.T) {
 	started := slices.DeleteFunc(s.log(), func(e guard.Entry) bool { return e.Event != guard.Started && e.Event != guard.Overlap })
 	var workloads []string
 	for i, e := range started {
-		workload, _, _ := strings.Cut(e.Pod, "-")
-		workloads = append(workloads, workload)
+		name, _, _ := strings.Cut(e.Pod, "-")
+		workloads = append(workloads, name)
 		if e.Event == guard.Overlap {
 			t.Errorf("%s overlapped another pod: %s", e.Pod, text(started))
 		}
