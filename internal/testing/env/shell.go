@@ -64,5 +64,8 @@ func (e *Env) TryShell(ctx context.Context, t *testing.T, dir, namespace, script
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "PATH="+directory+string(os.PathListSeparator)+os.Getenv("PATH"), "KUBECONFIG="+kubeconfig)
 	out, err := cmd.CombinedOutput()
-	return string(out), err
+	return canceledWatch.ReplaceAllString(string(out), ""), err
 }
+
+// canceledWatch matches a line that a successful `kubectl wait` sometimes logs when it closes its own watch.
+var canceledWatch = regexp.MustCompile(`(?m)^.* "Warning: watch ended with error" .*context canceled.*\n`)
