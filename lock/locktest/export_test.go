@@ -7,3 +7,6 @@ type Latency = memory.Latency
 
 // SetLatency changes the cluster's timing.
 func (s *Server) SetLatency(l Latency) { s.cluster.SetLatency(l) }
+
+// HasLatency reports whether writes take time.
+func (s *Server) HasLatency() bool { return s.cluster.HasLatency() }

@@ -23,8 +23,21 @@ func simulate(t *testing.T, name string, test func(*testing.T, *locktest.Server)
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
 		t.Parallel()
-		virtualtime.Run(t, func(t *testing.T) { test(t, locktest.New(t, "a", "b", "sessions")) })
+		virtualtime.Run(t, func(t *testing.T) {
+			var s *locktest.Server
+			t.Cleanup(func() { awaitDelayedRequests(s) }) // after the server and its clients have been closed
+			s = locktest.New(t, "a", "b", "sessions")
+			test(t, s)
+		})
 	})
+}
+
+// awaitDelayedRequests lets a server with latency finish the requests that their callers have left. Time stops when a
+// test ends, so they would count as a deadlock. Without latency, every remaining goroutine is a leak.
+func awaitDelayedRequests(s *locktest.Server) {
+	if s.HasLatency() {
+		advance(time.Minute)
+	}
 }
 
 // advance lets virtual time pass.

@@ -97,3 +97,11 @@ func TestServer_ManyWaiters(t *testing.T) {
 		t.Error("the cost is not linear")
 	}
 }
+
+// A write that its caller has left can still be on its way when a test with latency ends. The bubble must not deadlock.
+func TestSimulate_WriteOutlivesTest(t *testing.T) {
+	simulate(t, "slow write", func(t *testing.T, s *locktest.Server) {
+		s.SetLatency(locktest.Latency{Write: func() time.Duration { return 30 * time.Second }})
+		wantIs(t, s.Client().Do(canceledAfter(t, time.Second), "a", nothing), context.Canceled)
+	})
+}

@@ -26,6 +26,12 @@ type Latency struct {
 // SetLatency changes the cluster's timing.
 func (c *Cluster) SetLatency(l Latency) { c.transact(func() { c.latency = l }) }
 
+// HasLatency reports whether writes take time.
+func (c *Cluster) HasLatency() (has bool) {
+	c.transact(func() { has = c.latency.Write != nil })
+	return has
+}
+
 // writeDelay returns when a write to a lock, which can be nil, takes effect. Those to one lock keep their order.
 func (c *Cluster) writeDelay(e *entry) time.Duration {
 	delay := c.latency.Write()
