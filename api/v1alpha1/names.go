@@ -78,7 +78,7 @@ const (
 )
 
 // ReleasedTokenAnnotation on a LockClaim with a lease is a decimal fencing token. The holder sets it when its work has
-// ended, and the controller then releases the claim's hold with that token. A request that has timed out sets it to
+// ended, and the controller then releases the claim's hold with that token. A request that has given up sets it to
 // MaxToken, which releases any hold of the claim. It releases only a Shared hold of a single lock. Deleting the claim
 // does not end the hold.
 const ReleasedTokenAnnotation = "distlock.dev/released-token" //nolint:gosec // the name of an annotation

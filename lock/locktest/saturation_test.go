@@ -105,31 +105,70 @@ func TestBusyLock_SmallAPIServer_Slow(t *testing.T) {
 	})
 }
 
-// A request that times out while the controller is granting it leaves nothing behind, and does not write to the lock.
-func TestBusyLock_TimeoutDuringGrant(t *testing.T) {
-	simulate(t, "slow write", func(t *testing.T, s *locktest.Server) {
-		u := newUnluckyClient(t, s)
-		withPermits(s, bystanders+1)
-		holder := s.Hold("a")
-		result := background(func() error { return u.Do(t.Context(), "a", nothing, lock.Wait(2*time.Second)) })
-		advance(1800 * time.Millisecond)
-		s.SetLatency(locktest.Latency{
-			Lag: time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond },
-			Process: func(v1alpha1.DistLockStatus) { advance(300 * time.Millisecond) },
+// Callers that cancel overload a semaphore. It keeps its long holders and serves most of its capacity of about 35 requests
+// per second, and also a caller that never gives up.
+func TestBusyLock_CallersCancel_Slow(t *testing.T) {
+	const longHolders, minPerSecond, patience = 3, 20, 4 * time.Second
+	simulate(t, "60 requests per second", func(t *testing.T, s *locktest.Server) {
+		withPermits(s, 50)
+		server := newSmallServer(t, s)
+		var clients []*lock.Client
+		for range longHolders + 10 {
+			clients = append(clients, faultyClient(t, s, server.serve))
+		}
+		w := &load.Workload{
+			Clients: clients[longHolders:], Lock: "a", Permits: 50, MinWork: 200 * time.Millisecond, ExtraWork: 800 * time.Millisecond,
+			Timeout: patience, Cancels: true, WarmUp: 12 * time.Second, Period: 10 * time.Second,
+		}
+		var patientWait time.Duration
+		patient := background(func() error {
+			advance(w.WarmUp)
+			began := time.Now()
+			return w.Clients[0].Do(t.Context(), "a", func(context.Context, *lock.Hold) error {
+				patientWait = time.Since(began)
+				return nil
+			})
 		})
-		withPermits(s, bystanders+2)
-		wantIs(t, <-result, lock.ErrHeld)
-		advance(200 * time.Millisecond)
-		if n := len(s.Status("a").Holders); n != bystanders+2 {
-			t.Fatalf("the request was not granted: the lock has %d holders", n)
+		r := w.HoldDuring(t.Context(), clients[:longHolders], func() load.Result { return w.Arrive(t.Context(), 60) })
+		fixture.Must(t, <-patient)
+		t.Logf("%.1f requests were served per second, %d holders were lost, and the patient caller waited for %s", r.PerSecond, r.Lost, patientWait)
+		if r.Lost > 0 || r.PerSecond < minPerSecond || patientWait > w.Period {
+			t.Errorf("want at least %d per second, no lost holder, and the patient caller served during the overload", minPerSecond)
 		}
-		advance(2 * time.Second)
-		u.wantWrites(t, "POST,PATCH,DELETE")
-		fixture.Must(t, holder.Release(t.Context()))
-		if isHeld(s) {
-			t.Error("the lock is still held")
-		}
+		fixture.Must(t, r.Err)
 	})
+}
+
+// waysToGiveUp return a context that ends after the given time.
+var waysToGiveUp = map[string]func(*testing.T, time.Duration) context.Context{"timeout": within, "cancellation": canceledAfter}
+
+// A request that gives up while the controller is granting it leaves nothing behind, and does not write to the lock.
+func TestBusyLock_TimeoutDuringGrant(t *testing.T) {
+	for cause, giveUp := range waysToGiveUp {
+		simulate(t, cause, func(t *testing.T, s *locktest.Server) {
+			u := newUnluckyClient(t, s)
+			withPermits(s, bystanders+1)
+			holder := s.Hold("a")
+			result := background(func() error { return u.Do(giveUp(t, 2*time.Second), "a", nothing) })
+			advance(1800 * time.Millisecond)
+			s.SetLatency(locktest.Latency{
+				Lag: time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond },
+				Process: func(v1alpha1.DistLockStatus) { advance(300 * time.Millisecond) },
+			})
+			withPermits(s, bystanders+2)
+			wantIs(t, <-result, lock.ErrHeld)
+			advance(200 * time.Millisecond)
+			if n := len(s.Status("a").Holders); n != bystanders+2 {
+				t.Fatalf("the request was not granted: the lock has %d holders", n)
+			}
+			advance(2 * time.Second)
+			u.wantWrites(t, "POST,PATCH,DELETE")
+			fixture.Must(t, holder.Release(t.Context()))
+			if isHeld(s) {
+				t.Error("the lock is still held")
+			}
+		})
+	}
 }
 
 // A request that has timed out leaves the stored queue even if no controller removes it.
@@ -177,10 +216,7 @@ func TestAcquire_SlowWriteBesideOthers(t *testing.T) {
 // A request gives up while one slow write of the controller is granting it. The permit is free soon after that write.
 func TestBusyLock_GiveUpDuringSlowGrant(t *testing.T) {
 	const patience = 200 * time.Millisecond
-	for cause, giveUp := range map[string]func(*testing.T) context.Context{
-		"timeout":      func(t *testing.T) context.Context { return within(t, patience) },
-		"cancellation": func(t *testing.T) context.Context { return canceledAfter(t, patience) },
-	} {
+	for cause, giveUp := range waysToGiveUp {
 		for _, write := range []time.Duration{1500 * time.Millisecond, 4 * time.Second, 9 * time.Second} {
 			simulate(t, cause+"/"+write.String(), func(t *testing.T, s *locktest.Server) {
 				u := newUnluckyClient(t, s)
@@ -191,7 +227,7 @@ func TestBusyLock_GiveUpDuringSlowGrant(t *testing.T) {
 				})
 				stored := time.Now().Add(write)
 				u.failMethod(http.MethodPut, respond(http.StatusConflict, 0)) // the request must not acquire the lock itself
-				ctx := giveUp(t)
+				ctx := giveUp(t, patience)
 				err := u.Do(ctx, "a", nothing)
 				wantIs(t, err, ctx.Err())
 				u.failMethod(http.MethodPut, nil)

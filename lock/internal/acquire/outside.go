@@ -18,14 +18,17 @@ import (
 // maxOutsideInterval bounds the time between the polls of a request outside the queue.
 const maxOutsideInterval = time.Second
 
-// waitOutside waits outside the queue while the request would time out in it. Its outcome is pending
-// once the request may queue, and otherwise final. poll tries the request with reads that were sent
-// after the given instant, so that all requests of the client share them.
+// waitOutside waits outside the queue while the request would time out in it, or the client has enough claims for a
+// busy lock. Its outcome is pending once the request may queue, and otherwise final. poll tries the request with reads
+// that were sent after the given instant, so that all requests of the client share them.
 func (r *request) waitOutside(ctx context.Context, poll func(context.Context, clock.Instant) outcome) outcome {
 	deadline := r.deadline(ctx)
 	line := r.backend.Line(r.name())
-	r.ticket = line.Join(deadline, ptr.Deref(r.options.Ahead, 0))
-	interval := min(overload.SlowPace, max(time.Until(deadline)/4, maxContentionAge/4))
+	r.ticket = line.Join(deadline, ptr.Deref(r.options.Ahead, 0), r.isShared())
+	interval := overload.SlowPace
+	if !deadline.IsZero() {
+		interval = min(interval, max(time.Until(deadline)/4, maxContentionAge/4))
+	}
 	margin := interval // one poll comes this long before the deadline, in case the lock has become free
 	for ; ; interval = min(2*interval, maxOutsideInterval) {
 		after, before := r.backend.Now(), r.targets[0].view.Version()
@@ -35,7 +38,7 @@ func (r *request) waitOutside(ctx context.Context, poll func(context.Context, cl
 			return outcome{state: pending}
 		case <-ctx.Done():
 			return outcomeOf(ctx.Err())
-		case <-time.After(protocol.Soonest(wait.Jitter(interval, 0.3), time.Until(deadline)-margin)):
+		case <-time.After(protocol.Soonest(wait.Jitter(interval, 0.3), time.Until(deadline.Add(-margin)))):
 		}
 		if len(r.targets) > 1 || r.targets[0].view.Pace() > 0 { // otherwise the estimate needs this read
 			after.Mono = min(after.Mono, r.backend.Now().Mono-line.ReadInterval())
@@ -54,7 +57,7 @@ func (r *request) waitOutside(ctx context.Context, poll func(context.Context, cl
 		if now := r.deadline(ctx); !now.Equal(deadline) {
 			deadline = now
 			r.ticket.Leave()
-			r.ticket = line.Join(deadline, ptr.Deref(r.options.Ahead, 0))
+			r.ticket = line.Join(deadline, ptr.Deref(r.options.Ahead, 0), r.isShared())
 		}
 		read := r.targets[0].view.LastRead()
 		unchanged := read != nil && read.Sent.Mono > asleep.Mono && r.targets[0].view.Version() == before

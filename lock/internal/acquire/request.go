@@ -70,7 +70,11 @@ func (r *request) run(ctx context.Context, obtain func(context.Context) outcome)
 	r.attribution.Link = cmp.Or(r.options.Link, r.attribution.Link)
 	defer func() {
 		r.sub.Close()
-		if r.ticket != nil {
+		switch {
+		case r.ticket == nil:
+		case !succeeded && errors.Is(ctx.Err(), context.Canceled):
+			r.ticket.Cancel()
+		default:
 			r.ticket.Leave()
 		}
 		if !succeeded {

@@ -48,7 +48,7 @@ func (r *request) withdraw(ctx context.Context, started []*lease.Lease) {
 		}
 		timeout = 2 * r.options.leaseOn(t.seen.Spec) // a stored hold has expired by then
 	}
-	throughClaim := errors.Is(ctx.Err(), context.DeadlineExceeded) && r.withdrawsThroughClaim()
+	throughClaim := ctx.Err() != nil && r.withdrawsThroughClaim()
 	waiting, stopWaiting := retry.ForCleanup(ctx)
 	defer stopWaiting()
 	done := b.Cleanup(b.Lifetime, timeout, func(ctx context.Context) error {
@@ -78,7 +78,7 @@ func (r *request) withdrawsThroughClaim() bool {
 
 // withdrawThroughClaim states that the request will use no grant, calls stated, and gives the controller time to act.
 //
-// Under overload, the requests that time out are those that the controller is about to grant. Deleting their claims
+// Under overload, the requests that give up are those that the controller is about to grant. Deleting their claims
 // would leave holds that only direct writes can release, and those would keep the controller from writing.
 func (r *request) withdrawThroughClaim(ctx context.Context, stated func()) {
 	b, t, began := r.backend, r.targets[0], time.Now()

@@ -65,6 +65,7 @@ func (b *Backend) loadOf(requested string) (load overload.Load) {
 				load.Others++
 			}
 		}
+		load.Own = len(lock.Status.Queue) - load.Others
 	}
 	return load
 }

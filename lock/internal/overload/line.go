@@ -19,6 +19,7 @@ type Line struct {
 	model   *model
 	outside []*Ticket // in FIFO order
 	judged  judgment
+	window  window
 }
 
 // NewLine returns an empty Line. load must not block.
@@ -29,24 +30,36 @@ func NewLine(load func() Load, multiLock bool) *Line {
 // Ticket is a request's place in a Line.
 type Ticket struct {
 	request
+	shared   bool
+	inWindow bool // it waits in the window, or has queued through it
+	joinedAt time.Time
 	line     *Line
 	mayQueue chan struct{}
 	queuedAt time.Time // zero while it is outside
 }
 
-// Join adds a request that has to wait. deadline is zero if it has none. The caller must call Leave.
-func (l *Line) Join(deadline time.Time, aheadSeconds int32) *Ticket {
+// Join adds a request that has to wait. deadline is zero if it has none. shared means that it is for a Shared hold of a
+// single lock. The caller must call Leave or Cancel.
+func (l *Line) Join(deadline time.Time, aheadSeconds int32, shared bool) *Ticket {
 	req := request{deadline: deadline, timeout: max(time.Until(deadline), 0), aheadSeconds: aheadSeconds}
-	t := &Ticket{request: req, line: l, mayQueue: make(chan struct{})}
+	t := &Ticket{request: req, shared: shared, joinedAt: time.Now(), line: l, mayQueue: make(chan struct{})}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if deadline.IsZero() {
+	t.inWindow = shared && l.window.appliesTo(req, l.load(), t.joinedAt)
+	switch {
+	case t.inWindow:
+		if l.window.add(t, l.load()) {
+			l.model.queued++
+			t.open()
+		}
+		l.dispatchWindow()
+	case deadline.IsZero():
 		l.model.queued++
 		t.open()
-		return t
+	default:
+		l.outside = append(l.outside, t)
+		l.dispatch()
 	}
-	l.outside = append(l.outside, t)
-	l.dispatch()
 	return t
 }
 
@@ -59,17 +72,30 @@ func (t *Ticket) open() {
 }
 
 // Leave ends a request's wait, whether or not it was granted.
-func (t *Ticket) Leave() {
+func (t *Ticket) Leave() { t.end(patience.afterWait) }
+
+// Cancel is Leave for a request that its caller has canceled.
+func (t *Ticket) Cancel() { t.end(patience.afterCancellation) }
+
+func (t *Ticket) end(learn func(patience, time.Duration, time.Time) patience) {
 	l, now := t.line, time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if t.shared {
+		l.window.patience = learn(l.window.patience, now.Sub(t.joinedAt), now)
+	}
 	if t.queuedAt.IsZero() {
 		l.outside = withoutOldest(l.outside, t)
+		l.window.waiting = withoutOldest(l.window.waiting, t)
 		l.model.endOutside(t.request, now)
 		return
 	}
+	if t.inWindow {
+		l.window.queued--
+	}
 	l.model.endInQueue(t.request, now.Sub(t.queuedAt), l.load(), now)
 	l.judged = judgment{}
+	l.dispatchWindow()
 	l.dispatch()
 }
 
@@ -105,7 +131,24 @@ func (l *Line) Review(idle bool) {
 	if idle {
 		l.model.endRest()
 	}
+	for _, t := range l.window.takeAged(time.Now()) {
+		t.inWindow = false
+		l.outside = append(l.outside, t)
+	}
+	l.dispatchWindow()
 	l.dispatch()
+}
+
+// dispatchWindow lets as many requests queue as the window has room for.
+func (l *Line) dispatchWindow() {
+	if len(l.window.waiting) == 0 {
+		return
+	}
+	load, now := l.load(), time.Now()
+	for t := l.window.next(load, now); t != nil; t = l.window.next(load, now) {
+		l.model.queued++
+		t.open()
+	}
 }
 
 // dispatch lets the oldest requests queue that would be served in time.

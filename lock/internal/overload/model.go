@@ -24,6 +24,8 @@
 //
 // No lock counts all waiters for several locks. A client therefore queues one such request at a time under overload, and
 // then rests for a random time that grows with the request's wait.
+//
+// The model needs a deadline. For Shared requests that have none, or are canceled before it, see window.
 package overload
 
 import (
@@ -67,8 +69,8 @@ type Load struct {
 	Room int
 	// Batch is how many requests one write of the controller can grant on a busy Shared lock. It is zero for other locks.
 	Batch int
-	// Others is the number of other clients' waiters in the stored queue.
-	Others int
+	// Own and Others are the numbers of this client's and of other clients' waiters in the stored queue.
+	Own, Others int
 	// Rivals is the number of other clients that were recently seen.
 	Rivals int
 	// MultiLockWaits means that a multi-lock request is in a stored queue. Those behind it are not counted.
