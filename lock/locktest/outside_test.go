@@ -126,6 +126,28 @@ func TestTimeout_OnlyConflicts(t *testing.T) {
 	}
 }
 
+// The time that a request needs to withdraw its last write does not turn the conflicts before it into an outage.
+func TestTimeout_WriteAfterConflicts(t *testing.T) {
+	for _, kind := range []string{"mutex", "turn"} {
+		simulate(t, kind, func(t *testing.T, s *locktest.Server) {
+			c, w := wiredClient(t, s)
+			silentFrom := time.Now().Add(100 * time.Millisecond)
+			w.failIf(func(req *http.Request) network {
+				switch {
+				case req.Method != http.MethodPut:
+					return nil
+				case time.Now().Before(silentFrom):
+					return respond(http.StatusConflict, 0)
+				}
+				return outages["silent"]
+			})
+			_, err := holder{kind: kind, clients: []*lock.Client{c}}.acquire(t.Context(), lock.Wait(1400*time.Millisecond))
+			wantIs(t, err, lock.ErrBusy)
+			w.fail(nil)
+		})
+	}
+}
+
 // Callers that time out at any point of a handover get ErrHeld or ErrBusy.
 func TestTimeout_DuringHandover(t *testing.T) {
 	for _, kind := range []string{"mutex", "turn"} {

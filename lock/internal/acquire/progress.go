@@ -108,8 +108,18 @@ func (p *Progress) Explain(ctx context.Context, b *backend.Backend, name string,
 		return ctx.Err()
 	case p.blocker != nil && (errors.Is(p.blocker, lockerr.ErrHeld) || !b.Requests.Queue.Busy()): // a busy client cannot blame the controller
 		return fmt.Errorf("%w: %w", p.blocker, ctx.Err())
-	case time.Since(p.contended) < MaxResponseTime:
+	case endOf(ctx).Sub(p.contended) < MaxResponseTime:
 		return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), lockerr.ErrBusy, ctx.Err())
 	}
 	return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), b.Requests.WhyLate(), ctx.Err())
+}
+
+// endOf returns when a context that has ended reached its deadline, or else the current time. Its request can have
+// waited for its withdrawal since.
+func endOf(ctx context.Context) time.Time {
+	now := time.Now()
+	if deadline, limited := ctx.Deadline(); limited && deadline.Before(now) {
+		return deadline
+	}
+	return now
 }
