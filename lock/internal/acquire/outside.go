@@ -11,6 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	requests "github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/overload"
 )
@@ -30,7 +31,7 @@ func (r *request) waitOutside(ctx context.Context, poll func(context.Context, cl
 		interval = min(interval, max(time.Until(deadline)/4, maxContentionAge/4))
 	}
 	margin := interval // one poll comes this long before the deadline, in case the lock has become free
-	for ; ; interval = min(2*interval, maxOutsideInterval) {
+	for loop := retry.NewLoop(); ; interval = min(2*interval, maxOutsideInterval) {
 		after, before := r.backend.Now(), r.targets[0].view.Version()
 		asleep := after
 		select {
@@ -47,7 +48,8 @@ func (r *request) waitOutside(ctx context.Context, poll func(context.Context, cl
 			after.Mono = min(after.Mono, r.backend.Now().Mono-v.MinPollInterval())
 		}
 		o := poll(ctx, after)
-		if errors.Is(o.err, lockerr.ErrUnavailable) && !r.failsInOutage() { // like a queued request, it waits through an outage
+		mayRecover := !loop.Permanent(o.err, r.backend.Now().Mono) && errors.Is(o.err, lockerr.ErrUnavailable)
+		if mayRecover && !r.failsInOutage() { // like a queued request, it waits through an outage
 			continue
 		}
 		if r.isFinal(o) {

@@ -146,7 +146,7 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 	if deadline, limited := ctx.Deadline(); limited {
 		protocol.AnnotateWait(claim, time.Until(deadline))
 	}
-	for delays := retry.Backoff(); ; retry.Sleep(ctx, delays.Step()) {
+	for loop := retry.NewLoop(); ; loop.Sleep(ctx) {
 		created, err := b.Requests.CreateClaim(ctx, claim)
 		if !transport.NotSent(err) && !retry.Rejected(err) {
 			r.claimName = claim.Name
@@ -155,6 +155,8 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 			created, err = b.Requests.GetClaim(ctx, claim.Name)
 		}
 		r.progress.recordRequest(ctx, err)
+		// A request that fails admits the next one to the queue, so a brief denial would end all that wait in the client.
+		mayRecover := !loop.Permanent(err, b.Now().Mono) && errors.Is(err, lockerr.ErrUnavailable)
 		switch {
 		case err == nil:
 			r.adopt(created)
@@ -163,7 +165,7 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 			return ctx.Err()
 		case apierrors.IsInvalid(err):
 			return fmt.Errorf("%w, or the installed CRDs are outdated: %w", lockerr.ErrInvalid, err)
-		case retry.Rejected(err):
+		case retry.Rejected(err) && !mayRecover:
 			return fmt.Errorf("creating LockClaim %s: %w", claim.Name, err)
 		case r.failsInOutage():
 			if _, err := r.targets[0].read(ctx, b.Now()); errors.Is(err, lockerr.ErrUnavailable) {
