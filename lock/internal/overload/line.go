@@ -91,7 +91,7 @@ func (t *Ticket) end(learn func(patience, time.Duration, time.Time) patience) {
 		return
 	}
 	if t.inWindow {
-		l.window.queued--
+		l.window.queued = withoutOldest(l.window.queued, t)
 	}
 	l.model.endInQueue(t.request, now.Sub(t.queuedAt), l.load(), now)
 	l.judged = judgment{}

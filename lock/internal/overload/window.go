@@ -17,7 +17,7 @@ import (
 // If callers cancel, the oldest requests are those that are about to. The newest then goes first, except for requests
 // that have outlasted the canceled ones.
 type window struct {
-	queued   int       // the requests that it has let into the queue
+	queued   []*Ticket // the requests that it has let into the queue
 	waiting  []*Ticket // in FIFO order
 	patience patience
 }
@@ -59,14 +59,25 @@ func (w *window) add(t *Ticket, load Load) (queues bool) {
 		w.waiting = append(w.waiting, t)
 		return false
 	}
-	w.queued++
+	w.queued = append(w.queued, t)
 	return true
+}
+
+// cancelLimit returns the wait within which most callers cancel, or zero while no request has waited for half as long as
+// the canceled ones. Cancellations during a pause, or those of one errgroup, say nothing about much shorter waits.
+func (w *window) cancelLimit(now time.Time) time.Duration {
+	for _, tickets := range [][]*Ticket{w.queued, w.waiting} {
+		if len(tickets) > 0 && now.Sub(tickets[0].joinedAt) >= w.patience.mean/2 {
+			return w.patience.limit(now)
+		}
+	}
+	return 0
 }
 
 // next removes and returns the request that may queue now, or nil.
 func (w *window) next(load Load, now time.Time) *Ticket {
-	limit := w.patience.limit(now)
-	isFull := float64(w.queued-load.Room) >= windowSize(load, limit > 0)
+	limit := w.cancelLimit(now)
+	isFull := float64(len(w.queued)-load.Room) >= windowSize(load, limit > 0)
 	if len(w.waiting) == 0 || isFull {
 		return nil
 	}
@@ -75,7 +86,7 @@ func (w *window) next(load Load, now time.Time) *Ticket {
 		t = w.waiting[len(w.waiting)-1]
 	}
 	w.waiting = withoutOldest(w.waiting, t)
-	w.queued++
+	w.queued = append(w.queued, t)
 	return t
 }
 

@@ -37,32 +37,39 @@ func TestWindow_Size(t *testing.T) {
 		exclusive    bool
 		timeout      time.Duration
 		aheadSeconds int32
-		canceled     int // earlier requests, after a second
+		canceled     int           // earlier requests, after a second
+		lead         time.Duration // of the first request
 		want         int
 	}{
-		"equal share":                {load: busyLoad, want: 4},
-		"at least one":               {load: Load{Pace: 25 * ms, Batch: 4, Rivals: 32}, want: 1},
-		"half of the stored queue":   {load: Load{Pace: 25 * ms, Batch: 16, Rivals: 7, Own: 8}, want: 16},
-		"free permits":               {load: Load{Pace: 25 * ms, Batch: 16, Rivals: 7, Room: 30}, want: 34},
-		"one cancellation":           {load: busyLoad, canceled: 1, want: 4},
-		"callers cancel":             {load: busyLoad, canceled: 2, want: 2},
-		"quiet lock":                 {load: Load{Pace: 25 * ms}, canceled: 2, want: 100},
-		"slow lock":                  {load: Load{Pace: time.Second, Batch: 16}, canceled: 2, want: 100},
-		"Exclusive":                  {load: busyLoad, exclusive: true, canceled: 2, want: 100},
-		"priority":                   {load: busyLoad, aheadSeconds: 60, want: 100},
-		"long timeout":               {load: busyLoad, timeout: time.Hour, want: 4},
-		"the model has its deadline": {load: busyLoad, timeout: 10 * time.Second, want: 17},
-		"canceled before a deadline": {load: busyLoad, timeout: 10 * time.Second, canceled: 2, want: 2},
+		"equal share":                 {load: busyLoad, want: 4},
+		"at least one":                {load: Load{Pace: 25 * ms, Batch: 4, Rivals: 32}, want: 1},
+		"half of the stored queue":    {load: Load{Pace: 25 * ms, Batch: 16, Rivals: 7, Own: 8}, want: 16},
+		"free permits":                {load: Load{Pace: 25 * ms, Batch: 16, Rivals: 7, Room: 30}, want: 34},
+		"one cancellation":            {load: busyLoad, canceled: 1, lead: 500 * ms, want: 4},
+		"callers cancel":              {load: busyLoad, canceled: 2, lead: 500 * ms, want: 2},
+		"canceled after longer waits": {load: busyLoad, canceled: 2, lead: 100 * ms, want: 4},
+		"quiet lock":                  {load: Load{Pace: 25 * ms}, canceled: 2, lead: 500 * ms, want: 100},
+		"slow lock":                   {load: Load{Pace: time.Second, Batch: 16}, canceled: 2, lead: 500 * ms, want: 100},
+		"Exclusive":                   {load: busyLoad, exclusive: true, canceled: 2, lead: 500 * ms, want: 100},
+		"priority":                    {load: busyLoad, aheadSeconds: 60, want: 100},
+		"long timeout":                {load: busyLoad, timeout: time.Hour, want: 4},
+		"the model has its deadline":  {load: busyLoad, timeout: 10 * time.Second, want: 17},
+		"canceled before a deadline":  {load: busyLoad, timeout: 10 * time.Second, canceled: 2, lead: 500 * ms, want: 2},
 	} {
 		virtualtime.Run(t, func(t *testing.T) {
 			l := NewLine(func() Load { return c.load }, false)
 			cancelAfter(l, c.canceled, time.Second)
-			var deadline time.Time
-			if c.timeout > 0 {
-				deadline = time.Now().Add(c.timeout)
-			}
-			for range 100 {
+			join := func() {
+				var deadline time.Time
+				if c.timeout > 0 {
+					deadline = time.Now().Add(c.timeout)
+				}
 				l.Join(deadline, c.aheadSeconds, !c.exclusive)
+			}
+			join()
+			<-time.After(c.lead)
+			for range 99 {
+				join()
 			}
 			if l.model.queued != c.want {
 				t.Errorf("%s: %d requests have joined the queue, want %d", name, l.model.queued, c.want)
@@ -78,9 +85,10 @@ func TestWindow_Order(t *testing.T) {
 		waited     time.Duration
 		wantNewest bool
 	}{
-		"no cancellation":               {waited: 100 * ms},
-		"one cancellation":              {canceled: 1, waited: 100 * ms},
-		"callers cancel":                {canceled: 10, waited: 100 * ms, wantNewest: true},
+		"no cancellation":               {waited: 600 * ms},
+		"one cancellation":              {canceled: 1, waited: 600 * ms},
+		"callers cancel":                {canceled: 10, waited: 600 * ms, wantNewest: true},
+		"canceled after longer waits":   {canceled: 10, waited: 100 * ms},
 		"the oldest has outlasted them": {canceled: 10, waited: 1100 * ms},
 	} {
 		virtualtime.Run(t, func(t *testing.T) {
@@ -89,7 +97,9 @@ func TestWindow_Order(t *testing.T) {
 			tickets := joinShared(l, 10)
 			waiting := slices.DeleteFunc(slices.Clone(tickets), hasQueued)
 			<-time.After(c.waited)
-			tickets[0].Leave()
+			for i := 0; !slices.ContainsFunc(waiting, hasQueued); i++ {
+				tickets[i].Leave()
+			}
 			oldest, newest := hasQueued(waiting[0]), hasQueued(waiting[len(waiting)-1])
 			if newest != c.wantNewest || oldest == newest {
 				t.Errorf("%s: the oldest has queued: %t; the newest: %t", name, oldest, newest)
