@@ -20,6 +20,7 @@ type window struct {
 	queued   []*Ticket // the requests that it has let into the queue
 	waiting  []*Ticket // in FIFO order
 	patience patience
+	scanned  time.Time // when takeAged last considered all waiting requests
 }
 
 // appliesTo reports whether a new Shared request goes through the window, instead of the model.
@@ -91,7 +92,12 @@ func (w *window) next(load Load, now time.Time) *Ticket {
 }
 
 // takeAged removes and returns the requests that have used half of their timeout. The model decides about them.
+// Each waiting request calls it with each poll, so it skips most calls. That keeps the cost of a backlog linear.
 func (w *window) takeAged(now time.Time) (aged []*Ticket) {
+	if now.Sub(w.scanned) < readSpacing {
+		return nil
+	}
+	w.scanned = now
 	w.waiting = slices.DeleteFunc(w.waiting, func(t *Ticket) bool {
 		isAged := !t.deadline.IsZero() && now.Sub(t.joinedAt) > t.timeout/2
 		if isAged {
