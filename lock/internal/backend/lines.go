@@ -47,6 +47,7 @@ func (b *Backend) loadOf(requested string) (load overload.Load) {
 			continue
 		}
 		load = overload.Load{Waiting: waiting, Rivals: v.Rivals(), Pace: v.Pace(), Unconfirmed: v.Confirmed(overload.SlowPace/2) == nil}
+		load.MaxHolders = protocol.State{Spec: lock.Spec}.FreePermits()
 		if v.PrefersClaims() {
 			load.Batch = len(lock.Status.Holders)
 			load.Unconfirmed = v.Confirmed(max(time.Second, v.MinPollInterval())) == nil // its writes are that far apart

@@ -69,6 +69,8 @@ type Load struct {
 	Room int
 	// Batch is how many requests one write of the controller can grant on a busy Shared lock. It is zero for other locks.
 	Batch int
+	// MaxHolders is how many Shared holders the lock allows.
+	MaxHolders int
 	// Own and Others are the numbers of this client's and of other clients' waiters in the stored queue.
 	Own, Others int
 	// Rivals is the number of other clients that were recently seen.

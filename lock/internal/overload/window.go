@@ -49,9 +49,10 @@ func windowSize(load Load, callersCancel bool) float64 {
 	if callersCancel { // only a short queue serves them in time
 		return equalShare * float64(max(load.Batch, v1alpha1.MaxQueue))
 	}
-	// The stored queue has the oldest claims, so a client that fills much of it needs more to keep the order.
+	// One write can fill the lock, as after an Exclusive hold. The stored queue has the oldest claims, so a client that
+	// fills much of it needs more to keep the order.
 	share := max(equalShare, float64(load.Own)/v1alpha1.MaxQueue)
-	return share * float64(load.Batch+v1alpha1.MaxQueue)
+	return share * float64(load.MaxHolders+v1alpha1.MaxQueue)
 }
 
 // add lets a request queue at once, or adds it to the waiting ones.

@@ -9,7 +9,7 @@ import (
 )
 
 // busyLoad gives each of eight clients a share of four claims, or two if its callers cancel.
-var busyLoad = Load{Pace: 25 * ms, Batch: 16, Rivals: 7}
+var busyLoad = Load{Pace: 25 * ms, Batch: 16, MaxHolders: 16, Rivals: 7}
 
 func hasQueued(t *Ticket) bool { return !t.queuedAt.IsZero() }
 
@@ -42,9 +42,10 @@ func TestWindow_Size(t *testing.T) {
 		want         int
 	}{
 		"equal share":                 {load: busyLoad, want: 4},
-		"at least one":                {load: Load{Pace: 25 * ms, Batch: 4, Rivals: 32}, want: 1},
-		"half of the stored queue":    {load: Load{Pace: 25 * ms, Batch: 16, Rivals: 7, Own: 8}, want: 16},
-		"free permits":                {load: Load{Pace: 25 * ms, Batch: 16, Rivals: 7, Room: 30}, want: 34},
+		"at least one":                {load: Load{Pace: 25 * ms, Batch: 4, MaxHolders: 4, Rivals: 32}, want: 1},
+		"half of the stored queue":    {load: Load{Pace: 25 * ms, Batch: 16, MaxHolders: 16, Rivals: 7, Own: 8}, want: 16},
+		"free permits":                {load: Load{Pace: 25 * ms, Batch: 16, MaxHolders: 16, Rivals: 7, Room: 30}, want: 34},
+		"after an Exclusive hold":     {load: Load{Pace: 25 * ms, Batch: 1, MaxHolders: 256, Rivals: 7}, want: 34},
 		"one cancellation":            {load: busyLoad, canceled: 1, lead: 500 * ms, want: 4},
 		"callers cancel":              {load: busyLoad, canceled: 2, lead: 500 * ms, want: 2},
 		"canceled after longer waits": {load: busyLoad, canceled: 2, lead: 100 * ms, want: 4},
