@@ -42,6 +42,16 @@ func newSmallServer(t *testing.T, s *locktest.Server) smallServer {
 	return server
 }
 
+// clientsOfSmallServer returns n clients that share one smallServer.
+func clientsOfSmallServer(t *testing.T, s *locktest.Server, n int) []*lock.Client {
+	server := newSmallServer(t, s)
+	clients := make([]*lock.Client, n)
+	for i := range clients {
+		clients[i] = faultyClient(t, s, server.serve)
+	}
+	return clients
+}
+
 // compute uses CPU time in slices, so that concurrent requests slow each other.
 func (s smallServer) compute(ctx context.Context, cost time.Duration) {
 	const slice = 5 * time.Millisecond
@@ -87,11 +97,7 @@ func TestBusyLock_SmallAPIServer_Slow(t *testing.T) {
 	const longHolders, minPerSecond = 10, 12
 	simulate(t, "30 clients", func(t *testing.T, s *locktest.Server) {
 		withPermits(s, 50)
-		server := newSmallServer(t, s)
-		var clients []*lock.Client
-		for range longHolders + 30 {
-			clients = append(clients, faultyClient(t, s, server.serve))
-		}
+		clients := clientsOfSmallServer(t, s, longHolders+30)
 		w := &load.Workload{
 			Clients: clients[longHolders:], Lock: "a", Permits: 50, MinWork: 200 * time.Millisecond, ExtraWork: 800 * time.Millisecond,
 			Timeout: 10 * time.Second, WarmUp: 8 * time.Second, Period: 13 * time.Second,
@@ -111,11 +117,7 @@ func TestBusyLock_CallersCancel_Slow(t *testing.T) {
 	const longHolders, minPerSecond, patience = 3, 20, 4 * time.Second
 	simulate(t, "60 requests per second", func(t *testing.T, s *locktest.Server) {
 		withPermits(s, 50)
-		server := newSmallServer(t, s)
-		var clients []*lock.Client
-		for range longHolders + 10 {
-			clients = append(clients, faultyClient(t, s, server.serve))
-		}
+		clients := clientsOfSmallServer(t, s, longHolders+10)
 		w := &load.Workload{
 			Clients: clients[longHolders:], Lock: "a", Permits: 50, MinWork: 200 * time.Millisecond, ExtraWork: 800 * time.Millisecond,
 			Timeout: patience, Cancels: true, WarmUp: 12 * time.Second, Period: 10 * time.Second,

@@ -40,7 +40,8 @@ func (w *window) appliesTo(req request, load Load, now time.Time) bool {
 // that stalls under overload looks slow too, so the limit stays until no request is waiting.
 func (w *window) isEngaged(load Load) bool {
 	isFast := load.Pace > 0 && load.Pace < SlowPace
-	return len(w.waiting) > 0 || load.Batch > 0 && isFast
+	isBusyAndFast := load.Batch > 0 && isFast
+	return isBusyAndFast || len(w.waiting) > 0
 }
 
 // windowSize returns the client's share of the waiters that keep the lock busy. It is positive.
