@@ -66,7 +66,9 @@ const (
 	// deletes the claim that long after status.grantTime. Increase it to extend the hold.
 	HoldForAnnotation = "distlock.dev/hold-for"
 	// UnconfirmedAnnotation is "true" until the claim's creator has seen the grant. Until then, the
-	// controller deletes the claim if RenewedAnnotation does not change for a minute.
+	// controller deletes the claim if RenewedAnnotation does not change for a minute. On a claim with a
+	// lease, it stays, and applies to all waiting claims with a lease and the same spec.client.
+	// Creating or renewing any of those renews all of them.
 	UnconfirmedAnnotation = "distlock.dev/unconfirmed"
 	// UntilReadyAnnotation is NAME/UID/RUN on a startup claim: a pod in the claim's namespace, and a
 	// random value for each run of its init container. The controller deletes the claim when that pod
@@ -96,6 +98,9 @@ const (
 	// HoldingAnnotation lists the holds that the creator keeps while it waits, so that a wait cycle
 	// can be reported.
 	HoldingAnnotation = "distlock.dev/holding"
+	// WaitedAnnotation is the number of seconds for which the request had already waited in its
+	// client when the claim was created.
+	WaitedAnnotation = "distlock.dev/waited-seconds"
 )
 
 // WaitAnnotation on a multi-lock LockClaim is the number of seconds for which its creator waits. The

@@ -3,6 +3,7 @@ package lockclaim
 import (
 	"fmt"
 	"regexp"
+	"strconv"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -14,12 +15,23 @@ import (
 // UnconfirmedPeriod is how long a claim with UnconfirmedAnnotation lasts without a renewal.
 const UnconfirmedPeriod = time.Minute
 
-// RenewalPeriod returns how often a claim must be renewed, or zero if it needs no renewal.
+// IsUnconfirmed reports whether a claim's creator has promised to renew it while it waits.
+func IsUnconfirmed(c *v1alpha1.LockClaim) bool {
+	return c.Annotations[v1alpha1.UnconfirmedAnnotation] == "true"
+}
+
+// Renewal returns the annotations that mark a waiting claim as unconfirmed, and renew it. Each renewal needs another count.
+func Renewal(count int) map[string]string {
+	return map[string]string{v1alpha1.UnconfirmedAnnotation: "true", v1alpha1.RenewedAnnotation: strconv.Itoa(count)}
+}
+
+// RenewalPeriod returns how often a claim itself must be renewed, or zero if it needs no renewal. An unconfirmed claim
+// with a lease depends on its client instead, which can renew any of its claims.
 func RenewalPeriod(c *v1alpha1.LockClaim) time.Duration {
 	switch {
 	case c.Spec.RenewSeconds != nil:
 		return time.Duration(*c.Spec.RenewSeconds) * time.Second
-	case c.Spec.LeaseDurationSeconds == nil && c.Annotations[v1alpha1.UnconfirmedAnnotation] == "true":
+	case c.Spec.LeaseDurationSeconds == nil && IsUnconfirmed(c):
 		return UnconfirmedPeriod
 	}
 	return 0

@@ -55,7 +55,7 @@ func StartupOf(c *v1alpha1.LockClaim) (Startup, bool) {
 // pod is being deleted, or else its next run confirms the claim.
 func IsInterrupted(c *v1alpha1.LockClaim) bool {
 	_, isStartup := StartupOf(c)
-	return isStartup && c.Annotations[v1alpha1.UnconfirmedAnnotation] == "true"
+	return isStartup && IsUnconfirmed(c)
 }
 
 // YieldsOnFailure reports whether a startup claim was created with --yield-on-failure.

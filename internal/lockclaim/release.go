@@ -11,6 +11,11 @@ import (
 // not seen yet.
 const AnyToken = v1alpha1.MaxToken
 
+// Release returns the annotations that state the release of a claim's leased hold.
+func Release(token int64) map[string]string {
+	return map[string]string{v1alpha1.ReleasedTokenAnnotation: strconv.FormatInt(token, 10)}
+}
+
 // ReleasedToken returns the token of the leased hold that a LockClaim's holder has released, or zero.
 func ReleasedToken(c *v1alpha1.LockClaim) int64 {
 	token, err := strconv.ParseInt(c.Annotations[v1alpha1.ReleasedTokenAnnotation], 10, 64)

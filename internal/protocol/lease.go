@@ -76,6 +76,18 @@ func UntilClaimExpires(c *v1alpha1.LockClaim, unrenewed time.Duration) time.Dura
 	return period + Margin(period) - unrenewed
 }
 
+// UntilWaiterExpires returns how much longer a waiting claim with a lease stays valid, given the time since its client
+// last created or renewed a claim. expires is false if the claim holds this lock with a lease, which its status need not
+// show. A hold without a lease is only kept for a multi-lock request that has not started, and nothing else would end it.
+func (s State) UntilWaiterExpires(c *v1alpha1.LockClaim, silence time.Duration) (left time.Duration, expires bool) {
+	h, holds := s.Hold(ClaimOwner(c.UID))
+	awaitsOtherLocks := IsMultiLock(c.Spec.LockName) && Lease(h) == 0
+	if holds && !awaitsOtherLocks {
+		return 0, false
+	}
+	return lockclaim.UnconfirmedPeriod + Margin(lockclaim.UnconfirmedPeriod) - silence, true
+}
+
 // ClaimRenewalIsDue reports whether the creator of a claim with spec.renewSeconds should renew it.
 func ClaimRenewalIsDue(c *v1alpha1.LockClaim, unrenewed time.Duration) bool {
 	return unrenewed >= lockclaim.RenewalPeriod(c)/4

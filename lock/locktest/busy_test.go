@@ -21,7 +21,8 @@ const bystanders = 4
 // isHeld reports whether the semaphore has a holder besides the bystanders.
 func isHeld(s *locktest.Server) bool { return len(s.Status("a").Holders) > bystanders }
 
-// unluckyClient has just lost a race for the semaphore a, so it takes that lock for busy. It records its writes.
+// unluckyClient has just lost a race for the semaphore a, so it takes that lock for busy. It records its writes,
+// except for the renewals of waiting claims.
 type unluckyClient struct {
 	*lock.Client
 	*wire
@@ -43,7 +44,7 @@ func newUnluckyClient(t *testing.T, s *locktest.Server) *unluckyClient {
 	u.failIf(func(req *http.Request) network {
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		if req.Method != http.MethodGet {
+		if req.Method != http.MethodGet && !isClaimRenewal(req) {
 			u.writes = append(u.writes, req.Method)
 		}
 		return u.faults[req.Method]

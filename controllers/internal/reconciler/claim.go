@@ -88,6 +88,9 @@ func (s *queueScan) requestOfClaim(ctx context.Context, entry queue.Entry) (*pro
 		s.noteFinishedClaim(claim)
 		return nil, nil
 	}
+	if s.checkDeadWaiter(claim) {
+		return nil, nil
+	}
 	if !req.TryLock && checkMember(ctx, s.in, s.tracker, s.lock.Lock.Spec, claim) { // a free lock is never skipped
 		req.Deferred = protocol.MemberLost
 	}

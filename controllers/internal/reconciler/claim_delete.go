@@ -34,6 +34,10 @@ type expiredClaim struct {
 	Why    string
 }
 
+func unrenewedClaim(c *v1alpha1.LockClaim, period time.Duration) expiredClaim {
+	return expiredClaim{c, metrics.ByFault, fmt.Sprintf("was not renewed within %.0f seconds", period.Seconds())}
+}
+
 // claimDeadlines is what the end times of a lock's claims imply.
 type claimDeadlines struct {
 	Pause             *v1alpha1.LockClaim // the claim that pauses the lock, if any
@@ -69,10 +73,31 @@ func (r *renewalReader) findExpired(ctx context.Context, in *reader, lock lockSn
 			in.recheckAfter(left)
 			continue
 		}
-		why := fmt.Sprintf("was not renewed within %.0f seconds", lockclaim.RenewalPeriod(c).Seconds())
-		expired = append(expired, expiredClaim{c, metrics.ByFault, why})
+		expired = append(expired, unrenewedClaim(c, lockclaim.RenewalPeriod(c)))
 	}
 	return append(expired, r.findUnusedGrants(ctx, in, lock, claims)...)
+}
+
+// maxDeadWaiters limits how many claims of dead waiters one reconcile deletes, because each deletion delays the next
+// handover. The deletions trigger another reconcile.
+const maxDeadWaiters = 16
+
+// checkDeadWaiter reports whether the client of a waiting claim with a lease has stopped renewing. The decision must
+// not see such a request, because its claim is deleted only afterwards.
+func (s *queueScan) checkDeadWaiter(claim *v1alpha1.LockClaim) (dead bool) {
+	silence, renews := s.tracker.ClientSilence(claim)
+	left, expires := s.lock.State.UntilWaiterExpires(claim, silence)
+	if !renews || !expires {
+		return false
+	}
+	if left > 0 {
+		s.in.recheckAfter(left)
+		return false
+	}
+	if len(s.deadWaiters) < maxDeadWaiters {
+		s.deadWaiters = append(s.deadWaiters, claim)
+	}
+	return true
 }
 
 // noteFinishedClaim records in the replica's memory that a leased claim's hold has ended, although its status does not
@@ -105,6 +130,23 @@ func (w *claimWriter) deleteEnded(ctx context.Context, d *decision) error {
 	}
 	for _, c := range d.ClaimsExpired {
 		errs = append(errs, w.expire(ctx, d, c))
+	}
+	errs = append(errs, w.expireDeadWaiters(ctx, d))
+	return errors.Join(errs...)
+}
+
+// expireDeadWaiters first confirms that the lock has not changed. A client stops renewing its claim at the grant, which a
+// stale version would not show.
+func (w *claimWriter) expireDeadWaiters(ctx context.Context, d *decision) error {
+	if len(d.DeadWaiters) == 0 {
+		return nil
+	}
+	if err := confirmUnchanged(ctx, w.cluster.Live, d); err != nil {
+		return err
+	}
+	var errs []error
+	for _, c := range d.DeadWaiters {
+		errs = append(errs, w.expire(ctx, d, unrenewedClaim(c, lockclaim.UnconfirmedPeriod)))
 	}
 	return errors.Join(errs...)
 }

@@ -84,6 +84,7 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 		Pause:          deadlines.Pause,
 		ClaimsToDelete: slices.Concat(waiters.LeftoverClaims, deadlines.EndedPauses),
 		ClaimsExpired:  slices.Concat(deadlines.EndedReservations, unrenewed),
+		DeadWaiters:    waiters.DeadWaiters,
 		StartupsEnded:  endedStartups,
 	}, nil
 }
@@ -109,6 +110,7 @@ type snapshot struct {
 	Pause          *v1alpha1.LockClaim   // the claim that pauses the lock, if any
 	ClaimsToDelete []*v1alpha1.LockClaim // ended pauses, and claims that their clients should have deleted
 	ClaimsExpired  []expiredClaim
+	DeadWaiters    []*v1alpha1.LockClaim
 	StartupsEnded  []endedStartup
 }
 

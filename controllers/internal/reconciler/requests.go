@@ -27,6 +27,7 @@ type waitersSnapshot struct {
 	BadRequests    []report.BadRequest
 	InHub          map[types.UID]string  // the hub lock that a multi-lock request names, if any
 	LeftoverClaims []*v1alpha1.LockClaim // their clients should have deleted them
+	DeadWaiters    []*v1alpha1.LockClaim // their clients have stopped renewing
 	requesters                           // of the holders and the waiters
 }
 
@@ -80,7 +81,7 @@ func (r *queueReader) read(
 
 	waiters := waitersSnapshot{
 		Requests: s.currentRequests(), Groups: head.groups,
-		BadRequests: s.badRequests, InHub: inHub, LeftoverClaims: s.leftoverClaims, requesters: s.requesters,
+		BadRequests: s.badRequests, InHub: inHub, LeftoverClaims: s.leftoverClaims, DeadWaiters: s.deadWaiters, requesters: s.requesters,
 	}
 	waiters.MoreWaiting, waiters.HasUnread = s.countMoreWaiting(waiters.Requests, head.first)
 	// A lock's status can name any Job. Ignore those that do not request the lock.
@@ -102,6 +103,7 @@ type queueScan struct {
 	disallowed     int                             // waiters from namespaces that the lock doesn't allow
 	badRequests    []report.BadRequest
 	leftoverClaims []*v1alpha1.LockClaim
+	deadWaiters    []*v1alpha1.LockClaim
 }
 
 // currentRequests returns the loaded requests that have not ended, in a fixed order.

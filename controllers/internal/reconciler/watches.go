@@ -103,6 +103,9 @@ func (w *Watches) OnClaims() handler.EventHandler {
 		if lockclaim.RenewalPeriod(now) > 0 {
 			w.Replica.Tracker.ObserveRenewal(now)
 		}
+		if now.Spec.LeaseDurationSeconds != nil {
+			w.Replica.Tracker.ObserveLeasedClaim(now)
+		}
 		enqueueAll(q, objects.LocksOfClaim(now))
 	}, func(q workQueue, last *v1alpha1.LockClaim, known bool) {
 		defer enqueueAll(q, objects.LocksOfClaim(last))

@@ -8,9 +8,11 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -30,6 +32,8 @@ type attempt struct {
 	token int64
 	slots []string
 	done  bool // the lock remembers the work
+
+	claimRenewals int
 }
 
 func (r *request) runProgram() {
@@ -89,6 +93,22 @@ func (a *attempt) acquire() bool {
 		if a.token = a.claim.Status.FencingToken; a.token != 0 {
 			return true
 		}
+		a.renewClaim()
+	}
+}
+
+// renewClaim keeps the claim of a waiting program from expiring. Programs that wait for less time are like clients that
+// never renew their claims.
+func (a *attempt) renewClaim() {
+	w := a.cluster.world
+	count := int((w.now - a.created) / (lockclaim.UnconfirmedPeriod / 3))
+	if a.claim.UID == "" || count == a.claimRenewals {
+		return
+	}
+	renewed := clone(a.claim)
+	renewed.Annotations = labels.Merge(renewed.Annotations, lockclaim.Renewal(count))
+	if a.api.Update(w.ctx, renewed) == nil {
+		a.claimRenewals = count
 	}
 }
 

@@ -23,6 +23,8 @@ type Tracker struct {
 	mu            sync.Mutex
 	locks         map[types.UID]lockState
 	renewals      map[types.UID]renewal // of claims
+	leasedClaims  map[types.UID]leasedClaim
+	clients       map[types.NamespacedName]clientState
 	finished      finishedWork
 	retried       map[types.UID]time.Time
 	members       map[string]memberStatus // by namespace
@@ -68,6 +70,8 @@ func New(c clock.PassiveClock) *Tracker {
 		clock:         c,
 		locks:         map[types.UID]lockState{},
 		renewals:      map[types.UID]renewal{},
+		leasedClaims:  map[types.UID]leasedClaim{},
+		clients:       map[types.NamespacedName]clientState{},
 		finished:      finishedWork{work: map[types.UID]string{}},
 		retried:       map[types.UID]time.Time{},
 		members:       map[string]memberStatus{},
@@ -148,6 +152,7 @@ func (t *Tracker) Forget(object types.UID) {
 	t.expireWork(object)
 	delete(t.claimEnds, object)
 	delete(t.renewals, object)
+	t.forgetLeasedClaim(object)
 }
 
 // ForgetLock removes the observations of a deleted lock.

@@ -26,6 +26,9 @@ type waiter interface {
 // await waits until a request with a claim has a final outcome. The watch normally delivers the grant, and polling
 // finds what the watch missed (rule: progress). Each pass of the loop uses one subscription.
 func await(ctx context.Context, r *request, w waiter) outcome {
+	mayHaveExpired, stopRenewing := r.backend.Claims.Add(r.claimName, r.targets[0].leaseStart)
+	defer stopRenewing()
+	r.claimMayHaveExpired = mayHaveExpired
 	hasSubscribed := false
 	for loop := retry.NewLoop(); ctx.Err() == nil; loop.Sleep(ctx) {
 		var err error
@@ -69,6 +72,11 @@ func awaitChange(ctx context.Context, r *request, w waiter) (_ outcome, watching
 			return outcome{state: pending}, false
 		}
 		return w.observe(ctx, lock), true
+	case <-r.claimMayHaveExpired:
+		if err := r.refreshClaim(ctx); err != nil {
+			return outcomeOf(err), true
+		}
+		return outcome{state: pending}, true
 	case <-time.After(w.nextPoll() - r.backend.Now().Mono):
 		o := w.poll(ctx)
 		return o, r.sub != nil || !w.wantsWatch()

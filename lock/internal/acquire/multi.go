@@ -42,6 +42,7 @@ func All(ctx context.Context, b *backend.Backend, names []string, o Options, p *
 		if err := m.finalError(ctx, err); err != nil {
 			return nil, err
 		}
+		o = o.After(err)
 	}
 }
 
@@ -60,11 +61,10 @@ func (m *multi) obtain(ctx context.Context) outcome {
 		return first
 	}
 	m.reportIfQueued(first)
-	began := time.Now()
+	m.beginWait(time.Now())
 	if o := m.waitOutside(ctx, m.survey); !o.canWait() {
 		return o
 	}
-	m.backdate(time.Since(began))
 	if err := m.enqueue(ctx, v1alpha1.DistLockSpec{}); err != nil {
 		return outcomeOf(err)
 	}

@@ -39,6 +39,8 @@ type Options struct {
 	// Sessions is nil if the hold must renew individually.
 	Sessions lease.Sessions
 	Role     backend.Role
+
+	arrived time.Time // when the request began to wait, or zero
 }
 
 // Has reports whether the caller has set an option.

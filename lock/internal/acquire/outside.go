@@ -10,7 +10,6 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	requests "github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/overload"
@@ -74,12 +73,4 @@ func (r *request) deadline(ctx context.Context) time.Time {
 	}
 	deadline, _ := ctx.Deadline()
 	return deadline
-}
-
-// backdate queues the request as of its arrival (rule: order).
-func (r *request) backdate(waited time.Duration) {
-	if waited >= time.Second {
-		ahead := waited + time.Duration(ptr.Deref(r.options.Ahead, 0))*time.Second
-		r.options.Ahead = new(int32(min(ahead, requests.MaxAhead) / time.Second)) //nolint:gosec // at most an hour
-	}
 }

@@ -44,6 +44,8 @@ type request struct {
 	claimName    string              // set once the claim might exist
 	claim        *v1alpha1.LockClaim // set once it is known to exist
 	claimDeleted time.Time           // set once it is known to be gone
+
+	claimMayHaveExpired <-chan struct{} // set while the request waits with its claim
 }
 
 func newRequest(b *backend.Backend, o Options, p *Progress, names ...string) *request {
@@ -141,6 +143,10 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 			LeaseDurationSeconds: r.waiter(spec).LeaseDurationSeconds, Client: b.ID,
 		},
 	}
+	if b.Claims.MayPatch() {
+		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, v1alpha1.UnconfirmedAnnotation, "true")
+	}
+	backdate(claim, time.Since(o.arrived))
 	lockclaim.Annotate(claim, r.attribution)
 	outerHolds(ctx, b).Annotate(claim)
 	if deadline, limited := ctx.Deadline(); limited {
@@ -196,7 +202,7 @@ func (r *request) refreshClaim(ctx context.Context) error {
 	r.progress.recordRequest(ctx, err)
 	replacedOrDeleted := err == nil && (claim.UID != r.claim.UID || claim.DeletionTimestamp != nil)
 	if apierrors.IsNotFound(err) || replacedOrDeleted {
-		return fmt.Errorf("%w: LockClaim %s was deleted", lockerr.ErrLost, r.claimName)
+		return claimDeletedError{name: r.claimName, arrived: r.options.arrived}
 	}
 	if err == nil {
 		r.claim = claim

@@ -46,6 +46,7 @@ func One(ctx context.Context, b *backend.Backend, name string, o Options, p *Pro
 		if err := s.request.finalError(ctx, err); err != nil {
 			return nil, err
 		}
+		o = o.After(err)
 	}
 }
 
@@ -125,7 +126,7 @@ func (s *single) waitInQueue(ctx context.Context, began time.Time) outcome {
 	if err := s.awaitTurnToCreate(ctx); err != nil {
 		return outcomeOf(err)
 	}
-	r.backdate(time.Since(began))
+	r.beginWait(began)
 	s.skipResync = s.skipResync && time.Since(began) < maxContentionAge
 	s.disruptions = r.backend.Watches.Disruptions()
 	if s.creation == nil && !s.leftToController.IsZero() {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -82,10 +81,9 @@ func (r *request) withdrawsThroughClaim() bool {
 // would leave holds that only direct writes can release, and those would keep the controller from writing.
 func (r *request) withdrawThroughClaim(ctx context.Context, stated func()) {
 	b, t, began := r.backend, r.targets[0], time.Now()
-	token := strconv.FormatInt(lockclaim.AnyToken, 10)
 	ctx, cancel := retry.Either(transport.Urgent(ctx), b.Open) // Close does not wait for the controller
 	defer cancel()
-	if _, err := b.Requests.AnnotateClaim(ctx, r.claimName, v1alpha1.ReleasedTokenAnnotation, token, retry.RequestTimeout); err != nil {
+	if _, err := b.Requests.AnnotateClaim(ctx, r.claimName, lockclaim.Release(lockclaim.AnyToken), retry.RequestTimeout); err != nil {
 		return
 	}
 	stated()

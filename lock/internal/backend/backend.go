@@ -50,6 +50,7 @@ type Backend struct {
 	Renewals *transport.Rotating
 	Requests *transport.Conn
 	Watches  *watches.Pool
+	Claims   *WaitingClaims
 	// Open ends when Close is called, and Lifetime when it returns.
 	Open, Lifetime context.Context
 
@@ -85,6 +86,7 @@ func New(config Config) (*Backend, error) {
 		return nil, err
 	}
 	b.Watches = watches.NewPool(b.Lifetime, b.Requests, b.Go, b.ID)
+	b.Claims = &WaitingClaims{backend: b, waiting: map[string]chan struct{}{}, renewed: b.Now()}
 	return b, nil
 }
 

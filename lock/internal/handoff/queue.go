@@ -148,7 +148,7 @@ func (q *queue) request(ctx context.Context, last *turn) (l *lease.Lease, first 
 		q.since = q.backend.Now()
 	}
 	if last == nil || lockerr.IsLoss(err) {
-		l, err = acquire.One(ctx, q.backend, q.key.lock, q.options, &q.progress)
+		l, err = acquire.One(ctx, q.backend, q.key.lock, q.options.After(err), &q.progress)
 	}
 	if err != nil && ctx.Err() != nil && q.backend.Open.Err() == nil {
 		return nil, nil // all waiters had left; those that have arrived since get a new request

@@ -3,12 +3,12 @@ package lease
 import (
 	"context"
 	"errors"
-	"strconv"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
@@ -113,7 +113,7 @@ func (l *Lease) isGoneIn(lock *v1alpha1.DistLock) bool {
 func (l *Lease) stateRelease(ctx context.Context) *v1alpha1.LockClaim {
 	conn, done := l.backend.Renewals.Reserve()
 	defer done()
-	claim, err := conn.AnnotateClaim(ctx, l.claim.Name, v1alpha1.ReleasedTokenAnnotation, strconv.FormatInt(l.Hold.Token, 10), l.HedgeDelay())
+	claim, err := conn.AnnotateClaim(ctx, l.claim.Name, lockclaim.Release(l.Hold.Token), l.HedgeDelay())
 	if !transport.Refused(err) {
 		l.unconfirmedReleases.Add(1)
 	}

@@ -201,9 +201,9 @@ func (c *Conn) GetClaim(ctx context.Context, name string) (*v1alpha1.LockClaim, 
 	return claim, c.send(ctx, retry.RequestTimeout, c.request(http.MethodGet, claims).Name(name), claim)
 }
 
-// AnnotateClaim sets one annotation of a claim, and returns the claim as stored.
-func (c *Conn) AnnotateClaim(ctx context.Context, name, key, value string, timeout time.Duration) (*v1alpha1.LockClaim, error) {
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": map[string]string{key: value}}})
+// AnnotateClaim sets annotations of a claim, and returns the claim as stored.
+func (c *Conn) AnnotateClaim(ctx context.Context, name string, annotations map[string]string, timeout time.Duration) (*v1alpha1.LockClaim, error) {
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": annotations}})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNotSent, err)
 	}

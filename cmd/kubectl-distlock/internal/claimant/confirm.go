@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -62,8 +61,9 @@ func renew(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, count
 		return errors.New("the claim is no longer waiting")
 	}
 	patch := client.MergeFromWithOptions(now.DeepCopy(), client.MergeFromWithOptimisticLock{})
-	metav1.SetMetaDataAnnotation(&now.ObjectMeta, v1alpha1.UnconfirmedAnnotation, "true")
-	metav1.SetMetaDataAnnotation(&now.ObjectMeta, v1alpha1.RenewedAnnotation, strconv.Itoa(count))
+	for key, value := range lockclaim.Renewal(count) {
+		metav1.SetMetaDataAnnotation(&now.ObjectMeta, key, value)
+	}
 	return c.Patch(ctx, now, patch)
 }
 
