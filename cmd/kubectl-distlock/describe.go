@@ -220,7 +220,7 @@ func describeQueue(p *page, u *diagnosis.Usage) {
 		if x.Note != "" {
 			notes = append(notes, x.Note)
 		}
-		cells := []string{position, name, inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Since)}
+		cells := []string{position, name, inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Arrival())}
 		rows = append(rows, row{cells, strings.Join(notes, "; ")})
 	}
 	for i, x := range queue {

@@ -32,6 +32,7 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 		case holds:
 		case isStored:
 			queue[i].Since = r.Since
+			queue[i].Waited = r.Waited
 		case rejection != "":
 			unqueued = append(unqueued, Waiter{r, rejection, true})
 		case r.MultiLock:

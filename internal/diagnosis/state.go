@@ -52,8 +52,8 @@ func (u *Usage) Summary(now time.Time) Summary {
 	queue, unqueued := u.Queue()
 	s.Waiting = max(len(queue)+len(unqueued), int(u.Lock.Status.Waiting))
 	for _, w := range slices.Concat(queue, unqueued) {
-		if !w.Since.IsZero() && (s.WaitingSince.IsZero() || w.Since.Before(s.WaitingSince)) {
-			s.WaitingSince = w.Since
+		if !w.Since.IsZero() && (s.WaitingSince.IsZero() || w.Arrival().Before(s.WaitingSince)) {
+			s.WaitingSince = w.Arrival()
 		}
 	}
 	return s

@@ -21,6 +21,8 @@ type Request struct {
 	// for a revoked Job, its queued-at annotation. The API server or the controller wrote
 	// it. Compare it only with that of other requests.
 	Since time.Time
+	// Waited is how long it had waited in its client by then. No decision depends on it.
+	Waited time.Duration
 	// Ahead moves an urgent request ahead in the queue.
 	Ahead time.Duration
 	// FirstVersion is the resourceVersion at which the request was first observed.
@@ -65,6 +67,9 @@ type Request struct {
 	// AtHub is the hub's response, for a hub lock.
 	AtHub AtHub
 }
+
+// Arrival returns when the request began to wait, for reports.
+func (r Request) Arrival() time.Time { return r.Since.Add(-r.Waited) }
 
 // Position is what orders the queue (rule: order). The controller's index uses it too.
 type Position struct {

@@ -25,6 +25,7 @@ func ClaimRequest(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) Request {
 	parsed := request.FromClaim(c)
 	r := newRequest(spec, parsed, ClaimOwner(c.UID), RefFor(ClaimRef(c.Name, c.UID), parsed.Lock, c.Namespace))
 	r.LeaseDurationSeconds = c.Spec.LeaseDurationSeconds
+	r.Waited = lockclaim.Waited(c)
 	r.Client = c.Spec.Client
 	r.Ahead += lockclaim.MovedAhead(c)
 	return r

@@ -20,6 +20,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -138,6 +139,9 @@ func (m *Collector) objectAdded(o client.Object, atStart bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	since := m.clock.Now()
+	if claim, isClaim := o.(*v1alpha1.LockClaim); isClaim {
+		since = since.Add(-lockclaim.Waited(claim))
+	}
 	if atStart {
 		since = WaitsSince(o)
 	}
@@ -232,7 +236,7 @@ func (m *Collector) RecordDecision(d Decision) {
 			f.waitingFor = d.WaitingFor
 		}
 		if i := slices.IndexFunc(e.Waiting, func(w protocol.Request) bool { return !w.Running }); i >= 0 {
-			f.waitingSince = e.Waiting[i].Since
+			f.waitingSince = e.Waiting[i].Arrival()
 		}
 	}
 	for _, w := range e.Waiting {

@@ -11,6 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/fair"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -230,10 +231,10 @@ func (m *Collector) forgetLock(o client.Object) {
 	}
 }
 
-// WaitsSince returns the stored time at which a Job or claim joined the queue.
+// WaitsSince returns the stored time at which a Job or claim began to wait.
 func WaitsSince(o client.Object) time.Time {
 	if claim, ok := o.(*v1alpha1.LockClaim); ok {
-		return request.FromClaim(claim).Since
+		return lockclaim.Arrival(claim)
 	}
 	return request.FromJob(o).Since
 }

@@ -76,7 +76,7 @@ func (b *builder) holds(owner string) bool {
 
 // addClaim adds a waiting claim. Holders have already been added.
 func (b *builder) addClaim(c *v1alpha1.LockClaim) {
-	holder, since := b.ObjectName("LockClaim", c), c.CreationTimestamp.Time
+	holder, since := b.ObjectName("LockClaim", c), lockclaim.Arrival(c)
 	if b.holds(protocol.ClaimOwner(c.UID)) {
 		for i, e := range b.entries {
 			if e.Holder == holder && e.State == Holding && e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
@@ -89,7 +89,7 @@ func (b *builder) addClaim(c *v1alpha1.LockClaim) {
 		ended := lockclaim.Condition(c)
 		e := Entry{Holder: holder, State: State(protocol.EndingOf(ended.Reason)), WaitingSince: since, Until: ended.LastTransitionTime.Time}
 		if ended.Reason == v1alpha1.ReasonWaitTimeout { // the condition was False before, so its time is older
-			e.Until = since.Add(request.FromClaim(c).Timeout)
+			e.Until = c.CreationTimestamp.Add(request.FromClaim(c).Timeout)
 		}
 		b.entries = append(b.entries, e)
 	}

@@ -106,7 +106,7 @@ func addQueue(d *ui.Details, u *diagnosis.Usage, owner string) {
 			row.Place = fmt.Sprint(i + 1)
 		}
 		if !x.Since.IsZero() {
-			row.Since = &x.Since
+			row.Since = new(x.Arrival())
 		}
 		d.Queue = append(d.Queue, row)
 	}

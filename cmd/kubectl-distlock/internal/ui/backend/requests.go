@@ -57,10 +57,10 @@ func requestsOn(u *diagnosis.Usage) (all []ui.Request) {
 		queue, unqueued := u.Queue()
 		state := inspect.State(u)
 		for i, w := range queue {
-			add(w.Owner, w.Ref, w.Since, fmt.Sprintf("is waiting at position %d of %d; the lock is %s", i+1, len(queue), state), false)
+			add(w.Owner, w.Ref, w.Arrival(), fmt.Sprintf("is waiting at position %d of %d; the lock is %s", i+1, len(queue), state), false)
 		}
 		for _, w := range unqueued {
-			add(w.Owner, w.Ref, w.Since, "is not queued: "+w.Note, false)
+			add(w.Owner, w.Ref, w.Arrival(), "is not queued: "+w.Note, false)
 		}
 	}
 	for _, j := range slices.Concat(u.Jobs, u.Unguarded) {
