@@ -120,7 +120,7 @@ func TestBusyLock_CallersCancel_Slow(t *testing.T) {
 		clients := clientsOfSmallServer(t, s, longHolders+10)
 		w := &load.Workload{
 			Clients: clients[longHolders:], Lock: "a", Permits: 50, MinWork: 200 * time.Millisecond, ExtraWork: 800 * time.Millisecond,
-			Timeout: patience, Cancels: true, WarmUp: 12 * time.Second, Period: 10 * time.Second,
+			Timeout: patience, GiveUp: load.CancelWait, WarmUp: 12 * time.Second, Period: 10 * time.Second,
 		}
 		var patientWait time.Duration
 		patient := background(func() error {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -33,6 +34,7 @@ const (
 type application struct {
 	spec               v1alpha1.DistLockSpec
 	permits            int64
+	options            []lock.Option
 	minWork, extraWork time.Duration
 }
 
@@ -51,7 +53,8 @@ type trial struct {
 	callers              int
 	perSecond            float64
 	warmUp               time.Duration // beyond applicationWarmUp
-	cancels              bool          // callers give up by cancellation
+	giveUp               load.GiveUp
+	timeout              time.Duration // zero means applicationTimeout
 	throughAgents        bool          // each client is an agent, except for the long holders
 	longLease            time.Duration // of the long holders, or zero for the default
 }
@@ -65,8 +68,8 @@ func (s *testbed) runTrial(ctx context.Context, a application, t trial) (load.Re
 		return load.Result{}, err
 	}
 	w := &load.Workload{
-		Lock: applicationLock, NewKeys: a.spec.PerKey, Permits: a.permits,
-		MinWork: a.minWork, ExtraWork: a.extraWork, Timeout: applicationTimeout, Cancels: t.cancels, LongLease: t.longLease,
+		Lock: applicationLock, NewKeys: a.spec.PerKey, Permits: a.permits, Options: a.options,
+		MinWork: a.minWork, ExtraWork: a.extraWork, Timeout: cmp.Or(t.timeout, applicationTimeout), GiveUp: t.giveUp, LongLease: t.longLease,
 		WarmUp: applicationWarmUp + t.warmUp, Period: time.Duration(*samples) * applicationPerSample,
 	}
 	if t.throughAgents {
@@ -221,35 +224,66 @@ func measureLongHolders(ctx context.Context, s *testbed) error {
 var fullSemaphore = trial{callers: roomyPermits + v1alpha1.MaxQueue, longHolders: longHolders}
 
 func measureSemaphoreOverload(ctx context.Context, s *testbed) error {
-	return s.measureBeyondCapacity(ctx, "Semaphore", semaphoreApplication, fullSemaphore)
+	return s.measureBeyondCapacity(ctx, "Semaphore", semaphoreApplication, fullSemaphore, fewClients, 30)
 }
 
+func measureReadLock(ctx context.Context, s *testbed) error {
+	a := semaphoreApplication
+	a.spec.Capacity = nil
+	a.permits = 0
+	a.options = []lock.Option{lock.Shared()}
+	return s.measureBeyondCapacity(ctx, "Read lock", a, fullSemaphore, 10)
+}
+
+func measureLargeSemaphore(ctx context.Context, s *testbed) error {
+	return s.measureBeyondCapacity(ctx, "100 permits", semaphoreApplication.withPermits(100), fullSemaphore, 10)
+}
+
+func (a application) withPermits(n int32) application {
+	a.spec.Capacity = &n
+	a.permits = int64(n)
+	return a
+}
+
+// At twice the capacity, the wait needs two timeouts to reach the timeout. The warm-up covers that.
+var (
+	cancelingCallers = trial{clients: 10, longHolders: longHolders, giveUp: load.CancelWait, warmUp: 2 * applicationTimeout}
+	hangingUpCallers = trial{clients: 10, giveUp: load.HangUp, timeout: 2 * time.Second, warmUp: 4 * time.Second}
+)
+
 func measureCancellation(ctx context.Context, s *testbed) error {
-	return s.compareCancellation(ctx, "Go callers", trial{})
+	return s.compareCancellation(ctx, "Go callers", semaphoreApplication, fullSemaphore, cancelingCallers)
 }
 
 func measureAgentCancellation(ctx context.Context, s *testbed) error {
-	return s.compareCancellation(ctx, "Agent callers", trial{throughAgents: true})
+	t := cancelingCallers
+	t.throughAgents = true
+	return s.compareCancellation(ctx, "Agent callers", semaphoreApplication, fullSemaphore, t)
 }
 
-// compareCancellation overloads the semaphore with callers that time out, and then with callers that cancel.
-func (s *testbed) compareCancellation(ctx context.Context, label string, t trial) error {
-	capacity, err := s.measureMaximum(ctx, label, semaphoreApplication, fullSemaphore)
+func measureMutexHangUps(ctx context.Context, s *testbed) error {
+	return s.compareCancellation(ctx, "Hang-ups on a mutex", mutexApplication, trial{callers: 6}, hangingUpCallers)
+}
+
+func measureSemaphoreHangUps(ctx context.Context, s *testbed) error {
+	return s.compareCancellation(ctx, "Hang-ups on 3 permits", mutexApplication.withPermits(3), trial{callers: 12}, hangingUpCallers)
+}
+
+// compareCancellation overloads a lock with callers that time out, and then with those of t, which cancel.
+func (s *testbed) compareCancellation(ctx context.Context, label string, a application, looping, t trial) error {
+	capacity, err := s.measureMaximum(ctx, label, a, looping)
 	if err != nil {
 		return err
 	}
-	t.clients = 10
-	t.longHolders = longHolders
-	t.warmUp = 2 * applicationTimeout // at twice the capacity, the wait needs that long to reach the timeout
 	for _, factor := range []float64{2, 4} {
 		t.perSecond = factor * capacity
-		t.cancels = false
-		timingOut, err := s.runTrial(ctx, semaphoreApplication, t)
+		withTimeouts := t
+		withTimeouts.giveUp = load.TimeOut
+		timingOut, err := s.runTrial(ctx, a, withTimeouts)
 		if err != nil {
 			return err
 		}
-		t.cancels = true
-		canceling, err := s.runTrial(ctx, semaphoreApplication, t)
+		canceling, err := s.runTrial(ctx, a, t)
 		if err != nil {
 			return err
 		}
@@ -266,7 +300,7 @@ func (s *testbed) compareCancellation(ctx context.Context, label string, t trial
 }
 
 func measureNewKeys(ctx context.Context, s *testbed) error {
-	return s.measureBeyondCapacity(ctx, "New keys", keysApplication, trial{callers: 12})
+	return s.measureBeyondCapacity(ctx, "New keys", keysApplication, trial{callers: 12}, fewClients, 30)
 }
 
 // measureMaximum prepares the testbed, and returns the sections per second of looping callers.
@@ -287,12 +321,12 @@ func (s *testbed) measureMaximum(ctx context.Context, label string, a applicatio
 }
 
 // measureBeyondCapacity measures the capacity, and then how much of it is served at higher rates.
-func (s *testbed) measureBeyondCapacity(ctx context.Context, label string, a application, looping trial) error {
+func (s *testbed) measureBeyondCapacity(ctx context.Context, label string, a application, looping trial, clientCounts ...int) error {
 	capacity, err := s.measureMaximum(ctx, label, a, looping)
 	if err != nil {
 		return err
 	}
-	for _, clients := range []int{fewClients, 30} {
+	for _, clients := range clientCounts {
 		for _, factor := range []float64{2, 4} {
 			t := trial{clients: clients, longHolders: looping.longHolders, perSecond: factor * capacity, warmUp: applicationTimeout}
 			result, err := s.runTrial(ctx, a, t)

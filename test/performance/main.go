@@ -37,6 +37,10 @@ var phases = map[string]func(context.Context, *testbed) error{
 	"long-holders":       measureLongHolders,
 	"cancel":             measureCancellation,
 	"agent-cancel":       measureAgentCancellation,
+	"mutex-hang-up":      measureMutexHangUps,
+	"semaphore-hang-up":  measureSemaphoreHangUps,
+	"read-lock":          measureReadLock,
+	"large-semaphore":    measureLargeSemaphore,
 	"keys":               measureNewKeys,
 	"rounds":             measureRounds,
 	"kueue":              measureKueue,
@@ -48,7 +52,7 @@ var phases = map[string]func(context.Context, *testbed) error{
 }
 
 var (
-	only       = flag.String("only", "client,handover,hot,overload,mutex,semaphore,semaphore-overload,long-holders,cancel,agent-cancel,keys,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there is also kueue, which builds Kueue")
+	only       = flag.String("only", "client,handover,hot,overload,mutex,semaphore,semaphore-overload,long-holders,cancel,agent-cancel,mutex-hang-up,semaphore-hang-up,read-lock,large-semaphore,keys,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there is also kueue, which builds Kueue")
 	samples    = flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
 	slowWrites = flag.Bool("slow-writes", false, "make etcd's writes take 15 to 40 ms, and 1% of them 300 ms; leaves out Redis and ZooKeeper")
 )

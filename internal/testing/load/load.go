@@ -17,6 +17,18 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
+// GiveUp is how a caller ends a call that takes too long.
+type GiveUp int
+
+const (
+	// TimeOut passes lock.Wait.
+	TimeOut GiveUp = iota
+	// CancelWait sets no deadline, and cancels the call unless its callback has started.
+	CancelWait
+	// HangUp also cancels a running callback, which then does not count as served.
+	HangUp
+)
+
 // Workload describes calls to Do. It must not be copied after its first use.
 type Workload struct {
 	// Clients and Agents share the calls.
@@ -29,9 +41,11 @@ type Workload struct {
 	Permits int64
 	// Each callback works for MinWork, plus a random time below ExtraWork.
 	MinWork, ExtraWork time.Duration
-	// Timeout is the lock.Wait of each call. With Cancels, a call has no deadline, and is canceled after that time instead.
+	// Each call gives up after Timeout, in the way that GiveUp selects.
 	Timeout time.Duration
-	Cancels bool
+	GiveUp  GiveUp
+	// Options apply to the calls of Clients, and to HoldDuring's holders.
+	Options []lock.Option
 	// LongLease is the lease of HoldDuring's holders, or zero for that of the lock.
 	LongLease time.Duration
 	// WarmUp precedes the measured Period.
@@ -80,7 +94,7 @@ func (w *Workload) newRun() *run {
 	from := time.Now().Add(w.WarmUp)
 	r := &run{Workload: w, from: from, until: from.Add(w.Period), random: faults.NewRand(1, 1)}
 	for _, c := range w.Clients {
-		r.callers = append(r.callers, callerOf(c))
+		r.callers = append(r.callers, w.callerOf(c))
 	}
 	for _, a := range w.Agents {
 		r.callers = append(r.callers, a.do)
@@ -91,9 +105,9 @@ func (w *Workload) newRun() *run {
 // caller runs work under a lock, and returns the errors of lock.Client.Do. A timeout of zero means none.
 type caller func(ctx context.Context, name string, timeout time.Duration, work func(context.Context) error) error
 
-func callerOf(c *lock.Client) caller {
+func (w *Workload) callerOf(c *lock.Client) caller {
 	return func(ctx context.Context, name string, timeout time.Duration, work func(context.Context) error) error {
-		var opts []lock.Option
+		opts := slices.Clone(w.Options)
 		if timeout > 0 {
 			opts = append(opts, lock.Wait(timeout))
 		}
@@ -136,18 +150,23 @@ func (r *run) call(ctx context.Context, do caller) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timeout, keepRunning := r.Timeout, func() bool { return true }
-	if r.Cancels {
+	if r.GiveUp != TimeOut {
 		timeout = 0
 		keepRunning = time.AfterFunc(r.Timeout, cancel).Stop
 	}
+	defer keepRunning()
 	requested := time.Now()
 	var started time.Time
 	err := do(ctx, name, timeout, func(ctx context.Context) error {
-		if !keepRunning() {
+		if r.GiveUp == CancelWait && !keepRunning() {
 			return context.Canceled
 		}
 		started = time.Now()
-		return r.work(ctx, r.MinWork+r.random.Duration(r.ExtraWork+1))
+		err := r.work(ctx, r.MinWork+r.random.Duration(r.ExtraWork+1))
+		if r.GiveUp == HangUp && !keepRunning() {
+			started = time.Time{}
+		}
+		return err
 	})
 	r.record(requested, started, err)
 }
@@ -177,7 +196,7 @@ func (r *run) record(requested, started time.Time, err error) {
 	switch {
 	case errors.Is(err, lock.ErrLost):
 		r.result.Lost++
-	case r.Cancels && errors.Is(err, context.Canceled):
+	case r.GiveUp != TimeOut && errors.Is(err, context.Canceled):
 	case !errors.Is(err, lock.ErrHeld) && !errors.Is(err, lock.ErrBusy):
 		r.result.Err = cmp.Or(r.result.Err, err)
 	}
@@ -187,7 +206,7 @@ func (r *run) isMeasured(t time.Time) bool { return !t.Before(r.from) && t.Befor
 
 // HoldDuring has each holder keep one permit while measure runs, and adds the holds that were lost to its result.
 func (w *Workload) HoldDuring(ctx context.Context, holders []*lock.Client, measure func() Result) Result {
-	var opts []lock.Option
+	opts := slices.Clone(w.Options)
 	if w.LongLease > 0 {
 		opts = append(opts, lock.Lease(w.LongLease))
 	}

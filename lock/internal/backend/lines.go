@@ -58,7 +58,9 @@ func (b *Backend) loadOf(requested string) (load overload.Load) {
 		long := v.LastLongHold()
 		load.LongHold = long.Seen
 		load.UsualPace = long.UsualHold / time.Duration(max(ptr.Deref(lock.Spec.Permits(), 1), 1))
+		load.Exclusive = len(lock.Status.Holders) > 0 && lock.Status.Holders[0].Mode == v1alpha1.Exclusive
 		for _, w := range lock.Status.Queue {
+			load.Exclusive = load.Exclusive || w.Mode == v1alpha1.Exclusive
 			if w.Ref != nil && w.Ref.APIVersion == v1alpha1.SeveralLocks {
 				load.MultiLockWaits = true
 			}

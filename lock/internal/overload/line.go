@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // readSpacing is the time between the reads of all clients together. It protects the API server from the polls of the
@@ -15,11 +17,13 @@ const readSpacing = 25 * time.Millisecond
 type Line struct {
 	load func() Load
 
-	mu      sync.Mutex
-	model   *model
-	outside []*Ticket // in FIFO order
-	judged  judgment
-	window  window
+	mu           sync.Mutex
+	model        *model
+	all, outside []*Ticket // in FIFO order
+	judged       judgment
+	patience     patience
+	// limited means that the client queues only its share of the Shared requests.
+	limited bool
 }
 
 // NewLine returns an empty Line. load must not block.
@@ -30,36 +34,22 @@ func NewLine(load func() Load, multiLock bool) *Line {
 // Ticket is a request's place in a Line.
 type Ticket struct {
 	request
-	shared   bool
-	inWindow bool // it waits in the window, or has queued through it
-	joinedAt time.Time
-	line     *Line
-	mayQueue chan struct{}
-	queuedAt time.Time // zero while it is outside
+	needsShare bool
+	line       *Line
+	mayQueue   chan struct{}
+	queuedAt   time.Time // zero while it is outside
 }
 
 // Join adds a request that has to wait. deadline is zero if it has none. shared means that it is for a Shared hold of a
 // single lock. The caller must call Leave or Cancel.
 func (l *Line) Join(deadline time.Time, aheadSeconds int32, shared bool) *Ticket {
-	req := request{deadline: deadline, timeout: max(time.Until(deadline), 0), aheadSeconds: aheadSeconds}
-	t := &Ticket{request: req, shared: shared, joinedAt: time.Now(), line: l, mayQueue: make(chan struct{})}
+	req := request{joinedAt: time.Now(), deadline: deadline, timeout: max(time.Until(deadline), 0), aheadSeconds: aheadSeconds}
+	t := &Ticket{request: req, needsShare: shared && aheadSeconds == 0, line: l, mayQueue: make(chan struct{})}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t.inWindow = shared && l.window.appliesTo(req, l.load(), t.joinedAt)
-	switch {
-	case t.inWindow:
-		if l.window.add(t, l.load()) {
-			l.model.queued++
-			t.open()
-		}
-		l.dispatchWindow()
-	case deadline.IsZero():
-		l.model.queued++
-		t.open()
-	default:
-		l.outside = append(l.outside, t)
-		l.dispatch()
-	}
+	l.all = append(l.all, t)
+	l.outside = append(l.outside, t)
+	l.dispatch()
 	return t
 }
 
@@ -81,21 +71,18 @@ func (t *Ticket) end(learn func(patience, time.Duration, time.Time) patience) {
 	l, now := t.line, time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if t.shared {
-		l.window.patience = learn(l.window.patience, now.Sub(t.joinedAt), now)
+	if !l.model.multiLock {
+		l.patience = learn(l.patience, now.Sub(t.joinedAt), now)
 	}
+	req := l.patience.expect(t.request, l.cancelLimit(now), now)
+	l.all = withoutOldest(l.all, t)
 	if t.queuedAt.IsZero() {
 		l.outside = withoutOldest(l.outside, t)
-		l.window.waiting = withoutOldest(l.window.waiting, t)
-		l.model.endOutside(t.request, now)
+		l.model.endOutside(req, now)
 		return
 	}
-	if t.inWindow {
-		l.window.queued = withoutOldest(l.window.queued, t)
-	}
-	l.model.endInQueue(t.request, now.Sub(t.queuedAt), l.load(), now)
+	l.model.endInQueue(req, now.Sub(t.queuedAt), l.load(), now)
 	l.judged = judgment{}
-	l.dispatchWindow()
 	l.dispatch()
 }
 
@@ -121,7 +108,7 @@ func (l *Line) ReadInterval() time.Duration {
 	if l.model.multiLock { // most of its rivals are in no stored queue
 		readers *= readers
 	}
-	return min(time.Duration(readers)*readSpacing, l.outside[len(l.outside)-1].timeout/2)
+	return protocol.Soonest(time.Duration(readers)*readSpacing, l.outside[len(l.outside)-1].timeout/2)
 }
 
 // Review lets the requests queue that fit after a new observation. idle means that the locks have stayed free.
@@ -131,36 +118,36 @@ func (l *Line) Review(idle bool) {
 	if idle {
 		l.model.endRest()
 	}
-	for _, t := range l.window.takeAged(time.Now()) {
-		t.inWindow = false
-		l.outside = append(l.outside, t)
-	}
-	l.dispatchWindow()
 	l.dispatch()
 }
 
-// dispatchWindow lets as many requests queue as the window has room for.
-func (l *Line) dispatchWindow() {
-	if len(l.window.waiting) == 0 {
-		return
+// cancelLimit returns the wait within which most callers cancel, or zero while no request has waited for half as long as
+// the canceled ones. Cancellations during a pause, or those of one errgroup, say nothing about much shorter waits.
+func (l *Line) cancelLimit(now time.Time) time.Duration {
+	if now.Sub(l.all[0].joinedAt) < l.patience.mean/2 {
+		return 0
 	}
-	load, now := l.load(), time.Now()
-	for t := l.window.next(load, now); t != nil; t = l.window.next(load, now) {
-		l.model.queued++
-		t.open()
-	}
+	return l.patience.limit(now)
 }
 
-// dispatch lets the oldest requests queue that would be served in time.
+// dispatch lets the oldest requests queue that would be served in time, within the client's share.
 func (l *Line) dispatch() {
 	if len(l.outside) == 0 {
 		return
 	}
+	load, now := l.load(), time.Now()
+	hasBacklog := l.limited && len(l.outside) > 1 // a lock that stalls under overload no longer looks busy
+	l.limited = load.isBusy() || hasBacklog
+	share := load.share(now.Sub(l.all[0].joinedAt))
+	cancelLimit := l.cancelLimit(now)
 	newest := l.outside[len(l.outside)-1]
-	round := l.model.beginRound(newest.request, l.load(), time.Now())
-	skipped := l.skipJudged(round.load, round.now)
+	round := l.model.beginRound(l.patience.expect(newest.request, cancelLimit, now), load, now)
+	skipped := l.skipJudged(round.load, now)
 	remaining := slices.DeleteFunc(l.outside[skipped:], func(t *Ticket) bool {
-		queues := round.tryQueue(t.request, t == newest)
+		if l.limited && t.needsShare && float64(l.model.queued) >= share {
+			return false
+		}
+		queues := round.tryQueue(l.patience.expect(t.request, cancelLimit, now), t == newest)
 		if queues {
 			t.open()
 		}

@@ -20,12 +20,13 @@
 // The controller serves a busy Shared lock in batches, which can take seconds on a loaded API server. The stored count
 // lags by as much, so a client always assumes that each rival has as many waiters as it has. A cautious client allows
 // for one further batch, so that each write is fully used. The oldest requests would time out even at the head of the
-// queue, so the time that a request has waited in the client counts twice.
+// queue, so a request needs more time to spare the older it is than the newest one.
 //
 // No lock counts all waiters for several locks. A client therefore queues one such request at a time under overload, and
 // then rests for a random time that grows with the request's wait.
 //
-// The model needs a deadline. For Shared requests that have none, or are canceled before it, see window.
+// Two rules cover the requests whose deadline does not protect the lock. Cancellation is a timeout that the client learns
+// (patience.expect), and on a busy Shared lock, a client queues only its share of the claims (Load.share).
 package overload
 
 import (
@@ -46,6 +47,8 @@ const (
 	// minBatchedPace is the least time per grant that an estimate assumes for a busy Shared lock. It protects a lock that
 	// has just granted all its free permits at once, and so looks much faster than it is.
 	minBatchedPace = 75 * time.Millisecond
+	// maxBatchDelay bounds the time that an old request for a busy Shared lock needs to spare.
+	maxBatchDelay = 5 * time.Second
 	// minQueue is the number of waiters that may queue with any deadline. They keep the lock from running idle.
 	minQueue = 2
 	// manyRivals is the number of other clients from which an estimate has a margin. That protects the queue from
@@ -75,6 +78,8 @@ type Load struct {
 	Own, Others int
 	// Rivals is the number of other clients that were recently seen.
 	Rivals int
+	// Exclusive means that an Exclusive request holds the lock, or is in the stored queue.
+	Exclusive bool
 	// MultiLockWaits means that a multi-lock request is in a stored queue. Those behind it are not counted.
 	MultiLockWaits bool
 	// Unconfirmed means that the observation is too old to queue a request under overload.
@@ -97,11 +102,13 @@ func (l Load) paceWithMargin() time.Duration {
 	return min(l.boundedPace()*3/2, SlowPace)
 }
 
-// request is a waiting request. Both times are zero if it has no deadline.
+// request is a waiting request. deadline and timeout are zero if it has none.
 type request struct {
+	joinedAt     time.Time
 	deadline     time.Time
 	timeout      time.Duration
 	aheadSeconds int32
+	learned      bool // the deadline is only expected
 }
 
 func (r request) hasTimedOut(now time.Time) bool {
@@ -114,7 +121,12 @@ type class struct {
 	aheadSeconds int32
 }
 
-func (r request) class() class { return class{bits.Len64(uint64(max(r.timeout, 0))), r.aheadSeconds} }
+func (r request) class() class {
+	if r.learned { // cancellations must not hold back the requests that time out
+		return class{magnitude: -1}
+	}
+	return class{bits.Len64(uint64(max(r.timeout, 0))), r.aheadSeconds}
+}
 
 // evidence shows that a lock cannot serve a class. Both parts are needed, and expire at the given times.
 type evidence struct {
@@ -142,8 +154,9 @@ func newModel(multiLock bool, random func() float64) *model {
 // round is one pass over the requests outside the queue, oldest first.
 type round struct {
 	*model
-	load Load
-	now  time.Time
+	load   Load
+	now    time.Time
+	newest request
 	// exhausted means that no further request of an overloaded class may queue in this round.
 	exhausted bool
 	// passed is the number of requests that stay outside the queue so far.
@@ -164,16 +177,15 @@ func (m *model) beginRound(newest request, load Load, now time.Time) *round {
 	if hopeless || fitsWithCaution {
 		m.recordConfirmed(newest, now)
 	}
-	return &round{model: m, load: load, now: now, exhausted: load.Unconfirmed || m.isResting(load, now)}
+	return &round{model: m, load: load, now: now, newest: newest, exhausted: load.Unconfirmed || m.isResting(load, now)}
 }
 
 // tryQueue decides whether a request joins the queue now, and counts it if so.
 func (r *round) tryQueue(req request, isNewest bool) (queues bool) {
 	left := req.deadline.Sub(r.now)
 	inBatches := r.load.Batch > 0 && req.timeout < maxCautiousTimeout
-	if inBatches {
-		waited := req.timeout - left
-		left -= waited
+	if r.load.Batch > 0 {
+		left -= min(r.newest.joinedAt.Sub(req.joinedAt), maxBatchDelay)
 	}
 	fits := func(ahead int, pace time.Duration) bool {
 		keepsLockBusy := isNewest && ahead < minQueue
@@ -181,6 +193,8 @@ func (r *round) tryQueue(req request, isNewest bool) (queues bool) {
 	}
 	paceIsUnknown := r.multiLock || r.load.Pace == 0
 	switch {
+	case req.deadline.IsZero():
+		queues = true
 	case r.isOverloaded(req, r.now):
 		ahead := max(r.waitersAheadWithCaution(r.load)-r.load.Batch, 0)
 		queues = r.mayQueueCautiously(isNewest) && fits(ahead, SlowPace)

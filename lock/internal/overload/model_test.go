@@ -1,6 +1,7 @@
 package overload
 
 import (
+	"cmp"
 	"testing"
 	"time"
 )
@@ -9,7 +10,9 @@ var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
 const ms = time.Millisecond
 
-func withTimeout(d time.Duration) request { return request{deadline: noon.Add(d), timeout: d} }
+func withTimeout(d time.Duration) request {
+	return request{joinedAt: noon, deadline: noon.Add(d), timeout: d}
+}
 
 // timeOut returns a history in which a request with a timeout of two seconds has timed out in the queue some time ago.
 func timeOut(ago time.Duration, load Load) func(*model) {
@@ -34,13 +37,14 @@ func TestModel_Table(t *testing.T) {
 	short, long := withTimeout(2*time.Second), withTimeout(time.Minute)
 	urgent := short
 	urgent.aheadSeconds = 60
-	aged := request{deadline: noon.Add(time.Second), timeout: 2 * time.Second}
+	aged := request{joinedAt: noon.Add(-time.Second), deadline: noon.Add(time.Second), timeout: 2 * time.Second}
 	duringLongHold := Load{Pace: time.Second, LongHold: noon, UsualPace: 100 * ms}
 	for name, c := range map[string]struct {
 		multiLock bool
 		history   func(*model)
 		load      Load
 		request   request
+		newest    request // if it is not one of them
 		want      int
 	}{
 		"as many as fit":              {load: Load{Pace: 100 * ms}, request: short, want: 20},
@@ -64,13 +68,14 @@ func TestModel_Table(t *testing.T) {
 		"many rivals, after a timeout": {history: timeOut(0, Load{Rivals: manyRivals}), load: Load{Pace: 100 * ms, Rivals: manyRivals}, request: short},
 		"fewer rivals, no rest":        {history: queuedAfterTimeout(manyRivals - 1), load: Load{Pace: 100 * ms, Rivals: manyRivals - 1}, request: short, want: 1},
 
-		"busy lock that looks fast":    {load: Load{Pace: ms, Batch: 50}, request: short, want: 26},
-		"busy lock among rivals":       {load: Load{Pace: 100 * ms, Batch: 50, Rivals: 3}, request: short, want: 5},
-		"free permits among rivals":    {load: Load{Pace: 100 * ms, Batch: 20, Room: 30, Rivals: 3}, request: short, want: 35},
-		"half of the timeout is left":  {load: Load{Pace: 100 * ms, Others: 2}, request: aged, want: 8},
-		"the same on a busy lock":      {load: Load{Pace: 100 * ms, Others: 2, Batch: 50}, request: aged},
-		"overloaded, within one batch": {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms, Waiting: 50, Batch: 50}, request: short, want: 1},
-		"overloaded, beyond one batch": {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms, Waiting: 58, Batch: 50}, request: short},
+		"busy lock that looks fast":     {load: Load{Pace: ms, Batch: 50}, request: short, want: 26},
+		"busy lock among rivals":        {load: Load{Pace: 100 * ms, Batch: 50, Rivals: 3}, request: short, want: 5},
+		"free permits among rivals":     {load: Load{Pace: 100 * ms, Batch: 20, Room: 30, Rivals: 3}, request: short, want: 35},
+		"half of the timeout is left":   {load: Load{Pace: 100 * ms, Others: 2}, request: aged, want: 8},
+		"the same on a busy lock":       {load: Load{Pace: 100 * ms, Others: 2, Batch: 50}, request: aged, newest: short},
+		"unless no newer request waits": {load: Load{Pace: 100 * ms, Others: 2, Batch: 50}, request: aged, want: 8},
+		"overloaded, within one batch":  {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms, Waiting: 50, Batch: 50}, request: short, want: 1},
+		"overloaded, beyond one batch":  {history: timeOut(0, Load{}), load: Load{Pace: 100 * ms, Waiting: 58, Batch: 50}, request: short},
 
 		"long hold":                  {load: duringLongHold, request: short, want: 20},
 		"timeout during a long hold": {history: timeOut(0, duringLongHold), load: duringLongHold, request: short, want: 20},
@@ -85,7 +90,7 @@ func TestModel_Table(t *testing.T) {
 			c.history(m)
 		}
 		const requests = 100
-		round := m.beginRound(c.request, c.load, noon)
+		round := m.beginRound(cmp.Or(c.newest, c.request), c.load, noon)
 		for i := range requests {
 			round.tryQueue(c.request, i == requests-1)
 		}

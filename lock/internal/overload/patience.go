@@ -8,7 +8,7 @@ import (
 // patience estimates after how long a client's callers cancel their waiting requests. The zero value knows of none.
 type patience struct {
 	// weight is the number of recent cancellations, minus that of the requests that have waited longer without one. It
-	// drops to 1/e within the mean wait.
+	// drops to 1/e within evidenceTimeouts mean waits.
 	weight float64
 	// mean and deviation describe the waits of the canceled requests.
 	mean, deviation time.Duration
@@ -19,7 +19,8 @@ func (p patience) weightAt(now time.Time) float64 {
 	if p.mean == 0 {
 		return 0
 	}
-	return p.weight * math.Exp(-now.Sub(p.updated).Seconds()/p.mean.Seconds())
+	memory := evidenceTimeouts * p.mean
+	return p.weight * math.Exp(-now.Sub(p.updated).Seconds()/memory.Seconds())
 }
 
 // afterCancellation returns the estimate after a request was canceled that had waited for the given time.
@@ -47,4 +48,18 @@ func (p patience) limit(now time.Time) time.Duration {
 		return 0
 	}
 	return p.mean + 2*p.deviation
+}
+
+// expect returns a request with the deadline that its caller probably has, if callers cancel within the limit. That
+// deadline leaves half of the time for the work. A request keeps its own deadline once it has outlasted the canceled
+// ones, or if it would time out before it could show that.
+func (p patience) expect(req request, limit time.Duration, now time.Time) request {
+	outlastedAt := req.joinedAt.Add(limit * 5 / 4)
+	if !now.Before(outlastedAt) || req.hasTimedOut(outlastedAt) || req.aheadSeconds > 0 {
+		return req
+	}
+	req.timeout = p.mean / 2
+	req.deadline = req.joinedAt.Add(req.timeout)
+	req.learned = true
+	return req
 }

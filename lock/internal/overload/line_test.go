@@ -1,0 +1,124 @@
+package overload
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
+)
+
+// busyLoad gives each of eight clients a share of four claims.
+var busyLoad = Load{Pace: 25 * ms, Batch: 16, MaxHolders: 16, Rivals: 7}
+
+func hasQueued(t *Ticket) bool { return !t.queuedAt.IsZero() }
+
+// cancelAfter has n requests wait for the given time, and cancels them.
+func cancelAfter(l *Line, n int, d time.Duration) {
+	var tickets []*Ticket
+	for range n {
+		tickets = append(tickets, l.Join(time.Time{}, 0, false))
+	}
+	<-time.After(d)
+	for _, t := range tickets {
+		t.Cancel()
+	}
+}
+
+// deadlineAfter returns the zero time for no timeout.
+func deadlineAfter(timeout time.Duration) time.Time {
+	if timeout == 0 {
+		return time.Time{}
+	}
+	return time.Now().Add(timeout)
+}
+
+// Each row says how many of a hundred equal requests join the queue.
+func TestLine_Share(t *testing.T) {
+	for name, c := range map[string]struct {
+		load         Load
+		exclusive    bool
+		timeout      time.Duration
+		aheadSeconds int32
+		lead         time.Duration // of the first request
+		want         int
+	}{
+		"equal share":              {load: busyLoad, want: 4},
+		"at least one":             {load: Load{Pace: 25 * ms, Batch: 4, MaxHolders: 4, Rivals: 32}, want: 1},
+		"half of the stored queue": {load: Load{Pace: 25 * ms, Batch: 16, MaxHolders: 16, Rivals: 7, Own: 8}, want: 16},
+		"free permits":             {load: Load{Pace: 25 * ms, Batch: 16, MaxHolders: 16, Rivals: 7, Room: 30}, want: 34},
+		"burst on a large lock":    {load: Load{Pace: 25 * ms, Batch: 56, MaxHolders: 256, Rivals: 7, Room: 200}, want: 100},
+		"large lock, slow grants":  {load: Load{Pace: 25 * ms, Batch: 56, MaxHolders: 256, Rivals: 7, Room: 200}, lead: time.Second, want: 2},
+		"behind an Exclusive hold": {load: Load{Pace: 25 * ms, Batch: 1, MaxHolders: 256, Rivals: 7, Exclusive: true}, lead: time.Second, want: 34},
+		"quiet lock":               {load: Load{Pace: 25 * ms}, want: 100},
+		"slow lock":                {load: Load{Pace: time.Second, Batch: 16}, want: 100},
+		"Exclusive":                {load: busyLoad, exclusive: true, want: 100},
+		"priority":                 {load: busyLoad, aheadSeconds: 60, want: 100},
+		"long timeout":             {load: busyLoad, timeout: time.Hour, want: 4},
+		"short timeout":            {load: busyLoad, timeout: 10 * time.Second, want: 4},
+	} {
+		virtualtime.Run(t, func(t *testing.T) {
+			l := NewLine(func() Load { return c.load }, false)
+			l.Join(deadlineAfter(c.timeout), c.aheadSeconds, !c.exclusive)
+			<-time.After(c.lead)
+			for range 99 {
+				l.Join(deadlineAfter(c.timeout), c.aheadSeconds, !c.exclusive)
+			}
+			if l.model.queued != c.want {
+				t.Errorf("%s: %d requests have joined the queue, want %d", name, l.model.queued, c.want)
+			}
+		})
+	}
+}
+
+// Earlier callers have canceled after two seconds, and the queue takes as long. Each row says whether a request is held
+// back. If so, it joins the queue once it has outlasted them.
+func TestLine_LearnedDeadline(t *testing.T) {
+	for name, c := range map[string]struct {
+		canceled     int
+		lead         time.Duration // of another request
+		timeout      time.Duration
+		aheadSeconds int32
+		multiLock    bool
+		wantHeld     bool
+	}{
+		"no cancellation":             {lead: time.Second},
+		"one cancellation":            {canceled: 1, lead: time.Second},
+		"callers cancel":              {canceled: 10, lead: time.Second, wantHeld: true},
+		"before a long timeout":       {canceled: 10, lead: time.Second, timeout: time.Minute, wantHeld: true},
+		"no time to outlast them":     {canceled: 10, lead: time.Second, timeout: 2400 * ms},
+		"canceled after longer waits": {canceled: 10, lead: 100 * ms},
+		"priority":                    {canceled: 10, lead: time.Second, aheadSeconds: 60},
+		"several locks":               {canceled: 10, lead: time.Second, multiLock: true},
+	} {
+		virtualtime.Run(t, func(t *testing.T) {
+			l := NewLine(func() Load { return Load{Pace: 100 * ms, Waiting: 20} }, c.multiLock)
+			cancelAfter(l, c.canceled, 2*time.Second)
+			l.Join(time.Time{}, 0, false)
+			<-time.After(c.lead)
+			ticket := l.Join(deadlineAfter(c.timeout), c.aheadSeconds, false)
+			if hasQueued(ticket) == c.wantHeld {
+				t.Errorf("%s: the request has joined the queue: %t", name, hasQueued(ticket))
+			}
+			<-time.After(2500 * ms)
+			l.Review(false)
+			if !hasQueued(ticket) {
+				t.Errorf("%s: the request is still held back", name)
+			}
+		})
+	}
+}
+
+// The client forgets cancellations after a while, or once as many requests have waited longer without one.
+func TestPatience_Ends(t *testing.T) {
+	var p patience
+	for range 3 {
+		p = p.afterCancellation(time.Second, noon)
+	}
+	outlasted := p.afterWait(2*time.Second, noon).afterWait(2*time.Second, noon)
+	servedSooner := p.afterWait(ms, noon).afterWait(ms, noon)
+	got := []time.Duration{p.limit(noon), servedSooner.limit(noon), outlasted.limit(noon), p.limit(noon.Add(4 * time.Second))}
+	if want := []time.Duration{time.Second, time.Second, 0, 0}; !slices.Equal(got, want) {
+		t.Errorf("got the limits %v, want %v", got, want)
+	}
+}

@@ -1,0 +1,112 @@
+package locktest_test
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/load"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+// Requests that wait in the client tolerate rejected credentials for as long as those in the queue, and no longer.
+func TestBusyLock_RejectedCredentialsOutsideQueue(t *testing.T) {
+	const requests = 100
+	for name, c := range map[string]struct {
+		rejection time.Duration
+		wantAll   bool
+	}{
+		"brief":   {rejection: 3 * time.Second, wantAll: true},
+		"lasting": {rejection: time.Hour},
+	} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			u := newUnluckyClient(t, s)
+			var served atomic.Int64
+			var callers sync.WaitGroup
+			start := func(n int) {
+				for range n {
+					callers.Go(func() {
+						_ = u.Do(t.Context(), "a", func(context.Context, *lock.Hold) error { // served shows the result
+							served.Add(1)
+							advance(200 * time.Millisecond)
+							return nil
+						})
+					})
+				}
+			}
+			start(requests / 4) // the client learns that the lock is fast
+			advance(500 * time.Millisecond)
+			start(requests * 3 / 4)
+			advance(500 * time.Millisecond)
+			began := time.Now()
+			u.fail(respond(http.StatusUnauthorized, 0))
+			withPermits(s, 15) // the grants make room for further claims
+			restore := time.AfterFunc(c.rejection, func() { u.fail(nil) })
+			callers.Wait()
+			restore.Stop()
+			u.fail(nil)
+			if took, n := time.Since(began), served.Load(); (n == requests) != c.wantAll || !c.wantAll && took > time.Minute {
+				t.Errorf("%d of %d requests were served, and the last one ended after %s", n, requests, took)
+			}
+		})
+	}
+}
+
+// An overloaded read lock keeps its long holders, and keeps serving.
+func TestShare_ReadLockKeepsHolders_Slow(t *testing.T) {
+	const longHolders, minPerSecond = 3, 20
+	simulate(t, "100 requests per second", func(t *testing.T, s *locktest.Server) {
+		clients := clientsOfSmallServer(t, s, longHolders+10)
+		w := &load.Workload{
+			Clients: clients[longHolders:], Lock: "a", Options: []lock.Option{lock.Shared()}, MinWork: 200 * time.Millisecond, ExtraWork: 800 * time.Millisecond,
+			Timeout: 5 * time.Second, WarmUp: 8 * time.Second, Period: 10 * time.Second,
+		}
+		r := w.HoldDuring(t.Context(), clients[:longHolders], func() load.Result { return w.Arrive(t.Context(), 100) })
+		if r.Lost > 0 || r.PerSecond < minPerSecond {
+			t.Errorf("%.1f requests were served per second, and %d holders lost", r.PerSecond, r.Lost)
+		}
+		fixture.Must(t, r.Err)
+	})
+}
+
+// A backlog that needs most of its timeout is served completely, although it spends that time in the client.
+func TestShare_CausesNoTimeout(t *testing.T) {
+	simulate(t, "six free permits", func(t *testing.T, s *locktest.Server) {
+		u := newUnluckyClient(t, s)
+		results := every(20*time.Millisecond, 150, func() error { return u.Do(t.Context(), "a", workFor(400*time.Millisecond), lock.Wait(11*time.Second)) })
+		wantNoErrors(t, results.errorsExcept(nil))
+		if longest := results.percentile(100); longest < 8*time.Second {
+			t.Errorf("the longest call took only %s", longest)
+		}
+	})
+}
+
+// Two hundred long readers hold a busy lock together, soon after the Exclusive hold that they have waited for.
+func TestShare_ReadersFillLockAfterExclusiveHold(t *testing.T) {
+	const readers = 200
+	simulate(t, "read lock", func(t *testing.T, s *locktest.Server) {
+		s.Apply("a", v1alpha1.DistLockSpec{})
+		s.SetLatency(locktest.Latency{Lag: time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond }})
+		w := &load.Workload{
+			Clients: []*lock.Client{s.Client(), s.Client()}, Lock: "a", Options: []lock.Option{lock.Shared()}, MinWork: 300 * time.Millisecond, Period: 2 * time.Second,
+		}
+		fixture.Must(t, w.Arrive(t.Context(), 30).Err)
+		writer := s.Hold("a")
+		for i := range readers {
+			background(func() error { return w.Clients[i%2].Do(t.Context(), "a", workFor(2*time.Second), lock.Shared()) })
+			advance(5 * time.Millisecond)
+		}
+		advance(200 * time.Millisecond)
+		fixture.Must(t, writer.Release(t.Context()))
+		advance(300 * time.Millisecond)
+		if n := len(s.Status("a").Holders); n != readers {
+			t.Errorf("the lock has %d holders", n)
+		}
+	})
+}
