@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -64,6 +65,27 @@ func TestMetrics_RevocationsByCause(t *testing.T) {
 	c.awaitMetric(t, "distlock_revocations_total", 1, `lock="long"`, `reason="admin"`)
 	c.awaitMetric(t, "distlock_revocations_total", 0, `lock="long"`, `reason="maxHold"`)
 	c.awaitMetric(t, "distlock_revocations_total", 0, `lock="long"`, `reason="job"`)
+}
+
+// The time that a request has waited in its client counts as waiting, but does not change its position.
+func TestMetrics_WaitInClient(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := startController(t, ns)
+	const lock = `lock="nightly"`
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
+	second := claimOn(t, ns, "second", "nightly", nil)
+	late := fixture.In(t, admin, ns).CreateClaim("late", "nightly", func(c *v1alpha1.LockClaim) { lockclaim.AnnotateWaited(c, time.Hour) })
+	untilClaim(t, late, v1alpha1.ReasonWaiting)
+	fixture.Must(t, admin.Delete(t.Context(), first))
+	untilClaim(t, second, v1alpha1.ReasonGranted)
+	c.awaitMetric(t, "distlock_waiting_since_timestamp_seconds", float64(late.CreationTimestamp.Unix()-3600), lock)
+	fixture.Must(t, admin.Delete(t.Context(), second))
+	fixture.Until(t, "the histogram includes the hour", func() bool {
+		sum, _ := c.metricValue(t, "distlock_wait_seconds_sum", nil)
+		return sum >= 3600
+	})
 }
 
 // Waiters are counted and their wait time is measured.

@@ -11,8 +11,24 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
+
+// The longest wait includes the time in the client, whether or not the claim is in the stored queue.
+func TestSummary_WaitInClient(t *testing.T) {
+	now := time.Now()
+	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Name: "late", UID: "late", CreationTimestamp: metav1.NewTime(now)}}
+	claim.Spec.LockName = "db"
+	lockclaim.AnnotateWaited(claim, time.Hour)
+	for _, stored := range [][]v1alpha1.Waiter{nil, {protocol.ClaimWaiter(v1alpha1.DistLockSpec{}, claim)}} {
+		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "db"}, Status: v1alpha1.DistLockStatus{Queue: stored}}
+		s := (&Snapshot{Locks: []*v1alpha1.DistLock{l}, Claims: []*v1alpha1.LockClaim{claim}}).Usages().Of(l).Summary(now)
+		if got := now.Sub(s.WaitingSince); got != time.Hour {
+			t.Errorf("with the stored queue %v, the longest wait is %s", stored, got)
+		}
+	}
+}
 
 // A granted Job that stays suspended can have a rejected update, so the controller is not blamed.
 func TestSummary_GrantedJobStillSuspended(t *testing.T) {

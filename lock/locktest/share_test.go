@@ -75,14 +75,14 @@ func TestShare_ReadLockKeepsHolders_Slow(t *testing.T) {
 	})
 }
 
-// A backlog that needs most of its timeout is served completely, although it spends that time in the client.
+// A backlog that needs most of its timeout is served completely and in order, although it spends that time in the client.
 func TestShare_CausesNoTimeout(t *testing.T) {
 	simulate(t, "six free permits", func(t *testing.T, s *locktest.Server) {
 		u := newUnluckyClient(t, s)
 		results := every(20*time.Millisecond, 150, func() error { return u.Do(t.Context(), "a", workFor(400*time.Millisecond), lock.Wait(11*time.Second)) })
 		wantNoErrors(t, results.errorsExcept(nil))
-		if longest := results.percentile(100); longest < 8*time.Second {
-			t.Errorf("the longest call took only %s", longest)
+		if last := results[len(results)-1].took; last < 8*time.Second {
+			t.Errorf("the last call has passed others, and took only %s", last)
 		}
 	})
 }

@@ -22,7 +22,7 @@ var (
 	holdsDesc        = newDesc("holds", "Current holds.", "namespace", "lock")
 	waitingDesc      = newDesc("waiting", "Waiting Jobs and LockClaims.", "namespace", "lock")
 	heldSinceDesc    = newDesc("held_since_timestamp_seconds", "When the oldest hold was granted. Absent while the lock is free.", "namespace", "lock")
-	waitingSinceDesc = newDesc("waiting_since_timestamp_seconds", "When the first waiter joined the queue. Absent without waiters.", "namespace", "lock")
+	waitingSinceDesc = newDesc("waiting_since_timestamp_seconds", "When the first waiter began to wait. Absent without waiters.", "namespace", "lock")
 	waitingForDesc   = newDesc("waiting_for", "1 for the reason that blocks the first waiter. Absent without waiters.", "namespace", "lock", "reason")
 	cooldownDesc     = newDesc("closed_seconds", "Length of the current cooldown. Absent otherwise.", "namespace", "lock")
 	alertAfterDesc   = newDesc("alert_after_seconds", "The annotation distlock.dev/alert-after; +Inf for never. Absent without it.", "namespace", "lock")
