@@ -21,7 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// Waiting costs one claim, one watch and an occasional read.
+// Waiting costs one claim, one watch, and an occasional read and renewal.
 func TestRequestCount_Waiting(t *testing.T) {
 	t.Parallel()
 	const lease = 8 // seconds; a grant is renewed immediately if the last read is older than a third of it
@@ -43,7 +43,7 @@ func TestRequestCount_Waiting(t *testing.T) {
 		next := waiting.hold(t)
 		asked := q.taken()
 		reads := count(asked, "GET distlocks")
-		if others := slices.DeleteFunc(slices.Clone(asked), func(r string) bool { return r == "GET distlocks" }); !slices.Equal(others, []string{"POST lockclaims", "WATCH distlocks"}) {
+		if others := slices.DeleteFunc(slices.Clone(asked), func(r string) bool { return r == "GET distlocks" }); !slices.Equal(others, []string{"POST lockclaims", "WATCH distlocks", "PATCH lockclaims"}) {
 			t.Errorf("it waited with %q", others)
 		}
 		if most := 3 + int(waited/(lease/4*time.Second)); reads > most {
