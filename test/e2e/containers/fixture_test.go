@@ -23,8 +23,7 @@ import (
 // waitTimeout limits every wait, and covers three ticks of a CronJob.
 const waitTimeout = 5 * time.Minute
 
-// nodeFixture is a namespace, checked by package invariants, and a working directory for its containers. Overlaps are
-// detected only within a node.
+// nodeFixture is a namespace, checked by package invariants, and a working directory for its containers.
 type nodeFixture struct {
 	*testing.T
 	ns          string
@@ -53,7 +52,7 @@ func uncheckedFixture(t *testing.T, nodes ...node) *nodeFixture {
 	s := &nodeFixture{T: t, defaultNode: nodes[0], nodes: nodes}
 	t.Cleanup(s.cleanUp)
 	s.ns = namespace(t)
-	s.dir = "/var/tmp/distlock-e2e/" + s.ns
+	s.dir = sharedDir + "/" + s.ns
 	return s
 }
 

@@ -28,6 +28,11 @@ func startKind(ctx context.Context, dir string) (site, error) {
 	if out, err := download.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("installing kind: %w: %s", err, out)
 	}
+	// Each node has its own /var. File locks work across a common mount, because the nodes share a kernel.
+	shared := filepath.Join(dir, "shared")
+	if err := os.Mkdir(shared, 0o755); err != nil {
+		return nil, err
+	}
 	config := filepath.Join(dir, "kind.yaml")
 	err := os.WriteFile(config, fmt.Appendf(nil, `
 kind: Cluster
@@ -35,13 +40,15 @@ apiVersion: kind.x-k8s.io/v1alpha4
 nodes:
 - role: control-plane
 - role: worker
+  extraMounts: [{hostPath: %[1]q, containerPath: %[2]q}]
 - role: worker
+  extraMounts: [{hostPath: %[1]q, containerPath: %[2]q}]
   kubeadmConfigPatches:
   - |
     kind: JoinConfiguration
     nodeRegistration:
-      taints: [{key: %s, effect: %s}]
-`, secondNodeTaint.Key, secondNodeTaint.Effect), 0o600)
+      taints: [{key: %[3]s, effect: %[4]s}]
+`, shared, sharedDir, secondNodeTaint.Key, secondNodeTaint.Effect), 0o600)
 	if err != nil {
 		return nil, err
 	}

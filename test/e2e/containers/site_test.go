@@ -34,5 +34,8 @@ type node interface {
 	Reconnect(ctx context.Context) error
 }
 
+// sharedDir is the same directory on both nodes, so that package guard detects an overlap between them.
+const sharedDir = "/var/tmp/distlock-e2e"
+
 // secondNodeTaint is the taint of the second node. Only pods that tolerate it run there.
 var secondNodeTaint = corev1.Taint{Key: "distlock.dev/may-be-lost", Effect: corev1.TaintEffectNoSchedule}
