@@ -87,6 +87,8 @@ func (a *Agent) serveRequest(connected context.Context, w http.ResponseWriter, r
 		reject(w, http.StatusBadRequest, "the client has closed its side of the connection: keep it open while you need the lock")
 	case scope.Err() != nil:
 		reject(w, http.StatusGone, "within: %v", context.Cause(scope))
+	case a.TestCluster != nil && errors.Is(err, lock.ErrNoLock):
+		rejectUnknownTestLock(w, req.names)
 	default:
 		rejectAcquisition(w, err)
 	}

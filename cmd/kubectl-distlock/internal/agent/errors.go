@@ -1,15 +1,18 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -36,6 +39,9 @@ func rejectAcquisition(w http.ResponseWriter, err error) {
 		status = http.StatusBadRequest
 	case errors.Is(err, lock.ErrNoLock):
 		status = http.StatusNotFound
+	case errors.Is(err, lock.ErrNested):
+		status = http.StatusConflict
+		message += "; do not share a hold with work that can outlast it"
 	case isHeld:
 		status = http.StatusConflict
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -47,6 +53,16 @@ func rejectAcquisition(w http.ResponseWriter, err error) {
 		status = http.StatusForbidden
 	}
 	reject(w, status, "%s", message)
+}
+
+// rejectUnknownTestLock replaces the usual remedy, which would create the lock in the real cluster.
+func rejectUnknownTestLock(w http.ResponseWriter, names []string) {
+	parents := make([]string, len(names))
+	for i, name := range names {
+		parents[i] = cmp.Or(protocol.ParentOf(name), name)
+	}
+	reject(w, http.StatusNotFound, "%v: DistLock %s: check the name, and that the arguments of kubectl distlock test-agent include %s",
+		lock.ErrNoLock, strings.Join(names, ","), strings.Join(parents, " "))
 }
 
 // rejectHold responds to a failed check or release.

@@ -124,7 +124,7 @@ components:
         once: {type: string, maxLength: 100, description: The name of run-once work.}
         key: {type: string, description: Any string. The request is for this key's lock under each named parent.}
         within: {type: string, description: 'The id of an enclosing hold. If that hold blocks the request, the response is an immediate 409.'}
-        reentrant: {type: boolean, description: Share the enclosing hold and its token if it covers the request.}
+        reentrant: {type: boolean, description: Share the enclosing hold and its token if it covers the request. The new hold ends with the enclosing one.}
         reason: {type: string, description: 'Why the lock is held, which waiters see. It is cut after 200 characters.'}
         link: {type: string, description: 'An http or https URL of at most 400 characters, which waiters see. Any other value is ignored.'}
     Hold:

@@ -80,6 +80,8 @@ func decodeFields(body []byte, known map[string]any, example string) error {
 			rule = "unknown field: use one of " + strings.Join(slices.Sorted(maps.Keys(known)), ", ")
 		case **int32:
 			rule = fmt.Sprintf("must be a whole number, without quotes, and at most %d", math.MaxInt32)
+		case **testKey:
+			rule = "must be a string or an integer"
 		case **bool:
 			rule = "must be true or false, without quotes"
 		}
