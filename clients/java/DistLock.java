@@ -13,7 +13,9 @@ import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
 import java.time.Duration;
+import java.util.Collections;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.StringJoiner;
@@ -27,6 +29,7 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 
 /**
  * Holds DistLocks through {@code kubectl distlock agent}. See docs/tasks/agent.md in the DistLock repository.
@@ -45,7 +48,7 @@ public final class DistLock {
   private static final double MAX_SILENCE = 5; // a working agent sends a line at least every three seconds
   private static final double MIN_PATIENCE = 0.3; // for a confirmation; the next holder starts at least 0.6 seconds after the deadline
 
-  private static final ThreadLocal<Hold> innermost = new ThreadLocal<>();
+  private static final ThreadLocal<List<Hold>> holds = ThreadLocal.withInitial(List::of); // around this thread, innermost first
   private static final Set<String> warnedCallbacks = ConcurrentHashMap.newKeySet(); // by the name of their class
 
   private DistLock() {}
@@ -81,7 +84,10 @@ public final class DistLock {
     AlreadyDone(String message, String lock) { super(message, lock); }
   }
 
-  /** The hold has ended early, so another holder might have overlapped the callback. */
+  /**
+   * The hold has ended early, so another holder might have overlapped the callback. A nested request also fails with it,
+   * without running its callback, if an enclosing callback does not succeed.
+   */
   public static final class Lost extends LockException {
     Lost(String message, String lock) { super(message, lock); }
   }
@@ -160,7 +166,7 @@ public final class DistLock {
    * the wait, but never releases a lock in use. For a callback that returns a future, use {@link #callAsync}.
    */
   public static <T, E extends Exception> T call(String lock, Options options, Call<T, E> work) throws E, LockException, InterruptedException {
-    return DistLock.<T, E>runHolding(acquire(lock, options, innermost.get(), Thread.currentThread()::isInterrupted), options, hold -> {
+    return DistLock.<T, E>runHolding(lock, options, active(holds.get()), Thread.currentThread()::isInterrupted, hold -> {
       T result = work.call(hold);
       if (isUnfinished(result) && warnedCallbacks.add(work.getClass().getName())) {
         System.getLogger(DistLock.class.getName()).log(System.Logger.Level.WARNING,
@@ -177,10 +183,10 @@ public final class DistLock {
    */
   public static <T> CompletableFuture<T> callAsync(String lock, Options options, Call<? extends CompletionStage<T>, Exception> work) {
     var result = new CompletableFuture<T>();
-    Hold outer = innermost.get();
+    List<Hold> enclosing = active(holds.get());
     startDaemon(() -> {
       try {
-        result.complete(DistLock.<T, Exception>runHolding(acquire(lock, options, outer, result::isDone), options, hold -> {
+        result.complete(DistLock.<T, Exception>runHolding(lock, options, enclosing, result::isDone, hold -> {
           if (result.isDone()) throw new CancellationException();
           return futureOf(work.call(hold)).join();
         }));
@@ -191,19 +197,23 @@ public final class DistLock {
     return result;
   }
 
-  /** Runs the callback, and releases the hold. */
-  private static <T, E extends Exception> T runHolding(Hold hold, Options options, Call<T, E> work) throws E, LockException, InterruptedException {
+  /** Acquires the lock, runs the callback, and releases the lock. */
+  private static <T, E extends Exception> T runHolding(String lock, Options options, List<Hold> enclosing, BooleanSupplier canceled, Call<T, E> work)
+      throws E, LockException, InterruptedException {
+    Hold hold = acquire(lock, options, enclosing, canceled);
     boolean once = options.fields.get("once") != null;
-    Hold previous = innermost.get();
+    List<Hold> previous = holds.get();
     boolean succeeded = false;
     try {
+      enclosing.forEach(Hold::readLoss); // it might have arrived together with the grant
       try {
         hold.check(); // the process might have been paused since the grant
       } catch (Lost e) {
         throw causedBy(e, new Unavailable(e.getMessage(), hold.lock));
       }
+      checkEnclosing(lock, enclosing);
       startDaemon(hold::watch);
-      innermost.set(hold);
+      holds.set(Stream.concat(Stream.of(hold), enclosing.stream()).toList());
       T result = work.call(hold);
       boolean interrupted = Thread.currentThread().isInterrupted();
       hold.check();
@@ -211,26 +221,61 @@ public final class DistLock {
       succeeded = true;
       return result;
     } finally {
-      innermost.set(previous);
+      holds.set(previous);
+      hold.failed = !succeeded || canceled.getAsBoolean();
       hold.release(succeeded, succeeded && once);
     }
   }
 
-  /** Repeats a request that has outlived its enclosing callback, because the agent ends it with that callback's hold. */
-  private static Hold acquire(String lock, Options options, Hold outer, BooleanSupplier canceled) throws LockException, InterruptedException {
-    long wait = options.fields.get("waitSeconds") instanceof Number seconds ? seconds.longValue() : 0;
+  /** Repeats a request that the agent has ended only because of an enclosing hold. */
+  private static Hold acquire(String lock, Options options, List<Hold> enclosing, BooleanSupplier canceled) throws LockException, InterruptedException {
+    Number limit = (Number) options.fields.get("waitSeconds");
+    long wait = limit == null ? 0 : limit.longValue();
     long began = System.nanoTime();
+    BooleanSupplier unwanted = () -> canceled.getAsBoolean() || enclosing.stream().anyMatch(Hold::hasFailed);
+    List<Hold> within = enclosing;
     while (true) {
-      while (outer != null && outer.ended) outer = outer.outer;
+      within = active(within);
+      Hold outer = within.isEmpty() ? null : within.get(0);
       try {
-        return requestHold(lock, options, outer, canceled);
-      } catch (Lost e) {
-        boolean outlived = outer != null && outer.ended && outer.loss == null;
-        if (!outlived) throw e;
+        return requestHold(lock, options, outer, unwanted);
+      } catch (LockException e) {
+        checkEnclosing(lock, enclosing);
+        long left = wait - Duration.ofNanos(System.nanoTime() - began).getSeconds();
+        boolean timedOut = wait > 0 && left <= 0;
+        boolean outlived = e instanceof Lost && outer != null && outer.ended;
+        boolean blockedByCaller = e instanceof Busy && !timedOut && heldByOtherThreads(namesOf(lock, options), within);
+        if (!outlived && !blockedByCaller) throw e;
+        if (blockedByCaller && limit == null) {
+          throw new Busy("an enclosing callback on another thread holds the lock, so waiting could deadlock: "
+              + "if that callback can end without this request, set waitSeconds", lock);
+        }
+        if (blockedByCaller) within = List.of();
+        if (wait > 0) options = options.with("waitSeconds", Math.max(left, 1));
       }
-      long elapsed = Duration.ofNanos(System.nanoTime() - began).getSeconds();
-      if (wait > 0) options = options.with("waitSeconds", Math.max(wait - elapsed, 1));
     }
+  }
+
+  private static List<Hold> active(List<Hold> enclosing) {
+    return enclosing.stream().filter(hold -> !hold.ended).toList();
+  }
+
+  /** A nested request outlives only a callback that has succeeded. */
+  private static void checkEnclosing(String lock, List<Hold> enclosing) throws Lost {
+    for (Hold outer : enclosing) {
+      if (outer.hasFailed()) throw new Lost("the enclosing callback of " + outer.lock + " has failed, was canceled or has lost its lock", lock);
+    }
+  }
+
+  /** Reports whether some of the holds have a requested lock, and all of those can end during the wait. */
+  private static boolean heldByOtherThreads(List<String> names, List<Hold> enclosing) {
+    List<Hold> holders = enclosing.stream().filter(hold -> !Collections.disjoint(hold.names, names)).toList();
+    return !holders.isEmpty() && holders.stream().noneMatch(hold -> hold.thread == Thread.currentThread());
+  }
+
+  private static List<String> namesOf(String lock, Options options) {
+    String suffix = options.fields.containsKey("key") ? "." + options.fields.get("key") : "";
+    return Stream.of(lock.split(",")).map(name -> name.strip() + suffix).toList();
   }
 
   private static Hold requestHold(String lock, Options options, Hold outer, BooleanSupplier canceled) throws LockException, InterruptedException {
@@ -241,7 +286,7 @@ public final class DistLock {
     var stream = new Request(Agent.fromEnvironment(), "POST", path, patience, body);
     stream.canceled = canceled;
     Response response = stream.response();
-    if (response.status == 200) return new Hold(lock, stream, response.line, outer);
+    if (response.status == 200) return new Hold(lock, namesOf(lock, options), stream, response.line);
     stream.close();
     if (Thread.interrupted()) throw new InterruptedException("while waiting for DistLock " + lock);
     throw switch (response.status) {
@@ -287,19 +332,21 @@ public final class DistLock {
     private final String id;
     private final long token;
     private final String slot;
-    private final Hold outer;
+    private final List<String> names;
+    private final Thread thread = Thread.currentThread(); // runs the callback
     private final CompletableFuture<Lost> lost = new CompletableFuture<>();
     private final Object mutex = new Object(); // guards the fields below
     private final Request stream;
     private Time deadline;
     private long silentAt; // as System.nanoTime()
     private Exception lossCause;
-    private volatile String loss; // a nested request reads this and the next field without the mutex
+    private volatile String loss; // a nested request reads this and the next fields without the mutex
     private volatile boolean ended;
+    private volatile boolean failed; // the callback has ended with an error, a cancellation or a loss
 
-    private Hold(String lock, Request stream, Map<String, String> first, Hold outer) {
+    private Hold(String lock, List<String> names, Request stream, Map<String, String> first) {
       this.lock = lock;
-      this.outer = outer;
+      this.names = names;
       this.stream = stream;
       id = first.get("id");
       token = Long.parseLong(first.get("token"));
@@ -341,6 +388,14 @@ public final class DistLock {
       }
       lost.complete(error); // runs the caller's actions, so not under the mutex
       throw error;
+    }
+
+    private boolean hasFailed() { return failed || loss != null; }
+
+    private void readLoss() {
+      synchronized (mutex) {
+        if (!ended) readLines();
+      }
     }
 
     private void watch() {
@@ -407,6 +462,7 @@ public final class DistLock {
         var request = new Request(stream.agent, "DELETE", "/v1/holds/" + id + (record ? "?done=true" : ""), AGENT_TIMEOUT, "");
         Response response = request.response();
         request.close();
+        if (response.status == 410) failed = true;
         if (succeeded && response.status == 410) throw new Lost("the lock was lost: " + response.error(), lock);
         if (record && response.status != 204) {
           throw causedBy(response.cause, new NotRecorded("the work might not be recorded: " + response.error(), lock));

@@ -10,12 +10,15 @@ const node_async_hooks_1 = require("node:async_hooks");
 const node_net_1 = __importDefault(require("node:net"));
 const promises_1 = require("node:timers/promises");
 const node_util_1 = require("node:util");
+const sleep = promises_1.setTimeout;
+const nextTurn = promises_1.setImmediate;
 const POLL = 0.1;
 const AGENT_TIMEOUT = 30;
 const MAX_SILENCE = 5;
 const MIN_PATIENCE = 0.3;
 const RELEASED = "the lock was released when its callback ended";
-const SEEMS_NESTED = "an enclosing callback seems to hold the lock, so waiting could deadlock: if this request is unrelated to it, pass within: null";
+const IF_UNRELATED = "if this request is unrelated to it, pass within: null";
+const SEEMS_NESTED = `an enclosing callback seems to hold the lock, so waiting could deadlock: ${IF_UNRELATED}`;
 class LockError extends Error {
     constructor(message, lock = "") {
         super(message);
@@ -56,20 +59,27 @@ async function hold(lock, options, work) {
     return runHolding(lock, options, work);
 }
 async function runHolding(lock, { signal, ...options }, work) {
-    const holder = await acquire(lock, options, signal);
+    signal?.throwIfAborted();
+    const enclosing = enclosingHolders(lock, options.within);
+    const holder = await acquire(lock, options, enclosing, signal);
     const cancel = () => holder.stop.abort(signal?.reason);
     signal?.addEventListener("abort", cancel);
     let succeeded = false;
+    let canceled = false;
     try {
+        for (const outer of enclosing)
+            await outer.readLines();
         await holder.check().catch((error) => {
             throw new Unavailable(error.message, lock);
         });
         signal?.throwIfAborted();
+        checkEnclosing(lock, enclosing);
+        holder.enclosing = enclosing.filter((outer) => !outer.ended);
         holder.watch().catch(() => { });
         const held = { token: holder.token, slot: holder.slot, signal: holder.stop.signal, check: () => holder.check() };
         holders.set(held, holder);
         const result = await innermost.run(holder, work, held);
-        const canceled = signal?.aborted;
+        canceled = Boolean(signal?.aborted);
         await holder.check();
         if (options.once && canceled)
             throw new NotRecorded("the callback returned after its signal was aborted", lock);
@@ -78,39 +88,54 @@ async function runHolding(lock, { signal, ...options }, work) {
     }
     finally {
         signal?.removeEventListener("abort", cancel);
+        holder.endedNormally = succeeded && !canceled;
         await holder.release(succeeded, succeeded && Boolean(options.once));
     }
 }
-async function acquire(lock, { within, ...options }, signal) {
-    signal?.throwIfAborted();
+async function acquire(lock, { within, ...options }, enclosing, signal) {
     if (typeof lock !== "string")
         throw new Invalid(`lock: ${lock}: must be a string`);
     const guessed = within === undefined;
     if (guessed && options.reentrant)
         warnAboutReentrant();
-    let outer = guessed ? innermost.getStore() : holderOf(within, lock);
+    const canceled = () => signal?.aborted || enclosing.some((outer) => outer.hasFailed());
+    let declared = enclosing;
     const wait = options.waitSeconds ?? Infinity;
     const deadline = performance.now() + wait * 1000;
     for (;;) {
-        while (outer?.ended)
-            outer = outer.outer;
+        const outer = declared.find((holder) => !holder.ended);
         try {
-            return await requestHold(lock, options, outer, signal);
+            return await requestHold(lock, options, outer, canceled);
         }
         catch (error) {
+            signal?.throwIfAborted();
+            checkEnclosing(lock, enclosing);
             const left = (deadline - performance.now()) / 1000;
-            const outlived = error instanceof Lost && outer?.endedNormally;
+            const outlived = error instanceof Lost && outer?.ended;
             const blockedByGuess = error instanceof Busy && guessed && outer && (left > 0 || wait === 0);
             if (!outlived && !blockedByGuess)
                 throw error;
             if (blockedByGuess && wait === Infinity)
                 throw new Busy(SEEMS_NESTED, lock);
             if (blockedByGuess)
-                outer = undefined;
+                declared = [];
             if (wait > 0)
                 options.waitSeconds = Math.max(Math.ceil(left), 1);
         }
     }
+}
+function enclosingHolders(lock, within) {
+    const outer = within === undefined ? innermost.getStore() : holderOf(within, lock);
+    if (!outer)
+        return [];
+    if (within)
+        checkEnclosing(lock, [outer]);
+    return [outer, ...outer.enclosing].filter((holder) => !holder.ended);
+}
+function checkEnclosing(lock, enclosing) {
+    const failed = enclosing.find((outer) => outer.hasFailed());
+    if (failed)
+        throw new Lost(`the enclosing callback of ${failed.lock} has failed, was canceled or has lost its lock: ${IF_UNRELATED}`, lock);
 }
 function holderOf(within, lock) {
     if (within === null)
@@ -126,16 +151,15 @@ function warnAboutReentrant() {
     warnedAboutReentrant = true;
     process.emitWarning("reentrant without within can share the hold of an unrelated request: set within to the enclosing hold, or to null", "DistLockWarning");
 }
-async function requestHold(lock, options, outer, signal) {
+async function requestHold(lock, options, outer, canceled) {
     const body = JSON.stringify({ ...options, within: outer?.id }, keepMistakes);
     const wait = options.waitSeconds ?? Infinity;
     const patience = (wait > 0 ? wait : 0) + AGENT_TIMEOUT;
     const stream = new Request("POST", "/v1/locks/" + encodeURIComponent(lock).replaceAll(".", "%2E"), patience, body);
-    const { status, line } = await stream.response({ signal });
+    const { status, line } = await stream.response({ canceled });
     if (status === 200)
-        return new Holder(lock, stream, line, outer);
+        return new Holder(lock, stream, line);
     stream.close();
-    signal?.throwIfAborted();
     if (status === 204)
         throw new AlreadyDone(`the work "${options.once}" has already succeeded`, lock);
     if (status <= 0)
@@ -150,18 +174,21 @@ class Holder {
     stop = new AbortController();
     ended = false;
     endedNormally = false;
+    enclosing = [];
     loss = "";
     silentAt = 0;
     confirming;
-    constructor(lock, stream, first, outer) {
+    constructor(lock, stream, first) {
         this.lock = lock;
         this.stream = stream;
-        this.outer = outer;
         this.id = first.id;
         this.token = BigInt(first.token);
         this.slot = first.slot;
         this.deadline = first.sentAfter;
         this.extend(first, true);
+    }
+    hasFailed() {
+        return this.ended ? !this.endedNormally : Boolean(this.loss);
     }
     async check() {
         await this.readLines();
@@ -180,7 +207,7 @@ class Holder {
     }
     async watch() {
         for (;;) {
-            await (0, promises_1.setTimeout)(POLL * 1000);
+            await sleep(POLL * 1000);
             await this.check();
         }
     }
@@ -206,7 +233,7 @@ class Holder {
         if (status === 200)
             return this.extend(line, true);
         if (status === DISCONNECTED) {
-            await (0, promises_1.setTimeout)(POLL * 1000);
+            await sleep(POLL * 1000);
             if (await this.agentIsWorking())
                 return;
         }
@@ -218,7 +245,6 @@ class Holder {
     }
     async release(succeeded, record) {
         this.ended = true;
-        this.endedNormally = !this.loss;
         this.stop.abort(new Lost(RELEASED, this.lock));
         try {
             if (this.loss && !succeeded)
@@ -226,6 +252,8 @@ class Holder {
             const request = new Request("DELETE", `/v1/holds/${this.id}${record ? "?done=true" : ""}`, AGENT_TIMEOUT);
             const { status, line } = await request.response();
             request.close();
+            if (status === 410)
+                this.endedNormally = false;
             if (succeeded && status === 410)
                 throw new Lost(`the lock was lost: ${line.error}`, this.lock);
             if (record && status !== 204)
@@ -308,12 +336,12 @@ class Request {
     }
     async poll() {
         const before = new Time();
-        await (0, promises_1.setImmediate)();
-        await (0, promises_1.setImmediate)();
+        await nextTurn();
+        await nextTurn();
         if (!this.buffer)
             this.emptyAt = before;
     }
-    async response({ signal, keepWaiting } = {}) {
+    async response({ canceled, keepWaiting } = {}) {
         const withoutBody = (status, error = "") => ({ status, line: new Line({ error }) });
         for (;;) {
             const mayWait = this.patience > 0 || (await keepWaiting?.());
@@ -325,12 +353,12 @@ class Request {
                 return withoutBody(204);
             if (this.failure)
                 return withoutBody(DISCONNECTED, this.failure);
-            if (!mayWait || signal?.aborted)
+            if (!mayWait || canceled?.())
                 return withoutBody(GAVE_UP, "the agent has not responded in time");
             this.patience -= POLL;
             await new Promise((resolve) => {
                 this.wake = () => resolve(undefined);
-                setTimeout(this.wake, POLL * 1000).unref();
+                void sleep(POLL * 1000, undefined, { ref: false }).then(resolve);
             });
         }
     }

@@ -36,7 +36,10 @@ export class Invalid extends LockError {
 /** The work named by `once` has already succeeded. The callback has not run. */
 export class AlreadyDone extends LockError {
 }
-/** The hold has ended early, so another holder might have overlapped the callback. */
+/**
+ * The hold has ended early, so another holder might have overlapped the callback. A nested request also fails with it,
+ * without running its callback, if an enclosing callback does not succeed.
+ */
 export class Lost extends LockError {
 }
 /** The callback has succeeded, but its `once` record is not known to be stored, so the work can run again. */

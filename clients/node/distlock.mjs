@@ -5,8 +5,12 @@
 // The agent keeps the lock for as long as one connection stays open, so only the end of the callback closes it.
 import { AsyncLocalStorage } from "node:async_hooks";
 import net from "node:net";
-import { setImmediate, setTimeout as sleep } from "node:timers/promises";
+import { setImmediate, setTimeout } from "node:timers/promises";
 import { inspect } from "node:util";
+
+// A test's mock timers replace the module's exports, which the CommonJS form would otherwise read at each call.
+const sleep = setTimeout;
+const nextTurn = setImmediate;
 
 // All durations are in seconds.
 const POLL = 0.1; // how often a connection is read
@@ -15,7 +19,8 @@ const MAX_SILENCE = 5; // a working agent sends a line at least every three seco
 const MIN_PATIENCE = 0.3; // for a confirmation; the next holder starts at least 0.6 seconds after the deadline
 
 const RELEASED = "the lock was released when its callback ended";
-const SEEMS_NESTED = "an enclosing callback seems to hold the lock, so waiting could deadlock: if this request is unrelated to it, pass within: null";
+const IF_UNRELATED = "if this request is unrelated to it, pass within: null";
+const SEEMS_NESTED = `an enclosing callback seems to hold the lock, so waiting could deadlock: ${IF_UNRELATED}`;
 
 /** The base of all errors. */
 export class LockError extends Error {
@@ -35,7 +40,10 @@ export class Unavailable extends LockError {}
 export class Invalid extends LockError {}
 /** The work named by `once` has already succeeded. The callback has not run. */
 export class AlreadyDone extends LockError {}
-/** The hold has ended early, so another holder might have overlapped the callback. */
+/**
+ * The hold has ended early, so another holder might have overlapped the callback. A nested request also fails with it,
+ * without running its callback, if an enclosing callback does not succeed.
+ */
 export class Lost extends LockError {}
 /** The callback has succeeded, but its `once` record is not known to be stored, so the work can run again. */
 export class NotRecorded extends LockError {}
@@ -108,53 +116,85 @@ export async function hold(lock, options, work) {
 
 /** @type {<T>(lock: string, options: Options, work: (hold: Hold) => T | PromiseLike<T>) => Promise<T>} */
 async function runHolding(lock, { signal, ...options }, work) {
-  const holder = await acquire(lock, options, signal);
+  signal?.throwIfAborted();
+  const enclosing = enclosingHolders(lock, options.within);
+  const holder = await acquire(lock, options, enclosing, signal);
   const cancel = () => holder.stop.abort(signal?.reason);
   signal?.addEventListener("abort", cancel);
   let succeeded = false;
+  let canceled = false;
   try {
+    for (const outer of enclosing) await outer.readLines(); // a loss might have arrived together with the grant
     await holder.check().catch((error) => { // the process might have been paused since the grant
       throw new Unavailable(error.message, lock);
     });
     signal?.throwIfAborted();
+    checkEnclosing(lock, enclosing);
+    holder.enclosing = enclosing.filter((outer) => !outer.ended);
     holder.watch().catch(() => {}); // the signal reports the loss
     const held = { token: holder.token, slot: holder.slot, signal: holder.stop.signal, check: () => holder.check() };
     holders.set(held, holder);
     const result = await innermost.run(holder, work, held);
-    const canceled = signal?.aborted;
+    canceled = Boolean(signal?.aborted);
     await holder.check();
     if (options.once && canceled) throw new NotRecorded("the callback returned after its signal was aborted", lock);
     succeeded = true;
     return result;
   } finally {
     signal?.removeEventListener("abort", cancel);
+    holder.endedNormally = succeeded && !canceled;
     await holder.release(succeeded, succeeded && Boolean(options.once));
   }
 }
 
-/** @type {(lock: string, options: Options, signal?: AbortSignal) => Promise<Holder>} */
-async function acquire(lock, { within, ...options }, signal) {
-  signal?.throwIfAborted();
+/**
+ * Repeats a request that the agent has ended only because of an enclosing hold.
+ * @type {(lock: string, options: Options, enclosing: Holder[], signal?: AbortSignal) => Promise<Holder>}
+ */
+async function acquire(lock, { within, ...options }, enclosing, signal) {
   if (typeof lock !== "string") throw new Invalid(`lock: ${lock}: must be a string`);
   const guessed = within === undefined;
   if (guessed && options.reentrant) warnAboutReentrant();
-  let outer = guessed ? innermost.getStore() : holderOf(within, lock);
+  const canceled = () => signal?.aborted || enclosing.some((outer) => outer.hasFailed());
+  let declared = enclosing; // to the agent, which rejects a request that they block
   const wait = options.waitSeconds ?? Infinity;
   const deadline = performance.now() + wait * 1000;
   for (;;) {
-    while (outer?.ended) outer = outer.outer; // a task can outlive the callback that started it
+    const outer = declared.find((holder) => !holder.ended);
     try {
-      return await requestHold(lock, options, outer, signal);
+      return await requestHold(lock, options, outer, canceled);
     } catch (error) {
+      signal?.throwIfAborted();
+      checkEnclosing(lock, enclosing);
       const left = (deadline - performance.now()) / 1000;
-      const outlived = error instanceof Lost && outer?.endedNormally; // the agent ends a request with its enclosing hold
+      const outlived = error instanceof Lost && outer?.ended;
       const blockedByGuess = error instanceof Busy && guessed && outer && (left > 0 || wait === 0);
       if (!outlived && !blockedByGuess) throw error;
       if (blockedByGuess && wait === Infinity) throw new Busy(SEEMS_NESTED, lock);
-      if (blockedByGuess) outer = undefined;
+      if (blockedByGuess) declared = [];
       if (wait > 0) options.waitSeconds = Math.max(Math.ceil(left), 1);
     }
   }
+}
+
+/**
+ * Returns the holders whose callbacks are running around a new request, innermost first.
+ * @param {string} lock @param {Hold | null} [within]
+ */
+function enclosingHolders(lock, within) {
+  const outer = within === undefined ? innermost.getStore() : holderOf(within, lock);
+  if (!outer) return [];
+  if (within) checkEnclosing(lock, [outer]);
+  return [outer, ...outer.enclosing].filter((holder) => !holder.ended);
+}
+
+/**
+ * A nested request outlives only a callback that has succeeded.
+ * @param {string} lock @param {Holder[]} enclosing
+ */
+function checkEnclosing(lock, enclosing) {
+  const failed = enclosing.find((outer) => outer.hasFailed());
+  if (failed) throw new Lost(`the enclosing callback of ${failed.lock} has failed, was canceled or has lost its lock: ${IF_UNRELATED}`, lock);
 }
 
 /** @param {Hold | null} within @param {string} lock */
@@ -171,16 +211,15 @@ function warnAboutReentrant() {
   process.emitWarning("reentrant without within can share the hold of an unrelated request: set within to the enclosing hold, or to null", "DistLockWarning");
 }
 
-/** @type {(lock: string, options: Options, outer?: Holder, signal?: AbortSignal) => Promise<Holder>} */
-async function requestHold(lock, options, outer, signal) {
+/** @type {(lock: string, options: Options, outer: Holder | undefined, canceled: () => boolean) => Promise<Holder>} */
+async function requestHold(lock, options, outer, canceled) {
   const body = JSON.stringify({ ...options, within: outer?.id }, keepMistakes);
   const wait = options.waitSeconds ?? Infinity;
   const patience = (wait > 0 ? wait : 0) + AGENT_TIMEOUT;
   const stream = new Request("POST", "/v1/locks/" + encodeURIComponent(lock).replaceAll(".", "%2E"), patience, body);
-  const { status, line } = await stream.response({ signal });
-  if (status === 200) return new Holder(lock, stream, line, outer);
+  const { status, line } = await stream.response({ canceled });
+  if (status === 200) return new Holder(lock, stream, line);
   stream.close();
-  signal?.throwIfAborted();
   if (status === 204) throw new AlreadyDone(`the work "${options.once}" has already succeeded`, lock);
   if (status <= 0) throw new Unavailable(`no response from the agent: ${line.error}`, lock);
   const kinds = { 408: Unavailable, 409: Busy, 410: Lost, 502: Unavailable, 503: Unavailable };
@@ -199,22 +238,27 @@ function keepMistakes(_name, value) {
 class Holder {
   stop = new AbortController();
   ended = false;
-  endedNormally = false; // without a loss
+  endedNormally = false; // without an error, a cancellation or a loss
+  /** @type {Holder[]} */
+  enclosing = [];
   loss = "";
   silentAt = 0; // as performance.now()
   /** @type {Promise<void> | undefined} */
   confirming;
 
-  /** @param {string} lock @param {Request} stream @param {Line} first @param {Holder} [outer] */
-  constructor(lock, stream, first, outer) {
+  /** @param {string} lock @param {Request} stream @param {Line} first */
+  constructor(lock, stream, first) {
     this.lock = lock;
     this.stream = stream;
-    this.outer = outer;
     this.id = first.id;
     this.token = BigInt(first.token);
     this.slot = first.slot;
     this.deadline = first.sentAfter;
     this.extend(first, true);
+  }
+
+  hasFailed() {
+    return this.ended ? !this.endedNormally : Boolean(this.loss);
   }
 
   async check() {
@@ -276,13 +320,13 @@ class Holder {
   /** @param {boolean} succeeded @param {boolean} record */
   async release(succeeded, record) {
     this.ended = true;
-    this.endedNormally = !this.loss;
     this.stop.abort(new Lost(RELEASED, this.lock)); // tasks can still be running, as after a failure in Promise.all
     try {
       if (this.loss && !succeeded) return; // the agent might not respond, and closing the stream is enough
       const request = new Request("DELETE", `/v1/holds/${this.id}${record ? "?done=true" : ""}`, AGENT_TIMEOUT);
       const { status, line } = await request.response();
       request.close();
+      if (status === 410) this.endedNormally = false;
       if (succeeded && status === 410) throw new Lost(`the lock was lost: ${line.error}`, this.lock);
       if (record && status !== 204) throw new NotRecorded(`the work might not be recorded: ${line.error}`, this.lock);
     } finally {
@@ -380,16 +424,16 @@ class Request {
   /** Lets the event loop deliver everything that has arrived. It reads its sockets between two immediates. */
   async poll() {
     const before = new Time();
-    await setImmediate();
-    await setImmediate();
+    await nextTurn();
+    await nextTurn();
     if (!this.buffer) this.emptyAt = before;
   }
 
   /**
    * Waits for the status and the first line of the body. `keepWaiting` can extend the patience.
-   * @param {{ signal?: AbortSignal, keepWaiting?: () => Promise<boolean> }} options
+   * @param {{ canceled?: () => boolean, keepWaiting?: () => Promise<boolean> }} options
    */
-  async response({ signal, keepWaiting } = {}) {
+  async response({ canceled, keepWaiting } = {}) {
     const withoutBody = (/** @type {number} */ status, error = "") => ({ status, line: new Line({ error }) });
     for (;;) {
       const mayWait = this.patience > 0 || (await keepWaiting?.());
@@ -398,11 +442,11 @@ class Request {
       if (line) return { status: this.status, line };
       if (this.status === 204) return withoutBody(204);
       if (this.failure) return withoutBody(DISCONNECTED, this.failure);
-      if (!mayWait || signal?.aborted) return withoutBody(GAVE_UP, "the agent has not responded in time");
+      if (!mayWait || canceled?.()) return withoutBody(GAVE_UP, "the agent has not responded in time");
       this.patience -= POLL;
       await new Promise((resolve) => {
         this.wake = () => resolve(undefined);
-        setTimeout(this.wake, POLL * 1000).unref();
+        void sleep(POLL * 1000, undefined, { ref: false }).then(resolve);
       });
     }
   }

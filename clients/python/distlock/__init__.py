@@ -67,7 +67,10 @@ class AlreadyDone(Error):
 
 
 class Lost(Error):
-    """The hold has ended early, so another holder might have overlapped the block."""
+    """The hold has ended early, so another holder might have overlapped the block.
+
+    A nested request also raises it, without running its block, if an enclosing block does not succeed.
+    """
 
 
 class NotRecorded(Error):
@@ -105,23 +108,26 @@ class Block(contextlib.AbstractContextManager["Hold"], contextlib.AbstractAsyncC
         self._fields = _fields_of(options)
         self._entered = threading.Lock()
         self._left = threading.Event()  # the task no longer waits for the lock or uses it
+        self._failed = False  # the block has ended with an error or a cancellation
+        self._blocks_loop = False
         self._held: Hold
 
     def __enter__(self) -> Hold:
         if _running_loop():
+            self._blocks_loop = True
             warnings.warn("distlock.hold blocks the event loop: use async with", RuntimeWarning, stacklevel=2)
         self._begin()
         try:
             self._held = self._obtain_without_waiting() if self._competes_with_own_loop() else self._obtain()
-            _innermost.set(self)
-            return self._held
+            return self._enclose()
         except BaseException:
             self._leave()
             raise
 
     def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        self._failed = error_type is not None
         self._leave()
-        self._finish(failed=error_type is not None)
+        self._finish()
 
     async def __aenter__(self) -> Hold:
         self._begin()
@@ -130,20 +136,20 @@ class Block(contextlib.AbstractContextManager["Hold"], contextlib.AbstractAsyncC
             self._held = await asyncio.wrap_future(obtaining)
             with _loss_as_unavailable():
                 await self._held.acheck()  # the loop might have been busy since the grant
-            _innermost.set(self)
-            return self._held
+            self._check_enclosing()
+            return self._enclose()
         except BaseException:
             self._leave()
             obtaining.add_done_callback(_release_unused)
             raise
 
     async def __aexit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        self._failed = error_type is not None
         self._leave()
-        failed = error_type is not None
         try:
-            finishing = _in_thread(lambda: self._finish(failed))  # a cancellation does not stop it
+            finishing = _in_thread(self._finish)  # a cancellation does not stop it
         except RuntimeError:  # no thread can start, and blocking the loop is better than keeping the lock
-            return self._finish(failed)
+            return self._finish()
         if error_type is not GeneratorExit:  # a coroutine that is being closed cannot wait
             await asyncio.wrap_future(finishing)
 
@@ -151,10 +157,18 @@ class Block(contextlib.AbstractContextManager["Hold"], contextlib.AbstractAsyncC
         if not self._entered.acquire(blocking=False):
             raise Invalid("the result of hold() was already used: call hold() in each with statement", self._lock)
         self._pid = os.getpid()
-        self._outer: Block | None = next(_active(_innermost.get()), None)
+        self._enclosing = _active(_blocks.get())
         self._loop = _running_loop()
+        self._thread = threading.get_ident()
+        self._task = id(asyncio.current_task()) if self._loop else None  # a reference would keep the task alive
         if self._loop:
             _on_loops.add(self)
+
+    def _enclose(self) -> Hold:
+        """Makes this context's later requests nested ones."""
+        _blocks.set((self, *self._enclosing))
+        self._enclosing = ()  # or a task that starts its own successor would keep all earlier blocks in memory
+        return self._held
 
     def _leave(self) -> None:
         self._left.set()
@@ -166,7 +180,7 @@ class Block(contextlib.AbstractContextManager["Hold"], contextlib.AbstractAsyncC
 
     def _competes_with_own_loop(self) -> bool:
         """Reports whether another task of this loop holds or awaits one of the locks. The agent checks outer blocks."""
-        others = _on_loops.copy() - {self, *_active(self._outer)}
+        others = _on_loops.copy() - {self, *self._enclosing}
         return any(other._loop is self._loop and other._names() & self._names() for other in others)
 
     def _obtain_without_waiting(self) -> Hold:
@@ -181,6 +195,7 @@ class Block(contextlib.AbstractContextManager["Hold"], contextlib.AbstractAsyncC
     def _obtain(self) -> Hold:
         held = self._acquire()
         try:
+            self._check_enclosing()
             with _loss_as_unavailable():
                 held.check()  # the process might have been paused since the grant
             threading.Thread(target=held._watch, name="distlock", daemon=True).start()
@@ -190,27 +205,57 @@ class Block(contextlib.AbstractContextManager["Hold"], contextlib.AbstractAsyncC
             raise
 
     def _acquire(self) -> Hold:
-        """Repeats a request that has outlived its enclosing block, because the agent ends it with that block's hold."""
+        """Repeats a request that the agent has ended only because of an enclosing hold."""
         fields = dict(self._fields)
         wait = fields.get("waitSeconds")
         began = time.monotonic()
+        within = self._enclosing
         while True:
-            outer = next(_active(self._outer), None)
+            within = _active(within)
+            nesting = {"within": within[0]._held._id} if within else {}
             try:
-                return _request_hold(
-                    self._lock, (fields | {"within": outer._held._id}) if outer else fields, self._left
-                )
+                return _request_hold(self._lock, fields | nesting, self._check_wanted)
             except Lost:
-                outlived = outer and outer._left.is_set() and not outer._held._loss
+                self._check_enclosing()
+                outlived = within and within[0]._left.is_set()
                 if not outlived:
                     raise
+            except Busy:
+                timed_out = wait and time.monotonic() >= began + wait
+                if timed_out or not self._held_by_other_tasks(within):
+                    raise
+                if wait is None or self._blocks_loop:
+                    problem = "an enclosing block of another task or thread holds the lock, so waiting could deadlock"
+                    remedy = "use async with, and set wait" if self._blocks_loop else "set wait"
+                    raise Busy(f"{problem}: if that block can end without this request, {remedy}", self._lock) from None
+                within = ()
             if wait:
                 fields["waitSeconds"] = max(math.ceil(began + wait - time.monotonic()), 1)
 
-    def _finish(self, failed: bool) -> None:
+    def _held_by_other_tasks(self, blocks: tuple[Block, ...]) -> bool:
+        """Reports whether some of the blocks hold a requested lock, and all of those can end during the wait."""
+        holders = [block for block in blocks if block._names() & self._names()]
+        own = [block for block in holders if block._thread == self._thread and block._task in (None, self._task)]
+        return bool(holders) and not own
+
+    def _check_wanted(self) -> None:
+        if self._left.is_set():
+            raise InterruptedError("the request was canceled")
+        self._check_enclosing()
+
+    def _check_enclosing(self) -> None:
+        """A nested request outlives only a block that has succeeded."""
+        for block in self._enclosing:
+            with contextlib.suppress(Lost):
+                block._held._check(may_wait=False)  # reads a loss that has just arrived
+            if block._failed or block._held._loss:
+                problem = f"the enclosing block of {block._lock} has failed, was canceled or has lost its lock"
+                raise Lost(problem, self._lock)
+
+    def _finish(self) -> None:
         succeeded = False
         try:
-            if not failed:
+            if not self._failed:
                 self._held.check()
                 succeeded = True
         finally:
@@ -323,23 +368,22 @@ class Hold:
         finally:
             self._stream.close()
         if succeeded and status == 410:
-            raise Lost(f"the lock was lost: {line['error']}", self._lock)
+            self._loss = line["error"]
+            raise Lost(f"the lock was lost: {self._loss}", self._lock)
         if record and status != 204:
             raise NotRecorded(f"the work might not be recorded: {line['error']}", self._lock)
 
 
-# It is never reset, because a generator can leave its block in another context. Readers use _active.
-_innermost: contextvars.ContextVar[Block | None] = contextvars.ContextVar("distlock", default=None)
+# The blocks around this context, innermost first. It is never reset, because a generator can leave its block in another
+# context. Readers use _active.
+_blocks: contextvars.ContextVar[tuple[Block, ...]] = contextvars.ContextVar("distlock", default=())
 # The blocks that hold or await a lock on an event loop.
 _on_loops: set[Block] = set()
 
 
-def _active(block: Block | None) -> Iterator[Block]:
-    """Yields a block and those around it, except for the ones that have ended or belong to a parent process."""
-    while block:
-        if not block._left.is_set() and block._pid == os.getpid():
-            yield block
-        block = block._outer
+def _active(blocks: tuple[Block, ...]) -> tuple[Block, ...]:
+    """Omits the blocks that have ended or belong to a parent process."""
+    return tuple(block for block in blocks if not block._left.is_set() and block._pid == os.getpid())
 
 
 def _running_loop() -> asyncio.AbstractEventLoop | None:
@@ -391,13 +435,13 @@ def _fields_of(options: Options) -> dict[str, Any]:
     return fields
 
 
-def _request_hold(lock: str, fields: dict[str, Any], canceled: threading.Event) -> Hold:
+def _request_hold(lock: str, fields: dict[str, Any], check_wanted: Callable[[], None]) -> Hold:
     wait = fields.get("waitSeconds")
     patience = max(wait, 0) + _AGENT_TIMEOUT if isinstance(wait, int) else math.inf
     path = "/v1/locks/" + urllib.parse.quote(lock, safe="").replace(".", "%2E")
     with contextlib.ExitStack() as unless_held:
         try:
-            stream = _Request("POST", path, patience, json.dumps(fields), canceled)
+            stream = _Request("POST", path, patience, json.dumps(fields), check_wanted)
             unless_held.callback(stream.close)
             status, line = stream.response()
         except (OSError, ValueError) as error:
@@ -450,7 +494,7 @@ class _Request:
     """An HTTP/1.0 request. An HTTP library would hide when a line arrived, and might use a proxy or a timeout."""
 
     def __init__(
-        self, method: str, path: str, patience: float, body: str = "", canceled: threading.Event | None = None
+        self, method: str, path: str, patience: float, body: str = "", check_wanted: Callable[[], None] = lambda: None
     ) -> None:
         address = os.environ.get("DISTLOCK_AGENT") or "127.0.0.1:7717"
         host, _, port = address.partition(":")
@@ -463,7 +507,7 @@ class _Request:
         self.empty_at = _Time.now()  # every unread line was sent after this time
         self._patience = patience  # counts down only while waiting, so a pause does not use it up
         self._buffer = b""
-        self._canceled = canceled or threading.Event()
+        self._check_wanted = check_wanted  # raises an error to end the wait
         with _forking:
             self._socket = socket.socket()
             _sockets.add(self._socket)
@@ -501,8 +545,7 @@ class _Request:
 
     def _await_line(self, keep_waiting: Callable[[], bool]) -> bytes:
         while (line := self.read_line()) is None:
-            if self._canceled.is_set():
-                raise InterruptedError("the request was canceled")
+            self._check_wanted()
             if self._patience <= 0 and not keep_waiting():
                 raise TimeoutError("the agent has not responded in time")
             self._patience -= _POLL

@@ -19,11 +19,14 @@ import (
 //	hold LOCK [OPTION=VALUE...]  acquires the lock, logs and prints "held TOKEN SLOT", and runs the following commands in
 //	                             its block; then prints "ok", "failed", "canceled", or the client's error and its message
 //	background LOCK [OPTION...]  starts a concurrent request, which logs its entry and a write; then prints as hold does
+//	nest LOCK [OPTION...]        starts a concurrent request, which logs its entry and keeps the lock until join
+//	nest-later LOCK [OPTION...]  starts a concurrent task, which makes that request only at join
+//	join                         lets that request finish, and prints as hold does
 //	end, fail                    ends the block normally, or with an error of its own
 //	write                        checks the hold, and logs and prints "written", or prints "Lost"
 //	await-loss                   prints "notified" once the client has reported a loss on its own
 //	block SECONDS                keeps the whole runtime busy, if the language allows that
-//	cancel                       cancels the block without an exception (Node and Java)
+//	cancel                       cancels the block, which ends it only in Python
 //	cancel-on FILE               cancels the request that is waiting once the file exists
 //	advance-clock                advances only the wall clock by a day, as a suspend does (Python and Node)
 type process struct {

@@ -8,6 +8,7 @@ import (
 const (
 	pythonPrelude = `
 import asyncio, contextlib, contextvars, gc, os, threading, time, uuid, warnings, distlock
+warnings.filterwarnings("ignore", ".*use of fork", DeprecationWarning)  # from Python 3.12, because a hold has a thread
 def outcome(lock, **options):
     try:
         with distlock.hold(lock, **options):
@@ -145,6 +146,28 @@ async def main():
 with warnings.catch_warnings(record=True) as caught:
     asyncio.run(main())
 print(any("use async with" in str(warning.message) for warning in caught))`},
+		{name: "FollowUpTask", program: "python3", want: "Busy False\nBusy False\nBusy False\nBusy True\nBusy\nran", script: `
+async def request(**options):
+    try:
+        async with distlock.hold("ledger", **options):
+            print("ran")
+    except distlock.Busy as error:
+        print("Busy", "reentrant" in str(error))
+async def blocking():
+    warnings.simplefilter("ignore", RuntimeWarning)
+    print(outcome("ledger", wait=3600))
+async def under_own_lock():
+    async with distlock.hold("other"):
+        await request(wait=60)
+async def main():
+    async with distlock.hold("ledger"):
+        follow_up = asyncio.create_task(under_own_lock())
+        for options in [{}, {"wait": 0}, {"wait": 1}]:
+            await asyncio.create_task(request(**options))
+        await request(wait=3600)  # in the block's own task
+        await asyncio.create_task(blocking())
+    await follow_up
+asyncio.run(main())`},
 		{name: "ForkedWorkerOfLivingParent", program: "python3", want: "Busy\nheld", script: `
 with distlock.hold("ledger") as hold:
     if os.fork() == 0:
@@ -166,6 +189,8 @@ print(outcome("ledger", wait=20))`},
 		{name: "LossInTransaction", program: "java", want: "rolled back after Lost"},
 		{name: "UnfinishedFuture", program: "java", want: "DistLock ledger is released although the future that its callback returned has not completed: use callAsync"},
 		{name: "CanceledResult", program: "java", want: "Busy\nAlreadyDone"},
+		{name: "FollowUpCall", program: "java", want: "Busy false\nBusy false\nBusy false\nBusy on its own thread"},
+		{name: "FollowUpOfCanceledResult", program: "java", want: "Lost"},
 		{name: "Durations", program: "java", want: "ran\nInvalid\nInvalid"},
 		{name: "InheritedContext", program: "node", want: "Busy false\nBusy false\nBusy false\nwaited,waited,waited", script: `
 let inside = true;
@@ -188,6 +213,22 @@ const ended = await distlock.hold("ledger", {}, (within) => outside(async () => 
   return within;
 }));
 console.log(await outcome({ within: ended }));`},
+		{name: "WithinFailedCallback", program: "node", want: "Lost\nran", script: `
+const outcome = (within) => distlock.hold("ledger", { within, waitSeconds: 60 }, () => "ran").catch((error) => error.name);
+let failed, unrelated;
+await distlock.hold("ledger", (hold) => {
+  failed = hold;
+  unrelated = outcome(null);
+  throw new Error("failed");
+}).catch(() => {});
+console.log(await outcome(failed));
+console.log(await unrelated);`},
+		{name: "MockTimers", program: "node", want: "ran\nran", script: `
+import { mock } from "node:test";
+import commonJS from "../../../clients/node/distlock.cjs";
+process.removeAllListeners("warning"); // mock timers are experimental in Node 20
+mock.timers.enable();
+for (const { hold } of [distlock, commonJS]) console.log(await hold("ledger", () => "ran"));`},
 		{name: "ReentrantWithoutWithin", program: "node", want: "DistLockWarning\ntrue", script: `
 process.removeAllListeners("warning").on("warning", (warning) => console.log(warning.name));
 const request = (work) => distlock.hold("ledger", { reentrant: true }, work);

@@ -57,25 +57,6 @@ func TestPackages_InstallAndUse(t *testing.T) {
 	}
 }
 
-// The manual's test passes without a cluster.
-func TestTestAgent_DocumentedTest(t *testing.T) {
-	t.Parallel()
-	requireProgram(t, "python3")
-	root, project := env.Root(t), t.TempDir()
-	page, err := os.ReadFile(filepath.Join(root, "docs", "tasks", "agent.md"))
-	fixture.Must(t, err)
-	example := regexp.MustCompile("(?s)<!-- test-agent: .*?```python\n(.*?)```").FindSubmatch(page)
-	if example == nil {
-		t.Fatal("the page has no example")
-	}
-	fixture.Must(t, os.WriteFile(filepath.Join(project, "test_ledger.py"), example[1], 0o600))
-	fixture.Must(t, os.Symlink(plugin, filepath.Join(project, "kubectl-distlock")))
-	environment := []string{"KUBECONFIG=" + os.DevNull, "PATH=" + project + ":" + os.Getenv("PATH"), "PYTHONPATH=" + filepath.Join(root, "clients", "python")}
-	if out := run(t, project, environment, "python3", "-B", "-m", "unittest"); !strings.Contains(out, "Ran 1 test") {
-		t.Errorf("printed %q", out)
-	}
-}
-
 // installNodeClient returns a project that has the Node package.
 func installNodeClient(t *testing.T) string {
 	t.Helper()

@@ -289,6 +289,21 @@ var scenarios = []scenario{
 		p.do("end", "ok")
 		p.do("hold ledger", "held")
 	}},
+	{name: "Nested_OuterBlockEnds", also: []string{asyncio}, spec: endless, play: playNestingTable},
+	{name: "Nested_OutermostBlockFails", also: []string{asyncio}, spec: endless, play: func(s *scene) {
+		s.CreateLock("other", fixture.Spec(endless))
+		s.CreateLock("third", fixture.Spec(endless))
+		s.holder()
+		p := s.client()
+		p.do("hold other", "held")
+		p.do("hold third", "held")
+		p.send("nest ledger")
+		s.awaitWaiters(1)
+		p.do("end", "ok")
+		p.do("fail", "failed")
+		p.do("join", "Lost")
+		s.awaitWaiters(0)
+	}},
 	{name: "ConcurrentRequests", also: []string{asyncio}, spec: endless, holds: 40, play: func(s *scene) {
 		s.startTestAgent()
 		p := s.client()
@@ -328,11 +343,10 @@ var scenarios = []scenario{
 		lease := "leaseSeconds=" + strconv.Itoa(endlessLease)
 		s.client().do("hold other "+lease, "held")
 		var requested atomic.Bool
-		ended := make(chan struct{})
 		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
-			if r.URL.Path == "/v1/locks/other" { // the response arrives only after the block has ended
+			if r.URL.Path == "/v1/locks/other" { // the response never arrives, so the client has to end the request
 				requested.Store(true)
-				w = delayedWriter{w, r.Context(), ended}
+				w = delayedWriter{w, r.Context(), nil}
 			}
 			agent.ServeHTTP(w, r)
 		})
@@ -340,10 +354,8 @@ var scenarios = []scenario{
 		p.send("background other")
 		fixture.Until(s.T, "the request is sent", requested.Load)
 		s.expire("ledger", "")
-		p.do("await-loss", "notified")
+		p.expect("Lost the enclosing")
 		p.do("end", "Lost the lock was lost")
-		close(ended)
-		p.expect("Lost")
 	}},
 	{name: "TestAgent", also: asynchronous, spec: endless, play: func(s *scene) {
 		expectStatus := func(want int, lock, body string) {
@@ -355,7 +367,10 @@ var scenarios = []scenario{
 		expectStatus(http.StatusNotFound, "ledger", "") // the real agent has no such route
 		s.startTestAgent()
 		p := s.client()
-		p.do("hold missing", "Invalid")
+		message := p.do("hold missing key=a", "Invalid")
+		if !strings.HasSuffix(message, "test-agent include missing") {
+			s.Errorf("%q does not advise the test agent's arguments", message)
+		}
 		for range 10 { // the very next check fails
 			p.do("hold ledger key=user:42 once=work", "held")
 			expectStatus(http.StatusConflict, "ledger", "")
@@ -363,7 +378,10 @@ var scenarios = []scenario{
 			p.do("write", "Lost")
 			p.do("end", "Lost")
 		}
-		expectStatus(http.StatusBadRequest, "ledger", `{"key": 42}`)
+		expectStatus(http.StatusBadRequest, "ledger", `{"key": 4.2}`)
+		p.do("hold ledger key=-98765432109876543210", "held")
+		expectStatus(http.StatusNoContent, "ledger", `{"key": -98765432109876543210}`)
+		p.do("end", "Lost")
 		p.do("hold ledger key=user:42 once=work", "held")
 		p.do("end", "ok")
 		p.do("hold ledger key=user:42 once=work", "AlreadyDone")

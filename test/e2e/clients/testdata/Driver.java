@@ -11,11 +11,13 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
 
 /** Runs the commands on standard input with the Java client. driver_test.go describes them. With the argument async, it uses callAsync. */
 public class Driver {
   static final BufferedReader input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
   static boolean async;
+  static Runnable join;
   static volatile CompletableFuture<Void> pending = new CompletableFuture<>(); // the latest hold command, if async
 
   static void log(String event, DistLock.Hold hold) throws IOException {
@@ -99,6 +101,19 @@ public class Driver {
     }).handle(Driver::report);
   }
 
+  static void nest(String[] words) {
+    var joined = new CompletableFuture<Void>();
+    Supplier<CompletableFuture<Void>> request = () -> DistLock.callAsync(words[1], parse(words), hold -> {
+      log("enter", hold);
+      return joined;
+    });
+    var result = words[0].equals("nest-later") ? joined.thenCompose(nothing -> request.get()) : request.get();
+    join = () -> {
+      joined.complete(null);
+      result.handle(Driver::report).join();
+    };
+  }
+
   static void use(DistLock.Hold hold, String[] words) throws IOException, InterruptedException {
     switch (words[0]) {
       case "write" -> {
@@ -136,6 +151,8 @@ public class Driver {
       switch (words[0]) {
         case "hold" -> acquire(words);
         case "background" -> writeOnce(words);
+        case "nest", "nest-later" -> nest(words);
+        case "join" -> join.run();
         case "cancel-on" -> cancelOn(Path.of(words[1]), Thread.currentThread());
         default -> use(hold, words);
       }

@@ -60,6 +60,33 @@ public class Habits {
     System.out.println(request(defaults.once("work")));
   }
 
+  static void followUp() throws Exception {
+    DistLock.run("ledger", defaults, hold -> {
+      for (var options : List.of(defaults, defaults.waitSeconds(0), defaults.waitSeconds(1))) {
+        Throwable error = DistLock.callAsync("ledger", options, CompletableFuture::completedFuture).handle((value, e) -> e).join();
+        System.out.println(error.getClass().getSimpleName() + " " + error.getMessage().contains("reentrant"));
+      }
+      try {
+        DistLock.run("ledger", defaults.waitSeconds(3600), inner -> {});
+      } catch (DistLock.Busy e) {
+        System.out.println("Busy on its own thread");
+      }
+    });
+  }
+
+  static void followUpOfCanceledResult() {
+    var started = new CompletableFuture<CompletableFuture<String>>();
+    var work = new CompletableFuture<String>();
+    var result = DistLock.callAsync("ledger", defaults, hold -> {
+      started.complete(DistLock.callAsync("ledger", defaults.waitSeconds(60), inner -> work));
+      return work;
+    });
+    var followUp = started.join();
+    result.cancel(true);
+    work.complete("ran");
+    System.out.println(outcome(followUp));
+  }
+
   static void durations() {
     System.out.println(request(defaults.lease(Duration.ofMillis(2001)).ahead(Duration.ofMinutes(1)).waitAtMost(Duration.ofDays(1))));
     System.out.println(request(defaults.lease(Duration.ofSeconds(2))));
@@ -71,6 +98,8 @@ public class Habits {
       case "LossInTransaction" -> lossInTransaction();
       case "UnfinishedFuture" -> unfinishedFuture();
       case "CanceledResult" -> canceledResult();
+      case "FollowUpCall" -> followUp();
+      case "FollowUpOfCanceledResult" -> followUpOfCanceledResult();
       case "Durations" -> durations();
       default -> throw new IllegalArgumentException(arguments[0]);
     }

@@ -7,6 +7,7 @@ import * as distlock from "../../../../clients/node/distlock.mjs";
 
 const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 let cancellation = new AbortController();
+let join = async () => {};
 
 /** @param {string} event @param {distlock.Hold} hold */
 function log(event, hold) {
@@ -37,6 +38,22 @@ function writeOnce([lock, ...words]) {
     await sleep(20);
     log("write", hold);
   }).then(() => console.log("ok"), report);
+}
+
+/** @param {string} command @param {string[]} words */
+function nest(command, [lock, ...words]) {
+  const gate = new EventTarget();
+  const joined = once(gate, "join");
+  const request = () => distlock.hold(lock, parse(words), (hold) => {
+    log("enter", hold);
+    return joined;
+  });
+  const result = command === "nest-later" ? joined.then(request) : request();
+  result.catch(() => {}); // join reports it
+  join = () => {
+    gate.dispatchEvent(new Event("join"));
+    return result.then(() => console.log("ok"), report);
+  };
 }
 
 /** @param {string[]} words */
@@ -88,6 +105,8 @@ async function serve(hold) {
     if (command === "end") return;
     if (command === "hold") await acquire(words);
     else if (command === "background") writeOnce(words);
+    else if (command === "nest" || command === "nest-later") nest(command, words);
+    else if (command === "join") await join();
     else if (command === "cancel-on") void cancelOn(words[0]);
     else if (hold) await use(hold, command, words[0]);
   }

@@ -4,9 +4,11 @@ With the argument `async`, it uses `async with`.
 """
 
 import asyncio
+import concurrent.futures
 import contextlib
 import contextvars
 import ctypes
+import functools
 import os
 import signal
 import sys
@@ -79,6 +81,27 @@ async def write_once_async(*words: str) -> None:
             log("write", hold)
 
 
+joined = threading.Event()
+nested: list[concurrent.futures.Future[None]] = []
+pool = concurrent.futures.ThreadPoolExecutor()
+
+
+def nest(command: str, *words: str) -> None:
+    if command == "nest-later":
+        joined.wait()
+    with request(*words) as hold:
+        log("enter", hold)
+        joined.wait()
+
+
+async def nest_async(command: str, *words: str) -> None:
+    if command == "nest-later":
+        await asyncio.to_thread(joined.wait)
+    async with request(*words) as hold:
+        log("enter", hold)
+        await asyncio.to_thread(joined.wait)
+
+
 def use(hold: distlock.Hold, command: str, *arguments: str) -> None:
     if command == "write":
         try:
@@ -92,6 +115,8 @@ def use(hold: distlock.Hold, command: str, *arguments: str) -> None:
     elif command == "await-loss":
         hold.lost.wait()
         say("notified")
+    elif command == "cancel":
+        raise asyncio.CancelledError if sys.argv[1:] == ["async"] else KeyboardInterrupt
     elif command == "advance-clock":
         wall = time.time
         time.time = lambda: wall() + 86400
@@ -114,6 +139,13 @@ def serve(hold: distlock.Hold | None) -> None:
             acquire(*arguments)
         elif command == "background":
             threading.Thread(target=contextvars.copy_context().run, args=(write_once, *arguments), daemon=True).start()
+        elif command in ("nest", "nest-later"):
+            joined.clear()
+            nested.append(pool.submit(contextvars.copy_context().run, functools.partial(nest, command, *arguments)))
+        elif command == "join":
+            joined.set()
+            with reporting():
+                nested.pop().result()
         elif command == "cancel-on":
             signal.signal(signal.SIGALRM, signal.default_int_handler)
             threading.Thread(target=cancel_on, args=arguments, daemon=True).start()
@@ -140,6 +172,13 @@ async def serve_async(hold: distlock.Hold | None) -> None:
             await tasks[-1]
         elif command == "background":
             tasks.append(asyncio.create_task(write_once_async(*arguments)))
+        elif command in ("nest", "nest-later"):
+            joined.clear()
+            tasks.append(asyncio.create_task(nest_async(command, *arguments)))
+        elif command == "join":
+            joined.set()
+            with reporting():
+                await tasks[-1]
         elif command == "cancel-on":
             tasks.append(asyncio.create_task(cancel_task_on(*arguments)))
         elif hold and command == "write":
