@@ -1,7 +1,9 @@
 package policy
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -17,13 +19,20 @@ import (
 // losingTransport loses every race for a lock, so only the controller can store its client's changes.
 type losingTransport struct {
 	next    http.RoundTripper
-	rival   func() error // writes to the lock
-	patches *atomic.Int64
+	rival   func() error  // writes to the lock
+	patches *atomic.Int64 // that state a release
 }
 
 func (l losingTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.Method == http.MethodPatch {
-		l.patches.Add(1)
+		body, err := io.ReadAll(req.Body)
+		if err != nil {
+			return nil, err
+		}
+		req.Body = io.NopCloser(bytes.NewReader(body))
+		if bytes.Contains(body, []byte(v1alpha1.ReleasedTokenAnnotation)) {
+			l.patches.Add(1)
+		}
 	}
 	if req.Method == http.MethodPut {
 		if err := l.rival(); err != nil {
