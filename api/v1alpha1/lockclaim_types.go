@@ -3,8 +3,10 @@ package v1alpha1
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 // LockClaim is a request for a lock. Create it, wait for its Granted condition (kubectl wait
-// --for=condition=Granted), do the work, and delete it. Deleting a claim cancels the request or
-// releases the lock. To release it automatically after a time, set spec.holdSeconds.
+// --for=condition=Granted), do the work, and delete it. Its name identifies the holder, so each
+// holder needs its own claim. Deleting a claim cancels the request or releases the lock, except
+// that a hold with a lease lasts until its client releases it or the lease expires. To release
+// the lock automatically after a time, set spec.holdSeconds.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -20,7 +22,7 @@ type LockClaim struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// The request. Immutable.
+	// The request. Immutable, except that holdSeconds can be increased.
 	// +required
 	Spec LockClaimSpec `json:"spec"`
 	// Whether the claim is granted. The controller sets it for claims without a lease, multi-lock
@@ -31,7 +33,7 @@ type LockClaim struct {
 
 // LockClaimSpec describes a request for a lock.
 //
-// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="spec is immutable: delete the LockClaim and create another. To extend holdSeconds, set the annotation distlock.dev/hold-for to the new total duration instead, such as 2h"
+// +kubebuilder:validation:XValidation:rule="self == oldSelf || has(self.holdSeconds) && has(oldSelf.holdSeconds) && self.holdSeconds > oldSelf.holdSeconds && self.lockName == oldSelf.lockName && has(self.mode) == has(oldSelf.mode) && (!has(self.mode) || self.mode == oldSelf.mode) && has(self.permits) == has(oldSelf.permits) && (!has(self.permits) || self.permits == oldSelf.permits) && has(self.leaseDurationSeconds) == has(oldSelf.leaseDurationSeconds) && (!has(self.leaseDurationSeconds) || self.leaseDurationSeconds == oldSelf.leaseDurationSeconds) && has(self.aheadSeconds) == has(oldSelf.aheadSeconds) && (!has(self.aheadSeconds) || self.aheadSeconds == oldSelf.aheadSeconds) && has(self.ifHeld) == has(oldSelf.ifHeld) && (!has(self.ifHeld) || self.ifHeld == oldSelf.ifHeld) && has(self.waitTimeoutSeconds) == has(oldSelf.waitTimeoutSeconds) && (!has(self.waitTimeoutSeconds) || self.waitTimeoutSeconds == oldSelf.waitTimeoutSeconds) && has(self.once) == has(oldSelf.once) && (!has(self.once) || self.once == oldSelf.once) && has(self.renewSeconds) == has(oldSelf.renewSeconds) && (!has(self.renewSeconds) || self.renewSeconds == oldSelf.renewSeconds) && has(self.client) == has(oldSelf.client) && (!has(self.client) || self.client == oldSelf.client)",message="spec is immutable, except that an existing holdSeconds can be increased. To limit a hold without holdSeconds, set the annotation distlock.dev/hold-for, such as 2h. Other changes need a new LockClaim. Deleting this one, as kubectl apply --force does, releases the lock, so stop the work first"
 // +kubebuilder:validation:XValidation:rule="!has(self.mode) || self.mode == 'Shared' || !has(self.permits) || self.permits == 1",message="spec.permits requires mode Shared: remove it, or set spec.mode to Shared"
 // +kubebuilder:validation:XValidation:rule="!has(self.permits) || !self.lockName.contains(',')",message="spec.permits is not supported with multiple locks: remove it, or name one lock in spec.lockName"
 // +kubebuilder:validation:XValidation:rule="!self.lockName.contains('/') || (!self.lockName.contains(',') && !has(self.leaseDurationSeconds))",message="spec.lockName: a lock in another namespace cannot be combined with other locks or spec.leaseDurationSeconds"
@@ -60,9 +62,10 @@ type LockClaimSpec struct {
 	// +kubebuilder:validation:Maximum=1000000
 	Permits *int32 `json:"permits,omitempty"`
 	// How long the claim holds the lock, in seconds from the grant, from 1 to 2592000 (30 days).
-	// The controller then deletes the claim, which does not stop the holder's work. The value is
-	// copied to the annotation distlock.dev/hold-for. Increase that to extend the hold; it cannot
-	// be shortened or removed. By default, the hold lasts until the claim is deleted.
+	// The controller then deletes the claim, which does not stop the holder's work. Increase the
+	// value to extend the hold; it cannot be decreased, added or removed. The annotation
+	// distlock.dev/hold-for is raised to match, and can extend the hold further. By default, the
+	// hold lasts until the claim is deleted.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2592000

@@ -63,11 +63,12 @@ spec:
     reason: Forbidden
   # Older replicas and clients know only the annotation. Without it, their work would outlast the hold.
   - expression: >
-      !has(object.spec.holdSeconds) || oldObject != null && variables.holdFor == variables.oldHoldFor
+      !has(object.spec.holdSeconds) || oldObject != null && variables.holdFor == variables.oldHoldFor && object.spec.?holdSeconds == oldObject.spec.?holdSeconds
       || variables.holdFor.matches(variables.holdForPattern) && duration(variables.holdFor).getSeconds() >= variables.leastSeconds
     messageExpression: >
-      'metadata.annotations[distlock.dev/hold-for]: ' + (variables.holdFor == ''
-        ? 'missing: the gate has not copied spec.holdSeconds, because it is outdated or does not cover this namespace'
+      'metadata.annotations[distlock.dev/hold-for]: ' + (variables.holdFor in ['', variables.oldHoldFor]
+        ? (variables.holdFor == '' ? 'missing' : strings.quote(variables.holdFor))
+          + ': the gate has not copied spec.holdSeconds, because it is outdated or does not cover this namespace'
         : strings.quote(variables.holdFor) + ': a hold with spec.holdSeconds cannot be shortened, except by deleting the LockClaim')
       + '; set the annotation to at least ' + string(variables.leastSeconds) + 's'
     reason: Forbidden

@@ -1,6 +1,6 @@
 # Stores a LockClaim's values in canonical form, which is all that the schema accepts and controllers read. It also copies
-# spec.holdSeconds to the annotation hold-for, which older clients read. A claim that needs neither does not match, so clients never
-# depend on the webhook.
+# spec.holdSeconds to the annotation hold-for, which older clients read, and raises the annotation when the field grows. A claim that
+# needs neither does not match, so clients never depend on the webhook.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
@@ -26,13 +26,19 @@ spec:
       || [object.?spec.?mode.orValue('Shared'), object.?spec.?ifHeld.orValue('Wait')].exists(v,
         type(v) == string && !(v in ['Exclusive', 'Shared', 'Wait', 'Skip']))
       || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true')
-      || type(object.?spec.?holdSeconds.orValue(dyn(''))) == int && !object.?metadata.?annotations[?'distlock.dev/hold-for'].hasValue()
+      || type(object.?spec.?holdSeconds.orValue(dyn(''))) == int && (!object.?metadata.?annotations[?'distlock.dev/hold-for'].hasValue()
+        || oldObject != null && object.spec.holdSeconds > oldObject.spec.?holdSeconds.orValue(0)
+          && object.metadata.annotations[?'distlock.dev/hold-for'] == oldObject.metadata.?annotations[?'distlock.dev/hold-for'])
   variables:
-  # The value to add, if any. Replacing a claim with its manifest keeps an extension.
+  - name: oldHoldFor
+    expression: "oldObject == null ? '' : string(oldObject.metadata.?annotations[?'distlock.dev/hold-for'].orValue(''))"
+  # The value to set, if any. A value that this write sets is left to distlock-check-claims, and a longer extension is kept.
   - name: holdFor
     expression: >
-      type(object.?spec.?holdSeconds.orValue(dyn(''))) != int || object.?metadata.?annotations[?'distlock.dev/hold-for'].hasValue() ? ''
-      : oldObject != null && oldObject.metadata.?annotations[?'distlock.dev/hold-for'].hasValue() ? string(oldObject.metadata.annotations['distlock.dev/hold-for'])
+      type(object.?spec.?holdSeconds.orValue(dyn(''))) != int
+        || object.?metadata.?annotations[?'distlock.dev/hold-for'].orValue(variables.oldHoldFor) != variables.oldHoldFor ? ''
+      : variables.oldHoldFor.matches('^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$')
+        && duration(variables.oldHoldFor).getSeconds() >= object.spec.holdSeconds ? variables.oldHoldFor
       : string(object.spec.holdSeconds) + 's'
   - name: typed
     expression: >

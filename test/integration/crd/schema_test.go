@@ -2,6 +2,7 @@ package crd
 
 import (
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -121,7 +122,35 @@ func TestSchema_DefaultLease(t *testing.T) {
 	}
 }
 
-// A LockClaim's spec is immutable.
+// holdSeconds can only grow, and no other field can change with it. The rule lists those fields, so a new one must be added.
+func TestSchema_ClaimHoldSecondsGrows(t *testing.T) {
+	claim := object("LockClaim", spec{"lockName": "l", "holdSeconds": int64(600)})
+	fixture.Must(t, admin.Create(t.Context(), claim))
+	patch := func(fields string) error {
+		return admin.Patch(t.Context(), claim.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec":{`+fields+`}}`)))
+	}
+	wantRejected := func(fields string) {
+		t.Helper()
+		if err := patch(fields); !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), "spec is immutable") {
+			t.Errorf("%s: error %v", fields, err)
+		}
+	}
+	others := []string{
+		`"lockName":"other"`, `"mode":"Shared"`, `"permits":1`, `"leaseDurationSeconds":15`, `"aheadSeconds":0`,
+		`"ifHeld":"Skip"`, `"waitTimeoutSeconds":1`, `"once":"a"`, `"renewSeconds":60`, `"client":"a"`,
+	}
+	if want := reflect.TypeFor[v1alpha1.LockClaimSpec]().NumField() - 1; len(others) != want {
+		t.Errorf("the test changes %d of the %d other fields", len(others), want)
+	}
+	for _, other := range others {
+		wantRejected(`"holdSeconds":601,` + other)
+	}
+	wantRejected(`"holdSeconds":599`)
+	wantRejected(`"holdSeconds":null`)
+	fixture.Must(t, patch(`"holdSeconds":601`))
+}
+
+// The spec of a LockClaim without holdSeconds is immutable.
 func TestSchema_ClaimSpecImmutable(t *testing.T) {
 	claim := object("LockClaim", spec{"lockName": "l", "mode": "Shared"})
 	fixture.Must(t, admin.Create(t.Context(), claim))
@@ -130,7 +159,7 @@ func TestSchema_ClaimSpecImmutable(t *testing.T) {
 		`{"spec":{"permits":1}}`, `{"spec":{"leaseDurationSeconds":15}}`,
 	} {
 		err := admin.Patch(t.Context(), claim.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(patch)))
-		if !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), "spec is immutable: delete the LockClaim and create another") {
+		if !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), "releases the lock") {
 			t.Errorf("%s: error %v", patch, err)
 		}
 	}

@@ -104,3 +104,34 @@ func TestCheckClaims_HoldSeconds(t *testing.T) {
 	fixture.Must(t, admin.Update(t.Context(), claim))
 	wantStored("1h")
 }
+
+// The gate raises the annotation with spec.holdSeconds, here from 600 to 1200, and never lowers it.
+func TestCheckClaims_HoldSecondsGrows(t *testing.T) {
+	namespace := newNamespace(t)
+	for name, c := range map[string]struct{ stored, sent, want, rejection string }{
+		"applied":                {stored: "600s", sent: "600s", want: "1200s"},
+		"replaced":               {stored: "600s", want: "1200s"},
+		"extended-less":          {stored: "15m", sent: "15m", want: "1200s"},
+		"extended-more":          {stored: "1h", sent: "1h", want: "1h"},
+		"extended-more-replaced": {stored: "1h", want: "1h"},
+		"both-raised":            {stored: "600s", sent: "2h", want: "2h"},
+		"annotation-too-short":   {stored: "600s", sent: "15m", rejection: "at least 1200s"},
+		"annotation-lowered":     {stored: "1h", sent: "1200s", rejection: "at least 3600s"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			claim := newClaim(namespace, name, nil)
+			claim.Spec.HoldSeconds = new(int32(600))
+			claim.Annotations = map[string]string{v1alpha1.HoldForAnnotation: c.stored}
+			fixture.Must(t, author.Create(t.Context(), claim))
+			claim.Spec.HoldSeconds = new(int32(1200))
+			claim.Annotations = nil
+			if c.sent != "" {
+				claim.Annotations = map[string]string{v1alpha1.HoldForAnnotation: c.sent}
+			}
+			expect(t, admin.Update(t.Context(), claim), c.rejection)
+			if got := claim.Annotations[v1alpha1.HoldForAnnotation]; c.rejection == "" && got != c.want {
+				t.Errorf("hold-for is %q, want %q", got, c.want)
+			}
+		})
+	}
+}

@@ -751,8 +751,10 @@ spec:
       openAPIV3Schema:
         description: |-
           LockClaim is a request for a lock. Create it, wait for its Granted condition (kubectl wait
-          --for=condition=Granted), do the work, and delete it. Deleting a claim cancels the request or
-          releases the lock. To release it automatically after a time, set spec.holdSeconds.
+          --for=condition=Granted), do the work, and delete it. Its name identifies the holder, so each
+          holder needs its own claim. Deleting a claim cancels the request or releases the lock, except
+          that a hold with a lease lasts until its client releases it or the lease expires. To release
+          the lock automatically after a time, set spec.holdSeconds.
         properties:
           apiVersion:
             description: |-
@@ -772,7 +774,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: The request. Immutable.
+            description: The request. Immutable, except that holdSeconds can be increased.
             properties:
               aheadSeconds:
                 description: |-
@@ -791,9 +793,10 @@ spec:
               holdSeconds:
                 description: |-
                   How long the claim holds the lock, in seconds from the grant, from 1 to 2592000 (30 days).
-                  The controller then deletes the claim, which does not stop the holder's work. The value is
-                  copied to the annotation distlock.dev/hold-for. Increase that to extend the hold; it cannot
-                  be shortened or removed. By default, the hold lasts until the claim is deleted.
+                  The controller then deletes the claim, which does not stop the holder's work. Increase the
+                  value to extend the hold; it cannot be decreased, added or removed. The annotation
+                  distlock.dev/hold-for is raised to match, and can extend the hold further. By default, the
+                  hold lasts until the claim is deleted.
                 format: int32
                 maximum: 2592000
                 minimum: 1
@@ -870,10 +873,27 @@ spec:
             - lockName
             type: object
             x-kubernetes-validations:
-            - message: 'spec is immutable: delete the LockClaim and create another.
-                To extend holdSeconds, set the annotation distlock.dev/hold-for to
-                the new total duration instead, such as 2h'
-              rule: self == oldSelf
+            - message: spec is immutable, except that an existing holdSeconds can
+                be increased. To limit a hold without holdSeconds, set the annotation
+                distlock.dev/hold-for, such as 2h. Other changes need a new LockClaim.
+                Deleting this one, as kubectl apply --force does, releases the lock,
+                so stop the work first
+              rule: self == oldSelf || has(self.holdSeconds) && has(oldSelf.holdSeconds)
+                && self.holdSeconds > oldSelf.holdSeconds && self.lockName == oldSelf.lockName
+                && has(self.mode) == has(oldSelf.mode) && (!has(self.mode) || self.mode
+                == oldSelf.mode) && has(self.permits) == has(oldSelf.permits) && (!has(self.permits)
+                || self.permits == oldSelf.permits) && has(self.leaseDurationSeconds)
+                == has(oldSelf.leaseDurationSeconds) && (!has(self.leaseDurationSeconds)
+                || self.leaseDurationSeconds == oldSelf.leaseDurationSeconds) && has(self.aheadSeconds)
+                == has(oldSelf.aheadSeconds) && (!has(self.aheadSeconds) || self.aheadSeconds
+                == oldSelf.aheadSeconds) && has(self.ifHeld) == has(oldSelf.ifHeld)
+                && (!has(self.ifHeld) || self.ifHeld == oldSelf.ifHeld) && has(self.waitTimeoutSeconds)
+                == has(oldSelf.waitTimeoutSeconds) && (!has(self.waitTimeoutSeconds)
+                || self.waitTimeoutSeconds == oldSelf.waitTimeoutSeconds) && has(self.once)
+                == has(oldSelf.once) && (!has(self.once) || self.once == oldSelf.once)
+                && has(self.renewSeconds) == has(oldSelf.renewSeconds) && (!has(self.renewSeconds)
+                || self.renewSeconds == oldSelf.renewSeconds) && has(self.client)
+                == has(oldSelf.client) && (!has(self.client) || self.client == oldSelf.client)
             - message: 'spec.permits requires mode Shared: remove it, or set spec.mode
                 to Shared'
               rule: '!has(self.mode) || self.mode == ''Shared'' || !has(self.permits)

@@ -14,7 +14,10 @@ spec:
       [object.?spec.?lockName.orValue('')].exists(v, type(v) == string && v.matches('[[:space:]]')) || [object.?spec.?mode.orValue('Shared'), object.?spec.?ifHeld.orValue('Wait')].exists(v,
 
         type(v) == string && !(v in ['Exclusive', 'Shared', 'Wait', 'Skip']))
-      || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true') || type(object.?spec.?holdSeconds.orValue(dyn(''))) == int && !object.?metadata.?annotations[?'distlock.dev/hold-for'].hasValue()
+      || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true') || type(object.?spec.?holdSeconds.orValue(dyn(''))) == int && (!object.?metadata.?annotations[?'distlock.dev/hold-for'].hasValue()
+
+        || oldObject != null && object.spec.holdSeconds > oldObject.spec.?holdSeconds.orValue(0)
+          && object.metadata.annotations[?'distlock.dev/hold-for'] == oldObject.metadata.?annotations[?'distlock.dev/hold-for'])
     name: not-canonical
   matchConstraints:
     matchPolicy: Exact
@@ -41,8 +44,16 @@ spec:
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
   variables:
+  - expression: 'oldObject == null ? '''' : string(oldObject.metadata.?annotations[?''distlock.dev/hold-for''].orValue(''''))'
+    name: oldHoldFor
   - expression: |
-      type(object.?spec.?holdSeconds.orValue(dyn(''))) != int || object.?metadata.?annotations[?'distlock.dev/hold-for'].hasValue() ? '' : oldObject != null && oldObject.metadata.?annotations[?'distlock.dev/hold-for'].hasValue() ? string(oldObject.metadata.annotations['distlock.dev/hold-for']) : string(object.spec.holdSeconds) + 's'
+      type(object.?spec.?holdSeconds.orValue(dyn(''))) != int
+
+        || object.?metadata.?annotations[?'distlock.dev/hold-for'].orValue(variables.oldHoldFor) != variables.oldHoldFor ? ''
+      : variables.oldHoldFor.matches('^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$')
+
+        && duration(variables.oldHoldFor).getSeconds() >= object.spec.holdSeconds ? variables.oldHoldFor
+      : string(object.spec.holdSeconds) + 's'
     name: holdFor
   - expression: |
       [['lockName', 'lock'], ['mode', 'mode'], ['ifHeld', 'if-held']].filter(f, has(object.spec) && f[0] in object.spec && type(object.spec[f[0]]) == string)

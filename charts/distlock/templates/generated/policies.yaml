@@ -43,11 +43,12 @@ spec:
       spec.leaseDurationSeconds; remove one of them'
     reason: Forbidden
   - expression: |
-      !has(object.spec.holdSeconds) || oldObject != null && variables.holdFor == variables.oldHoldFor || variables.holdFor.matches(variables.holdForPattern) && duration(variables.holdFor).getSeconds() >= variables.leastSeconds
+      !has(object.spec.holdSeconds) || oldObject != null && variables.holdFor == variables.oldHoldFor && object.spec.?holdSeconds == oldObject.spec.?holdSeconds || variables.holdFor.matches(variables.holdForPattern) && duration(variables.holdFor).getSeconds() >= variables.leastSeconds
     messageExpression: |
-      'metadata.annotations[distlock.dev/hold-for]: ' + (variables.holdFor == ''
+      'metadata.annotations[distlock.dev/hold-for]: ' + (variables.holdFor in ['', variables.oldHoldFor]
 
-        ? 'missing: the gate has not copied spec.holdSeconds, because it is outdated or does not cover this namespace'
+        ? (variables.holdFor == '' ? 'missing' : strings.quote(variables.holdFor))
+          + ': the gate has not copied spec.holdSeconds, because it is outdated or does not cover this namespace'
         : strings.quote(variables.holdFor) + ': a hold with spec.holdSeconds cannot be shortened, except by deleting the LockClaim')
       + '; set the annotation to at least ' + string(variables.leastSeconds) + 's'
     reason: Forbidden
