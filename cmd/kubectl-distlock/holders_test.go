@@ -39,3 +39,21 @@ func TestHolderName_Readable(t *testing.T) {
 	two.awaitExit(t, cli.ExitLost)
 	awaitFree(t, ns)
 }
+
+// A pod that had to wait is shown as the pod, and revoke accepts that name as well as the claim's.
+func TestHolderName_PodBehindClaim(t *testing.T) {
+	t.Parallel()
+	const unique = "-0123456789ab-01234567-89ab-cdef-0123-456789abcdef"
+	const leader = "ledger--by-worker-0" + unique
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "ledger")
+	leased := func(c *v1alpha1.LockClaim) { c.Spec.LeaseDurationSeconds = new(int32(3600)) }
+	claimOn(t, ns, leader, "ledger", leased)
+	untilHeld(t, ns)
+	claimOn(t, ns, "ledger--by-worker-1"+unique, "ledger", leased)
+	distlock(t, ns, "list").expectExit(t, 0, "Pod/worker-0")
+	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "Pod/worker-0", "Pod/worker-1")
+	for _, name := range []string{"Pod/worker-0", "LockClaim/" + leader, leader} {
+		distlock(t, ns, "revoke", "ledger", name).expectExit(t, 0, "when Pod/worker-0 releases it")
+	}
+}

@@ -59,6 +59,15 @@ func LockName(names string) string {
 	return strings.Join(all, ",")
 }
 
+// RequesterName is attribution.NameOf, except that a client's claim is replaced by its pod or user.
+func RequesterName(owner string, ref *v1alpha1.ObjectRef) string {
+	isLocalClaim := ref != nil && ref.Kind == "LockClaim" && protocol.NamespaceOf(ref, "") == ""
+	if isLocalClaim {
+		return HolderName(v1alpha1.Hold{Owner: owner, Ref: ref})
+	}
+	return attribution.NameOf(owner, ref)
+}
+
 // HolderName returns who is behind a hold, such as Job/nightly, Pod/worker-0 or anna@laptop. A claim or
 // a session is replaced by the pod or user that has created it, where its name shows that.
 func HolderName(h v1alpha1.Hold) string {

@@ -102,6 +102,8 @@ type Request struct {
 	State     string    `json:"state"`
 	Since     time.Time `json:"since"`
 	Ended     bool      `json:"ended"` // whether it is a finished Job
+	// Object is its name in a timeline, which records a claim and not the pod behind it. It is empty for a member's claim.
+	Object string `json:"-"`
 }
 
 // Details describes one lock.

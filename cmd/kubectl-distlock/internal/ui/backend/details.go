@@ -136,13 +136,13 @@ func explainTo(d *ui.Details, t timeline.Timeline, requests []ui.Request, owner 
 	}
 	r := requests[i]
 	d.Answer = r.Name + " " + r.State + "."
-	if !strings.HasPrefix(r.Name, "Job/") && !strings.HasPrefix(r.Name, "LockClaim/") { // an application's name covers many holds
+	if !strings.HasPrefix(r.Object, "Job/") && !strings.HasPrefix(r.Object, "LockClaim/") { // an application's name covers many holds
 		return t
 	}
-	part, _ := t.Explain(r.Name)
+	part, _ := t.Explain(r.Object)
 	var latest timeline.Entry // its last hold or wait
 	for _, e := range part.Entries {
-		if e.Holder == r.Name {
+		if e.Holder == r.Object {
 			latest = e
 		}
 	}

@@ -13,7 +13,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -24,7 +26,7 @@ import (
 func matchingRequests(usages diagnosis.Usages, search string) (found []ui.Request) {
 	for _, u := range usages {
 		for _, r := range requestsOn(u) {
-			if strings.Contains(strings.ToLower(r.Name+" "+r.Owner), search) {
+			if strings.Contains(strings.ToLower(r.Name+" "+r.Object+" "+r.Owner), search) {
 				found = append(found, r)
 			}
 		}
@@ -45,10 +47,15 @@ func requestsOn(u *diagnosis.Usage) (all []ui.Request) {
 		if stalled && !ended {
 			state += "; the controller is not serving this lock"
 		}
-		if !known[owner] {
-			known[owner] = true
-			all = append(all, ui.Request{Name: u.Name(owner, ref), Owner: owner, Namespace: u.Key.Namespace, Lock: u.Key.Name, Since: since, State: state, Ended: ended})
+		if known[owner] {
+			return
 		}
+		known[owner] = true
+		r := ui.Request{Name: u.Name(owner, ref), Owner: owner, Namespace: u.Key.Namespace, Lock: u.Key.Name, Since: since, State: state, Ended: ended}
+		if r.Name == lockerr.RequesterName(owner, ref) {
+			r.Object = attribution.NameOf(owner, ref)
+		}
+		all = append(all, r)
 	}
 	if u.Lock != nil {
 		for _, h := range u.Lock.Status.Holders {
