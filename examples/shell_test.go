@@ -97,3 +97,17 @@ func kubectlIn(t *testing.T, ns string, args ...string) string {
 	}
 	return strings.TrimSpace(string(out))
 }
+
+// A container runtime signals only the script. A waiting script leaves the queue without waiting for its turn.
+func TestShell_SignalToWaitingScript(t *testing.T) {
+	ns := testEnv.Namespace(t)
+	waiter := in(t, ns, "shell/with-lock.sh", "missing", "true")
+	fixture.Must(t, waiter.Start())
+	reasons := func() string {
+		return kubectlIn(t, ns, "get", "lockclaims", "-o", "jsonpath={.items[*].status.conditions[0].reason}")
+	}
+	fixture.Until(t, "the script is waiting", func() bool { return reasons() != "" })
+	fixture.Must(t, waiter.Process.Signal(syscall.SIGTERM))
+	fixture.Until(t, "the claim is deleted", func() bool { return reasons() == "" })
+	_ = waiter.Wait()
+}

@@ -27,32 +27,37 @@ func ExampleClient_Do() {
 	// <nil>
 }
 
-func ExampleClient_TryAcquire() {
-	ctx, cluster := context.Background(), locktest.NewServer("nightly")
+func ExampleClient_TryDo() {
+	cluster := locktest.NewServer("nightly")
 	defer cluster.Close()
 	cluster.Hold("nightly")
 
-	switch h, err := cluster.Client().TryAcquire(ctx, "nightly"); {
+	err := cluster.Client().TryDo(context.Background(), "nightly", func(ctx context.Context, _ *lock.Hold) error {
+		fmt.Println("doing the work")
+		return ctx.Err() // canceled if the hold is lost
+	})
+	switch {
 	case errors.Is(err, lock.ErrHeld):
 		fmt.Println("another replica is doing the work")
 	case err != nil:
 		fmt.Println("retry later:", err)
-	default:
-		fmt.Println("done:", h.Release(ctx))
 	}
 	// Output: another replica is doing the work
 }
 
-func ExampleClient_AcquireAll() {
-	ctx, cluster := context.Background(), locktest.NewServer("accounts")
+func ExampleClient_DoAll() {
+	cluster := locktest.NewServer("accounts")
 	defer cluster.Close()
 
-	h, err := cluster.Client().AcquireAll(ctx, []string{lock.Key("accounts", "alice"), lock.Key("accounts", "bob")})
-	if err != nil {
-		panic(err)
-	}
-	fmt.Println(h.Name(), h.Release(ctx))
-	// Output: accounts.alice,accounts.bob <nil>
+	names := []string{lock.Key("accounts", "alice"), lock.Key("accounts", "bob")}
+	err := cluster.Client().DoAll(context.Background(), names, func(ctx context.Context, h *lock.Hold) error {
+		fmt.Println("holding", h.Name())
+		return ctx.Err() // canceled if either lock is lost
+	}, lock.Wait(time.Minute))
+	fmt.Println(err)
+	// Output:
+	// holding accounts.alice,accounts.bob
+	// <nil>
 }
 
 func ExampleClient_Lead() {

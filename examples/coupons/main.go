@@ -90,8 +90,8 @@ func (s *seller) run(ctx context.Context, file string) (err error) {
 		switch {
 		case errors.Is(err, errSoldOut):
 			return nil
-		case errors.Is(err, fence.ErrStaleToken), errors.Is(err, lock.ErrLost):
-			fmt.Println("lost the lock:", err) // nothing was written; queue again
+		case errors.Is(err, fence.ErrStaleToken), errors.Is(err, lock.ErrLost), errors.Is(err, lock.ErrRevoked):
+			fmt.Println("lost the lock:", err) // queue again, and read the stock anew
 		case err != nil:
 			return err
 		}

@@ -1,6 +1,7 @@
 package cronlock
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -10,28 +11,78 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
 
-// Each scheduled run executes on one of three replicas with skewed clocks.
-func TestLocker_SkewedReplicas(t *testing.T) {
+func newCluster(t *testing.T) *locktest.Server {
+	t.Helper()
+	cluster := locktest.New(t)
+	cluster.Apply("cron", v1alpha1.DistLockSpec{PerKey: true, MinHoldSeconds: 10})
+	return cluster
+}
+
+func startReplica(t *testing.T, schedule gocron.JobDefinition, task gocron.Task, options ...gocron.JobOption) gocron.Scheduler {
+	t.Helper()
+	scheduler, err := gocron.NewScheduler()
+	fixture.Must(t, err)
+	_, err = scheduler.NewJob(schedule, task, options...)
+	fixture.Must(t, err)
+	scheduler.Start()
+	return scheduler
+}
+
+// Each run executes on one of three replicas, whose starts are further apart than the cooldown.
+func TestLocker_StaggeredReplicas(t *testing.T) {
+	for name, start := range map[string]func(*testing.T, gocron.Task) gocron.Scheduler{
+		"DurationJob": func(t *testing.T, task gocron.Task) gocron.Scheduler {
+			return startReplica(t, gocron.DurationJob(time.Minute), task, Aligned(time.Minute))
+		},
+		"CronJob": func(t *testing.T, task gocron.Task) gocron.Scheduler {
+			return startReplica(t, gocron.CronJob("* * * * *", false), task)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := newCluster(t)
+				var runs atomic.Int32
+				count := func(context.Context, *lock.Hold) error {
+					runs.Add(1)
+					return nil
+				}
+				for range 3 {
+					time.Sleep(17 * time.Second)
+					defer start(t, Locker{Locks: cluster.Client(), Parent: "cron"}.Task("Send invoices", count)).Shutdown()
+				}
+				time.Sleep(10 * time.Minute)
+				if runs.Load() != 10 {
+					t.Errorf("%d runs in 10 intervals", runs.Load())
+				}
+			})
+		})
+	}
+}
+
+// A running job stops when its lock is lost. A shutdown stops the next run, and releases its lock.
+func TestLocker_InterruptedJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := locktest.New(t)
-		cluster.Apply("cron", v1alpha1.DistLockSpec{PerKey: true, MinHoldSeconds: 10})
-		var runs atomic.Int32
-		for range 3 {
-			scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(Locker{Locks: cluster.Client(), Parent: "cron"}))
-			fixture.Must(t, err)
-			defer scheduler.Shutdown()
-			if _, err := scheduler.NewJob(gocron.DurationJob(time.Minute), gocron.NewTask(func() { runs.Add(1) }), gocron.WithName("Send invoices")); err != nil {
-				t.Fatal(err)
-			}
-			scheduler.Start()
-			time.Sleep(time.Second)
+		cluster := newCluster(t)
+		runs := make(chan context.Context)
+		task := Locker{Locks: cluster.Client(), Parent: "cron"}.Task("invoices", func(ctx context.Context, _ *lock.Hold) error {
+			runs <- ctx
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		scheduler := startReplica(t, gocron.CronJob("* * * * *", false), task)
+		first := <-runs
+		cluster.Expire("cron.invoices")
+		<-runs
+		if first.Err() == nil {
+			t.Error("a run that has lost its lock overlaps the next one")
 		}
-		time.Sleep(10 * time.Minute)
-		if runs.Load() != 10 {
-			t.Errorf("%d runs in 10 ticks", runs.Load())
+		fixture.Must(t, scheduler.Shutdown())
+		if cluster.Held("cron.invoices") {
+			t.Error("the lock is held after the shutdown")
 		}
 	})
 }

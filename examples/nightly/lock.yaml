@@ -1,4 +1,4 @@
-# The ten-minute cooldown makes a server whose clock is behind by less than that skip the run.
+# The ten-minute cooldown makes a server that starts less than ten minutes late skip the run, even if the run has failed.
 apiVersion: distlock.dev/v1alpha1
 kind: DistLock
 metadata: {name: nightly}

@@ -28,20 +28,17 @@ func run(ctx context.Context) error {
 	}
 	defer locks.Close(context.Background())
 
-	h, err := locks.TryAcquire(ctx, "nightly")
+	err = locks.TryDo(ctx, "nightly", report)
 	if errors.Is(err, lock.ErrHeld) {
 		fmt.Println("skipped:", err)
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	return errors.Join(report(h.Context(), h.Token()), h.Release(ctx))
+	return err
 }
 
-// report does the work. Its context is canceled if the lock is lost. Pass the token to the
+// report does the work. Its context is canceled on SIGTERM, and if the lock is lost. Pass the token to the
 // protected resource.
-func report(ctx context.Context, token int64) error {
-	fmt.Println("reporting with fencing token", token)
+func report(ctx context.Context, h *lock.Hold) error {
+	fmt.Println("reporting with fencing token", h.Token())
 	return ctx.Err()
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,6 +25,8 @@ func main() {
 }
 
 func run(ctx context.Context, ids []string) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // stops the work, and so releases its lock
+	defer stop()
 	registry := prometheus.NewRegistry()
 	locks, err := lock.NewClient(nil, exportTo(registry))
 	if err != nil {

@@ -2,7 +2,8 @@
 # with-lock.sh LOCK COMMAND...: runs a command under a lock, using only kubectl. The command receives DISTLOCK_NAME and
 # DISTLOCK_FENCING_TOKEN. DISTLOCK_WAIT is the timeout for acquiring the lock, such as 10m.
 #
-# The claim holds the lock until it is deleted, so you must delete it manually if this machine crashes.
+# The claim holds the lock until it is deleted, so you must delete it manually if this script is killed or its machine crashes.
+# The script does not forward signals: it keeps the lock until the command exits. To stop both, signal their process group.
 # `kubectl distlock run` uses a lease instead, and stops the command if the hold is lost or revoked.
 set -eu
 lock=$1
@@ -10,7 +11,8 @@ shift
 # Choose the name here, so that cleanup works even if the response is lost. Hold ownership requires the pod's UID in it.
 claim="$(printf %s "$lock" | tr ,/ --)-$(hostname | tr -cd a-z0-9)-$$-$(date +%s)${POD_UID:+-$POD_UID}"
 
-trap 'kubectl delete lockclaim "$claim" --ignore-not-found >/dev/null' EXIT
+waiter=
+trap '[ -z "$waiter" ] || kill "$waiter" 2>/dev/null || true; kubectl delete lockclaim "$claim" --ignore-not-found >/dev/null' EXIT
 trap 'exit 129' HUP
 trap 'exit 130' INT
 trap 'exit 143' TERM
@@ -21,7 +23,11 @@ kind: LockClaim
 metadata: {name: $claim}
 spec: {lockName: "$lock"}
 YAML
-kubectl wait --for=condition=Granted --timeout="${DISTLOCK_WAIT:-10m}" "lockclaim/$claim" >/dev/null
+# A shell handles no signal during a foreground command, so wait in the background.
+kubectl wait --for=condition=Granted --timeout="${DISTLOCK_WAIT:-10m}" "lockclaim/$claim" >/dev/null &
+waiter=$!
+wait "$waiter"
+waiter=
 
 DISTLOCK_NAME=$lock
 DISTLOCK_FENCING_TOKEN=$(kubectl get lockclaim "$claim" -o jsonpath='{.status.fencingToken}')
