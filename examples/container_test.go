@@ -60,18 +60,23 @@ func jobAsProcesses(t *testing.T, ns, log string) *batchv1.Job {
 	fixture.Must(t, err)
 	job := &batchv1.Job{}
 	fixture.Must(t, yaml.UnmarshalStrict(text, job))
-	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), ns, job.Spec.Template.Spec.ServiceAccountName)
-	fixture.Must(t, err)
 	pod := &job.Spec.Template.Spec
 	pod.Volumes, pod.Containers[0].VolumeMounts = nil, nil
-	pod.Containers[0].Env = []corev1.EnvVar{
-		{Name: "REPORTS", Value: log},
+	pod.Containers[0].Env = append(podVariables(t, ns, pod.ServiceAccountName), corev1.EnvVar{Name: "REPORTS", Value: log})
+	return job
+}
+
+// podVariables replaces the service account token that a kubelet would mount.
+func podVariables(t *testing.T, ns, serviceAccount string) []corev1.EnvVar {
+	t.Helper()
+	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), ns, serviceAccount)
+	fixture.Must(t, err)
+	return []corev1.EnvVar{
 		{Name: "KUBECONFIG", Value: kubeconfig},
 		{Name: "POD_NAMESPACE", Value: ns},
 		{Name: "POD_NAME", ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "metadata.name"}}},
 		{Name: "POD_UID", ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "metadata.uid"}}},
 	}
-	return job
 }
 
 func apply(t *testing.T, ns string, job *batchv1.Job) {

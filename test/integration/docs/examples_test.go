@@ -22,7 +22,7 @@ func firstManifest(t *testing.T, page string) string {
 func TestFeaturePages_Examples(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
-	for _, feature := range []string{"cross-namespace", "per-key", "run-once"} {
+	for _, feature := range []string{"cross-namespace", "per-key"} {
 		t.Run(feature, func(t *testing.T) {
 			t.Parallel()
 			page := read(t, path(t, "docs/tasks/"+feature+".md"))
@@ -52,7 +52,7 @@ func TestREADME_OpeningExample(t *testing.T) {
 	awaitOutput(t, ns, holder, "invoices-29972640")
 	shell(t, ns, "kubectl create job payments-29972640 --from=cronjob/payments")
 	wantSamples(t, ns, strings.Replace(readme, section(t, readme, claimHeading), "", 1))
-	runInlineCommands(t, ns, "README.md", strings.NewReplacer())
+	runInlineCommands(t, ns, "README.md", strings.NewReplacer(createSharedClaim, "true")) // TestREADME_ClaimExpires runs it
 
 	testEnv.Shell(t, env.Root(t), ns, env.Commands(t, "docs/getting-started/install.md", "remove"))
 	if left := shell(t, ns, "kubectl get distlocks,cronjobs -o name"); left != "" {

@@ -48,7 +48,10 @@ func wantSession(t *testing.T, ns, text string) {
 	}
 }
 
-// With kubectl alone, the README's claim waits, is granted, shows its expiry, and expires.
+// createSharedClaim is the README's command for a file that people share.
+const createSharedClaim = "kubectl create -f claim.yaml"
+
+// With kubectl alone, the README's claim waits, is granted, shows its expiry, excludes a second user, is extended, and expires.
 func TestREADME_ClaimExpires(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
@@ -57,7 +60,8 @@ func TestREADME_ClaimExpires(t *testing.T) {
 	in := fixture.In(t, testEnv.Client(), ns)
 	in.AwaitClaim("migration", v1alpha1.ReasonGranted)
 	create := samples(t, text)[0]
-	if got := shell(t, ns, "cat >claim.yaml <<'EOF'\n"+firstManifest(t, text)+"\nEOF\n"+create.command); strings.TrimSpace(got) != create.output {
+	save := "cat >claim.yaml <<'EOF'\n" + firstManifest(t, text) + "\nEOF\n"
+	if got := shell(t, ns, save+create.command); strings.TrimSpace(got) != create.output {
 		t.Errorf("%s prints %s", create.command, got)
 	}
 	if waiting := in.AwaitClaim("maintenance", v1alpha1.ReasonWaiting); waiting.Status.EndTime != nil {
@@ -69,6 +73,11 @@ func TestREADME_ClaimExpires(t *testing.T) {
 	afterGrant := func(d time.Duration) string { return granted.GrantTime.Add(d).UTC().Format(time.RFC3339) }
 	const expiries = "kubectl get distlocks,lockclaims | grep -c "
 	awaitOutput(t, ns, expiries+afterGrant(601*time.Second), "2")
+	if got := runFailingScript(t, ns, save+createSharedClaim); !strings.Contains(got, "AlreadyExists") {
+		t.Errorf("a second user gets %s", got)
+	}
+	shell(t, ns, strings.Replace(save, "600", "1200", 1)+create.command)
+	awaitOutput(t, ns, expiries+afterGrant(1201*time.Second), "2")
 	shell(t, ns, env.Commands(t, "docs/reference/options.md", "extend"))
 	awaitOutput(t, ns, expiries+afterGrant(3601*time.Second), "2")
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"sigs.k8s.io/yaml"
@@ -67,4 +68,41 @@ func TestHelm_AlreadyDoneJob_Slow(t *testing.T) {
 			fixture.Must(t, deploy(chart, "--wait", "--wait-for-jobs"))
 		}
 	})
+}
+
+const replacingCronJob = `apiVersion: batch/v1
+kind: CronJob
+metadata: {name: backup}
+spec:
+  schedule: "{{.Release.Revision}} 3 1 1 *"
+  concurrencyPolicy: "Replace"
+  jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: example.com/backup}]}}}}
+`
+
+// With the documented post-renderer, a chart that sets Replace keeps its lock through upgrades. Without it, Helm fails.
+func TestHelm_ChartWithReplace_Slow(t *testing.T) {
+	for program, block := range map[string]string{"helm": "sed", "helm4": "forbid"} {
+		t.Run(program, func(t *testing.T) {
+			ns, dir := withLedger(t), t.TempDir()
+			fixture.Must(t, os.MkdirAll(filepath.Join(dir, "chart", "templates"), 0o700))
+			fixture.Must(t, os.WriteFile(filepath.Join(dir, "chart", "templates", "cronjob.yaml"), []byte(replacingCronJob), 0o600))
+			fixture.Must(t, os.WriteFile(filepath.Join(dir, "chart", "Chart.yaml"), []byte("apiVersion: v2\nname: app\nversion: 1.0.0\n"), 0o600))
+			fixture.Must(t, os.Symlink(filepath.Join(env.Root(t), "examples"), filepath.Join(dir, "examples")))
+			setup := fmt.Sprintf(`export HELM_CACHE_HOME=$PWD HELM_CONFIG_HOME=$PWD HELM_DATA_HOME=$PWD; helm() { '%s' "$@"; }; `, env.Tool(t, program))
+			documented := env.Commands(t, "docs/tasks/integrations.md", block)
+			upgrade := documented[strings.LastIndex(documented, "helm upgrade"):]
+
+			testEnv.Shell(t, dir, ns, setup+"helm install app ./chart\n"+documented+"kubectl annotate cronjob backup distlock.dev/lock=ledger\n"+upgrade)
+			for _, command := range []string{"helm upgrade app ./chart", "helm rollback app 1"} {
+				if out, err := testEnv.TryShell(t.Context(), t, dir, ns, setup+command); err == nil || !strings.Contains(out, "Replace would delete") {
+					t.Errorf("%s: error %v: %s", command, err, out)
+				}
+			}
+			testEnv.Shell(t, dir, ns, setup+upgrade)
+			got := testEnv.Shell(t, dir, ns, `kubectl get cronjob backup -o jsonpath='{.spec.schedule} {.spec.concurrencyPolicy} {.metadata.annotations.distlock\.dev/lock}'`)
+			if want := "6 3 1 1 * Forbid ledger"; got != want {
+				t.Errorf("the CronJob has %q, want %q", got, want)
+			}
+		})
+	}
 }
