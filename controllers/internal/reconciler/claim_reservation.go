@@ -53,14 +53,21 @@ func (w *claimWriter) setGrantTime(ctx context.Context, c *v1alpha1.LockClaim) e
 }
 
 // restoreGrantTimes starts the time limit of each claim whose status an older replica has written. The hold then
-// ends later than requested, but never earlier. It also updates the end time that an extended claim shows.
+// ends later than requested, but never earlier. It also updates the status of an extended claim.
 func (w *claimWriter) restoreGrantTimes(ctx context.Context, d *decision) error {
 	var errs []error
 	for _, c := range queue.ByUID(d.Claims) {
-		if !lockclaim.LacksGrantTime(c) && c.Status.EndTime.Equal(lockclaim.AttributionOf(c).EndTime) {
+		// Increasing holdSeconds starts a new generation, and kubectl wait ignores the condition of an earlier one.
+		grown := c.Generation > 1 && c.DeletionTimestamp == nil
+		outdated := grown && lockclaim.Condition(c) != nil && lockclaim.Condition(c).ObservedGeneration < c.Generation
+		showsEnd := !lockclaim.LacksGrantTime(c) && c.Status.EndTime.Equal(lockclaim.AttributionOf(c).EndTime)
+		if showsEnd && !outdated {
 			continue
 		}
 		next := c.DeepCopy()
+		if outdated {
+			lockclaim.Condition(next).ObservedGeneration = c.Generation
+		}
 		err := w.setGrantTime(ctx, next)
 		if err == nil {
 			err = w.writeStatus(ctx, next)

@@ -78,6 +78,7 @@ func TestREADME_ClaimExpires(t *testing.T) {
 	}
 	shell(t, ns, strings.Replace(save, "600", "1200", 1)+create.command)
 	awaitOutput(t, ns, expiries+afterGrant(1201*time.Second), "2")
+	shell(t, ns, "kubectl wait --for=condition=Granted lockclaim/maintenance --timeout=1m")
 	shell(t, ns, env.Commands(t, "docs/reference/options.md", "extend"))
 	awaitOutput(t, ns, expiries+afterGrant(3601*time.Second), "2")
 
