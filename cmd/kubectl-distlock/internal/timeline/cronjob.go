@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	_ "time/tzdata" // for spec.timeZone on systems without a zone database, such as Windows
 
 	"github.com/robfig/cron/v3"
 	batchv1 "k8s.io/api/batch/v1"
@@ -32,6 +33,11 @@ func (b *builder) describeCronJob(c *batchv1.CronJob, name string) cronJobFacts 
 	facts.known = slices.DeleteFunc(slices.Clone(b.runs), func(r v1alpha1.PastRuns) bool { return r.CronJob != name })
 	facts.hasLockSince = b.adoptionTime(c, facts.known)
 	return facts
+}
+
+// hadLockBefore reports whether the CronJob also had runs with the lock before those without it.
+func (f cronJobFacts) hadLockBefore() bool {
+	return slices.ContainsFunc(f.known, func(r v1alpha1.PastRuns) bool { return r.First.Time.Before(f.hasLockSince.Truncate(time.Minute)) })
 }
 
 // adoptionTime returns when a CronJob got the lock, or zero if nothing shows that it has had a run without it. No object

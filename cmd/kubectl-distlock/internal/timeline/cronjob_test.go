@@ -82,3 +82,12 @@ func TestExplainCronJob_GapNeedsDueRun(t *testing.T) {
 		}
 	}
 }
+
+// A run without the lock hides no earlier run.
+func TestExplainCronJob_LostAnnotation(t *testing.T) {
+	history := withRuns(pollRuns(v1alpha1.OutcomeFailed, 395, 395), gapIn(396, 401), pollRuns(v1alpha1.OutcomeSucceeded, 405, 475))
+	got := explainPoll(pollCronJob("*/5 * * * *", 402, 475), history, 400)
+	if !strings.HasPrefix(got.Answer, "CronJob/poll since 00:00: 16 runs.") || !strings.Contains(got.Answer, "1 failed") || len(got.Runs) != 2 {
+		t.Errorf("got %s with %+v", got.Answer, got.Runs)
+	}
+}

@@ -119,18 +119,15 @@ func (t Timeline) cronJobNamed(given string) string {
 	return inOtherNamespace
 }
 
-// runsOf returns the runs of a CronJob since it has had the lock, and the gaps that can hide some.
+// runsOf returns the runs of a CronJob, and the gaps that can hide some since it last got the lock.
 func (t Timeline) runsOf(cronJob string) (runs []v1alpha1.PastRuns) {
 	facts := t.cronJobs[cronJob]
 	from := laterOf(t.From, facts.hasLockSince)
-	for _, all := range t.Runs {
-		r, isSinceAdoption := runsSince(all, facts.hasLockSince)
+	for _, r := range t.Runs {
 		switch {
 		case r.CronJob != cronJob && r.CronJob != "":
 		case r.Outcome == v1alpha1.OutcomeGap && !facts.mayLackRun(laterOf(r.First.Time, from), r.Last.Time):
-		case isUnfinished(all):
-			runs = append(runs, all)
-		case isSinceAdoption:
+		default:
 			runs = append(runs, r)
 		}
 	}
@@ -140,8 +137,8 @@ func (t Timeline) runsOf(cronJob string) (runs []v1alpha1.PastRuns) {
 // Summarize counts the runs of a CronJob by outcome, and says which may be missing.
 func (t Timeline) Summarize(cronJob string) string {
 	lock := ""
-	if since := t.cronJobs[cronJob].hasLockSince; since.After(t.From) {
-		t.From = since
+	if facts := t.cronJobs[cronJob]; facts.hasLockSince.After(t.From) && !facts.hadLockBefore() {
+		t.From = facts.hasLockSince
 		lock = ", when it got this lock"
 	}
 	var total int64
