@@ -96,7 +96,7 @@ func describeWorkload(ctx context.Context, c *cli.Cluster, argument string) erro
 	}
 	describeProblems(p, c, e.Problems)
 	if isCronJob {
-		describeRuns(p, e.Runs)
+		describeRuns(ctx, p, c, e.Runs)
 	}
 	_, err = p.WriteTo(c.Out)
 	return err
@@ -141,7 +141,7 @@ func describeWait(p *page, c *cli.Cluster, l inspect.LockExplanation) {
 }
 
 // describeRuns lists a CronJob's latest runs.
-func describeRuns(p *page, runs []*batchv1.Job) {
+func describeRuns(ctx context.Context, p *page, c *cli.Cluster, runs []*batchv1.Job) {
 	latest := runs[max(len(runs)-shownRuns, 0):]
 	rows := make([]row, 0, len(latest))
 	for _, j := range latest {
@@ -155,6 +155,8 @@ func describeRuns(p *page, runs []*batchv1.Job) {
 			state = "Terminating"
 		case workload.IsWaiting(j):
 			state = "Waiting"
+		case c.Inspector().IsPending(ctx, j):
+			state = "Pending"
 		}
 		rows = append(rows, row{cells: []string{"Job/" + j.Name, inspect.Age(j.CreationTimestamp.Time), strings.TrimSuffix(state, ": ")}})
 	}

@@ -57,20 +57,25 @@ func (c Client) Timeline(ctx context.Context, u *diagnosis.Usage, since time.Dur
 	return t, events, cmp.Or(historyErr, c.tolerate("events", eventsErr))
 }
 
-// pendingRuns returns the scheduled runs that hold a lock and have no running pod. If the pods of a run can't be read, it
-// is included for having no ready one.
+// pendingRuns returns the scheduled runs of a lock for which IsPending holds.
 func (c Client) pendingRuns(ctx context.Context, u *diagnosis.Usage) sets.Set[types.UID] {
 	pending := sets.New[types.UID]()
 	for _, j := range u.Jobs {
-		if !request.IsScheduledRun(j) || !workload.IsActive(j) || workload.IsWaiting(j) || workload.StateOf(j).HasReadyPod {
-			continue
-		}
-		pods, _ := List[*corev1.Pod](ctx, c, &corev1.PodList{}, nil, client.InNamespace(j.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(j.UID)}, NotTerminated)
-		if !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return hasStarted(*pod) }) {
+		if request.IsScheduledRun(j) && c.IsPending(ctx, j) {
 			pending.Insert(j.UID)
 		}
 	}
 	return pending
+}
+
+// IsPending reports whether a Job should be running, but has no running pod. If its pods can't be read, it is pending for
+// having no ready one.
+func (c Client) IsPending(ctx context.Context, j *batchv1.Job) bool {
+	if !workload.IsActive(j) || workload.IsWaiting(j) || workload.StateOf(j).HasReadyPod {
+		return false
+	}
+	pods, _ := List[*corev1.Pod](ctx, c, &corev1.PodList{}, nil, client.InNamespace(j.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(j.UID)}, NotTerminated)
+	return !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return hasStarted(*pod) })
 }
 
 // StartupLocks returns the names of the locks in a namespace that a starting pod is requesting, or has held according to
