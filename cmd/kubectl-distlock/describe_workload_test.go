@@ -85,7 +85,7 @@ func TestDescribe_JobWithMissingLock(t *testing.T) {
 	untilPageHas(t, ns, "Status: Completed", "describe", "job/typo")
 }
 
-// The command that describe prints for a broken CronJob deletes all its runs, and no other Job.
+// --backlog deletes all runs of a CronJob, and no other Job.
 func TestRevoke_Backlog(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
@@ -100,9 +100,7 @@ func TestRevoke_Backlog(t *testing.T) {
 	distlock(t, ns, "revoke", "ledger", "cronjob/snyc", "--backlog").expectExit(t, cli.ExitFailed, "found no run")
 	distlock(t, ns, "revoke", "ledger", "cronjob/sync", "--backlog", "--dry-run=server").expectExit(t, 0, "job.batch/sync-2: deleted")
 
-	_, command, _ := strings.Cut(unwrap(untilPageHas(t, ns, "--backlog", "describe", "cronjob/sync").out), "kubectl distlock ")
-	command, _, _ = strings.Cut(command, " Runs:")
-	distlock(t, ns, strings.Fields(command)...).expectExit(t, 0, "sync-0", "sync-1", "sync-2")
+	distlock(t, ns, "revoke", "ledger", "cronjob/sync", "--backlog").expectExit(t, 0, "sync-0", "sync-1", "sync-2")
 	untilJob(t, ns, "backup", "finished", jobHasEnded)
 	var jobs batchv1.JobList
 	fixture.Must(t, admin.List(t.Context(), &jobs, client.InNamespace(ns)))
@@ -119,9 +117,12 @@ func TestRevoke_BacklogOfMissingLock(t *testing.T) {
 		l.Spec.Slots = []string{"pixel"}
 		l.Spec.MaxHoldSeconds = new(int32(60))
 	})
-	jobOn(t, ns, "sync-0", "pixel", "true", 0, runOf(cronJobOn(t, ns, "sync", "devices")))
+	cron := cronJobOn(t, ns, "sync", "devices")
+	jobOn(t, ns, "sync-0", "pixel", "true", 0, runOf(cron))
+	jobOn(t, ns, "sync-1", "pixel", "true", 0, runOf(cron), onSchedule)
 	untilPageHas(t, ns, "A slot can't be requested by name: request devices", "describe", "job/sync-0")
-	untilPageHas(t, ns, "pixel cronjob/sync --backlog", "describe", "cronjob/sync")
+	untilPageHas(t, ns, "pixel cronjob/sync --waiting", "describe", "cronjob/sync")
+	distlock(t, ns, "revoke", "pixel", "cronjob/sync", "--waiting").expectExit(t, 0, "job.batch/sync-1: deleted")
 	distlock(t, ns, "revoke", "pxiel", "cronjob/sync", "--backlog").expectExit(t, cli.ExitNoLock)
 	distlock(t, ns, "revoke", "pixel", "cronjob/sync", "--backlog").expectExit(t, 0, "job.batch/sync-0: deleted")
 	untilPageHas(t, ns, "Max Hold: 60s", "describe", "cronjob/sync")

@@ -139,7 +139,9 @@ func TestDoctor_HungRun(t *testing.T) {
 		t.Fatalf("doctor prints:\n%s", out)
 	}
 	untilPageHas(t, ns, "If that run is hung", "describe", "cronjob/import")
+	jobOn(t, ns, "manual", "ledger", "true", 0, runOf(cron))
 	distlock(t, args[0], "revoke", args[1], args[2], "--fail").expectSuccess(t)
 	untilJob(t, ns, hung, "failed", jobHasEnded)
+	untilJob(t, ns, "manual", "complete", fixture.Complete)
 	awaitFree(t, ns)
 }

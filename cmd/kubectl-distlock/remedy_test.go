@@ -236,7 +236,9 @@ func TestRemedy_RecreateJob(t *testing.T) {
 			ns := newLedgerNamespace(t)
 			lockIn(t, ns, "legal")
 			jobOn(t, ns, "nightly", c.lock, ignoreSIGTERMScript, 2)
+			jobOn(t, ns, "waiter", "later", "true", 0)
 			paste(t, c.advice(t, untilRuns(t, ns, "nightly")), "delete")
+			expectJobs(t, ns, "waiter")
 			var pods corev1.PodList
 			fixture.Must(t, admin.List(t.Context(), &pods, client.InNamespace(ns)))
 			if len(pods.Items) > 0 {

@@ -30,10 +30,11 @@ import (
 )
 
 type revokeOptions struct {
-	now     bool
-	all     bool
-	fail    bool
-	backlog bool
+	now  bool
+	all  bool
+	fail bool
+	// These delete runs instead of revoking a hold.
+	backlog, waiting, sameSpec bool
 }
 
 func revokeCommand(p *cli.Plugin) *cobra.Command {
@@ -61,6 +62,10 @@ Revoking a hold that has ended or is already revoked succeeds.
 			kubectl distlock revoke builders Job/build-1234
 			# Fail a hung Job instead of requeueing it
 			kubectl distlock revoke ledger --fail
+			# Delete the waiting scheduled runs of a CronJob
+			kubectl distlock revoke ledger cronjob/invoices --waiting
+			# Delete a run that cannot start, and the waiting scheduled runs with its pod spec
+			kubectl distlock revoke ledger Job/invoices-29972640 --same-spec
 			# Delete the running and waiting runs of a CronJob
 			kubectl distlock revoke ledger cronjob/invoices --backlog
 
@@ -74,23 +79,25 @@ Revoking a hold that has ended or is already revoked succeeds.
 	cmd.Flags().BoolVar(&o.all, "all", false, "Revoke all holds.")
 	cmd.Flags().BoolVar(&o.fail, "fail", false, "Fail the Job instead of requeueing it.")
 	cmd.Flags().BoolVar(&o.backlog, "backlog", false, "Instead, delete all unfinished runs of OWNER, a CronJob, that request the lock.")
+	cmd.Flags().BoolVar(&o.waiting, "waiting", false, "Instead, delete the scheduled runs of OWNER, a CronJob, that are waiting for the lock.")
+	cmd.Flags().BoolVar(&o.sameSpec, "same-spec", false, "Instead, delete OWNER, a run that cannot start, and the waiting scheduled runs with its pod spec.")
 	p.AddDryRun(cmd)
 	return cmd
 }
 
 func (o *revokeOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
 	l, err := c.Lock(ctx, args[0])
-	if o.backlog && cli.ExitCode(err) == cli.ExitNoLock { // the runs may have misspelled it
+	if (o.backlog || o.waiting) && cli.ExitCode(err) == cli.ExitNoLock { // the runs may have misspelled it
 		missing := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: args[0]}}
 		if u, _ := c.QuietInspector().Usage(ctx, missing); len(u.Jobs) > 0 {
-			return o.deleteBacklog(ctx, c, missing, args[1:])
+			return o.deleteRuns(ctx, c, missing, args[1:])
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if o.backlog {
-		return o.deleteBacklog(ctx, c, l, args[1:])
+	if len(o.deletionFlags()) > 0 {
+		return o.deleteRuns(ctx, c, l, args[1:])
 	}
 	u, _ := c.QuietInspector().Usage(ctx, l) // only for the names of the holders
 	chosen, err := o.choose(u, args[1:])
@@ -105,41 +112,6 @@ func (o *revokeOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	}
 	for _, h := range chosen {
 		if err := o.revoke(ctx, c, u, h); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// deleteBacklog deletes the unfinished runs of a CronJob. They keep its old template, so fixing it does not help them.
-func (o *revokeOptions) deleteBacklog(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, owner []string) error {
-	parts := workloadArgument.FindStringSubmatch(strings.Join(owner, ""))
-	switch {
-	case len(parts) < 3 || parts[1] == "":
-		return cli.UsageError("--backlog: OWNER is %q, but must be a CronJob, such as cronjob/invoices", strings.Join(owner, ""))
-	case o.all || o.fail || o.now:
-		return cli.UsageError("--backlog: cannot be combined with --all, --fail or --now: omit them")
-	}
-	u, err := c.Inspector().Usage(ctx, l)
-	if err != nil {
-		return err
-	}
-	runs := u.Backlog(parts[2])
-	isKnown := slices.ContainsFunc(u.CronJobs, func(cron *batchv1.CronJob) bool { return u.ObjectName("CronJob", cron) == "CronJob/"+parts[2] })
-	switch {
-	case len(runs) == 0 && (!isKnown || u.MissesJobs):
-		return cli.ExitWith(cli.ExitFailed, "OWNER: found no run of %q that requests DistLock %q. For its CronJobs: %s", owner[0], l.Name, c.Suggest("describe", l.Name))
-	case len(runs) == 0:
-		c.Infof("%s has no unfinished run: nothing to delete", owner[0])
-	}
-	for _, job := range runs {
-		if c.DryRun != cli.DryRunClient {
-			err = c.Delete(ctx, job, client.PropagationPolicy(metav1.DeletePropagationBackground), client.Preconditions{UID: &job.UID})
-		}
-		if client.IgnoreNotFound(err) != nil {
-			return err
-		}
-		if err := c.Printf("job.batch/%s: deleted%s", job.Name, c.DryRunNote()); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
@@ -55,12 +57,45 @@ type Blocker struct {
 	Remedy string
 	// Lasts is a lower bound of its total duration.
 	Lasts time.Duration
-	// Retrying reports whether the holder's Job is waiting to replace a failed pod. That can succeed, so it has no Lasts.
-	Retrying bool
-	// Unscheduled reports whether the holder's pod fits on no node. That is normal while nodes are being added.
-	Unscheduled bool
+	// NormalFor is how long it can last while Kubernetes continues the Job by itself, as in a backoff or while a node is
+	// being added. Until then it is only described: it gets no warning, no forecast and no remedy.
+	NormalFor time.Duration
 	// Stalled reports whether the Job controller has yet to record the failure or suspension of the holder's Job.
 	Stalled bool
+}
+
+// Indefinitely is the NormalFor of a blocker that is never a problem.
+const Indefinitely time.Duration = math.MaxInt64
+
+// podCreationTime is how long the Job controller can take to create a pod that is due.
+const podCreationTime = time.Minute
+
+// IsNormal reports whether Kubernetes can be expected to continue the holder's Job.
+func (b Blocker) IsNormal() bool { return b.NormalFor > 0 && b.Lasts < b.NormalFor }
+
+// MostUrgent returns the first of the blockers that are normal for the shortest time. Without any, the holder is working.
+func MostUrgent(blockers []Blocker) Blocker {
+	if len(blockers) == 0 {
+		return Blocker{Reason: ForHolder}
+	}
+	return slices.MinFunc(blockers, func(a, b Blocker) int { return cmp.Compare(a.NormalFor, b.NormalFor) })
+}
+
+// WithRejection appends to the Detail of a Job without a pod why the last attempt to create one has failed, if it has.
+func (b Blocker) WithRejection(job *batchv1.Job, why string) Blocker {
+	if why == "" || workload.IsPaused(job) {
+		return b
+	}
+	b.Detail += why
+	mayHaveFilledQuota := workload.IsParallel(job) && hasHadPod(job) // with its own pods, which have ended since
+	if !mayHaveFilledQuota {
+		b.NormalFor = 0
+	}
+	return b
+}
+
+func hasHadPod(job *batchv1.Job) bool {
+	return workload.CountedPods(job) > 0 || workload.HasLostPod(job)
 }
 
 // Key identifies a blocker across changes of its Detail. It is empty if nothing is unusual.
@@ -68,7 +103,7 @@ func (b Blocker) Key() string {
 	if b.Detail == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s %d %s %t", b.Reason, b.Hold.FencingToken, b.Hold.Owner, b.Stalled)
+	return fmt.Sprintf("%s %d %s %t %d", b.Reason, b.Hold.FencingToken, b.Hold.Owner, b.Stalled, b.NormalFor)
 }
 
 // Holder is what was observed of a hold.
@@ -214,8 +249,8 @@ func (h Holder) terminating(state string, now time.Time) Blocker {
 
 // StartRemedy is the remedy for a holder that can't run for a known reason.
 func (h Holder) StartRemedy() string {
-	if cronJob := workload.CronJobName(h.Job, h.Lock.Namespace); cronJob != "" {
-		return remedy.DeleteBacklog.Text(h.Lock.Namespace, h.Lock.Name, cronJob)
+	if request.IsScheduledRun(h.Job) { // the next run of a backlog would take its place
+		return remedy.DeleteBrokenRuns.Text(h.Lock.Namespace, h.Lock.Name, attribution.NameOf(h.Owner, h.Ref))
 	}
 	return remedy.DeleteJob.Text(h.Job.Namespace, h.Job.Name)
 }
@@ -228,14 +263,8 @@ func (h Holder) starting(now time.Time) Blocker {
 			return b
 		}
 	}
-	b := Blocker{Reason: ForStart, Remedy: h.StartRemedy()}
-	for i := range h.Pods {
-		if pod := &h.Pods[i]; workload.PodProblem(pod) != "" {
-			b.Detail = fmt.Sprintf("its pod %s is not running: %s", pod.Name, workload.PodProblem(pod))
-			b.Lasts = now.Sub(pod.CreationTimestamp.Time)
-			b.Unscheduled = slices.ContainsFunc(pod.Status.Conditions, isUnscheduled)
-			return b
-		}
+	if b := h.podProblem(now); b.Detail != "" {
+		return b
 	}
 	switch {
 	case len(h.Pods) > 0 && !slices.ContainsFunc(h.Pods, func(p corev1.Pod) bool { return partlyExited(&p, now).Detail == "" }):
@@ -244,9 +273,51 @@ func (h Holder) starting(now time.Time) Blocker {
 		return stillStarting(&h.Pods[0], now)
 	case len(h.Pods) > 0 || j.Status.Active > 0 || ptr.Deref(j.Status.Terminating, 0) > 0:
 		return Blocker{Reason: ForHolder}
-	case ptr.Deref(j.Spec.Parallelism, 1) == 0:
+	}
+	return h.withoutPod()
+}
+
+// IsWorking reports whether one of the pods of the holder's Job is working.
+func (h Holder) IsWorking() bool {
+	return ptr.Deref(h.Job.Status.Ready, 0) > 0 || slices.ContainsFunc(h.Pods, workload.IsWorking)
+}
+
+// podProblem diagnoses the pods for which the scheduler or the kubelet reports a problem.
+func (h Holder) podProblem(now time.Time) Blocker {
+	var found []Blocker
+	isWorking := h.IsWorking()
+	for i := range h.Pods {
+		pod := &h.Pods[i]
+		problem := workload.PodProblem(pod)
+		if problem == "" {
+			continue
+		}
+		b := Blocker{
+			Reason: ForStart, Lasts: now.Sub(pod.CreationTimestamp.Time), Remedy: h.StartRemedy(),
+			Detail: fmt.Sprintf("its pod %s is not running: %s", pod.Name, problem),
+		}
+		isBroken := workload.BlockedContainer(pod) != nil
+		switch {
+		case isWorking && isBroken:
+			b.Remedy = remedy.CheckStartingPod.Text(pod.Namespace, pod.Name)
+		case isWorking: // the kubelet restarts a container within the backoff limit, or the pod waits for another one's node
+			b.NormalFor = Indefinitely
+		case !isBroken && !workload.HasSchedulingGates(*pod):
+			b.NormalFor = slowHolderGrace
+		}
+		found = append(found, b)
+	}
+	return MostUrgent(found)
+}
+
+// withoutPod diagnoses a Job that should be running, and has no pod.
+func (h Holder) withoutPod() Blocker {
+	j := h.Job
+	b := Blocker{Reason: ForStart, Lasts: h.Held, Detail: "the Job has no pod", Remedy: h.StartRemedy()}
+	switch {
+	case workload.IsPaused(j):
 		b.Detail = "the Job has no pod because spec.parallelism is 0"
-		b.Lasts = h.Held
+		b.Remedy = remedy.ScaleUpJob.Text(j.Namespace, j.Name)
 	case h.Held < Grace:
 		return Blocker{Reason: ForHolder}
 	case workload.IsWaiting(j):
@@ -254,23 +325,16 @@ func (h Holder) starting(now time.Time) Blocker {
 		b.Remedy = remedy.AllowJobUpdate.Text(j.Namespace, j.Name)
 	case j.Status.Failed > ptr.Deref(j.Spec.BackoffLimit, math.MaxInt32): // for the same reasons as in stopping
 		b.Detail = "the Job has exceeded its backoff limit, and the Job controller has not failed it"
-		b.Lasts = h.Held
 		b.Stalled = true
 		b.Remedy = remedy.DeleteStalledJob.Text(j.Namespace, j.Name)
-	case j.Status.Failed > 0:
+	case workload.Failures(j) > 0:
 		b.Detail = "the Job has no pod: a failed pod has not been replaced yet (the backoff is at most ten minutes)"
-		b.Retrying = true
-	default:
-		b.Detail = "the Job has no pod"
-	}
-	if workload.Successes(j) == 0 && j.Status.Failed == 0 && !workload.AwaitsFinalizerRemoval(j) { // otherwise it may be between two pods
-		b.Lasts = h.Held
+		fallthrough
+	case hasHadPod(j), workload.IgnoresPods(j):
+		b.Lasts = 0 // the Job does not show when its last pod ended
+		b.NormalFor = workload.MaxPodBackoff + podCreationTime
 	}
 	return b
-}
-
-func isUnscheduled(c corev1.PodCondition) bool {
-	return c.Type == corev1.PodScheduled && c.Reason == corev1.PodReasonUnschedulable
 }
 
 // onLostNode diagnoses a pod whose kubelet seems to be unreachable. Either the pod has outlasted its grace period, or it is
@@ -298,7 +362,8 @@ func onLostNode(pod *corev1.Pod, now time.Time) Blocker {
 
 // stillStarting diagnoses a pending pod for which neither the scheduler nor the kubelet reports a problem.
 func stillStarting(pod *corev1.Pod, now time.Time) Blocker {
-	b := Blocker{Reason: ForHolder, Lasts: now.Sub(pod.CreationTimestamp.Time)}
+	since := cmp.Or(workload.PlacedAt(pod), pod.CreationTimestamp.Time)
+	b := Blocker{Reason: ForHolder, Lasts: now.Sub(since), NormalFor: slowHolderGrace}
 	if b.Lasts < Grace {
 		return b
 	}

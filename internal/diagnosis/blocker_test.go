@@ -118,3 +118,19 @@ func TestBlocker_BrieflyUnschedulable(t *testing.T) {
 		}
 	}
 }
+
+// A Job with a running pod is never advised to be deleted because of another pod.
+func TestBlocker_OtherPodIsRunning(t *testing.T) {
+	waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff"}}
+	for problems, status := range []corev1.PodStatus{
+		{Conditions: []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: "Unschedulable"}}},
+		{ContainerStatuses: []corev1.ContainerStatus{{State: waiting}}},
+	} {
+		pods := []corev1.Pod{{Status: status}, {Status: corev1.PodStatus{Phase: corev1.PodRunning}}}
+		pods[0].CreationTimestamp = metav1.NewTime(time.Now().Add(-time.Hour))
+		got := (&Usage{}).Stuck(Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "x")}, Job: &batchv1.Job{}, Pods: pods}.Blocker(time.Now()))
+		if len(got) != problems || (problems > 0 && strings.Contains(got[0].Remedy, "delete")) {
+			t.Errorf("got %v, want %d problems and no deletion", got, problems)
+		}
+	}
+}

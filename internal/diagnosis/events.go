@@ -30,6 +30,11 @@ func ExplainsNoPod(reason string) bool {
 	return reason == "FailedCreate" || reason == EventUpdateRejected
 }
 
+// IsAboutPodCreation reports whether an event with this reason explains a missing pod, or makes such an event obsolete.
+func IsAboutPodCreation(reason string) bool {
+	return ExplainsNoPod(reason) || reason == "SuccessfulCreate"
+}
+
 // EventHold identifies the hold that an event is about. As an argument of the controller's Eventf, it
 // prints as the token and is also stored in the event's annotations.
 type EventHold struct {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
@@ -24,7 +23,7 @@ import (
 type Start struct {
 	// Job is whole, and Pods include those that have ended.
 	Job  *batchv1.Job
-	Pods []corev1.Pod
+	Pods *workload.JobPods
 	// CronJob is that of a scheduled run, or nil.
 	CronJob *batchv1.CronJob
 	// Locks are all locks of the Job.
@@ -44,7 +43,7 @@ func (s Start) Forecast(now time.Time) Forecast {
 	if state := workload.StateOf(s.Job); !state.Started || !state.CanStart() {
 		return Forecast{}
 	}
-	pods := workload.StartOf(s.Job, s.Pods, workload.WatchedStart{Now: now, Since: now})
+	pods := s.Pods.Start(workload.WatchedStart{Now: now, Since: now})
 	outdated := s.CronJob != nil && workload.MayBeOutdated(s.Job, s.CronJob) && workload.IsOutdated(s.Job, s.CronJob)
 	actual := s.firstVerdict(pods, now, outdated, false)
 	contended := s.firstVerdict(pods, now, outdated, true)
@@ -53,7 +52,7 @@ func (s Start) Forecast(now time.Time) Forecast {
 	deadline := workload.StartLimitsOf(s.Job, make([]v1alpha1.DistLockSpec, 1)).ActiveDeadline
 	end := s.Job.Status.StartTime.Add(deadline)
 	if deadline > 0 && end.After(now) && end.Before(cmp.Or(contended.At, corrected.At)) {
-		return Forecast{Text: "Kubernetes fails this Job at " + TimeText(end) + ", because of its activeDeadlineSeconds."}
+		return Forecast{Text: "Because of activeDeadlineSeconds, Kubernetes fails this Job at " + TimeText(end) + " unless it starts and finishes by then."}
 	}
 
 	var sentences []string
@@ -61,7 +60,7 @@ func (s Start) Forecast(now time.Time) Forecast {
 	case actual.Answer == protocol.FailAsOutdated:
 		sentences = append(sentences, "The CronJob has another pod spec now, so "+s.action(actual, pods, now))
 	case actual.Answer != protocol.GoOn:
-		sentences = append(sentences, "Unless it starts, "+s.action(actual, pods, now))
+		sentences = append(sentences, s.action(actual, pods, now))
 	case contended.Answer != protocol.GoOn:
 		sentences = append(sentences, "If it blocks a waiter, "+s.action(contended, pods, now))
 	}
@@ -115,7 +114,7 @@ func blocksStoredWaiter(l protocol.State) bool {
 	return l.HoldsBlockWaiter(queue, nil)
 }
 
-// action returns the end of a sentence, such as "DistLock fails this run at 2026-01-05T14:32:00Z."
+// action returns the end of a sentence, such as "DistLock fails this run at 2026-01-05T14:32:00Z unless it starts."
 func (s Start) action(v protocol.StartVerdict, pods protocol.StartingPods, now time.Time) string {
 	verb, subject, when := "fails", "Job", "at "+TimeText(v.At)
 	switch {
@@ -127,13 +126,31 @@ func (s Start) action(v protocol.StartVerdict, pods protocol.StartingPods, now t
 	if request.IsScheduledRun(s.Job) {
 		subject = "run"
 	}
+	mayBeLater := s.Pods.UnseenRestart(now).Sub(cmp.Or(pods.Since, s.Job.Status.StartTime.Time)) > Grace
 	switch {
+	case !v.At.After(now) && mayBeLater:
+		when = "within one start timeout"
 	case !v.At.After(now):
 		when = "within seconds"
 	case pods.SinceIsObserved: // the controller has been watching for longer
 		when = "by " + TimeText(v.At)
+	case mayBeLater:
+		when += " or later"
 	}
-	return fmt.Sprintf("DistLock %s this %s %s.", verb, subject, when)
+	return fmt.Sprintf("DistLock %s this %s %s unless it starts.", verb, subject, when)
+}
+
+// WithOverduePod returns the blocker of a Job without a pod as a problem, if its ended pods show that the next one is overdue.
+func (s Start) WithOverduePod(b Blocker, now time.Time) Blocker {
+	due := s.Pods.Start(workload.WatchedStart{Now: now, Since: now}).Since
+	if s.Job.Status.StartTime == nil {
+		return b
+	}
+	if late := min(now.Sub(due), now.Sub(s.Job.Status.StartTime.Time)); late > podCreationTime {
+		b.Lasts = late
+		b.NormalFor = 0
+	}
+	return b
 }
 
 // WithForecast begins the remedy of a holder's blocker with a forecast. If DistLock is going to act, the remedy ends with
@@ -142,7 +159,7 @@ func (h Holder) WithForecast(b Blocker, f Forecast) Blocker {
 	holder := attribution.NameOf(h.Owner, h.Ref)
 	switch {
 	case f.Answer == protocol.GoOn:
-	case request.IsScheduledRun(h.Job): // the next run of a backlog would take its place
+	case request.IsScheduledRun(h.Job):
 		b.Remedy = h.StartRemedy()
 	case f.Answer == protocol.Requeue:
 		b.Remedy = remedy.RequeueJob.Text(h.Lock.Namespace, h.Lock.Name, holder)

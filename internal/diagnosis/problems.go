@@ -205,28 +205,23 @@ const slowHolderGrace = 5 * time.Minute
 
 // Stuck returns the problem with a holder whose blocker has persisted and needs an intervention.
 func (u *Usage) Stuck(b Blocker) []Problem {
-	mayBeSlow := b.Reason == ForHolder || b.Unscheduled
-	if mayBeSlow && b.Lasts < slowHolderGrace {
+	if b.Reason == ForHolder && b.Lasts < slowHolderGrace {
 		return nil
 	}
 	return u.holderProblem(b)
 }
 
-// MayBeStuck returns what Stuck will return if a holder that may still be working stays as it is, and the same for
-// one that retries while others wait.
+// MayBeStuck returns what Stuck will return if a holder that may still be working stays as it is.
 func (u *Usage) MayBeStuck(b Blocker) []Problem {
 	if len(u.Stuck(b)) > 0 {
 		return nil
-	}
-	if b.Retrying && u.hasWaiters() {
-		b.Lasts = Grace
 	}
 	return u.holderProblem(b)
 }
 
 func (u *Usage) holderProblem(b Blocker) []Problem {
 	delaysNobody := b.Reason == ForHolder && !u.hasWaiters()
-	if b.Remedy == "" || b.Lasts < Grace || delaysNobody {
+	if b.Remedy == "" || b.Lasts < Grace || b.IsNormal() || delaysNobody {
 		return nil
 	}
 	holder := cmp.Or(attribution.Person(u.Attribution(b.Hold.Owner, b.Hold.Ref)), u.Name(b.Hold.Owner, b.Hold.Ref))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -41,6 +42,20 @@ func (u *Usage) Backlog(cronJob string) []*batchv1.Job {
 	return append(waiters, holders...)
 }
 
+// WaitingRuns returns the scheduled runs in a Backlog that are waiting for the lock.
+func (u *Usage) WaitingRuns(cronJob string) []*batchv1.Job {
+	return slices.DeleteFunc(u.Backlog(cronJob), func(j *batchv1.Job) bool {
+		return !request.IsScheduledRun(j) || !workload.IsWaiting(j) || u.isHolder(j)
+	})
+}
+
+// WaitingRunsLike returns the WaitingRuns that have the CronJob and the pod spec of a scheduled run.
+func (u *Usage) WaitingRunsLike(run *batchv1.Job) []*batchv1.Job {
+	return slices.DeleteFunc(u.WaitingRuns(workload.CronJobName(run, u.Key.Namespace)), func(j *batchv1.Job) bool {
+		return workload.PodSpecDigest(j) != workload.PodSpecDigest(run)
+	})
+}
+
 func (u *Usage) isHolder(j *batchv1.Job) bool {
 	_, holds := u.state().Hold(protocol.JobOwner(j.Name, j.UID))
 	return holds
@@ -60,7 +75,9 @@ func (u *Usage) activeRunsWithoutLock() (found []Problem) {
 }
 
 func (u *Usage) runWithoutLock(cron *batchv1.CronJob, j *batchv1.Job) Problem {
-	if others := workload.LocksNamedBy(j); len(others) > 0 && workload.IsWaiting(j) {
+	// At a lock that the CronJob still requests, the command would also delete its current runs.
+	others := slices.DeleteFunc(workload.LocksNamedBy(j), func(l types.NamespacedName) bool { return slices.Contains(workload.LocksNamedBy(cron), l) })
+	if len(others) > 0 && workload.IsWaiting(j) && request.IsScheduledRun(j) {
 		other := others[0]
 		message := fmt.Sprintf("%s requests DistLock %s, but some of its runs wait for DistLock %s instead", u.ObjectName("CronJob", cron), u.Key, other)
 		return Problem{RunWithoutLock, message, remedy.DeleteBacklogAtOtherLock.Text(other.Namespace, other.Name, workload.CronJobName(j, other.Namespace))}

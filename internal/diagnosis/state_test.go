@@ -49,20 +49,21 @@ func TestSummary_SlowHolderWarnsBeforeStuck(t *testing.T) {
 	now := time.Now()
 	running := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
 	for name, c := range map[string]struct {
-		status corev1.PodStatus
-		want   string
+		status   corev1.PodStatus
+		want     string
+		warnings int // in the first minutes
 	}{
-		"init container": {corev1.PodStatus{Phase: corev1.PodPending, InitContainerStatuses: []corev1.ContainerStatus{{Name: "wait", State: running}}}, "init container wait is running"},
+		"init container": {corev1.PodStatus{Phase: corev1.PodPending, InitContainerStatuses: []corev1.ContainerStatus{{Name: "wait", State: running}}}, "init container wait is running", 0},
 		"sidecar": {corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{
 			{Name: "work", State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{FinishedAt: metav1.NewTime(now)}}}, {Name: "proxy", State: running},
-		}}, "container proxy keeps the lock"},
+		}}, "container proxy keeps the lock", 1},
 	} {
 		h := Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "a")}, Job: &batchv1.Job{}, Pods: []corev1.Pod{{Status: c.status}}}
 		h.Pods[0].CreationTimestamp = metav1.NewTime(now)
 		soon, late := h.Blocker(now.Add(time.Minute)), h.Blocker(now.Add(time.Hour))
 		alone, contended := &Usage{Lock: &v1alpha1.DistLock{}}, &Usage{Lock: &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{Waiting: 1}}}
 		got := []int{len(alone.Stuck(late)), len(contended.Stuck(soon)), len(contended.MayBeStuck(soon)), len(contended.Stuck(late))}
-		if !slices.Equal(got, []int{0, 0, 1, 1}) || !strings.Contains(soon.Detail, c.want) {
+		if !slices.Equal(got, []int{0, 0, c.warnings, 1}) || !strings.Contains(soon.Detail, c.want) {
 			t.Errorf("%s: got %v problems for %q", name, got, soon.Detail)
 		}
 	}
@@ -82,14 +83,14 @@ func TestSummary_FinalizersMakeLockStuck(t *testing.T) {
 	}
 }
 
-// A Job that retries gets a warning if others wait, and never makes the lock stuck.
-func TestSummary_RetryingHolderWarns(t *testing.T) {
+// A Job that retries gets no warning, and does not make the lock stuck.
+func TestSummary_RetryingHolderIsNoProblem(t *testing.T) {
 	failing := &batchv1.Job{Status: batchv1.JobStatus{Failed: 2}}
 	b := Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "a")}, Job: failing, Held: time.Hour}.Blocker(time.Now())
 	alone := &Usage{Lock: &v1alpha1.DistLock{}}
 	contended := &Usage{Lock: &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{Waiting: 1}}}
 	got := []int{len(alone.MayBeStuck(b)), len(contended.MayBeStuck(b)), len(contended.Stuck(b))}
-	if !slices.Equal(got, []int{0, 1, 0}) {
+	if !slices.Equal(got, []int{0, 0, 0}) {
 		t.Errorf("got %v problems for %q", got, b.Detail)
 	}
 }

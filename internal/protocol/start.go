@@ -96,7 +96,7 @@ type StartLimits struct {
 type Fault int
 
 const (
-	// NoFault means that it is running one, is restarting one that has run, or that a pod has scheduling gates.
+	// NoFault means that it is running one, is restarting one that has run, is paused, or has a pod with scheduling gates.
 	NoFault Fault = iota
 	// Slow means any cause but Broken, such as a wait for a node or a volume.
 	Slow
@@ -278,6 +278,8 @@ func (f StartFacts) verdictOnHolder() StartVerdict {
 // verdictFromPods is verdictOnHolder once the pods have been read. wait is the verdict if nothing is due.
 func (f StartFacts) verdictFromPods(wait StartVerdict) StartVerdict {
 	h := f.Holder
+	isRecovering := h.Pods.MayHaveWorked && h.Now.Sub(h.Pods.Since) < overdueAfter // the pod that worked may be gone
+	wait.Overdue = wait.Overdue && !isRecovering
 	at, getsStuck := f.stuckAt()
 	untilStuck := at.Sub(h.Now)
 	isStuck := getsStuck && untilStuck <= 0

@@ -23,6 +23,12 @@ func IsActive(j *batchv1.Job) bool { return j.DeletionTimestamp == nil && FinalC
 // IsWaiting reports whether a Job is active and suspended.
 func IsWaiting(j *batchv1.Job) bool { return IsActive(j) && ptr.Deref(j.Spec.Suspend, false) }
 
+// IsPaused reports whether a Job is scaled to zero pods.
+func IsPaused(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Parallelism, 1) == 0 }
+
+// IsParallel reports whether a Job may run several pods at once.
+func IsParallel(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Parallelism, 1) > 1 }
+
 // IsUnguarded reports whether a Job names a lock but was admitted without the gate.
 func IsUnguarded(j *batchv1.Job) bool {
 	return request.LockOf(j) != "" && j.Labels[v1alpha1.GatedLabel] == ""

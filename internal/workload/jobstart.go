@@ -15,8 +15,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// maxPodBackoff is the longest time for which the Job controller delays the replacement of a failed pod.
-const maxPodBackoff = 10 * time.Minute
+// MaxPodBackoff is the longest time for which the Job controller delays the replacement of a failed pod.
+const MaxPodBackoff = 10 * time.Minute
 
 // ShowsWork reports whether a Job's status alone proves that it has started a regular container.
 func ShowsWork(job *batchv1.Job) bool {
@@ -56,29 +56,92 @@ func StartLimitsOf(job *batchv1.Job, locks []v1alpha1.DistLockSpec) protocol.Sta
 	return protocol.StartLimits{Lock: locks[0], OtherLocks: locks[1:], ActiveDeadline: time.Duration(deadline) * time.Second}
 }
 
-// StartOf describes the start of a whole Job from all its pods.
-func StartOf(job *batchv1.Job, pods []corev1.Pod, watched WatchedStart) protocol.StartingPods {
-	start := protocol.StartingPods{HasWorked: ptr.Deref(job.Status.Ready, 0) > 0, Since: watched.Restarted}
-	var current []*corev1.Pod
-	var backoffEnd time.Time
-	gone := CountedPodsInHold(job)
+// JobPods is what a whole Job's pods show of its start. It keeps no pod that has ended, because a Job can have tens of
+// thousands of them.
+type JobPods struct {
+	job                      *batchv1.Job
+	current                  []*corev1.Pod
+	endedInHold              int
+	hasWorked                bool
+	lastProgress, backoffEnd time.Time
+}
+
+// PodsOf returns the JobPods of a whole Job. The caller must Add the pods that it does not pass.
+func PodsOf(job *batchv1.Job, pods ...corev1.Pod) *JobPods {
+	p := &JobPods{job: job}
 	for i := range pods {
-		pod := &pods[i]
-		inHold := pod.Annotations[v1alpha1.TokenAnnotation] == job.Spec.Template.Annotations[v1alpha1.TokenAnnotation]
-		start.HasWorked = start.HasWorked || (inHold && hasStartedWork(pod))
-		start.Since = latest(start.Since, lastProgress(pod))
-		switch {
-		case !IsTerminal(pod):
-			current = append(current, pod)
-			start.Placed = latest(start.Placed, placedAt(pod))
-		case inHold:
-			gone--
+		p.Add(&pods[i])
+	}
+	return p
+}
+
+// Add records a pod. It does not retain its argument.
+func (p *JobPods) Add(pod *corev1.Pod) {
+	inHold := pod.Annotations[v1alpha1.TokenAnnotation] == p.job.Spec.Template.Annotations[v1alpha1.TokenAnnotation]
+	p.hasWorked = p.hasWorked || (inHold && hasStartedWork(pod))
+	p.lastProgress = latest(p.lastProgress, lastProgress(pod))
+	switch {
+	case !IsTerminal(pod):
+		p.current = append(p.current, pod.DeepCopy())
+	case inHold:
+		p.endedInHold++
+	}
+	if pod.Status.Phase == corev1.PodFailed {
+		p.backoffEnd = latest(p.backoffEnd, lastProgress(pod).Add(MaxPodBackoff))
+	}
+}
+
+func (p *JobPods) hasLostPod() bool {
+	return CountedPodsInHold(p.job) > p.endedInHold || HasLostPod(p.job)
+}
+
+// UnseenRestart returns the latest WatchedStart.Restarted that an observer can have missed, if it has been watching since
+// a given time. It returns zero if the Job and its pods rule that out.
+func (p *JobPods) UnseenRestart(since time.Time) time.Time {
+	// Only the replacement of a Job's single pod is sure to be newer than the loss.
+	if IsParallel(p.job) && (p.hasLostPod() || IgnoresPods(p.job)) {
+		return since
+	}
+	last := scaledBy(p.job, since)
+	for _, pod := range p.current {
+		if slices.ContainsFunc(pod.Status.Conditions, isUnscheduled) { // it may have lost its scheduling gates at any time
+			return since
 		}
-		if pod.Status.Phase == corev1.PodFailed {
-			backoffEnd = latest(backoffEnd, lastProgress(pod).Add(maxPodBackoff))
+		last = latest(last, PlacedAt(pod))
+	}
+	if last.After(since) {
+		return since
+	}
+	return last
+}
+
+func isUnscheduled(c corev1.PodCondition) bool {
+	return c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse
+}
+
+// scaledBy returns a time after which a whole Job's parallelism has not changed, or fallback if its managed fields don't
+// show one.
+func scaledBy(job *batchv1.Job, fallback time.Time) (last time.Time) {
+	const createdAndResumed = 2
+	if job.Generation <= createdAndResumed {
+		return last
+	}
+	for _, m := range job.ManagedFields {
+		if m.Time != nil && managedAt(m, "f:spec", "f:parallelism") != nil {
+			last = latest(last, m.Time.Add(time.Second)) // it is truncated
 		}
 	}
-	lostPod := gone > 0 || HasLostPod(job)
+	return cmp.Or(last, fallback)
+}
+
+// Start describes the start of the Job.
+func (p *JobPods) Start(watched WatchedStart) protocol.StartingPods {
+	job, current := p.job, p.current
+	start := protocol.StartingPods{HasWorked: p.hasWorked || ptr.Deref(job.Status.Ready, 0) > 0, Since: latest(watched.Restarted, p.lastProgress)}
+	for _, pod := range current {
+		start.Placed = latest(start.Placed, PlacedAt(pod))
+	}
+	lostPod := p.hasLostPod()
 	start.MayHaveWorked = start.HasWorked || lostPod || watched.MayHaveWorked
 	start.Fault, start.Detail = faultOf(job, current)
 	start.FailsIfRevoked = failsIfSuspended(job, current) || StateOf(job).Stopped // admission rejects its updates
@@ -87,25 +150,25 @@ func StartOf(job *batchv1.Job, pods []corev1.Pod, watched WatchedStart) protocol
 	}
 
 	// A pod that is gone has left no time behind. Under an Ignore rule, it has not even left a count.
-	start.SinceIsObserved = lostPod || ignoresPods(job)
+	start.SinceIsObserved = lostPod || IgnoresPods(job)
 	observed := latest(watched.Since, watched.Restarted)
 	switch {
 	case job.Status.Active > 0: // the Job controller has yet to notice
 		start.Since = watched.Now
 	case start.SinceIsObserved && start.MayHaveWorked:
-		start.Since = observed.Add(maxPodBackoff)
+		start.Since = observed.Add(MaxPodBackoff)
 	case start.SinceIsObserved:
 		start.Since = observed
 	}
-	start.Since = latest(start.Since, backoffEnd)
+	start.Since = latest(start.Since, p.backoffEnd)
 	return start
 }
 
 // faultOf judges a Job by its pods that have not ended.
 func faultOf(job *batchv1.Job, pods []*corev1.Pod) (fault protocol.Fault, detail string) {
 	switch {
-	case len(pods) == 0 && ptr.Deref(job.Spec.Parallelism, 1) == 0:
-		return protocol.Slow, "spec.parallelism is 0"
+	case IsPaused(job):
+		return protocol.NoFault, ""
 	case len(pods) == 0:
 		return protocol.Broken, NoPod
 	case slices.ContainsFunc(pods, isUnderway):
@@ -153,8 +216,8 @@ func lastProgress(pod *corev1.Pod) time.Time {
 	return last.Add(time.Second) // it is truncated
 }
 
-// placedAt returns when a pod got its node, or the zero time.
-func placedAt(pod *corev1.Pod) time.Time {
+// PlacedAt returns when a pod got its node, or the zero time.
+func PlacedAt(pod *corev1.Pod) time.Time {
 	for _, c := range pod.Status.Conditions {
 		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionTrue {
 			return c.LastTransitionTime.Add(time.Second) // it is truncated
@@ -194,6 +257,12 @@ func isUnderway(pod *corev1.Pod) bool {
 	return runsContainer || hasStarted || len(pod.Spec.SchedulingGates) > 0
 }
 
+// IsWorking reports whether a pod is running or restarting a container other than a native sidecar, and has no image or
+// configuration error.
+func IsWorking(pod corev1.Pod) bool {
+	return !IsTerminal(&pod) && isUnderway(&pod) && len(pod.Spec.SchedulingGates) == 0 && BlockedContainer(&pod) == nil
+}
+
 func isSidecar(pod *corev1.Pod, name string) bool {
 	return slices.ContainsFunc(pod.Spec.InitContainers, func(c corev1.Container) bool {
 		return c.Name == name && ptr.Deref(c.RestartPolicy, "") == corev1.ContainerRestartPolicyAlways
@@ -204,7 +273,8 @@ func failureRules(job *batchv1.Job) []batchv1.PodFailurePolicyRule {
 	return ptr.Deref(job.Spec.PodFailurePolicy, batchv1.PodFailurePolicy{}).Rules
 }
 
-func ignoresPods(job *batchv1.Job) bool {
+// IgnoresPods reports whether a Job has an Ignore rule, under which it can lose a pod without counting it.
+func IgnoresPods(job *batchv1.Job) bool {
 	return slices.ContainsFunc(failureRules(job), func(rule batchv1.PodFailurePolicyRule) bool {
 		return rule.Action == batchv1.PodFailurePolicyActionIgnore
 	})

@@ -68,7 +68,7 @@ func TestOfJob_Progress(t *testing.T) {
 			Phase: corev1.PodPending, ContainerStatuses: status(corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ErrImagePull"}}),
 		}}
 		c.change(job, &pod)
-		start := StartOf(job, []corev1.Pod{pod}, WatchedStart{})
+		start := PodsOf(job, pod).Start(WatchedStart{})
 		if got := (progress{start.Fault, start.MayHaveWorked, start.FailsIfRevoked}); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
@@ -80,7 +80,7 @@ func TestOfJob_Progress(t *testing.T) {
 func TestOfJob_LostPodNotYetCounted(t *testing.T) {
 	job := &batchv1.Job{}
 	job.Status.UncountedTerminatedPods = &batchv1.UncountedTerminatedPods{Failed: []types.UID{"lost"}}
-	if got := StartOf(job, nil, WatchedStart{}); !got.MayHaveWorked || !got.SinceIsObserved {
+	if got := PodsOf(job).Start(WatchedStart{}); !got.MayHaveWorked || !got.SinceIsObserved {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -114,7 +114,7 @@ func TestOfJob_Fault(t *testing.T) {
 			{Status: corev1.PodStatus{Phase: corev1.PodSucceeded}},
 		}
 		c.change(&pods[0], &pods[1])
-		if got := StartOf(&batchv1.Job{}, pods, WatchedStart{}).Fault; got != c.want {
+		if got := PodsOf(&batchv1.Job{}, pods...).Start(WatchedStart{}).Fault; got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}
@@ -149,7 +149,7 @@ func TestOfJob_Since(t *testing.T) {
 		"no pod under an Ignore rule": {job: batchv1.Job{Spec: batchv1.JobSpec{PodFailurePolicy: ignoreRule}}, want: 30},
 		"a loss that is not noticed":  {job: batchv1.Job{Status: batchv1.JobStatus{Active: 1}}, want: 60},
 	} {
-		got := StartOf(&c.job, c.pods, WatchedStart{Since: at(30).Time, Now: at(60).Time}).Since
+		got := PodsOf(&c.job, c.pods...).Start(WatchedStart{Since: at(30).Time, Now: at(60).Time}).Since
 		if late := got.Sub(at(c.want).Time); late < 0 || late > time.Second {
 			t.Errorf("%s: got minute %.1f, want %d", name, got.Sub(at(0).Time).Minutes(), c.want)
 		}
@@ -160,7 +160,7 @@ func TestOfJob_Since(t *testing.T) {
 func TestOfJob_Placed(t *testing.T) {
 	scheduled := corev1.PodCondition{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Unix(1000, 0)}
 	pod := corev1.Pod{Status: corev1.PodStatus{Conditions: []corev1.PodCondition{scheduled}}}
-	if got := StartOf(&batchv1.Job{}, []corev1.Pod{pod}, WatchedStart{}).Placed; got.Unix() != 1001 {
+	if got := PodsOf(&batchv1.Job{}, pod).Start(WatchedStart{}).Placed; got.Unix() != 1001 {
 		t.Errorf("got %d", got.Unix())
 	}
 }

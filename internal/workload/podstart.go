@@ -100,7 +100,7 @@ func initializedSince(pod *corev1.Pod) time.Time {
 // a wait for a node, or a reason that this package does not know and so does not count as a failure.
 func Obstacle(pod *corev1.Pod) string {
 	for _, c := range pod.Status.Conditions {
-		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
+		if isUnscheduled(c) {
 			return describe(c.Reason, c.Message)
 		}
 	}
@@ -122,6 +122,11 @@ func PodProblem(pod *corev1.Pod) string {
 		return ""
 	}
 	return cmp.Or(Obstacle(pod), pod.Status.Reason)
+}
+
+// HasSchedulingGates reports whether a pod's status shows scheduling gates. The pod may be reduced as for PodProblem.
+func HasSchedulingGates(pod corev1.Pod) bool {
+	return strings.HasPrefix(PodProblem(&pod), corev1.PodReasonSchedulingGated)
 }
 
 func describe(reason, message string) string {

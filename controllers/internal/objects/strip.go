@@ -104,10 +104,17 @@ func (s *stripper) strip(o any) {
 // IsTruncated reports whether a cached Job or claim must be read from the API server before it is used.
 func IsTruncated(o metav1.Object) bool { return o.GetLabels()[truncatedLabel] != "" }
 
+// ignoringPolicy replaces each pod failure policy that has an Ignore rule.
+var ignoringPolicy = &batchv1.PodFailurePolicy{Rules: []batchv1.PodFailurePolicyRule{{Action: batchv1.PodFailurePolicyActionIgnore}}}
+
 func (s *stripper) job(job *batchv1.Job) {
+	var policy *batchv1.PodFailurePolicy
+	if workload.IgnoresPods(job) {
+		policy = ignoringPolicy.DeepCopy()
+	}
 	job.Spec = batchv1.JobSpec{
 		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions, CompletionMode: job.Spec.CompletionMode,
-		BackoffLimit: job.Spec.BackoffLimit, ActiveDeadlineSeconds: job.Spec.ActiveDeadlineSeconds,
+		BackoffLimit: job.Spec.BackoffLimit, ActiveDeadlineSeconds: job.Spec.ActiveDeadlineSeconds, PodFailurePolicy: policy,
 		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{
 			Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations), ResourceVersion: shared(workload.PodSpecDigest(job)),
 		}},

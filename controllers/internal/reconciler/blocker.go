@@ -2,14 +2,12 @@ package reconciler
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
@@ -19,7 +17,6 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
@@ -53,11 +50,14 @@ func (t *blockerTracker) update(ctx context.Context, d *decision) (_ report.Bloc
 			why = explainNoPod(ctx, t.cluster.Live, d.Jobs[b.Hold.Ref.UID])
 			t.tracker.ExplainBlocker(d.Stored.UID, why)
 		}
-		b.Detail += why
+		b = b.WithRejection(d.Jobs[b.Hold.Ref.UID], why)
+		if observed < b.NormalFor { // the next pod may be rejected, which no watch shows
+			recheck = explanationLifetime
+		}
 	}
-	left := diagnosis.Grace - max(b.Lasts, observed)
-	if b.Detail != "" {
-		recheck = left
+	left := max(diagnosis.Grace-max(b.Lasts, observed), b.NormalFor-observed)
+	if b.Detail != "" && b.NormalFor != diagnosis.Indefinitely {
+		recheck = protocol.Soonest(recheck, left)
 	}
 	for _, h := range d.Stored.Status.Holders { // a Job without a pod becomes a blocker after the grace period
 		isJob := h.Ref != nil && d.Jobs[h.Ref.UID] != nil
@@ -65,26 +65,7 @@ func (t *blockerTracker) update(ctx context.Context, d *decision) (_ report.Bloc
 			recheck = protocol.Soonest(recheck, diagnosis.Grace-d.heldFor(h))
 		}
 	}
-	forecast := func() string { return t.forecast(ctx, d, b.Hold) }
-	return report.Blocker{Blocker: b, Persistent: b.Detail != "" && left <= 0, Forecast: forecast}, recheck
-}
-
-// forecast says what happens to a holder that can't run. It returns "" if a read fails.
-func (t *blockerTracker) forecast(ctx context.Context, d *decision, h v1alpha1.Hold) string {
-	job, pods, err := readJobAndPods(ctx, t.cluster.Live, h, d.Key.Namespace)
-	if err != nil || job == nil {
-		return ""
-	}
-	start := diagnosis.Start{Job: job, Pods: pods}
-	if request.IsScheduledRun(job) {
-		start.CronJob, err = liveCronJob(ctx, t.cluster.Live, job)
-	}
-	others, othersErr := readLocks(ctx, t.cluster.Client, slices.DeleteFunc(objects.LocksOf(job), func(name types.NamespacedName) bool { return name == d.Key }))
-	if err != nil || othersErr != nil {
-		return ""
-	}
-	start.Locks = append([]protocol.State{{Spec: d.Stored.Spec, Status: d.Stored.Status}}, others.States...)
-	return start.Forecast(t.cluster.Clock.Now()).Text
+	return report.Blocker{Blocker: b, Persistent: b.Detail != "" && left <= 0}, recheck
 }
 
 func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Blocker {
@@ -106,15 +87,16 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 	case next.Cause.NeedsIntervention(), next.Cause == diagnosis.CauseBehindParent:
 		return diagnosis.Blocker{Reason: diagnosis.ForRepair}
 	}
+	var blockers []diagnosis.Blocker
 	for _, h := range d.Stored.Status.Holders {
 		b := t.describeHolder(ctx, d, h).Blocker(t.cluster.Clock.Now())
 		notable := b.Detail != "" || b.Reason != diagnosis.ForHolder
 		delaysWaiters := contended && notable
 		if b.Reason == diagnosis.ForStart || delaysWaiters {
-			return b
+			blockers = append(blockers, b)
 		}
 	}
-	return diagnosis.Blocker{Reason: diagnosis.ForHolder}
+	return diagnosis.MostUrgent(blockers)
 }
 
 // describeHolder describes a hold without sending a request.
@@ -139,7 +121,7 @@ func (t *blockerTracker) describeHolder(ctx context.Context, d *decision, h v1al
 }
 
 // explainNoPod returns the latest event about a failure to start a Job or create its pod, for example because of a
-// quota.
+// quota. It returns "" if a pod was created since.
 func explainNoPod(ctx context.Context, live client.Reader, job *batchv1.Job) string {
 	var list eventsv1.EventList
 	if err := live.List(ctx, &list, client.InNamespace(job.Namespace),
@@ -150,11 +132,11 @@ func explainNoPod(ctx context.Context, live client.Reader, job *batchv1.Job) str
 	var last *eventsv1.Event
 	for i := range list.Items {
 		e := &list.Items[i]
-		if diagnosis.ExplainsNoPod(e.Reason) && (last == nil || objects.VersionOf(e) > objects.VersionOf(last)) {
+		if diagnosis.IsAboutPodCreation(e.Reason) && (last == nil || objects.VersionOf(e) > objects.VersionOf(last)) {
 			last = e
 		}
 	}
-	if last == nil {
+	if last == nil || !diagnosis.ExplainsNoPod(last.Reason) {
 		return ""
 	}
 	return ": " + last.Note

@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -71,7 +70,7 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 	}
 	whole := s.job
 	if verdict.Answer == protocol.ReadPods {
-		var pods []corev1.Pod
+		var pods *workload.JobPods
 		if whole, pods, err = readJobAndPods(ctx, in.live, s.hold, in.key.Namespace); whole == nil {
 			return jobYield{StartVerdict: protocol.StartVerdict{Overdue: verdict.Overdue}}, err
 		}
@@ -81,7 +80,9 @@ func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID
 		notes.ReadAt = in.clock.Now()
 		// The cache may lag. These notes are not kept, because its next version would then look like another lost pod.
 		current := watchStart(s.hold, whole, stuckPods, notes, notes.ReadAt)
-		notes.Pods = new(workload.StartOf(whole, pods, watchedAt(holder.Now, notes.ReadAt, current)))
+		watched := watchedAt(holder.Now, notes.ReadAt, current)
+		watched.Restarted = cmp.Or(watched.Restarted, pods.UnseenRestart(watched.Since))
+		notes.Pods = new(pods.Start(watched))
 		notes.MayHaveWorked = notes.MayHaveWorked || notes.Pods.HasWorked
 		holder.Pods = notes.Pods
 		holder.PodsAge = 0
@@ -116,8 +117,8 @@ func watchStart(h v1alpha1.Hold, job *batchv1.Job, stuckPods []corev1.Pod, notes
 	isRevoked := state.Suspended || h.RevokeTime != nil
 	lostPod := job.Status.Active < notes.Active && !isRevoked
 	isLosingPod := ptr.Deref(job.Status.Terminating, 0) > 0 && !isRevoked
-	heldBack := ptr.Deref(job.Spec.Parallelism, 1) == 0 || slices.ContainsFunc(stuckPods, isGated)
-	if lostPod || isLosingPod || (notes.HeldBack && !heldBack) {
+	heldBack := workload.IsPaused(job) || slices.ContainsFunc(stuckPods, workload.HasSchedulingGates)
+	if lostPod || isLosingPod || notes.HeldBack { // a pod's status shows its gates for a moment after their removal
 		notes.Restarted = now
 	}
 	isRecorded := workload.CountedPodsInHold(job) > 0 || workload.HasLostPod(job)
@@ -126,11 +127,6 @@ func watchStart(h v1alpha1.Hold, job *batchv1.Job, stuckPods []corev1.Pod, notes
 	notes.MustMarkLostPod = (notes.MustMarkLostPod || lostPod) && !isRecorded
 	notes.MayHaveWorked = notes.MayHaveWorked || state.HasReadyPod || notes.MustMarkLostPod
 	return notes
-}
-
-// isGated reports whether a cached pod has scheduling gates.
-func isGated(pod corev1.Pod) bool {
-	return strings.HasPrefix(workload.PodProblem(&pod), corev1.PodReasonSchedulingGated)
 }
 
 // watchedAt converts notes to the control plane's clock. now and localNow are the same instant.
@@ -179,11 +175,10 @@ func cachedStuckPods(ctx context.Context, cache client.Reader, job *batchv1.Job)
 // suspectedFault returns the worst fault that a holder can have, according to the cache.
 func suspectedFault(job *batchv1.Job, stuckPods []corev1.Pod) protocol.Fault {
 	isBlocked := slices.ContainsFunc(stuckPods, func(pod corev1.Pod) bool { return workload.BlockedContainer(&pod) != nil })
-	lacksPod := job.Status.Active == 0 && ptr.Deref(job.Spec.Parallelism, 1) > 0
 	switch {
-	case workload.StateOf(job).HasReadyPod:
+	case workload.StateOf(job).HasReadyPod, workload.IsPaused(job):
 		return protocol.NoFault
-	case isBlocked, lacksPod:
+	case isBlocked, job.Status.Active == 0:
 		return protocol.Broken
 	}
 	return protocol.Slow
@@ -223,12 +218,13 @@ func startingHolderOf(in *reader, s startingJob, notes tracker.HolderNotes) *pro
 }
 
 // readJobAndPods reads a holder's whole Job and its pods from the API server. The Job is nil if it is gone.
-func readJobAndPods(ctx context.Context, live client.Reader, h v1alpha1.Hold, lockNamespace string) (*batchv1.Job, []corev1.Pod, error) {
+func readJobAndPods(ctx context.Context, live client.Reader, h v1alpha1.Hold, lockNamespace string) (*batchv1.Job, *workload.JobPods, error) {
 	job, err := liveJob(ctx, live, h.Ref, lockNamespace)
 	if job == nil {
 		return nil, nil, err
 	}
-	pods, err := listPods(ctx, live, job.Namespace, h.Ref.UID, fields.Everything(), 0)
+	pods := workload.PodsOf(job)
+	err = visitPods(ctx, live, job.Namespace, h.Ref.UID, fields.Everything(), 0, pods.Add)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -49,7 +48,7 @@ func (w *jobWriter) touchPodless(ctx context.Context, d *decision) (recheck time
 // Job's outcome or suspension.
 func awaitsJobController(job *batchv1.Job, h v1alpha1.Hold) bool {
 	state := workload.StateOf(job)
-	scaledToZero := ptr.Deref(job.Spec.Parallelism, 1) == 0 && !state.Suspended
+	scaledToZero := workload.IsPaused(job) && !state.Suspended
 	mayStartPods := state.WasResumedFor(h) && state.Pods == protocol.MayStartPods
 	return mayStartPods && job.Status.Active == 0 && !scaledToZero
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -36,8 +35,8 @@ func (r *Reporter) reportBlocker(v View, e protocol.Effects) {
 	var holder runtime.Object
 	if job := jobOf(v, b.Hold.Ref); job != nil {
 		holder = job
-		if b.Reason == diagnosis.ForStart && r.Reported.MarkIfNew(job.UID, events.Blocked, b.Key()) {
-			r.Events.Eventf(job, v.Lock, corev1.EventTypeWarning, events.Blocked, "Wait", "%s", strings.TrimSpace(b.Forecast()+" "+note))
+		if b.Reason == diagnosis.ForStart {
+			warn(job, v.Lock)
 		}
 	}
 	warn(v.Lock, holder)

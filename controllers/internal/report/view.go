@@ -71,8 +71,6 @@ func (v View) Explain(r protocol.Request) diagnosis.Wait {
 type Blocker struct {
 	diagnosis.Blocker
 	Persistent bool
-	// Forecast says what happens to a holder that can't run, or returns "". It sends requests. It is set for ForStart.
-	Forecast func() string
 }
 
 // BadRequest is a Job whose request can never be granted.

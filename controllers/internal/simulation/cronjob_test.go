@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -21,6 +22,8 @@ const (
 	slowInit        obstacle = "init container"
 	schedulingGates obstacle = "scheduling gates"
 	noNode          obstacle = "Unschedulable"
+	busyScheduler   obstacle = "gates removed"    // the pod's status still shows them
+	crashLoop       obstacle = "CrashLoopBackOff" // with restartPolicy: OnFailure
 )
 
 // keepPending reports an obstacle as the scheduler or a kubelet would, until the pod is deleted or started. The obstacle
@@ -33,6 +36,7 @@ func (p *pod) keepPending(o obstacle) {
 		if len(status.Conditions) > 0 && status.Conditions[0].Status == corev1.ConditionFalse {
 			status.Conditions[0] = corev1.PodCondition{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, LastTransitionTime: now}
 		}
+		status.InitContainerStatuses = slices.DeleteFunc(status.InitContainerStatuses, func(c corev1.ContainerStatus) bool { return c.Name == "sidecar" })
 		if len(status.InitContainerStatuses) > 0 {
 			status.InitContainerStatuses[0].State = corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{FinishedAt: now}}
 		}
@@ -41,13 +45,23 @@ func (p *pod) keepPending(o obstacle) {
 			status.InitContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
 		case schedulingGates:
 			stored.Spec.SchedulingGates = []corev1.PodSchedulingGate{{Name: "quota"}}
+			fallthrough
+		case busyScheduler:
 			unscheduled.Reason = corev1.PodReasonSchedulingGated
 			fallthrough
 		case noNode:
 			status.Conditions = []corev1.PodCondition{unscheduled}
+			return
+		case crashLoop:
+			status.Phase = corev1.PodRunning
+			fallthrough
 		default:
 			waiting := &corev1.ContainerStateWaiting{Reason: string(o)}
 			status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: waiting}}}
+		}
+		for _, sidecar := range stored.Spec.InitContainers {
+			running := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
+			status.InitContainerStatuses = append(status.InitContainerStatuses, corev1.ContainerStatus{Name: sidecar.Name, State: running})
 		}
 	})
 	w := p.cluster.world
@@ -60,6 +74,10 @@ func (p *pod) keepPending(o obstacle) {
 			w.after(w.randomDuration(2*time.Second), nil, p.release)
 		})
 	}
+}
+
+func isRestarting(p *corev1.Pod) bool {
+	return p.Status.Phase == corev1.PodRunning && len(p.Status.ContainerStatuses) > 0 && p.Status.ContainerStatuses[0].State.Waiting != nil
 }
 
 // removeObstacle lets a Job's pending and future pods start.
@@ -81,7 +99,7 @@ type delay struct {
 // startAfter starts a pending pod after some delays, unless it is deleted first.
 func (r *request) startAfter(p *pod, delays []delay) {
 	switch {
-	case p.stored == nil || p.stored.Status.Phase != corev1.PodPending || p.stored.DeletionTimestamp != nil:
+	case p.stored == nil || (p.stored.Status.Phase != corev1.PodPending && !isRestarting(p.stored)) || p.stored.DeletionTimestamp != nil:
 	case len(delays) > 0:
 		p.keepPending(delays[0].obstacle)
 		r.cluster.world.after(delays[0].lasts, nil, func() { r.startAfter(p, delays[1:]) })
@@ -101,16 +119,30 @@ func (w *world) removeObstacles() {
 	}
 }
 
+// The fields that a user manages in a CronJob, and the CronJob controller in a run.
+const (
+	templateFields = `"f:template":{"f:spec":{"f:containers":{"k:{\"name\":\"main\"}":{".":{},"f:name":{},"f:image":{}}}}}`
+	cronJobFields  = `{"f:spec":{"f:jobTemplate":{"f:spec":{` + templateFields + `}}}}`
+	runFields      = `{"f:metadata":{"f:ownerReferences":{}},"f:spec":{"f:parallelism":{},` + templateFields + `}}`
+)
+
+// managedNow returns the managed fields of a manager that has just written them.
+func managedNow(fields string) []metav1.ManagedFieldsEntry {
+	return []metav1.ManagedFieldsEntry{{Time: new(metav1.Now().Rfc3339Copy()), FieldsV1: metav1.NewFieldsV1(fields)}}
+}
+
 // createCronJob stores a CronJob. Tests submit its runs themselves.
 func (c *cluster) createCronJob(name, locks string) *batchv1.CronJob {
 	cron := &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: lockNamespace, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: locks}}}
-	cron.Spec.JobTemplate.Spec.Template.Spec.Containers = []corev1.Container{{Image: "first"}}
+	cron.Spec.JobTemplate.Spec.Template.Spec.Containers = []corev1.Container{{Name: "main", Image: "first"}}
+	cron.ManagedFields = managedNow(cronJobFields)
 	return must(c.create("user", cron)).(*batchv1.CronJob)
 }
 
 func (c *cluster) editCronJob(cron *batchv1.CronJob, edit func(*batchv1.CronJobSpec)) *batchv1.CronJob {
 	next := clone(latest(c, cron))
 	edit(&next.Spec)
+	next.ManagedFields = managedNow(cronJobFields)
 	return must(c.update("user", next, false)).(*batchv1.CronJob)
 }
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
@@ -17,8 +16,8 @@ import (
 )
 
 // forecastSentence matches a condition, what DistLock does, and when.
-var forecastSentence = regexp.MustCompile(`(Unless it starts|If it blocks a waiter|If you correct the CronJob's pod spec|The CronJob has another pod spec now),` +
-	`(?: so)? DistLock (fails|requeues|revokes the hold of) this (?:run|Job) (?:at (\S+)|(within seconds))\.`)
+var forecastSentence = regexp.MustCompile(`(?:(If it blocks a waiter|If you correct the CronJob's pod spec), )?` +
+	`DistLock (fails|requeues|revokes the hold of) this (?:run|Job) at (\S+)(?: or later)? unless it starts\.`)
 
 // forecastCase is a holder that can't start, and what users do about it.
 type forecastCase struct {
@@ -28,7 +27,7 @@ type forecastCase struct {
 	before, after string
 }
 
-// For each cause, describe, doctor and the holder's event say what then happens to the holder, and when. If they
+// For each cause, describe and doctor say what then happens to the holder, and when. If they
 // predict nothing, it keeps the lock.
 func TestForecast_ComesTrue(t *testing.T) {
 	locks := map[string]spec{
@@ -78,8 +77,8 @@ func (c forecastCase) check(w *world) {
 
 	sources := map[string]string{"describe": fmt.Sprint(s.user.describe(s.holder).Problems), "doctor": fmt.Sprint(slices.Concat(s.user.doctor()))}
 	for _, e := range s.user.events {
-		if e.Reason == events.Blocked && e.InvolvedObject.Name == s.holder.name {
-			sources["the event"] = e.Message
+		if forecastSentence.MatchString(e.Message) {
+			w.failf("an event, which outlasts the fault, has a forecast: %s", e.Message)
 		}
 	}
 	if !strings.Contains(sources["describe"], diagnosis.HolderStuck) && c.before != "waiter" {

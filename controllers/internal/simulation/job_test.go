@@ -21,7 +21,7 @@ type jobShape struct {
 	indexed                  bool
 	successCount             int32 // of a successPolicy
 	backoffLimit             int32
-	deadlineSeconds          int64 // activeDeadlineSeconds, which the Job controller model ignores
+	deadlineSeconds          int64 // activeDeadlineSeconds
 	failsIndexes             bool  // backoffLimitPerIndex: 0
 	failsOnExitCode          bool  // a FailJob rule for any exit code but 42
 	ignoresDisruptions       bool  // an Ignore rule for DisruptionTarget
@@ -29,6 +29,7 @@ type jobShape struct {
 	failures    int           // how many of its first pods exit with code 1
 	trapsSignal bool          // its pods exit with code 0 after SIGTERM
 	sidecarStop time.Duration // see container
+	hasSidecar  bool          // admission adds a native sidecar to the Job, which runs while a pod is pending
 	adopted     bool          // the gate missed it, so its pod template lacks the gate's marks
 }
 
@@ -66,6 +67,10 @@ func (s jobShape) spec() batchv1.JobSpec {
 		spec.PodFailurePolicy = &batchv1.PodFailurePolicy{Rules: rules}
 	}
 	return spec
+}
+
+func nativeSidecar() []corev1.Container {
+	return []corev1.Container{{Name: "sidecar", RestartPolicy: new(corev1.ContainerRestartPolicyAlways)}}
 }
 
 // markPods adds what the gate adds to a Job's pod template.
@@ -114,6 +119,9 @@ func (r *request) runJob() {
 
 // runPod starts a new pod, if it can start.
 func (r *request) runPod(p *pod) {
+	if r.hasSidecar {
+		p.edit("kube", func(stored *corev1.Pod) { stored.Spec.InitContainers = nativeSidecar() })
+	}
 	switch {
 	case r.obstacle != "":
 		p.keepPending(r.obstacle)
@@ -161,7 +169,10 @@ func (r *request) editJob(edit func(*batchv1.Job)) {
 
 func (r *request) scale(parallelism int32) {
 	r.cluster.world.logf("%s is scaled to %d", r.name, parallelism)
-	r.editJob(func(j *batchv1.Job) { j.Spec.Parallelism = &parallelism })
+	r.editJob(func(j *batchv1.Job) {
+		j.Spec.Parallelism = &parallelism
+		j.ManagedFields = append(j.ManagedFields, managedNow(`{"f:spec":{"f:parallelism":{}}}`)...)
+	})
 }
 
 // editFinishedJob replaces the request, which the policies allow once a Job has finished.

@@ -114,12 +114,27 @@ func (s *jobSync) decide() *batchv1.JobCondition {
 		return s.addCondition(batchv1.JobFailureTarget, batchv1.JobReasonPodFailurePolicy)
 	case s.failed > *spec.BackoffLimit:
 		return s.addCondition(batchv1.JobFailureTarget, batchv1.JobReasonBackoffLimitExceeded)
+	case s.isPastDeadline():
+		return s.addCondition(batchv1.JobFailureTarget, batchv1.JobReasonDeadlineExceeded)
 	case s.lostIndexes.Len() > 0 && s.lostIndexes.Len()+s.completed.Len() >= int(*spec.Completions):
 		return s.addCondition(batchv1.JobFailureTarget, batchv1.JobReasonFailedIndexes)
 	case spec.SuccessPolicy != nil && s.succeeded >= *spec.SuccessPolicy.Rules[0].SucceededCount:
 		return s.addCondition(batchv1.JobSuccessCriteriaMet, batchv1.JobReasonSuccessPolicy)
 	}
 	return nil
+}
+
+// isPastDeadline reports whether the Job has exceeded its activeDeadlineSeconds. Otherwise it schedules a sync for then.
+func (s *jobSync) isPastDeadline() bool {
+	seconds := s.job.Spec.ActiveDeadlineSeconds
+	if seconds == nil || *s.job.Spec.Suspend {
+		return false
+	}
+	left := time.Duration(*seconds)*time.Second - time.Since(s.job.Status.StartTime.Time)
+	if left > 0 {
+		s.syncAt(s.world.now + left)
+	}
+	return left <= 0
 }
 
 func (s *jobSync) addCondition(kind batchv1.JobConditionType, reason string) *batchv1.JobCondition {
@@ -230,7 +245,7 @@ func (s *jobSync) record() bool {
 // countReady counts the active pods that the snapshot shows as running.
 func (s *jobSync) countReady() (ready int32) {
 	for _, p := range s.active {
-		if p.Status.Phase == corev1.PodRunning && slices.Contains(s.pods, p) {
+		if p.Status.Phase == corev1.PodRunning && !isRestarting(p) && slices.Contains(s.pods, p) {
 			ready++
 		}
 	}

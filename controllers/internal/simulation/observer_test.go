@@ -38,11 +38,16 @@ type observer struct {
 // observe records the events and skipped runs of the cluster's current replicas.
 func (c *cluster) observe() *observer {
 	o := &observer{cluster: c}
-	c.reconfigure(func(options *reconciler.Options) {
+	o.attach()
+	return o
+}
+
+// attach must be called again after replicas were replaced.
+func (o *observer) attach() {
+	o.cluster.reconfigure(func(options *reconciler.Options) {
 		options.Cluster.Events = o
 		options.OnSkip = o.recordSkip
 	})
-	return o
 }
 
 // reconfigure changes the options of the current replicas.

@@ -64,7 +64,7 @@ func TestBacklog_ReportedAndCleared(t *testing.T) {
 			w.local.editCronJob(s.named("CronJob", args).(*batchv1.CronJob), func(s *batchv1.CronJobSpec) { s.ConcurrencyPolicy = batchv1.ForbidConcurrent })
 		})
 		w.within(0, "the backlog has a bound", func() bool { return !s.user.reports(diagnosis.BacklogUnbounded) })
-		s.follow(remedy.ClearBacklog, s.deleteBacklog)
+		s.follow(remedy.ClearBacklog, s.deleteWaitingRuns)
 		w.runFor(5 * time.Second)
 		w.within(0, "the backlog is gone", func() bool { return !isReported() })
 	})

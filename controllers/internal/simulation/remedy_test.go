@@ -95,12 +95,21 @@ func (s *scene) deleteJob(job client.Object) {
 	s.requests[i].deleteJob(false)
 }
 
-// deleteBacklog does what kubectl distlock revoke --backlog does. The lock may be missing.
-func (s *scene) deleteBacklog(args []string) {
+// deleteWaitingRuns does what kubectl distlock revoke --waiting does. The lock may be missing.
+func (s *scene) deleteWaitingRuns(args []string) {
 	l := cmp.Or(s.local.lock(args[1]), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: args[0], Name: args[1]}})
-	for _, run := range must(s.user.inspector().Usage(s.ctx, l)).Backlog(args[2]) {
+	for _, run := range must(s.user.inspector().Usage(s.ctx, l)).WaitingRuns(args[2]) {
 		s.deleteJob(run)
 	}
+}
+
+// deleteBrokenRuns does what kubectl distlock revoke --same-spec does.
+func (s *scene) deleteBrokenRuns(args []string) {
+	holder := s.named("Job", []string{args[0], strings.TrimPrefix(args[2], "Job/")}).(*batchv1.Job)
+	for _, run := range must(s.user.inspector().Usage(s.ctx, s.local.lock(args[1]))).WaitingRunsLike(holder) {
+		s.deleteJob(run)
+	}
+	s.deleteJob(holder)
 }
 
 func (s *scene) deleteNamedPod(args []string) {
@@ -513,6 +522,7 @@ var brokenHubs = []blockage{{
 }}
 
 func unschedulable(p *corev1.Pod) {
+	p.Status.Phase = corev1.PodPending
 	p.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: "Unschedulable"}}
 }
 
@@ -524,7 +534,7 @@ var stuckHolders = []blockage{{
 	},
 	carryOut: func(s *scene, args []string) { s.deleteJob(s.named("Job", args)) },
 }, {
-	name: "backlog of a broken CronJob", detail: "Unschedulable", remedy: remedy.DeleteBacklog,
+	name: "backlog of a broken CronJob", detail: "Unschedulable", remedy: remedy.DeleteBrokenRuns,
 	arrange: func(s *scene) {
 		s.behind(request{kind: job, scheduled: true})
 		s.editHolderPod(unschedulable)
@@ -532,7 +542,7 @@ var stuckHolders = []blockage{{
 			s.local.submit(request{kind: job, locks: "a", scheduled: true, ahead: 60, duration: longWork})
 		}
 	},
-	carryOut: (*scene).deleteBacklog,
+	carryOut: (*scene).deleteBrokenRuns,
 }, {
 	name: "pod keeps starting", detail: "still starting", remedy: remedy.CheckStartingPod,
 	arrange: func(s *scene) {
@@ -744,7 +754,7 @@ func TestDiagnosis_BacklogOfCorrectedCronJob(t *testing.T) {
 		s.block(request{locks: "typo", scheduled: true})
 		s.runFor(time.Minute)
 		s.expectInCronJob(s.addCronJob(), diagnosis.RunWithoutLock)
-		s.follow(remedy.DeleteBacklogAtOtherLock, s.deleteBacklog)
+		s.follow(remedy.DeleteBacklogAtOtherLock, s.deleteWaitingRuns)
 		s.runFor(5 * time.Second)
 		s.within(0, "doctor is content", func() bool { return !s.user.reports(diagnosis.RunWithoutLock) })
 	})

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
@@ -62,6 +64,7 @@ func (s *schedule) apply(run request) {
 	if run.obstacle != s.next.obstacle {
 		changeImage(&next.Spec)
 	}
+	next.ManagedFields = managedNow(cronJobFields)
 	s.cron = must(s.cluster.update("user", next, false)).(*batchv1.CronJob)
 	s.next = run
 	s.next.kind = job
@@ -72,6 +75,21 @@ func (s *schedule) apply(run request) {
 func (s *schedule) deploy() {
 	s.cron = s.cluster.editCronJob(s.cron, changeImage)
 	s.next.cronJob = s.cron
+}
+
+// reschedule changes the CronJob, but not its pod spec.
+func (s *schedule) reschedule() {
+	s.cron = s.cluster.editCronJob(s.cron, func(spec *batchv1.CronJobSpec) { spec.Schedule += "*" })
+	s.next.cronJob = s.cron
+}
+
+// pauseHolder scales the oldest unfinished run to zero for a while.
+func (s *schedule) pauseHolder(lasts time.Duration) {
+	if i := slices.IndexFunc(s.runs, func(r *request) bool { return !r.ended() }); i >= 0 {
+		s.runs[i].scale(0)
+		s.cluster.world.runFor(lasts)
+		s.runs[i].scale(s.runs[i].parallelism)
+	}
 }
 
 func (s *schedule) active() (n int) {
@@ -119,26 +137,41 @@ func (w *world) disturb(runs []*request) {
 }
 
 // If a CronJob's runs start each pod within the start timeout, DistLock neither fails nor requeues any of them, whatever
-// is deployed meanwhile.
+// is deployed meanwhile. With if-outdated: Fail, that holds for the deploys that keep the pod spec.
 func TestRandomSchedules_NoHarmToRunsThatStart(t *testing.T) {
 	forSeeds(t, func(w *world) {
 		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 0, 30, 150)), MaxHoldPolicy: pick(w, "", v1alpha1.MaxHoldFail)}
 		s.Capacity = new(pick[int32](w, 1, 1, 2))
 		timeout := protocol.StartTimeout(s, true)
 		run := w.withDelays(s, request{locks: w.withRandomLocks(s), duration: pick(w, time.Second, time.Second, timeout+time.Minute)})
+		run.deadlineSeconds = pick(w, 0, 0, int64(timeout.Seconds())/2, int64(timeout.Seconds())*4)
+		run.failsIfOutdated = w.chance(0.2)
 		c := w.local.startSchedule("cron", run, pick(w, 1, 1, 3), timeout/2)
+		deploy := c.deploy
+		if run.failsIfOutdated {
+			deploy = c.reschedule
+		}
+		pause := func() { c.pauseHolder(w.randomDuration(3 * timeout)) }
+		restartOften := func() {
+			for range 4 {
+				w.local.replaceControllers()
+				w.runFor(w.randomDuration(timeout))
+			}
+		}
 		w.delayRate = pick(w, 0, 0, 0.05)
 		for range 2 + w.rand.IntN(5) {
 			w.runFor(w.randomDuration(pick(w, 20*time.Second, timeout)))
 			disturb := func() { w.disturb(c.runs) }
-			pick(w, c.deploy, c.deploy, disturb, disturb, func() { w.local.submit(request{kind: job, locks: run.locks}) })()
+			pick(w, deploy, deploy, disturb, disturb, pause, restartOften, func() { w.local.submit(request{kind: job, locks: run.locks}) })()
 		}
 		w.delayRate = 0
 		c.stopped = true
 		w.within(24*time.Hour, "all runs end", func() bool { return c.active() == 0 })
 		w.settle()
 		for _, r := range c.runs {
-			if yielded := r.storedJob().Annotations[v1alpha1.FirstGrantedAnnotation] != ""; yielded || r.outcome != succeeded {
+			yielded := r.storedJob().Annotations[v1alpha1.FirstGrantedAnnotation] != ""
+			endedByKubernetes := r.outcome == succeeded || r.outcome == batchv1.JobReasonDeadlineExceeded
+			if yielded || !endedByKubernetes {
 				w.failf("%s has ended as %s; yielded: %t", r.name, r.outcome, yielded)
 			}
 		}
@@ -152,7 +185,7 @@ func TestRandomSchedules_NoHarmToRunsThatStart(t *testing.T) {
 }
 
 // withDelays returns a run that meets every kind of fault, each for less than the lock's start timeout. The time of init
-// containers, of the Job controller's backoff and, by default, of the wait for a node can be longer.
+// containers, of scheduling gates, of the Job controller's backoff and, by default, of the wait for a node can be longer.
 func (w *world) withDelays(s spec, run request) request {
 	timeout := protocol.StartTimeout(s, true)
 	inTime := func() time.Duration {
@@ -169,7 +202,14 @@ func (w *world) withDelays(s spec, run request) request {
 	if w.chance(0.4) {
 		run.pace.rejection = inTime
 	}
+	if w.chance(0.3) {
+		run.hasSidecar, run.sidecarStop = true, w.randomDuration(20*time.Second)
+	}
+	hasGates := w.chance(0.4)
 	run.podDelays = func() (delays []delay) {
+		if hasGates {
+			delays = []delay{{schedulingGates, w.randomDuration(2 * timeout)}, {busyScheduler, w.randomDuration(2 * time.Second)}}
+		}
 		if s.StartTimeoutSeconds == nil && w.chance(0.3) {
 			delays = append(delays, delay{noNode, w.randomDuration(2 * timeout)})
 		}
@@ -470,16 +510,90 @@ func TestYield_AfterWorkUnderEarlierHold(t *testing.T) {
 	})
 }
 
-// A run gets the whole start timeout after its pod's scheduling gates are removed.
+// A run gets the whole start timeout after its pod's scheduling gates are removed, also from a replica that starts later.
 func TestRepair_NotRightAfterGates(t *testing.T) {
-	scenario(t, func(w *world) {
-		w.withLocks(withStartTimeout(60), "a")
-		cron := w.local.createCronJob("cron", "a")
-		delays := func() []delay { return []delay{{schedulingGates, 5 * time.Minute}, {slowPull, 55 * time.Second}} }
-		run := w.local.submit(request{kind: job, locks: "a", cronJob: cron, podDelays: delays})
-		w.local.editCronJob(cron, changeImage)
-		w.within(7*time.Minute, "the run succeeds", func() bool { return run.outcome == succeeded })
+	for _, next := range []obstacle{slowPull, noNode, busyScheduler} {
+		for _, restarts := range []bool{false, true} {
+			scenario(t, func(w *world) {
+				w.withLocks(withStartTimeout(60), "a")
+				cron := w.local.createCronJob("cron", "a")
+				delays := func() []delay { return []delay{{schedulingGates, 5 * time.Minute}, {next, 55 * time.Second}} }
+				run := w.local.submit(request{kind: job, locks: "a", cronJob: cron, podDelays: delays})
+				w.local.editCronJob(cron, changeImage)
+				if restarts {
+					w.after(5*time.Minute+5*time.Second, nil, w.local.replaceControllers)
+				}
+				w.within(7*time.Minute, "the run succeeds after "+string(next), func() bool { return run.outcome == succeeded })
+			})
+		}
+	}
+}
+
+// A paused run keeps its lock through a deploy. Afterwards it gets the whole start timeout, also from a new replica.
+func TestRepair_PausedRunKeepsLock(t *testing.T) {
+	withScene(t, func(s *scene) {
+		s.lock(withStartTimeout(60), "a")
+		cron := s.local.createCronJob("cron", "a")
+		run := s.local.submitRuns(1, request{locks: "a", cronJob: cron, obstacle: rejectedPod})[0]
+		run.scale(0)
+		s.local.editCronJob(cron, changeImage)
+		s.block(request{locks: "a"})
+		s.staysWaiting(15*time.Minute, s.blocked)
+		s.within(0, "describe names the pause", func() bool {
+			return strings.Contains(fmt.Sprint(s.user.describe(run).Problems), "spec.parallelism is 0")
+		})
+		s.follow(remedy.ScaleUpJob, func([]string) { run.scale(1) })
+		s.local.replaceControllers()
+		s.staysWaiting(55*time.Second, s.blocked)
+		s.removeObstacles()
+		s.within(time.Minute, "the run succeeds", func() bool { return run.outcome == succeeded })
 	})
+}
+
+// maxHoldSeconds ends the hold of a paused run, which does not count as stuck.
+func TestRepair_PausedRunAtMaxHold(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{StartTimeoutSeconds: new(int32(20)), MaxHoldSeconds: new(int32(100))}, "a")
+		cron := w.local.createCronJob("cron", "a")
+		run := w.local.submitRuns(1, request{locks: "a", cronJob: cron, obstacle: rejectedPod})[0]
+		run.scale(0)
+		w.local.editCronJob(cron, changeImage)
+		w.within(2*time.Minute, "the waiter starts", w.local.submit(request{kind: job, locks: "a"}).started)
+		run.scale(1)
+		w.removeObstacles()
+		w.within(time.Minute, "the run succeeds", func() bool { return run.outcome == succeeded })
+	})
+}
+
+// With a deadline below the start timeout, each run of a corrected CronJob's backlog keeps the lock until its deadline.
+// The manual names three cures.
+func TestRepair_DeadlineBelowStartTimeout(t *testing.T) {
+	for name, c := range map[string]struct {
+		spec                     spec
+		failsIfOutdated, command bool
+		blocks                   time.Duration
+	}{
+		"no cure":               {blocks: 20 * time.Minute},
+		"if-outdated":           {failsIfOutdated: true, blocks: 5 * time.Minute},
+		"shorter start timeout": {spec: withStartTimeout(120), blocks: 2 * time.Minute},
+		"advised command":       {command: true, blocks: 30 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withScene(t, func(s *scene) {
+				s.lock(c.spec, "a")
+				began := s.now
+				cron := s.local.createCronJob("cron", "a")
+				s.local.submitRuns(4, request{locks: "a", cronJob: cron, obstacle: badImage, failsIfOutdated: c.failsIfOutdated, jobShape: jobShape{deadlineSeconds: 300}})
+				s.block(request{locks: "a", cronJob: s.local.editCronJob(cron, changeImage)})
+				s.staysWaiting(began+c.blocks-5*time.Second-s.now, s.blocked)
+				if c.command {
+					s.runAdvisedCommands()
+				}
+				s.within(yieldTime, "the corrected run starts", s.blocked.started)
+				t.Logf("the lock was blocked for %.0f seconds", (s.now - began).Seconds())
+			})
+		})
+	}
 }
 
 // A deploy fails no run because a quota was full earlier.

@@ -164,9 +164,13 @@ func (r *request) asJob() *batchv1.Job {
 	if r.cronJob != nil {
 		j.OwnerReferences = []metav1.OwnerReference{{Kind: "CronJob", Name: r.cronJob.Name, UID: r.cronJob.UID, Controller: new(true)}}
 		j.Spec.Template.Spec = r.cronJob.Spec.JobTemplate.Spec.Template.Spec
+		j.ManagedFields = managedNow(runFields)
 		for key, value := range r.cronJob.Annotations {
 			metav1.SetMetaDataAnnotation(&j.Spec.Template.ObjectMeta, v1alpha1.CronJobCopyPrefix+key, value)
 		}
+	}
+	if r.hasSidecar {
+		j.Spec.Template.Spec.InitContainers = nativeSidecar()
 	}
 	if r.failsIfOutdated {
 		j.Annotations[v1alpha1.IfOutdatedAnnotation] = v1alpha1.FailIfOutdated

@@ -292,7 +292,7 @@ func TestYield_AlertAfterPodWasDeleted(t *testing.T) {
 		healthy := w.local.submit(request{kind: job, locks: "a"})
 		w.runFor(time.Minute)
 		holder.controller.pods[0].delete("user")
-		w.staysWaiting(10*time.Minute, healthy)
+		w.staysWaiting(11*time.Minute, healthy)
 		w.within(0, "the metric shows the holder", func() bool { return w.local.exports(metrics.HolderNotStarted) })
 		w.removeObstacles()
 	})

@@ -28,6 +28,12 @@ func (c Client) withForecast(ctx context.Context, u *diagnosis.Usage, h diagnosi
 	if err != nil {
 		return b
 	}
+	if b.IsNormal() && len(h.Pods) == 0 {
+		b = start.WithOverduePod(b, time.Now())
+	}
+	if b.IsNormal() {
+		return b
+	}
 	return h.WithForecast(b, start.Forecast(time.Now()))
 }
 
@@ -56,6 +62,6 @@ func (c Client) readStart(ctx context.Context, u *diagnosis.Usage, job *batchv1.
 	}
 	var pods corev1.PodList
 	err := c.List(ctx, &pods, client.InNamespace(job.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(job.UID)})
-	start.Pods = pods.Items
+	start.Pods = workload.PodsOf(job, pods.Items...)
 	return start, err
 }

@@ -105,10 +105,11 @@ func (c Client) blocker(ctx context.Context, lock types.NamespacedName, h v1alph
 	}
 	holder.Lock = lock
 	b := holder.Blocker(time.Now())
-	if b.Reason == diagnosis.ForStart && len(holder.Pods) == 0 {
-		events, err := c.events(ctx, holder.Job.Namespace, "involvedObject.uid", string(holder.Job.UID), func(e *corev1.Event) bool { return diagnosis.ExplainsNoPod(e.Reason) })
-		if len(events) > 0 {
-			b.Detail += ": " + events[len(events)-1].Message
+	if b.Reason == diagnosis.ForStart && len(holder.Pods) == 0 && !workload.IsPaused(holder.Job) {
+		events, err := c.events(ctx, holder.Job.Namespace, "involvedObject.uid", string(holder.Job.UID), func(e *corev1.Event) bool { return diagnosis.IsAboutPodCreation(e.Reason) })
+		if len(events) > 0 && diagnosis.ExplainsNoPod(events[len(events)-1].Reason) {
+			b = b.WithRejection(holder.Job, ": "+events[len(events)-1].Message)
+			b.Lasts = max(b.Lasts, diagnosis.Grace)
 			b.Remedy = holder.StartRemedy()
 		}
 		return holder, b, c.tolerate("events", err)
