@@ -91,7 +91,7 @@ func (s *seller) run(ctx context.Context, file string) (err error) {
 		case errors.Is(err, errSoldOut):
 			return nil
 		case errors.Is(err, fence.ErrStaleToken), errors.Is(err, lock.ErrLost), errors.Is(err, lock.ErrRevoked):
-			fmt.Println("lost the lock:", err) // queue again, and read the stock anew
+			fmt.Println("lost the lock:", err) // queue again, and reread the stock
 		case err != nil:
 			return err
 		}
