@@ -4,12 +4,8 @@ import (
 	"context"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-
-	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
 // These types forward each call to the current value of an exported field of Reconciler. Internal
@@ -49,28 +45,9 @@ func (f eventsField) Eventf(regarding, related runtime.Object, eventType, reason
 	f.r.Events.Eventf(regarding, related, eventType, reason, action, note, args...)
 }
 
-// Get forwards to Reconciler.Client. It reads a Job or claim from Reconciler.Live while its cache is behind, because a
-// grant to one that was deleted meanwhile would block the lock. A lock needs no such read, because a write from an old
-// version conflicts. A read with options is meant for the cache.
+// Get forwards to Reconciler.Client.
 func (f *clientField) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
-	if len(opts) > 0 || !isRequester(o) || !f.r.caches.IsBehind(o) {
-		return f.r.Client.Get(ctx, key, o, opts...)
-	}
-	// A miss stays a miss, because it tells the reconciler to poll an object that is not watched.
-	cached := o.DeepCopyObject().(client.Object)
-	if err := f.r.Client.Get(ctx, key, cached, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
-		return err
-	}
-	defer objects.Trim(o) // a reconcile can read hundreds
-	return f.r.Live.Get(ctx, key, o)
-}
-
-func isRequester(o client.Object) bool {
-	switch o.(type) {
-	case *batchv1.Job, *v1alpha1.LockClaim:
-		return true
-	}
-	return false
+	return f.r.Client.Get(ctx, key, o, opts...)
 }
 
 // List forwards to Reconciler.Client.

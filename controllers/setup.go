@@ -103,7 +103,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 	r.Live = mgr.GetAPIReader()
 	r.Events = recorder
 	r.Elected = mgr.Elected()
-	r.Cluster.Client = &clientField{r.Client, r}
+	r.Cluster.Client = catchUpClient{Client: &clientField{r.Client, r}, r: r}
 	o, err := r.addComponents(ctx, mgr, api)
 	if err != nil {
 		return err

@@ -78,7 +78,7 @@ tier_unit() {
 
 tier_fast() {
   local packages
-  packages=$(tested . ./controllers ./lock ./... | grep -Ev "$plugin|$tools")
+  packages=$(tested . ./controllers/integration ./lock ./... | grep -Ev "$plugin|$tools")
   if [[ -z ${RACE:-} ]]; then
     run . -skip="$slow|$weekly" $packages
     return
@@ -109,7 +109,7 @@ tier_slow() {
     exit $failed
   ) &
   background=$!
-  run . -run="$slow" $(with_slow_tests . ./controllers ./lock ./cmd/... ./...)
+  run . -run="$slow" $(with_slow_tests . ./controllers/integration ./lock ./cmd/... ./...)
   run test -run="$slow" $(with_slow_tests test ./integration/tenants ./integration/jobs ./integration/...)
   run test -skip="$weekly|$fault_tests" $(grep -Ev "$waiting" <<<"$suites")
   run examples -skip="$weekly" ./...
@@ -127,7 +127,7 @@ tier_all() {
 tier_compat() {
   compile
   link_programs
-  run . -skip="$slow|$weekly" ./controllers ./cmd/kubectl-distlock/internal/doctor
+  run . -skip="$slow|$weekly" ./controllers/integration ./cmd/kubectl-distlock/internal/doctor
   run . -run='^TestWaiting_|_Conformance_' ./cmd/kubectl-distlock ./controllers/internal/simulation
   run test -skip="$weekly|$same_with_both_gates" ./integration/jobs ./integration/policy ./e2e/upgrade
   run test -run='^Test(Scope_|Install_FlowControlGuard|Undeploy_WaitingJobs|Deploy_RolloutTimeout)' ./e2e/chart ./integration/tenants ./e2e/deploy
@@ -137,7 +137,7 @@ tier_weekly() {
   compile
   compile_with_race
   link_programs
-  run_with_race -run="$slow|$weekly" $(tested . ./controllers ./lock ./cmd/... ./... | grep -Ev "$simulator")
+  run_with_race -run="$slow|$weekly" $(tested . ./controllers/integration ./lock ./cmd/... ./... | grep -Ev "$simulator")
   run . -run="$weekly" $(tested . ./... | grep -E "$simulator")
   run test -timeout=60m -run="$weekly" $(tested test ./e2e/upgrade ./... | grep -Ev "$own_target")
 }

@@ -1,0 +1,88 @@
+package integration_test
+
+import (
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
+)
+
+// Work that has succeeded does not run again.
+func TestRunOnce_SucceededWorkIsSkipped(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "migrations", v1alpha1.DistLockSpec{Remember: 10})
+	once := withRequest(v1alpha1.OnceAnnotation, "schema-42")
+	noRetry := func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32) }
+	pod := podOf(t, jobOn(t, ns, "fails", "migrations", once, noRetry))
+	next := jobOn(t, ns, "succeeds", "migrations", once)
+	last := jobOn(t, ns, "too-late", "migrations", once)
+	untilQueued(t, ns, "migrations", 2)
+	setPhase(t, pod, corev1.PodFailed)
+	setPhase(t, podOf(t, next), corev1.PodSucceeded)
+	untilJob(t, ns, last.Name, "complete", fixture.Complete)
+	later := jobOn(t, ns, "later", "migrations", once)
+	untilJob(t, ns, later.Name, "complete", fixture.Complete)
+	for _, j := range []*batchv1.Job{last, later} {
+		if pods := podsOf(t, j); len(pods) > 0 {
+			t.Errorf("%s has the pod %s", j.Name, pods[0].Name)
+		}
+	}
+	setPhase(t, podOf(t, jobOn(t, ns, "another", "migrations", withRequest(v1alpha1.OnceAnnotation, "schema-43"))), corev1.PodSucceeded)
+	untilFree(t, ns, "migrations")
+}
+
+// The pod exits with code 0 on SIGTERM, but the Job has failed, so the work is not recorded.
+func TestRunOnce_NotRecordedIfJobExceedsDeadline(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{Remember: 10})
+	once := withRequest(v1alpha1.OnceAnnotation, "report")
+	late := jobOn(t, ns, "late", "ledger", once, func(j *batchv1.Job) { j.Spec.ActiveDeadlineSeconds = new(int64(2)) })
+	pod := podOf(t, late)
+	untilJob(t, ns, late.Name, "out of time", func(j *batchv1.Job) bool {
+		return workload.HasCondition(j, batchv1.JobFailureTarget) && j.Status.Active == 0
+	})
+	setPhase(t, pod, corev1.PodSucceeded)
+	again := jobOn(t, ns, "again", "ledger", once)
+	setPhase(t, podOf(t, again), corev1.PodSucceeded)
+	untilFree(t, ns, "ledger")
+}
+
+// Two CronJobs in different time zones create a Job for the same scheduled time.
+func TestRunOnce_TwoCronJobsShareScheduledTime(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "invoices", v1alpha1.DistLockSpec{Remember: 10})
+	berlin, utc := fromCronJob(t, ns, "berlin"), fromCronJob(t, ns, "utc")
+	run := func(name string, of func(*batchv1.Job), at string) *batchv1.Job {
+		return jobOn(t, ns, name, "invoices", of, withRequest(v1alpha1.OnceAnnotation, "invoices"), func(j *batchv1.Job) {
+			if at != "" {
+				j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = at
+			}
+		})
+	}
+	pod := podOf(t, run("in-berlin", berlin, "2026-01-01T03:00:00+01:00"))
+	again := run("in-utc", utc, "2026-01-01T02:00:00Z")
+	untilQueued(t, ns, "invoices", 1)
+	setPhase(t, pod, corev1.PodSucceeded)
+	fixture.AwaitGone(t, admin, again)
+	setPhase(t, podOf(t, run("next-day", utc, "2026-01-02T02:00:00Z")), corev1.PodSucceeded)
+	setPhase(t, podOf(t, run("by-hand", utc, "")), corev1.PodSucceeded)
+	untilFree(t, ns, "invoices")
+}
+
+// A run-once Job is notified if its lock has no remember setting.
+func TestRunOnce_LockWithoutRemember(t *testing.T) {
+	t.Parallel()
+	ns := newServedLock(t, "ledger")
+	jobOn(t, ns, "job", "ledger", withRequest(v1alpha1.OnceAnnotation, "schema-42"))
+	fixture.AwaitEvent(t, admin, ns, "", "annotation distlock.dev/once: the lock has no spec.remember")
+}
