@@ -104,7 +104,7 @@ const (
 )
 
 // WaitAnnotation on a multi-lock LockClaim is the number of seconds for which its creator waits. The
-// claim starts to reserve its locks early enough for that. It does not end the wait.
+// claim starts to collect its locks early enough for that. It does not end the wait.
 const WaitAnnotation = "distlock.dev/wait-seconds"
 
 // PauseAnnotation makes an Exclusive LockClaim a pause, and gives the reason. A pause precedes all

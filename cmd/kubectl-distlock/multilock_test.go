@@ -62,8 +62,8 @@ func TestMultiLock_WaitingJobShowsHolder(t *testing.T) {
 	}
 }
 
-// A Job that has waited long enough reserves its locks.
-func TestMultiLock_ReservationDescribed(t *testing.T) {
+// A Job that has waited long enough collects its locks.
+func TestMultiLock_PartialHoldDescribed(t *testing.T) {
 	t.Parallel()
 	ns, first := heldLedger(t)
 	lockIn(t, ns, "network")
@@ -73,5 +73,5 @@ func TestMultiLock_ReservationDescribed(t *testing.T) {
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "kept", heldBy("second"))
-	untilDescribed(t, ns, "Job/second: it has reserved this lock and is waiting for its other locks")
+	untilDescribed(t, ns, "Job/second: it keeps this lock and is waiting for its other locks")
 }

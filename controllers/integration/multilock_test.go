@@ -119,8 +119,8 @@ func TestMultiLock_ClaimAllOrNone(t *testing.T) {
 	untilFree(t, ns, "b")
 }
 
-// A multi-lock request reserves its locks after a long wait. Otherwise single-lock requests could starve it.
-func TestMultiLock_ReservesAfterLongWait(t *testing.T) {
+// A multi-lock request collects its locks after a long wait. Otherwise single-lock requests could starve it.
+func TestMultiLock_CollectsAfterLongWait(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	i := startController(t, ns)
@@ -134,14 +134,14 @@ func TestMultiLock_ReservesAfterLongWait(t *testing.T) {
 	jobOn(t, ns, "rival", "b,a", withRequest(v1alpha1.AheadAnnotation, "10m"))
 	jobOn(t, ns, "next", "a")
 	fixture.AwaitEvent(t, admin, ns, "", "Can't acquire DistLock far: a hub lock can't be part of a multi-lock request")
-	untilLock(t, ns, "a", "reserved", func(l *v1alpha1.DistLock) bool {
+	untilLock(t, ns, "a", "collected", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Queue) == 2 && l.Status.Queue[0].Owner == ownerOf(both)
 	})
 	setPhase(t, a, corev1.PodSucceeded)
 	untilLock(t, ns, "a", "kept", heldBy(both))
 	i.kill()
 	startController(t, ns)
-	untilLock(t, ns, "b", "reserved, too", func(l *v1alpha1.DistLock) bool {
+	untilLock(t, ns, "b", "collected, too", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Queue) == 1 && l.Status.Queue[0].Owner == ownerOf(both)
 	})
 	if pods := podsOf(t, both); len(pods) > 0 {

@@ -132,7 +132,7 @@ func (h Holder) Blocker(now time.Time) Blocker {
 	case lockclaim.IsPause(h.Claim):
 		b.Reason = ForPause
 	case h.awaitsOtherLocks():
-		b.Detail = "it has reserved this lock and is waiting for its other locks"
+		b.Detail = "it keeps this lock and is waiting for its other locks"
 	case IsJob(h.Hold):
 		b = h.jobBlocker(now)
 	case h.Claim != nil && h.Claim.DeletionTimestamp != nil && h.LeaseDurationSeconds == nil:

@@ -16,7 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
-// nestedWait is a waiter that keeps other holds: those of a claim's creator, or a multi-lock request's reservations.
+// nestedWait is a waiter that keeps other holds: those of a claim's creator, or a multi-lock request's partial holds.
 type nestedWait struct {
 	waiter v1alpha1.Waiter
 	wants  *Usage
@@ -82,7 +82,7 @@ func markCycle(waits []nestedWait) []nestedWait {
 
 func nestedWaits(all Usages) (waits []nestedWait) {
 	byName := sync.OnceValue(all.byName)
-	reserved := all.reservations()
+	collected := all.partialHolds()
 	for _, u := range all {
 		if u.Lock == nil {
 			continue
@@ -91,7 +91,7 @@ func nestedWaits(all Usages) (waits []nestedWait) {
 			if _, holds := u.state().Hold(r.Owner); holds {
 				continue
 			}
-			keeps := slices.Clone(reserved[r.Owner])
+			keeps := slices.Clone(collected[r.Owner])
 			if c := u.claims[r.Ref.UID]; c != nil && c.Annotations[v1alpha1.HoldingAnnotation] != "" {
 				keeps = append(keeps, keptHolds(byName(), enclosing.OfClaim(c))...)
 			}
@@ -106,8 +106,8 @@ func nestedWaits(all Usages) (waits []nestedWait) {
 	return waits
 }
 
-// reservations returns the holds of multi-lock requests, by owner.
-func (all Usages) reservations() map[string][]keptHold {
+// partialHolds returns the holds of multi-lock requests, by owner.
+func (all Usages) partialHolds() map[string][]keptHold {
 	held := map[string][]keptHold{}
 	for _, u := range all.Sorted() {
 		for _, h := range u.state().Status.Holders {

@@ -104,7 +104,7 @@ func (u *Usage) PlaceOf(j *batchv1.Job) Place {
 	_, holds := s.State.Hold(r.Owner)
 	switch {
 	case holds && r.MultiLock && workload.IsWaiting(j):
-		return Place{Wait: Wait{Cause: CauseGranted, Text: "the Job has reserved it, and is waiting for its other locks"}}
+		return Place{Wait: Wait{Cause: CauseGranted, Text: "the Job keeps it, and is waiting for its other locks"}}
 	case holds:
 		return Place{Wait: Wait{Cause: CauseGranted, Text: "the Job holds it"}}
 	case u.Lock == nil:

@@ -58,7 +58,7 @@ type HoldFacts struct {
 	MustStop bool
 	// Yield is not NoYield if the hold must end, or is ending, because its Job has not started.
 	Yield Yield
-	// Idle is true for a reservation, a pause, or a hold that was never used. maxHoldSeconds and minHoldSeconds do not
+	// Idle is true for a partial hold, a pause, or a hold that was never used. maxHoldSeconds and minHoldSeconds do not
 	// apply to it.
 	Idle bool
 	// Done is the run-once work that has succeeded under this hold.

@@ -69,8 +69,8 @@ func (s State) EvaluateClaimHold(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespa
 // the Job's Verdict is Ended. allowed reports whether the lock accepts the Job's request.
 func (s State) EvaluateJobHold(h v1alpha1.Hold, j JobState, allowed bool) (facts HoldFacts, endsWithPods bool) {
 	holder, resumed := unstartedHolder{Work: j.Once, MultiLock: IsMultiLock(j.Lock), Allowed: allowed, Withdrawn: j.WasRequeuedAfter(h)}, j.WasResumedFor(h)
-	reserves := holder.MultiLock && j.Suspended
-	unused := reserves || j.Decided
+	collects := holder.MultiLock && j.Suspended
+	unused := collects || j.Decided
 	facts = HoldFacts{Idle: unused && !resumed, Done: j.SucceededWork()}
 	stopped := j.Pods == StoppedUntilResumed
 	switch {

@@ -78,11 +78,11 @@ func UntilClaimExpires(c *v1alpha1.LockClaim, unrenewed time.Duration) time.Dura
 
 // UntilWaiterExpires returns how much longer a waiting claim with a lease stays valid, given the time since its client
 // last created or renewed a claim. expires is false if the claim holds this lock with a lease, which its status need not
-// show. A hold without a lease is only kept for a multi-lock request that has not started, and nothing else would end it.
+// show. A partial hold protects no claim, because no work is running under it, and nothing else would end it.
 func (s State) UntilWaiterExpires(c *v1alpha1.LockClaim, silence time.Duration) (left time.Duration, expires bool) {
 	h, holds := s.Hold(ClaimOwner(c.UID))
-	awaitsOtherLocks := IsMultiLock(c.Spec.LockName) && Lease(h) == 0
-	if holds && !awaitsOtherLocks {
+	isPartial := IsMultiLock(c.Spec.LockName) && Lease(h) == 0
+	if holds && !isPartial {
 		return 0, false
 	}
 	return lockclaim.UnconfirmedPeriod + Margin(lockclaim.UnconfirmedPeriod) - silence, true

@@ -123,7 +123,7 @@ func (s State) roomFor(w v1alpha1.Waiter) (State, error) {
 	return s, s.checkRoom(w)
 }
 
-// holdsWith reports whether a request holds the lock with this token. For a leased request, a reservation does not
+// holdsWith reports whether a request holds the lock with this token. For a leased request, a partial hold does not
 // count, because it has no lease (see Queued).
 func (s State) holdsWith(w v1alpha1.Waiter, token int64) bool {
 	h, holds := s.Hold(w.Owner)

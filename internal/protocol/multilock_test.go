@@ -30,11 +30,11 @@ type group struct {
 	locks []int
 	plans [2][]protocol.State // what each controller has still to write; nil: it has to decide again
 
-	mayReserve bool // it keeps what it has; only one group does
+	mayCollect bool // it keeps what it has; only one group does
 }
 
-// A reserving request queues for one lock after another.
-func TestMultiLock_ReservesInOrder(t *testing.T) {
+// A collecting request queues for one lock after another.
+func TestMultiLock_CollectsInOrder(t *testing.T) {
 	held := func(by string, minutes int, queue ...string) protocol.State {
 		since := metav1.NewMicroTime(noon.Add(-time.Duration(minutes) * time.Minute))
 		s := protocol.State{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{{Owner: by, AcquireTime: since}}}}
@@ -63,7 +63,7 @@ func TestMultiLock_ReservesInOrder(t *testing.T) {
 			request := func(v1alpha1.DistLockSpec) protocol.Request {
 				return protocol.Request{Waiter: exclusive("me"), RevokedToken: c.withdrawn}
 			}
-			if got := (protocol.MultiLockFacts{Locks: c.locks, Request: request}).NextToReserve(); got != c.want {
+			if got := (protocol.MultiLockFacts{Locks: c.locks, Request: request}).NextToCollect(); got != c.want {
 				t.Errorf("queues for lock %d, want %d", got, c.want)
 			}
 		})
@@ -84,7 +84,7 @@ func TestMultiLock_HoldsAllWhileWorking(t *testing.T) {
 				wanted := rapid.SampledFrom([][]int{{0, 1}, {1, 2}, {0, 2}, {0, 1, 2}}).Draw(t, "locks")
 				w.waiting = append(w.waiting, &group{owner: fmt.Sprint("group", w.names), locks: wanted})
 			},
-			"reserve":  w.reserve,
+			"collect":  w.collect,
 			"step":     w.step,
 			"step too": w.step,
 			"a single lock": func(t *rapid.T) {
@@ -156,7 +156,7 @@ func (w *multiLockWorld) decide(t *rapid.T, g *group, plan *[]protocol.State) {
 	at := slices.Index(w.waiting, g)
 	if err != nil {
 		for _, i := range g.locks {
-			if !g.mayReserve && at >= 0 {
+			if !g.mayCollect && at >= 0 {
 				w.write(t, i, w.locks[i].read().RollBack(g.owner, noon))
 			}
 		}
@@ -175,13 +175,13 @@ func (w *multiLockWorld) decide(t *rapid.T, g *group, plan *[]protocol.State) {
 	}
 }
 
-// reserve queues the first group for one of its locks, as the controller does after a long wait.
-func (w *multiLockWorld) reserve(t *rapid.T) {
+// collect queues the first group for one of its locks, as the controller does after a long wait.
+func (w *multiLockWorld) collect(t *rapid.T) {
 	if len(w.waiting) == 0 {
 		return
 	}
 	g := w.waiting[0]
-	g.mayReserve = true
+	g.mayCollect = true
 	i := rapid.SampledFrom(g.locks).Draw(t, "lock")
 	next := w.locks[i].read()
 	if _, holds := next.Hold(g.owner); !holds && len(next.Status.Queue) == 0 && len(next.Status.Holders) > 0 {

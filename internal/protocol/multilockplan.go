@@ -14,8 +14,8 @@ type MultiLockFacts struct {
 	Request func(v1alpha1.DistLockSpec) Request
 	// Locks are its locks, in the order in which it names them.
 	Locks []State
-	// Reserves reports whether it may queue for its locks, and keep some while it waits for the others.
-	Reserves bool
+	// Collects reports whether it may queue for its locks, and keep some while it waits for the others.
+	Collects bool
 }
 
 // MultiLockPlan is the next step of a multi-lock acquisition. Without Next, the request keeps waiting.
@@ -67,9 +67,9 @@ func planMultiLocks(before, decided State, observed []MultiLockFacts, free []Req
 	for _, m := range observed {
 		owner := m.Request(decided.Spec).Owner
 		h, holds := decided.Hold(owner)
-		reserved := holds && h.RevokeTime == nil
+		collected := holds && h.RevokeTime == nil
 		ready := slices.ContainsFunc(free, func(r Request) bool { return r.Owner == owner }) && !decided.Differs(before)
-		if reserved || ready {
+		if collected || ready {
 			plans = append(plans, m.plan(now))
 		}
 	}

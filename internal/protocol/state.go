@@ -2,7 +2,7 @@
 // the state that was read to the state to store. They do no I/O and read no clock.
 //
 // Leases, hold limits and cooldowns are judged by durations on the caller's monotonic clock. Wall times affect the order
-// of requests and of a multi-lock request's reservations, and when a wait or a pause ends. Safety depends on them only
+// of requests and of a multi-lock request's partial holds, and when a wait or a pause ends. Safety depends on them only
 // in HubLeaseOf and lockclaim.HoldEnd, which must be used with the API server's clock.
 //
 // Store a new state only over the version that it was derived from (rule: one way to write). After a conflict, read

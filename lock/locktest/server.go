@@ -9,7 +9,7 @@
 //
 // It uses no network, so it works in a testing/synctest bubble, where leases and timeouts take no real
 // time. It does not model Jobs, RBAC, admission policies, spec validation, hubs, or the limit and
-// deletion of per-key locks. A multi-lock request reserves no locks, so it is granted only when all of
+// deletion of per-key locks. A multi-lock request collects no locks, so it is granted only when all of
 // them are free at once.
 package locktest
 

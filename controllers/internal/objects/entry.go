@@ -60,7 +60,7 @@ func EntryOfClaim(c *v1alpha1.LockClaim) queue.Entry {
 	return queue.Entry{
 		Kind: queue.Claim, UID: c.UID, Name: c.Name, Since: c.CreationTimestamp.Add(-protocol.ClaimAhead(c)), Version: VersionOf(c),
 		Phase: phase, Leased: c.Spec.LeaseDurationSeconds != nil, Locks: multiLockNames(c.Spec.LockName), Namespace: foreignNamespace(c.Namespace, c.Spec.LockName),
-		Deadline: deadlineOf(r), ReservationDelay: protocol.ReservationDelay(r),
+		Deadline: deadlineOf(r), CollectionDelay: protocol.CollectionDelay(r),
 		Interrupted: lockclaim.IsInterrupted(c) && foreignNamespace(c.Namespace, c.Spec.LockName) == "",
 	}
 }
@@ -90,7 +90,7 @@ func EntryOfJob(job *batchv1.Job) queue.Entry {
 		Kind: queue.Job, UID: job.UID, Name: job.Name, Version: VersionOf(job), Phase: phaseOf(record), Job: record,
 		Locks: multiLockNames(r.Lock), Namespace: foreignNamespace(job.Namespace, r.Lock),
 		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: r.InheritedOrder,
-		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r), ReservationDelay: protocol.ReservationDelay(r),
+		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r), CollectionDelay: protocol.CollectionDelay(r),
 		CronJob: shared(protocol.CronJobKey(job)), YieldedAt: protocol.YieldedAt(r), InBacklog: workload.IsInBacklog(job),
 		PodSpec: shared(workload.PodSpecDigest(job)),
 	}

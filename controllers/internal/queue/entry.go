@@ -31,8 +31,8 @@ type Entry struct {
 	Namespace string
 	// Locks is the comma-separated list of a multi-lock request, and otherwise empty.
 	Locks string
-	// ReservationDelay is how long a multi-lock request lets other waiters pass.
-	ReservationDelay time.Duration
+	// CollectionDelay is how long a multi-lock request lets other waiters pass.
+	CollectionDelay time.Duration
 	// Group is the protocol.JobGroup of a Job, and Created its creation time in Unix seconds.
 	Group   string
 	Created int64

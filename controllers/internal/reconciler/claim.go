@@ -80,7 +80,7 @@ func (s *queueScan) requestOfClaim(ctx context.Context, entry queue.Entry) (*pro
 	}
 	req := objects.Claim{LockClaim: claim}.Request(s.lock.Lock.Spec)
 	_, holds := s.lock.State.Hold(req.Owner)
-	// A multi-lock claim can lose a reservation and keep waiting. Its status shows whether it was granted.
+	// A multi-lock claim can lose a partial hold and keep waiting. Its status shows whether it was granted.
 	statusIsSilent := claim.Spec.LeaseDurationSeconds != nil && !req.MultiLock
 	wasGranted := entry.Released || s.lock.Lock.Status.LastGranted == req.Owner
 	holdHasEnded := statusIsSilent && wasGranted && !holds
@@ -112,7 +112,7 @@ func (w *claimWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hol
 	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && h.RevokeTime == nil {
 		return nil // see multiLockWriter.start
 	}
-	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && lockclaim.IsWaiting(claim) { // a revoked reservation
+	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && lockclaim.IsWaiting(claim) { // a revoked partial hold
 		w.reporter.Revoked(d.view(), h)
 		return w.withdraw(ctx, claim, h.FencingToken)
 	}

@@ -110,8 +110,8 @@ func (r *multiLockReader) readCandidate(ctx context.Context, in *reader, ref *v1
 // factsOf returns the facts about a request and its locks. now is on the API server's clock.
 func (r *multiLockReader) factsOf(entry queue.Entry, requester objects.Requester, set lockSet, now time.Time) protocol.MultiLockFacts {
 	facts := protocol.MultiLockFacts{Locks: set.States, Request: requester.Request}
-	isDue := protocol.UntilReservation(entry.QueuedAt(), entry.ReservationDelay, now) == 0
-	facts.Reserves = isDue && r.canReserve(entry, requester.Locks(), facts)
+	isDue := protocol.UntilCollection(entry.QueuedAt(), entry.CollectionDelay, now) == 0
+	facts.Collects = isDue && r.canCollect(entry, requester.Locks(), facts)
 	return facts
 }
 
@@ -167,19 +167,19 @@ func readLocks(ctx context.Context, from client.Reader, names []types.Namespaced
 	return set, nil
 }
 
-// addMultiLockRequests adds the multi-lock requests. Only the one that reserves this lock blocks other waiters. It
+// addMultiLockRequests adds the multi-lock requests. Only the one that collects this lock blocks other waiters. It
 // returns the hub lock that each request names, if any.
 func (s *queueScan) addMultiLockRequests(ctx context.Context) (inHub map[types.UID]string, err error) {
 	multiLock := s.index.MultiLockWaiters(s.lock.Key, protocol.Limits.MultiLock)
 	if len(multiLock) == 0 {
 		return nil, nil
 	}
-	reserver, err := s.multiLocks.findReserver(ctx, s.in)
+	collector, err := s.multiLocks.findCollector(ctx, s.in)
 	if err != nil {
 		return nil, err
 	}
 	if len(multiLock) == protocol.Limits.MultiLock {
-		multiLock = append(multiLock, s.multiLocks.waitersBeyondLimit(ctx, s.in, s.lock.State, reserver)...)
+		multiLock = append(multiLock, s.multiLocks.waitersBeyondLimit(ctx, s.in, s.lock.State, collector)...)
 	}
 	inHub = map[types.UID]string{}
 	for _, entry := range multiLock {
@@ -195,17 +195,17 @@ func (s *queueScan) addMultiLockRequests(ctx context.Context) (inHub map[types.U
 		if i := slices.IndexFunc(set.States, func(other protocol.State) bool { return other.Spec.Hub != nil }); i >= 0 {
 			inHub[entry.UID] = names[i].Name
 		}
-		if req != nil && entry.UID == reserver {
+		if req != nil && entry.UID == collector {
 			*req = req.Queued()
 		}
 	}
 	return inHub, nil
 }
 
-// waitersBeyondLimit returns up to two multi-lock requests from beyond the first waiters: the one that reserves
+// waitersBeyondLimit returns up to two multi-lock requests from beyond the first waiters: the one that collects
 // this lock, and the first whose locks are all free. It reads only caches.
-func (r *multiLockReader) waitersBeyondLimit(ctx context.Context, in *reader, s protocol.State, reserver types.UID) (found []queue.Entry) {
-	if entry, known := r.index.Find(in.key, reserver); known {
+func (r *multiLockReader) waitersBeyondLimit(ctx context.Context, in *reader, s protocol.State, collector types.UID) (found []queue.Entry) {
+	if entry, known := r.index.Find(in.key, collector); known {
 		found = append(found, entry)
 	}
 	if !s.HasRoom() { // its release triggers the next reconcile
@@ -233,8 +233,8 @@ func (r *multiLockReader) waitersBeyondLimit(ctx context.Context, in *reader, s 
 	return found
 }
 
-// findReserver returns the oldest Job or claim that reserves this lock next, or "". It reads only caches.
-func (r *multiLockReader) findReserver(ctx context.Context, in *reader) (types.UID, error) {
+// findCollector returns the oldest Job or claim that collects this lock next, or "". It reads only caches.
+func (r *multiLockReader) findCollector(ctx context.Context, in *reader) (types.UID, error) {
 	now, err := in.server.Time(ctx)
 	if err != nil {
 		return "", err
@@ -242,8 +242,8 @@ func (r *multiLockReader) findReserver(ctx context.Context, in *reader) (types.U
 	waiters := r.index.MultiLockWaiters(in.key, math.MaxInt)
 	slices.SortFunc(waiters, queue.CompareAge)
 	for _, entry := range waiters {
-		left := protocol.UntilReservation(entry.QueuedAt(), entry.ReservationDelay, now)
-		// Once it is due, it can start or stop reserving without any event for this lock, so poll.
+		left := protocol.UntilCollection(entry.QueuedAt(), entry.CollectionDelay, now)
+		// Once it is due, it can start or stop collecting without any event for this lock, so poll.
 		in.recheckAfter(cmp.Or(left, PollInterval))
 		if left > 0 {
 			continue
@@ -258,17 +258,17 @@ func (r *multiLockReader) findReserver(ctx context.Context, in *reader) (types.U
 			return "", err
 		}
 		facts := protocol.MultiLockFacts{Locks: set.States, Request: waiter.Request}
-		next := facts.NextToReserve()
-		if next >= 0 && names[next] == in.key && r.canReserve(entry, names, facts) {
+		next := facts.NextToCollect()
+		if next >= 0 && names[next] == in.key && r.canCollect(entry, names, facts) {
 			return entry.UID, nil
 		}
 	}
 	return "", nil
 }
 
-// canReserve applies CanReserve to a multi-lock request and its locks.
-func (r *multiLockReader) canReserve(entry queue.Entry, names []types.NamespacedName, facts protocol.MultiLockFacts) bool {
-	return facts.CanReserve(func(i int, uid types.UID) bool {
+// canCollect applies CanCollect to a multi-lock request and its locks.
+func (r *multiLockReader) canCollect(entry queue.Entry, names []types.NamespacedName, facts protocol.MultiLockFacts) bool {
+	return facts.CanCollect(func(i int, uid types.UID) bool {
 		other, known := r.index.Find(names[i], uid)
 		return known && other.Phase == queue.Waiting && queue.CompareAge(other, entry) < 0
 	})

@@ -111,7 +111,7 @@ func (d *decision) waitingJob(req protocol.Request) *batchv1.Job {
 func (d *decision) waitReason(job *batchv1.Job, req protocol.Request) diagnosis.WaitReason {
 	wait := d.view().Explain(req)
 	lock, queued := request.LockOf(job), "the Job is queued"
-	if protocol.IsMultiLock(lock) { // req.MultiLock is false while it reserves
+	if protocol.IsMultiLock(lock) { // req.MultiLock is false while it collects
 		lock = d.Key.Name
 		queued = "the Job needs all of them at the same time"
 	}

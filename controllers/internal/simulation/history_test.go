@@ -403,7 +403,7 @@ func TestHistory_CauseAtHub(t *testing.T) {
 	}
 }
 
-// The history of a free lock names no cause for a multi-lock run, even if the run has reserved that lock.
+// The history of a free lock names no cause for a multi-lock run, even if the run has collected that lock.
 func TestHistory_OtherLockWasInTheWay(t *testing.T) {
 	for _, run := range []request{{skip: true}, {timeout: 20}, {timeout: 900}} {
 		scenario(t, func(w *world) {

@@ -63,23 +63,23 @@ func TestMultiLock_RevokeAfterInterruptedRollback(t *testing.T) {
 	})
 }
 
-// Revoking a reservation releases it.
-func TestMultiLock_RevokedReservation(t *testing.T) {
+// Revoking a partial hold releases it.
+func TestMultiLock_RevokedPartialHold(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
 		w.local.start(request{kind: claim, locks: "b", duration: time.Minute})
 		both := w.local.submit(request{kind: kind, locks: "a,b", ahead: 600})
 		w.runFor(10 * time.Second)
-		w.within(time.Second, "a is reserved", func() bool { return len(w.local.lock("a").Status.Holders) == 1 })
+		w.within(time.Second, "a is collected", func() bool { return len(w.local.lock("a").Status.Holders) == 1 })
 		w.local.revoke("a")
 		w.local.start(request{kind: claim, locks: "a"})
 		w.within(2*time.Minute, "the waiter acquires both locks", both.started)
 	})
 }
 
-// A running multi-lock Job does not prevent other reservations.
-func TestMultiLock_RunningJobDoesNotBlockReservations(t *testing.T) {
+// A running multi-lock Job does not prevent other partial holds.
+func TestMultiLock_RunningJobDoesNotBlockPartialHolds(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "p", "q")
 		w.local.start(request{kind: job, locks: "p,q", ahead: 600, duration: 10 * time.Minute})
@@ -88,12 +88,12 @@ func TestMultiLock_RunningJobDoesNotBlockReservations(t *testing.T) {
 			w.local.submit(request{kind: claim, locks: "b", duration: 11 * time.Second})
 		}
 		w.runFor(2 * time.Second)
-		w.within(40*time.Second, "the waiter reserves both locks", w.local.submit(request{kind: kind, locks: "a,b", ahead: 600}).started)
+		w.within(40*time.Second, "the waiter collects both locks", w.local.submit(request{kind: kind, locks: "a,b", ahead: 600}).started)
 	})
 }
 
-// A restarted replica agrees on which request reserves locks.
-func TestMultiLock_RestartedReplicaAgreesOnReservation(t *testing.T) {
+// A restarted replica agrees on which request collects locks.
+func TestMultiLock_RestartedReplicaAgreesOnCollector(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: claim, locks: "a", duration: 2 * time.Minute})
@@ -177,8 +177,8 @@ func TestMultiLock_DeletedJobHasOneGracePeriod(t *testing.T) {
 	})
 }
 
-// A request gives up its reservation when one of its locks is deleted.
-func TestMultiLock_UnsatisfiableRequestReservesNothing(t *testing.T) {
+// A request gives up its partial hold when one of its locks is deleted.
+func TestMultiLock_UnsatisfiableRequestCollectsNothing(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "c")
 		w.local.start(request{kind: kind, locks: "a", duration: 10 * time.Second})
@@ -206,7 +206,7 @@ func expectServedOnBusyLocks(w *world, kind requestKind) {
 	w.within(50*time.Second, "the waiter acquires both locks", both.started)
 }
 
-// A request with a timeout is served in time on busy locks, although an older request is reserving other locks.
+// A request with a timeout is served in time on busy locks, although an older request is collecting other locks.
 func TestMultiLock_ServedWithinTimeout(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "p", "q")
@@ -216,7 +216,7 @@ func TestMultiLock_ServedWithinTimeout(t *testing.T) {
 	})
 }
 
-// An older request that is stuck on another lock does not keep a later one from reserving a lock that both name.
+// An older request that is stuck on another lock does not keep a later one from collecting a lock that both name.
 func TestMultiLock_ServedPastStuckRequest(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "p")
@@ -275,8 +275,8 @@ func TestMultiLock_KeepsNoPermitDuringCooldown(t *testing.T) {
 	})
 }
 
-// A permit that an older, stuck request has reserved does not starve a later request for which there is still room.
-func TestMultiLock_ServedBesideReservedPermit(t *testing.T) {
+// A permit that an older, stuck request has collected does not starve a later request for which there is still room.
+func TestMultiLock_ServedBesideCollectedPermit(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.local.createLock("pool", spec{Capacity: new(int32(2))})
 		w.local.createLock("full", spec{Capacity: new(int32(1))})

@@ -15,7 +15,7 @@ import (
 // monitorProgress fails the simulation if a lock stalls for longer than any injected pause or outage.
 func (w *world) monitorProgress() {
 	const limit = 4 * time.Minute
-	for _, findStall := range []func() string{w.missingReservation, w.unusedHubGrant, w.decidedHolder, w.readyHolder} {
+	for _, findStall := range []func() string{w.missingCollection, w.unusedHubGrant, w.decidedHolder, w.readyHolder} {
 		w.monitor(findStall, 10*time.Second, limit)
 	}
 	if w.strictOrder { // other events usually end this stall within seconds
@@ -52,8 +52,8 @@ func (w *world) idleMultiLock() string {
 	return ""
 }
 
-// missingReservation reports a multi-lock request that has waited five minutes while none reserves.
-func (w *world) missingReservation() (stall string) {
+// missingCollection reports a multi-lock request that has waited five minutes while none collects.
+func (w *world) missingCollection() (stall string) {
 	for _, r := range w.requests {
 		if !protocol.IsMultiLock(r.locks) || r.outcome != "" || r.isRunning() {
 			continue
@@ -63,7 +63,7 @@ func (w *world) missingReservation() (stall string) {
 		}
 		// A revoked Job, and a program that retries, start waiting again.
 		if r.kind == claim && w.now-r.created+time.Duration(r.ahead)*time.Second > 5*time.Minute {
-			stall = "no request reserves although " + r.name + " is overdue"
+			stall = "no request collects although " + r.name + " is overdue"
 		}
 	}
 	return stall

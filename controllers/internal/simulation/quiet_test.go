@@ -44,7 +44,7 @@ func TestRandomSchedules_QuietWhileNothingChanges(t *testing.T) {
 		w.local.submit(request{kind: pick(w, boundKinds...), locks: pick(w, "absent", "b,absent")})
 		w.runFor(20 * time.Second)
 		g.enabled = nil // no user acts from now on
-		// Timeouts pass, then reservations advance, and then idle keys are deleted. The period begins just before the
+		// Timeouts pass, then partial holds advance, and then idle keys are deleted. The period begins just before the
 		// controller sweeps the waiters and reports on hubs.
 		for _, at := range []time.Duration{time.Hour, 2 * time.Hour, 209 * time.Minute} {
 			w.pauseControllersUntil(at)

@@ -623,15 +623,15 @@ var stuckHolders = []blockage{{
 	carryOut: func(s *scene, _ []string) { s.deleteNamedClaim([]string{lockNamespace, "stray"}) },
 }}
 
-// A pipeline holds b and waits for a, which the Job has reserved while it waits for b.
+// A pipeline holds b and waits for a, which the Job has collected while it waits for b.
 var deadlock = blockage{
-	name: "deadlock with a reservation", cause: diagnosis.CauseHeld, finding: diagnosis.WaitCycle, remedy: remedy.BreakDeadlock,
+	name: "deadlock with a partial hold", cause: diagnosis.CauseHeld, finding: diagnosis.WaitCycle, remedy: remedy.BreakDeadlock,
 	arrange: func(s *scene) {
 		s.lock(spec{}, "a", "b")
 		s.local.start(request{kind: job, locks: "a", duration: 10 * time.Minute})
 		outer := s.addClaim("outer", "b", nil)
 		s.block(request{locks: "a,b"})
-		s.within(11*time.Minute, "the Job reserves a", func() bool {
+		s.within(11*time.Minute, "the Job collects a", func() bool {
 			_, holds := protocol.State{Status: s.local.lock("a").Status}.Hold(protocol.JobOwner(s.blocked.name, s.blocked.object.GetUID()))
 			return holds
 		})
@@ -791,24 +791,24 @@ func TestDiagnosis_PermitsWithoutCapacity(t *testing.T) {
 	})
 }
 
-// Revoking what a waiting multi-lock claim has reserved frees that lock, so the user is not told to delete the claim.
-func TestRevoke_ReservationNeedsNoRemedy(t *testing.T) {
+// Revoking what a waiting multi-lock claim has collected frees that lock, so the user is not told to delete the claim.
+func TestRevoke_PartialHoldNeedsNoRemedy(t *testing.T) {
 	withScene(t, func(s *scene) {
 		s.lock(spec{}, "a", "b")
 		s.local.start(request{kind: job, locks: "a", duration: 10 * time.Minute})
 		s.addClaim("outer", "b", nil)
 		both := s.addClaim("both", "a,b", nil)
-		reserved := func() v1alpha1.Hold {
+		collected := func() v1alpha1.Hold {
 			h, _ := protocol.State{Status: s.local.lock("a").Status}.Hold(protocol.ClaimOwner(both.UID))
 			return h
 		}
-		s.within(11*time.Minute, "the claim reserves a", func() bool { return reserved().FencingToken != 0 })
-		revoked := reserved()
+		s.within(11*time.Minute, "the claim collects a", func() bool { return collected().FencingToken != 0 })
+		revoked := collected()
 		s.local.revoke("a")
 		if said := s.user.inspector().AfterRevocation(s.ctx, s.local.lock("a"), revoked, false); strings.Contains(said, "kubectl delete") {
 			s.failf("revoke says %q", said)
 		}
-		s.within(time.Minute, "the hold ends", func() bool { return reserved().FencingToken != revoked.FencingToken })
+		s.within(time.Minute, "the hold ends", func() bool { return collected().FencingToken != revoked.FencingToken })
 		s.deleteNamedClaim([]string{lockNamespace, "outer"})
 		s.within(time.Minute, "the claim is granted", func() bool { return latest(s.local, both).Status.FencingToken != 0 })
 		s.deleteNamedClaim([]string{lockNamespace, "both"})

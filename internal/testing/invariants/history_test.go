@@ -85,7 +85,7 @@ func TestChecker_FindsEachViolation(t *testing.T) {
 	gone.Deleted = true
 	deletedLock := lockAt(12, 5, holdBy("a", 5, exclusive))
 	deletedLock.Deleted = true
-	reserved := func(token int64) v1alpha1.Hold {
+	collected := func(token int64) v1alpha1.Hold {
 		h := holdBy("a", token, exclusive)
 		h.Ref.APIVersion = v1alpha1.SeveralLocks
 		return h
@@ -121,8 +121,8 @@ func TestChecker_FindsEachViolation(t *testing.T) {
 		"a grant to a Job that was taken in, after its pod": {[]Version{
 			gated(jobAt(1, "a", 0)), ungatedPod(podAt(2, "a", corev1.PodRunning)), ungatedPod(podAt(3, "a", corev1.PodFailed)), lockAt(10, 5, holdBy("a", 5, exclusive)),
 		}, ""},
-		"a new token for a reserved lock, after its Job was put back": {[]Version{
-			jobAt(1, "a", 0), jobAt(2, "b", 1), lockAt(10, 5, reserved(5)), requeuedAt(jobAt(11, "a", 0), 2), lockAt(12, 10, reserved(10)),
+		"a new token for a collected lock, after its Job was put back": {[]Version{
+			jobAt(1, "a", 0), jobAt(2, "b", 1), lockAt(10, 5, collected(5)), requeuedAt(jobAt(11, "a", 0), 2), lockAt(12, 10, collected(10)),
 		}, ""},
 		"the later of two Jobs first":                     {[]Version{jobAt(1, "a", 0), jobAt(2, "b", 1), lockAt(10, 5, holdBy("b", 5, exclusive))}, "order"},
 		"a Shared Job past an earlier Exclusive one":      {[]Version{jobAt(1, "a", 0), jobAt(2, "b", 1), lockAt(10, 5, holdBy("b", 5, shared))}, "order"},

@@ -45,7 +45,7 @@ func (w *checker) checkOrder(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 		return
 	}
 	granted, ok := w.jobs[h.Ref.UID]
-	if !ok || w.mayInherit(h) || wasReserved(before, h) {
+	if !ok || w.mayInherit(h) || wasCollected(before, h) {
 		return
 	}
 	wasStored := before != nil && positionOf(before.Status.Queue, h.Owner) >= 0
@@ -59,8 +59,8 @@ func (w *checker) checkOrder(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 	}
 }
 
-// wasReserved reports whether a multi-lock request already had this hold, and has only received its final token.
-func wasReserved(before *v1alpha1.DistLock, h v1alpha1.Hold) bool {
+// wasCollected reports whether a multi-lock request already had this hold, and has only received its final token.
+func wasCollected(before *v1alpha1.DistLock, h v1alpha1.Hold) bool {
 	if before == nil || h.Ref.APIVersion != v1alpha1.SeveralLocks {
 		return false
 	}

@@ -135,7 +135,7 @@ func (c Client) AddKeptLocks(ctx context.Context, s *diagnosis.Snapshot) {
 		if !known.HasAny(names...) {
 			return
 		}
-		for _, name := range append(names, kept...) { // a multi-lock request can reserve any of its locks
+		for _, name := range append(names, kept...) { // a multi-lock request can collect any of its locks
 			l := &v1alpha1.DistLock{}
 			if !known.Has(name) && c.Get(ctx, types.NamespacedName{Namespace: s.Namespace, Name: name}, l) == nil {
 				s.Locks = append(s.Locks, l)

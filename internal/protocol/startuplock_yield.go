@@ -67,7 +67,7 @@ func HasFailedToStart(pod StartupPod) (failed bool, left time.Duration) {
 // PlanStartupYields decides which failed holders yield. Only a waiting pod of another revision of the same workload displaces
 // one. Otherwise an outage of a shared dependency would release all pods, and they would then start concurrently.
 //
-// Multi-lock waiters keep their order, because one that is passed over may have reserved a lock that the other needs.
+// Multi-lock waiters keep their order, because one that is passed over may have collected a lock that the other needs.
 func PlanStartupYields(failed FailedRevisions, failedHolders, waiters []RevisionClaim) StartupYields {
 	y := StartupYields{Holders: map[types.UID]bool{}, PassedOver: map[types.UID]bool{}}
 	waiting := revisionSet{}

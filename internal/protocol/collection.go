@@ -12,22 +12,22 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// A multi-lock request first waits without blocking others. After that, it may join the queue of one
-// lock after another, at the position of its arrival, and keep what it acquires.
+// A multi-lock request first waits without blocking others. After that, it collects its locks: it joins the queue of one
+// after another, at the position of its arrival. Each lock that it keeps meanwhile is a partial hold.
 const (
-	// maxReservationDelay is how long a request without a timeout lets others pass.
-	maxReservationDelay = 5 * time.Minute
+	// maxCollectionDelay is how long a request without a timeout lets others pass.
+	maxCollectionDelay = 5 * time.Minute
 	// A request with a timeout lets others pass for this fraction of it.
-	reservationDelayDivisor = 10
+	collectionDelayDivisor = 10
 )
 
-// ReservationDelay returns how long a multi-lock request lets other waiters pass, in whole seconds.
-func ReservationDelay(r request.Request) time.Duration {
+// CollectionDelay returns how long a multi-lock request lets other waiters pass, in whole seconds.
+func CollectionDelay(r request.Request) time.Duration {
 	timeout := Soonest(r.Timeout, r.ClientTimeout)
 	if timeout == 0 {
-		return maxReservationDelay
+		return maxCollectionDelay
 	}
-	return min(timeout/reservationDelayDivisor, maxReservationDelay).Truncate(time.Second)
+	return min(timeout/collectionDelayDivisor, maxCollectionDelay).Truncate(time.Second)
 }
 
 // AnnotateWait records in a new multi-lock claim how long its creator waits. Zero means indefinitely.
@@ -37,22 +37,22 @@ func AnnotateWait(c *v1alpha1.LockClaim, wait time.Duration) {
 	}
 }
 
-// UntilReservation returns how long a multi-lock request must still wait before it may reserve. since
+// UntilCollection returns how long a multi-lock request must still wait before it may collect. since
 // includes its priority. Both times are by the API server's clock.
-func UntilReservation(since time.Time, delay time.Duration, now time.Time) time.Duration {
+func UntilCollection(since time.Time, delay time.Duration, now time.Time) time.Duration {
 	if delay == 0 { // now can be a second behind
 		return 0
 	}
 	return max(since.Add(delay).Sub(now), 0)
 }
 
-// CanReserve reports whether a request that has waited long enough may reserve its locks. It must be able to acquire
-// all of them, and older requests may neither queue for one nor have reserved all its room. So it never keeps a lock
+// CanCollect reports whether a request that has waited long enough may collect its locks. It must be able to acquire
+// all of them, and older requests may neither queue for one nor have collected all its room. So it never keeps a lock
 // while it waits for an older request, and gives up one that an older request queues for, which prevents deadlock
 // (rule: all or none).
 //
 // isOlder reports whether a holder or waiter of Locks[i] is an older multi-lock request that has not started.
-func (m MultiLockFacts) CanReserve(isOlder func(i int, uid types.UID) bool) bool {
+func (m MultiLockFacts) CanCollect(isOlder func(i int, uid types.UID) bool) bool {
 	for i, s := range m.Locks {
 		if s.Missing || s.Deleted || s.Spec.Hub != nil {
 			return false
@@ -63,13 +63,13 @@ func (m MultiLockFacts) CanReserve(isOlder func(i int, uid types.UID) bool) bool
 		if slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return older(w.Ref) }) {
 			return false
 		}
-		reserved := State{Spec: v1alpha1.DistLockSpec{Capacity: s.Spec.Permits()}}
+		collected := State{Spec: v1alpha1.DistLockSpec{Capacity: s.Spec.Permits()}}
 		for _, h := range s.Status.Holders {
 			if older(h.Ref) {
-				reserved.Status.Holders = append(reserved.Status.Holders, h)
+				collected.Status.Holders = append(collected.Status.Holders, h)
 			}
 		}
-		if len(reserved.Status.Holders) > 0 && reserved.checkRoom(m.Request(s.Spec).Waiter) != nil {
+		if len(collected.Status.Holders) > 0 && collected.checkRoom(m.Request(s.Spec).Waiter) != nil {
 			return false
 		}
 	}
@@ -84,10 +84,10 @@ func (r Request) Queued() Request {
 	return r
 }
 
-// NextToReserve returns the index of the lock that the request should queue for, or -1 if it waits for none. It
+// NextToCollect returns the index of the lock that the request should queue for, or -1 if it waits for none. It
 // stays in a queue that it has joined. Otherwise it picks the lock that has been held longest, so as to keep none
-// idle. Once it has had to give up a hold, it follows the reservation order, which guarantees progress.
-func (m MultiLockFacts) NextToReserve() int {
+// idle. Once it has had to give up a hold, it follows the collection order, which guarantees progress.
+func (m MultiLockFacts) NextToCollect() int {
 	r := m.Request(v1alpha1.DistLockSpec{})
 	for i, s := range m.Locks {
 		if slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == r.Owner }) {
@@ -95,7 +95,7 @@ func (m MultiLockFacts) NextToReserve() int {
 		}
 	}
 	next := -1
-	for _, i := range m.reservationOrder() {
+	for _, i := range m.collectionOrder() {
 		switch s := m.Locks[i]; {
 		case !m.waitsFor(s):
 		case next < 0:
@@ -117,9 +117,9 @@ func (s State) heldSince() time.Time {
 	return s.Status.Holders[0].AcquireTime.Time
 }
 
-// reservationOrder returns the indexes of the locks in the order in which the request names them, with the semaphores
+// collectionOrder returns the indexes of the locks in the order in which the request names them, with the semaphores
 // last.
-func (m MultiLockFacts) reservationOrder() []int {
+func (m MultiLockFacts) collectionOrder() []int {
 	var others, semaphores []int
 	for i, s := range m.Locks {
 		if s.Spec.Permits() == nil {
@@ -140,12 +140,12 @@ func (m MultiLockFacts) waitsFor(s State) bool {
 	return !holds && err != nil && isTaken
 }
 
-// mustGiveUp returns the indexes of the locks that the request may not keep while it waits. A reserving request keeps
-// those that come before the first one that it waits for, in the reservation order. So it doesn't deadlock with a
+// mustGiveUp returns the indexes of the locks that the request may not keep while it waits. A collecting request keeps
+// those that come before the first one that it waits for, in the collection order. So it doesn't deadlock with a
 // program that acquires the locks one by one in that order, and it doesn't use up a semaphore meanwhile.
 func (m MultiLockFacts) mustGiveUp() []int {
-	order := m.reservationOrder()
-	if !m.Reserves {
+	order := m.collectionOrder()
+	if !m.Collects {
 		return order
 	}
 	first := slices.IndexFunc(order, func(i int) bool { return m.waitsFor(m.Locks[i]) })
