@@ -130,7 +130,7 @@ func TestProgress_RevokeNow(t *testing.T) {
 	job := jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	untilRuns(t, ns, "first")
 	var errs bytes.Buffer
-	h := v1alpha1.Hold{FencingToken: v1alpha1.MaxToken, Ref: &v1alpha1.ObjectRef{Kind: "Job", Name: job.Name, UID: job.UID}}
+	h := v1alpha1.Hold{FencingToken: v1alpha1.MaxToken, Ref: &v1alpha1.ObjectRef{APIVersion: "batch/v1", Kind: "Job", Name: job.Name, UID: job.UID}}
 	ended := make(chan error, 1)
 	said := make(chan struct{})
 	stderr := writerFunc(func(b []byte) (int, error) {

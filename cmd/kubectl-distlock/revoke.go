@@ -104,7 +104,7 @@ func (o *revokeOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(chosen, func(h v1alpha1.Hold) bool { return !diagnosis.IsJob(h) }); o.fail && i >= 0 {
+	if i := slices.IndexFunc(chosen, func(h v1alpha1.Hold) bool { return !protocol.IsJob(h.Ref) }); o.fail && i >= 0 {
 		return cli.UsageError("--fail: %s is not a Job in this cluster: omit --fail, or name a Job", u.Name(chosen[i].Owner, chosen[i].Ref))
 	}
 	if len(chosen) == 0 {
@@ -169,7 +169,7 @@ func (o *revokeOptions) revoke(ctx context.Context, c *cli.Cluster, u *diagnosis
 	if overdue := u.Overdue(time.Now()); overdue != "" {
 		c.Infof("the controller is not serving this lock (%s): run %s", overdue, c.Suggest("doctor"))
 	}
-	if !o.now || !diagnosis.IsJob(h) {
+	if !o.now || !protocol.IsJob(h.Ref) {
 		return nil
 	}
 	inJobNamespace := *c

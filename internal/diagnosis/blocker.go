@@ -122,9 +122,6 @@ type Holder struct {
 	LatePods time.Duration
 }
 
-// IsJob reports whether a hold belongs to a Job.
-func IsJob(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.Kind == "Job" }
-
 // Blocker returns what keeps the hold from ending.
 func (h Holder) Blocker(now time.Time) Blocker {
 	b := Blocker{Reason: ForHolder}
@@ -133,7 +130,7 @@ func (h Holder) Blocker(now time.Time) Blocker {
 		b.Reason = ForPause
 	case h.awaitsOtherLocks():
 		b.Detail = "it keeps this lock and is waiting for its other locks"
-	case IsJob(h.Hold):
+	case protocol.IsJob(h.Ref):
 		b = h.jobBlocker(now)
 	case h.Claim != nil && h.Claim.DeletionTimestamp != nil && h.LeaseDurationSeconds == nil:
 		b = Blocker{
@@ -166,7 +163,7 @@ func finalizersOf(o metav1.Object) string {
 }
 
 func (h Holder) awaitsOtherLocks() bool {
-	if h.Ref == nil || h.Ref.APIVersion != v1alpha1.SeveralLocks || h.RevokeTime != nil {
+	if !protocol.DecodeRef(h.Ref).MultiLock || h.RevokeTime != nil {
 		return false
 	}
 	claimWaits := h.Claim != nil && lockclaim.IsWaiting(h.Claim)

@@ -111,7 +111,7 @@ func (all Usages) partialHolds() map[string][]keptHold {
 	held := map[string][]keptHold{}
 	for _, u := range all.Sorted() {
 		for _, h := range u.state().Status.Holders {
-			if h.Ref != nil && h.Ref.APIVersion == v1alpha1.SeveralLocks && h.RevokeTime == nil {
+			if protocol.DecodeRef(h.Ref).MultiLock && h.RevokeTime == nil {
 				held[h.Owner] = append(held[h.Owner], keptHold{u, h})
 			}
 		}

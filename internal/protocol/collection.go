@@ -58,7 +58,7 @@ func (m MultiLockFacts) CanCollect(isOlder func(i int, uid types.UID) bool) bool
 			return false
 		}
 		older := func(ref *v1alpha1.ObjectRef) bool {
-			return ref != nil && ref.APIVersion == v1alpha1.SeveralLocks && isOlder(i, ref.UID)
+			return DecodeRef(ref).MultiLock && isOlder(i, ref.UID)
 		}
 		if slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return older(w.Ref) }) {
 			return false

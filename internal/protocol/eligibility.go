@@ -43,7 +43,7 @@ func (s State) CheckEligible(r Request, namespace string) error {
 // result is the same for a missing lock and for one that does not allow the Job's namespace.
 func (s State) AnnotationsAtFault(r Request, namespace string) []string {
 	err := s.CheckEligible(r, namespace)
-	cannotBeCombined := s.Spec.Hub != nil && r.Ref.APIVersion == v1alpha1.SeveralLocks
+	cannotBeCombined := s.Spec.Hub != nil && DecodeRef(r.Ref).MultiLock
 	switch {
 	case r.Invalid != nil:
 		return v1alpha1.RequestAnnotations

@@ -50,7 +50,7 @@ func (g *grantResult) grant(r Request, now time.Time) (State, error) {
 	s := g.state
 	s.minToken = min(r.RevokedToken+1, v1alpha1.MaxToken) // matters only if the lock was recreated with lower tokens
 	next, err := s.Grant(r.Waiter, now)
-	sameMember := func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.APIVersion == r.Ref.APIVersion }
+	sameMember := func(h v1alpha1.Hold) bool { return DecodeRef(h.Ref) == DecodeRef(r.Ref) }
 	if err == nil && r.FromMember && slices.ContainsFunc(g.granted, sameMember) {
 		return g.state, errNextWrite // a member learns of its grants one by one, and can use each token only once
 	}
@@ -121,7 +121,7 @@ func (s State) renewAtHub(owner string, at time.Time) State {
 // no limit. It does not apply to LockClaims, whose work can't be stopped.
 func LostAfter(spec v1alpha1.DistLockSpec, holder *v1alpha1.ObjectRef) time.Duration {
 	hasLimit := spec.Hub != nil && spec.Hub.LostAfterSeconds != nil
-	isJob := holder != nil && holder.Kind == "Job"
+	isJob := IsJob(holder)
 	if !hasLimit || !isJob {
 		return 0
 	}

@@ -26,18 +26,6 @@ func LockNames(requested string) []string { return strings.Split(requested, ",")
 // IsMultiLock reports whether a Job or LockClaim names several locks. It gets all or none.
 func IsMultiLock(requested string) bool { return request.IsMultiLock(requested) }
 
-// RefFor returns the reference for a hold or waiter. It gives a multi-lock or cross-namespace reference a distinct
-// apiVersion, so that older controllers leave the hold alone.
-func RefFor(ref *v1alpha1.ObjectRef, requested, namespace string) *v1alpha1.ObjectRef {
-	switch {
-	case IsMultiLock(requested):
-		ref.APIVersion = v1alpha1.SeveralLocks
-	case strings.Contains(requested, "/"):
-		ref.APIVersion = v1alpha1.OtherNamespace + namespace
-	}
-	return ref
-}
-
 // GreatestToken returns the greatest token with which an owner holds any of the locks, or zero.
 func GreatestToken(locks []State, owner string) (token int64) {
 	for _, s := range locks {

@@ -34,7 +34,7 @@ type MultiLockPlan struct {
 // its holders, and its waiters in order.
 func (s State) MultiLockCandidates(requests []Request) (holders, waiters []*v1alpha1.ObjectRef) {
 	for _, h := range s.Status.Holders {
-		if h.Ref != nil && h.Ref.APIVersion == v1alpha1.SeveralLocks && h.RevokeTime == nil {
+		if DecodeRef(h.Ref).MultiLock && h.RevokeTime == nil {
 			holders = append(holders, h.Ref)
 		}
 	}

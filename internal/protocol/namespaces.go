@@ -17,14 +17,6 @@ func SplitLock(requested, from string) (namespace, name string) {
 	return from, requested
 }
 
-// NamespaceOf returns the namespace of a referenced Job or LockClaim. It defaults to the lock's namespace.
-func NamespaceOf(ref *v1alpha1.ObjectRef, lock string) string {
-	if other, found := strings.CutPrefix(ref.APIVersion, v1alpha1.OtherNamespace); found {
-		return other
-	}
-	return lock
-}
-
 // Allows reports whether a lock accepts any requests from a namespace.
 func Allows(spec v1alpha1.DistLockSpec, lock, from string) bool {
 	return AllowsMode(spec, lock, from, v1alpha1.Shared)

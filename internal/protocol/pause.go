@@ -23,7 +23,7 @@ const PausePrefix = "distlock-pause-"
 
 // IsPauseHold reports whether a hold belongs to a pause.
 func IsPauseHold(h v1alpha1.Hold) bool {
-	return h.Ref != nil && h.Ref.APIVersion == v1alpha1.GroupVersion.String() && strings.HasPrefix(h.Ref.Name, PausePrefix)
+	return DecodeRef(h.Ref) == Referent{Kind: KindClaim} && strings.HasPrefix(h.Ref.Name, PausePrefix)
 }
 
 // PauseClaim returns an unnamed claim that pauses a lock, for d or, if d is zero, until it is deleted.

@@ -33,7 +33,7 @@ func PinnedIn(status v1alpha1.DistLockStatus, owner string) v1alpha1.PinnedReque
 func (s State) pinRequests(o Observed, granted []v1alpha1.Hold) State {
 	var pinned []v1alpha1.PinnedRequest
 	for _, h := range s.Status.Holders {
-		if h.Ref == nil || h.Ref.Kind != "Job" || h.Ref.APIVersion == v1alpha1.SeveralLocks {
+		if !IsJob(h.Ref) || DecodeRef(h.Ref).MultiLock {
 			continue
 		}
 		pin := o.Holds[h.Owner].Pin

@@ -36,7 +36,7 @@ var FailReasons = []string{v1alpha1.ReasonRevoked, v1alpha1.ReasonMaxHoldExceede
 // no effect on any other hold.
 func (s State) FailJob(owner, reason string) State {
 	h, _ := s.Hold(owner)
-	isJob := h.Ref != nil && h.Ref.Kind == "Job"
+	isJob := IsJob(h.Ref)
 	if h.RevokeTime == nil || !isJob || s.FailReason(h) != "" {
 		return s
 	}

@@ -78,7 +78,7 @@ func versionBefore(l *v1alpha1.DistLock) int64 {
 func skippedVersions(before, now *v1alpha1.DistLock) bool {
 	next := max(before.Status.FencingToken+1, versionBefore(before), now.Spec.MinFencingToken)
 	return before.ResourceVersion != "" && slices.ContainsFunc(now.Status.Holders, func(h v1alpha1.Hold) bool {
-		return h.FencingToken > next && (h.Ref == nil || h.Ref.APIVersion != v1alpha1.SeveralLocks) // several locks share the greatest token
+		return h.FencingToken > next && !protocol.DecodeRef(h.Ref).MultiLock // several locks share the greatest token
 	})
 }
 

@@ -142,7 +142,7 @@ func (r *Recorder) recordLateReleases(b *batch, before *v1alpha1.DistLock) {
 		i := slices.IndexFunc(b.entries, func(t entry) bool {
 			return t.Until != nil && t.FencingToken == h.FencingToken && t.Holder == attribution.HistoryNameOf(h.Owner, h.Ref)
 		})
-		if i < 0 || !diagnosis.IsJob(h) {
+		if i < 0 || !protocol.IsJob(h.Ref) {
 			continue
 		}
 		job, key := &batchv1.Job{}, types.NamespacedName{Namespace: protocol.NamespaceOf(h.Ref, before.Namespace), Name: h.Ref.Name}

@@ -58,7 +58,7 @@ func EntryOfClaim(c *v1alpha1.LockClaim) queue.Entry {
 		phase = queue.Granted
 	}
 	return queue.Entry{
-		Kind: queue.Claim, UID: c.UID, Name: c.Name, Since: c.CreationTimestamp.Add(-protocol.ClaimAhead(c)), Version: VersionOf(c),
+		Kind: protocol.KindClaim, UID: c.UID, Name: c.Name, Since: c.CreationTimestamp.Add(-protocol.ClaimAhead(c)), Version: VersionOf(c),
 		Phase: phase, Leased: c.Spec.LeaseDurationSeconds != nil, Locks: multiLockNames(c.Spec.LockName), Namespace: foreignNamespace(c.Namespace, c.Spec.LockName),
 		Deadline: deadlineOf(r), CollectionDelay: protocol.CollectionDelay(r),
 		Interrupted: lockclaim.IsInterrupted(c) && foreignNamespace(c.Namespace, c.Spec.LockName) == "",
@@ -87,7 +87,7 @@ func EntryOfJob(job *batchv1.Job) queue.Entry {
 	r := request.FromJob(job)
 	record := protocol.JobRecord{}.Observe(workload.StateOf(job))
 	return queue.Entry{
-		Kind: queue.Job, UID: job.UID, Name: job.Name, Version: VersionOf(job), Phase: phaseOf(record), Job: record,
+		Kind: protocol.KindJob, UID: job.UID, Name: job.Name, Version: VersionOf(job), Phase: phaseOf(record), Job: record,
 		Locks: multiLockNames(r.Lock), Namespace: foreignNamespace(job.Namespace, r.Lock),
 		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: r.InheritedOrder,
 		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r), CollectionDelay: protocol.CollectionDelay(r),

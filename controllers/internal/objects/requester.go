@@ -24,7 +24,7 @@ type Requester interface {
 
 // NewRequester returns an empty Requester of the given kind, and its underlying object to pass to Get.
 func NewRequester(kind queue.Kind) (Requester, client.Object) {
-	if kind == queue.Job {
+	if kind == protocol.KindJob {
 		job := &batchv1.Job{}
 		return Job{job}, job
 	}

@@ -14,7 +14,7 @@ import (
 // Entry is the last observed state of a Job or claim that requests a lock. It may be stale, so it is only a hint for
 // what to read.
 type Entry struct {
-	Kind Kind
+	Kind protocol.Kind
 	UID  types.UID
 	Name string
 	// Since is the queue time, adjusted for priority. FirstVersion is the first observed resourceVersion, which gives
@@ -95,7 +95,7 @@ func (e Entry) needsCheck() bool {
 
 // EntryOf returns an Inactive entry for a Job or claim that the watch has not shown.
 func EntryOf(ref *v1alpha1.ObjectRef) Entry {
-	return Entry{Kind: KindOf(ref), UID: ref.UID, Name: ref.Name, Namespace: protocol.NamespaceOf(ref, ""), FirstVersion: NotYetWatched}
+	return Entry{Kind: protocol.DecodeRef(ref).Kind, UID: ref.UID, Name: ref.Name, Namespace: protocol.NamespaceOf(ref, ""), FirstVersion: NotYetWatched}
 }
 
 // NotYetWatched is the FirstVersion of a request that is not cached yet.
@@ -104,16 +104,10 @@ const NotYetWatched = math.MaxInt64
 // Ref returns a reference to the Job or claim.
 func (e Entry) Ref() *v1alpha1.ObjectRef {
 	ref := protocol.JobRef(e.Name, e.UID)
-	if e.Kind == Claim {
+	if e.Kind == protocol.KindClaim {
 		ref = protocol.ClaimRef(e.Name, e.UID)
 	}
-	switch {
-	case e.Locks != "":
-		ref.APIVersion = v1alpha1.SeveralLocks
-	case e.Namespace != "":
-		ref.APIVersion = v1alpha1.OtherNamespace + e.Namespace
-	}
-	return ref
+	return protocol.MarkRef(ref, e.Locks != "", e.Namespace)
 }
 
 // compare orders two entries by their queue position.

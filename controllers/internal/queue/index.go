@@ -68,7 +68,7 @@ func (s *Index) Update(lock types.NamespacedName, e Entry) {
 		}
 		e.Released = previous.Released
 		e.Ungrantable = previous.Ungrantable
-		if e.Kind == Job {
+		if e.Kind == protocol.KindJob {
 			e.Job = previous.Job.Observe(e.Job.Seen)
 		}
 	}
@@ -150,7 +150,7 @@ func (s *Index) MarkDeleted(lock types.NamespacedName, uid types.UID, now time.T
 		}
 	}
 	switch e, _ := s.find(lock, uid); {
-	case e.Kind != Job || e.Job.Evidence == protocol.PodsEnded:
+	case e.Kind != protocol.KindJob || e.Job.Evidence == protocol.PodsEnded:
 		s.remove(lock, uid)
 	case !e.Job.Gone:
 		e.Phase = Inactive
@@ -169,7 +169,7 @@ func (s *Index) MarkHoldEnded(lock types.NamespacedName, uid types.UID) {
 	}
 	s.change(lock, uid, func(e *Entry) {
 		statusIsSilent := e.Leased && e.Locks == ""
-		if e.Kind == Job {
+		if e.Kind == protocol.KindJob {
 			e.Job = e.Job.AfterHold()
 		} else if statusIsSilent || !e.requestsLock() {
 			e.Released = true

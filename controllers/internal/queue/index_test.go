@@ -22,7 +22,7 @@ func indexWith(as ...Entry) *Index {
 }
 
 func waiter(uid types.UID, second, version int64) Entry {
-	return Entry{Kind: Job, UID: uid, Since: time.Unix(second, 0), Version: version, Phase: Running}
+	return Entry{Kind: protocol.KindJob, UID: uid, Since: time.Unix(second, 0), Version: version, Phase: Running}
 }
 
 func setEvidence(s *Index, uid types.UID, e protocol.PodEvidence) {
@@ -99,7 +99,7 @@ func TestQueue_FormerWaitersLeave(t *testing.T) {
 // Requests that need a check are found regardless of their position.
 func TestIndex_NeedingCheckIgnoresPosition(t *testing.T) {
 	leased := waiter("leased", 1, 1)
-	leased.Kind, leased.Phase, leased.Leased = Claim, Waiting, true
+	leased.Kind, leased.Phase, leased.Leased = protocol.KindClaim, Waiting, true
 	running := waiter("running", 3, 3)
 	queued := waiter("new", 2, 2)
 	queued.Phase = Waiting

@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // apply updates a lock's Jobs and claims to match its stored status. A failure doesn't stop the other updates. It
@@ -40,7 +40,7 @@ func (r *Reconciler) applyHolds(ctx context.Context, d *decision, withheld sets.
 	podsWithoutLock := len(d.Effects.Waiting) > 0 && d.Effects.Waiting[0].Running
 	var errs []error
 	for _, h := range d.Stored.Status.Holders {
-		isWithheld := queue.KindOf(h.Ref) == queue.Job && withheld.Has(h.Owner)
+		isWithheld := protocol.IsJob(h.Ref) && withheld.Has(h.Owner)
 		mayStart := !podsWithoutLock && !isWithheld
 		if mayStart || h.RevokeTime != nil {
 			errs = append(errs, r.applyHold(ctx, d, h))
@@ -50,10 +50,10 @@ func (r *Reconciler) applyHolds(ctx context.Context, d *decision, withheld sets.
 }
 
 func (r *Reconciler) applyHold(ctx context.Context, d *decision, h v1alpha1.Hold) error {
-	switch queue.KindOf(h.Ref) {
-	case queue.Job:
+	switch protocol.DecodeRef(h.Ref).Kind {
+	case protocol.KindJob:
 		return r.jobs.applyHold(ctx, d, h)
-	case queue.Claim:
+	case protocol.KindClaim:
 		return r.claims.applyHold(ctx, d, h)
 	default:
 		return nil // its client watches the lock

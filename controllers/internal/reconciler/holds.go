@@ -76,10 +76,10 @@ func (r *holdReader) read(ctx context.Context, in *reader, lock lockSnapshot, to
 }
 
 func (r *holdReader) readHolder(ctx context.Context, in *reader, lock lockSnapshot, h v1alpha1.Hold) (holder, error) {
-	switch kind := queue.KindOf(h.Ref); {
-	case kind == queue.Job:
+	switch kind := protocol.DecodeRef(h.Ref).Kind; {
+	case kind == protocol.KindJob:
 		return r.readJob(ctx, in, lock, h)
-	case kind == queue.Claim:
+	case kind == protocol.KindClaim:
 		return r.readClaim(ctx, in, lock, h)
 	case protocol.InSession(h):
 		return r.readSession(ctx, in, lock, h)

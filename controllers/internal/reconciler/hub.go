@@ -182,7 +182,7 @@ func (w *hubWriter) syncWaiters(ctx context.Context, lock lockSnapshot, requests
 // renewHold renews a hold's hub claim, and returns its facts with whether the hub ends it. While the hub is
 // unavailable, the hold continues, unless the lock sets a limit. revokedToken is that of the holder's request.
 func (w *hubWriter) renewHold(ctx context.Context, s protocol.State, atHub *hubSnapshot, h v1alpha1.Hold, facts protocol.HoldFacts, revokedToken int64) (protocol.HoldFacts, error) {
-	if queue.KindOf(h.Ref) == queue.Other {
+	if protocol.DecodeRef(h.Ref).Kind == protocol.KindOther {
 		return facts, nil
 	}
 	c := atHub.Claims[h.Ref.UID]

@@ -227,7 +227,7 @@ func (w *hubWriter) releaseAtFormerHubs(ctx context.Context, d *decision) (time.
 // granted.
 func (w *hubWriter) mayBeActive(ctx context.Context, c *v1alpha1.LockClaim) (bool, error) {
 	ref, namespace := protocol.RepresentedBy(c)
-	if queue.KindOf(ref) == queue.Job {
+	if protocol.IsJob(ref) {
 		return hasRunningPods(ctx, w.cluster.Live, namespace, ref.UID)
 	}
 	claim, err := liveClaim(ctx, w.cluster.Live, ref, namespace)

@@ -87,7 +87,7 @@ func isUnrelated(job *batchv1.Job, lock types.NamespacedName) bool {
 // the Job's current request. For a started Job, an empty request is not stored, because older clients would remove it
 // on each renewal.
 func (r *holdReader) pinnedRequest(lock *v1alpha1.DistLock, h v1alpha1.Hold, job *batchv1.Job, state protocol.JobState) (pin v1alpha1.PinnedRequest, store bool) {
-	if h.Ref.APIVersion == v1alpha1.SeveralLocks { // it has neither work nor a group
+	if protocol.DecodeRef(h.Ref).MultiLock { // it has neither work nor a group
 		return pin, false
 	}
 	if stored := protocol.PinnedIn(lock.Status, h.Owner); stored.Owner != "" {

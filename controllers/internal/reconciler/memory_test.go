@@ -14,7 +14,7 @@ func TestEvents_RecordIsForgottenWhenHoldEnds(t *testing.T) {
 	m := NewReplicaState(&Cluster{Clock: clock.RealClock{}})
 	held := &v1alpha1.DistLock{}
 	held.UID = "lock"
-	held.Status.Holders = []v1alpha1.Hold{{Owner: "job/a/job", FencingToken: 1, Ref: &v1alpha1.ObjectRef{Kind: "Job", UID: "job"}}}
+	held.Status.Holders = []v1alpha1.Hold{{Owner: "job/a/job", FencingToken: 1, Ref: &v1alpha1.ObjectRef{APIVersion: "batch/v1", Kind: "Job", UID: "job"}}}
 	m.observeLock(held)
 	m.Reported.MarkIfNew("job", events.Revoked)
 	free := held.DeepCopy()

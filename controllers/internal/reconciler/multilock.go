@@ -351,7 +351,7 @@ func (w *multiLockWriter) start(ctx context.Context, d *decision, requester obje
 // isRegranted reports whether a multi-lock holder has only received a higher token.
 func isRegranted(lock *v1alpha1.DistLock, uid types.UID) bool {
 	return slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool {
-		return h.Ref != nil && h.Ref.UID == uid && h.Ref.APIVersion == v1alpha1.SeveralLocks
+		return h.Ref != nil && h.Ref.UID == uid && protocol.DecodeRef(h.Ref).MultiLock
 	})
 }
 

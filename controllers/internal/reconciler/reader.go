@@ -15,7 +15,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
@@ -125,7 +124,7 @@ func findLive(ctx context.Context, live client.Reader, namespace string, ref *v1
 
 // liveRequester reads a Job or claim from the API server. It returns nil if the object is gone.
 func liveRequester(ctx context.Context, live client.Reader, ref *v1alpha1.ObjectRef, namespace string) (objects.Requester, error) {
-	requester, object := objects.NewRequester(queue.KindOf(ref))
+	requester, object := objects.NewRequester(protocol.DecodeRef(ref).Kind)
 	if found, err := findLive(ctx, live, namespace, ref, object); !found {
 		return nil, err
 	}

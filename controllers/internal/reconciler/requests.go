@@ -140,7 +140,7 @@ func (s *queueScan) countMoreWaiting(requests []protocol.Request, first sets.Set
 // the lock again.
 func (s *queueScan) addHoldersAndQueue(ctx context.Context) error {
 	for _, ref := range protocol.RefsIn(s.lock.Lock.Status) {
-		if queue.KindOf(ref) == queue.Other {
+		if protocol.DecodeRef(ref).Kind == protocol.KindOther {
 			continue
 		}
 		entry, known := s.index.Find(s.lock.Key, ref.UID)
@@ -252,11 +252,11 @@ func (s *queueScan) loadRequest(ctx context.Context, entry queue.Entry) (*protoc
 	var req *protocol.Request
 	var err error
 	switch entry.Kind {
-	case queue.Job:
+	case protocol.KindJob:
 		req, err = s.requestOfJob(ctx, entry)
-	case queue.Claim:
+	case protocol.KindClaim:
 		req, err = s.requestOfClaim(ctx, entry)
-	case queue.Other:
+	case protocol.KindOther:
 	}
 	gone := req == nil && s.requester(entry.Ref()) == nil
 	if err == nil && gone {

@@ -8,7 +8,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -57,7 +56,7 @@ func (r *holdReader) readSession(ctx context.Context, in *reader, lock lockSnaps
 
 // findSessionPod returns the pod that owns the LockClaim of a session's heartbeat, or nil if there is none.
 func findSessionPod(ctx context.Context, in *reader, heartbeat v1alpha1.Hold) (*v1alpha1.ObjectRef, error) {
-	if queue.KindOf(heartbeat.Ref) != queue.Claim {
+	if protocol.DecodeRef(heartbeat.Ref).Kind != protocol.KindClaim {
 		return nil, nil
 	}
 	claim := &v1alpha1.LockClaim{}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // sessionLocks is a fake cache. It has the given number of locks in each namespace, all held by the same session.
@@ -45,7 +46,7 @@ func (q delayRecorder) AddAfter(r reconcile.Request, d time.Duration) { q.delays
 func TestSession_CleanupIsSpacedPerSession(t *testing.T) {
 	cluster := &Cluster{Client: sessionLocks{count: map[string]int{"large": 1000, "small": 2}}, Clock: clock.RealClock{}}
 	w, q := &Watches{Cluster: cluster, Replica: NewReplicaState(cluster)}, delayRecorder{delays: map[string]time.Duration{}}
-	w.Replica.Index.Update(types.NamespacedName{Namespace: "large", Name: "lock-998"}, queue.Entry{Kind: queue.Job, UID: "waiter", Phase: queue.Waiting})
+	w.Replica.Index.Update(types.NamespacedName{Namespace: "large", Name: "lock-998"}, queue.Entry{Kind: protocol.KindJob, UID: "waiter", Phase: queue.Waiting})
 	for _, namespace := range []string{"large", "small"} {
 		session := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "session", UID: types.UID(namespace)}}
 		w.OnLocks().Delete(t.Context(), event.DeleteEvent{Object: session}, q)

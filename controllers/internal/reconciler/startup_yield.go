@@ -105,7 +105,7 @@ func (r *startupReader) readWaitingRevisions(ctx context.Context, in *reader, lo
 // mayBeWaitingPod reports whether an entry can be the claim of an init container that is waiting for this lock.
 func mayBeWaitingPod(lock lockSnapshot, e queue.Entry) bool {
 	_, holds := lock.State.Hold(protocol.ClaimOwner(e.UID))
-	isBoundClaim := e.Kind == queue.Claim && !e.Leased
+	isBoundClaim := e.Kind == protocol.KindClaim && !e.Leased
 	waits := !e.Interrupted && !holds
 	return isBoundClaim && waits && lock.allowsNamespace(e.Namespace)
 }

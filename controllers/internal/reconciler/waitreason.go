@@ -98,7 +98,7 @@ func (d *decision) waitingJob(req protocol.Request) *batchv1.Job {
 	job := d.Jobs[req.Ref.UID]
 	_, holds := protocol.State{Status: d.Stored.Status}.Hold(req.Owner)
 	gaveUp := slices.ContainsFunc(d.Effects.GaveUp, func(other protocol.Request) bool { return other.Owner == req.Owner })
-	starts := holds && req.Ref.APIVersion != v1alpha1.SeveralLocks
+	starts := holds && !protocol.DecodeRef(req.Ref).MultiLock
 	waited := job != nil && workload.IsWaiting(job) && !req.Running
 	if !waited || gaveUp || starts {
 		return nil

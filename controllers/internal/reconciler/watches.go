@@ -17,7 +17,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -200,7 +199,7 @@ func (w *Watches) FindDeletedHolders(ctx context.Context) {
 	for i := range locks.Items {
 		l := &locks.Items[i]
 		for _, h := range l.Status.Holders {
-			if queue.KindOf(h.Ref) != queue.Job {
+			if !protocol.IsJob(h.Ref) {
 				continue
 			}
 			if _, exists := w.Replica.Index.Find(client.ObjectKeyFromObject(l), h.Ref.UID); exists {

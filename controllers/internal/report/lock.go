@@ -85,7 +85,7 @@ func (r *Reporter) reportPause(v View, e protocol.Effects) {
 // pauseKey identifies a pause for deduplication. A multi-lock Job has one key for all pauses, so that their events do
 // not alternate.
 func pauseKey(v View, w protocol.Request) string {
-	if w.Ref.APIVersion == v1alpha1.SeveralLocks {
+	if protocol.DecodeRef(w.Ref).MultiLock {
 		return ""
 	}
 	return string(v.Pause.UID)

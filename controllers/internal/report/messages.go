@@ -8,7 +8,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
@@ -67,10 +66,10 @@ func Lead(a v1alpha1.Attribution, granted time.Time) string {
 
 // holderName returns the name of a hold's Job or claim, or else its owner.
 func holderName(v View, h v1alpha1.Hold) string {
-	if queue.KindOf(h.Ref) == queue.Claim {
+	if protocol.DecodeRef(h.Ref).Kind == protocol.KindClaim {
 		return cmp.Or(diagnosis.MemberName(v.Claims[h.Ref.UID]), diagnosis.ClaimText(h.Ref))
 	}
-	if queue.KindOf(h.Ref) == queue.Job {
+	if protocol.IsJob(h.Ref) {
 		return attribution.NameOf(h.Owner, h.Ref)
 	}
 	return h.Owner

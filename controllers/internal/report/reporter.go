@@ -39,7 +39,7 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 		if h.Ref != nil {
 			r.Index.SetReported(v.Key, h.Ref.UID, true)
 		}
-		if h.Ref != nil && h.Ref.APIVersion != v1alpha1.SeveralLocks && h.RevokeTime == nil { // a multi-lock Job gets one event when it has all its locks
+		if h.Ref != nil && !protocol.DecodeRef(h.Ref).MultiLock && h.RevokeTime == nil { // a multi-lock Job gets one event when it has all its locks
 			r.Granted(v, h)
 		}
 	}
@@ -111,7 +111,7 @@ func (r *Reporter) Granted(v View, h v1alpha1.Hold) {
 
 // Revoked records that the controller or an administrator has revoked a hold.
 func (r *Reporter) Revoked(v View, h v1alpha1.Hold) {
-	if queue.KindOf(h.Ref) == queue.Other || r.Reported.MarkIfNew(h.Ref.UID, events.Revoked) {
+	if protocol.DecodeRef(h.Ref).Kind == protocol.KindOther || r.Reported.MarkIfNew(h.Ref.UID, events.Revoked) {
 		why := cmp.Or(v.HubStops[h.Owner], v.YieldingJobs[h.Owner])
 		if why == "" && protocol.WasRevokedAtMaxHold(v.Lock.Spec, h) {
 			why = fmt.Sprintf("it has reached spec.maxHoldSeconds (%d)", *v.Lock.Spec.MaxHoldSeconds)

@@ -61,7 +61,7 @@ func (b *Backend) loadOf(requested string) (load overload.Load) {
 		load.Exclusive = len(lock.Status.Holders) > 0 && lock.Status.Holders[0].Mode == v1alpha1.Exclusive
 		for _, w := range lock.Status.Queue {
 			load.Exclusive = load.Exclusive || w.Mode == v1alpha1.Exclusive
-			if w.Ref != nil && w.Ref.APIVersion == v1alpha1.SeveralLocks {
+			if protocol.DecodeRef(w.Ref).MultiLock {
 				load.MultiLockWaits = true
 			}
 			if w.Client != b.ID {

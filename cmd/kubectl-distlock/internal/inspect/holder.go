@@ -86,7 +86,7 @@ func (c Client) explainRejection(ctx context.Context, u *diagnosis.Usage, proble
 }
 
 func looksHealthy(u *diagnosis.Usage, h v1alpha1.Hold) bool {
-	return h.RevokeTime == nil && !u.IsStartup(h) && (!diagnosis.IsJob(h) || slices.ContainsFunc(u.Jobs, func(j *batchv1.Job) bool {
+	return h.RevokeTime == nil && !u.IsStartup(h) && (!protocol.IsJob(h.Ref) || slices.ContainsFunc(u.Jobs, func(j *batchv1.Job) bool {
 		return j.UID == h.Ref.UID && j.Status.Active > 0 && ptr.Deref(j.Status.Ready, 0) == j.Status.Active
 	}))
 }
@@ -136,7 +136,7 @@ func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) 
 		return holder, nil
 	}
 	key := types.NamespacedName{Namespace: protocol.NamespaceOf(h.Ref, namespace), Name: h.Ref.Name}
-	if !diagnosis.IsJob(h) {
+	if !protocol.IsJob(h.Ref) {
 		claim := &v1alpha1.LockClaim{}
 		err := c.Get(ctx, key, claim)
 		if claim.UID != h.Ref.UID {

@@ -59,16 +59,16 @@ func (c Client) AfterRevocation(ctx context.Context, l *v1alpha1.DistLock, h v1a
 	switch holder, err := c.Observe(ctx, namespace, h); {
 	case h.LeaseDurationSeconds != nil || h.Ref == nil:
 		return "the hold ends when " + name + " releases it or its lease expires"
-	case diagnosis.IsJob(h) && err == nil && (holder.Job == nil || holder.Job.DeletionTimestamp != nil):
+	case protocol.IsJob(h.Ref) && err == nil && (holder.Job == nil || holder.Job.DeletionTimestamp != nil):
 		return name + " was deleted and does not queue again; the hold ends when none of its pods can run"
 	case holder.Job != nil && workload.StateOf(holder.Job).Decided:
 		return name + " is already ending and does not queue again; the hold ends when its pods have terminated"
-	case diagnosis.IsJob(h) && fail:
+	case protocol.IsJob(h.Ref) && fail:
 		return "requested that the controller fail " + name + "; the hold ends when its pods have terminated"
 	case holder.Job != nil && failsOnExitCode(holder.Job):
 		return "requested that the controller suspend and requeue " + name + "; its podFailurePolicy can fail it instead, because of the" +
 			" exit code of a terminated pod; the hold ends when its pods have terminated"
-	case diagnosis.IsJob(h):
+	case protocol.IsJob(h.Ref):
 		return "requested that the controller suspend and requeue " + name + "; the hold ends when its pods have terminated"
 	case holder.Claim != nil && protocol.IsMultiLock(holder.Claim.Spec.LockName) && lockclaim.IsWaiting(holder.Claim):
 		return name + " is still waiting for its other locks and keeps waiting; the controller ends its hold on this one"

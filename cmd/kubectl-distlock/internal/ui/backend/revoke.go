@@ -76,7 +76,7 @@ func revocationEffect(h v1alpha1.Hold) string {
 	switch {
 	case h.LeaseDurationSeconds != nil:
 		return "The holder is asked to stop and can no longer renew its lease. The hold ends on release or lease expiry."
-	case diagnosis.IsJob(h):
+	case protocol.IsJob(h.Ref):
 		return "The Job's pods get SIGTERM, and the hold ends when they have terminated. Unless you fail the Job, it then queues again and restarts from the beginning."
 	}
 	return "The hold can no longer be extended, and commands that run under it are stopped. The lock stays held until you run the command that is then shown."
