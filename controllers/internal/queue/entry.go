@@ -12,44 +12,64 @@ import (
 )
 
 // Entry is the last observed state of a Job or claim that requests a lock. It may be stale, so it is only a hint for
-// what to read.
+// what to read. It must never be the reason for a grant.
+//
+// The Index keeps these invariants:
+//   - An entry is in its lock's queue exactly while it IsActive. Multi-lock requests have a queue of their own.
+//   - A stored entry is replaced, and never modified. Each queue stays sorted by position.
+//   - Version never decreases, and FirstVersion is fixed once the watch has shown the object.
+//   - Released is never cleared, so a lagging watch cannot return a finished claim to the queue.
+//   - NeedsReport implies IsActive, and is false for a Leased claim.
 type Entry struct {
 	Kind protocol.Kind
 	UID  types.UID
 	Name string
-	// Since is the queue time, adjusted for priority. FirstVersion is the first observed resourceVersion, which gives
-	// every replica the same creation order.
-	Since        time.Time
-	FirstVersion int64
-	Version      int64 // the resourceVersion that the watch last showed
-	Phase        Phase
-	// InheritedOrder is protocol.Request.InheritedOrder.
-	InheritedOrder int64
-	// Deadline is the end of the wait on the API server's clock, or zero for no limit.
-	Deadline time.Time
 	// Namespace is set only if it differs from the lock's.
 	Namespace string
+
+	// Each version from the watch replaces the following fields.
+
+	Version int64 // the resourceVersion
+	Phase   Phase
+	// Since is the queue time, adjusted for priority.
+	Since time.Time
+	// Deadline is the end of the wait on the API server's clock, or zero for no limit.
+	Deadline time.Time
 	// Locks is the comma-separated list of a multi-lock request, and otherwise empty.
 	Locks string
 	// CollectionDelay is how long a multi-lock request lets other waiters pass.
 	CollectionDelay time.Duration
+
+	// These also come from the watch, and are zero for a claim.
+
+	// InheritedOrder is protocol.Request.InheritedOrder.
+	InheritedOrder int64
 	// Group is the protocol.JobGroup of a Job, and Created its creation time in Unix seconds.
 	Group   string
 	Created int64
-	// CronJob is the protocol.CronJobKey of a Job, and YieldedAt its protocol.YieldedAt. The index sets movedTo.
+	// CronJob is the protocol.CronJobKey of a Job, and YieldedAt its protocol.YieldedAt.
 	CronJob   string
 	YieldedAt int64
-	movedTo   int64
 	// PodSpec is the workload.PodSpecDigest of a Job.
 	PodSpec string
 	// InBacklog is workload.IsInBacklog.
 	InBacklog bool
+
+	// These also come from the watch, and are false for a Job.
+
 	// Leased is true for a claim with a lease, whose client watches the lock.
 	Leased bool
-	// Released is true for a claim whose hold has ended, although its status may not say so.
-	Released bool
 	// Interrupted is lockclaim.IsInterrupted for a claim in the lock's namespace. Others could delay the lock with it.
 	Interrupted bool
+
+	// The rest is this replica's memory. It outlasts each version from the watch, and is lost in a restart.
+
+	// FirstVersion is the first observed resourceVersion, which gives every replica the same creation order.
+	FirstVersion int64
+	// movedTo is the greatest YieldedAt among the entries of the same CronJob.
+	movedTo int64
+	// Released is true for a claim whose hold has ended, although its status may not say so.
+	Released bool
 	// NeedsReport is true until the waiter has been notified of why it waits.
 	NeedsReport bool
 	// Ungrantable is set for a scheduled run whose request the lock never grants.
