@@ -6,7 +6,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -23,7 +22,7 @@ type Requester interface {
 }
 
 // NewRequester returns an empty Requester of the given kind, and its underlying object to pass to Get.
-func NewRequester(kind queue.Kind) (Requester, client.Object) {
+func NewRequester(kind protocol.Kind) (Requester, client.Object) {
 	if kind == protocol.KindJob {
 		job := &batchv1.Job{}
 		return Job{job}, job
