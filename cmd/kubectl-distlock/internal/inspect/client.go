@@ -116,7 +116,8 @@ func (c Client) AddUsers(ctx context.Context, s *diagnosis.Snapshot) error {
 
 // AddPods adds the gated pods of a snapshot's namespace, if any Job holds a lock.
 func (c Client) AddPods(ctx context.Context, s *diagnosis.Snapshot) (err error) {
-	if slices.ContainsFunc(s.Locks, func(l *v1alpha1.DistLock) bool { return slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return protocol.IsJob(h.Ref) }) }) {
+	isJob := func(h v1alpha1.Hold) bool { return protocol.IsJob(h.Ref) }
+	if slices.ContainsFunc(s.Locks, func(l *v1alpha1.DistLock) bool { return slices.ContainsFunc(l.Status.Holders, isJob) }) {
 		s.Pods, err = List[*corev1.Pod](ctx, c, &corev1.PodList{}, nil, client.InNamespace(s.Namespace), client.HasLabels{v1alpha1.GatedLabel}, NotTerminated)
 	}
 	s.HasPods = err == nil
