@@ -43,5 +43,5 @@
 //
 // Fencing applies only to Exclusive holds and to writes that carry a token. It does not order
 // writes with the same token. Restoring a database or recreating an object loses the mark, and
-// restoring a cluster can lower the tokens. See docs/reference/fencing.md for remedies.
+// restoring a cluster can lower the tokens. See docs/tasks/fencing.md for remedies.
 package fence

@@ -213,7 +213,7 @@ func TestPolicy_DocumentedCommands(t *testing.T) {
 	}
 }
 
-// The limit that Stamp and docs/reference/fencing.md name, and the way around it.
+// The limit that Stamp and docs/tasks/fencing.md name, and the way around it.
 func TestPolicy_CustomResourceStatus(t *testing.T) {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{
 		Namespace: testEnv.Namespace(t), Name: "fenced",

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks that a module which pins the oldest supported client-go, as docs/reference/go-module.md describes, can compile the
+# Checks that a module which pins the oldest supported client-go, as docs/reference/go-client.md describes, can compile the
 # public packages. It uses the replace directives from that page.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -11,7 +11,7 @@ cp go.sum "$work"
 cd "$work"
 {
   printf 'module example.com/pinned\ngo 1.26.0\nrequire %s v0.0.0\nreplace %s => "%s"\n' "$module" "$module" "$tree"
-  sed -n '/^replace ($/,/^)$/p' "$tree/docs/reference/go-module.md"
+  sed -n '/^replace ($/,/^)$/p' "$tree/docs/reference/go-client.md"
 } >go.mod
 {
   echo 'package pinned'

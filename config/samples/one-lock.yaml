@@ -2,8 +2,9 @@
 # the namespace, bind the ClusterRole distlock-holder-role instead. See docs/operations/rbac.md for the limits of
 # resourceNames.
 #
-# If several clients use the lock as a semaphore, add patch to the verbs for lockclaims. Without it, requests can time out
-# while permits are free. With it, the application can release other clients' holds, unless you enforce hold ownership.
+# If several clients use the lock as a semaphore or for leader election, add patch to the verbs for lockclaims.
+# Without it, requests can time out while permits are free, and dead waiters stay in the queue.
+# With it, the application can release other clients' holds, unless you enforce hold ownership.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -23,7 +23,7 @@ var quietFeatures = sets.New(
 	"small-limits", "supersede", "cancel", "before-1.36", "revoke", "edit-capacity", "edit-namespaces", "delete-job", "unstartable", "scheduled",
 )
 
-// While nothing changes, the controller writes only what docs/reference/footprint.md lists as periodic, whatever state
+// While nothing changes, the controller writes only what docs/reference/controller.md lists as periodic, whatever state
 // the requests are in.
 func TestRandomSchedules_QuietWhileNothingChanges(t *testing.T) {
 	// A yield revokes, requeues and releases, and then grants and starts, on up to three locks or at a hub.

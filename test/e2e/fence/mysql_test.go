@@ -60,8 +60,8 @@ func testTruncateEndsGuard(t *testing.T, d *testDatabase) {
 	if err := d.write(t.Context(), tx, resource, 5); err != nil {
 		t.Errorf("the documented limitation does not apply: %v", err)
 	}
-	if !strings.Contains(page(t, "reference"), "`TRUNCATE`") {
-		t.Error("docs/reference/fencing.md does not mention TRUNCATE")
+	if !strings.Contains(page(t), "`TRUNCATE`") {
+		t.Error("docs/tasks/fencing.md does not mention TRUNCATE")
 	}
 }
 

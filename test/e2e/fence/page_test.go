@@ -16,19 +16,19 @@ import (
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
 
-// page returns the text of fencing.md in a directory of docs.
-func page(t *testing.T, section string) string {
+// page returns the text of the fencing page.
+func page(t *testing.T) string {
 	t.Helper()
 	tree, err := assets.Root()
 	fixture.Must(t, err)
-	text, err := os.ReadFile(filepath.Join(tree, "docs", section, "fencing.md"))
+	text, err := os.ReadFile(filepath.Join(tree, "docs", "tasks", "fencing.md"))
 	fixture.Must(t, err)
 	return string(text)
 }
 
 // The fencing page has the table definitions that the package uses.
 func TestFence_DocumentedTableDefinitions(t *testing.T) {
-	text := strings.Join(strings.Fields(page(t, "tasks")), " ")
+	text := strings.Join(strings.Fields(page(t)), " ")
 	for _, d := range []fence.Dialect{fence.PostgreSQL, fence.MySQL, fence.SQLite} {
 		if ddl := strings.Join(strings.Fields(d.DDL()), " "); ddl == "" || !strings.Contains(text, ddl) {
 			t.Errorf("docs/tasks/fencing.md lacks %s", ddl)
@@ -40,7 +40,7 @@ func TestFence_DocumentedTableDefinitions(t *testing.T) {
 // is the database client that the script calls.
 func documentedScript(t *testing.T, s database.Server, d *testDatabase, name, program string, environment ...string) {
 	t.Helper()
-	found := regexp.MustCompile("(?s)<!-- " + name + ": run by test/e2e/fence -->\n```sh\n(.*?)```").FindStringSubmatch(page(t, "tasks"))
+	found := regexp.MustCompile("(?s)<!-- " + name + ": run by test/e2e/fence -->\n```sh\n(.*?)```").FindStringSubmatch(page(t))
 	if found == nil {
 		t.Fatalf("docs/tasks/fencing.md has no script %q", name)
 	}

@@ -101,7 +101,7 @@ func TestEnvironments_PoolAndPause(t *testing.T) {
 	pool := firstManifest(t, page)
 	wantSession(t, namespace(t, pool), section(t, page, "Share a pool of preview environments"))
 	staging := strings.Replace(lock, "ledger", "staging", 1)
-	wantSession(t, namespace(t, pool, staging), section(t, page, "Freeze everything for maintenance"))
+	wantSession(t, namespace(t, pool, staging), section(t, page, "Pause a lock for maintenance"))
 }
 
 // The documented policy puts the backups of a namespace that the lock does not name under its limit.

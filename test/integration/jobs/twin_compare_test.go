@@ -22,10 +22,10 @@ const inertAnnotation = "distant.example/lock"
 // allowlist has patterns of the fields that may differ, for each kind of object.
 type allowlist map[string][]*regexp.Regexp
 
-// documentedDifferences reads the table in docs/reference/footprint.md.
+// documentedDifferences reads the table in docs/reference/jobs.md.
 func documentedDifferences(t *testing.T) allowlist {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "reference", "footprint.md"))
+	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "reference", "jobs.md"))
 	fixture.Must(t, err)
 	allowed := allowlist{}
 	for _, row := range regexp.MustCompile(`(?m)^\| (Job|Run|CronJob|Pod) \| ([^|]+) \|`).FindAllStringSubmatch(string(page), -1) {
