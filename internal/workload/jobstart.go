@@ -56,8 +56,7 @@ func StartLimitsOf(job *batchv1.Job, locks []v1alpha1.DistLockSpec) protocol.Sta
 	return protocol.StartLimits{Lock: locks[0], OtherLocks: locks[1:], ActiveDeadline: time.Duration(deadline) * time.Second}
 }
 
-// JobPods is what a whole Job's pods show of its start. It keeps no pod that has ended, because a Job can have tens of
-// thousands of them.
+// JobPods is what a whole Job's pods show of its start.
 type JobPods struct {
 	job                      *batchv1.Job
 	current                  []*corev1.Pod
@@ -66,23 +65,22 @@ type JobPods struct {
 	lastProgress, backoffEnd time.Time
 }
 
-// PodsOf returns the JobPods of a whole Job. The caller must Add the pods that it does not pass.
+// PodsOf returns the JobPods of a whole Job from all its pods.
 func PodsOf(job *batchv1.Job, pods ...corev1.Pod) *JobPods {
 	p := &JobPods{job: job}
 	for i := range pods {
-		p.Add(&pods[i])
+		p.add(&pods[i])
 	}
 	return p
 }
 
-// Add records a pod. It does not retain its argument.
-func (p *JobPods) Add(pod *corev1.Pod) {
+func (p *JobPods) add(pod *corev1.Pod) {
 	inHold := pod.Annotations[v1alpha1.TokenAnnotation] == p.job.Spec.Template.Annotations[v1alpha1.TokenAnnotation]
 	p.hasWorked = p.hasWorked || (inHold && hasStartedWork(pod))
 	p.lastProgress = latest(p.lastProgress, lastProgress(pod))
 	switch {
 	case !IsTerminal(pod):
-		p.current = append(p.current, pod.DeepCopy())
+		p.current = append(p.current, pod)
 	case inHold:
 		p.endedInHold++
 	}

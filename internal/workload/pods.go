@@ -82,11 +82,6 @@ func stopsWithin(pods []corev1.Pod) (longest time.Duration) {
 	return longest
 }
 
-// AffectsState reports whether StateOf needs a pod.
-func AffectsState(pod *corev1.Pod) bool {
-	return WorkHasEnded(pod) && (!IsTerminal(pod) || slices.Contains(pod.Finalizers, batchv1.JobTrackingFinalizer))
-}
-
 // uncounted returns the number of completions that the Job controller is about to add.
 func uncounted(job *batchv1.Job, pods []corev1.Pod) (n int32) {
 	if len(pods) == 0 {

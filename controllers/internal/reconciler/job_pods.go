@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -62,12 +61,7 @@ func checkPods(ctx context.Context, in *reader, index *queue.Index, job *v1alpha
 // liveJobState returns a Job's state, including its uncounted pods, from live reads.
 func liveJobState(ctx context.Context, live client.Reader, job *v1alpha1.ObjectRef, lockNamespace string) (protocol.JobState, error) {
 	namespace := protocol.NamespaceOf(job, lockNamespace)
-	var pods []corev1.Pod
-	err := visitPods(ctx, live, namespace, job.UID, fields.OneTermNotEqualSelector("status.phase", string(corev1.PodFailed)), 0, func(pod *corev1.Pod) {
-		if workload.AffectsState(pod) {
-			pods = append(pods, *pod)
-		}
-	})
+	pods, err := listPods(ctx, live, namespace, job.UID, fields.OneTermNotEqualSelector("status.phase", string(corev1.PodFailed)), 0)
 	if err != nil {
 		return protocol.JobState{}, err
 	}
@@ -86,10 +80,7 @@ var mayRunSelector = fields.AndSelectors(
 // listRunningPods returns a Job's pods that may still run, from a live list. It can stop at limit. If the first pod is
 // not watched, the lock is polled.
 func listRunningPods(ctx context.Context, in *reader, job *v1alpha1.ObjectRef, limit int32) ([]corev1.Pod, error) {
-	var pods []corev1.Pod
-	err := visitPods(ctx, in.live, protocol.NamespaceOf(job, in.key.Namespace), job.UID, mayRunSelector, int64(limit), func(pod *corev1.Pod) {
-		pods = append(pods, *pod)
-	})
+	pods, err := listPods(ctx, in.live, protocol.NamespaceOf(job, in.key.Namespace), job.UID, mayRunSelector, int64(limit))
 	if err != nil || len(pods) == 0 {
 		return nil, err
 	}
@@ -115,33 +106,27 @@ func countPods(pods []corev1.Pod, job types.UID) (all, owned int32) {
 
 // hasRunningPods reports whether any of a Job's pods may still run, according to a live list.
 func hasRunningPods(ctx context.Context, live client.Reader, namespace string, job types.UID) (bool, error) {
-	found := false
-	err := visitPods(ctx, live, namespace, job, mayRunSelector, 1, func(*corev1.Pod) { found = true })
-	return found, err
+	pods, err := listPods(ctx, live, namespace, job, mayRunSelector, 1)
+	return len(pods) > 0, err
 }
 
-// podPageSize is how many of a Job's pods are read at a time.
-const podPageSize = 500
-
-// visitPods reads a Job's pods that match a selector from the API server, up to limit, or all for zero. It continues past
+// listPods lists a Job's pods that match a selector from the API server, up to limit, or all for zero. It continues past
 // empty pages, because more may follow.
-func visitPods(ctx context.Context, live client.Reader, namespace string, job types.UID, which fields.Selector, limit int64, visit func(*corev1.Pod)) error {
-	var visited int64
+//
+// A list of all pods is not paged. That would save memory, but the pages of 20,000 pods can outlast a reconcile.
+func listPods(ctx context.Context, live client.Reader, namespace string, job types.UID, which fields.Selector, limit int64) ([]corev1.Pod, error) {
+	var found []corev1.Pod
 	for next := ""; ; {
 		var page corev1.PodList
-		err := live.List(ctx, &page, client.InNamespace(namespace), client.Limit(cmp.Or(limit, podPageSize)), client.Continue(next),
+		err := live.List(ctx, &page, client.InNamespace(namespace), client.Limit(limit), client.Continue(next),
 			client.MatchingLabels{batchv1.ControllerUidLabel: string(job)}, client.MatchingFieldsSelector{Selector: which})
 		if err != nil {
-			return fmt.Errorf("listing the pods of the Job with uid %s: %w", job, err)
+			return nil, fmt.Errorf("listing the pods of the Job with uid %s: %w", job, err)
 		}
-		for i := range page.Items {
-			visit(&page.Items[i])
-		}
-		visited += int64(len(page.Items))
-		next = page.Continue
-		enough := limit > 0 && visited >= limit
+		found, next = append(found, page.Items...), page.Continue
+		enough := limit > 0 && int64(len(found)) >= limit
 		if next == "" || enough {
-			return nil
+			return found, nil
 		}
 	}
 }

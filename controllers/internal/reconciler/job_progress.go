@@ -223,10 +223,9 @@ func readJobAndPods(ctx context.Context, live client.Reader, h v1alpha1.Hold, lo
 	if job == nil {
 		return nil, nil, err
 	}
-	pods := workload.PodsOf(job)
-	err = visitPods(ctx, live, job.Namespace, h.Ref.UID, fields.Everything(), 0, pods.Add)
+	pods, err := listPods(ctx, live, job.Namespace, h.Ref.UID, fields.Everything(), 0)
 	if err != nil {
 		return nil, nil, err
 	}
-	return job, pods, nil
+	return job, workload.PodsOf(job, pods...), nil
 }
