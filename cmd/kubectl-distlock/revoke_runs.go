@@ -71,20 +71,20 @@ func (o *revokeOptions) deleteBacklog(ctx context.Context, c *cli.Cluster, u *di
 	return deleteJobs(ctx, c, isWanted, runs...)
 }
 
-// deleteBrokenRuns deletes a holder that is not working, after the waiting runs that would take its place.
+// deleteBrokenRuns deletes a holder that cannot start, after the waiting runs that would take its place.
 func (o *revokeOptions) deleteBrokenRuns(ctx context.Context, c *cli.Cluster, u *diagnosis.Usage, owner string) error {
 	chosen, err := o.choose(u, []string{owner})
 	if err != nil {
 		return err
 	}
-	holder, err := c.Inspector().Observe(ctx, u.Key.Namespace, chosen[0])
+	holder, underway, err := c.Inspector().IsUnderway(ctx, u, chosen[0])
 	switch {
 	case err != nil:
 		return err
 	case holder.Job == nil || !request.IsScheduledRun(holder.Job):
 		return cli.UsageError("--same-spec: %q is not an existing scheduled run of a CronJob: omit --same-spec", owner)
-	case holder.IsWorking() || workload.StateOf(holder.Job).Succeeded:
-		return cli.ExitWith(cli.ExitFailed, "--same-spec: %q has started, so nothing was deleted: to stop it anyway, use --fail instead", owner)
+	case underway:
+		return cli.ExitWith(cli.ExitFailed, "--same-spec: %q has started, is starting or is paused, so nothing was deleted: to stop it anyway, use --fail instead", owner)
 	}
 	if err := deleteJobs(ctx, c, workload.IsWaiting, u.WaitingRunsLike(holder.Job)...); err != nil {
 		return err

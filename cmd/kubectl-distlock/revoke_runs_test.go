@@ -60,6 +60,26 @@ func TestRevoke_SameSpec(t *testing.T) {
 	expectJobs(t, ns, "corrected", "manual")
 }
 
+// A run that is paused, or between two pods, is not one that cannot start.
+func TestRevoke_SameSpecSparesRunWithoutPod(t *testing.T) {
+	t.Parallel()
+	for name, parallelism := range map[string]int32{"paused": 0, "retrying": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ns := newLedgerNamespace(t)
+			run := runOf(cronJobOn(t, ns, "sync", "ledger"))
+			jobOn(t, ns, "holder", "ledger", "false", 0, run, onSchedule, func(j *batchv1.Job) {
+				j.Spec.Parallelism = &parallelism
+				j.Spec.BackoffLimit = new(int32(6))
+			})
+			untilJob(t, ns, "holder", name, func(j *batchv1.Job) bool { return !workload.IsWaiting(j) && j.Status.Failed >= parallelism })
+			jobOn(t, ns, "next", "ledger", "false", 0, run, onSchedule)
+			distlock(t, ns, "revoke", "ledger", "Job/holder", "--same-spec").expectExit(t, cli.ExitFailed, "nothing was deleted")
+			expectJobs(t, ns, "holder", "next")
+		})
+	}
+}
+
 // The command for a long backlog spares the running holder and manual runs.
 func TestRevoke_Waiting(t *testing.T) {
 	t.Parallel()
