@@ -4,8 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distlock-dev/distlock/internal/protocol"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // A granted claim has no queue position.

@@ -26,7 +26,7 @@ type waiter interface {
 // await waits until a request with a claim has a final outcome. The watch normally delivers the grant, and polling
 // finds what the watch missed (rule: progress). Each pass of the loop uses one subscription.
 func await(ctx context.Context, r *request, w waiter) outcome {
-	mayHaveExpired, stopRenewing := r.backend.Claims.Add(r.claimName, r.targets[0].leaseStart)
+	mayHaveExpired, stopRenewing := r.backend.Claims.Add(r.claimName, r.targets[0].leaseStart) //nolint:contextcheck // the renewals serve other requests too
 	defer stopRenewing()
 	r.claimMayHaveExpired = mayHaveExpired
 	hasSubscribed := false
