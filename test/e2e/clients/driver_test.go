@@ -20,7 +20,7 @@ import (
 //	                             its block; then prints "ok", "failed", "canceled", or the client's error and its message
 //	background LOCK [OPTION...]  starts a concurrent request, which logs its entry and a write; then prints as hold does
 //	nest LOCK [OPTION...]        starts a concurrent request, which logs its entry and keeps the lock until join
-//	nest-later LOCK [OPTION...]  starts a concurrent task, which makes that request only at join
+//	nest-later LOCK [OPTION...]  starts a concurrent task, which waits for join to make that request
 //	join                         lets that request finish, and prints as hold does
 //	end, fail                    ends the block normally, or with an error of its own
 //	write                        checks the hold, and logs and prints "written", or prints "Lost"
