@@ -15,10 +15,11 @@ failed=0
 slow='_Slow$'
 weekly='_Weekly$'
 fault_tests='TestLinearizability_UnderAllFaults|TestBusySemaphore_' # make faults runs them
-same_with_both_gates='^TestUpgrade_(EveryLockType|BusySemaphore|StuckRun)' # the rollback test also upgrades every lock type
+same_with_both_gates='^TestUpgrade_(EveryLockType|BusySemaphore)' # the rollback test also upgrades every lock type
 
 # Patterns of import paths.
 simulator='/controllers/internal/simulation$'
+weekly_race='/(controllers/integration|lock/locktest)$' # the race detector would add minutes to each
 plugin='/distlock/cmd/'
 tools='/distlock/(hack|internal/testing)(/|$)'
 own_target='/test/(e2e/containers|ecosystem.*|chaos/recovery|chaos/soak)$' # make e2e, test-ecosystem, recovery and soak
@@ -84,9 +85,9 @@ tier_fast() {
     return
   fi
   compile_with_race
-  run_with_race -skip="$slow|$weekly" $(grep -Ev "$simulator" <<<"$packages")
+  run_with_race -skip="$slow|$weekly" $(grep -Ev "$simulator|$weekly_race" <<<"$packages")
   # The simulator runs one goroutine at a time, so the race detector would only slow it down.
-  run . -skip="$slow|$weekly" $(grep -E "$simulator" <<<"$packages")
+  run . -skip="$slow|$weekly" $(grep -E "$simulator|$weekly_race" <<<"$packages")
 }
 
 tier_integration() {
@@ -138,6 +139,7 @@ tier_weekly() {
   compile_with_race
   link_programs
   run_with_race -run="$slow|$weekly" $(tested . ./controllers/integration ./lock ./cmd/... ./... | grep -Ev "$simulator")
+  run_with_race -skip="$slow|$weekly" $(tested . ./... | grep -E "$weekly_race")
   run . -run="$weekly" $(tested . ./... | grep -E "$simulator")
   run test -timeout=60m -run="$weekly" $(tested test ./e2e/upgrade ./... | grep -Ev "$own_target")
 }

@@ -17,6 +17,7 @@ jobs:
       matrix:
         make:
         - test-weekly
+        - test-integration KUBERNETES=newest RACE=1
         - soak KUBERNETES=newest
         - faults KUBERNETES=newest
         - test test-integration KUBERNETES=1.32

@@ -26,7 +26,7 @@ const concurrentFailovers = 8
 
 // The controller is killed before each of its writes, and after each one is stored but not acknowledged. Another
 // replica then takes over.
-func TestFailover_LeaderKilledAtEachWrite_Slow(t *testing.T) {
+func TestFailover_LeaderKilledAtEachWrite_Weekly(t *testing.T) {
 	t.Parallel()
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {

@@ -219,7 +219,7 @@ func TestHistory_PendingWriteAfterLeadershipEnds(t *testing.T) {
 }
 
 // The history of a busy lock is written twice, and then once a minute.
-func TestHistory_BusyLockIsRateLimited_Slow(t *testing.T) {
+func TestHistory_BusyLockIsRateLimited_Weekly(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	i := startLeader(t, ns)

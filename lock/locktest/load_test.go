@@ -195,7 +195,7 @@ func TestRenewal_Backoff(t *testing.T) {
 }
 
 // One client with 2,000 holds and 2,000 waiters at 300 ms of latency loses no hold and reports no outage.
-func TestLoad_HoldsAndWaiters_Slow(t *testing.T) {
+func TestLoad_HoldsAndWaiters_Weekly(t *testing.T) {
 	simulate(t, "individual renewals", func(t *testing.T, s *locktest.Server) {
 		const n = crowdSize
 		var failures atomic.Int64

@@ -61,7 +61,7 @@ func workIn(dir string) int {
 
 // Jobs in three clusters share a lock during partitions, controller crashes and revocations. Each must run once,
 // alone, and with a greater token than its predecessors.
-func TestHub_NoOverlapUnderRandomFaults(t *testing.T) {
+func TestHub_NoOverlapUnderRandomFaults_Weekly(t *testing.T) {
 	// not parallel: it partitions clusters
 	for seed := range *seeds {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {

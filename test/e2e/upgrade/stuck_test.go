@@ -19,7 +19,7 @@ import (
 
 // A run that is stuck under one version is repaired by the other, after an upgrade and after a rollback. Each has yielded
 // before, so it carries the marks of the version that it was stuck under.
-func TestUpgrade_StuckRunAndRollback(t *testing.T) {
+func TestUpgrade_StuckRunAndRollback_Weekly(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	s := newReleasedCluster(t, "0.7.0")
 	current := env.BuildController(t)

@@ -86,7 +86,7 @@ func (l labelLayout) cases(t *testing.T) []byte {
 }
 
 // The alerts fire when they should, and only then. They name the lock's namespace in every label layout.
-func TestAlerts_FireOnlyWhenExpected_Slow(t *testing.T) {
+func TestAlerts_FireOnlyWhenExpected_Weekly(t *testing.T) {
 	promtool := findPromtool(t)
 	for name, layout := range map[string]labelLayout{
 		"honorLabels":         {},

@@ -20,7 +20,7 @@ import (
 
 // A careless tenant creates bursts, large objects and manually written statuses, and the controller restarts halfway.
 // The other tenant's Jobs must still run one at a time, without long delays.
-func TestCarelessTenant_OthersAreUnaffected_Slow(t *testing.T) {
+func TestCarelessTenant_OthersAreUnaffected_Weekly(t *testing.T) {
 	const jobs, maxPassed, maxMemory = 4, 50, 150 << 20
 	useOwnCluster(t)
 	careless, other := newTenant(t), newTenant(t)

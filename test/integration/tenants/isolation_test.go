@@ -173,7 +173,7 @@ func TestMetrics_TenantMistakes(t *testing.T) {
 	fixture.Until(t, "the problem is gone", func() bool { _, found := gauge(t, r, series); return !found })
 }
 
-func TestQuota_Sample_Slow(t *testing.T) {
+func TestQuota_Sample_Weekly(t *testing.T) {
 	useOwnCluster(t, func(o *cluster.Options) { o.ControllerManagerArgs = []string{"--controllers=resourcequota-controller"} })
 	u := newTenant(t)
 	fixture.Until(t, "the quota is in effect", func() bool { // one that predates the discovery of the CRDs is not updated for minutes
