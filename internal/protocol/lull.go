@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// MaxLull is the longest lull, unless a renewal is due and maxLullWrites writes take longer. That bounds how much a
-	// dead holder slows a busy lock until its lease expires.
+	// MaxLull is the longest lull, unless a renewal is due and maxLullWrites writes take longer, or twice as many for a
+	// late one. That bounds how much a dead holder slows a busy lock until its lease expires.
 	MaxLull       = 250 * time.Millisecond
 	maxLullWrites = 4
 	// maxExtendedLull bounds a lull that late renewals keep extending.
@@ -67,9 +67,12 @@ type Lull struct {
 // zero once its hold has ended.
 //
 // A short lull after each successful write lets try-locks and older clients through. While renewals are due, the lull
-// lasts until one is stored, so that they alternate with the controller's writes. If a stored renewal was late, that is
-// too slow. The lull then continues for the next late one, which also lets a saturated API server catch up. Being late is
-// not enough for that, because a crashed holder is late too.
+// lasts until one is stored, so that they alternate with the controller's writes.
+//
+// A late holder is usually in the middle of an attempt that the controller's write has defeated, so punctual ones pass it.
+// Their renewals therefore do not end its lull, which is also longer, to cover that attempt. Once a late renewal is stored,
+// the lull continues for the next late one, which lets a saturated API server catch up. Being late is not enough for
+// that, because a crashed holder is late too.
 func (l Lull) Left(now time.Time, unchanged func(owner string) time.Duration) time.Duration {
 	if !slices.ContainsFunc(l.Holds, isSharedLease) {
 		return 0
@@ -83,6 +86,8 @@ func (l Lull) Left(now time.Time, unchanged func(owner string) time.Duration) ti
 		quiet := min(elapsed, r.sinceLateStored)
 		left = min(LongestLull(l.Took)-quiet, maxExtendedLull-elapsed)
 	case l.Conflicted:
+	case r.isLate:
+		left = LongestLull(l.Took+l.shortest()) - elapsed
 	case r.isDue && !renewedInLull:
 		left = LongestLull(l.Took) - elapsed
 	default:
