@@ -3,6 +3,7 @@ package locktest_test
 import (
 	"context"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -58,20 +59,36 @@ func TestBusyLock_RejectedCredentialsOutsideQueue(t *testing.T) {
 	}
 }
 
-// An overloaded read lock keeps its long holders, and keeps serving.
+// A read lock keeps its long holders and keeps serving, although requests arrive faster than claims could be created.
 func TestShare_ReadLockKeepsHolders_Slow(t *testing.T) {
 	const longHolders, minPerSecond = 3, 20
-	simulate(t, "100 requests per second", func(t *testing.T, s *locktest.Server) {
+	simulate(t, "350 requests per second", func(t *testing.T, s *locktest.Server) {
 		clients := clientsOfSmallServer(t, s, longHolders+10)
 		w := &load.Workload{
 			Clients: clients[longHolders:], Lock: "a", Options: []lock.Option{lock.Shared()}, MinWork: 200 * time.Millisecond, ExtraWork: 800 * time.Millisecond,
-			Timeout: 5 * time.Second, WarmUp: 8 * time.Second, Period: 10 * time.Second,
+			Timeout: 5 * time.Second, WarmUp: 8 * time.Second, Period: 8 * time.Second,
 		}
-		r := w.HoldDuring(t.Context(), clients[:longHolders], func() load.Result { return w.Arrive(t.Context(), 100) })
+		r := w.HoldDuring(t.Context(), clients[:longHolders], func() load.Result { return w.Arrive(t.Context(), 350) })
 		if r.Lost > 0 || r.PerSecond < minPerSecond {
 			t.Errorf("%.1f requests were served per second, and %d holders lost", r.PerSecond, r.Lost)
 		}
 		fixture.Must(t, r.Err)
+	})
+}
+
+// A read lock that can keep up serves every request, although one of its ten clients makes most of them.
+func TestShare_FollowsDemand_Slow(t *testing.T) {
+	simulate(t, "25 requests per second", func(t *testing.T, s *locktest.Server) {
+		clients := clientsOfSmallServer(t, s, 10)
+		w := &load.Workload{
+			Clients: append(clients, slices.Repeat(clients[:1], 40)...), Lock: "a", Options: []lock.Option{lock.Shared()},
+			MinWork: 200 * time.Millisecond, ExtraWork: 800 * time.Millisecond, Timeout: 5 * time.Second, WarmUp: 8 * time.Second, Period: 8 * time.Second,
+		}
+		r := w.Arrive(t.Context(), 25)
+		fixture.Must(t, r.Err)
+		if len(r.Waits) < r.Requested || r.MedianWait() > time.Second {
+			t.Errorf("%d of %d requests were served, after a median wait of %s", len(r.Waits), r.Requested, r.MedianWait())
+		}
 	})
 }
 

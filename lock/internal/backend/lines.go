@@ -47,6 +47,7 @@ func (b *Backend) loadOf(requested string) (load overload.Load) {
 			continue
 		}
 		load = overload.Load{Waiting: waiting, Rivals: v.Rivals(), Pace: v.Pace(), Unconfirmed: v.Confirmed(overload.SlowPace/2) == nil}
+		load.OwnFraction = v.OwnFraction()
 		load.MaxHolders = protocol.State{Spec: lock.Spec}.FreePermits()
 		if v.PrefersClaims() {
 			load.Batch = len(lock.Status.Holders)

@@ -74,14 +74,15 @@ func (t *Ticket) end(learn func(patience, time.Duration, time.Time) patience) {
 	if !l.model.multiLock {
 		l.patience = learn(l.patience, now.Sub(t.joinedAt), now)
 	}
-	req := l.patience.expect(t.request, l.cancelLimit(now), now)
+	load := l.load()
+	req := l.patience.expect(t.request, l.cancelLimit(load, now), now)
 	l.all = withoutOldest(l.all, t)
 	if t.queuedAt.IsZero() {
 		l.outside = withoutOldest(l.outside, t)
 		l.model.endOutside(req, now)
 		return
 	}
-	l.model.endInQueue(req, now.Sub(t.queuedAt), l.load(), now)
+	l.model.endInQueue(req, now.Sub(t.queuedAt), load, now)
 	l.judged = judgment{}
 	l.dispatch()
 }
@@ -121,10 +122,11 @@ func (l *Line) Review(idle bool) {
 	l.dispatch()
 }
 
-// cancelLimit returns the wait within which most callers cancel, or zero while no request has waited for half as long as
+// cancelLimit returns the wait within which most callers cancel, or zero while no request will wait for half as long as
 // the canceled ones. Cancellations during a pause, or those of one errgroup, say nothing about much shorter waits.
-func (l *Line) cancelLimit(now time.Time) time.Duration {
-	if now.Sub(l.all[0].joinedAt) < l.patience.mean/2 {
+func (l *Line) cancelLimit(load Load, now time.Time) time.Duration {
+	expectedWait := now.Sub(l.all[0].joinedAt) + time.Duration(load.Others)*load.boundedPace()
+	if expectedWait < l.patience.mean/2 {
 		return 0
 	}
 	return l.patience.limit(now)
@@ -139,7 +141,7 @@ func (l *Line) dispatch() {
 	hasBacklog := l.limited && len(l.outside) > 1 // a lock that stalls under overload no longer looks busy
 	l.limited = load.isBusy() || hasBacklog
 	share := load.share(now.Sub(l.all[0].joinedAt))
-	cancelLimit := l.cancelLimit(now)
+	cancelLimit := l.cancelLimit(load, now)
 	newest := l.outside[len(l.outside)-1]
 	round := l.model.beginRound(l.patience.expect(newest.request, cancelLimit, now), load, now)
 	skipped := l.skipJudged(round.load, now)

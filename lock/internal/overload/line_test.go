@@ -43,19 +43,20 @@ func TestLine_Share(t *testing.T) {
 		lead         time.Duration // of the first request
 		want         int
 	}{
-		"equal share":              {load: busyLoad, want: 4},
-		"at least one":             {load: Load{Pace: 25 * ms, Batch: 4, MaxHolders: 4, Rivals: 32}, want: 1},
-		"half of the stored queue": {load: Load{Pace: 25 * ms, Batch: 16, MaxHolders: 16, Rivals: 7, Own: 8}, want: 16},
-		"free permits":             {load: Load{Pace: 25 * ms, Batch: 16, MaxHolders: 16, Rivals: 7, Room: 30}, want: 34},
-		"burst on a large lock":    {load: Load{Pace: 25 * ms, Batch: 56, MaxHolders: 256, Rivals: 7, Room: 200}, want: 100},
-		"large lock, slow grants":  {load: Load{Pace: 25 * ms, Batch: 56, MaxHolders: 256, Rivals: 7, Room: 200}, lead: time.Second, want: 2},
-		"behind an Exclusive hold": {load: Load{Pace: 25 * ms, Batch: 1, MaxHolders: 256, Rivals: 7, Exclusive: true}, lead: time.Second, want: 34},
-		"quiet lock":               {load: Load{Pace: 25 * ms}, want: 100},
-		"slow lock":                {load: Load{Pace: time.Second, Batch: 16}, want: 100},
-		"Exclusive":                {load: busyLoad, exclusive: true, want: 100},
-		"priority":                 {load: busyLoad, aheadSeconds: 60, want: 100},
-		"long timeout":             {load: busyLoad, timeout: time.Hour, want: 4},
-		"short timeout":            {load: busyLoad, timeout: 10 * time.Second, want: 4},
+		"equal share":               {load: busyLoad, want: 4},
+		"at least one":              {load: Load{Pace: 25 * ms, Batch: 4, MaxHolders: 4, Rivals: 32}, want: 1},
+		"half of the stored queue":  {load: Load{Pace: 25 * ms, Batch: 16, MaxHolders: 16, Rivals: 7, Own: 8}, want: 16},
+		"free permits":              {load: Load{Pace: 25 * ms, Batch: 16, MaxHolders: 16, Rivals: 7, Room: 30}, want: 34},
+		"burst on a large lock":     {load: Load{Pace: 25 * ms, Batch: 56, MaxHolders: 256, Rivals: 7, Room: 200}, want: 100},
+		"large lock, slow grants":   {load: Load{Pace: 25 * ms, Batch: 56, MaxHolders: 256, OwnFraction: 0.125, Room: 200}, lead: time.Second, want: 2},
+		"large lock, no grants yet": {load: Load{Batch: 4, MaxHolders: 256, OwnFraction: 1, Room: 252}, lead: time.Second, want: 16},
+		"behind an Exclusive hold":  {load: Load{Pace: 25 * ms, Batch: 1, MaxHolders: 256, Rivals: 7, Exclusive: true}, lead: time.Second, want: 34},
+		"quiet lock":                {load: Load{Pace: 25 * ms}, want: 100},
+		"slow lock":                 {load: Load{Pace: time.Second, Batch: 16}, want: 100},
+		"Exclusive":                 {load: busyLoad, exclusive: true, want: 100},
+		"priority":                  {load: busyLoad, aheadSeconds: 60, want: 100},
+		"long timeout":              {load: busyLoad, timeout: time.Hour, want: 4},
+		"short timeout":             {load: busyLoad, timeout: 10 * time.Second, want: 4},
 	} {
 		virtualtime.Run(t, func(t *testing.T) {
 			l := NewLine(func() Load { return c.load }, false)
@@ -77,6 +78,7 @@ func TestLine_LearnedDeadline(t *testing.T) {
 	for name, c := range map[string]struct {
 		canceled     int
 		lead         time.Duration // of another request
+		others       int
 		timeout      time.Duration
 		aheadSeconds int32
 		multiLock    bool
@@ -88,11 +90,13 @@ func TestLine_LearnedDeadline(t *testing.T) {
 		"before a long timeout":       {canceled: 10, lead: time.Second, timeout: time.Minute, wantHeld: true},
 		"no time to outlast them":     {canceled: 10, lead: time.Second, timeout: 2400 * ms},
 		"canceled after longer waits": {canceled: 10, lead: 100 * ms},
+		"behind other clients":        {canceled: 10, lead: 100 * ms, others: 16, wantHeld: true},
+		"behind few other waiters":    {canceled: 10, lead: 100 * ms, others: 2},
 		"priority":                    {canceled: 10, lead: time.Second, aheadSeconds: 60},
 		"several locks":               {canceled: 10, lead: time.Second, multiLock: true},
 	} {
 		virtualtime.Run(t, func(t *testing.T) {
-			l := NewLine(func() Load { return Load{Pace: 100 * ms, Waiting: 20} }, c.multiLock)
+			l := NewLine(func() Load { return Load{Pace: 100 * ms, Waiting: 20, Others: c.others} }, c.multiLock)
 			cancelAfter(l, c.canceled, 2*time.Second)
 			l.Join(time.Time{}, 0, false)
 			<-time.After(c.lead)

@@ -76,6 +76,8 @@ type Load struct {
 	MaxHolders int
 	// Own and Others are the numbers of this client's and of other clients' waiters in the stored queue.
 	Own, Others int
+	// OwnFraction is the client's fraction of the recent grants.
+	OwnFraction float64
 	// Rivals is the number of other clients that were recently seen.
 	Rivals int
 	// Exclusive means that an Exclusive request holds the lock, or is in the stored queue.

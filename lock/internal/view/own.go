@@ -1,6 +1,7 @@
 package view
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -16,11 +17,29 @@ type ownHold struct {
 	since time.Time
 }
 
+// grants has moving counts of a lock's grants, and of those to this client. They age with further grants instead of time,
+// so they stay valid while the lock stalls.
+type grants struct{ all, own float64 }
+
+func (g grants) after(n int) grants {
+	const memory = 2 * v1alpha1.MaxQueue
+	weight := math.Exp(-float64(n) / memory)
+	return grants{all: g.all*weight + float64(n), own: g.own * weight}
+}
+
+// OwnFraction returns the client's fraction of the recent grants, including its next one. It is in (0, 1].
+func (v *View) OwnFraction() float64 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return min((v.grants.own+1)/(v.grants.all+1), 1)
+}
+
 // AddOwner records that a stored hold belongs to this client. The record ends with the hold.
 func (v *View) AddOwner(owner string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.owners = append(v.owners, ownHold{owner, time.Now()})
+	v.grants.own++
 }
 
 // forgetEndedOwnersLocked removes the owners that the newest version no longer has.

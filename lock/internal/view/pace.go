@@ -31,12 +31,7 @@ func (p pace) observe(before, after v1alpha1.DistLockStatus, elapsed time.Durati
 	advanced := slices.IndexFunc(before.Queue, func(w v1alpha1.Waiter) bool {
 		return len(after.Queue) > 0 && w.Owner == after.Queue[0].Owner
 	})
-	newHolds := 0
-	for _, h := range after.Holders {
-		if h.FencingToken > before.FencingToken {
-			newHolds++
-		}
-	}
+	newHolds := countNewHolds(before, after)
 	if advanced < 0 {
 		isBatch := len(before.Queue) > 0 && len(after.Queue) > 0 && newHolds >= busyHolds // one write has replaced the queue
 		isBlind := elapsed > maxBlindInterval && !isBatch
@@ -53,6 +48,15 @@ func (p pace) observe(before, after v1alpha1.DistLockStatus, elapsed time.Durati
 	return p
 }
 
+func countNewHolds(before, after v1alpha1.DistLockStatus) (n int) {
+	for _, h := range after.Holders {
+		if h.FencingToken > before.FencingToken {
+			n++
+		}
+	}
+	return n
+}
+
 // IsMoving reports whether the client has just seen the lock pass from one holder to the next.
 func (v *View) IsMoving() bool {
 	v.mu.Lock()
@@ -67,6 +71,7 @@ func (v *View) observePaceLocked(later *v1alpha1.DistLock, elapsed time.Duration
 		return
 	}
 	v.pace = v.pace.observe(v.lock.Status, later.Status, elapsed)
+	v.grants = v.grants.after(countNewHolds(v.lock.Status, later.Status))
 	if len(v.lock.Status.Queue) > 0 && later.Status.LastGranted != v.lock.Status.LastGranted && elapsed < paceMemory {
 		v.moved = time.Now()
 	}

@@ -44,6 +44,7 @@ type View struct {
 	holds     map[string]protocol.ObservedHold[clock.Instant]
 	cooldown  protocol.ObservedCooldown[clock.Instant]
 	pace      pace
+	grants    grants
 	longHolds longHoldDetector
 	route     route
 	moved     time.Time            // when a handover was last observed
