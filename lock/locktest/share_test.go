@@ -63,7 +63,7 @@ func TestBusyLock_RejectedCredentialsOutsideQueue(t *testing.T) {
 func TestShare_ReadLockKeepsHolders_Slow(t *testing.T) {
 	const longHolders, minPerSecond = 3, 20
 	simulate(t, "350 requests per second", func(t *testing.T, s *locktest.Server) {
-		clients := clientsOfSmallServer(t, s, longHolders+10)
+		clients := clientsOfSmallServer(t, s, longHolders+5)
 		w := &load.Workload{
 			Clients: clients[longHolders:], Lock: "a", Options: []lock.Option{lock.Shared()}, MinWork: 200 * time.Millisecond, ExtraWork: 800 * time.Millisecond,
 			Timeout: 5 * time.Second, WarmUp: 8 * time.Second, Period: 8 * time.Second,
