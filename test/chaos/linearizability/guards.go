@@ -60,7 +60,7 @@ var guards = []guard{
 		[]string{"requests fail"},
 		[]patch{{
 			"lock/internal/acquire/write.go", "case !retry.Rejected(err):",
-			"case result.Uncertain:\n\t\tt.findGrant(&v1alpha1.DistLock{Status: p.status})\n\t\treturn true, nil\n\tcase !retry.Rejected(err):",
+			"case result.Uncertain:\n\t\tt.findGrant(&v1alpha1.DistLock{Status: p.status})\n\t\treturn stored, nil\n\tcase !retry.Rejected(err):",
 		}},
 		safety,
 	},
