@@ -55,7 +55,7 @@ type multi struct {
 
 func (m *multi) obtain(ctx context.Context) outcome {
 	after := m.backend.Now()
-	after.Mono -= m.backend.Line(m.name()).ReadInterval()
+	after.Mono -= m.backend.Line(m.name).ReadInterval()
 	first := m.survey(ctx, after)
 	if m.isFinal(first) {
 		return first
@@ -112,9 +112,9 @@ func (m *multi) survey(ctx context.Context, after clock.Instant) outcome {
 		return outcomeOf(held)
 	case !missing && m.contended == nil && m.targets[0].view.Rivals() > 1: // probably between two holders
 		m.contended = &now
-		m.progress.BlockedBy(fmt.Errorf("acquiring DistLocks %s: %w", lockerr.LockName(m.name()), lockerr.ErrBusy))
+		m.progress.BlockedBy(fmt.Errorf("acquiring DistLocks %s: %w", lockerr.LockName(m.name), lockerr.ErrBusy))
 	case !missing && (m.contended == nil || now.Observed(*m.contended) > max(controllerDelay, 2*m.interval())):
-		m.progress.BlockedBy(fmt.Errorf("DistLocks %s are free but were not granted: %w", lockerr.LockName(m.name()), lockerr.ErrNoController))
+		m.progress.BlockedBy(fmt.Errorf("DistLocks %s are free but were not granted: %w", lockerr.LockName(m.name), lockerr.ErrNoController))
 	}
 	return outcome{state: pending}
 }

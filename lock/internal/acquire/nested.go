@@ -115,7 +115,7 @@ func Reenter(ctx context.Context, b *backend.Backend, names []string, o Options)
 		if err == nil || errors.Is(err, lockerr.ErrNoLock) {
 			return nil, nil
 		}
-		return nil, r.progress.Explain(ctx, b, r.name(), err)
+		return nil, r.progress.Explain(ctx, b, r.name, err)
 	}
 	return hold.Group(ctx, parts), nil
 }

@@ -23,7 +23,7 @@ const maxOutsideInterval = time.Second
 // that were sent after the given instant, so that all requests of the client share them.
 func (r *request) waitOutside(ctx context.Context, poll func(context.Context, clock.Instant) outcome) outcome {
 	deadline := r.deadline(ctx)
-	line := r.backend.Line(r.name())
+	line := r.backend.Line(r.name)
 	r.ticket = line.Join(deadline, ptr.Deref(r.options.Ahead, 0), r.isShared())
 	interval := overload.SlowPace
 	if !deadline.IsZero() {

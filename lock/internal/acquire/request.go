@@ -34,6 +34,7 @@ type request struct {
 	backend     *backend.Backend
 	options     Options
 	progress    *Progress
+	name        string // of the locks, separated by commas
 	owner       string
 	attribution v1alpha1.Attribution
 	targets     []*target
@@ -49,19 +50,11 @@ type request struct {
 }
 
 func newRequest(b *backend.Backend, o Options, p *Progress, names ...string) *request {
-	r := &request{backend: b, options: o, progress: p, owner: b.Identity.NewOwner()}
+	r := &request{backend: b, options: o, progress: p, name: strings.Join(names, ","), owner: b.Identity.NewOwner()}
 	for _, name := range names {
 		r.targets = append(r.targets, &target{request: r, view: b.View(name)})
 	}
 	return r
-}
-
-func (r *request) name() string {
-	names := make([]string, len(r.targets))
-	for i, t := range r.targets {
-		names[i] = t.view.Name
-	}
-	return strings.Join(names, ",")
 }
 
 // run calls obtain, which returns a final outcome, and starts a lease on each target. On failure or panic, it withdraws the request.
@@ -94,7 +87,7 @@ func (r *request) run(ctx context.Context, obtain func(context.Context) outcome)
 		r.backend.Watches.RecordDisruption()
 	}
 	if err != nil {
-		return leases, r.progress.Explain(ctx, r.backend, r.name(), err)
+		return leases, r.progress.Explain(ctx, r.backend, r.name, err)
 	}
 	succeeded = true
 	if last := len(leases) - 1; r.sub != nil && r.targets[last].granted.Mode == v1alpha1.Exclusive { // Shared would see every renewal
@@ -111,7 +104,7 @@ func (r *request) finalError(ctx context.Context, err error) error {
 	case !lockerr.IsLoss(err):
 		return err
 	case ctx.Err() != nil: // possibly only since the withdrawal
-		return r.progress.Explain(ctx, r.backend, r.name(), ctx.Err())
+		return r.progress.Explain(ctx, r.backend, r.name, ctx.Err())
 	case r.options.NoWait:
 		return lockerr.Unavailable(err)
 	}
@@ -137,9 +130,9 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 		t.leaseStart = b.Now()
 	}
 	claim := &v1alpha1.LockClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: b.Namespace, Name: b.Identity.NewClaimName(r.name()), OwnerReferences: b.Identity.OwnerReferences(b.Namespace)},
+		ObjectMeta: metav1.ObjectMeta{Namespace: b.Namespace, Name: b.Identity.NewClaimName(r.name), OwnerReferences: b.Identity.OwnerReferences(b.Namespace)},
 		Spec: v1alpha1.LockClaimSpec{
-			LockName: r.name(), Mode: o.Mode, Permits: o.Permits, AheadSeconds: o.Ahead,
+			LockName: r.name, Mode: o.Mode, Permits: o.Permits, AheadSeconds: o.Ahead,
 			LeaseDurationSeconds: r.waiter(spec).LeaseDurationSeconds, Client: b.ID,
 		},
 	}
@@ -208,7 +201,7 @@ func (r *request) refreshClaim(ctx context.Context) error {
 		r.claim = claim
 	}
 	if c := lockclaim.Condition(r.claim); c != nil && c.Reason == v1alpha1.ReasonTooManyKeys {
-		return fmt.Errorf("DistLock %s: %w: %s", lockerr.LockName(r.name()), lockerr.ErrTooManyKeys, c.Message)
+		return fmt.Errorf("DistLock %s: %w: %s", lockerr.LockName(r.name), lockerr.ErrTooManyKeys, c.Message)
 	}
 	return nil
 }
