@@ -92,14 +92,19 @@ func New(config Config) (*Backend, error) {
 
 // View returns the client's observations of a lock.
 func (b *Backend) View(name string) *view.View {
+	return cached(b, b.views, name, func() *view.View { return view.New(b.Requests, name, b.ID, b.Now) })
+}
+
+// cached returns an entry of one of the Backend's caches, and creates it if it is missing.
+func cached[T any](b *Backend, cache *lru.Cache, key string, create func() *T) *T {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if known, ok := b.views.Get(name); ok {
-		return known.(*view.View)
+	if known, ok := cache.Get(key); ok {
+		return known.(*T)
 	}
-	v := view.New(b.Requests, name, b.ID, b.Now)
-	b.views.Add(name, v)
-	return v
+	entry := create()
+	cache.Add(key, entry)
+	return entry
 }
 
 // whileOpen calls f under the mutex, or returns ErrClosed.

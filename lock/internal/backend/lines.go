@@ -12,26 +12,14 @@ import (
 
 // Line returns the client's waiting requests for a lock, or for several locks separated by commas.
 func (b *Backend) Line(requested string) *overload.Line {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if known, ok := b.lines.Get(requested); ok {
-		return known.(*overload.Line)
-	}
-	line := overload.NewLine(func() overload.Load { return b.loadOf(requested) }, protocol.IsMultiLock(requested))
-	b.lines.Add(requested, line)
-	return line
+	return cached(b, b.lines, requested, func() *overload.Line {
+		return overload.NewLine(func() overload.Load { return b.loadOf(requested) }, protocol.IsMultiLock(requested))
+	})
 }
 
 // NewKeys returns the client's requests for the keys of a parent that do not exist yet.
 func (b *Backend) NewKeys(parent string) *overload.NewKeys {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if known, ok := b.newKeys.Get(parent); ok {
-		return known.(*overload.NewKeys)
-	}
-	keys := overload.NewNewKeys()
-	b.newKeys.Add(parent, keys)
-	return keys
+	return cached(b, b.newKeys, parent, overload.NewNewKeys)
 }
 
 // loadOf returns the load of the requested lock that has the most waiters.
