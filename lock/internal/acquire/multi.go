@@ -1,6 +1,7 @@
 package acquire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -98,9 +99,7 @@ func (m *multi) survey(ctx context.Context, after clock.Instant) outcome {
 		if !o.canWait() {
 			return o
 		}
-		if held == nil {
-			held = o.err
-		}
+		held = cmp.Or(held, o.err)
 		if held != nil && m.ticket != nil { // the first survey has validated the other locks
 			break
 		}
@@ -174,10 +173,7 @@ func (m *multi) checkClaim(ctx context.Context, delay time.Duration) outcome {
 }
 
 func (m *multi) interval() time.Duration {
-	if m.options.Lease == 0 { // a longer DefaultLease must not delay noticing the grant
-		return v1alpha1.DefaultLeaseSeconds * time.Second / 4
-	}
-	return m.options.Lease / 4
+	return cmp.Or(m.options.Lease, v1alpha1.DefaultLeaseSeconds*time.Second) / 4 // a longer DefaultLease must not delay noticing the grant
 }
 
 func (m *multi) nextPoll() time.Duration { return m.pollAt }

@@ -1,6 +1,7 @@
 package overload
 
 import (
+	"cmp"
 	"container/list"
 	"sync"
 	"time"
@@ -196,10 +197,7 @@ func (g *NewKeys) dispatch(changed *newKey) {
 		delete(g.keys, changed.name)
 	}
 	for g.creating < int(g.limit.keys) && g.patient.Len()+g.hurried.Len() > 0 {
-		next := g.patient.Front()
-		if next == nil {
-			next = g.hurried.Front()
-		}
+		next := cmp.Or(g.patient.Front(), g.hurried.Front())
 		g.begin(next.Value.(*newKey))
 	}
 }
