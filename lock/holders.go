@@ -44,7 +44,10 @@ func (c *Client) Holders(ctx context.Context, name string) ([]Holder, error) {
 		return nil, err
 	}
 	stored, err := observe.Read(ctx, c.backend, name)
-	return holdersOf(stored), err
+	if err != nil {
+		return nil, err
+	}
+	return holdersOf(stored.Status), nil
 }
 
 // Observe yields a lock's holders as [Client.Holders] returns them, first immediately and then whenever

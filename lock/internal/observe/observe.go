@@ -21,17 +21,8 @@ import (
 // pollInterval bounds how long a change that the watch has missed stays unreported.
 const pollInterval = 15 * time.Second
 
-// Read returns a lock's status from a live read.
-func Read(ctx context.Context, b *backend.Backend, name string) (v1alpha1.DistLockStatus, error) {
-	lock, err := read(ctx, b, name)
-	if err != nil {
-		return v1alpha1.DistLockStatus{}, err
-	}
-	return lock.Status, nil
-}
-
-// read returns a free lock in place of a per-key lock that does not exist.
-func read(ctx context.Context, b *backend.Backend, name string) (*v1alpha1.DistLock, error) {
+// Read returns a lock from a live read, or a free lock in place of a per-key lock that does not exist.
+func Read(ctx context.Context, b *backend.Backend, name string) (*v1alpha1.DistLock, error) {
 	ctx, done, err := b.Begin(ctx, 0)
 	if err != nil {
 		return nil, err
@@ -88,7 +79,7 @@ func watch(ctx context.Context, b *backend.Backend, name string, report func(v1a
 	}
 	defer sub.Close()
 	for {
-		newest, err := read(ctx, b, name)
+		newest, err := Read(ctx, b, name)
 		if err != nil {
 			return false, err
 		}
