@@ -107,12 +107,8 @@ func (c *Cluster) Apply(name string, spec v1alpha1.DistLockSpec) {
 
 // Status returns a copy of a lock's status, which is empty if the lock does not exist.
 func (c *Cluster) Status(name string) (status v1alpha1.DistLockStatus) {
-	c.transact(func() {
-		if e := c.locks[name]; e != nil {
-			status = *e.lock.Status.DeepCopy()
-		}
-	})
-	return status
+	c.transact(func() { status = c.state(name).Status })
+	return *status.DeepCopy()
 }
 
 // Exists reports whether a lock exists.
@@ -136,9 +132,7 @@ func (c *Cluster) Recording() (names []string) {
 // EndHolds applies a transition to each hold of a lock, and returns the holds.
 func (c *Cluster) EndHolds(name string, end func(protocol.State, v1alpha1.Hold) (protocol.State, error)) (holds []v1alpha1.Hold) {
 	c.transact(func() {
-		if e := c.locks[name]; e != nil {
-			holds = e.lock.Status.Holders
-		}
+		holds = c.state(name).Status.Holders
 		for _, h := range holds {
 			if next, err := end(c.state(name), h); err == nil {
 				c.store(name, next.Status)
