@@ -8,10 +8,13 @@ import (
 )
 
 const (
-	// MaxLull is the longest lull, unless a renewal is due and maxLullWrites writes take longer, or twice as many for a
-	// late one. That bounds how much a dead holder slows a busy lock until its lease expires.
+	// MaxLull is the longest lull, unless a renewal is due and maxLullWrites writes take longer. That bounds how much a
+	// dead holder slows a busy lock until its lease expires.
 	MaxLull       = 250 * time.Millisecond
 	maxLullWrites = 4
+	// slowWrite is the duration from which a late renewal gets up to twice that lull. The claims that follow such a write
+	// saturate the API server for most of the usual one.
+	slowWrite = MaxLull / 2
 	// maxExtendedLull bounds a lull that late renewals keep extending.
 	maxExtendedLull = 3 * time.Second
 )
@@ -70,9 +73,8 @@ type Lull struct {
 // lasts until one is stored, so that they alternate with the controller's writes.
 //
 // A late holder is usually in the middle of an attempt that the controller's write has defeated, so punctual ones pass it.
-// Their renewals therefore do not end its lull, which is also longer, to cover that attempt. Once a late renewal is stored,
-// the lull continues for the next late one, which lets a saturated API server catch up. Being late is not enough for
-// that, because a crashed holder is late too.
+// Their renewals therefore do not end its lull. Once a late renewal is stored, the lull continues for the next late one,
+// which lets a saturated API server catch up. Being late is not enough for that, because a crashed holder is late too.
 func (l Lull) Left(now time.Time, unchanged func(owner string) time.Duration) time.Duration {
 	if !slices.ContainsFunc(l.Holds, isSharedLease) {
 		return 0
@@ -86,9 +88,9 @@ func (l Lull) Left(now time.Time, unchanged func(owner string) time.Duration) ti
 		quiet := min(elapsed, r.sinceLateStored)
 		left = min(LongestLull(l.Took)-quiet, maxExtendedLull-elapsed)
 	case l.Conflicted:
-	case r.isLate:
+	case r.isLate && l.Took > slowWrite:
 		left = LongestLull(l.Took+l.shortest()) - elapsed
-	case r.isDue && !renewedInLull:
+	case r.isLate, r.isDue && !renewedInLull:
 		left = LongestLull(l.Took) - elapsed
 	default:
 		left = l.shortest() - elapsed

@@ -53,6 +53,7 @@ func TestLullLeft_Table(t *testing.T) {
 		"crashed":                      {holds: renewedAgo(late), took: write, elapsed: protocol.MaxLull},
 		"crashed, beside live holders": {holds: renewedAgo(due, late), renewed: ms, took: write, elapsed: protocol.MaxLull},
 		"late, and passed by another":  {holds: renewedAgo(due, late), renewed: ms, took: write, elapsed: 100 * ms, want: 150 * ms},
+		"crashed, distant etcd":        {holds: renewedAgo(late), took: 60 * ms, want: protocol.MaxLull},
 		"late, slow writes":            {holds: renewedAgo(late), took: 200 * ms, want: 1600 * ms},
 		"late, one very slow write":    {holds: renewedAgo(late), took: time.Second, want: 5 * time.Second},
 		"lease has ended":              {holds: renewedAgo(expired), took: write, want: write},
