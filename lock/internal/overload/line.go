@@ -123,7 +123,7 @@ func (l *Line) Review(idle bool) {
 }
 
 // cancelLimit returns the wait within which most callers cancel, or zero while no request will wait for half as long as
-// the canceled ones. Cancellations during a pause, or those of one errgroup, say nothing about much shorter waits.
+// the canceled ones. Cancellations during a pause say nothing about much shorter waits.
 func (l *Line) cancelLimit(load Load, now time.Time) time.Duration {
 	expectedWait := now.Sub(l.all[0].joinedAt) + time.Duration(load.Others)*load.boundedPace()
 	if expectedWait < l.patience.mean/2 {

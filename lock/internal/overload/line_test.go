@@ -1,6 +1,7 @@
 package overload
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -13,16 +14,13 @@ var busyLoad = Load{Pace: 25 * ms, Batch: 16, MaxHolders: 16, Rivals: 7}
 
 func hasQueued(t *Ticket) bool { return !t.queuedAt.IsZero() }
 
-// cancelAfter has n requests wait for the given time, and cancels them.
-func cancelAfter(l *Line, n int, d time.Duration) {
-	var tickets []*Ticket
+// cancelAfter has n requests arrive at an interval, and cancels each when it has waited for the given time.
+func cancelAfter(l *Line, n int, interval, d time.Duration) {
 	for range n {
-		tickets = append(tickets, l.Join(time.Time{}, 0, false))
+		time.AfterFunc(d, l.Join(time.Time{}, 0, false).Cancel)
+		<-time.After(interval)
 	}
-	<-time.After(d)
-	for _, t := range tickets {
-		t.Cancel()
-	}
+	<-time.After(d + ms)
 }
 
 // deadlineAfter returns the zero time for no timeout.
@@ -53,6 +51,7 @@ func TestLine_Share(t *testing.T) {
 		"behind an Exclusive hold":  {load: Load{Pace: 25 * ms, Batch: 1, MaxHolders: 256, Rivals: 7, Exclusive: true}, lead: time.Second, want: 34},
 		"quiet lock":                {load: Load{Pace: 25 * ms}, want: 100},
 		"slow lock":                 {load: Load{Pace: time.Second, Batch: 16}, want: 100},
+		"slow lock, free permits":   {load: Load{Batch: 5, MaxHolders: 10, Room: 5}, want: 100},
 		"Exclusive":                 {load: busyLoad, exclusive: true, want: 100},
 		"priority":                  {load: busyLoad, aheadSeconds: 60, want: 100},
 		"long timeout":              {load: busyLoad, timeout: time.Hour, want: 4},
@@ -77,6 +76,7 @@ func TestLine_Share(t *testing.T) {
 func TestLine_LearnedDeadline(t *testing.T) {
 	for name, c := range map[string]struct {
 		canceled     int
+		interval     time.Duration // between the cancellations, or zero for 100 ms
 		lead         time.Duration // of another request
 		others       int
 		timeout      time.Duration
@@ -86,6 +86,7 @@ func TestLine_LearnedDeadline(t *testing.T) {
 	}{
 		"no cancellation":             {lead: time.Second},
 		"one cancellation":            {canceled: 1, lead: time.Second},
+		"one errgroup":                {canceled: 10, interval: ms, lead: time.Second, others: 16},
 		"callers cancel":              {canceled: 10, lead: time.Second, wantHeld: true},
 		"before a long timeout":       {canceled: 10, lead: time.Second, timeout: time.Minute, wantHeld: true},
 		"no time to outlast them":     {canceled: 10, lead: time.Second, timeout: 2400 * ms},
@@ -97,7 +98,7 @@ func TestLine_LearnedDeadline(t *testing.T) {
 	} {
 		virtualtime.Run(t, func(t *testing.T) {
 			l := NewLine(func() Load { return Load{Pace: 100 * ms, Waiting: 20, Others: c.others} }, c.multiLock)
-			cancelAfter(l, c.canceled, 2*time.Second)
+			cancelAfter(l, c.canceled, cmp.Or(c.interval, 100*ms), 2*time.Second)
 			l.Join(time.Time{}, 0, false)
 			<-time.After(c.lead)
 			ticket := l.Join(deadlineAfter(c.timeout), c.aheadSeconds, false)
@@ -116,8 +117,8 @@ func TestLine_LearnedDeadline(t *testing.T) {
 // The client forgets cancellations after a while, or once as many requests have waited longer without one.
 func TestPatience_Ends(t *testing.T) {
 	var p patience
-	for range 3 {
-		p = p.afterCancellation(time.Second, noon)
+	for _, ago := range []time.Duration{200 * ms, 100 * ms, 0} {
+		p = p.afterCancellation(time.Second, noon.Add(-ago))
 	}
 	outlasted := p.afterWait(2*time.Second, noon).afterWait(2*time.Second, noon)
 	servedSooner := p.afterWait(ms, noon).afterWait(ms, noon)

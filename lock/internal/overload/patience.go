@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// oneCancellation is the time within which cancellations count as one, such as those of an errgroup.
+const oneCancellation = 25 * time.Millisecond
+
 // patience estimates after how long a client's callers cancel their waiting requests. The zero value knows of none.
 type patience struct {
 	// weight is the number of recent cancellations, minus that of the requests that have waited longer without one. It
@@ -25,6 +28,9 @@ func (p patience) weightAt(now time.Time) float64 {
 
 // afterCancellation returns the estimate after a request was canceled that had waited for the given time.
 func (p patience) afterCancellation(waited time.Duration, now time.Time) patience {
+	if now.Sub(p.updated) < oneCancellation {
+		return p
+	}
 	weight := p.weightAt(now) + 1
 	towards := func(average, sample time.Duration) time.Duration {
 		return average + time.Duration(float64(sample-average)/weight)

@@ -9,11 +9,11 @@ import (
 // smallLock is the number of holders up to which a small API server can keep rewriting a lock, and still renew them.
 const smallLock = 64
 
-// isBusy reports whether the claims for a Shared lock must be limited. A lock that is full and slow has few writes, so
-// all its waiters can be in the queue. One with room would grant them all, even if a flood keeps it from showing a pace.
+// isBusy reports whether the claims for a Shared lock must be limited. A slow lock has few writes, so
+// all its waiters can be in the queue. One with much room would grant them all, even if a flood keeps it from showing a pace.
 func (l Load) isBusy() bool {
 	isFast := l.Pace > 0 && l.Pace < SlowPace
-	return l.Batch > 0 && (isFast || l.Room > 0)
+	return l.Batch > 0 && (isFast || l.Room > smallLock)
 }
 
 // share returns how many claims the client may have in the queue of a busy Shared lock. It is positive. delay is how long
