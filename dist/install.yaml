@@ -4212,7 +4212,7 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
-      (request.kind.kind == 'LockClaim' ? has(object.metadata.annotations)
+      (request.kind.kind == 'LockClaim' ? has(object.metadata.annotations) && !has(dyn(object).spec.client)
 
         : !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']))
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,

@@ -40,10 +40,10 @@ spec:
   matchConditions:
   # A cheap superset of lookalikePattern. Warnings about a controller's pods would reach only that controller's log. A Job
   # that only names a lock needs no warning, unless it has a podFailurePolicy or a manifest that can drift. A loop in CEL takes quadratic
-  # time, so large maps are left to kubectl distlock doctor.
+  # time, so large maps are left to kubectl distlock doctor. A client annotates its own claims, and can create dozens per second.
   - name: may-refer-to-distlock
     expression: >
-      (request.kind.kind == 'LockClaim' ? has(object.metadata.annotations)
+      (request.kind.kind == 'LockClaim' ? has(object.metadata.annotations) && !has(dyn(object).spec.client)
         : !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']))
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
         dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.hasValue() && m.value().size() <= 256 && m.value().exists(k, k.matches('(?i)^d[ist]{2}')

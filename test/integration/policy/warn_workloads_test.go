@@ -177,3 +177,13 @@ func TestWarnWorkloads_FailJobOnTermination(t *testing.T) {
 	expectWarningOnCreate(t, "", newJob("default", policy(unlessRetriable)), newJob("default", locked, policy(rule("FailJob", "In", 42))),
 		newJob("default", locked, policy(rule("Ignore", "In", 137, 143), unlessRetriable)))
 }
+
+// The annotations of a client's claim are not checked, because that would slow every request for a busy lock.
+func TestWarnWorkloads_ClaimOfClient(t *testing.T) {
+	for id, want := range map[string]string{"": "kubectl explain lockclaim.spec", "client": ""} {
+		claim := newClaim("default", "annotated", nil)
+		claim.Annotations = map[string]string{"distlock.dev/if-held": "Skip"}
+		claim.Spec.Client = id
+		expectWarningOnCreate(t, want, claim)
+	}
+}
