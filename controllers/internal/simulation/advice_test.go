@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // alarm matches a line that calls a lock stuck, predicts the end of a hold, or advises ending one.
@@ -192,6 +193,24 @@ func TestAdvice_CommandsSpareHealthyRuns(t *testing.T) {
 				s.expectUnharmed(healthy...)
 				s.removeObstacles()
 			})
+		})
+	}
+}
+
+// The command for a run that cannot start deletes nothing if the user has fixed the cause, and the pod is starting.
+func TestAdvice_CommandSparesStartingRun(t *testing.T) {
+	for _, next := range []obstacle{slowPull, noNode} {
+		withScene(t, func(s *scene) {
+			s.lock(spec{}, "a")
+			delays := func() []delay { return []delay{{next, 2 * time.Minute}} }
+			runs := s.local.submitRuns(2, request{locks: "a", cronJob: s.local.createCronJob("cron", "a"), obstacle: rejectedPod, podDelays: delays})
+			s.runFor(time.Minute)
+			s.follow(remedy.DeleteBrokenRuns, func(args []string) {
+				s.removeObstacles()
+				s.runFor(time.Minute)
+				s.deleteBrokenRuns(args)
+			})
+			s.expectUnharmed(runs...)
 		})
 	}
 }

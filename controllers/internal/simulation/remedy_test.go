@@ -106,7 +106,13 @@ func (s *scene) deleteWaitingRuns(args []string) {
 // deleteBrokenRuns does what kubectl distlock revoke --same-spec does.
 func (s *scene) deleteBrokenRuns(args []string) {
 	holder := s.named("Job", []string{args[0], strings.TrimPrefix(args[2], "Job/")}).(*batchv1.Job)
-	for _, run := range must(s.user.inspector().Usage(s.ctx, s.local.lock(args[1]))).WaitingRunsLike(holder) {
+	u := must(s.user.inspector().Usage(s.ctx, s.local.lock(args[1])))
+	hold, _ := protocol.State{Status: u.Lock.Status}.Hold(protocol.JobOwner(holder.Name, holder.UID))
+	_, underway, err := s.user.inspector().IsUnderway(s.ctx, u, hold)
+	if err != nil || underway {
+		return
+	}
+	for _, run := range u.WaitingRunsLike(holder) {
 		s.deleteJob(run)
 	}
 	s.deleteJob(holder)

@@ -98,8 +98,8 @@ func (c Client) Blocker(ctx context.Context, namespace string, h v1alpha1.Hold) 
 	return holder, b, err
 }
 
-// IsUnderway reports whether a holder's Job needs no repair: it is working, has succeeded, is paused, has only just got its
-// pod, or is between two pods. It is false for any other holder.
+// IsUnderway reports whether a holder's Job needs no repair: it is working, has succeeded, is paused, has a pod that is
+// starting normally, or is between two pods. It is false for any other holder.
 func (c Client) IsUnderway(ctx context.Context, u *diagnosis.Usage, h v1alpha1.Hold) (diagnosis.Holder, bool, error) {
 	holder, b, err := c.blocker(ctx, u.Key, h)
 	switch {
@@ -110,7 +110,7 @@ func (c Client) IsUnderway(ctx context.Context, u *diagnosis.Usage, h v1alpha1.H
 	case b.Detail == "":
 		return holder, len(holder.Pods) > 0 || workload.CountedPods(holder.Job) > 0, nil
 	}
-	return holder, len(holder.Pods) == 0 && c.withForecast(ctx, u, holder, b).IsNormal(), nil
+	return holder, c.withForecast(ctx, u, holder, b).IsNormal(), nil
 }
 
 func (c Client) blocker(ctx context.Context, lock types.NamespacedName, h v1alpha1.Hold) (diagnosis.Holder, diagnosis.Blocker, error) {
