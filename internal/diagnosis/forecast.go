@@ -142,7 +142,8 @@ func (s Start) action(v protocol.StartVerdict, pods protocol.StartingPods, now t
 
 // WithOverduePod returns the blocker of a Job without a pod as a problem, if its ended pods show that the next one is overdue.
 func (s Start) WithOverduePod(b Blocker, now time.Time) Blocker {
-	due := s.Pods.Start(workload.WatchedStart{Now: now, Since: now}).Since
+	podlessSince := cmp.Or(lastStatusWrite(s.Job), now) // a pod that is gone was lost before that
+	due := s.Pods.Start(workload.WatchedStart{Now: now, Since: podlessSince, MayHaveWorked: hasHadPod(s.Job) || workload.IgnoresPods(s.Job)}).Since
 	if s.Job.Status.StartTime == nil {
 		return b
 	}
@@ -151,6 +152,16 @@ func (s Start) WithOverduePod(b Blocker, now time.Time) Blocker {
 		b.NormalFor = 0
 	}
 	return b
+}
+
+// lastStatusWrite returns when a whole Job's status last changed, or zero if its managed fields don't show that.
+func lastStatusWrite(job *batchv1.Job) (last time.Time) {
+	for _, m := range job.ManagedFields {
+		if m.Subresource == "status" && m.Time != nil && m.Time.After(last) {
+			last = m.Time.Time
+		}
+	}
+	return last
 }
 
 // WithForecast begins the remedy of a holder's blocker with a forecast. If DistLock is going to act, the remedy ends with

@@ -10,6 +10,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
@@ -101,6 +102,24 @@ func TestAdvice_RetryIsOverdue(t *testing.T) {
 		s.within(0, "an event reports it", func() bool {
 			return slices.ContainsFunc(s.user.events, func(e corev1.Event) bool { return e.Reason == events.Blocked })
 		})
+		s.holder.removeObstacle()
+	})
+}
+
+// So is an evicted pod, which leaves no time behind.
+func TestAdvice_ReplacementOfLostPodIsOverdue(t *testing.T) {
+	withScene(t, func(s *scene) {
+		s.behind(request{kind: job, duration: time.Minute, jobShape: jobShape{backoffLimit: 6}})
+		s.holder.controller.rejectsPods = true
+		s.holderPod().evict()
+		s.runFor(30 * time.Second)
+		s.holder.editJob(func(j *batchv1.Job) { // the simulated Job controller has no managed fields
+			j.ManagedFields = []metav1.ManagedFieldsEntry{{Subresource: "status", Time: new(metav1.Now())}}
+		})
+		s.runFor(maxBackoff)
+		s.within(0, "doctor is content", func() bool { return !s.user.reports(diagnosis.HolderStuck) })
+		s.runFor(90 * time.Second)
+		s.within(0, "doctor reports it", func() bool { return s.user.reports(diagnosis.HolderStuck) })
 		s.holder.removeObstacle()
 	})
 }
