@@ -62,20 +62,37 @@ func TestDiagnosis_SuggestionOnlyFromOwnNamespace(t *testing.T) {
 	}
 }
 
+// withoutKubelet leaves the status of a Job's pods to the test.
+func withoutKubelet(j *batchv1.Job) { j.Spec.Template.Spec.SchedulerName = "none" }
+
+// failImagePull waits for the only pod of a namespace, and reports that its image cannot be pulled.
+func failImagePull(t *testing.T, ns string) {
+	t.Helper()
+	var pods corev1.PodList
+	fixture.Until(t, "the Job has a pod", func() bool {
+		fixture.Must(t, admin.List(t.Context(), &pods, client.InNamespace(ns)))
+		return len(pods.Items) == 1
+	})
+	pod := &pods.Items[0]
+	patch := client.MergeFrom(pod.DeepCopy())
+	waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ErrImagePull"}}
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: pod.Spec.Containers[0].Name, State: waiting}}
+	fixture.Must(t, admin.Status().Patch(t.Context(), pod, patch))
+}
+
 // A holder whose pod cannot run is reported even if there are no waiters.
 func TestDiagnosis_StuckPodWithoutWaiters(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
-	jobOn(t, ns, "stuck", "ledger", "true", 0, func(j *batchv1.Job) {
-		j.Spec.Template.Spec.SchedulingGates = []corev1.PodSchedulingGate{{Name: "example.com/never"}}
-	})
+	jobOn(t, ns, "stuck", "ledger", "true", 0, withoutKubelet)
+	failImagePull(t, ns)
 	if e := untilEvent(t, ns, "stuck", "LockGranted", ""); e.Annotations[v1alpha1.TokenAnnotation] != protocol.TokenText(untilHeld(t, ns).Status.Holders[0]) {
 		t.Errorf("the event has the annotations %v", e.Annotations)
 	}
-	untilEvent(t, ns, "stuck", "LockHeldUp", "SchedulingGated")
-	untilEvent(t, ns, "ledger", "LockHeldUp", "SchedulingGated")
-	distlock(t, ns, "describe", "ledger", "--show-events=false").expectExit(t, 0, "Warning", "SchedulingGated")
-	distlock(t, ns, "doctor").expectExit(t, cli.ExitFailed, "HolderStuck", "SchedulingGated")
+	untilEvent(t, ns, "stuck", "LockHeldUp", "ErrImagePull")
+	untilEvent(t, ns, "ledger", "LockHeldUp", "ErrImagePull")
+	distlock(t, ns, "describe", "ledger", "--show-events=false").expectExit(t, 0, "Warning", "ErrImagePull")
+	distlock(t, ns, "doctor").expectExit(t, cli.ExitFailed, "HolderStuck", "ErrImagePull")
 }
 
 // An unavailable hub is reported even if there are no waiters.

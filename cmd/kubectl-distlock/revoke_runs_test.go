@@ -44,14 +44,11 @@ func TestRevoke_SameSpec(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
 	run := runOf(cronJobOn(t, ns, "sync", "ledger"))
-	broken := func(j *batchv1.Job) {
-		j.Spec.Template.Spec.SchedulingGates = []corev1.PodSchedulingGate{{Name: "example.com/never"}}
-	}
-	jobOn(t, ns, "sync-0", "ledger", "true", 0, run, onSchedule, broken)
-	untilHeld(t, ns)
-	jobOn(t, ns, "sync-1", "ledger", "true", 0, run, onSchedule, broken)
+	jobOn(t, ns, "sync-0", "ledger", "true", 0, run, onSchedule, withoutKubelet)
+	failImagePull(t, ns)
+	jobOn(t, ns, "sync-1", "ledger", "true", 0, run, onSchedule, withoutKubelet)
 	jobOn(t, ns, "corrected", "ledger", "true", 0, run, onSchedule)
-	jobOn(t, ns, "manual", "ledger", "true", 0, run, broken)
+	jobOn(t, ns, "manual", "ledger", "true", 0, run, withoutKubelet)
 	distlock(t, ns, "revoke", "ledger", "cronjob/sync", "--same-spec").expectExit(t, cli.ExitUsage, "must be a run")
 	distlock(t, ns, "revoke", "ledger", "Job/corrected", "--same-spec").expectExit(t, cli.ExitFailed, "does not hold")
 	if said := runAdvisedRevoke(t, ns); !regexp.MustCompile(`Job/sync-0 \w+ Pending`).MatchString(said) {

@@ -299,7 +299,7 @@ func (h Holder) podProblem(now time.Time) Blocker {
 			b.Remedy = remedy.CheckStartingPod.Text(pod.Namespace, pod.Name)
 		case isWorking: // the kubelet restarts a container within the backoff limit, or the pod waits for another one's node
 			b.NormalFor = Indefinitely
-		case !isBroken && !workload.HasSchedulingGates(*pod):
+		case !isBroken:
 			b.NormalFor = slowHolderGrace
 		}
 		found = append(found, b)

@@ -143,7 +143,8 @@ func (s Start) action(v protocol.StartVerdict, pods protocol.StartingPods, now t
 // WithOverduePod returns the blocker of a Job without a pod as a problem, if its ended pods show that the next one is overdue.
 func (s Start) WithOverduePod(b Blocker, now time.Time) Blocker {
 	podlessSince := cmp.Or(lastStatusWrite(s.Job), now) // a pod that is gone was lost before that
-	due := s.Pods.Start(workload.WatchedStart{Now: now, Since: podlessSince, MayHaveWorked: hasHadPod(s.Job) || workload.IgnoresPods(s.Job)}).Since
+	mayHaveWorked := hasHadPod(s.Job) || workload.IgnoresPods(s.Job)
+	due := s.Pods.Start(workload.WatchedStart{Now: now, Since: podlessSince, MayHaveWorked: mayHaveWorked}).Since
 	if s.Job.Status.StartTime == nil {
 		return b
 	}

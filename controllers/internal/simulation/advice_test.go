@@ -57,7 +57,7 @@ func TestRandomSchedules_NoAlarmForJobsThatRecover(t *testing.T) {
 	})
 }
 
-// withRetries returns a Job whose pods fail, restart a container, or wait for a node as they do after a preemption.
+// withRetries returns a Job whose pods fail, restart a container, or wait for a node or for quota as they do after a preemption.
 func (w *world) withRetries(r request) request {
 	r.duration = pick(w, 5*time.Second, 2*time.Minute, 8*time.Minute)
 	r.jobShape = jobShape{
@@ -67,7 +67,7 @@ func (w *world) withRetries(r request) request {
 	r.pace.backoff = pick(w, 0, 40*time.Second, w.randomDuration(maxBackoff-10*time.Second))
 	restartsContainers := !r.ignoresDisruptions && w.chance(0.3) // a podFailurePolicy needs restartPolicy: Never
 	r.podDelays = func() []delay {
-		delays := []delay{{noNode, pick(w, 0, w.randomDuration(3*time.Minute))}, {slowPull, w.randomDuration(time.Minute)}}
+		delays := []delay{{pick(w, noNode, schedulingGates), pick(w, 0, w.randomDuration(3*time.Minute))}, {slowPull, w.randomDuration(time.Minute)}}
 		if restartsContainers {
 			delays = append(delays, delay{crashLoop, w.randomDuration(8 * time.Minute)})
 		}
@@ -106,7 +106,7 @@ func TestAdvice_RetryIsOverdue(t *testing.T) {
 	})
 }
 
-// So is an evicted pod, which leaves no time behind.
+// An evicted pod that is not replaced is reported after the longest backoff, although it has left no time behind.
 func TestAdvice_ReplacementOfLostPodIsOverdue(t *testing.T) {
 	withScene(t, func(s *scene) {
 		s.behind(request{kind: job, duration: time.Minute, jobShape: jobShape{backoffLimit: 6}})
