@@ -57,6 +57,7 @@ func (r *Reconciler) initialize() {
 	r.metrics = metrics.New(r.Cluster.Clock, r.Leads)
 	r.scope = &scope.Scope{}
 	r.caches = &reconnect.Caches{}
+	r.IsBehind = r.caches.IsBehind
 	r.watches = &reconciler.Watches{Cluster: r.Cluster, Replica: r.replica, Scope: r.scope}
 }
 

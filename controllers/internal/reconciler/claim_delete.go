@@ -90,6 +90,9 @@ func (s *queueScan) checkDeadWaiter(claim *v1alpha1.LockClaim) (dead bool) {
 	if !renews || !expires {
 		return false
 	}
+	if left <= 0 && s.in.claimsAreBehind { // no read of this claim would show that its client has renewed another
+		left = PollInterval
+	}
 	if left > 0 {
 		s.in.recheckAfter(left)
 		return false

@@ -7,6 +7,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	clientevents "k8s.io/client-go/tools/events"
@@ -34,6 +35,8 @@ type Cluster struct {
 	Events clientevents.EventRecorder
 	// Elected is closed when this replica becomes the leader.
 	Elected <-chan struct{}
+	// IsBehind reports whether the cache of a kind is catching up after its watch was interrupted. Nil means never.
+	IsBehind func(kind runtime.Object) bool
 }
 
 // Leads reports whether this replica is the leader.

@@ -28,13 +28,16 @@ type reader struct {
 	cache, live client.Reader
 	clock       clock.PassiveClock
 	server      *serverclock.Clock
+	// claimsAreBehind means that the watch may have missed changes to claims.
+	claimsAreBehind bool
 
 	lagging bool          // the cache is too slow to reflect this process's own writes
 	recheck time.Duration // the shortest delay that was passed to recheckAfter
 }
 
 func (r *Reconciler) newReader(key types.NamespacedName) *reader {
-	return &reader{key: key, cache: r.cluster.Client, live: r.cluster.Live, clock: r.cluster.Clock, server: r.server}
+	behind := r.cluster.IsBehind != nil && r.cluster.IsBehind(&v1alpha1.LockClaim{})
+	return &reader{key: key, cache: r.cluster.Client, live: r.cluster.Live, clock: r.cluster.Clock, server: r.server, claimsAreBehind: behind}
 }
 
 // recheckAfter schedules a reconcile for a change that no watch reports, such as a deadline. It ignores a delay that is

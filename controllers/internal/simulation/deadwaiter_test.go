@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/runtime"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -116,6 +118,27 @@ func TestDeadWaiter_OnlyRenewingClientsExpire(t *testing.T) {
 		if len(older.remaining()) == 0 {
 			w.failf("the claim of a client that does not renew has expired")
 		}
+	})
+}
+
+// A replica whose watch was interrupted has missed the renewals, so it leaves the claims alone until it has caught up.
+func TestDeadWaiter_InterruptedWatch(t *testing.T) {
+	scenario(t, func(w *world) {
+		c := w.local
+		w.withLocks(spec{}, "a", "b")
+		c.start(request{kind: claim, locks: "a", duration: 5 * time.Minute})
+		waiter := c.startClient("waiter", slices.Repeat([]string{"a"}, 10)...)
+		waiter.keepRenewing()
+		w.runFor(5 * time.Second)
+		follower, reconnected := c.liveReplicas()[1], w.now+2*time.Minute
+		follower.informers["LockClaim"].busyUntil = reconnected
+		follower.options.Cluster.IsBehind = func(runtime.Object) bool { return w.now < reconnected+time.Second }
+		w.runFor(3 * time.Minute)
+		if n := len(waiter.remaining()); n != len(waiter.claims) {
+			w.failf("a live client has only %d claims left", n)
+		}
+		waiter.kill()
+		w.within(deadWaiterLimit, "the claims expire", func() bool { return len(waiter.remaining()) == 0 })
 	})
 }
 
