@@ -21,7 +21,8 @@ func (l Load) isBusy() bool {
 //
 // All clients together have enough claims to fill the lock in one write, and the stored queue behind it. On a large lock,
 // each further holder slows every write, which in turn keeps the holders for longer. So once its grants are slow, the
-// total is one stored queue. A delay behind an Exclusive request says nothing about the writes.
+// total is one stored queue. That also slows a lock that could just keep up, but allowing a delay of one second lets the
+// beginning of a flood stop holders. A delay behind an Exclusive request says nothing about the writes.
 func (l Load) share(delay time.Duration) float64 {
 	if l.MaxHolders > smallLock && delay >= SlowPace && !l.Exclusive {
 		return l.OwnFraction * v1alpha1.MaxQueue // its stored queue is usually empty, and so shows no rivals
