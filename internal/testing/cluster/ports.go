@@ -5,8 +5,8 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"strconv"
+	"sync/atomic"
 )
 
 const loopback = "127.0.0.1"
@@ -15,13 +15,19 @@ const loopback = "127.0.0.1"
 // finds its port free.
 const firstPort, lastPort = 20000, 32000
 
-// FreePorts returns n distinct unused ports. Another process could take one first, which is unlikely among twelve
-// thousand.
+// A process tries each port once, in a random order, because a port looks free until its component has started.
+var (
+	portOrder  = rand.Perm(lastPort - firstPort)
+	portsTried atomic.Int64
+)
+
+// FreePorts returns n unused ports that it has not returned before. Another process could take one first, which is
+// unlikely among twelve thousand.
 func FreePorts(ctx context.Context, n int) ([]int, error) {
 	var ports []int
 	for range 1000 {
-		port := firstPort + rand.IntN(lastPort-firstPort)
-		if slices.Contains(ports, port) || !isFree(ctx, port) {
+		port := firstPort + portOrder[int(portsTried.Add(1))%len(portOrder)]
+		if !isFree(ctx, port) {
 			continue
 		}
 		ports = append(ports, port)
