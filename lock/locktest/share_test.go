@@ -59,20 +59,51 @@ func TestBusyLock_RejectedCredentialsOutsideQueue(t *testing.T) {
 	}
 }
 
-// A read lock keeps its long holders and keeps serving, although requests arrive faster than claims could be created.
-func TestShare_ReadLockKeepsHolders_Slow(t *testing.T) {
-	const longHolders, minPerSecond = 3, 20
-	simulate(t, "350 requests per second", func(t *testing.T, s *locktest.Server) {
-		clients := clientsOfSmallServer(t, s, longHolders+5)
+// A Shared lock keeps its long holders and keeps serving, although new clients suddenly make requests faster than claims
+// could be created.
+func TestShare_FloodKeepsHolders_Slow(t *testing.T) {
+	const longHolders = 3
+	for name, c := range map[string]struct {
+		permits                 int32
+		clients                 int
+		perSecond, minPerSecond float64
+		timeout                 time.Duration
+	}{
+		"read lock": {clients: 5, perSecond: 350, minPerSecond: 20, timeout: 5 * time.Second},
+		"semaphore": {permits: 50, clients: 30, perSecond: 150, minPerSecond: 12, timeout: 10 * time.Second},
+	} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			if c.permits > 0 {
+				withPermits(s, c.permits)
+			}
+			clients := clientsOfSmallServer(t, s, longHolders+c.clients)
+			w := &load.Workload{
+				Clients: clients[longHolders:], Lock: "a", Options: []lock.Option{lock.Shared()}, MinWork: 200 * time.Millisecond, ExtraWork: 800 * time.Millisecond,
+				Timeout: c.timeout, WarmUp: 8 * time.Second, Period: 8 * time.Second,
+			}
+			r := w.HoldDuring(t.Context(), clients[:longHolders], func() load.Result { return w.Arrive(t.Context(), c.perSecond) })
+			t.Logf("%.1f requests were served per second, and %d holders lost", r.PerSecond, r.Lost)
+			if r.Lost > 0 || r.PerSecond < c.minPerSecond {
+				t.Errorf("want at least %.0f per second, and no lost holder", c.minPerSecond)
+			}
+			fixture.Must(t, r.Err)
+		})
+	}
+}
+
+// A read lock that can keep up serves every request, although its grants take long because the API server is distant.
+func TestShare_DistantServer_Slow(t *testing.T) {
+	simulate(t, "100 requests per second", func(t *testing.T, s *locktest.Server) {
+		s.SetLatency(locktest.Latency{Lag: 2 * time.Millisecond, Write: func() time.Duration { return 100 * time.Millisecond }})
 		w := &load.Workload{
-			Clients: clients[longHolders:], Lock: "a", Options: []lock.Option{lock.Shared()}, MinWork: 200 * time.Millisecond, ExtraWork: 800 * time.Millisecond,
-			Timeout: 5 * time.Second, WarmUp: 8 * time.Second, Period: 8 * time.Second,
+			Clients: []*lock.Client{s.Client(), s.Client(), s.Client(), s.Client(), s.Client()}, Lock: "a", Options: []lock.Option{lock.Shared()},
+			MinWork: 100 * time.Millisecond, ExtraWork: 200 * time.Millisecond, Timeout: 3 * time.Second, WarmUp: 5 * time.Second, Period: 8 * time.Second,
 		}
-		r := w.HoldDuring(t.Context(), clients[:longHolders], func() load.Result { return w.Arrive(t.Context(), 350) })
-		if r.Lost > 0 || r.PerSecond < minPerSecond {
-			t.Errorf("%.1f requests were served per second, and %d holders lost", r.PerSecond, r.Lost)
-		}
+		r := w.Arrive(t.Context(), 100)
 		fixture.Must(t, r.Err)
+		if len(r.Waits) < r.Requested {
+			t.Errorf("%d of %d requests were served", len(r.Waits), r.Requested)
+		}
 	})
 }
 

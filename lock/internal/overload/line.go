@@ -139,8 +139,9 @@ func (l *Line) dispatch() {
 	}
 	load, now := l.load(), time.Now()
 	hasBacklog := l.limited && len(l.outside) > 1 // a lock that stalls under overload no longer looks busy
-	l.limited = load.isBusy() || hasBacklog
-	share := load.share(now.Sub(l.all[0].joinedAt))
+	delay := now.Sub(l.all[0].joinedAt)
+	l.limited = load.isBusy(delay) || hasBacklog
+	share := load.share(delay, l.all[0].timeout)
 	cancelLimit := l.cancelLimit(load, now)
 	newest := l.outside[len(l.outside)-1]
 	round := l.model.beginRound(l.patience.expect(newest.request, cancelLimit, now), load, now)

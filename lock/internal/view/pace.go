@@ -67,7 +67,8 @@ func (v *View) IsMoving() bool {
 // observePaceLocked records the step from the newest version to a later one.
 func (v *View) observePaceLocked(later *v1alpha1.DistLock, elapsed time.Duration) {
 	v.observeRivalsLocked(later.Status)
-	if v.lock == nil {
+	if v.lock == nil { // a flood can keep the client from seeing any other grants than these
+		v.grants = grants{all: float64(min(len(later.Status.Holders), v1alpha1.MaxQueue))}
 		return
 	}
 	v.pace = v.pace.observe(v.lock.Status, later.Status, elapsed)
