@@ -141,7 +141,7 @@ func (l *Line) dispatch() {
 	hasBacklog := l.limited && len(l.outside) > 1 // a lock that stalls under overload no longer looks busy
 	delay := now.Sub(l.all[0].joinedAt)
 	l.limited = load.isBusy(delay) || hasBacklog
-	share := load.share(delay, l.all[0].timeout)
+	share := load.share(delay)
 	cancelLimit := l.cancelLimit(load, now)
 	newest := l.outside[len(l.outside)-1]
 	round := l.model.beginRound(l.patience.expect(newest.request, cancelLimit, now), load, now)

@@ -4,14 +4,13 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 const (
 	// smallLock is the number of holders up to which a small API server can keep rewriting a lock, and still renew them.
 	smallLock = 64
-	// lateGrant is the wait that shows an overload, unless half of the timeout is less. A distant client's grants take less.
-	lateGrant = time.Second
+	// lateGrant is the wait that shows an overload. A distant client's grants take less, and a timeout of a second leaves time to notice it.
+	lateGrant = 750 * time.Millisecond
 )
 
 // isBusy reports whether the claims for a Shared lock must be limited. delay is how long the client's oldest request has
@@ -23,27 +22,24 @@ func (l Load) isBusy(delay time.Duration) bool {
 	return l.Batch > 0 && (isFast || isStalled)
 }
 
-// share returns how many claims the client may have in the queue of a busy Shared lock. It is positive. delay and timeout
-// are those of its oldest request.
+// share returns how many claims the client may have in the queue of a busy Shared lock. It is positive.
 //
-// All clients together have enough claims to fill the lock in one write, and the stored queue behind it. While grants are
-// prompt, each may also use all the room, so that a burst does not wait. A delay behind an Exclusive request says nothing
-// about the writes.
+// All clients together have enough claims to fill the lock in one write, and the stored queue behind it. Each may also use
+// all the room, so that a burst does not wait. Under overload, that would multiply the room by the number of clients. A lock
+// with room has no stored queue, and so shows no rivals, but the recent grants show the client's part.
 //
 // On a large lock, each further holder slows every write, which in turn keeps the holders for longer. So at the first
-// delay, it gets the total of a small lock, and under overload only one stored queue.
-func (l Load) share(delay, timeout time.Duration) float64 {
-	isLarge := l.MaxHolders > smallLock
-	isLate := delay >= protocol.Soonest(lateGrant, timeout/2)
-	isDelayed := delay >= SlowPace && (isLarge || isLate)
-	// The stored queue has the oldest claims, so a client that fills much of it needs more to keep the order.
-	ofQueue := float64(l.Own) / v1alpha1.MaxQueue
+// delay, it gets the total of a small lock, and under overload only one stored queue. A delay behind an Exclusive request
+// says nothing about the writes.
+func (l Load) share(delay time.Duration) float64 {
+	isLarge := l.MaxHolders > smallLock && !l.Exclusive
 	switch {
-	case l.Exclusive || !isDelayed:
-		return max(1/float64(1+l.Rivals), ofQueue)*float64(l.MaxHolders+v1alpha1.MaxQueue) + float64(l.Room)
-	case isLarge && isLate:
+	case isLarge && delay >= lateGrant:
 		return l.OwnFraction * v1alpha1.MaxQueue
-	default: // a lock with room has no stored queue, and so shows no rivals
-		return max(l.OwnFraction, ofQueue) * float64(min(l.MaxHolders, smallLock)+v1alpha1.MaxQueue)
+	case isLarge && delay >= SlowPace, l.Room > 0 && delay >= lateGrant:
+		return l.OwnFraction * float64(min(l.MaxHolders, smallLock)+v1alpha1.MaxQueue)
 	}
+	// The stored queue has the oldest claims, so a client that fills much of it needs more to keep the order.
+	fraction := max(1/float64(1+l.Rivals), float64(l.Own)/v1alpha1.MaxQueue)
+	return fraction*float64(l.MaxHolders+v1alpha1.MaxQueue) + float64(l.Room)
 }
