@@ -19,7 +19,6 @@ same_with_both_gates='^TestUpgrade_BusySemaphore'
 
 # Patterns of import paths.
 simulator='/controllers/internal/simulation$'
-weekly_race='/(controllers/integration|lock/locktest)$' # the race detector would add minutes to each
 plugin='/distlock/cmd/'
 tools='/distlock/(hack|internal/testing)(/|$)'
 own_target='/test/(e2e/containers|ecosystem.*|chaos/recovery|chaos/soak)$' # make e2e, test-ecosystem, recovery and soak
@@ -85,9 +84,9 @@ tier_fast() {
     return
   fi
   compile_with_race
-  run_with_race -skip="$slow|$weekly" $(grep -Ev "$simulator|$weekly_race" <<<"$packages")
+  run_with_race -skip="$slow|$weekly" $(grep -Ev "$simulator" <<<"$packages")
   # The simulator runs one goroutine at a time, so the race detector would only slow it down.
-  run . -skip="$slow|$weekly" $(grep -E "$simulator|$weekly_race" <<<"$packages")
+  run . -skip="$slow|$weekly" $(grep -E "$simulator" <<<"$packages")
 }
 
 tier_integration() {
@@ -139,7 +138,6 @@ tier_weekly() {
   compile_with_race
   link_programs
   run_with_race -run="$slow|$weekly" $(tested . ./controllers/integration ./lock ./cmd/... ./... | grep -Ev "$simulator")
-  run_with_race -skip="$slow|$weekly" $(tested . ./... | grep -E "$weekly_race")
   run . -run="$weekly" $(tested . ./... | grep -E "$simulator")
   run test -timeout=60m -run="$weekly" $(tested test ./e2e/upgrade ./... | grep -Ev "$own_target")
 }
