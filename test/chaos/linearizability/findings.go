@@ -1,9 +1,16 @@
 package linearizability
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+)
+
+// These failures of progress each have one safeguard that prevents them.
+var (
+	errLeaseRemains = errors.New("a leased hold has not expired")
+	errNoLeader     = errors.New("no replica of the controller has become the leader")
 )
 
 // findings are the failed checks of one run, by category.

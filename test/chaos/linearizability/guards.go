@@ -1,5 +1,10 @@
 package linearizability
 
+import (
+	"slices"
+	"strings"
+)
+
 // guard is one of the product's safeguards, with patches that disable it. The checks must then fail for each of
 // its fault classes, which proves that they can detect a violation.
 type guard struct {
@@ -9,14 +14,36 @@ type guard struct {
 	detectedBy       check
 }
 
-// check selects the findings that count as the detection of a disabled guard.
+// check selects the findings that count as the detection of a disabled guard. It must not select a missed time bound or
+// a backlog, because a busy machine causes those with every guard enabled.
 type check int
 
 const (
 	safety   check = iota // a safety violation
-	progress              // an unfinished request, or a slow recovery
+	expiry                // a leased hold that remains long after the workers have stopped
+	election              // no leader long after the last fault
 	wakeups               // a lock that stays free in the fault-free phase
 )
+
+// detections returns the findings that the check selects.
+func (c check) detections(f findings) []string {
+	switch c {
+	case safety:
+		return f.safety
+	case expiry:
+		return mentioning(f.progress, errLeaseRemains)
+	case election:
+		return mentioning(f.progress, errNoLeader)
+	case wakeups:
+		return f.idle
+	}
+	return nil
+}
+
+func mentioning(found []string, cause error) []string {
+	isUnrelated := func(finding string) bool { return !strings.Contains(finding, cause.Error()) }
+	return slices.DeleteFunc(slices.Clone(found), isUnrelated)
+}
 
 var guards = []guard{
 	{
@@ -29,7 +56,7 @@ var guards = []guard{
 		"a hold that is not renewed ends",
 		[]string{"worker killed"},
 		[]patch{{"internal/protocol/lease.go", "return lease > 0 && unchanged", "return false && unchanged"}},
-		progress,
+		expiry,
 	},
 	{
 		"a holder stops by itself when it cannot renew its hold",
@@ -86,7 +113,7 @@ var guards = []guard{
 		"another controller takes over from a dead leader",
 		[]string{"controller killed", "upgrade"},
 		[]patch{{"main.go", "LeaderElectionReleaseOnCancel: true,", "LeaseDuration: new(time.Hour),"}},
-		progress,
+		election,
 	},
 	{
 		"a revoked Job holds its lock until its pods have ended",

@@ -28,7 +28,7 @@ import (
 
 var (
 	length  = flag.Duration("faults.time", faultTime, "how long things fail")
-	seed    = flag.Uint64("faults.seed", 0, "seed of chance; 0: a new one")
+	seed    = flag.Uint64("faults.seed", 0, "the first seed; except with -faults.guards, 0 selects a new one")
 	seeds   = flag.Uint64("faults.seeds", 1, "how many seeds, one after the other, from that on")
 	quiet   = flag.Duration("faults.calm", faultFreeTime, "how long the processes go on after the recovery from the last fault")
 	only    = flag.String("faults.only", "", "classes of faults, with commas between them; by default all")
@@ -231,6 +231,9 @@ func (s *testbed) findLeftovers(ctx context.Context) error {
 		if len(l.Status.Holders)+len(l.Status.Queue) > 0 {
 			left = append(left, fmt.Sprintf("DistLock %s with %d holders and %d waiters", l.Name, len(l.Status.Holders), len(l.Status.Queue)))
 		}
+		if slices.ContainsFunc(l.Status.Holders, hasLease) {
+			errs = append(errs, fmt.Errorf("DistLock %s: %w", l.Name, errLeaseRemains))
+		}
 	}
 	for _, c := range claims.Items {
 		left = append(left, "LockClaim "+c.Name)
@@ -241,10 +244,12 @@ func (s *testbed) findLeftovers(ctx context.Context) error {
 		}
 	}
 	if faults.Leader(ctx, s.replicas) == nil {
-		errs = append(errs, errors.New("no replica of the controller has become the leader"))
+		errs = append(errs, errNoLeader)
 	}
 	if len(left) > 0 {
 		errs = append(errs, fmt.Errorf("the workers have stopped, and these remain: %s", strings.Join(left, ", ")))
 	}
 	return errors.Join(errs...)
 }
+
+func hasLease(h v1alpha1.Hold) bool { return h.LeaseDurationSeconds != nil }
