@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// With synctest.Test instead of Run, the race detector crashes in this test.
-func TestTimers_ConcurrentReceive(t *testing.T) {
+// With synctest.Test instead of Run, the race detector crashes in this test. Of the tools' tests, only the _Slow and
+// _Weekly ones run with the race detector.
+func TestTimers_ConcurrentReceive_Slow(t *testing.T) {
 	before := runtime.GOMAXPROCS(0)
 	Run(t, func(t *testing.T) {
 		var receivers sync.WaitGroup
