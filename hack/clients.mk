@@ -8,6 +8,8 @@ ESLINT := bin/node-tools/node_modules/.bin/eslint
 # python_tool installs the target. Its arguments are the package and the version.
 python_tool = hack/tool.sh $(@F) $(1)=$(2) sh -c 'python3 -m venv "$${GOBIN%/bin}" && "$$GOBIN/pip" install --quiet $(1)==$(2)'
 
+## Clients
+
 .PHONY: lint-clients
 lint-clients: $(RUFF) $(MYPY) $(ESLINT) ## Lint and type-check the Python, Node and Java code.
 	hack/lint-clients.sh

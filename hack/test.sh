@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-tier=$1
+tier=${1:?name a tier, such as unit or fast}
 shift
 user_flags=("$@")
 failed=0
