@@ -214,8 +214,8 @@ recovery: ## Measure the recovery from API server faults and floods, in about si
 
 .PHONY: faults
 faults: ## Check linearizability under random faults. Example: FAULTS_ARGS='-faults.time=10m -faults.seed=7'.
-	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql || true # it may be on the PATH
-	@$(with_control_plane) && CI=true hack/faults.sh $(FAULTS_ARGS)
+	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql
+	@$(with_control_plane) && hack/faults.sh $(FAULTS_ARGS)
 
 # The linter's cache stores absolute paths, but with -trimpath its keys do not. If two clones shared it, one would get
 # the other's findings, without its exclusions.
