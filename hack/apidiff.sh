@@ -9,6 +9,9 @@ trap 'rm -rf "$work"' EXIT
 grep '^[0-9]' internal/testing/compat/versions.txt | while read -r version commit; do
   git cat-file -e "$commit^{commit}" || { echo "apidiff: version $version (commit $commit) is missing: run git fetch --unshallow" >&2; exit 1; }
   git archive --prefix="$commit/" "$commit" | tar -x -C "$work"
+  # Today's dependencies are already compiled. go list adds any that only this version needs.
+  cp go.mod go.sum "$work/$commit"
+  go list -C "$work/$commit" -mod=mod -deps . ./lock/... >/dev/null
   for package in api/v1alpha1 lock lock/locktest fence controllers; do
     [[ -d $work/$commit/$package ]] || continue # not in this version yet
     (cd "$work/$commit" && "$apidiff" -w "$work/old" "$module/$package")

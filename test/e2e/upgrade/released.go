@@ -46,7 +46,8 @@ type release struct {
 	tree, manager, plugin string
 }
 
-// checkOut copies a commit into a directory, and builds it.
+// checkOut copies a commit into a directory, and builds it. It uses the dependencies of this checkout, which are already
+// compiled, and adds any that only the commit needs.
 func checkOut(ctx context.Context, commit, dir string) (*release, error) {
 	root, err := assets.Root()
 	if err != nil {
@@ -57,11 +58,13 @@ func checkOut(ctx context.Context, commit, dir string) (*release, error) {
 		return nil, errNoHistory
 	}
 	archive := filepath.Join(dir, "tree.tar")
+	options := build.Options{Flags: []string{"-mod=mod"}}
 	return r, errors.Join(
 		run(ctx, root, "git", "archive", "--prefix=tree/", "--output="+archive, commit),
 		run(ctx, dir, "tar", "-xf", archive),
-		build.Program(ctx, r.tree, r.manager, build.Options{}),
-		build.Program(ctx, filepath.Join(r.tree, "cmd", "kubectl-distlock"), r.plugin, build.Options{}),
+		run(ctx, root, "cp", "go.mod", "go.sum", r.tree),
+		build.Program(ctx, r.tree, r.manager, options),
+		build.Program(ctx, filepath.Join(r.tree, "cmd", "kubectl-distlock"), r.plugin, options),
 	)
 }
 
