@@ -1893,6 +1893,8 @@ spec:
           matchLabels:
             app.kubernetes.io/component: controller-manager
             app.kubernetes.io/name: distlock
+        matchLabelKeys:
+        - pod-template-hash
         maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway

@@ -36,6 +36,7 @@ topologySpreadConstraints: # the labelSelector is added
 - topologyKey: kubernetes.io/hostname
   maxSkew: 1
   whenUnsatisfiable: ScheduleAnyway
+  matchLabelKeys: [pod-template-hash] # in a rollout, the old pods must not count
 podDisruptionBudget:
   enabled: true
 

@@ -34,6 +34,7 @@ spec:
       - topologyKey: kubernetes.io/hostname
         maxSkew: 1
         whenUnsatisfiable: ScheduleAnyway
+        matchLabelKeys: [pod-template-hash] # in a rollout, the old pods must not count
         labelSelector:
           matchLabels:
             app.kubernetes.io/name: distlock
