@@ -158,6 +158,7 @@ func TestDoctor_ReportsEachFault(t *testing.T) {
 		&admissionregistrationv1.ValidatingAdmissionPolicyList{}, &admissionregistrationv1.ValidatingAdmissionPolicyBindingList{},
 		&admissionregistrationv1.MutatingAdmissionPolicyBindingList{}, &admissionregistrationv1.MutatingWebhookConfigurationList{})
 	p.breakController()
+	p.shareNode()
 	p.addPriorityLevel()
 	p.breakAccess()
 	p.breakWorkloads()

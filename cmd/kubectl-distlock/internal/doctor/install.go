@@ -91,6 +91,7 @@ func (d *doctor) checkController(ctx context.Context, c *Check) {
 	}
 	if d.deployment != nil {
 		d.checkPermissions(ctx, c, d.deployment.Namespace, cmp.Or(d.deployment.Spec.Template.Spec.ServiceAccountName, "default"))
+		d.checkPlacement(ctx, c)
 	} else if len(leases.Items) > 0 && leases.Items[0].Namespace == v1alpha1.ControllerNamespace {
 		d.checkPermissions(ctx, c, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	}
