@@ -28,4 +28,5 @@ if [[ -n $arch ]]; then
   set -- --platform "linux/${arch//,/,linux/}" "$@"
 fi
 echo "$tool build $*"
+export DOCKER_BUILDKIT=1 # without buildx, Docker would fall back to a builder that cannot build the Dockerfile
 exec "$tool" build "$@"

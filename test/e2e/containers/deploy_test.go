@@ -1,6 +1,9 @@
 package containers
 
 import (
+	"bufio"
+	"context"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -53,17 +56,14 @@ func TestDeploy_Upgrade(t *testing.T) {
 	s.expectNoOverlap()
 }
 
-// After the README's commands, one Job runs while the other is suspended, and their containers never overlap.
+// After the README's commands, the watch shows one holder at a time, and the containers never overlap.
 func TestDeploy_READMEExample(t *testing.T) {
 	s := newNodeFixture(t)
 	commands, err := readmeCommands()
 	fixture.Must(s, err)
-	kubectl := `kubectl() { command kubectl --namespace=` + s.ns + ` "$@"; }; `
+	kubectl := `kubectl() { exec kubectl --namespace=` + s.ns + ` "$@"; }; `
 	shell(t, kubectl+commands[1])
-	fixture.Until(t, "a Job is waiting for another", func() bool {
-		jobs := shell(t, kubectl+strings.Replace(commands[2], "--watch", "", 1))
-		return strings.Contains(jobs, "Running") && strings.Contains(jobs, "Suspended")
-	})
+	s.watchHandover(kubectl + commands[2])
 	var runs []*corev1.ContainerStateTerminated
 	fixture.Until(t, "two containers have succeeded", func() bool {
 		runs = s.succeededContainers()
@@ -72,6 +72,41 @@ func TestDeploy_READMEExample(t *testing.T) {
 	if runs[1].StartedAt.Before(&runs[0].FinishedAt) {
 		t.Errorf("the runs overlap: %s", text(runs))
 	}
+}
+
+// watchHandover runs a command that watches the README's lock. It returns once the command has shown one CronJob holding
+// the lock with a waiter, and then the other CronJob holding it.
+func (s *nodeFixture) watchHandover(command string) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
+	defer cancel()
+	watch, err := adminShell(ctx, root, command)
+	fixture.Must(s, err)
+	out, err := watch.StdoutPipe()
+	fixture.Must(s, err)
+	fixture.Must(s, watch.Start())
+	defer func() {
+		cancel()
+		_ = watch.Wait() // it was killed
+	}()
+
+	heldRow := regexp.MustCompile(`^ledger +(invoices|payments)-\d+ +\d+ +(1 )?`)
+	first := ""
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		s.Log(lines.Text())
+		row := heldRow.FindStringSubmatch(lines.Text())
+		if row == nil {
+			continue
+		}
+		holder, waiting := row[1], row[2]
+		if first != "" && holder != first {
+			return
+		}
+		if waiting != "" {
+			first = holder
+		}
+	}
+	s.Fatalf("%s has shown no handover", command)
 }
 
 // controller returns the controller's Deployment.

@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -172,16 +173,19 @@ func (s *nodeFixture) untilWaiting(lock string, n int32) {
 		fmt.Sprintf("waited for by %d", n), func(l *v1alpha1.DistLock) bool { return l.Status.Waiting == n })
 }
 
-// terminationReason returns the reason that the kubelet gives for a killed container.
+// terminationReason waits for the reason that the kubelet gives for a pod's killed container. Call it before a
+// restarted container has finished, because an older kubelet then forgets the reason.
 func (s *nodeFixture) terminationReason(pod string) string {
 	s.Helper()
-	p := &corev1.Pod{}
-	fixture.Must(s, c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: pod}, p))
-	status := p.Status.ContainerStatuses[0]
-	if status.RestartCount > 0 {
-		return status.LastTerminationState.Terminated.Reason
-	}
-	return status.State.Terminated.Reason
+	var terminated *corev1.ContainerStateTerminated
+	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: pod}}
+	fixture.Await(s, c, p, "reported as killed", func(p *corev1.Pod) bool {
+		for _, status := range p.Status.ContainerStatuses {
+			terminated = cmp.Or(status.LastTerminationState.Terminated, status.State.Terminated)
+		}
+		return terminated != nil
+	})
+	return terminated.Reason
 }
 
 func text(v any) string {

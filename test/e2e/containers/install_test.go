@@ -22,6 +22,8 @@ func TestReinstall_PartsAppliedInAnyOrder(t *testing.T) {
 	s.untilWaiting("ledger", 1)
 
 	s.uninstall()
+	removal := env.Commands(t, "docs/getting-started/install.md", "remove")
+	shell(t, "sleep() { echo 'the loop retries without DistLock'; exit 1; }\n"+removal)
 	dir := t.TempDir()
 	waiting := "cd " + dir + "\n" + env.Commands(t, "docs/getting-started/install.md", "waiting")
 	if out := shell(t, waiting); out != s.ns+" waiter\n" {

@@ -62,6 +62,9 @@ func TestJobRelease_ContainerKilled(t *testing.T) {
 			if !killed.eats {
 				s.signal("KILL", first.Pod)
 			}
+			if why := s.terminationReason(first.Pod); why != killed.reason {
+				t.Errorf("the kubelet reported %q, want %q", why, killed.reason)
+			}
 			second, ended, next := s.awaitEntry(2, guard.Started, "killed"), s.awaitEntry(1, guard.Ended, "killed"), s.awaitEntry(1, guard.Started, "next")
 			s.expectNoOverlap()
 			t.Logf("began again after %s; the next one %s after its end", formatDuration(second.At-first.At), formatDuration(next.At-ended.At))
@@ -70,9 +73,6 @@ func TestJobRelease_ContainerKilled(t *testing.T) {
 			}
 			if second.Token != first.Token || next.Token <= second.Token {
 				t.Errorf("tokens %d, %d, and %d of the next Job", first.Token, second.Token, next.Token)
-			}
-			if why := s.terminationReason(first.Pod); why != killed.reason {
-				t.Errorf("the kubelet reported %q, want %q", why, killed.reason)
 			}
 		})
 	}

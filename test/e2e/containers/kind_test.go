@@ -5,9 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/distlock-dev/distlock/internal/testing/caretaker"
 )
 
 // kindVersion is a version of kind whose default Kubernetes is new enough.
@@ -16,6 +21,8 @@ const kindVersion = "v0.33.0"
 // kind is a site whose nodes are Docker containers.
 type kind struct {
 	dir string
+	// alive is open while this process is running. See deleteOnExit.
+	alive io.Closer
 }
 
 // kindCluster is the name of the cluster. There is only one at a time on a machine.
@@ -55,10 +62,27 @@ nodes:
 	if err := k.run(ctx, "delete", "cluster"); err != nil { // this one was left by a killed run
 		return nil, err
 	}
+	if k.alive, err = deleteOnExit(); err != nil {
+		return nil, err
+	}
 	if err := k.run(ctx, "create", "cluster", "--config", config, "--wait", "5m"); err != nil {
 		return nil, errors.Join(err, k.run(context.WithoutCancel(ctx), "delete", "cluster"))
 	}
 	return k, nil
+}
+
+// deleteOnExit starts a shell that deletes the nodes when the returned pipe is closed. That also happens after a panic
+// or a timeout, which skip Stop. It uses docker, because kind is removed with its temporary directory.
+func deleteOnExit() (io.Closer, error) {
+	const script = `read -r _; docker rm --force --volumes $(docker ps --all --quiet --filter "label=io.x-k8s.kind.cluster=$0")`
+	cmd := exec.Command("sh", "-c", script, kindCluster)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(entry string) bool { return entry == caretaker.Mark() })
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // a Ctrl-C must not reach it
+	alive, err := cmd.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	return alive, cmd.Start()
 }
 
 func (k *kind) Kubeconfig() string { return filepath.Join(k.dir, "kubeconfig") }

@@ -41,7 +41,7 @@ func install(ctx context.Context, dir string) error {
 	return followREADME(ctx)
 }
 
-// readmeCommands returns the README's three commands: the installation, the example, and the one that shows its Jobs.
+// readmeCommands returns the README's three commands: the installation, the example, and the one that watches its lock.
 func readmeCommands() ([]string, error) {
 	block, err := env.FindCommands(filepath.Join(root, "README.md"), "install")
 	commands := strings.Split(strings.TrimSpace(block), "\n")
@@ -66,15 +66,24 @@ func followREADME(ctx context.Context) error {
 	return nil
 }
 
-// runAsAdmin runs shell commands as the cluster's administrator, and returns their output.
-func runAsAdmin(ctx context.Context, dir, commands string) (string, error) {
+// adminShell returns a shell that runs commands as the cluster's administrator.
+func adminShell(ctx context.Context, dir, commands string) (*exec.Cmd, error) {
 	programs, err := assets.Find(ctx)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	cmd := exec.CommandContext(ctx, "sh", "-euc", commands)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "PATH="+programs+string(os.PathListSeparator)+os.Getenv("PATH"), "KUBECONFIG="+testSite.Kubeconfig())
+	return cmd, nil
+}
+
+// runAsAdmin runs an adminShell, and returns its output.
+func runAsAdmin(ctx context.Context, dir, commands string) (string, error) {
+	cmd, err := adminShell(ctx, dir, commands)
+	if err != nil {
+		return "", err
+	}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("%s\n%w\n%s", commands, err, out)

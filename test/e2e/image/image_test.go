@@ -123,6 +123,16 @@ func TestImage_Architecture(t *testing.T) {
 	}
 }
 
+// Docker is told to use BuildKit, so that it reports a missing buildx plugin instead of trying its legacy builder.
+func TestImage_RequiresBuildKit(t *testing.T) {
+	dir := t.TempDir()
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "docker"), []byte("#!/bin/sh\necho \"BuildKit=$DOCKER_BUILDKIT\"\n"), 0o700))
+	out, err := shell(t, "make image", "DOCKER_BUILDKIT=", "PATH="+dir+":"+os.Getenv("PATH"))
+	if err != nil || !strings.Contains(out, "BuildKit=1") {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
 // shell runs a script at the root of the source tree, with additional variables.
 func shell(t *testing.T, script string, variables ...string) (string, error) {
 	t.Helper()
