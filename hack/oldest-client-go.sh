@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks that a module which pins the oldest supported client-go, as docs/reference/go-client.md describes, can compile the
-# public packages. It uses the replace directives from that page.
+# Checks that a module which pins the oldest supported client-go, as docs/reference/go-client.md describes, can be tidied and
+# can compile the public packages. It uses the replace directives from that page.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -19,6 +19,7 @@ cd "$work"
 } >pinned.go
 
 export CGO_ENABLED=0 GOWORK=off
-go list -mod=mod -deps -json . | ./typecheck
+go mod tidy # which also resolves the imports of our tests
+go list -deps -json . | ./typecheck
 version=$(go list -m -f '{{.Replace.Version}}' k8s.io/client-go) # fails if the page has no replace directive
 echo "oldest-client-go: the public packages compile with client-go $version"

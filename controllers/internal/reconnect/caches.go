@@ -4,12 +4,12 @@ import (
 	"context"
 	"reflect"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"k8s.io/apimachinery/pkg/watch"
 	toolscache "k8s.io/client-go/tools/cache"
 )
@@ -60,13 +60,18 @@ type progress struct {
 func (p *progress) isBehind() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.target != "" {
-		order, err := resourceversion.CompareResourceVersion(p.store.LastStoreSyncResourceVersion(), p.target)
-		if err == nil && order >= 0 {
-			p.target = ""
-		}
+	if p.target != "" && hasReached(p.store.LastStoreSyncResourceVersion(), p.target) {
+		p.target = ""
 	}
 	return p.interrupted || p.target != ""
+}
+
+// hasReached reports whether a resourceVersion is at least the target. It avoids package resourceversion, which the
+// oldest supported apimachinery lacks, because an application's go mod tidy follows the tests of lock to this package.
+func hasReached(version, target string) bool {
+	current, currentErr := strconv.ParseInt(version, 10, 64)
+	wanted, wantedErr := strconv.ParseInt(target, 10, 64)
+	return currentErr == nil && wantedErr == nil && current >= wanted
 }
 
 func (p *progress) interrupt() {
