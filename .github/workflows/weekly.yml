@@ -26,6 +26,7 @@ jobs:
         - compat KUBERNETES=1.34
         - compat KUBERNETES=1.35
         - compat KUBERNETES=1.36
+        - compat test faults KUBERNETES=1.38
         - test-ecosystem KUBERNETES=1.34 # the webhook gate
         - test-ecosystem KUBERNETES=newest # the policy gate
     env:

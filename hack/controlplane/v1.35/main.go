@@ -1,5 +1,5 @@
-// This command combines kube-apiserver and kube-controller-manager of an older Kubernetes version in one binary,
-// selected by its name. The module file determines the version. etcd and kubectl come from the newest version.
+// This command combines kube-apiserver and kube-controller-manager of another Kubernetes version in one binary,
+// selected by its name. The module file determines the version. etcd and kubectl come from the parent module.
 package main
 
 import (

@@ -69,15 +69,15 @@ func TestFind_InvalidEnvironment(t *testing.T) {
 
 // The error for an unavailable version lists the available ones.
 func TestFind_UnknownVersion(t *testing.T) {
-	if _, err := Ensure(t.Context(), Options{Kubernetes: "1.31"}); err == nil || !strings.Contains(err.Error(), `"1.31": set KUBERNETES to one of 1.32, 1.33, 1.34, 1.35, 1.36, 1.37, newest`) {
+	if _, err := Ensure(t.Context(), Options{Kubernetes: "1.31"}); err == nil || !strings.Contains(err.Error(), `"1.31": set KUBERNETES to one of 1.32, 1.33, 1.34, 1.35, 1.36, 1.37, 1.38, newest`) {
 		t.Errorf("got error %v", err)
 	}
 }
 
-// An older control plane has its own directory.
+// Each other version of the control plane has its own directory.
 func TestCache_DirectoryPerVersion(t *testing.T) {
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
-	for _, minor := range []string{"1.32", "1.33", "1.34", "1.35", "1.36"} {
+	for _, minor := range []string{"1.32", "1.33", "1.34", "1.35", "1.36", "1.38"} {
 		what, err := candidates(minor)
 		fixture.Must(t, err)
 		c, err := openCache(what[0])

@@ -99,6 +99,9 @@ func (c *cache) run(ctx context.Context, p *progress, args ...string) ([]byte, e
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = c.source
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-mod=readonly "+GoFlags, "GOWORK=off")
+	if c.programs.toolchain != "" {
+		cmd.Env = append(cmd.Env, "GOTOOLCHAIN="+c.programs.toolchain)
+	}
 	var out bytes.Buffer
 	cmd.Stdout = &out
 	stderr, err := cmd.StderrPipe()

@@ -28,6 +28,7 @@ type programs struct {
 
 	module     string   // the module below hack/controlplane that pins and builds them; empty if there is none
 	pkg        string   // their package in that module
+	toolchain  string   // the GOTOOLCHAIN for that module; empty if it needs no newer Go than DistLock
 	borrowed   []string // programs that a source build takes from the newest control plane
 	standalone []string // short-lived programs, built as separate binaries to start faster
 }
@@ -45,7 +46,7 @@ var (
 	etcd = programs{name: "etcd", names: []string{"etcd"}, checked: []string{"etcd"}, module: ".", pkg: "./etcd"}
 )
 
-// Newest selects the Kubernetes version in hack/controlplane/go.mod.
+// Newest selects the Kubernetes version in hack/controlplane/go.mod, which is that of DistLock's libraries.
 const Newest = "newest"
 
 // newestOnConda is the default version on a machine that would have to compile Newest.
@@ -59,6 +60,7 @@ var controlPlanes = map[string]programs{
 	"1.35": builtFromModule("v1.35"),
 	"1.36": builtFromModule("v1.36"),
 	Newest: controlPlane,
+	"1.38": builtFromModule("v1.38").withToolchain("go1.27.3"),
 }
 
 func installedFromConda(release string) programs {
@@ -76,6 +78,11 @@ func builtFromModule(module string) programs {
 	return p
 }
 
+func (p programs) withToolchain(name string) programs {
+	p.toolchain = name
+	return p
+}
+
 // candidates returns the control planes that satisfy Options.Kubernetes, best first.
 func candidates(kubernetes string) ([]programs, error) {
 	if kubernetes == "" {
@@ -88,7 +95,7 @@ func candidates(kubernetes string) ([]programs, error) {
 			return nil, err
 		}
 		typed := "v" + strings.TrimPrefix(kubernetes, "v")
-		minor := c.version[:strings.LastIndex(c.version, ".")]
+		minor := strings.Join(strings.Split(c.version, ".")[:2], ".")
 		if kubernetes == name || typed == c.version || typed == minor {
 			return []programs{p}, nil
 		}
