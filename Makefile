@@ -33,11 +33,13 @@ DEPLOY         := bin/hack-deploy
 # generated is what `generate` and `manifests` write, and `verify` compares.
 generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/scope config/rbac/role.yaml config/older/policy/webhook.yaml docs/reference/api.md docs/reference/cli.md dist charts/distlock/files charts/distlock/templates/generated
 
-# with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.37, or newest. The default is the newest cached or prebuilt version.
+# with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.38, or newest, which is that of our libraries. The default is the newest cached or prebuilt version.
 with_control_plane = KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes '$(KUBERNETES)') && export KUBEBUILDER_ASSETS
 
 # run_tier runs a tier of hack/test.sh, prints each package's time, and keeps each test's time and output in bin/test-results.
-run_tier = $(GOTESTSUM) --format-hide-empty-pkg --jsonfile bin/test-results/$@.json --raw-command -- hack/test.sh $(1) $(TEST_ARGS)
+# It fails if no test ran, which go test accepts.
+run_tier = $(GOTESTSUM) --format-hide-empty-pkg --jsonfile bin/test-results/$@.json --raw-command -- hack/test.sh $(1) $(TEST_ARGS) && \
+	{ grep -q '"Action":"run"' bin/test-results/$@.json || { echo '$@: no test ran: check the pattern in TEST_ARGS' >&2; false; }; }
 
 # run_tests is run_tier with a control plane.
 run_tests = $(with_control_plane) && $(run_tier)

@@ -11,6 +11,12 @@ shift
 user_flags=("$@")
 failed=0
 
+race=${RACE:-0}
+if [[ $race != [01] ]]; then
+  echo "test.sh: RACE is \"$race\": use 1 to detect data races, or 0" >&2
+  exit 2
+fi
+
 # Patterns of test names.
 slow='_Slow$'
 weekly='_Weekly$'
@@ -29,9 +35,9 @@ run() {
   go test -C "$1" -json -count=1 -vet=off -timeout=30m -p=3 "${@:2}" ${user_flags[@]+"${user_flags[@]}"} || failed=1
 }
 
-# run_with_race is run for the main module, with the race detector if RACE is set.
+# run_with_race is run for the main module, with the race detector if RACE is 1.
 run_with_race() {
-  if [[ -n ${RACE:-} ]]; then
+  if ((race)); then
     CGO_ENABLED=1 run . -race -p=2 "$@"
   else
     run . "$@"
@@ -62,7 +68,7 @@ compile() {
 }
 
 compile_with_race() {
-  [[ -z ${RACE:-} ]] || CGO_ENABLED=1 go list -race -export -test ./... >/dev/null
+  ((!race)) || CGO_ENABLED=1 go list -race -export -test ./... >/dev/null
 }
 
 # link_programs links the controller and the plugin once for all packages.
@@ -79,7 +85,7 @@ tier_unit() {
 tier_fast() {
   local packages
   packages=$(tested . ./controllers/integration ./lock ./... | grep -Ev "$plugin|$tools")
-  if [[ -z ${RACE:-} ]]; then
+  if ((!race)); then
     run . -skip="$slow|$weekly" $packages
     return
   fi

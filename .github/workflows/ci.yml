@@ -25,6 +25,16 @@ jobs:
     - run: sudo apt-get -qq update # hack/debian.sh needs current lists, and only root can update them
     - run: PATH=$PATH:$CONDA/bin .ci/run ${{ matrix.stage }} # conda provides prebuilt tools
 
+  race:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      with: {persist-credentials: false}
+    - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+      with: {go-version: "1.26", check-latest: true}
+    - run: make test RACE=1
+
   vulnerabilities:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
