@@ -29,8 +29,8 @@
 //
 // Acquiring a free lock takes one write. Otherwise the client queues with a LockClaim, in FIFO order
 // with Jobs and other clients. An existing lock can also be acquired while the controller is
-// unavailable, but more slowly and out of order. If a process crashes, its claims are deleted when its pod
-// is deleted, or when one of them has been granted and that lease has expired.
+// unavailable, but more slowly and out of order. A waiting client renews one of its claims, so that the
+// controller removes the waiters of a crashed process within 70 seconds.
 //
 // # Errors and deadlines
 //
