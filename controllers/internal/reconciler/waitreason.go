@@ -28,6 +28,31 @@ const (
 	maxWaitReasons = 10
 )
 
+// reasonState is how far the write of one Job's due reason has come in a reconcile. storeWaitReasons calls, in this order:
+//
+//  1. decision.waitReason and isDue, which decide whether the Job needs a write.
+//  2. reserveWaitReason, which returns the first state.
+//  3. storeWaitReason, only in reasonReserved. It returns one of the other two states.
+//  4. sweepWaiters, once after all Jobs.
+//
+// Between reconciles, the leader keeps three marks in its events.Deduplicator. Losing one costs at most a write or a sweep.
+//
+//	Object  Mark              Value
+//	Job     WaitReasonPeriod  the PollInterval of the last attempt, which bounds the writes if two writers disagree
+//	Job     WaitReason        the resourceVersion that was patched, or whose patch was rejected
+//	lock    WaitReason        the waitReasonSweep and the lock's generation at the last sweep
+type reasonState int
+
+const (
+	// reasonReserved means that both marks of the Job are set, and the write must follow.
+	reasonReserved reasonState = iota
+	// reasonSettled means that this version of the Job needs no further attempt: it was patched, its patch was rejected,
+	// or the Job is gone.
+	reasonSettled
+	// reasonPostponed means that a later reconcile must read the Job again, because a limit was reached or the write failed.
+	reasonPostponed
+)
+
 // storeWaitReasons stores in each waiting Job why it waits, and returns when to call it again. A Job is written only if
 // its cause has changed, and a handover changes none. A failed write never fails the reconcile.
 func (r *Reconciler) storeWaitReasons(ctx context.Context, d *decision) (recheck time.Duration) {
@@ -46,38 +71,51 @@ func (r *Reconciler) storeWaitReasons(ctx context.Context, d *decision) (recheck
 		if !isDue(reason, job, req, now) {
 			continue
 		}
-		period := fmt.Sprint(now.Truncate(PollInterval).Unix()) // bounds the writes if two writers disagree
-		if written < maxWaitReasons && r.replica.Reported.MarkIfNew(job.UID, events.WaitReasonPeriod, period) {
-			if !r.replica.Reported.MarkIfNew(job.UID, events.WaitReason, job.ResourceVersion) {
-				continue // this version was written or rejected already
-			}
+		state := r.reserveWaitReason(job, written, now)
+		if state == reasonReserved {
 			written++
-			if r.storeWaitReason(ctx, job, reason) {
-				continue
-			}
+			state = r.storeWaitReason(ctx, job, reason)
 		}
-		r.replica.Index.SetReported(d.Key, job.UID, false)
-		recheck = time.Second
+		if state == reasonPostponed {
+			r.replica.Index.SetReported(d.Key, job.UID, false)
+			recheck = time.Second
+		}
 	}
 	return protocol.Soonest(recheck, r.sweepWaiters(d, now))
 }
 
-// storeWaitReason reports false if the write should be retried.
-func (r *Reconciler) storeWaitReason(ctx context.Context, job *batchv1.Job, reason diagnosis.WaitReason) (done bool) {
+// reserveWaitReason applies the limits on writes, and sets a Job's marks. written is the number of writes that this
+// reconcile has attempted.
+func (r *Reconciler) reserveWaitReason(job *batchv1.Job, written int, now time.Time) reasonState {
+	if written >= maxWaitReasons {
+		return reasonPostponed
+	}
+	period := fmt.Sprint(now.Truncate(PollInterval).Unix())
+	if !r.replica.Reported.MarkIfNew(job.UID, events.WaitReasonPeriod, period) {
+		return reasonPostponed
+	}
+	if !r.replica.Reported.MarkIfNew(job.UID, events.WaitReason, job.ResourceVersion) {
+		return reasonSettled
+	}
+	return reasonReserved
+}
+
+// storeWaitReason makes a reserved write. If that must be retried, it clears the mark of the Job's version.
+func (r *Reconciler) storeWaitReason(ctx context.Context, job *batchv1.Job, reason diagnosis.WaitReason) reasonState {
 	patch := append(objects.TestUnchanged(job, true), objects.TestConditions(job), objects.SetAnnotation(v1alpha1.WaitingAnnotation, reason.String()))
 	err := r.cluster.Client.Patch(ctx, job.DeepCopy(), patch, patchOptions(job))
 	if err == nil {
-		return true
+		return reasonSettled
 	}
 	log.FromContext(ctx).V(1).Info("can't store why a Job waits", "job", job.Name, "why", err.Error())
 	if IsRejection(err) { // also if the Job has changed, which does not always trigger a reconcile
 		live, readErr := liveJob(ctx, r.cluster.Live, protocol.JobRef(job.Name, job.UID), job.Namespace)
 		if readErr == nil && (live == nil || live.ResourceVersion == job.ResourceVersion) {
-			return true
+			return reasonSettled
 		}
 	}
 	r.replica.Reported.Clear(job.UID, events.WaitReason)
-	return false
+	return reasonPostponed
 }
 
 // sweepWaiters makes the next reconcile read all waiters, periodically and after a change of the spec. Otherwise it

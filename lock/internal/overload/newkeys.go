@@ -44,26 +44,48 @@ func (l creationLimit) after(took time.Duration, created bool) creationLimit {
 //
 // It serves the newest key first, because under overload the oldest would time out before it exists. Requests without a
 // deadline never would, so they go before those, in FIFO order. The requests for one key create their claims in order.
+//
+// A request makes these calls, in this order:
+//
+//  1. Join, when it has found its key missing.
+//  2. Pass.MayQueue, on which it waits before it creates its claim.
+//  3. Pass.Queued, when its claim exists.
+//  4. Pass.Reject, only if the controller rejects the key.
+//  5. Pass.Leave. A request that gives up can skip to Leave(false) from any step.
 type NewKeys struct {
 	mu         sync.Mutex
 	limit      creationLimit
-	creating   int
-	lastAnswer time.Time // when the controller last created or rejected a key
-	rejection  error     // if it did the latter
-	keys       map[string]*newKey
-	patient    list.List // of *newKey, oldest first
-	hurried    list.List // of *newKey, newest first
+	creating   int                // the number of keys in keyCreating
+	lastAnswer time.Time          // when the controller last created or rejected a key
+	rejection  error              // if it did the latter
+	keys       map[string]*newKey // until a key is in keyEnded and has no unqueued request
+	patient    list.List          // of *newKey, oldest first
+	hurried    list.List          // of *newKey, newest first
 }
 
-// newKey is a key that is being created or waits for that.
+// keyState is the progress of a newKey. It only advances: NewKeys.begin sets keyCreating, and NewKeys.end sets keyEnded.
+// A key skips keyCreating if all its requests give up first.
+type keyState int
+
+const (
+	// keyWaiting means that the key is in NewKeys.patient or NewKeys.hurried. None of its requests may create a claim.
+	keyWaiting keyState = iota
+	// keyCreating means that the key counts toward the limit. Its requests create their claims one at a time.
+	keyCreating
+	// keyEnded means that the key was created, rejected or abandoned, or has outlasted stuckCreation. It no longer counts
+	// toward the limit. Its remaining requests still create their claims one at a time.
+	keyEnded
+)
+
+// newKey is a missing key that the client has requested.
 type newKey struct {
 	name     string
-	unqueued []*Pass // the requests that have no claim yet, in FIFO order
-	unlist   func()  // removes it from patient or hurried
-	patient  bool    // one of its requests has had no deadline
-	began    time.Time
-	timer    *time.Timer // nil until its creation begins
-	ended    bool
+	state    keyState
+	unqueued []*Pass     // the requests that have no claim yet, in FIFO order
+	unlist   func()      // removes it from patient or hurried; idempotent
+	patient  bool        // one of its requests has had no deadline
+	began    time.Time   // when it entered keyCreating
+	timer    *time.Timer // ends keyCreating after stuckCreation
 }
 
 // Pass is a request's place in NewKeys.
@@ -84,7 +106,7 @@ func (g *NewKeys) IsAwaited(name string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	k := g.keys[name]
-	return k != nil && !k.ended && len(k.unqueued) > 0
+	return k != nil && k.state != keyEnded && len(k.unqueued) > 0
 }
 
 // AnswerSince reports whether the controller has created or rejected any of the keys since the given time. rejection
@@ -104,7 +126,7 @@ func (g *NewKeys) Join(name string, hasDeadline bool) *Pass {
 		k = &newKey{name: name, unlist: func() {}}
 		g.keys[name] = k
 	}
-	if k.timer == nil && !k.patient {
+	if k.state == keyWaiting && !k.patient {
 		g.enlist(k, hasDeadline)
 	}
 	p := &Pass{gate: g, key: k, mayQueue: make(chan struct{})}
@@ -169,14 +191,12 @@ func (p *Pass) dequeue() {
 	p.key.unqueued = withoutOldest(p.key.unqueued, p)
 }
 
-// end frees a key's share of the limit.
+// end moves a key to keyEnded, and frees its share of the limit. It is idempotent. Call dispatch afterwards.
 func (g *NewKeys) end(k *newKey, created bool) {
-	if k.ended {
-		return
-	}
-	k.ended = true
+	wasCreating := k.state == keyCreating
+	k.state = keyEnded
 	k.unlist()
-	if k.timer == nil {
+	if !wasCreating {
 		return
 	}
 	k.timer.Stop()
@@ -191,9 +211,9 @@ func (g *NewKeys) end(k *newKey, created bool) {
 // dispatch lets the next request of a key that has changed create its claim, and begins further keys up to the limit.
 func (g *NewKeys) dispatch(changed *newKey) {
 	switch hasRequests := len(changed.unqueued) > 0; {
-	case hasRequests && changed.timer != nil:
+	case hasRequests && changed.state != keyWaiting:
 		changed.unqueued[0].open()
-	case !hasRequests && changed.ended && g.keys[changed.name] == changed:
+	case !hasRequests && changed.state == keyEnded && g.keys[changed.name] == changed:
 		delete(g.keys, changed.name)
 	}
 	for g.creating < int(g.limit.keys) && g.patient.Len()+g.hurried.Len() > 0 {
@@ -202,7 +222,9 @@ func (g *NewKeys) dispatch(changed *newKey) {
 	}
 }
 
+// begin moves a key from keyWaiting to keyCreating, and lets its first request create a claim.
 func (g *NewKeys) begin(k *newKey) {
+	k.state = keyCreating
 	g.creating++
 	k.unlist()
 	k.began = time.Now()
