@@ -18,9 +18,55 @@ const (
 	Shared Mode = "Shared"
 )
 
+// These are the validation rules of a DistLock. controller-gen reads the markers in this comment, but leaves its text out
+// of the CRD's description. It must stay directly above the doc comment. protocol.Validate mirrors the rules on the status.
+//
 // The API server copies an object's schema on every field access in a validation rule. So the rules
 // test the common case first and bind repeated values with [value].all(name, ...). spec has a default
 // and is always present.
+//
+// The token never decreases.
+// +kubebuilder:validation:XValidation:rule="self.?status.?fencingToken.orValue(0) >= oldSelf.?status.?fencingToken.orValue(0)",message="status.fencingToken must not decrease: write back the status as it was read"
+//
+// A new hold has a new token.
+//   Inputs:  the holders before and after the write. last is the stored token, and token is the written one.
+//   Result:  true if each hold either has token, which exceeds last, or was already stored with its owner and token.
+//            The first alternative is a shortcut for a write in which every hold is new.
+//   Example: if a holds with token 7, a write can add b with token 8, but not with token 7.
+// +kubebuilder:validation:XValidation:rule="!self.?status.?holders.hasValue() || [self.?status.?fencingToken.orValue(0)].all(token, [oldSelf.?status.?fencingToken.orValue(0)].all(last, token > last && self.status.holders.all(h, h.fencingToken == token) || self.status.holders.all(h, h.fencingToken <= last || h.fencingToken == token) && (oldSelf.?status.?holders.hasValue() ? sets.contains(oldSelf.status.holders.map(o, [string(o.fencingToken), o.owner]), self.status.holders.map(h, h.fencingToken <= last, [string(h.fencingToken), h.owner])) : self.status.holders.all(h, h.fencingToken > last))))",message="status.holders: a new hold must carry status.fencingToken, which must increase in the same write"
+//
+// An Exclusive hold is the only hold.
+// +kubebuilder:validation:XValidation:rule="self.?status.?holders.orValue([]).size() <= 1 || self.status.holders.all(h, h.mode == 'Shared')",message="status.holders: an Exclusive hold must be the only hold"
+//
+// A grant stays within the capacity.
+//   Inputs:  spec.capacity and the written holders. A hold is new if its token exceeds last, the stored token.
+//   Result:  true if the write adds no Shared hold, or all permits fit.
+//   Example: after the capacity is lowered from 5 to 2, three holders can still renew, but a fourth cannot join.
+// +kubebuilder:validation:XValidation:rule="!has(self.spec.capacity) || !self.?status.?holders.hasValue() || [oldSelf.?status.?fencingToken.orValue(0)].all(last, self.status.holders.all(h, h.fencingToken <= last || h.mode == 'Exclusive')) || self.status.holders.map(h, h.permits).sum() <= self.spec.capacity",message="status.holders: a grant must not raise the total permits above spec.capacity"
+//
+// An old writer cannot drop the fields that it does not know. Such a writer omits status.rules.
+//   Inputs:  the spec, the holders and status.rules, before and after the write. A spec "excludes old writers" if it has
+//            remember, slots, minFencingToken or hub. A lock is "unused" if it has no holder other than a pause.
+//   Result:  true if both halves hold.
+//            1. If the spec excludes old writers, the status has rules. A change of the spec cannot set that field, so a
+//               lock that has no stored rules is exempt while it is unused.
+//            2. Unless the lock was unused, a change of the spec neither sets nor removes slots, and does not stop
+//               excluding old writers.
+//   Example: on a lock with remember and a record, a release without status.rules is rejected. So is removing remember
+//            while a Job is holding the lock.
+// +kubebuilder:validation:XValidation:rule="(![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || self.?status.?rules.hasValue() || [self.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec || [oldSelf.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) || has(self.spec.slots) == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))",message="spec.remember and spec.slots can be set or removed only while the lock is free or held by a pause: run kubectl distlock pause, and wait for the holders to finish; if they are unchanged, this client is too old for the lock: upgrade it"
+//
+// The hub changes only while the lock is free.
+//   Inputs:  the stored holders, and spec.hub before and after the write, each as a list that is empty if it is unset.
+//   Result:  true if the hub is unchanged, or the lock had no holder, not even a pause.
+//   Example: changing hub.lostAfterSeconds is rejected while a Job is holding the lock.
+// +kubebuilder:validation:XValidation:rule="self.spec == oldSelf.spec || (has(self.spec.hub) ? [self.spec.hub] : []) == (has(oldSelf.spec.hub) ? [oldSelf.spec.hub] : []) || oldSelf.?status.?holders.orValue([]).size() == 0",message="spec.hub can be set, changed or removed only while the lock is free"
+//
+// Each Shared permit has a slot.
+//   Inputs:  spec.slots, and the written holders and status.slots.
+//   Result:  true if the lock has no slots or no Shared hold, or as many slots are assigned as permits are held.
+//   Example: holds with one and two permits need three entries in status.slots.
+// +kubebuilder:validation:XValidation:rule="!has(self.spec.slots) || !self.?status.?holders.hasValue() || self.status.holders.exists(h, h.mode == 'Exclusive') || self.status.holders.map(h, h.permits).sum() == (has(self.status.slots) ? self.status.slots.size() : 0)",message="status.slots: each Shared hold must have one slot per permit"
 
 // DistLock is a distributed lock for Jobs, LockClaims and applications. An empty spec defines a
 // mutex. Holders, waiters and the fencing token are stored in the status, so reapplying the
@@ -37,13 +83,6 @@ const (
 // +kubebuilder:printcolumn:name="Waiting",type=integer,JSONPath=`.status.waiting`,description="The number of waiters; can lag by a few seconds."
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name="Owner",type=string,priority=1,JSONPath=`.status.holders[*].owner`,description="The owner of the first hold."
-// +kubebuilder:validation:XValidation:rule="self.?status.?fencingToken.orValue(0) >= oldSelf.?status.?fencingToken.orValue(0)",message="status.fencingToken must not decrease: write back the status as it was read"
-// +kubebuilder:validation:XValidation:rule="!self.?status.?holders.hasValue() || [self.?status.?fencingToken.orValue(0)].all(token, [oldSelf.?status.?fencingToken.orValue(0)].all(last, token > last && self.status.holders.all(h, h.fencingToken == token) || self.status.holders.all(h, h.fencingToken <= last || h.fencingToken == token) && (oldSelf.?status.?holders.hasValue() ? sets.contains(oldSelf.status.holders.map(o, [string(o.fencingToken), o.owner]), self.status.holders.map(h, h.fencingToken <= last, [string(h.fencingToken), h.owner])) : self.status.holders.all(h, h.fencingToken > last))))",message="status.holders: a new hold must carry status.fencingToken, which must increase in the same write"
-// +kubebuilder:validation:XValidation:rule="self.?status.?holders.orValue([]).size() <= 1 || self.status.holders.all(h, h.mode == 'Shared')",message="status.holders: an Exclusive hold must be the only hold"
-// +kubebuilder:validation:XValidation:rule="!has(self.spec.capacity) || !self.?status.?holders.hasValue() || [oldSelf.?status.?fencingToken.orValue(0)].all(last, self.status.holders.all(h, h.fencingToken <= last || h.mode == 'Exclusive')) || self.status.holders.map(h, h.permits).sum() <= self.spec.capacity",message="status.holders: a grant must not raise the total permits above spec.capacity"
-// +kubebuilder:validation:XValidation:rule="(![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || self.?status.?rules.hasValue() || [self.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec || [oldSelf.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) || has(self.spec.slots) == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))",message="spec.remember and spec.slots can be set or removed only while the lock is free or held by a pause: run kubectl distlock pause, and wait for the holders to finish; if they are unchanged, this client is too old for the lock: upgrade it"
-// +kubebuilder:validation:XValidation:rule="self.spec == oldSelf.spec || (has(self.spec.hub) ? [self.spec.hub] : []) == (has(oldSelf.spec.hub) ? [oldSelf.spec.hub] : []) || oldSelf.?status.?holders.orValue([]).size() == 0",message="spec.hub can be set, changed or removed only while the lock is free"
-// +kubebuilder:validation:XValidation:rule="!has(self.spec.slots) || !self.?status.?holders.hasValue() || self.status.holders.exists(h, h.mode == 'Exclusive') || self.status.holders.map(h, h.permits).sum() == (has(self.status.slots) ? self.status.slots.size() : 0)",message="status.slots: each Shared hold must have one slot per permit"
 type DistLock struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
@@ -57,6 +96,9 @@ type DistLock struct {
 	// +optional
 	Status DistLockStatus `json:"status,omitempty"`
 }
+
+// The rule for "*" reads only the spec. It is true unless a lock that is open to every namespace is more than a plain
+// semaphore. For example, it accepts "*" with capacity, and rejects it with capacity and perKey.
 
 // DistLockSpec configures a lock. Existing holds keep their mode, permits and lease when it
 // changes.
@@ -362,6 +404,9 @@ type HeldSlot struct {
 	// +kubebuilder:validation:MaxLength=320
 	Owner string `json:"owner"`
 }
+
+// The rules of a Hold compare it with the stored hold of the same owner. Both are true if the tokens differ, because that
+// is a new grant. For example, a revoked hold with token 7 cannot be renewed, but its owner can be granted token 8.
 
 // Hold records one acquisition of a lock. A leased hold has leaseDurationSeconds and expires
 // unless it is renewed. A bound hold has no lease and ends with the object in ref. Its times have

@@ -1,5 +1,8 @@
 // Command policies rewrites the expressions in config/policy that are marked "# generated: NAME".
 // CEL has no imports, so this is how policies share a definition with each other and with Go.
+//
+// The longer expressions are in the .cel files. A comment there takes a whole line, and is left out of the policies. CEL
+// has no local variables, so the expressions bind a value with [value].map(name, ...)[0].
 package main
 
 import (
@@ -15,34 +18,21 @@ import (
 	"github.com/distlock-dev/distlock/internal/grammar"
 )
 
-// canonical maps variables.typed, a list of {path, key, value}, to the same list with each value in
-// its canonical form. An invalid value stays invalid, so that validation can report it.
-//
-//go:embed canonical.cel
-var canonical string
+var (
+	//go:embed canonical.cel
+	canonical string
+	//go:embed corrections.cel
+	corrections string
+	//go:embed interrupted.cel
+	interrupted string
+	//go:embed finished.cel
+	finished string
+	//go:embed environment.cel
+	environment string
+)
 
-// corrections lists the paths of the request annotations that an update changes in a Job that has never started. It is empty
-// for the controller, and if the update removes the lock.
-//
-//go:embed corrections.cel
-var corrections string
-
-// interrupted is true for a write that reports the success of a pod that was being terminated.
-//
-//go:embed interrupted.cel
-var interrupted string
-
-// finished is true for a write that reports the success of every main container before the pod's termination began. A
-// container with its own restartPolicy might run again.
-//
-//go:embed finished.cel
-var finished string
-
-// environment is the CEL list of a gated pod's environment variables. It is reversed, because each is prepended. The
-// policy must define variables.lock.
-//
-//go:embed environment.cel
-var environment string
+// commentLine matches a comment in a .cel file.
+var commentLine = regexp.MustCompile(`(?m)^ *//.*\n`)
 
 // marked matches a generated expression: its first line, the name, and the indented body.
 var marked = regexp.MustCompile(`(?m)^( {4}expression: > # generated: (\S+)\n)(?: {6}.*\n)*`)
@@ -60,32 +50,42 @@ func main() {
 	}
 }
 
+// withoutComments returns the expression in a .cel file.
+func withoutComments(source string) string {
+	return strings.TrimSpace(commentLine.ReplaceAllString(source, ""))
+}
+
+// expressions returns the shared expressions by name.
 func expressions() map[string]string {
 	quote := func(text string) string { return "'" + text + "'" }
 	known := "[" + quote(strings.Join(v1alpha1.RequestAnnotations, "', '")) + "]"
-	corrected := strings.ReplaceAll(strings.TrimSpace(corrections), "KNOWN", known)
+	corrected := strings.ReplaceAll(withoutComments(corrections), "KNOWN", known)
 	return map[string]string{
-		"corrections":              corrected,
+		"corrections": corrected,
+		// True for the writes whose request must be validated: a creation, a CronJob's update, or a Job's correction.
 		"new-cronjob-or-corrected": "oldObject == null || request.kind.kind == 'CronJob' || size(\n" + corrected + ") > 0",
-		"gated":                    "[dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?" + quote(v1alpha1.GatedLabel) + "].hasValue())",
-		"the-controller":           "request.userInfo.username == " + quote(controller),
-		"not-the-controller":       "request.userInfo.username != " + quote(controller),
-		"request-annotations":      known,
-		"canonical":                strings.ReplaceAll(strings.TrimSpace(canonical), "DURATION", quote(grammar.DurationPattern)),
-		"interrupted":              strings.TrimSpace(interrupted),
-		"interrupted-or-finished":  strings.TrimSpace(interrupted) + "\n|| " + strings.TrimSpace(finished),
-		"environment":              strings.TrimSpace(environment),
-		"merged-request":           mergedRequest(),
-		"booleans":                 "[" + quote(strings.Join(grammar.Booleans, "', '")) + "]",
-		"duration-pattern":         quote(grammar.DurationPattern),
-		"work-name-pattern":        quote(grammar.WorkNamePattern),
-		"work-name-rule":           quote(grammar.WorkNameRule),
-		"lookalike-pattern":        quote(grammar.LookalikePattern()),
+		// True if object or oldObject has the gate's label, so also for an update that removes it.
+		"gated":                   "[dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?" + quote(v1alpha1.GatedLabel) + "].hasValue())",
+		"the-controller":          "request.userInfo.username == " + quote(controller),
+		"not-the-controller":      "request.userInfo.username != " + quote(controller),
+		"request-annotations":     known,
+		"canonical":               strings.ReplaceAll(withoutComments(canonical), "DURATION", quote(grammar.DurationPattern)),
+		"interrupted":             withoutComments(interrupted),
+		"interrupted-or-finished": withoutComments(interrupted) + "\n|| " + withoutComments(finished),
+		"environment":             withoutComments(environment),
+		"merged-request":          mergedRequest(),
+		"booleans":                "[" + quote(strings.Join(grammar.Booleans, "', '")) + "]",
+		"duration-pattern":        quote(grammar.DurationPattern),
+		"work-name-pattern":       quote(grammar.WorkNamePattern),
+		"work-name-rule":          quote(grammar.WorkNameRule),
+		"lookalike-pattern":       quote(grammar.LookalikePattern()),
 	}
 }
 
 // mergedRequest returns a map of the request annotations in variables.own and variables.jobs. The
 // former takes precedence. CEL can't build a map from a list of keys on Kubernetes 1.32.
+//
+// For example, a CronJob with the lock a, whose jobTemplate has the lock b and the mode Shared, requests a in that mode.
 func mergedRequest() string {
 	var entries []string
 	for _, key := range v1alpha1.RequestAnnotations {
