@@ -49,12 +49,14 @@ const (
 //            remember, slots, minFencingToken or hub. A lock is "unused" if it has no holder other than a pause.
 //   Result:  true if both halves hold.
 //            1. If the spec excludes old writers, the status has rules. A change of the spec cannot set that field, so a
-//               lock that has no stored rules is exempt while it is unused.
+//               lock that has no stored rules is exempt while it is unused. With remember and without minFencingToken, it is
+//              also exempt while only Jobs hold it and the token is unchanged. It has no record yet, and no holder
+//              that needs to write to it.
 //            2. Unless the lock was unused, a change of the spec neither sets nor removes slots, and does not stop
 //               excluding old writers.
 //   Example: on a lock with remember and a record, a release without status.rules is rejected. So is removing remember
 //            while a Job is holding the lock.
-// +kubebuilder:validation:XValidation:rule="(![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || self.?status.?rules.hasValue() || [self.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec || [oldSelf.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) || has(self.spec.slots) == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))",message="spec.remember and spec.slots can be set or removed only while the lock is free or held by a pause: run kubectl distlock pause, and wait for the holders to finish; if they are unchanged, this client is too old for the lock: upgrade it"
+// +kubebuilder:validation:XValidation:rule="(![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || self.?status.?rules.hasValue() || [self.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-') || has(self.spec.remember) && !has(self.spec.minFencingToken) && self.?status.?fencingToken.orValue(0) == oldSelf.?status.?fencingToken.orValue(0) && self.status.holders.all(j, has(j.ref) && j.ref.kind == 'Job')) && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec || [oldSelf.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) || has(self.spec.slots) == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))",message="spec.remember and spec.slots can be set or removed only while the lock is free or held by a pause (spec.remember can also be set while only Jobs hold it): run kubectl distlock pause, and wait for the holders to finish; if they are unchanged, this client is too old for the lock: upgrade it"
 //
 // The hub changes only while the lock is free.
 //   Inputs:  the stored holders, and spec.hub before and after the write, each as a list that is empty if it is unset.
@@ -159,7 +161,8 @@ type DistLockSpec struct {
 	LockDelaySeconds int32 `json:"lockDelaySeconds,omitempty"`
 	// The number of run-once records to keep, from 1 to 100. Required for distlock.dev/once. The
 	// oldest record is evicted first, and the limit applies separately to named work and CronJob
-	// ticks. Set or remove it while the lock is free or held by a pause.
+	// ticks. Set or remove it while the lock is free or held by a pause. You can also set it while
+	// only Jobs hold the lock.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100

@@ -18,6 +18,7 @@ type transition struct {
 	capacity        int32 // the lock's capacity while history is stored; 0: it has none
 	remember        int32 // the lock's spec.remember
 	slots           []string
+	addsRemember    bool    // spec.remember is set after history is stored
 	changedCapacity *int32  // the capacity when the write is checked, if it has changed
 	history         history // what was stored
 	write           v1alpha1.DistLockStatus
@@ -126,7 +127,16 @@ var remembering = []transition{
 	{name: "a new program takes the lock", remember: 3, write: withRules(status(7, exclusiveHold("a", 7)))},
 	{name: "an old program writes after a new one", remember: 3, history: history{withRules(status(7, exclusiveHold("a", 7)))}, write: status(7), want: protocol.ErrOldWriter},
 	{name: "an old program uses a lock that remembers nothing", history: history{status(7, exclusiveHold("a", 7))}, write: status(8, exclusiveHold("b", 8))},
+
+	{name: "an old program keeps the hold of a Job", history: heldByJob, addsRemember: true, write: status(7, exclusiveHold("a", 7, ofJob, revoked))},
+	{name: "an old program ends the hold of a Job", history: heldByJob, addsRemember: true, write: status(7)},
+	{name: "a new program grants the next Job", history: heldByJob, addsRemember: true, write: withRules(status(8, exclusiveHold("b", 8, ofJob)))},
+	{name: "an old program grants the next Job", history: heldByJob, addsRemember: true, write: status(8, exclusiveHold("b", 8, ofJob)), want: protocol.ErrOldWriter},
+	{name: "an old program keeps a hold without its Job", history: heldByJob, addsRemember: true, write: status(7, exclusiveHold("a", 7)), want: protocol.ErrOldWriter},
+	{name: "an old program drops a record while a Job holds", remember: 3, history: history{withRules(heldByJob[0])}, write: heldByJob[0], want: protocol.ErrOldWriter},
 }
+
+var heldByJob = history{status(7, exclusiveHold("a", 7, ofJob))}
 
 // A Shared hold has a slot for each of its permits.
 var slotted = []transition{
@@ -234,5 +244,9 @@ func renewed(seconds int) func(*v1alpha1.Hold) {
 func renewedBy(d time.Duration) func(*v1alpha1.Hold) {
 	return func(h *v1alpha1.Hold) { h.RenewTime = metav1.NewMicroTime(h.RenewTime.Add(d)) }
 }
+
+func ofJob(h *v1alpha1.Hold) { h.Ref = protocol.JobRef("run", "1") }
+
+func ofClaim(h *v1alpha1.Hold) { h.Ref = protocol.ClaimRef("deploy", "1") }
 
 func revoked(h *v1alpha1.Hold) { h.RevokeTime = &metav1.MicroTime{Time: noon.Add(time.Second)} }

@@ -38,6 +38,9 @@ func TestTransitions_Protocol(t *testing.T) {
 			if c.changedCapacity != nil {
 				spec = specOf(*c.changedCapacity, c.remember, c.slots...)
 			}
+			if c.addsRemember {
+				spec.Remember = 3
+			}
 			if err := protocol.Validate(spec, stored, c.write); !errors.Is(err, c.want) {
 				t.Errorf("%v, want %v", err, c.want)
 			}
@@ -58,6 +61,10 @@ func TestTransitions_APIServer(t *testing.T) {
 			}
 			if c.changedCapacity != nil {
 				l.Spec.Capacity = c.changedCapacity
+				fixture.Must(t, admin.Update(t.Context(), l))
+			}
+			if c.addsRemember {
+				l.Spec.Remember = 3
 				fixture.Must(t, admin.Update(t.Context(), l))
 			}
 			var want []string
@@ -140,8 +147,44 @@ func TestTransitions_SlotsCannotBeToggledWhileHeld(t *testing.T) {
 	}
 }
 
-// spec.remember can't be added or removed while the lock is held. Otherwise the running work would not be recorded.
-func TestTransitions_RememberCannotBeToggledWhileHeld(t *testing.T) {
+// While only Jobs hold a lock, it can gain spec.remember, but none of the other fields that exclude old writers.
+func TestTransitions_RememberAddedWhileJobsHold(t *testing.T) {
+	remember := v1alpha1.DistLockSpec{Remember: 10}
+	for name, c := range map[string]struct {
+		stored  v1alpha1.DistLockStatus
+		spec    v1alpha1.DistLockSpec
+		allowed bool
+	}{
+		"one Job":              {stored: heldByJob[0], spec: remember, allowed: true},
+		"256 Jobs":             {stored: status(7, sharedHolds(0, 256, 7, ofJob)...), spec: remember, allowed: true},
+		"with keys":            {stored: heldByJob[0], spec: v1alpha1.DistLockSpec{Remember: 10, PerKey: true}, allowed: true},
+		"a Job and a client":   {stored: status(7, sharedHold("a", 7, ofJob), sharedHold("b", 7)), spec: remember},
+		"a claim":              {stored: status(7, exclusiveHold("a", 7, ofClaim)), spec: remember},
+		"with slots":           {stored: heldByJob[0], spec: v1alpha1.DistLockSpec{Remember: 10, Slots: slotNames}},
+		"with a minimum token": {stored: heldByJob[0], spec: v1alpha1.DistLockSpec{Remember: 10, MinFencingToken: 100}},
+		"only slots":           {stored: heldByJob[0], spec: v1alpha1.DistLockSpec{Slots: slotNames}},
+		"only a hub":           {stored: heldByJob[0], spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "main"}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, err := newLock(t.Context(), v1alpha1.DistLockSpec{})
+			fixture.Must(t, err)
+			l.Status = *c.stored.DeepCopy()
+			fixture.Must(t, admin.Status().Update(t.Context(), l))
+			l.Spec = c.spec
+			rules, err := violatedRules(admin.Update(t.Context(), l))
+			fixture.Must(t, err)
+			if c.allowed && rules != nil {
+				t.Errorf("the change breaks %q", rules)
+			}
+			if !c.allowed && !slices.Contains(rules, protocol.ErrOldWriter.Error()) {
+				t.Errorf("the change breaks only %q", rules)
+			}
+		})
+	}
+}
+
+// spec.remember can't be removed while the lock is held. Otherwise the running work would not be recorded.
+func TestTransitions_RememberCannotBeRemovedWhileHeld(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 3))
 	fixture.Must(t, err)
 	if rules, err := write(t.Context(), l, withRules(status(7, exclusiveHold("a", 7)))); err != nil || rules != nil {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
@@ -47,4 +48,32 @@ func TestREADME_GoCodeMatchesExample(t *testing.T) {
 			t.Errorf("no Example of package lock has\n%s", b[1])
 		}
 	}
+}
+
+// The README's second step can be applied while a run of its first example holds the lock, and the next run is recorded.
+func TestREADME_OnceAddedWhileHeld(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	readme := read(t, path(t, "README.md"))
+	finish := t.TempDir() + "/finish"
+	anHourAgo := time.Now().UTC().Add(-time.Hour)
+	first := strings.NewReplacer(
+		`"* * * * *"`, anHourAgo.Format(`"4 15 * * *"`)+"\n  timeZone: Etc/UTC",
+		`[sleep, "15"]`, `[sh, -c, "until test -e `+finish+`; do sleep 0.2; done"]`,
+	).Replace(firstManifest(t, readme))
+	ns := namespace(t, first)
+	shell(t, ns, "kubectl create job running --from=cronjob/invoices")
+	awaitOutput(t, ns, "kubectl get job running -o jsonpath={.status.ready}", "1")
+
+	text := section(t, readme, "Run a CronJob once per scheduled time")
+	setting := matches(text, "`(remember: .*?)`", "$1")[0]
+	annotations := strings.ReplaceAll(firstManifest(t, text), "\n", "\n  ")
+	second := strings.Replace(first, "\n---", "\nspec: {"+setting+"}\n---", 1)
+	second = regexp.MustCompile(`annotations:\n.*`).ReplaceAllLiteralString(second, annotations)
+	shell(t, ns, "kubectl apply -f - <<'EOF'\n"+second+"\nEOF\n")
+
+	beforeLastRun := anHourAgo.Add(-time.Hour).Format(time.RFC3339)
+	shell(t, ns, `kubectl patch cronjob invoices --subresource=status -p '{"status": {"lastScheduleTime": "`+beforeLastRun+`"}}'`)
+	shell(t, ns, "touch "+finish)
+	awaitOutput(t, ns, "kubectl get distlock ledger -o jsonpath='{.status.done[*]}' | cut -d@ -f1", "invoices")
 }
