@@ -1,7 +1,7 @@
 # A new lock derives its tokens from its resourceVersion. Warns when a deleted lock's token is above that: it was raised,
 # inherited from a raised parent, or shared with a raised lock in a multi-lock acquisition.
 # The API server also sends a warning when it rejects the deletion, so no message reports a loss as a fact.
-# Also warns about changes to a perKey lock that can be unsafe for its keys.
+# Also warns about changes to a perKey lock that can be unsafe for its keys, and about a lease that holders do not follow.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -52,6 +52,13 @@ spec:
     messageExpression: >
       'spec.' + variables.changedForNewKeys.join(', spec.') + ': existing keys of this lock keep their settings for as long as they are in use;'
       + ' for the command that updates them, run: kubectl distlock describe ' + oldObject.metadata.name + ' -n ' + request.namespace
+  # A request gets its lease when it is made, and a leader or its standby can keep one request for the life of its pod.
+  - expression: >
+      request.operation != 'UPDATE' || dyn(object).?spec.?leaseDurationSeconds == dyn(oldObject).?spec.?leaseDurationSeconds
+      || !dyn(oldObject).?status.?holders.orValue([]).exists(h, has(h.leaseDurationSeconds))
+    message: >-
+      spec.leaseDurationSeconds: current holders and waiters keep their leases; to apply the change to a leader and its standbys,
+      restart their pods
   - expression: "!variables.losesTokens || variables.token <= int(dyn(oldObject).metadata.resourceVersion)"
     messageExpression: >
       'status.fencingToken: deleting this lock discards its token ' + string(variables.token) + ', and a new lock with the same'

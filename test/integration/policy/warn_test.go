@@ -116,6 +116,36 @@ func TestWarnLocks_PerKeyParentChanged(t *testing.T) {
 	}
 }
 
+// A changed lease causes a warning only if a holder has a lease. Reapplying the lock or changing another field causes none.
+func TestWarnLocks_LeaseChanged(t *testing.T) {
+	l := newLock(newNamespace(t), "worker")
+	l.Spec.LeaseDurationSeconds = 60
+	expectWarning(t, "", func(c client.Client) error { return c.Create(t.Context(), l.DeepCopy()) })
+	fixture.Must(t, admin.Create(t.Context(), l))
+	patch := func(spec string) func(client.Client) error {
+		return func(c client.Client) error {
+			return c.Patch(t.Context(), l.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec":{`+spec+`}}`)))
+		}
+	}
+	raise := patch(`"leaseDurationSeconds":120`)
+	expectWarning(t, "", raise)
+
+	l.Status.FencingToken = 1
+	l.Status.Holders = []v1alpha1.Hold{{
+		Owner: "leader", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 1, AcquireTime: metav1.NowMicro(), RenewTime: metav1.NowMicro(),
+	}}
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
+	expectWarning(t, "", raise)
+
+	l.Status.Holders[0].LeaseDurationSeconds = new(int32(30))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
+	const want = "spec.leaseDurationSeconds: current holders and waiters keep their leases"
+	expectWarning(t, want, raise)
+	expectWarning(t, want, patch(`"leaseDurationSeconds":null`))
+	expectWarning(t, "", patch(`"leaseDurationSeconds":60`))
+	expectWarning(t, "", patch(`"minHoldSeconds":5`))
+}
+
 // A tool that sets a field manager is told that its suspension had no effect, at every attempt.
 func TestWarnJobs_SuspensionWithFieldManager(t *testing.T) {
 	job := runningJob(t, newNamespace(t))
