@@ -182,7 +182,8 @@ spec:
     messageExpression: >
       'annotations[' + string(variables.cutOff[0]) + ']: has no value, so it may be part of an unquoted list of locks in a template, and is'
       + ' ignored; quote the list, as in distlock.dev/lock: "a,b".' + variables.recreate
-  # 143 and 137 are the exit codes after SIGTERM and SIGKILL. The first matching rule applies.
+  # 143 and 137 are the exit codes after SIGTERM and SIGKILL. The first matching rule applies. The message does not advise
+  # Ignore, because an OOM kill also has the code 137, and would be retried forever.
   - expression: >
       !variables.lockable || !('distlock.dev/lock' in variables.annotations) || [143, 137].all(code,
         variables.workload.spec.?podFailurePolicy.?rules.orValue([])
@@ -190,7 +191,7 @@ spec:
           [?0].?action.orValue('') != 'FailJob')
     messageExpression: >
       'spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137, so a revocation of the lock can fail the Job instead'
-      + ' of requeueing it; to prevent that, put a rule with the action Ignore or Count for these codes first.' + variables.recreate
+      + ' of requeueing it; to prevent that, put a rule with the action Count for these codes first.' + variables.recreate
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

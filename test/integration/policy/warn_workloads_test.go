@@ -175,7 +175,10 @@ func TestWarnWorkloads_FailJobOnTermination(t *testing.T) {
 	unlessRetriable := rule("FailJob", "NotIn", 42)
 	expectWarningOnCreate(t, want, newJob("default", locked, policy(unlessRetriable)), newCronJob("default", locked, policy(rule("FailJob", "In", 137))))
 	expectWarningOnCreate(t, "", newJob("default", policy(unlessRetriable)), newJob("default", locked, policy(rule("FailJob", "In", 42))),
+		newJob("default", locked, policy(rule("Count", "In", 137, 143), unlessRetriable)),
 		newJob("default", locked, policy(rule("Ignore", "In", 137, 143), unlessRetriable)))
+	// An Ignore rule would retry an OOM kill forever.
+	expectWarningOnCreate(t, "the action Count for these codes", newJob("default", locked, policy(unlessRetriable)))
 }
 
 // The annotations of a client's claim are not checked, because that would slow every request for a busy lock.
