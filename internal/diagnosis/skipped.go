@@ -7,8 +7,11 @@ import (
 	"regexp"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/duration"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/grammar"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
@@ -51,16 +54,66 @@ func SkipsAreProblemUntil(l *v1alpha1.DistLock, s v1alpha1.SkippedRuns) time.Tim
 	return s.Last.Add(2*span/time.Duration(s.Runs-1) + 5*time.Minute)
 }
 
-// Skipped describes the latest skipped runs of a CronJob.
-func (u *Usage) Skipped(s v1alpha1.SkippedRuns) Problem {
+// Skipped describes the latest skipped runs of a CronJob. history is the lock's record of runs, which has their cause.
+func (u *Usage) Skipped(s v1alpha1.SkippedRuns, history []v1alpha1.PastRuns, now time.Time) Problem {
 	runs := "The last run"
+	because := "because"
 	if s.Runs > 1 {
 		runs = fmt.Sprintf("Each of the last %d runs", s.Runs)
+		because = "most recently because"
 	}
-	message := fmt.Sprintf("%s of CronJob/%s was skipped, starting at %s, because DistLock %s was held", runs, s.CronJob, TimeText(s.First.Time), u.Key)
-	if !s.BehindOwnRun {
-		return Problem{RunsSkipped, message, remedy.StopSkipping.Text(u.Key.Namespace, u.Key.Name)}
+	message := fmt.Sprintf("%s of CronJob/%s was skipped, starting at %s, %s DistLock %s was ", runs, s.CronJob, TimeText(s.First.Time), because, u.Key)
+	problem := func(state string, advice remedy.Remedy) Problem {
+		return Problem{RunsSkipped, message + state, advice.Text(u.Key.Namespace, u.Key.Name)}
 	}
+	switch cause := lastSkipCause(history, s.CronJob); {
+	case cause == CauseCooldown: // skipping is usually its purpose
+		return problem("in cooldown"+u.cooldownLeft(now), remedy.ShortenCooldown)
+	case s.BehindOwnRun:
+		return u.skippedBehindOwnRun(s, message+"held")
+	case cause == CauseHeld:
+		return problem("held", remedy.StopSkipping)
+	case cause == CausePaused:
+		return problem("paused", remedy.StopSkipping)
+	case cause == CauseQueued:
+		return problem("serving earlier requests", remedy.StopSkipping)
+	}
+	return problem("not available", remedy.DescribeLock)
+}
+
+// lastSkipCause returns why the last recorded run of a CronJob was skipped. It returns "" if that is unknown, or if the
+// run was not skipped.
+func lastSkipCause(history []v1alpha1.PastRuns, cronJob string) Cause {
+	var last v1alpha1.PastRuns
+	for _, r := range history {
+		if r.CronJob == cronJob && !r.Last.Before(&last.Last) {
+			last = r
+		}
+	}
+	if last.Outcome != v1alpha1.OutcomeSkipped {
+		return ""
+	}
+	return Cause(last.Reason)
+}
+
+// cooldownLeft returns a further sentence about the end of the lock's current cooldown, or "" if it has none.
+func (u *Usage) cooldownLeft(now time.Time) string {
+	s := u.state()
+	preposition := "within"
+	var elapsed time.Duration
+	if began := protocol.TimeOfToken(s.Status.TokenTimes, s.Status.FencingToken); !began.IsZero() {
+		preposition = "in"
+		elapsed = max(0, now.Sub(began))
+	}
+	left := s.CooldownRemaining(elapsed)
+	if left == 0 {
+		return ""
+	}
+	return fmt.Sprintf(". Its current cooldown ends %s %s", preposition, duration.HumanDuration(left))
+}
+
+// skippedBehindOwnRun completes the message about runs that an earlier run of their CronJob has blocked.
+func (u *Usage) skippedBehindOwnRun(s v1alpha1.SkippedRuns, message string) Problem {
 	// Waiting would only build a backlog behind the CronJob's own run.
 	for _, h := range u.state().Status.Holders {
 		if run := u.Name(h.Owner, h.Ref); CronJobOf(run) == s.CronJob {

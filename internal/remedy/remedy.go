@@ -77,6 +77,7 @@ const (
 	RaiseMaxHold             Remedy = "Raise spec.maxHoldSeconds if the Job needs longer. Otherwise set spec.maxHoldPolicy to Fail, or delete the Job."
 	RaiseLimit               Remedy = "If that is not expected, raise %s."
 	StopSkipping             Remedy = "To make runs wait instead, remove distlock.dev/if-held. To see who held the lock: kubectl distlock timeline -n %s %s"
+	ShortenCooldown          Remedy = "If that is not intended, lower the lock's spec.minHoldSeconds or spec.lockDelaySeconds. To see which hold started the cooldown: kubectl distlock timeline -n %s %s"
 	EndHungRun               Remedy = "If that run is hung, end it, and limit later runs with activeDeadlineSeconds: kubectl distlock revoke -n %s %s %s --fail"
 	DeleteRunWithoutLock     Remedy = "Let it finish before the lock is used again, or delete it and wait for its pods: kubectl delete -n %s job %s --cascade=foreground"
 	DeleteBacklogAtOtherLock Remedy = "To delete its scheduled runs that are waiting for that lock: kubectl distlock revoke -n %s %s cronjob/%s --waiting"

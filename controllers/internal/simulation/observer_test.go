@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -33,6 +34,7 @@ type observer struct {
 	client.Client // nil: they call only the methods below
 	cluster       *cluster
 	events        []corev1.Event
+	lastCause     diagnosis.Cause // of the last Job that gave up
 }
 
 // observe records the events and skipped runs of the cluster's current replicas.
@@ -47,6 +49,7 @@ func (o *observer) attach() {
 	o.cluster.reconfigure(func(options *reconciler.Options) {
 		options.Cluster.Events = o
 		options.OnSkip = o.recordSkip
+		options.OnGiveUp = func(_ *v1alpha1.DistLock, _ types.UID, _ string, cause diagnosis.Cause) { o.lastCause = cause }
 	})
 }
 
@@ -76,6 +79,7 @@ func (o *observer) recordSkip(l *v1alpha1.DistLock, cronJob string, created time
 	skipped.Runs++
 	skipped.Last = metav1.NewTime(created)
 	h.Skipped = []v1alpha1.SkippedRuns{skipped}
+	h.Runs = []v1alpha1.PastRuns{{CronJob: cronJob, Outcome: v1alpha1.OutcomeSkipped, Reason: string(o.lastCause), Runs: 1, First: skipped.Last, Last: skipped.Last}}
 	o.cluster.apply(change{object: h})
 }
 

@@ -741,6 +741,28 @@ func TestDiagnosis_RunsKeepEnding(t *testing.T) {
 	})
 }
 
+// A run that a cooldown has skipped is explained by that cooldown, and by the time that is left of it.
+func TestDiagnosis_RunSkippedInCooldown(t *testing.T) {
+	withScene(t, func(s *scene) {
+		s.lock(spec{MinHoldSeconds: 1800}, "a")
+		cron := s.addCronJob()
+		s.local.start(request{kind: job, locks: "a", duration: time.Second})
+		s.runFor(9*time.Minute + 30*time.Second)
+		s.block(request{locks: "a", scheduled: true, skip: true})
+		s.blocked.deleted = true // by the controller
+		s.runFor(time.Minute)
+		s.expectInCronJob(cron, diagnosis.RunsSkipped)
+		said := s.user.said()
+		if !strings.Contains(said, "was in cooldown. Its current cooldown ends in 19m") || strings.Contains(said, v1alpha1.IfHeldAnnotation) {
+			s.failf("want the cooldown, and no advice about if-held, in:\n%s", said)
+		}
+		s.follow(remedy.ShortenCooldown, func(args []string) { s.local.editSpec(args[1], func(l *spec) { l.MinHoldSeconds = 0 }) })
+		s.runFor(5 * time.Second)
+		s.block(request{locks: "a", scheduled: true, skip: true})
+		s.within(time.Minute, "the next run starts", s.blocked.started)
+	})
+}
+
 // A run from before its CronJob changed its lock is reported until it is deleted.
 func TestDiagnosis_RunPredatesLock(t *testing.T) {
 	withScene(t, func(s *scene) {

@@ -62,9 +62,9 @@ func (c Client) SkippedRuns(ctx context.Context, u *diagnosis.Usage) (r Report, 
 		switch {
 		case s.Ended || !scheduled:
 		case time.Now().Before(diagnosis.SkipsAreProblemUntil(u.Lock, s)):
-			r.Problems = append(r.Problems, u.Skipped(s))
+			r.Problems = append(r.Problems, u.Skipped(s, history.Runs, time.Now()))
 		default:
-			r.Warnings = append(r.Warnings, u.Skipped(s))
+			r.Warnings = append(r.Warnings, u.Skipped(s, history.Runs, time.Now()))
 		}
 	}
 	return r, nil
