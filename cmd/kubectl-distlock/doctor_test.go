@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/doctor"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/remedy/remedytest"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -47,6 +49,56 @@ func TestDoctor_SidecarKeepsLock(t *testing.T) {
 	untilPrinted(t, ns, cause, "describe", "ledger")
 	claimOn(t, ns, "next", "ledger")
 	untilPrinted(t, ns, cause, "doctor")
+}
+
+// A working holder gets a warning while its sidecar is still crashing after ten restarts. The test acts as the kubelet.
+func TestDoctor_HolderCrashLooping(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	jobOn(t, ns, "report", "ledger", "true", 0, func(j *batchv1.Job) {
+		pod := &j.Spec.Template.Spec
+		pod.SchedulerName = "none"
+		pod.InitContainers = []corev1.Container{{Name: "proxy", Image: "example.com/proxy", RestartPolicy: new(corev1.ContainerRestartPolicyAlways)}}
+	})
+	var pods corev1.PodList
+	fixture.Until(t, "the Job has a pod", func() bool {
+		fixture.Must(t, admin.List(t.Context(), &pods, client.InNamespace(ns)))
+		return len(pods.Items) > 0
+	})
+	claimOn(t, ns, "next", "ledger")
+	pod := &pods.Items[0]
+	running := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
+	backoff := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}
+	crashed := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 1}}
+	for _, c := range []struct {
+		restarts int32
+		state    corev1.ContainerState
+		warnings int
+	}{
+		{restarts: 9, state: backoff},
+		{restarts: 10, state: backoff, warnings: 1},
+		{restarts: 200, state: crashed, warnings: 1},
+		{restarts: 201, state: running},
+	} {
+		before := client.MergeFrom(pod.DeepCopy())
+		pod.Status.Phase = corev1.PodRunning
+		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: pod.Spec.Containers[0].Name, State: running}}
+		pod.Status.InitContainerStatuses = []corev1.ContainerStatus{{Name: "proxy", State: c.state, RestartCount: c.restarts}}
+		fixture.Must(t, admin.Status().Patch(t.Context(), pod, before))
+
+		var report doctor.Report
+		fixture.Must(t, yaml.Unmarshal([]byte(distlock(t, ns, "doctor", "-o", "json").out), &report))
+		locks := report.Checks[slices.IndexFunc(report.Checks, func(check *doctor.Check) bool { return check.Name == "locks" })]
+		if len(locks.Problems) > 0 || len(locks.Warnings) != c.warnings {
+			t.Errorf("after %d restarts, got %+v, want only %d warnings", c.restarts, locks, c.warnings)
+		}
+		for _, w := range locks.Warnings {
+			pointsToLogs := regexp.MustCompile("kubectl logs .*" + pod.Name + " -c proxy$").MatchString(w.Remedy)
+			if w.Reason != "HolderCrashLooping" || !pointsToLogs {
+				t.Errorf("after %d restarts, got %s: %s", c.restarts, w.Reason, w)
+			}
+		}
+	}
 }
 
 // deny installs a policy that rejects an operation in a namespace. It returns once the policy rejects the probe

@@ -228,6 +228,30 @@ func (u *Usage) holderProblem(b Blocker) []Problem {
 	return []Problem{{HolderStuck, fmt.Sprintf("%s holds DistLock %s, but %s", holder, u.Key, strings.TrimSuffix(b.Detail, ".")), b.Remedy}}
 }
 
+// HolderCrashLooping is the reason of a warning about a holder's container that keeps crashing.
+const HolderCrashLooping = "HolderCrashLooping"
+
+// manyRestarts is how often a container must have restarted to be reported. It exceeds the default backoff limit.
+const manyRestarts = 10
+
+// CrashLoop returns a warning if a holder's container is still crashing after manyRestarts, although its blocker is
+// normal. That can last indefinitely, but the Job may be working, so the lock is not stuck.
+func (u *Usage) CrashLoop(h Holder, b Blocker) []Problem {
+	if !b.IsNormal() {
+		return nil
+	}
+	for _, pod := range Pointers(h.Pods) {
+		for _, c := range workload.CrashLoopingContainers(pod) {
+			if c.RestartCount >= manyRestarts {
+				message := fmt.Sprintf("%s holds DistLock %s, and container %s of its pod %s is still crashing after %d restarts",
+					u.Name(h.Owner, h.Ref), u.Key, c.Name, pod.Name, c.RestartCount)
+				return []Problem{{HolderCrashLooping, message, remedy.CheckContainerLogs.Text(pod.Namespace, pod.Name, c.Name)}}
+			}
+		}
+	}
+	return nil
+}
+
 func (u *Usage) hasWaiters() bool { return u.Lock.Status.Waiting > 0 || len(u.Lock.Status.Queue) > 0 }
 
 // beingDeleted returns the problem with a lock that finalizers keep, and that is therefore never granted again.

@@ -53,6 +53,7 @@ const (
 	AllowJobUpdate       Remedy = "Either a policy rejects its update, or the controller is down. To see which: kubectl describe -n %s job %s"
 	AllowPodUpdates      Remedy = "Check for a policy or webhook that rejects pod updates. The lock is released a minute after the Job's outcome was decided."
 	CheckStartingPod     Remedy = "Check its events and logs: kubectl describe -n %s pod %s"
+	CheckContainerLogs   Remedy = "Check its logs: kubectl logs -n %s %s -c %s"
 	CheckTerminatingPod  Remedy = "Check the pod's node and finalizers: kubectl describe -n %s pod %s"
 	DeletePod            Remedy = "The pod is not being deleted. To free the lock: kubectl delete -n %s pod %s"
 	RecoverLostNode      Remedy = "If the node is lost, see " + Manual + "operations/troubleshooting.md#lost-nodes for the recovery. To check it: kubectl describe node %s"

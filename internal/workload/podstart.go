@@ -55,21 +55,38 @@ var waitingCauses = map[string]FailureCause{
 // kubelet then reports the container as terminated, as waiting with CrashLoopBackOff, or as running. All three count,
 // until the container is ready. A running init container does not count, because it has no readiness to show a recovery.
 func StartFailureOf(pod *corev1.Pod) StartFailure {
-	since := initializedSince(pod)
 	for i, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		if w := c.State.Waiting; w != nil && waitingCauses[w.Reason] != NoFailure {
-			return StartFailure{Cause: waitingCauses[w.Reason], Detail: describe(w.Reason, w.Message)}
-		}
 		isInit := i < len(pod.Status.InitContainerStatuses)
-		exit := repeatedExit(c, isInit)
-		if exit == nil || exit.FinishedAt.Time.Before(since) || pod.DeletionTimestamp != nil {
-			continue
+		if failure := containerFailure(pod, c, isInit); failure.Cause != NoFailure {
+			return failure
 		}
-		mustKeepRunning := !isInit && pod.Spec.RestartPolicy == corev1.RestartPolicyAlways
-		if exit.ExitCode != 0 || mustKeepRunning {
-			message := fmt.Sprintf("container %s keeps exiting, last with code %d", c.Name, exit.ExitCode)
-			return StartFailure{Cause: CrashLoop, Detail: describe(cmp.Or(exit.Reason, "Error"), message)}
+	}
+	return StartFailure{}
+}
+
+// CrashLoopingContainers returns the containers of a pod that are in a crash loop, as StartFailureOf defines it.
+func CrashLoopingContainers(pod *corev1.Pod) (found []corev1.ContainerStatus) {
+	for i, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		isInit := i < len(pod.Status.InitContainerStatuses)
+		if containerFailure(pod, c, isInit).Cause == CrashLoop {
+			found = append(found, c)
 		}
+	}
+	return found
+}
+
+func containerFailure(pod *corev1.Pod, c corev1.ContainerStatus, isInit bool) StartFailure {
+	if w := c.State.Waiting; w != nil && waitingCauses[w.Reason] != NoFailure {
+		return StartFailure{Cause: waitingCauses[w.Reason], Detail: describe(w.Reason, w.Message)}
+	}
+	exit := repeatedExit(c, isInit)
+	if exit == nil || exit.FinishedAt.Time.Before(initializedSince(pod)) || pod.DeletionTimestamp != nil {
+		return StartFailure{}
+	}
+	mustKeepRunning := !isInit && pod.Spec.RestartPolicy == corev1.RestartPolicyAlways
+	if exit.ExitCode != 0 || mustKeepRunning {
+		message := fmt.Sprintf("container %s keeps exiting, last with code %d", c.Name, exit.ExitCode)
+		return StartFailure{Cause: CrashLoop, Detail: describe(cmp.Or(exit.Reason, "Error"), message)}
 	}
 	return StartFailure{}
 }

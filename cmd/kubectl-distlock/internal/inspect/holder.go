@@ -60,7 +60,7 @@ func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
 		r.WaitingFor[h.Owner] = cmp.Or(attribution.Person(u.Attribution(h.Owner, h.Ref)), name) + awaited
 		r.Outlook[h.Owner] = outlook
 		r.Problems = append(r.Problems, u.Stuck(blocker)...)
-		r.Warnings = append(r.Warnings, u.MayBeStuck(blocker)...)
+		r.Warnings = slices.Concat(r.Warnings, u.MayBeStuck(blocker), u.CrashLoop(holder, blocker))
 	}
 	r.Problems = c.explainRejection(ctx, u, r.Problems)
 	return r
