@@ -48,7 +48,7 @@ const (
 	RequeueJob           Remedy = "Fix the cause, or requeue the Job now: kubectl distlock revoke -n %s %s %s"
 	FailJob              Remedy = "Fix the cause, or fail the Job now: kubectl distlock revoke -n %s %s %s --fail"
 	DeleteStalledJob     Remedy = "See " + Manual + "operations/troubleshooting.md#stalled-job-controller to keep the Job. To free the lock in about a minute: kubectl delete -n %s job %s"
-	DeleteBrokenRuns     Remedy = "Fix the cause first, or the next run blocks the lock again. If this run still cannot start, delete it and the waiting scheduled runs with its pod spec: kubectl distlock revoke -n %s %s %s --same-spec"
+	DeleteBrokenRuns     Remedy = "Fix the cause first, or the next run blocks the lock again. Then wait a minute for the Job controller to retry. If this run still cannot start, delete it and the waiting scheduled runs with its pod spec: kubectl distlock revoke -n %s %s %s --same-spec"
 	ScaleUpJob           Remedy = "It keeps the lock while it is paused. To continue with one pod: kubectl patch -n %s job %s -p '{\"spec\":{\"parallelism\":1}}'"
 	AllowJobUpdate       Remedy = "Either a policy rejects its update, or the controller is down. To see which: kubectl describe -n %s job %s"
 	AllowPodUpdates      Remedy = "Check for a policy or webhook that rejects pod updates. The lock is released a minute after the Job's outcome was decided."
