@@ -168,6 +168,7 @@ func Settings(l *v1alpha1.DistLock) (all []Setting) {
 	add(hasKey && protocol.ParentRef(l) != nil, "Key", strconv.Quote(key))
 	add(true, "Age", Age(l.CreationTimestamp.Time))
 	add(true, "Fencing Token", l.Status.FencingToken)
+	add(l.Spec.MinFencingToken > 0, "Min Token", l.Spec.MinFencingToken)
 	add(true, "Permits", Permits(l))
 	add(lease != v1alpha1.DefaultLeaseSeconds, "Lease", seconds(lease))
 	add(len(l.Spec.Slots) > 0, "Slots", strings.Join(l.Spec.Slots, ", "))
@@ -176,11 +177,20 @@ func Settings(l *v1alpha1.DistLock) (all []Setting) {
 	add(len(l.Spec.AllowedNamespaces) > 0, "Shared With", strings.Join(l.Spec.AllowedNamespaces, ", "))
 	add(l.Spec.Remember > 0, "Run Once", fmt.Sprintf("keeps %d records; done: %s", l.Spec.Remember, cmp.Or(strings.Join(l.Status.Done, ", "), None)))
 	add(l.Spec.MinHoldSeconds > 0, "Min Hold", seconds(l.Spec.MinHoldSeconds))
-	add(l.Spec.MaxHoldSeconds != nil, "Max Hold", fmt.Sprintf("%s (then %s)", seconds(ptr.Deref(l.Spec.MaxHoldSeconds, 0)), cmp.Or(l.Spec.MaxHoldPolicy, v1alpha1.MaxHoldRequeue)))
+	add(l.Spec.MaxHoldSeconds != nil, "Max Hold", timeLimit(l.Spec.MaxHoldSeconds, l.Spec.MaxHoldPolicy))
+	add(l.Spec.StartTimeoutSeconds != nil, "Start Timeout", timeLimit(l.Spec.StartTimeoutSeconds, l.Spec.MaxHoldPolicy))
 	add(l.Spec.LockDelaySeconds > 0, "Lock Delay", seconds(l.Spec.LockDelaySeconds))
 	add(l.Status.ClosedSeconds > 0, "Cooldown", "up to "+seconds(l.Status.ClosedSeconds))
 	add(l.DeletionTimestamp != nil, "Deleted", "yes: it is no longer granted")
 	return all
+}
+
+// timeLimit describes a limit in seconds, and what happens to a Job that exceeds it.
+func timeLimit(limit *int32, policy v1alpha1.MaxHoldPolicy) string {
+	if ptr.Deref(limit, 0) == 0 {
+		return "disabled"
+	}
+	return fmt.Sprintf("%s (then %s)", seconds(*limit), cmp.Or(policy, v1alpha1.MaxHoldRequeue))
 }
 
 // CronJobs lists the CronJobs that name a lock, with their schedules.
