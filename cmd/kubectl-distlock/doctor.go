@@ -45,7 +45,7 @@ Exit codes: 1 if a problem was found, 0 otherwise.`,
 	}
 	cmd.Flags().BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "Check the locks and workloads in all namespaces.")
 	cmd.Flags().StringVarP(&o.output, "output", "o", "text", "Output format: text or json.")
-	cmd.Flags().BoolVar(&o.rollback, "rollback", false, "Instead, list what must change before a rollback to a release for which the changelog requires this check.")
+	cmd.Flags().BoolVar(&o.rollback, "rollback", false, "Instead, list what must change before a rollback to version 0.3.0 or earlier.")
 	cli.Restrict(cmd, "output", "must be text or json", func() bool { return o.output == "text" || o.output == "json" })
 	return cmd
 }
