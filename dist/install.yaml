@@ -198,7 +198,8 @@ spec:
                 description: |-
                   The number of run-once records to keep, from 1 to 100. Required for distlock.dev/once. The
                   oldest record is evicted first, and the limit applies separately to named work and CronJob
-                  ticks. Set or remove it while the lock is free or held by a pause.
+                  ticks. Set or remove it while the lock is free or held by a pause. You can also set it while
+                  only Jobs hold the lock.
                 format: int32
                 maximum: 100
                 minimum: 1
@@ -681,20 +682,24 @@ spec:
             h.fencingToken <= last || h.mode == ''Exclusive'')) || self.status.holders.map(h,
             h.permits).sum() <= self.spec.capacity'
         - message: 'spec.remember and spec.slots can be set or removed only while
-            the lock is free or held by a pause: run kubectl distlock pause, and wait
-            for the holders to finish; if they are unchanged, this client is too old
-            for the lock: upgrade it'
+            the lock is free or held by a pause (spec.remember can also be set while
+            only Jobs hold it): run kubectl distlock pause, and wait for the holders
+            to finish; if they are unchanged, this client is too old for the lock:
+            upgrade it'
           rule: (![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken)
             || has(s.hub)) || self.?status.?rules.hasValue() || [self.?status.?holders.orValue([])].all(h,
             h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref)
+            && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')
+            || has(self.spec.remember) && !has(self.spec.minFencingToken) && self.?status.?fencingToken.orValue(0)
+            == oldSelf.?status.?fencingToken.orValue(0) && self.status.holders.all(j,
+            has(j.ref) && j.ref.kind == 'Job')) && !oldSelf.?status.?rules.hasValue())
+            && (self.spec == oldSelf.spec || [oldSelf.?status.?holders.orValue([])].all(h,
+            h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref)
             && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-'))
-            && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec ||
-            [oldSelf.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size()
-            == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind ==
-            'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) || has(self.spec.slots)
-            == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) ||
-            has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s,
-            has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))
+            || has(self.spec.slots) == has(oldSelf.spec.slots) && ([self.spec].exists(s,
+            has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))
+            || ![oldSelf.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken)
+            || has(s.hub))))
         - message: spec.hub can be set, changed or removed only while the lock is
             free
           rule: 'self.spec == oldSelf.spec || (has(self.spec.hub) ? [self.spec.hub]
@@ -4106,6 +4111,10 @@ spec:
   - expression: variables.changedForNewKeys.size() == 0
     messageExpression: |
       'spec.' + variables.changedForNewKeys.join(', spec.') + ': existing keys of this lock keep their settings for as long as they are in use;' + ' for the command that updates them, run: kubectl distlock describe ' + oldObject.metadata.name + ' -n ' + request.namespace
+  - expression: |
+      request.operation != 'UPDATE' || dyn(object).?spec.?leaseDurationSeconds == dyn(oldObject).?spec.?leaseDurationSeconds || !dyn(oldObject).?status.?holders.orValue([]).exists(h, has(h.leaseDurationSeconds))
+    message: 'spec.leaseDurationSeconds: current holders and waiters keep their leases;
+      to apply the change to a leader and its standbys, restart their pods'
   - expression: '!variables.losesTokens || variables.token <= int(dyn(oldObject).metadata.resourceVersion)'
     messageExpression: |
       'status.fencingToken: deleting this lock discards its token ' + string(variables.token) + ', and a new lock with the same' + ' name can issue lower tokens; before it is used again, ' + (variables.parents.size() > 0 ? 'run: kubectl distlock raise ' + string(variables.parents[0].name)
@@ -4349,7 +4358,7 @@ spec:
           .filter(r, r.?onExitCodes.optMap(c, (code in c.values) == (c.operator == 'In')).orValue(false))
           [?0].?action.orValue('') != 'FailJob')
     messageExpression: |
-      'spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137, so a revocation of the lock can fail the Job instead' + ' of requeueing it; to prevent that, put a rule with the action Ignore or Count for these codes first.' + variables.recreate
+      'spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137, so a revocation of the lock can fail the Job instead' + ' of requeueing it; to prevent that, put a rule with the action Count for these codes first.' + variables.recreate
   variables:
   - expression: |
       ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']

@@ -192,7 +192,8 @@ spec:
                 description: |-
                   The number of run-once records to keep, from 1 to 100. Required for distlock.dev/once. The
                   oldest record is evicted first, and the limit applies separately to named work and CronJob
-                  ticks. Set or remove it while the lock is free or held by a pause.
+                  ticks. Set or remove it while the lock is free or held by a pause. You can also set it while
+                  only Jobs hold the lock.
                 format: int32
                 maximum: 100
                 minimum: 1
@@ -675,20 +676,24 @@ spec:
             h.fencingToken <= last || h.mode == ''Exclusive'')) || self.status.holders.map(h,
             h.permits).sum() <= self.spec.capacity'
         - message: 'spec.remember and spec.slots can be set or removed only while
-            the lock is free or held by a pause: run kubectl distlock pause, and wait
-            for the holders to finish; if they are unchanged, this client is too old
-            for the lock: upgrade it'
+            the lock is free or held by a pause (spec.remember can also be set while
+            only Jobs hold it): run kubectl distlock pause, and wait for the holders
+            to finish; if they are unchanged, this client is too old for the lock:
+            upgrade it'
           rule: (![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken)
             || has(s.hub)) || self.?status.?rules.hasValue() || [self.?status.?holders.orValue([])].all(h,
             h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref)
+            && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')
+            || has(self.spec.remember) && !has(self.spec.minFencingToken) && self.?status.?fencingToken.orValue(0)
+            == oldSelf.?status.?fencingToken.orValue(0) && self.status.holders.all(j,
+            has(j.ref) && j.ref.kind == 'Job')) && !oldSelf.?status.?rules.hasValue())
+            && (self.spec == oldSelf.spec || [oldSelf.?status.?holders.orValue([])].all(h,
+            h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref)
             && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-'))
-            && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec ||
-            [oldSelf.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size()
-            == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind ==
-            'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) || has(self.spec.slots)
-            == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) ||
-            has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s,
-            has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))
+            || has(self.spec.slots) == has(oldSelf.spec.slots) && ([self.spec].exists(s,
+            has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))
+            || ![oldSelf.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken)
+            || has(s.hub))))
         - message: spec.hub can be set, changed or removed only while the lock is
             free
           rule: 'self.spec == oldSelf.spec || (has(self.spec.hub) ? [self.spec.hub]

@@ -1528,6 +1528,10 @@ spec:
   - expression: variables.changedForNewKeys.size() == 0
     messageExpression: |
       'spec.' + variables.changedForNewKeys.join(', spec.') + ': existing keys of this lock keep their settings for as long as they are in use;' + ' for the command that updates them, run: kubectl distlock describe ' + oldObject.metadata.name + ' -n ' + request.namespace
+  - expression: |
+      request.operation != 'UPDATE' || dyn(object).?spec.?leaseDurationSeconds == dyn(oldObject).?spec.?leaseDurationSeconds || !dyn(oldObject).?status.?holders.orValue([]).exists(h, has(h.leaseDurationSeconds))
+    message: 'spec.leaseDurationSeconds: current holders and waiters keep their leases;
+      to apply the change to a leader and its standbys, restart their pods'
   - expression: '!variables.losesTokens || variables.token <= int(dyn(oldObject).metadata.resourceVersion)'
     messageExpression: |
       'status.fencingToken: deleting this lock discards its token ' + string(variables.token) + ', and a new lock with the same' + ' name can issue lower tokens; before it is used again, ' + (variables.parents.size() > 0 ? 'run: kubectl distlock raise ' + string(variables.parents[0].name)
@@ -1771,7 +1775,7 @@ spec:
           .filter(r, r.?onExitCodes.optMap(c, (code in c.values) == (c.operator == 'In')).orValue(false))
           [?0].?action.orValue('') != 'FailJob')
     messageExpression: |
-      'spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137, so a revocation of the lock can fail the Job instead' + ' of requeueing it; to prevent that, put a rule with the action Ignore or Count for these codes first.' + variables.recreate
+      'spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137, so a revocation of the lock can fail the Job instead' + ' of requeueing it; to prevent that, put a rule with the action Count for these codes first.' + variables.recreate
   variables:
   - expression: |
       ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']
