@@ -2,6 +2,7 @@ package containers
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -12,7 +13,10 @@ import (
 
 // Under restricted Pod Security, pods start once their migration is recorded, also after its Job is deleted.
 func TestMigrations_Walkthrough(t *testing.T) {
-	newReader(t, "migrations.md").followPage()
+	r := newReader(t, "migrations.md")
+	// The nodes have only one working image. TestMigrations_AfterFirstRelease changes the image.
+	r.page = strings.Replace(r.page, "s/shop:1/shop:2/; ", "", 1)
+	r.followPage()
 }
 
 // After a failed migration, the new release's pod keeps waiting, and an evicted pod of the old release is replaced.
@@ -27,8 +31,8 @@ func TestMigrations_FailedMigration(t *testing.T) {
 	}
 	next := r.awaitPod("waiting", isWaiting)
 	r.must("sed 's|" + imageShop + "|" + imageBrokenShop + `|; s|backoffLimit: 2|backoffLimit: 0|' migrate.yaml | kubectl apply -f -
-		kubectl wait job/migrate-schema-43 --for=condition=Failed --timeout=5m
-		kubectl delete job/migrate-schema-43 --cascade=foreground`)
+		kubectl wait -f migrate.yaml --for=condition=Failed --timeout=5m
+		kubectl delete -f migrate.yaml --cascade=foreground`)
 
 	r.evict(old)
 	r.awaitPod("replaced", func(p *corev1.Pod) bool { return p.UID != old.UID && isReady(p) })

@@ -1,0 +1,49 @@
+package docs
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+const migrationsPage = "docs/tasks/migrations.md"
+
+// The documented migration runs again only when the database needs it. Each run appends to a file. The control plane
+// does not run Deployments, so the test waits for the record in place of the init container.
+func TestMigrations_AfterFirstRelease(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	const install = "kubectl apply -f shop.yaml -f migrate.yaml\n"
+	const await = "kubectl wait -f migrate.yaml --for=condition=Complete --timeout=2m\nkubectl distlock wait migrations --done=schema-42 --timeout=1m"
+	page := read(t, path(t, migrationsPage))
+	release := matches(page, `^\$ (sed -i.*\n)`, "$1")[0]
+	uninstall := strings.Join(matches(section(t, page, "Clean up"), `^\$ (.*\n)`, "$1"), "")
+	for _, tc := range []struct{ name, script, wantRuns string }{
+		{name: "NewImage", script: release + install, wantRuns: "x"},
+		{name: "RestoredDatabase", script: env.Commands(t, migrationsPage, "restore"), wantRuns: "xx"},
+		{name: "Reinstall", script: uninstall + install, wantRuns: "xx"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			ns := namespace(t)
+			dir := t.TempDir()
+			log := filepath.Join(dir, "log")
+			for _, block := range matches(page, "(?s)^```yaml\n# (.*?)^```", "$1") {
+				file, manifest, _ := strings.Cut(block, "\n")
+				manifest = strings.Replace(manifest, "[/shop, migrate]", `[sh, -c, "printf x >>`+log+`"]`, 1)
+				fixture.Must(t, os.WriteFile(filepath.Join(dir, file), []byte(manifest), 0o600))
+			}
+			testEnv.Shell(t, dir, ns, withPlugin(t, install+await))
+			awaitOutput(t, ns, "kubectl get distlock migrations -o jsonpath={.status.holders}", "")
+
+			testEnv.Shell(t, dir, ns, withPlugin(t, tc.script+await))
+			if got := read(t, log); got != tc.wantRuns {
+				t.Errorf("the migration ran %d times, want %d", len(got), len(tc.wantRuns))
+			}
+		})
+	}
+}
