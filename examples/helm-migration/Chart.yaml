@@ -1,4 +1,4 @@
 apiVersion: v2
 name: helm-migration
-description: A database migration hook that runs once per schema version, under a DistLock
+description: A database migration hook that runs under a DistLock
 version: 0.1.0

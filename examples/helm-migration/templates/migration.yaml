@@ -8,7 +8,6 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-failed
     helm.sh/hook-output-log-policy: hook-failed
     distlock.dev/lock: {{ .Values.lock.name | quote }}
-    distlock.dev/once: {{ print .Release.Name "-schema-" .Values.migration.schemaVersion | quote }}
     distlock.dev/wait-timeout: {{ .Values.migration.waitTimeout | quote }}
 spec:
   activeDeadlineSeconds: {{ .Values.migration.activeDeadlineSeconds }}

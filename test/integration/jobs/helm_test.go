@@ -29,13 +29,13 @@ func withEachHelm(t *testing.T, test func(t *testing.T, ns string, deploy func(a
 	t.Run("Helm 4", func(t *testing.T) { run(t, env.Helm4(t, testEnv.Cluster), "--rollback-on-failure") })
 }
 
-// The example chart migrates once per version, and never after a rollback.
-func TestHelm_ExampleChartMigratesOnce_Slow(t *testing.T) {
+// The example chart migrates for every release, and never after a rollback.
+func TestHelm_ExampleChartMigratesEachRelease_Slow(t *testing.T) {
 	withEachHelm(t, func(t *testing.T, ns string, deploy func(...string) error) {
 		log := filepath.Join(t.TempDir(), "log")
 		migrate := func(version int, flags ...string) error {
 			return deploy(append(flags, filepath.Join(env.Root(t), "examples", "helm-migration"),
-				fmt.Sprintf("--set=migration.schemaVersion=%d,migration.command={sh,-c,printf %[1]d >>%s}", version, log))...)
+				fmt.Sprintf("--set=migration.command={sh,-c,printf %d >>%s}", version, log))...)
 		}
 		fixture.Must(t, migrate(1))
 		fixture.Must(t, migrate(1))
@@ -48,8 +48,8 @@ func TestHelm_ExampleChartMigratesOnce_Slow(t *testing.T) {
 			hold(t, ns, "database")() // a leftover hook would run first
 		}
 		fixture.Must(t, migrate(3))
-		if got, err := os.ReadFile(log); string(got) != "13" {
-			t.Errorf("the migrations %q ran, want 1 and 3 (%v)", got, err)
+		if got, err := os.ReadFile(log); string(got) != "113" {
+			t.Errorf("the migrations %q ran, want 1, 1 and 3 (%v)", got, err)
 		}
 	})
 }
