@@ -1,7 +1,9 @@
 package examples
 
 import (
+	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -16,10 +18,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// leaderBlock returns the first code block in a language from the page on leader election.
-func leaderBlock(t *testing.T, language string) string {
+// firstBlock returns the first code block in a language from a task page.
+func firstBlock(t *testing.T, name, language string) string {
 	t.Helper()
-	page, err := os.ReadFile("../docs/tasks/leader-election.md")
+	page, err := os.ReadFile("../docs/tasks/" + name)
 	fixture.Must(t, err)
 	return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(string(page))[1]
 }
@@ -27,7 +29,7 @@ func leaderBlock(t *testing.T, language string) string {
 func TestLeader_PageShowsProgram(t *testing.T) {
 	program, err := os.ReadFile("leader/main.go")
 	fixture.Must(t, err)
-	if !strings.Contains(string(program), leaderBlock(t, "go")) {
+	if !strings.Contains(string(program), firstBlock(t, "leader-election.md", "go")) {
 		t.Error("the page's code is not part of the example")
 	}
 }
@@ -35,7 +37,7 @@ func TestLeader_PageShowsProgram(t *testing.T) {
 // With the page's permissions, the standby takes over from a revoked leader, which takes over again after SIGTERM. The
 // test creates the Deployment's pods, because the control plane has no Deployment controller.
 func TestLeader_DocumentedFailover(t *testing.T) {
-	manifest := leaderBlock(t, "yaml")
+	manifest := firstBlock(t, "leader-election.md", "yaml")
 	ns := testEnv.Namespace(t)
 	testEnv.Shell(t, t.TempDir(), ns, "kubectl apply --warnings-as-errors -f - <<'EOF'\n"+manifest+"EOF")
 	var deployment appsv1.Deployment
@@ -69,4 +71,48 @@ func TestLeader_DocumentedFailover(t *testing.T) {
 	awaitLog("worker-b", "stepping down")
 	awaitLog("worker-a", "stepping down.*\nworking")
 	kubectlIn(t, ns, "delete", "pod", "worker-a")
+}
+
+// A revoked leader whose work does not stop exits, instead of working alongside its successor. The work is blocked on
+// a full pipe.
+func TestLeader_ExitsIfWorkOutlastsHold(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	workspace := fixture.In(t, testEnv.Client(), ns)
+	workspace.CreateLock("worker")
+	unread, output, err := os.Pipe()
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, errors.Join(unread.Close(), output.Close())) })
+	go func() { _, _ = output.Write(make([]byte, 4<<20)) }()
+	leader := in(t, ns, "leader")
+	leader.Stdout = output
+	awaitLog := startLogged(t, leader)
+	workspace.AwaitLock("worker", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+
+	testEnv.Shell(t, t.TempDir(), ns, "kubectl distlock revoke worker")
+	awaitLog("still working after losing the lock")
+	if leader.Wait() == nil {
+		t.Error("the leader exited with code 0")
+	}
+}
+
+// startLogged starts a process that ends with the test. The returned function waits until the process's standard error
+// matches a pattern, and returns the submatches.
+func startLogged(t *testing.T, cmd *exec.Cmd) func(pattern string) []string {
+	t.Helper()
+	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	fixture.Must(t, err)
+	cmd.Stderr = file
+	fixture.Must(t, cmd.Start())
+	fixture.Must(t, file.Close())
+	t.Cleanup(func() { _ = cmd.Wait() })
+	return func(pattern string) (found []string) {
+		t.Helper()
+		fixture.Until(t, "the process logs "+pattern, func() bool {
+			log, _ := os.ReadFile(file.Name())
+			found = regexp.MustCompile(pattern).FindStringSubmatch(string(log))
+			return found != nil
+		})
+		return found
+	}
 }

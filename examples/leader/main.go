@@ -37,6 +37,10 @@ func run() error {
 
 // work runs on the leader. Its context is canceled on SIGTERM, and if the lock is lost.
 func work(ctx context.Context, h *lock.Hold) error {
+	stopped := make(chan struct{})
+	defer close(stopped)
+	go exitIfStillWorking(h, stopped)
+
 	for ctx.Err() == nil {
 		fmt.Println("working with fencing token", h.Token())
 		select {
@@ -46,4 +50,19 @@ func work(ctx context.Context, h *lock.Hold) error {
 	}
 	fmt.Println("stepping down:", context.Cause(ctx))
 	return nil
+}
+
+// exitIfStillWorking ends the process if the work outlasts a lost or revoked hold, because the next leader is about to start.
+func exitIfStillWorking(h *lock.Hold, stopped <-chan struct{}) {
+	select {
+	case <-stopped:
+		return
+	case <-h.Lost():
+	}
+	timeToStop := max(time.Until(h.ValidUntil()), time.Second)
+	select {
+	case <-stopped:
+	case <-time.After(timeToStop):
+		log.Fatal("still working after losing the lock")
+	}
 }
