@@ -42,7 +42,7 @@ func TestRunOnce_DocumentedCronJob(t *testing.T) {
 	awaitOutput(t, ns, "cat "+log, "xxx")
 }
 
-// The cooldown after a failed run skips a manual run. The documented retry runs, and leaves the lock free.
+// The cooldown after a failed run skips a manual run. The documented retry can be repeated, and leaves the lock free.
 func TestRunOnce_DocumentedDailyLimit(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
@@ -55,7 +55,9 @@ func TestRunOnce_DocumentedDailyLimit(t *testing.T) {
 	shell(t, ns, "kubectl create job second --from=cronjob/digest")
 	awaitOutput(t, ns, "kubectl get job second -o jsonpath='{.status.conditions[-1].reason}'", v1alpha1.ReasonLockHeld)
 
-	shell(t, ns, withPlugin(t, strings.Replace(env.Commands(t, runOncePage, "retry"), "1h", "2m", 1)))
+	retry := withPlugin(t, strings.Replace(env.Commands(t, runOncePage, "retry"), "1h", "2m", 1))
+	shell(t, ns, retry)
+	shell(t, ns, retry)
 	awaitOutput(t, ns, "kubectl get distlock digest -o jsonpath='{.status.holders}{.status.closedSeconds}'", "")
 }
 
@@ -64,4 +66,25 @@ func TestRunOnce_DocumentedJobs(t *testing.T) {
 	testEnv.RunController(t)
 	_, text, _ := strings.Cut(read(t, path(t, runOncePage)), "## Run a Job once")
 	wantSamples(t, namespace(t, firstManifest(t, text)), text)
+}
+
+// The documented command runs again after a failure and on the next day, but not after that day's success.
+func TestRunOnce_UntilOneSuccessADay(t *testing.T) {
+	t.Parallel()
+	manifest := firstManifest(t, section(t, read(t, path(t, runOncePage)), "Run until one success a day"))
+	ns := namespace(t, strings.Replace(manifest, "0 3-23 * * *", "0"+yearly, 1))
+	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), ns, "report")
+	fixture.Must(t, err)
+	shell(t, ns, "kubectl --kubeconfig="+kubeconfig+" config set-context --current --namespace="+ns)
+	command := shell(t, ns, "kubectl get cronjob report -o jsonpath='{..command[2]}'")
+	attempt := func(day, work string) string {
+		script := fmt.Sprintf("KUBECONFIG=%s\ndate() { echo %s; }\n", kubeconfig, day)
+		return withPlugin(t, script+strings.Replace(command, "./report", work, 1))
+	}
+
+	runFailingScript(t, ns, attempt("2027-03-01", "false"))
+	shell(t, ns, attempt("2027-03-01", "true"))
+	shell(t, ns, attempt("2027-03-01", "false"))
+	shell(t, ns, attempt("2027-03-02", "true"))
+	awaitOutput(t, ns, "kubectl get distlock report -o jsonpath='{.status.done[*]}'", "report-2027-03-01 report-2027-03-02")
 }
