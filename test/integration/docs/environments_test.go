@@ -1,0 +1,56 @@
+package docs
+
+import (
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+const environmentsPage = "docs/tasks/environments.md"
+
+// The documented fix passes a queued deploy, which keeps waiting afterwards.
+func TestEnvironments_IncidentGoesFirst(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	ns := namespace(t)
+	in := fixture.In(t, testEnv.Client(), ns)
+	in.CreateLock("staging")
+	in.CreateClaim("running", "staging")
+	in.AwaitClaim("running", v1alpha1.ReasonGranted)
+	in.CreateClaim("queued", "staging")
+	in.AwaitClaim("queued", v1alpha1.ReasonWaiting)
+
+	dir := t.TempDir()
+	commands := env.Commands(t, environmentsPage, "incident")
+	script := withPlugin(t, strings.NewReplacer("./deploy.sh", "echo fixed >log", "acquire", "acquire --wait=2m").Replace(commands))
+	var incident sync.WaitGroup
+	t.Cleanup(incident.Wait)
+	incident.Go(func() {
+		if out, err := testEnv.TryShell(t.Context(), t, dir, ns, script); err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+	})
+	in.AwaitLock("staging", "with two waiters", func(l *v1alpha1.DistLock) bool { return l.Status.Waiting == 2 })
+	shell(t, ns, "kubectl delete lockclaim running")
+	awaitOutput(t, ns, "cat "+filepath.Join(dir, "log"), "fixed")
+	incident.Wait()
+	in.AwaitClaim("queued", v1alpha1.ReasonWaiting)
+}
+
+// During the documented pause, a replica in the same namespace can still become the leader.
+func TestEnvironments_PauseSparesLeader(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	page := read(t, path(t, environmentsPage))
+	staging := strings.Replace(lock, "ledger", "staging", 1)
+	worker := firstManifest(t, read(t, path(t, leaderPage)))
+	ns := namespace(t, firstManifest(t, page), staging, worker)
+	pause := samples(t, section(t, page, "Pause a lock for maintenance"))[0]
+	shell(t, ns, withPlugin(t, pause.command))
+	shell(t, ns, withPlugin(t, "kubectl distlock run worker --no-wait -- true"))
+}
