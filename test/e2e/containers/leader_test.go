@@ -25,7 +25,7 @@ func TestLeader_Adoption(t *testing.T) {
 	const command = "[kubectl-distlock, run, worker, --, kubectl-distlock, test-agent, unused]" // wraps any program that keeps running
 	manifest = strings.Replace(manifest, "example.com/worker:1", imageWork+"\n        command: "+command, 1)
 	shell("kubectl create deployment worker --image=" + imageShop + " --dry-run=client -o yaml | kubectl apply -f -")
-	s.awaitPod("ready", isReady)
+	fixture.AwaitAny(t, c, s.ns, "ready", isReady)
 
 	shell(env.Commands(t, "docs/tasks/leader-election.md", "stop") + `test -z "$(kubectl get pods -o name)"`)
 	shell("kubectl apply -f - <<'EOF'\n" + manifest + "EOF")

@@ -17,11 +17,11 @@ const migrationsPage = "docs/tasks/migrations.md"
 func TestMigrations_AfterFirstRelease(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
-	const install = "kubectl apply -f shop.yaml -f migrate.yaml\n"
+	const install = "\nkubectl apply -f shop.yaml -f migrate.yaml\n"
 	const await = "kubectl wait -f migrate.yaml --for=condition=Complete --timeout=2m\nkubectl distlock wait migrations --done=schema-42 --timeout=1m"
 	page := read(t, path(t, migrationsPage))
-	release := matches(page, `^\$ (sed -i.*\n)`, "$1")[0]
-	uninstall := strings.Join(matches(section(t, page, "Clean up"), `^\$ (.*\n)`, "$1"), "")
+	release := matches(page, `^\$ (sed -i.*)`, "$1")[0]
+	uninstall := strings.Join(matches(section(t, page, "Clean up"), `^\$ (.*)`, "$1"), "\n")
 	for _, tc := range []struct{ name, script, wantRuns string }{
 		{name: "NewImage", script: release + install, wantRuns: "x"},
 		{name: "RestoredDatabase", script: env.Commands(t, migrationsPage, "restore"), wantRuns: "xx"},
