@@ -23,12 +23,18 @@ func simulate(t *testing.T, name string, test func(*testing.T, *locktest.Server)
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
 		t.Parallel()
-		virtualtime.Run(t, func(t *testing.T) {
-			var s *locktest.Server
-			t.Cleanup(func() { awaitDelayedRequests(s) }) // after the server and its clients have been closed
-			s = locktest.New(t, "a", "b", "sessions")
-			test(t, s)
-		})
+		onVirtualTime(t, test)
+	})
+}
+
+// onVirtualTime is like simulate, but returns only after the test has run.
+func onVirtualTime(t *testing.T, test func(*testing.T, *locktest.Server)) {
+	t.Helper()
+	virtualtime.Run(t, func(t *testing.T) {
+		var s *locktest.Server
+		t.Cleanup(func() { awaitDelayedRequests(s) }) // after the server and its clients have been closed
+		s = locktest.New(t, "a", "b", "sessions")
+		test(t, s)
 	})
 }
 

@@ -17,16 +17,18 @@
 // Among many clients, each also rests for a random time after it has queued a cautious request, or one has timed out in
 // the queue.
 //
-// The controller serves a busy Shared lock in batches, which can take seconds on a loaded API server. The stored count
-// lags by as much, so a client always assumes that each rival has as many waiters as it has. A cautious client allows
-// for one further batch, so that each write is fully used. The oldest requests would time out even at the head of the
-// queue, so a request needs more time to spare the older it is than the newest one.
+// The controller serves a busy Shared lock in batches, which can take seconds on a loaded API server. A cautious client
+// allows for one further batch, so that each write is fully used. Under overload, the oldest requests would time out
+// even at the head of the queue, so a request then needs more time to spare the older it is than the newest one.
 //
 // No lock counts all waiters for several locks. A client therefore queues one such request at a time under overload, and
 // then rests for a random time that grows with the request's wait.
 //
 // Two rules cover the requests whose deadline does not protect the lock. Cancellation is a timeout that the client learns
 // (patience.expect), and on a busy Shared lock, a client queues only its share of the claims (Load.share).
+//
+// Keeping holders comes first, then serving steady workloads, and then throughput under overload. These rules are frozen:
+// if one fails a steady workload (TestSteadyWorkload_NoTimeouts in locktest), narrow or remove it, and add no threshold.
 package overload
 
 import (
@@ -47,7 +49,7 @@ const (
 	// minBatchedPace is the least time per grant that an estimate assumes for a busy Shared lock. It protects a lock that
 	// has just granted all its free permits at once, and so looks much faster than it is.
 	minBatchedPace = 75 * time.Millisecond
-	// maxBatchDelay bounds the time that an old request for a busy Shared lock needs to spare.
+	// maxBatchDelay bounds the time that an old request for an overloaded Shared lock needs to spare.
 	maxBatchDelay = 5 * time.Second
 	// minQueue is the number of waiters that may queue with any deadline. They keep the lock from running idle.
 	minQueue = 2
@@ -186,7 +188,8 @@ func (m *model) beginRound(newest request, load Load, now time.Time) *round {
 func (r *round) tryQueue(req request, isNewest bool) (queues bool) {
 	left := req.deadline.Sub(r.now)
 	inBatches := r.load.Batch > 0 && req.timeout < maxCautiousTimeout
-	if r.load.Batch > 0 {
+	overloaded := r.isOverloaded(req, r.now)
+	if overloaded && r.load.Batch > 0 {
 		left -= min(r.newest.joinedAt.Sub(req.joinedAt), maxBatchDelay)
 	}
 	fits := func(ahead int, pace time.Duration) bool {
@@ -197,7 +200,7 @@ func (r *round) tryQueue(req request, isNewest bool) (queues bool) {
 	switch {
 	case req.deadline.IsZero():
 		queues = true
-	case r.isOverloaded(req, r.now):
+	case overloaded:
 		ahead := max(r.waitersAheadWithCaution(r.load)-r.load.Batch, 0)
 		queues = r.mayQueueCautiously(isNewest) && fits(ahead, SlowPace)
 		if queues {
@@ -206,8 +209,7 @@ func (r *round) tryQueue(req request, isNewest bool) (queues bool) {
 	case req.aheadSeconds > 0: // its position is unknown
 		queues = true
 	case inBatches:
-		ahead := max(r.waitersAhead(r.load), (r.queued-r.load.Room)*(1+r.load.Rivals))
-		queues = fits(ahead, max(r.load.paceWithMargin(), minBatchedPace))
+		queues = fits(r.waitersAhead(r.load), max(r.load.paceWithMargin(), minBatchedPace))
 	case paceIsUnknown && r.load.Rivals > 1 && req.timeout < maxCautiousTimeout:
 		queues = fits(r.waitersAheadWithCaution(r.load), r.load.paceWithMargin())
 	default:
