@@ -51,8 +51,8 @@ pause and fails, but the other locks stay paused.`,
 			# Resume automatically two hours from now
 			kubectl distlock pause ledger --reason "database upgrade" --for 2h
 
-			# Pause every lock in the namespace. Pods that start under a lock then wait too.
-			kubectl distlock pause --all --reason "cluster upgrade"`),
+			# Pause every lock in the namespace. Standbys and pods that start under a lock then wait too.
+			kubectl distlock pause --all --reason "database upgrade"`),
 		Args:              checkNamesOrAll,
 		ValidArgsFunction: p.CompleteLocks(-1),
 		RunE:              p.RunE(o.run),
