@@ -68,7 +68,7 @@ func needsRules(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatu
 	// The lock has no record yet, because each is stored together with status.rules. A holder other than a Job might be an
 	// old client, which could no longer renew its lease.
 	onlyJobs := !slices.ContainsFunc(after.Holders, func(h v1alpha1.Hold) bool { return h.Ref == nil || h.Ref.Kind != "Job" })
-	grantsNothing := after.FencingToken == before.FencingToken
+	grantsNothing := !slices.ContainsFunc(after.Holders, func(h v1alpha1.Hold) bool { return h.FencingToken > before.FencingToken })
 	mayAddRemember := spec.Remember > 0 && spec.MinFencingToken == 0 && onlyJobs && grantsNothing
 	return !mayAddRemember
 }

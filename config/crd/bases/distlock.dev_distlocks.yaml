@@ -680,16 +680,15 @@ spec:
             || has(s.hub)) || self.?status.?rules.hasValue() || [self.?status.?holders.orValue([])].all(h,
             h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref)
             && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')
-            || has(self.spec.remember) && !has(self.spec.minFencingToken) && self.?status.?fencingToken.orValue(0)
-            == oldSelf.?status.?fencingToken.orValue(0) && self.status.holders.all(j,
-            has(j.ref) && j.ref.kind == 'Job')) && !oldSelf.?status.?rules.hasValue())
-            && (self.spec == oldSelf.spec || [oldSelf.?status.?holders.orValue([])].all(h,
-            h.size() == 0 || h.size() == 1 && h[0].mode == 'Exclusive' && has(h[0].ref)
-            && h[0].ref.kind == 'LockClaim' && h[0].ref.name.startsWith('distlock-pause-'))
-            || has(self.spec.slots) == has(oldSelf.spec.slots) && ([self.spec].exists(s,
-            has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))
-            || ![oldSelf.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken)
-            || has(s.hub))))
+            || has(self.spec.remember) && !has(self.spec.minFencingToken) && [oldSelf.?status.?fencingToken.orValue(0)].all(last,
+            self.status.holders.all(j, j.fencingToken <= last && has(j.ref) && j.ref.kind
+            == 'Job'))) && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec
+            || [oldSelf.?status.?holders.orValue([])].all(h, h.size() == 0 || h.size()
+            == 1 && h[0].mode == 'Exclusive' && has(h[0].ref) && h[0].ref.kind ==
+            'LockClaim' && h[0].ref.name.startsWith('distlock-pause-')) || has(self.spec.slots)
+            == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) ||
+            has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s,
+            has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))
         - message: spec.hub can be set, changed or removed only while the lock is
             free
           rule: 'self.spec == oldSelf.spec || (has(self.spec.hub) ? [self.spec.hub]

@@ -130,6 +130,7 @@ var remembering = []transition{
 
 	{name: "an old program keeps the hold of a Job", history: heldByJob, addsRemember: true, write: status(7, exclusiveHold("a", 7, ofJob, revoked))},
 	{name: "an old program ends the hold of a Job", history: heldByJob, addsRemember: true, write: status(7)},
+	{name: "the token is raised while a Job holds", history: heldByJob, addsRemember: true, write: status(1000, exclusiveHold("a", 7, ofJob))},
 	{name: "a new program grants the next Job", history: heldByJob, addsRemember: true, write: withRules(status(8, exclusiveHold("b", 8, ofJob)))},
 	{name: "an old program grants the next Job", history: heldByJob, addsRemember: true, write: status(8, exclusiveHold("b", 8, ofJob)), want: protocol.ErrOldWriter},
 	{name: "an old program keeps a hold without its Job", history: heldByJob, addsRemember: true, write: status(7, exclusiveHold("a", 7)), want: protocol.ErrOldWriter},
