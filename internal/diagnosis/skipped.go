@@ -66,17 +66,21 @@ func (u *Usage) Skipped(s v1alpha1.SkippedRuns, history []v1alpha1.PastRuns, now
 	problem := func(state string, advice remedy.Remedy) Problem {
 		return Problem{RunsSkipped, message + state, advice.Text(u.Key.Namespace, u.Key.Name)}
 	}
+	ifBlocked := remedy.StopSkipping
+	if u.state().Spec.MinHoldSeconds > 0 { // a waiting run would start after the cooldown, and shift all later runs
+		ifBlocked = remedy.DescribeLock
+	}
 	switch cause := lastSkipCause(history, s.CronJob); {
 	case cause == CauseCooldown: // skipping is usually its purpose
 		return problem("in cooldown"+u.cooldownLeft(now), remedy.ShortenCooldown)
 	case s.BehindOwnRun:
 		return u.skippedBehindOwnRun(s, message+"held")
 	case cause == CauseHeld:
-		return problem("held", remedy.StopSkipping)
+		return problem("held", ifBlocked)
 	case cause == CausePaused:
-		return problem("paused", remedy.StopSkipping)
+		return problem("paused", ifBlocked)
 	case cause == CauseQueued:
-		return problem("serving earlier requests", remedy.StopSkipping)
+		return problem("serving earlier requests", ifBlocked)
 	}
 	return problem("not available", remedy.DescribeLock)
 }

@@ -14,7 +14,7 @@ import (
 // Skipped runs are blamed only on what the history records for the CronJob's last run.
 func TestSkipped_Cause(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	hoursAgo := func(n time.Duration) metav1.Time { return metav1.NewTime(now.Add(-n * time.Hour)) }
+	hoursAgo := func(n int) metav1.Time { return metav1.NewTime(now.Add(-time.Duration(n) * time.Hour)) }
 	skipped := func(cronJob string, cause Cause, at metav1.Time) v1alpha1.PastRuns {
 		return v1alpha1.PastRuns{CronJob: cronJob, Outcome: v1alpha1.OutcomeSkipped, Reason: string(cause), Last: at}
 	}
@@ -28,11 +28,13 @@ func TestSkipped_Cause(t *testing.T) {
 	for name, c := range map[string]struct {
 		history        history
 		status         v1alpha1.DistLockStatus
+		noCooldown     bool
 		want           string
 		advisesWaiting bool
 	}{
-		"held":                      {history: history{held}, status: timed, want: "was held", advisesWaiting: true},
-		"paused":                    {history: history{skipped("digest", CausePaused, hoursAgo(1))}, want: "was paused", advisesWaiting: true},
+		"held":                      {history: history{held}, noCooldown: true, want: "was held", advisesWaiting: true},
+		"held before a cooldown":    {history: history{held}, status: timed, want: "was held"},
+		"paused":                    {history: history{skipped("digest", CausePaused, hoursAgo(1))}, want: "was paused"},
 		"at a hub":                  {history: history{skipped("digest", CauseHub, hoursAgo(1))}, want: "was not available"},
 		"cooldown":                  {history: history{held, cooldown}, status: timed, want: "was in cooldown. Its current cooldown ends in 20h"},
 		"cooldown without a time":   {history: history{cooldown}, status: untimed, want: "ends within 22h"},
@@ -42,6 +44,9 @@ func TestSkipped_Cause(t *testing.T) {
 		"record of another CronJob": {history: history{skipped("other", CauseHeld, hoursAgo(1))}, want: "was not available"},
 	} {
 		lock := &v1alpha1.DistLock{Spec: v1alpha1.DistLockSpec{MinHoldSeconds: 22 * 3600}, Status: c.status}
+		if c.noCooldown {
+			lock.Spec.MinHoldSeconds = 0
+		}
 		u := &Usage{Key: types.NamespacedName{Namespace: "mail", Name: "daily"}, Lock: lock}
 		got := u.Skipped(v1alpha1.SkippedRuns{CronJob: "digest", Runs: 1}, c.history, now)
 		advisesWaiting := strings.Contains(got.Remedy, v1alpha1.IfHeldAnnotation)
