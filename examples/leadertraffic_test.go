@@ -2,6 +2,7 @@ package examples
 
 import (
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -104,6 +105,21 @@ func TestLeaderTraffic_Failover(t *testing.T) {
 	if got, err := responseFrom(address); err == nil {
 		t.Errorf("the former leader responds with %q", got)
 	}
+}
+
+// A revoked leader exits if a request does not end in time, because closing a connection does not stop its handler.
+func TestLeaderTraffic_ExitsIfRequestOutlastsHold(t *testing.T) {
+	t.Parallel()
+	n := newTrafficNamespace(t)
+	awaitLog := n.startReplica("worker-a")
+	connection, err := net.Dial("tcp", awaitLog("listening on (.*)\n")[1])
+	fixture.Must(t, err)
+	defer func() { _ = connection.Close() }()
+	_, err = io.WriteString(connection, "POST / HTTP/1.1\r\nHost: worker\r\nContent-Length: 1\r\n\r\n") // the body never arrives
+	fixture.Must(t, err)
+	n.awaitSelected("worker-a")
+	testEnv.Shell(t, t.TempDir(), n.ns, "kubectl distlock revoke worker")
+	awaitLog("exiting to stop the remaining requests")
 }
 
 // Applying the Service's manifest keeps the selection, and the leader restores it after the Service was replaced.

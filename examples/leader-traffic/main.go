@@ -61,13 +61,15 @@ func serve(ctx context.Context, h *lock.Hold, route *route) error {
 	return route.keep(serving, h.Token())
 }
 
-// shutDown lets the current requests finish within the rest of the lease, and closes all connections.
+// shutDown lets the current requests finish within the rest of the lease, and closes all connections. If they need longer,
+// it ends the process, because closing a connection does not stop its handler.
 func shutDown(ctx context.Context, server *http.Server, h *lock.Hold) {
-	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), h.ValidUntil())
-	defer cancel()
-	if err := server.Shutdown(ctx); err != nil {
-		log.Println("interrupting requests:", err)
-		_ = server.Close() // Shutdown has closed the listener, which is the only source of errors
+	timeToStop := max(time.Until(h.ValidUntil()), time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeToStop)
+	err := server.Shutdown(ctx)
+	cancel()
+	if err != nil {
+		log.Fatal("exiting to stop the remaining requests: ", err)
 	}
 }
 
