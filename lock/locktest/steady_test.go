@@ -27,6 +27,8 @@ const (
 	steadyPeriod = 25 * time.Second
 	// minSteadyTimeout is the shortest timeout that the guarantee covers.
 	minSteadyTimeout = 3 * time.Second
+	// maxSteadyRate is the most requests per second that the guarantee covers. Above it, the manual advises timeForWaiters.
+	maxSteadyRate = 50
 )
 
 // A steady workload has no timeouts if its timeout is at least three seconds, and twice its longest wait without a timeout.
@@ -45,6 +47,9 @@ func TestSteadyWorkload_NoTimeouts(t *testing.T) {
 			patient := w.run(t)
 			wantNoErrors(t, patient.errs)
 			timeout := max(2*slices.Max(patient.waits), minSteadyTimeout)
+			if float64(len(patient.waits))/steadyPeriod.Seconds() > maxSteadyRate {
+				timeout = max(timeout, w.timeForWaiters())
+			}
 			limited := w.run(t, lock.Wait(timeout))
 			t.Logf("%s: served %d without a timeout, and %d with %s", w, len(patient.waits), len(limited.waits), timeout.Round(time.Millisecond))
 			wantNoErrors(t, limited.errs)
@@ -76,6 +81,18 @@ type steadyWorkload struct {
 
 func (w steadyWorkload) String() string {
 	return fmt.Sprintf("%s, %d permits, %s, work %s, workers %v, interval %s", w.kind, w.permits, w.writes, w.work, w.workers, w.interval)
+}
+
+// timeForWaiters returns a second for every ten workers that have no permit.
+func (w steadyWorkload) timeForWaiters() time.Duration {
+	if w.kind == steadyReadLock {
+		return 0
+	}
+	waiters := -int(w.permits)
+	for _, n := range w.workers {
+		waiters += n
+	}
+	return time.Duration(waiters) * time.Second / 10
 }
 
 func oneOf[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
