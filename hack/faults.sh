@@ -8,6 +8,7 @@ export GOGC=${GOGC:-300} # trades memory for CPU time
 mkdir -p bin/faults
 run=$(mktemp -d "$PWD/bin/faults/$(date +%Y%m%d-%H%M%S).XXX") || exit
 if go test -C test/chaos/linearizability . -count 1 -vet=off -timeout 0 -v -run 'TestLinearizability_UnderAllFaults|TestBusySemaphore_' -artifacts -outputdir="$run" "$@" 2>&1 | tee "$run/output.log"; then
+  grep -q '^=== RUN' "$run/output.log" || { echo 'faults: FAIL: no test ran: check the pattern of -run' >&2; exit 1; }
   rm -rf "$run"
   exit 0
 fi
