@@ -22,9 +22,11 @@ func TestMigrations_AfterFirstRelease(t *testing.T) {
 	page := read(t, path(t, migrationsPage))
 	release := matches(page, `^\$ (sed -i.*)`, "$1")[0]
 	uninstall := strings.Join(matches(section(t, page, "Clean up"), `^\$ (.*)`, "$1"), "\n")
+	restore := "kubectl distlock run migrations --once schema-41 -- true\n" + env.Commands(t, migrationsPage, "restore") +
+		"kubectl distlock wait migrations --done=schema-41 --timeout=1m\n" // which a rollback needs
 	for _, tc := range []struct{ name, script, wantRuns string }{
 		{name: "NewImage", script: release + install, wantRuns: "x"},
-		{name: "RestoredDatabase", script: env.Commands(t, migrationsPage, "restore"), wantRuns: "xx"},
+		{name: "RestoredDatabase", script: restore, wantRuns: "xx"},
 		{name: "Reinstall", script: uninstall + install, wantRuns: "xx"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
