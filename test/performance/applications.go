@@ -167,7 +167,8 @@ func measureMutex(ctx context.Context, s *testbed) error {
 	return nil
 }
 
-// measureSemaphore measures a semaphore at fixed request rates.
+// measureSemaphore measures a semaphore at fixed request rates below its capacity. Above it, the served share would be
+// too high, because it includes the calls that are served after the requests have stopped.
 func measureSemaphore(ctx context.Context, s *testbed) error {
 	write, err := s.prepareApplications(ctx)
 	if err != nil {
@@ -177,7 +178,6 @@ func measureSemaphore(ctx context.Context, s *testbed) error {
 		{perSecond: 15, clients: 10, longHolders: longHolders},
 		{perSecond: 15, clients: 40, longHolders: longHolders},
 		{perSecond: 30, clients: 10, longHolders: 10},
-		{perSecond: 100, clients: 10, longHolders: longHolders},
 	} {
 		t.warmUp = applicationWarmUp // so that a holder that can't renew is lost before the end
 		result, err := s.runTrial(ctx, semaphoreApplication, t)
@@ -320,7 +320,7 @@ func (s *testbed) measureMaximum(ctx context.Context, label string, a applicatio
 	return result.PerSecond, nil
 }
 
-// measureBeyondCapacity measures the capacity, and then how much of it is served at higher rates.
+// measureBeyondCapacity measures the capacity, and then the throughput at higher request rates.
 func (s *testbed) measureBeyondCapacity(ctx context.Context, label string, a application, looping trial, clientCounts ...int) error {
 	capacity, err := s.measureMaximum(ctx, label, a, looping)
 	if err != nil {
@@ -334,7 +334,7 @@ func (s *testbed) measureBeyondCapacity(ctx context.Context, label string, a app
 				return err
 			}
 			row := fmt.Sprintf("%s at %.0fx, %d clients", label, factor, clients)
-			s.record(row, "Served, % of capacity", 100*result.PerSecond/capacity)
+			s.record(row, "Sections per second", result.PerSecond)
 			s.record(row, "Holders lost", float64(result.Lost))
 		}
 	}

@@ -16,6 +16,8 @@ import (
 const (
 	// One lock is contended by hotProcesses processes, with hotGoroutines goroutines each.
 	hotProcesses, hotGoroutines = 10, 50
+	// hotWork is the duration of each section.
+	hotWork = time.Millisecond
 	// localTurns is the time slice of lock.LocalTurns.
 	localTurns = 100 * time.Millisecond
 	// hotPerSample is the measuring time per requested sample. A measurement lasts at least as long as its warm-up.
@@ -28,31 +30,28 @@ const (
 func measureHot(ctx context.Context, s *testbed) error {
 	batched := s.distLock(fmt.Sprintf("DistLock, batched by LocalTurns(%s)", localTurns), lock.LocalTurns(localTurns))
 	for _, w := range append(s.queueingLocks(ctx), batched) {
-		for _, section := range []time.Duration{0, time.Millisecond} {
-			if err := s.measureThroughput(ctx, w, section, hotProcesses, hotGoroutines); err != nil {
-				return fmt.Errorf("%s: %w", w.label, err)
-			}
+		if err := s.measureThroughput(ctx, w); err != nil {
+			return fmt.Errorf("%s: %w", w.label, err)
 		}
 	}
-	// One process needs one write per section and no queue, which is the limit for a lock with a token per section.
-	return s.measureThroughput(ctx, s.distLock("DistLock, five goroutines of one process"), 0, 1, 5)
+	return nil
 }
 
-func (s *testbed) measureThroughput(ctx context.Context, w implementation, section time.Duration, n, goroutines int) error {
+func (s *testbed) measureThroughput(ctx context.Context, w implementation) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	processes, err := s.connect(ctx, w, n)
+	processes, err := s.connect(ctx, w, hotProcesses)
 	if err != nil {
 		return err
 	}
 	during := max(time.Duration(*samples)*hotPerSample, hotWarmUp)
 	from := time.Now().Add(hotWarmUp)
-	t := throughput{section: section, from: from, until: from.Add(during)}
-	if err := t.run(ctx, slices.Repeat(processes, goroutines)); err != nil {
+	t := throughput{section: hotWork, from: from, until: from.Add(during)}
+	if err := t.run(ctx, slices.Repeat(processes, hotGoroutines)); err != nil {
 		return err
 	}
-	s.record(w.label, fmt.Sprint("Sections of ", section, " per second"), float64(t.sections)/during.Seconds())
-	s.record(w.label, fmt.Sprint("Longest wait with ", section, ", s"), t.longest.Seconds())
+	s.record(w.label, "Sections per second", float64(t.sections)/during.Seconds())
+	s.record(w.label, "Longest wait, s", t.longest.Seconds())
 	return nil
 }
 
