@@ -9,7 +9,7 @@ updates:
 - package-ecosystem: gomod
   directories: [/, /test, /examples, /hack/deploy, /hack/tools, /hack/tools/*]
   schedule: {interval: weekly}
-  groups: # one pull request keeps the modules, and all of k8s.io, on the same versions
+  groups: # each group's pull request keeps the modules, and all of k8s.io, on the same versions
     # A minor release of Kubernetes can need a newer Go, so it must not block the other updates.
     kubernetes-minor:
       patterns: [k8s.io/*, sigs.k8s.io/controller-runtime, sigs.k8s.io/controller-tools]
