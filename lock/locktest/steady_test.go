@@ -28,7 +28,8 @@ const (
 	// minSteadyTimeout is the shortest timeout that the guarantee covers.
 	minSteadyTimeout = 3 * time.Second
 	// maxSteadyRate is the most requests per second that the guarantee covers. Above it, the manual advises timeForWaiters.
-	maxSteadyRate = 50
+	// The client assumes at least 75 ms per waiter of a busy Shared lock, and twice the real wait covers that up to this rate.
+	maxSteadyRate = 25
 )
 
 // A steady workload has no timeouts if its timeout is at least three seconds, and twice its longest wait without a timeout.
@@ -53,6 +54,25 @@ func TestSteadyWorkload_NoTimeouts(t *testing.T) {
 			limited := w.run(t, lock.Wait(timeout))
 			t.Logf("%s: served %d without a timeout, and %d with %s", w, len(patient.waits), len(limited.waits), timeout.Round(time.Millisecond))
 			wantNoErrors(t, limited.errs)
+		})
+	}
+}
+
+// These pools have more busy clients than the random workloads, or less time to spare.
+func TestSteadyWorkload_LargePools(t *testing.T) {
+	for name, c := range map[string]struct {
+		permits int32
+		workers []int
+		timeout time.Duration
+	}{
+		"three busy clients":       {10, []int{33, 33, 33}, 11 * time.Second},
+		"one busy client":          {10, []int{50, 3, 3, 3}, 10 * time.Second},
+		"a second per ten waiters": {30, []int{40, 40, 40}, 9 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := steadyWorkload{kind: steadySemaphore, permits: c.permits, writes: slowWrites, work: 600 * time.Millisecond, workers: c.workers}
+			wantNoErrors(t, w.run(t, lock.Wait(c.timeout)).errs)
 		})
 	}
 }
