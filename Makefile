@@ -183,7 +183,7 @@ test-gitops-%: $(FLUX) $(ARGOCD) $(KUSTOMIZE) $(REDIS) $(HELM) $(HELM4)
 	@$(with_control_plane) && CI=true go test -C test ./ecosystem/gitops -exec $(CURDIR)/hack/loopback.sh -count 1 -parallel 8 -timeout 30m -v $(TEST_ARGS)
 
 .PHONY: compat
-compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 1.36 newest)) ## Run the tests that depend on the gate on every version, or on those in KUBERNETES.
+compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 1.36 newest)) ## Run the tests that depend on the gate on 1.32 to newest, or on the versions in KUBERNETES.
 
 compat-%: override KUBERNETES = $*
 compat-%: $(GOTESTSUM) $(DEPLOY) test-tools
