@@ -27,9 +27,9 @@ const (
 	steadyPeriod = 25 * time.Second
 	// minSteadyTimeout is the shortest timeout that the guarantee covers.
 	minSteadyTimeout = 3 * time.Second
-	// maxSteadyRate is the most requests per second that the guarantee covers. Above it, the manual advises timeForWaiters.
-	// The client assumes at least 75 ms per waiter of a busy Shared lock, and twice the real wait covers that up to this rate.
-	maxSteadyRate = 25
+	// maxSteadyRate is the requests per second above which a random workload gets timeForWaiters. The guarantee has a lower
+	// limit, because pools with several busy clients need that time sooner.
+	maxSteadyRate = 50
 )
 
 // A steady workload has no timeouts if its timeout is at least three seconds, and twice its longest wait without a timeout.
@@ -65,7 +65,7 @@ func TestSteadyWorkload_LargePools(t *testing.T) {
 		workers []int
 		timeout time.Duration
 	}{
-		"three busy clients":       {10, []int{33, 33, 33}, 11 * time.Second},
+		"three busy clients":       {10, []int{33, 33, 33}, 10 * time.Second},
 		"one busy client":          {10, []int{50, 3, 3, 3}, 10 * time.Second},
 		"a second per ten waiters": {30, []int{40, 40, 40}, 9 * time.Second},
 	} {
