@@ -3,9 +3,12 @@ package locktest_test
 import (
 	"context"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/load"
 	"github.com/distlock-dev/distlock/lock"
@@ -33,6 +36,35 @@ func TestHangUp_MutexKeepsServing(t *testing.T) {
 			}
 		})
 	}
+}
+
+// If requests arrive at even intervals, an overloaded mutex can grant each one just before its caller hangs up. No wait
+// is then canceled, so only a timeout that leaves time for the work keeps the mutex near its 17 sections per second.
+func TestHangUp_TimeoutLeavesTimeForWork(t *testing.T) {
+	const warmUp, period, interval = 10 * time.Second, 4 * time.Second, 40 * time.Millisecond
+	simulate(t, "even intervals", func(t *testing.T, s *locktest.Server) {
+		clients := fastWrites.newSale(t, s, "mutex", 3).clients()
+		began := time.Now()
+		var finished atomic.Int64
+		work := func(ctx context.Context, _ *lock.Hold) error {
+			if faults.Pause(ctx, saleWork) && time.Since(began) > warmUp {
+				finished.Add(1)
+			}
+			return nil
+		}
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		for i := 0; time.Since(began) < warmUp+period; i++ {
+			ctx := canceledAfter(t, saleTimeout)
+			calls.Go(func() {
+				_ = clients[i%len(clients)].Do(ctx, "a", work, lock.Wait(saleTimeout*3/4)) // the excess requests fail
+			})
+			advance(interval)
+		}
+		if perSecond := float64(finished.Load()) / period.Seconds(); perSecond < 12 {
+			t.Errorf("%.1f sections finished per second", perSecond)
+		}
+	})
 }
 
 // While nobody gives up, a mutex counts all its waiters and serves them in order, whatever was canceled earlier.
