@@ -2,6 +2,7 @@ package locktest_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -57,7 +58,14 @@ func TestHangUp_TimeoutLeavesTimeForWork(t *testing.T) {
 		for i := 0; time.Since(began) < warmUp+period; i++ {
 			ctx := canceledAfter(t, saleTimeout)
 			calls.Go(func() {
-				_ = clients[i%len(clients)].Do(ctx, "a", work, lock.Wait(saleTimeout*3/4)) // the excess requests fail
+				err := clients[i%len(clients)].Do(ctx, "a", work, lock.Wait(saleTimeout*3/4))
+				timedOut := errors.Is(err, lock.ErrHeld) || errors.Is(err, lock.ErrBusy)
+				if err != nil && !timedOut {
+					t.Errorf("request %d: %v", i, err)
+				}
+				if ctx.Err() != nil {
+					t.Errorf("request %d lasted until its caller hung up", i)
+				}
 			})
 			advance(interval)
 		}
