@@ -19,6 +19,16 @@ const (
 	maxExtendedLull = 3 * time.Second
 )
 
+const (
+	// A lock with at least minBatchHolds holds, and no lease, has a lull of batchLullPerHold for each, up to maxBatchLull.
+	minBatchHolds    = 32
+	batchLullPerHold = 10 * time.Millisecond
+	maxBatchLull     = 2 * time.Second
+	// maxFollowerBatchLull bounds a follower's lull on such a lock. It must keep observing the holders' Jobs, in order
+	// to judge their starts after a failover.
+	maxFollowerBatchLull = 15 * time.Second
+)
+
 // RenewalInterval returns the time between the renewals of a lease.
 func RenewalInterval(lease time.Duration) time.Duration { return lease / 3 }
 
@@ -53,9 +63,11 @@ func renewalTime(h v1alpha1.Hold) time.Time { return h.RenewTime.Add(RenewalInte
 // LongestLull returns how long a writer waits for a renewal after its own write of the given duration.
 func LongestLull(took time.Duration) time.Duration { return max(MaxLull, maxLullWrites*took) }
 
-// Lull is the time without writes that follows one of the controller's writes to a lock with Shared leases. The
-// controller would write a busy semaphore continuously, and a writer that must read first would always lose against
-// that. The zero value has ended.
+// Lull is the time without writes that follows one of the controller's writes to a Shared lock. The zero value has ended.
+//
+// With leases, it protects the renewals. The controller would write a busy semaphore continuously, and a writer that must
+// read first would always lose against that. Without leases, it collects several handovers of a large lock in one write,
+// because each write costs the API server time for every holder.
 type Lull struct {
 	// Began is when the write was answered, and Took is its duration.
 	Began time.Time
@@ -76,10 +88,13 @@ type Lull struct {
 // Their renewals therefore do not end its lull. Once a late renewal is stored, the lull continues for the next late one,
 // which lets a saturated API server catch up. Being late is not enough for that, because a crashed holder is late too.
 func (l Lull) Left(now time.Time, unchanged func(owner string) time.Duration) time.Duration {
+	elapsed := now.Sub(l.Began)
+	if interval := l.batchInterval(); interval > 0 && !l.Conflicted {
+		return max(interval-elapsed, 0)
+	}
 	if !slices.ContainsFunc(l.Holds, isSharedLease) {
 		return 0
 	}
-	elapsed := now.Sub(l.Began)
 	r := l.renewals(now, unchanged)
 	renewedInLull := r.sinceStored > 0 && r.sinceStored < elapsed-l.shortest()
 	var left time.Duration
@@ -99,6 +114,15 @@ func (l Lull) Left(now time.Time, unchanged func(owner string) time.Duration) ti
 }
 
 func (l Lull) shortest() time.Duration { return min(l.Took, MaxLull) }
+
+// batchInterval returns the time for which a lock collects handovers. It is zero if the lock is small, or if an
+// application holds it.
+func (l Lull) batchInterval() time.Duration {
+	if len(l.Holds) < minBatchHolds || slices.ContainsFunc(l.Holds, isSharedLease) || slices.ContainsFunc(l.Holds, InSession) {
+		return 0
+	}
+	return min(time.Duration(len(l.Holds))*batchLullPerHold, maxBatchLull)
+}
 
 // renewals summarizes the Shared leases of a lull that still exist.
 type renewals struct {
@@ -133,10 +157,16 @@ func (l Lull) renewals(now time.Time, unchanged func(owner string) time.Duration
 //
 // A busy Shared lock always has pending changes, and a write that conflicts costs the API server as much as one that
 // succeeds. So after a conflict, each grant to a claim or Job extends a follower's lull.
+// On a lock that collects handovers, that also applies after a successful write, which may have cut the leader's lull short.
 func (l Lull) LeftForLeader(now time.Time, t Turnover) time.Duration {
+	elapsed := now.Sub(l.Began)
+	quiet := min(elapsed, now.Sub(t.lastQueuedGrant))
+	if interval := l.batchInterval(); interval > 0 {
+		left := min(2*interval-quiet, maxFollowerBatchLull-elapsed)
+		return max(left, 0)
+	}
 	if !l.Conflicted || !slices.ContainsFunc(l.Holds, isSharedLease) {
 		return 0
 	}
-	quiet := min(now.Sub(l.Began), now.Sub(t.lastQueuedGrant))
 	return max(LongestLull(l.Took)-quiet, 0)
 }
