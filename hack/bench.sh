@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-[[ $* != *kueue* ]] || make bin/kueue
+[[ $* != *kueue* && $* != *batch* ]] || make bin/kueue
 go build -C test/performance -o "$PWD/bin/bench" .
 unset GOGC # the measured programs would inherit it
 exec bin/bench "$@"

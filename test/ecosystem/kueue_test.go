@@ -49,7 +49,7 @@ func newTenant(t *testing.T, queue string) tenant {
 	t.Helper()
 	n := tenant{t, testEnv.Namespace(t), t.TempDir()}
 	createLock(t, n.namespace, "ledger")
-	fixture.Must(t, kueue.CreateQueue(t.Context(), testEnv, n.namespace, queue, "BestEffortFIFO"))
+	fixture.Must(t, kueue.CreateQueue(t.Context(), testEnv, n.namespace, queue, "BestEffortFIFO", 1))
 	return n
 }
 
@@ -65,7 +65,7 @@ func (n tenant) job(name, queue string, locked bool) *batchv1.Job {
 	job.Spec.Template.Spec = corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{
 		Name: "main", Image: "example.com/work",
 		Command:   []string{"sh", "-c", `cd "$0"; echo "$1${DISTLOCK_FENCING_TOKEN:++token}" >>runs; until [ -e "$1" ]; do sleep 0.2; done`, n.dir, name},
-		Resources: corev1.ResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(kueue.Quota)}},
+		Resources: corev1.ResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(kueue.JobCPU)}},
 	}}}
 	return job
 }

@@ -44,11 +44,16 @@ func newJobQueue(ctx context.Context, s *testbed, lock string) (*jobQueue, error
 // nextJob returns the next Job to create. If Kueue is installed, it needs the whole quota.
 func (q *jobQueue) nextJob() *batchv1.Job {
 	q.created++
-	j := newJob(q.namespace, fmt.Sprint("job-", q.created), q.lock)
-	if q.lock == "" {
+	return newQueuedJob(q.namespace, fmt.Sprint("job-", q.created), q.lock)
+}
+
+// newQueuedJob returns a Job that requests a lock or, if lock is empty, a share of Kueue's quota.
+func newQueuedJob(namespace, name, lock string) *batchv1.Job {
+	j := newJob(namespace, name, lock)
+	if lock == "" {
 		j.Labels = map[string]string{kueue.QueueLabel: lockName}
 	}
-	j.Spec.Template.Spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(kueue.Quota)}
+	j.Spec.Template.Spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(kueue.JobCPU)}
 	return j
 }
 

@@ -58,7 +58,7 @@ func (s *testbed) startKueue(ctx context.Context, strategy string) (contender, e
 	if err != nil {
 		return contender{}, err
 	}
-	if err := kueue.CreateQueue(ctx, on.Env, on.namespace, lockName, strategy); err != nil {
+	if err := kueue.CreateQueue(ctx, on.Env, on.namespace, lockName, strategy, 1); err != nil {
 		return contender{}, err
 	}
 	q, err := newJobQueue(ctx, on, "")

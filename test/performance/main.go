@@ -44,6 +44,7 @@ var phases = map[string]func(context.Context, *testbed) error{
 	"keys":               measureNewKeys,
 	"rounds":             measureRounds,
 	"kueue":              measureKueue,
+	"batch":              measureBatch,
 	"gate":               measureGate,
 	"policies":           measurePolicies,
 	"size":               measureSize,
@@ -52,7 +53,7 @@ var phases = map[string]func(context.Context, *testbed) error{
 }
 
 var (
-	only       = flag.String("only", "client,handover,hot,overload,mutex,semaphore,semaphore-overload,long-holders,cancel,agent-cancel,mutex-hang-up,semaphore-hang-up,read-lock,large-semaphore,keys,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there is also kueue, which builds Kueue")
+	only       = flag.String("only", "client,handover,hot,overload,mutex,semaphore,semaphore-overload,long-holders,cancel,agent-cancel,mutex-hang-up,semaphore-hang-up,read-lock,large-semaphore,keys,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there are also kueue and batch, which build Kueue")
 	samples    = flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
 	slowWrites = flag.Bool("slow-writes", false, "make etcd's writes take 15 to 40 ms, and 1% of them 300 ms; leaves out Redis and ZooKeeper")
 )
@@ -92,7 +93,7 @@ func run(chosen []string) (err error) {
 }
 
 func measure(ctx context.Context, phase string, r *results) (err error) {
-	s, err := newTestbed(ctx, r, slices.Contains(phasesWithRequestLog, phase))
+	s, err := newTestbed(ctx, r, phase)
 	if err != nil {
 		return err
 	}
@@ -106,6 +107,3 @@ func measure(ctx context.Context, phase string, r *results) (err error) {
 func progressf(format string, args ...any) {
 	_, _ = fmt.Fprintf(os.Stderr, "bench: "+format+"\n", args...)
 }
-
-// phasesWithRequestLog call awaitQuiet. The log would slow the others.
-var phasesWithRequestLog = []string{"rounds", "kueue", "gate", "size", "scale", "kills"}

@@ -22,21 +22,32 @@ import (
 type testbed struct {
 	*env.Env
 	*results
+	phase      string
 	controller *faults.Replica
 	namespace  string
 	etcdURL    string         // with the same latency as for the API server
 	cleanups   []func() error // what stop calls, in reverse order
 }
 
-// newTestbed starts a testbed. awaitQuiet needs the request log, which would distort a profile.
-func newTestbed(ctx context.Context, r *results, logRequests bool) (*testbed, error) {
-	s := &testbed{results: r}
-	e, err := env.Start(ctx, func(o *cluster.Options) {
-		o.EtcdProxy = s.delayWrites
-		if logRequests {
-			o.APIServerArgs = []string{"--vmodule=httplog=3"}
-		}
-	})
+// phaseOptions has the options of the phases that need any. The others act as the kubelet themselves.
+var phaseOptions = map[string][]func(*cluster.Options){
+	"rounds": {logRequests},
+	"kueue":  {logRequests},
+	"gate":   {logRequests},
+	"size":   {logRequests},
+	"scale":  {logRequests},
+	"kills":  {logRequests},
+	"batch":  {env.Pods},
+}
+
+// logRequests enables the request log, which awaitQuiet needs. It would slow the other phases, and distort a profile.
+func logRequests(o *cluster.Options) { o.APIServerArgs = []string{"--vmodule=httplog=3"} }
+
+// newTestbed starts a testbed for a phase.
+func newTestbed(ctx context.Context, r *results, phase string) (*testbed, error) {
+	s := &testbed{results: r, phase: phase}
+	proxyEtcd := func(o *cluster.Options) { o.EtcdProxy = s.delayWrites }
+	e, err := env.Start(ctx, append(slices.Clone(phaseOptions[phase]), proxyEtcd)...)
 	if err != nil {
 		return nil, errors.Join(err, s.stop())
 	}
@@ -85,7 +96,7 @@ func (s *testbed) startReplica(ctx context.Context) (*faults.Replica, error) {
 
 // withoutDistLock starts another testbed, which has neither the policies nor the controller, and stops with s.
 func (s *testbed) withoutDistLock(ctx context.Context) (*testbed, error) {
-	other, err := newTestbed(ctx, s.results, true)
+	other, err := newTestbed(ctx, s.results, s.phase)
 	if err != nil {
 		return nil, err
 	}
