@@ -83,6 +83,11 @@ func WithoutJobs(o *cluster.Options) { o.NoControllerManager = true }
 // Pods is an option that runs the commands of pods.
 func Pods(o *cluster.Options) { o.NoPods = false }
 
+// WithDefaultRateLimit is an option that gives kube-controller-manager the rate limit of Kubernetes' defaults.
+func WithDefaultRateLimit(o *cluster.Options) {
+	o.ControllerManagerArgs = append(o.ControllerManagerArgs, "--kube-api-qps=20", "--kube-api-burst=30")
+}
+
 // WithNanosecondRevisions is an option for resourceVersions far above 2^53, as on clusters where they
 // are the time in nanoseconds.
 func WithNanosecondRevisions(o *cluster.Options) { o.FirstRevision = cluster.Nanoseconds }

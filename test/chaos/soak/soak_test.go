@@ -34,6 +34,7 @@ var (
 	locks    = flag.Int("soak.locks", 10, "number of locks")
 	cronJobs = flag.Int("soak.cronjobs", 100, "number of CronJobs, each due every minute")
 	seed     = flag.Uint64("soak.seed", 1, "seed of chance")
+	limited  = flag.Bool("soak.default-rate-limit", false, "give kube-controller-manager the default rate limit of Kubernetes")
 	dir      = flag.String("soak.dir", "", "directory for data and logs, which are kept; by default a temporary one")
 )
 
@@ -81,6 +82,9 @@ func newSoak(ctx context.Context) (*soak, error) {
 	e, err := env.Start(ctx, env.Pods, func(o *cluster.Options) {
 		o.Dir = *dir
 		o.PodSeed = *seed
+		if *limited {
+			env.WithDefaultRateLimit(o)
+		}
 	})
 	if err != nil {
 		return nil, err
