@@ -112,16 +112,36 @@ func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer pr
 		err = printer.PrintObj(t, c.Out)
 	}
 	maps.DeleteFunc(usages, func(_ types.NamespacedName, u *diagnosis.Usage) bool { return u.Lock == nil && u.Missing == "" })
-	for _, p := range usages.Problems(time.Now()) {
-		p.Remedy = c.Qualify(p.Remedy)
-		_, _ = fmt.Fprintln(c.Messages, "Warning:", printable.Line(p.String()))
-	}
+	warnAboutProblems(c, usages)
 	for _, u := range usages.Sorted() {
 		if u.Pause() != nil && !slices.ContainsFunc(u.Lock.Status.Holders, protocol.IsPauseHold) { // its row shows the holder
 			c.Infof("%s is %s", u.Key.Name, printable.Line(diagnosis.PauseText(u.Pause())))
 		}
 	}
 	return err
+}
+
+// warningsPerLock is the number of a lock's problems that list prints.
+const warningsPerLock = 3
+
+// warnAboutProblems prints the first problems of each lock, and counts the rest.
+func warnAboutProblems(c *cli.Cluster, usages diagnosis.Usages) {
+	now := time.Now()
+	var shown []diagnosis.Problem
+	for _, u := range usages.Sorted() {
+		problems := diagnosis.Usages{u.Key: u}.Problems(now)
+		shown = append(shown, problems[:min(len(problems), warningsPerLock)]...)
+		if len(problems) > warningsPerLock {
+			shown = append(shown, diagnosis.Problem{
+				Message: fmt.Sprintf("DistLock %s has %d problems, of which %d are shown", u.Key, len(problems), warningsPerLock),
+				Remedy:  "To see all of them: kubectl distlock doctor -n " + u.Key.Namespace,
+			})
+		}
+	}
+	for _, p := range diagnosis.Distinct(shown) {
+		p.Remedy = c.Qualify(p.Remedy)
+		_, _ = fmt.Fprintln(c.Messages, "Warning:", printable.Line(p.String()))
+	}
 }
 
 func (o *listOptions) check(names []string) error {

@@ -3,10 +3,12 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
@@ -189,5 +191,27 @@ func TestList_SessionHoldHasNoExpiry(t *testing.T) {
 	h := v1alpha1.Hold{Ref: &v1alpha1.ObjectRef{Kind: "DistLock", Name: "sessions.worker-1"}, ExpiryTime: new(metav1.NowMicro())}
 	if got := inspect.Expiry(h, v1alpha1.Attribution{}); got != "with its session" {
 		t.Errorf("ends %s", got)
+	}
+}
+
+// list prints the first problems of a lock and counts the rest, all of which doctor prints.
+func TestList_ManyWarnings(t *testing.T) {
+	t.Parallel()
+	const problems = warningsPerLock + 2
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "pool", withCapacity(problems))
+	for i := range problems {
+		jobOn(t, ns, fmt.Sprint("paused-", i), "pool", "true", 0, func(j *batchv1.Job) { j.Spec.Parallelism = new(int32(0)) })
+	}
+	var warnings string
+	fixture.Until(t, "list counts the problems", func() bool {
+		warnings = distlock(t, ns, "list").err
+		return strings.Contains(warnings, "has 5 problems")
+	})
+	if strings.Count(warnings, "parallelism is 0") != warningsPerLock {
+		t.Errorf("list prints\n%s", warnings)
+	}
+	if out := distlock(t, ns, "doctor", "-o", "json").out; strings.Count(out, "HolderStuck") != problems {
+		t.Errorf("doctor prints\n%s", out)
 	}
 }
