@@ -99,14 +99,14 @@ func TestJobRelease_FailedPodReportsSuccess(t *testing.T) {
 	expectStillHeld(t, a)
 }
 
-// A Job can't finish while a policy protects its pod's finalizer. The cause is reported, and a revocation
+// A Job can't finish while a policy protects its pod's finalizer. The metric shows that, and a revocation
 // frees the lock.
 func TestJobRelease_FinalizerCannotBeRemoved_Slow(t *testing.T) {
 	t.Parallel()
-	a, pod, _ := holderAndWaiter(t, func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) })
+	a, pod, c := holderAndWaiter(t, func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) })
 	rejectUpdates(t, pod.DeepCopy(), corev1.GroupName, "pods")
 	setPhase(t, pod, corev1.PodFailed)
-	fixture.AwaitEvent(t, admin, a.Namespace, "LockHeldUp", batchv1.JobTrackingFinalizer)
+	c.awaitMetric(t, "distlock_waiting_for", 1, `reason="pods"`)
 	revoke(t, a.Namespace, "nightly", ownerOf(a))
 	if l := reconcileAndGet(t, a.Namespace, "nightly"); heldBy(a)(l) {
 		t.Errorf("the revoked Job keeps the lock: %+v", l.Status)

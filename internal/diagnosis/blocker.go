@@ -60,7 +60,7 @@ type Blocker struct {
 	// NormalFor is how long it can last while Kubernetes continues the Job by itself, as in a backoff or while a node is
 	// being added. Until then it is only described: it gets no warning, no forecast and no remedy.
 	NormalFor time.Duration
-	// Stalled reports whether the Job controller has yet to record the failure or suspension of the holder's Job.
+	// Stalled reports whether the holder's Job is waiting for the Job controller to process it.
 	Stalled bool
 }
 
@@ -78,7 +78,16 @@ func MostUrgent(blockers []Blocker) Blocker {
 	if len(blockers) == 0 {
 		return Blocker{Reason: ForHolder}
 	}
-	return slices.MinFunc(blockers, func(a, b Blocker) int { return cmp.Compare(a.NormalFor, b.NormalFor) })
+	return slices.MinFunc(blockers, func(a, b Blocker) int { return cmp.Compare(a.rank(), b.rank()) })
+}
+
+// rank orders blockers, the most urgent first. On a busy semaphore, some holder is always waiting for the Job controller,
+// which must not hide a holder whose next pod is overdue.
+func (b Blocker) rank() time.Duration {
+	if b.Stalled && b.IsNormal() {
+		return Indefinitely - 1
+	}
+	return b.NormalFor
 }
 
 // WithRejection appends to the Detail of a Job without a pod why the last attempt to create one has failed, if it has.
@@ -118,6 +127,8 @@ type Holder struct {
 	// Pods are pods of the Job that have not terminated. Healthy ones may be left out. For a startup claim, it is
 	// the pod, if that was read.
 	Pods []corev1.Pod
+	// PodsEnded is a time by which all pods had ended, although the Job still counts one. It is zero if that is not known.
+	PodsEnded time.Time
 	// LatePods is how much longer a deleted Job might get a pod, if that is known.
 	LatePods time.Duration
 }
@@ -180,45 +191,28 @@ func (h Holder) jobBlocker(now time.Time) Blocker {
 		return Blocker{Reason: ForLatePods, Detail: "the Job was deleted, but a pod might still be created for up to a minute"}
 	case deleted:
 		return h.terminating("was deleted", now)
-	case len(h.Pods) == 0 && workload.StateOf(h.Job).Decided:
+	}
+	state := workload.StateOf(h.Job)
+	awaitsDeletion := slices.ContainsFunc(h.Pods, isOwnedAndNotDeleted)
+	awaitsSuspension := state.Suspended && !state.Stopped && awaitsDeletion
+	switch {
+	case state.Decided && len(h.Pods) == 0:
 		return h.finishing(now)
-	case h.RevokeTime != nil && len(h.Pods) == 0:
+	case state.Decided && !state.Finished && awaitsDeletion:
+		return h.failing(now)
+	case h.RevokeTime != nil && (len(h.Pods) == 0 || awaitsSuspension):
 		return h.stopping(now)
 	case h.RevokeTime != nil:
 		return h.terminating("was revoked", now)
-	case workload.StateOf(h.Job).Decided:
+	case state.Decided:
 		return h.terminating("has finished", now)
 	}
 	return h.starting(now)
 }
 
-// finishing diagnoses a Job whose outcome is decided and whose pods have terminated.
-func (h Holder) finishing(now time.Time) Blocker {
-	decision := workload.Decision(h.Job)
-	lasts := now.Sub(decision.LastTransitionTime.Time)
-	if lasts < Grace || !workload.AwaitsFinalizerRemoval(h.Job) {
-		return Blocker{Reason: ForHolder}
-	}
-	return Blocker{
-		Reason: ForPods, Lasts: lasts,
-		Detail: fmt.Sprintf("the Job cannot finish (%s), because the Job controller cannot remove the finalizer %s from its pods", decision.Reason, batchv1.JobTrackingFinalizer),
-		Remedy: remedy.AllowPodUpdates.Text(),
-	}
-}
-
-// stopping diagnoses the Job of a revoked hold. The Job controller acknowledges a suspension at once, unless it is down or
-// has missed a pod's creation (see docs/operations/troubleshooting.md).
-func (h Holder) stopping(now time.Time) Blocker {
-	state := workload.StateOf(h.Job)
-	if !state.Suspended || state.Stopped || state.Draining {
-		return Blocker{Reason: ForPods, Detail: "the hold was revoked and ends when the Job has stopped"}
-	}
-	requeued := request.FromJob(h.Job).Since // set by the suspension, which can be much later than the revocation
-	lasts := min(now.Sub(h.RevokeTime.Time), now.Sub(requeued))
-	return Blocker{
-		Reason: ForPods, Lasts: lasts, Stalled: true, Detail: "the hold was revoked, and the Job controller has not acknowledged the Job's suspension",
-		Remedy: remedy.DeleteStalledJob.Text(h.Job.Namespace, h.Job.Name),
-	}
+// isOwnedAndNotDeleted reports whether the Job controller has yet to delete a pod in order to stop its Job.
+func isOwnedAndNotDeleted(pod corev1.Pod) bool {
+	return pod.DeletionTimestamp == nil && metav1.GetControllerOfNoCopy(&pod) != nil
 }
 
 func (h Holder) terminating(state string, now time.Time) Blocker {
@@ -268,7 +262,9 @@ func (h Holder) starting(now time.Time) Blocker {
 		return partlyExited(&h.Pods[0], now)
 	case len(h.Pods) > 0 && !slices.ContainsFunc(h.Pods, func(p corev1.Pod) bool { return p.Status.Phase != corev1.PodPending }):
 		return stillStarting(&h.Pods[0], now)
-	case len(h.Pods) > 0 || j.Status.Active > 0 || ptr.Deref(j.Status.Terminating, 0) > 0:
+	case !h.PodsEnded.IsZero():
+		return h.counting(ForHolder, now)
+	case len(h.Pods) > 0 || workload.CountsLivePod(j):
 		return Blocker{Reason: ForHolder}
 	}
 	return h.withoutPod()
@@ -320,7 +316,9 @@ func (h Holder) withoutPod() Blocker {
 	case workload.IsWaiting(j):
 		b.Detail = "the Job is still suspended"
 		b.Remedy = remedy.AllowJobUpdate.Text(j.Namespace, j.Name)
-	case j.Status.Failed > ptr.Deref(j.Spec.BackoffLimit, math.MaxInt32): // for the same reasons as in stopping
+	case !workload.StateOf(j).Started:
+		return awaitingJobController(ForStart, h.Held, "the Job was resumed, and the Job controller has not started it yet")
+	case j.Status.Failed > ptr.Deref(j.Spec.BackoffLimit, math.MaxInt32): // one write records both, so this is no backlog
 		b.Detail = "the Job has exceeded its backoff limit, and the Job controller has not failed it"
 		b.Stalled = true
 		b.Remedy = remedy.DeleteStalledJob.Text(j.Namespace, j.Name)

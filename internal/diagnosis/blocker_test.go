@@ -31,12 +31,13 @@ func TestBlocker_StuckOnlyIfJobCannotRun(t *testing.T) {
 	}{
 		"image pull":                    {batchv1.JobStatus{Active: 1}, waiting("ImagePullBackOff"), "ImagePullBackOff"},
 		"unschedulable":                 {batchv1.JobStatus{Active: 1}, unschedulable, "Unschedulable: no nodes"},
-		"no pod":                        {batchv1.JobStatus{}, nil, "the Job has no pod"},
+		"no pod":                        {batchv1.JobStatus{StartTime: new(metav1.Now())}, nil, "the Job has no pod"},
+		"not started":                   {batchv1.JobStatus{}, nil, "has not started it"},
 		"an evicted pod is not counted": {batchv1.JobStatus{Terminating: new(int32(1))}, nil, ""},
 		"starting":                      {batchv1.JobStatus{Active: 1}, waiting("ContainerCreating"), ""},
 		"succeeded, not Complete":       {batchv1.JobStatus{Succeeded: 1, Conditions: decided(batchv1.JobSuccessCriteriaMet, 0)}, nil, ""},
 		"succeeded, not counted":        {batchv1.JobStatus{UncountedTerminatedPods: uncounted, Conditions: decided(batchv1.JobSuccessCriteriaMet, 0)}, nil, ""},
-		"finalizer not removed":         {batchv1.JobStatus{UncountedTerminatedPods: uncounted, Conditions: decided(batchv1.JobFailureTarget, Grace)}, nil, batchv1.JobTrackingFinalizer},
+		"finalizer not removed":         {batchv1.JobStatus{UncountedTerminatedPods: uncounted, Conditions: decided(batchv1.JobFailureTarget, slowHolderGrace)}, nil, batchv1.JobTrackingFinalizer},
 	} {
 		b := Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "x")}, Held: time.Hour, Job: &batchv1.Job{Status: c.status}, Pods: c.pods}.Blocker(time.Now())
 		if stuck := len((&Usage{}).Stuck(b)) > 0; stuck != (c.want != "") || stuck != (b.Detail != "") || !strings.Contains(b.Detail, c.want) {
@@ -131,6 +132,17 @@ func TestBlocker_OtherPodIsRunning(t *testing.T) {
 		got := (&Usage{}).Stuck(Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "x")}, Job: &batchv1.Job{}, Pods: pods}.Blocker(time.Now()))
 		if len(got) != problems || (problems > 0 && strings.Contains(got[0].Remedy, "delete")) {
 			t.Errorf("got %v, want %d problems and no deletion", got, problems)
+		}
+	}
+}
+
+// A holder that is waiting for the Job controller hides another holder's backoff only once it is overdue itself.
+func TestMostUrgent_JobControllerIsBehind(t *testing.T) {
+	backoff := Blocker{Detail: "backoff", NormalFor: 2 * slowHolderGrace}
+	for lasts, want := range map[time.Duration]string{time.Minute: "backoff", slowHolderGrace: "behind"} {
+		got := MostUrgent([]Blocker{awaitingJobController(ForStart, lasts, "behind"), backoff})
+		if got.Detail != want {
+			t.Errorf("after %s: got %q, want %q", lasts, got.Detail, want)
 		}
 	}
 }

@@ -85,7 +85,7 @@ func TestSummary_FinalizersMakeLockStuck(t *testing.T) {
 
 // A Job that retries gets no warning, and does not make the lock stuck.
 func TestSummary_RetryingHolderIsNoProblem(t *testing.T) {
-	failing := &batchv1.Job{Status: batchv1.JobStatus{Failed: 2}}
+	failing := &batchv1.Job{Status: batchv1.JobStatus{StartTime: new(metav1.Now()), Failed: 2}}
 	b := Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "a")}, Job: failing, Held: time.Hour}.Blocker(time.Now())
 	alone := &Usage{Lock: &v1alpha1.DistLock{}}
 	contended := &Usage{Lock: &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{Waiting: 1}}}

@@ -51,7 +51,7 @@ const (
 	DeleteBrokenRuns     Remedy = "Fix the cause first, or the next run blocks the lock again. Then wait a minute for the Job controller to retry. If this run still cannot start, delete it and the waiting scheduled runs with its pod spec: kubectl distlock revoke -n %s %s %s --same-spec"
 	ScaleUpJob           Remedy = "It keeps the lock while it is paused. To continue with one pod: kubectl patch -n %s job %s -p '{\"spec\":{\"parallelism\":1}}'"
 	AllowJobUpdate       Remedy = "Either a policy rejects its update, or the controller is down. To see which: kubectl describe -n %s job %s"
-	AllowPodUpdates      Remedy = "Check for a policy or webhook that rejects pod updates. The lock is released a minute after the Job's outcome was decided."
+	CheckJobController   Remedy = "Check that kube-controller-manager is running and is keeping up: see " + Manual + "operations/troubleshooting.md#stalled-job-controller"
 	CheckStartingPod     Remedy = "Check its events and logs: kubectl describe -n %s pod %s"
 	CheckContainerLogs   Remedy = "Check its logs: kubectl logs -n %s %s -c %s"
 	CheckTerminatingPod  Remedy = "Check the pod's node and finalizers: kubectl describe -n %s pod %s"

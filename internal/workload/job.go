@@ -29,6 +29,11 @@ func IsPaused(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Parallelism, 1) == 
 // IsParallel reports whether a Job may run several pods at once.
 func IsParallel(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Parallelism, 1) > 1 }
 
+// CountsLivePod reports whether a Job's status shows an active or terminating pod.
+func CountsLivePod(j *batchv1.Job) bool {
+	return j.Status.Active > 0 || ptr.Deref(j.Status.Terminating, 0) > 0
+}
+
 // IsUnguarded reports whether a Job names a lock but was admitted without the gate.
 func IsUnguarded(j *batchv1.Job) bool {
 	return request.LockOf(j) != "" && j.Labels[v1alpha1.GatedLabel] == ""

@@ -89,6 +89,9 @@ func (p *JobPods) add(pod *corev1.Pod) {
 	}
 }
 
+// LastProgress returns when a pod was last created, or last ran a container. It is zero without pods.
+func (p *JobPods) LastProgress() time.Time { return p.lastProgress }
+
 func (p *JobPods) hasLostPod() bool {
 	return CountedPodsInHold(p.job) > p.endedInHold || HasLostPod(p.job)
 }

@@ -63,7 +63,7 @@ func wouldComplete(job *batchv1.Job, uncounted int32) bool {
 func withPodCounts(s protocol.JobState, job *batchv1.Job) protocol.JobState {
 	status, parallelism := &job.Status, ptr.Deref(job.Spec.Parallelism, 1)
 	completions := ptr.Deref(job.Spec.Completions, parallelism)
-	s.Draining = s.Suspended && (status.Active > 0 || ptr.Deref(status.Terminating, 0) > 0)
+	s.Draining = s.Suspended && CountsLivePod(job)
 	s.HasAllPods = s.Started && completions <= parallelism && status.Active+status.Succeeded >= completions
 	s.HasNoPod = !s.Suspended && !s.Finished && status.Active == 0
 	s.HasReadyPod = ptr.Deref(status.Ready, 0) > 0

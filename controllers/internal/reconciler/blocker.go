@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
@@ -38,6 +39,7 @@ const explanationLifetime = time.Minute
 type blockerTracker struct {
 	cluster *Cluster
 	tracker *tracker.Tracker
+	pods    *queue.Pods
 }
 
 // update diagnoses why a lock is blocked, and returns when to repeat the diagnosis. Without waiters, only a
@@ -45,7 +47,7 @@ type blockerTracker struct {
 func (t *blockerTracker) update(ctx context.Context, d *decision) (_ report.Blocker, recheck time.Duration) {
 	b := t.diagnose(ctx, d)
 	observed, why, known := t.tracker.ObserveBlocker(d.Stored.UID, b.Key())
-	if b.Reason == diagnosis.ForStart && d.Jobs[b.Hold.Ref.UID].Status.Active == 0 {
+	if b.Reason == diagnosis.ForStart && !b.Stalled && d.Jobs[b.Hold.Ref.UID].Status.Active == 0 {
 		if known >= explanationLifetime {
 			why = explainNoPod(ctx, t.cluster.Live, d.Jobs[b.Hold.Ref.UID])
 			t.tracker.ExplainBlocker(d.Stored.UID, why)
@@ -88,8 +90,14 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 		return diagnosis.Blocker{Reason: diagnosis.ForRepair}
 	}
 	var blockers []diagnosis.Blocker
+	now := t.cluster.Clock.Now()
+	withPods := t.pods.Jobs(d.Key)
 	for _, h := range d.Stored.Status.Holders {
-		b := t.describeHolder(ctx, d, h).Blocker(t.cluster.Clock.Now())
+		holder := t.describeHolder(ctx, d, h)
+		if job := holder.Job; job != nil && workload.CountsLivePod(job) && withPods[job.UID] == nil {
+			holder.PodsEnded = now
+		}
+		b := holder.Blocker(now)
 		notable := b.Detail != "" || b.Reason != diagnosis.ForHolder
 		delaysWaiters := contended && notable
 		if b.Reason == diagnosis.ForStart || delaysWaiters {

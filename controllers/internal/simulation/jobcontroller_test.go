@@ -28,6 +28,8 @@ type jobController struct {
 	run func(*pod)
 	// blockedUntil is when a policy stops rejecting the removal of finalizers.
 	blockedUntil time.Duration
+	// behindUntil is when a backlog of other Jobs stops delaying the next sync.
+	behindUntil time.Duration
 	// missedPod is set if it still expects a pod that it first saw terminating. It then only counts pods.
 	missedPod bool
 	// expectsUntil, unless it is zero, is when missedPod expires. As in Kubernetes, that triggers no sync.
@@ -70,6 +72,9 @@ const (
 // manage syncs the Job until it has finished, and returns it. It returns nil if the Job was deleted.
 func (jc *jobController) manage() *batchv1.Job {
 	for w := jc.world; ; {
+		for w.now < jc.behindUntil {
+			w.sleep(min(jc.behindUntil-w.now, time.Second))
+		}
 		pods := jc.snapshot()
 		w.sleep(w.randomDuration(100 * time.Millisecond))
 		job := latest(jc.cluster, jc.job)

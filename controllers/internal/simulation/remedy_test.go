@@ -601,12 +601,12 @@ var stuckHolders = []blockage{{
 	arrange:  func(s *scene) { s.behindMissedPod(0) },
 	carryOut: func(s *scene, args []string) { s.deleteJob(s.named("Job", args)) },
 }, {
-	name: "suspension is not recorded", detail: "has not acknowledged", remedy: remedy.DeleteStalledJob,
+	name: "suspension is not recorded", detail: "has not acknowledged", remedy: remedy.CheckJobController,
 	arrange: func(s *scene) {
 		s.behindMissedPod(6)
 		s.local.revoke("a")
 	},
-	carryOut: func(s *scene, args []string) { s.deleteJob(s.named("Job", args)) },
+	carryOut: func(s *scene, _ []string) { s.holder.deleteJob(false) }, // as the cited page advises
 }, {
 	name: "revoked claim", detail: "was revoked", remedy: remedy.DeleteStoppedClaim, carryOut: (*scene).deleteNamedClaim,
 	arrange: func(s *scene) {
@@ -843,13 +843,14 @@ func TestRevoke_PartialHoldNeedsNoRemedy(t *testing.T) {
 	})
 }
 
-// A Job that can't finish is reported, and the next one starts once pod updates are allowed.
+// A Job that can't finish is described, and the next one starts without an intervention.
 func TestDiagnosis_PodUpdatesRejected(t *testing.T) {
 	withScene(t, func(s *scene) {
 		s.behind(request{kind: job, duration: 5 * time.Second, jobShape: jobShape{failures: 1}})
 		s.holder.controller.blockedUntil = s.now + time.Hour
 		s.runFor(30 * time.Second)
-		s.follow(remedy.AllowPodUpdates, func([]string) { s.holder.controller.blockedUntil = 0 })
+		s.expectOnlyDescribed(batchv1.JobTrackingFinalizer)
 		s.within(time.Minute, "the waiter starts", s.blocked.started)
+		s.holder.controller.blockedUntil = 0
 	})
 }

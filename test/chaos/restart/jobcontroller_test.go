@@ -50,7 +50,6 @@ func TestOutage_JobControllerMissesPod_Slow(t *testing.T) {
 	revoke(t, ns, "revoked")
 
 	for _, c := range cases {
-		fixture.AwaitEvent(t, controlPlane.Client(), ns, "LockHeldUp", c.report, client.MatchingFields{"regarding.name": "after-" + c.lock})
 		w.AwaitJob("after-"+c.lock, "waiting", fixture.Suspended)
 	}
 	const touchTime = 6 * time.Minute // Kubernetes has no setting that shortens the expectation
@@ -60,6 +59,7 @@ func TestOutage_JobControllerMissesPod_Slow(t *testing.T) {
 			err := controlPlane.Client().Get(ctx, client.ObjectKey{Namespace: ns, Name: c.lock}, holder)
 			return holder.Annotations[v1alpha1.TouchedAnnotation] != "", err
 		}))
+		fixture.AwaitEvent(t, controlPlane.Client(), ns, "LockHeldUp", c.report, client.MatchingFields{"regarding.name": "after-" + c.lock})
 		runningPod(t, ns, "after-"+c.lock)
 	}
 }

@@ -60,8 +60,14 @@ func (c Client) readStart(ctx context.Context, u *diagnosis.Usage, job *batchv1.
 			start.CronJob = cron
 		}
 	}
+	var err error
+	start.Pods, err = c.podsOf(ctx, job)
+	return start, err
+}
+
+// podsOf reads all pods of a Job, including those that have ended.
+func (c Client) podsOf(ctx context.Context, job *batchv1.Job) (*workload.JobPods, error) {
 	var pods corev1.PodList
 	err := c.List(ctx, &pods, client.InNamespace(job.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(job.UID)})
-	start.Pods = workload.PodsOf(job, pods.Items...)
-	return start, err
+	return workload.PodsOf(job, pods.Items...), err
 }

@@ -120,7 +120,7 @@ func (c Client) blocker(ctx context.Context, lock types.NamespacedName, h v1alph
 	}
 	holder.Lock = lock
 	b := holder.Blocker(time.Now())
-	if b.Reason == diagnosis.ForStart && len(holder.Pods) == 0 && !workload.IsPaused(holder.Job) {
+	if b.Reason == diagnosis.ForStart && !b.Stalled && len(holder.Pods) == 0 && !workload.IsPaused(holder.Job) {
 		events, err := c.events(ctx, holder.Job.Namespace, "involvedObject.uid", string(holder.Job.UID), func(e *corev1.Event) bool { return diagnosis.IsAboutPodCreation(e.Reason) })
 		if len(events) > 0 && diagnosis.ExplainsNoPod(events[len(events)-1].Reason) {
 			b = b.WithRejection(holder.Job, ": "+events[len(events)-1].Message)
@@ -170,7 +170,16 @@ func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) 
 	}
 	err := c.List(ctx, pods, client.InNamespace(key.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(h.Ref.UID)}, NotTerminated)
 	holder.Pods = pods.Items
+	if err == nil && len(holder.Pods) == 0 && holder.Job != nil && workload.CountsLivePod(job) {
+		holder.PodsEnded, err = c.endOfPods(ctx, job)
+	}
 	return holder, err
+}
+
+// endOfPods returns when the last pod of a Job ended, or zero if it has none.
+func (c Client) endOfPods(ctx context.Context, job *batchv1.Job) (time.Time, error) {
+	pods, err := c.podsOf(ctx, job)
+	return pods.LastProgress(), err
 }
 
 // startupPod returns the pod of a startup claim, if it has one that the user may read.

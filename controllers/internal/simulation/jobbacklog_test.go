@@ -1,0 +1,76 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/remedy"
+)
+
+// expectOnlyDescribed fails unless describe has a text about lock a, and nothing raises an alarm.
+func (s *scene) expectOnlyDescribed(text string) {
+	usage := must(s.user.inspector().Usage(s.ctx, s.local.lock("a")))
+	described := fmt.Sprint(s.user.inspector().Diagnose(s.ctx, usage).WaitingFor)
+	if !strings.Contains(described, text) {
+		s.failf("describe says %s, want %q", described, text)
+	}
+	said := s.user.saidAbout(s.holder)
+	if alarm.MatchString(said) || strings.Contains(said, diagnosis.ControllerStalled) {
+		s.failf("the holder needs no intervention, but DistLock says:\n%s", said)
+	}
+}
+
+// Each wait for the Job controller is only described for five minutes. Then the advice is to check that controller.
+func TestJobBacklog_NormalForFiveMinutes(t *testing.T) {
+	for name, c := range map[string]struct {
+		beforeStart bool
+		work        time.Duration
+		then        func(c *cluster, lock string)
+		detail      string
+	}{
+		"granted":                 {beforeStart: true, detail: "has not started it"},
+		"pod has ended":           {work: 5 * time.Second, detail: "has not recorded that"},
+		"revoked":                 {work: 7 * time.Minute, then: (*cluster).revoke, detail: "has not acknowledged"},
+		"revoked after its work":  {work: 5 * time.Second, then: (*cluster).revoke, detail: "has not recorded that"},
+		"failed by administrator": {work: 7 * time.Minute, then: (*cluster).revokeAndFail, detail: "has not deleted its pods"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withScene(t, func(s *scene) {
+				s.lock(withStartTimeout(60), "a")
+				s.holder = s.local.submit(request{kind: job, locks: "a", duration: c.work})
+				if !c.beforeStart {
+					s.runFor(3 * time.Second)
+				}
+				s.holder.controller.behindUntil = time.Hour
+				s.runFor(5 * time.Second)
+				s.block(request{locks: "a"})
+				if c.then != nil {
+					c.then(s.local, "a")
+				}
+				s.runFor(280 * time.Second)
+				s.expectOnlyDescribed(c.detail)
+				s.runFor(40 * time.Second)
+				s.within(0, "an event reports it", func() bool {
+					return slices.ContainsFunc(s.user.events, func(e corev1.Event) bool {
+						return e.Reason == events.Blocked && strings.Contains(e.Message, c.detail)
+					})
+				})
+				s.follow(remedy.CheckJobController, func([]string) { s.holder.controller.behindUntil = 0 })
+				s.within(time.Minute, "the waiter starts", s.blocked.started)
+				s.holder.deleteJob(false)
+			})
+		})
+	}
+}
+
+func (c *cluster) revokeAndFail(lock string) {
+	c.revoke(lock)
+	c.failJobs(lock)
+}
