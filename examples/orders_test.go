@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,8 +22,14 @@ func TestOrders_DocumentedWalkthrough(t *testing.T) {
 	if err != nil {
 		t.Fatal(err, string(out))
 	}
-	output := strings.Join(regexp.MustCompile(`.*(charging|_count).*\n`).FindAllString(string(out), -1), "")
-	functions := regexp.MustCompile(`(?s)func (charge|exportTo)\(.*?\n}\n`).FindAllString(read("orders/main.go"), -1)
+	lines := regexp.MustCompile(`.*(charging|_count).*\n`).FindAllString(string(out), -1)
+	slices.Sort(lines) // the orders are charged concurrently
+	output := strings.Join(lines, "")
+	source := read("orders/charge.go") + read("orders/metrics.go")
+	functions := regexp.MustCompile(`(?s)func (\(s shop\) charge|exportTo)\(.*?\n}\n`).FindAllString(source, -1)
+	if len(functions) != 2 {
+		t.Fatalf("found %d of the example's 2 documented functions", len(functions))
+	}
 	token := regexp.MustCompile(`token \d+`)
 	page := token.ReplaceAllString(read("../docs/tasks/go.md"), "")
 	for _, want := range append(functions, read("orders/lock.yaml"), "```text\n"+output+"```") {

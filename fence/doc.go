@@ -22,8 +22,11 @@
 //	}
 //	return tx.Commit()
 //
-// All writers must use the same resource name and the same lock. Create the table with
-// [Dialect.CreateTable], or add [Dialect.DDL] to your migrations. With pgx, use [AdvancePgx].
+// All writers must use the same resource name and the same lock. With a per-key lock, use one
+// resource name per key. Commit before you release the lock.
+//
+// Create the table with [Dialect.CreateTable], or add [Dialect.DDL] to your migrations. With pgx,
+// use [AdvancePgx].
 //
 // # Kubernetes objects
 //
@@ -43,5 +46,5 @@
 //
 // Fencing applies only to Exclusive holds and to writes that carry a token. It does not order
 // writes with the same token. Restoring a database or recreating an object loses the mark, and
-// restoring a cluster can lower the tokens. See docs/tasks/fencing.md for remedies.
+// restoring a cluster can lower the tokens. See [ErrStaleToken] for remedies.
 package fence

@@ -8,7 +8,12 @@ import (
 )
 
 // ErrStaleToken means that the resource has seen a greater token. The caller has lost the lock
-// and must not retry. Matching errors have the type [*StaleTokenError].
+// and must not retry with this token. This package returns it as a [*StaleTokenError].
+//
+// If new holders are rejected too, the mark comes from another lock. Either several keys of a
+// per-key lock share one resource name, or the data has outlived its lock, as after a copy to
+// another environment or a move to a new cluster. For the remedies, see
+// https://github.com/distlock-dev/distlock/blob/main/docs/tasks/transactions.md#when-valid-holders-are-rejected
 var ErrStaleToken = errors.New("stale fencing token")
 
 // StaleTokenError describes a rejected token. It matches [ErrStaleToken].

@@ -5,16 +5,24 @@ MYPY   := bin/mypy
 PIP    := bin/pip
 ESLINT := bin/node-tools/node_modules/.bin/eslint
 
+PYTHON_LIBRARIES := bin/python-libraries/installed
+
 # python_tool installs the target. Its arguments are the package and the version.
 python_tool = hack/tool.sh $(@F) $(1)=$(2) sh -c 'python3 -m venv "$${GOBIN%/bin}" && "$$GOBIN/pip" install --quiet $(1)==$(2)'
 
 ## Clients
 
 .PHONY: lint-clients
-lint-clients: $(RUFF) $(MYPY) $(ESLINT) ## Lint and type-check the Python, Node and Java code.
+lint-clients: $(RUFF) $(MYPY) $(ESLINT) $(PYTHON_LIBRARIES) ## Lint and type-check the Python, Node and Java code.
 	hack/lint-clients.sh
 
-test-tools: test-tools-pip
+test-tools: test-tools-pip test-tools-libraries
+
+# pg is installed together with ESLint.
+.PHONY: test-tools-libraries
+test-tools-libraries:
+	@$(MAKE) -s $(PYTHON_LIBRARIES) || echo "test-tools: could not install Django and freezegun, so their tests cannot run" >&2
+	@$(MAKE) -s $(ESLINT) || echo "test-tools: could not install pg, so its tests cannot run" >&2
 
 .PHONY: test-tools-pip
 test-tools-pip:
@@ -29,6 +37,9 @@ $(MYPY): hack/clients.mk
 # A pip that builds the Python package without an index.
 $(PIP): hack/clients.mk
 	$(call python_tool,setuptools,80.9.0)
+
+$(PYTHON_LIBRARIES): hack/python-libraries.sh
+	hack/python-libraries.sh && touch $@
 
 $(ESLINT): hack/tools/node/package.json hack/tools/node/package-lock.json
 	mkdir -p bin/node-tools && cp $^ bin/node-tools/

@@ -10,9 +10,14 @@ output=$(mktemp -d)
 trap 'rm -rf "$output"' EXIT
 
 python=(clients/python/distlock examples/python "$drivers"/*.py "$drivers"/v*/*.py)
-bin/ruff check --no-cache --config hack/tools/ruff.toml "${python[@]}"
-bin/ruff format --no-cache --config hack/tools/ruff.toml --diff --quiet "${python[@]}"
+django=examples/orders-django
+bin/ruff check --no-cache --config hack/tools/ruff.toml "${python[@]}" $django
+bin/ruff format --no-cache --config hack/tools/ruff.toml --diff --quiet "${python[@]}" $django
 bin/mypy --strict --python-version 3.10 --cache-dir bin/mypy.cache "${python[@]}"
+# Django has no annotations, so mypy takes its names and signatures from the source.
+MYPYPATH=clients/python bin/mypy --strict --python-version 3.10 --cache-dir bin/mypy-django.cache \
+  --python-executable bin/python-libraries/bin/python --follow-untyped-imports \
+  --untyped-calls-exclude django --allow-untyped-decorators --implicit-reexport $django
 
 modules=bin/node-tools/node_modules
 tsc=("$modules/.bin/tsc" --strict --allowJs --checkJs --skipLibCheck --target es2022 --module nodenext --typeRoots "$modules/@types" --types node)
@@ -37,7 +42,9 @@ cp "$drivers/consumer.ts" "$drivers"/v*/*.mjs "$output/project"
 for module in commonjs node16 preserve; do
   "${tsc[@]}" --noEmit --module $module "$output/project/consumer.ts"
 done
+cp examples/orders-node/*.mjs "$output/project"
+ln -s "$PWD/$modules/@types" "$output/project/node_modules/@types"
 "${tsc[@]}" --noEmit "$output"/project/*.mjs
-NODE_PATH=$modules "$modules/.bin/eslint" --config hack/tools/node/eslint.config.cjs clients/node/distlock.mjs examples/node "$drivers"
+NODE_PATH=$modules "$modules/.bin/eslint" --config hack/tools/node/eslint.config.cjs clients/node/distlock.mjs examples/node examples/orders-node "$drivers"
 
 javac -Xlint:all -Werror --release 17 -d "$output" clients/java/*.java examples/java/*.java "$drivers"/*.java "$drivers"/v*/*.java

@@ -5,7 +5,7 @@
 import * as distlock from "../../clients/node/distlock.mjs"; // or "distlock", if you have installed the package
 
 /**
- * Sends the token so that the store can reject a late write. For databases, see docs/tasks/fencing.md.
+ * Sends the token so that the store can reject a late write. For SQL, see docs/tasks/transactions.md.
  * @param {string} entry
  * @param {distlock.Hold} hold
  */

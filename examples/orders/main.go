@@ -1,71 +1,74 @@
-// Command orders charges the orders in its arguments, each under its own lock. It then prints its lock metrics,
-// which a service would serve with promhttp.
+// Command orders charges the orders in its arguments, each under its own lock (docs/tasks/transactions.md).
+// It then prints its lock metrics, which a service would serve with promhttp.
+//
+// Without flags, it uses a temporary SQLite database and only pretends to call a payment service.
 package main
 
 import (
 	"context"
 	"errors"
-	"fmt"
+	"flag"
 	"log"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/common/expfmt"
 
 	"github.com/distlock-dev/distlock/lock"
 )
 
+// maxConcurrent is the number of orders that are charged at a time, as by a server's request handlers.
+const maxConcurrent = 20
+
 func main() {
-	if err := run(context.Background(), os.Args[1:]); err != nil {
+	postgres := flag.String("postgres", "", "connection string of a PostgreSQL database with the table in schema.sql")
+	payments := flag.String("payments", "", "URL of the payment service")
+	flag.Parse()
+	if err := run(context.Background(), *postgres, *payments, flag.Args()); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context, ids []string) error {
+func run(ctx context.Context, postgres, payments string, ids []string) (err error) {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // stops the work, and so releases its lock
 	defer stop()
-	registry := prometheus.NewRegistry()
-	locks, err := lock.NewClient(nil, exportTo(registry))
+	var s shop
+	switch {
+	case postgres == "" && payments == "":
+		s.pay = pretendToPay
+		s.db, err = openTemporary(ctx, ids)
+	case postgres != "" && payments != "":
+		s.pay = payAt(payments)
+		s.db, err = openPostgreSQL(postgres)
+	default:
+		err = errors.New("set both -postgres and -payments, or neither")
+	}
 	if err != nil {
 		return err
 	}
-	for _, id := range ids {
-		err = errors.Join(err, charge(ctx, locks, id))
+	defer s.db.Close()
+	registry := prometheus.NewRegistry()
+	s.locks, err = lock.NewClient(nil, exportTo(registry))
+	if err != nil {
+		return err
 	}
-	return errors.Join(err, locks.Close(ctx), printMetrics(registry))
+	err = chargeAll(ctx, s, ids)
+	return errors.Join(err, s.locks.Close(ctx), printMetrics(registry))
 }
 
-func charge(ctx context.Context, locks *lock.Client, id string) error {
-	return locks.Do(ctx, lock.Key("orders", id), func(ctx context.Context, h *lock.Hold) error {
-		fmt.Println("charging order", id, "with fencing token", h.Token())
-		return ctx.Err() // ctx is canceled if the lock is lost
-	}, lock.Wait(30*time.Second))
-}
-
-func exportTo(registry prometheus.Registerer) lock.ClientOption {
-	seconds := prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "lock_event_seconds",
-		Help: "Wait times of lock requests, and hold times of ended holds.",
-	}, []string{"event"})
-	registry.MustRegister(seconds)
-	return lock.OnEvent(func(_ context.Context, e lock.Event) {
-		event := string(e.Kind)
-		if errors.Is(e.Err, lock.ErrHeld) || errors.Is(e.Err, lock.ErrBusy) {
-			event = "contended"
-		}
-		seconds.WithLabelValues(event).Observe(e.Duration.Seconds())
-	})
-}
-
-func printMetrics(registry prometheus.Gatherer) error {
-	families, err := registry.Gather()
-	for _, family := range families {
-		if _, err := expfmt.MetricFamilyToText(os.Stdout, family); err != nil {
-			return err
-		}
+func chargeAll(ctx context.Context, s shop, ids []string) error {
+	errs := make([]error, len(ids))
+	running := make(chan struct{}, maxConcurrent)
+	var charges sync.WaitGroup
+	for i, id := range ids {
+		running <- struct{}{}
+		charges.Go(func() {
+			errs[i] = s.charge(ctx, id)
+			<-running
+		})
 	}
-	return err
+	charges.Wait()
+	return errors.Join(errs...)
 }

@@ -15,7 +15,7 @@ import distlock
 
 
 def book(entry: str, token: int) -> None:
-    """Sends the token so that the store can reject a late write. For databases, see docs/tasks/fencing.md."""
+    """Sends the token so that the store can reject a late write. For SQL, see docs/tasks/transactions.md."""
     request = urllib.request.Request(os.environ["STORE"], entry.encode(), {"Fencing-Token": str(token)}, method="PUT")
     urllib.request.urlopen(request).close()
 
