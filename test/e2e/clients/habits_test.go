@@ -110,8 +110,8 @@ async def main():
     server = await asyncio.start_server(proxy, "127.0.0.1", 0)
     os.environ["DISTLOCK_AGENT"] = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
     async with distlock.hold("ledger", once="work") as hold:
-        wall = time.time
-        time.time = lambda: wall() + 86400  # the check needs a confirmation
+        wall = distlock._Clock.wall
+        distlock._Clock.wall = lambda: wall() + 86400  # the check needs a confirmation
         await hold.acheck()
     print("ran")
 agent = os.environ["DISTLOCK_AGENT"].split(":")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"sync"
 	"testing"
 
@@ -17,6 +18,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
+
+// pythonWithLibraries is an interpreter that has Django, psycopg2 and freezegun.
+const pythonWithLibraries = "../../../bin/python-libraries/bin/python"
 
 var (
 	testEnv *env.Env
@@ -45,6 +49,14 @@ func requireProgram(t *testing.T, program string) {
 	if err != nil {
 		suite.MissingTool(t, program, "run make test-tools")
 	}
+}
+
+// readFile returns the text of a file, whose path is relative to the repository's root.
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(env.Root(t), path))
+	fixture.Must(t, err)
+	return string(text)
 }
 
 // javaClasses returns a class path, and a function that compiles the client and sources into it on its first call.

@@ -118,8 +118,8 @@ def use(hold: distlock.Hold, command: str, *arguments: str) -> None:
     elif command == "cancel":
         raise asyncio.CancelledError if sys.argv[1:] == ["async"] else KeyboardInterrupt
     elif command == "advance-clock":
-        wall = time.time
-        time.time = lambda: wall() + 86400
+        wall = distlock._Clock.wall
+        distlock._Clock.wall = staticmethod(lambda: wall() + 86400)
     else:
         raise RuntimeError(command)
 
