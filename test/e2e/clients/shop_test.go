@@ -177,7 +177,7 @@ func (s *shop) charge(ids ...string) *replica {
 		words := strings.Fields(r.agent.expect("serving"))
 		cmd.Env = append(cmd.Env, "DISTLOCK_AGENT="+words[len(words)-1], "PYTHONPATH=../../../clients/python")
 	} else {
-		cmd.Args = append(cmd.Args, "-postgres", s.source(), "-payments", s.payments.url)
+		cmd.Args = append(cmd.Args, "-postgres", "dbname="+s.dbName, "-payments", s.payments.url)
 	}
 	cmd.Args = append(cmd.Args, ids...)
 	log, err := os.Create(r.log)
