@@ -120,8 +120,21 @@ func Expiry(h v1alpha1.Hold, a v1alpha1.Attribution) string {
 	return None
 }
 
-// Permits is how much of a lock's capacity is taken.
+// Permits is PermitsTaken, or "Exclusive" if such a hold leaves none of a lock's capacity to others.
 func Permits(l *v1alpha1.DistLock) string {
+	if l.Spec.Permits() != nil && IsHeldExclusively(l) {
+		return string(v1alpha1.Exclusive)
+	}
+	return PermitsTaken(l)
+}
+
+// IsHeldExclusively reports whether a lock has an Exclusive hold, which is then its only one.
+func IsHeldExclusively(l *v1alpha1.DistLock) bool {
+	return len(l.Status.Holders) > 0 && l.Status.Holders[0].Mode == v1alpha1.Exclusive
+}
+
+// PermitsTaken returns the permits of a lock's holds and its capacity, such as 2/4.
+func PermitsTaken(l *v1alpha1.DistLock) string {
 	if l.Spec.Permits() == nil {
 		return None
 	}

@@ -82,6 +82,7 @@ type Lock struct {
 	State        diagnosis.State `json:"state"`
 	HasProblem   bool            `json:"hasProblem"`
 	Permits      string          `json:"permits"`      // such as 2/4; empty without a capacity
+	Exclusive    bool            `json:"exclusive"`    // the lock has a capacity, but its holder is Exclusive
 	WaitingSince *time.Time      `json:"waitingSince"` // when the longest wait began
 	Attribution  Attribution     `json:"attribution"`  // of the first hold
 }

@@ -220,7 +220,8 @@ func lockRow(s diagnosis.Summary) ui.Lock {
 		State: s.State, HasProblem: len(s.Problems) > 0, Attribution: attributionOf(inspect.FirstAttribution(u)),
 	}
 	if l.Spec.Permits() != nil {
-		row.Permits = inspect.Permits(l)
+		row.Permits = inspect.PermitsTaken(l)
+		row.Exclusive = inspect.IsHeldExclusively(l)
 	}
 	if !s.WaitingSince.IsZero() {
 		row.WaitingSince = &s.WaitingSince

@@ -67,7 +67,7 @@ function drawLocks(many, now) {
         el("a", { href: linkTo({ namespace: l.namespace, lock: l.name, owner: "" }), "aria-current": chosen && "true" }, breakable(l.name)),
         l.key ? el("span", { class: "faint" }, ` key ${l.key}`) : undefined),
       el("td", { class: "state" }, el("span", { class: l.hasProblem ? "problem" : l.state === "Free" && "faint" }, l.state, l.hasProblem ? " ⚠" : undefined),
-        l.permits ? el("p", { class: "faint" }, `${l.permits} permits`) : undefined),
+        l.permits ? el("p", { class: "faint" }, l.exclusive ? "Exclusive" : `${l.permits} permits`) : undefined),
       el("td", {}, breakable(l.holder), linkOf(l.attribution)),
       el("td", { class: "time" }, known(l.since)),
       el("td", { class: "number" }, l.waiting > 0 ? el("strong", {}, l.waiting.toLocaleString()) : ""),
