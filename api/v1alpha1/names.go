@@ -123,6 +123,7 @@ const InheritedHubAnnotation = "distlock.dev/inherited-hub"
 
 // AlertAfterAnnotation on a DistLock is the duration, such as 48h, after which a hold or a wait raises
 // an alert. The value "never" disables both alerts, as for a singleton that holds its lock permanently.
+// A per-key lock without the annotation uses that of its parent.
 const AlertAfterAnnotation = "distlock.dev/alert-after"
 
 // SkipIfHeld is the value of IfHeldAnnotation and LockClaimSpec.IfHeld that disables waiting.

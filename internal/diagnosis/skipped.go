@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -31,6 +32,16 @@ func AlertAfter(l *v1alpha1.DistLock) float64 {
 	}
 }
 
+// AlertAfterSource returns the lock whose AlertAfter applies to l. That is the parent of a per-key lock without a
+// threshold of its own, and otherwise l itself.
+func AlertAfterSource(l *v1alpha1.DistLock) types.NamespacedName {
+	source := types.NamespacedName{Namespace: l.Namespace, Name: l.Name}
+	if parent := protocol.ParentRef(l); parent != nil && AlertAfter(l) == 0 {
+		source.Name = parent.Name
+	}
+	return source
+}
+
 // runName matches the display name of a CronJob's scheduled run.
 var runName = regexp.MustCompile(`^Job/(.+)-\d+$`) //nolint:forbidigo // a name, not a message
 
@@ -44,7 +55,7 @@ func CronJobOf(holder string) string {
 
 // SkipsAreProblemUntil returns until when skipped runs are a problem, or zero if they are none. They become one when they
 // span the lock's threshold for a long wait. They stay one for the time of two more runs, so that a deleted or suspended
-// CronJob is not reported for long.
+// CronJob is not reported for long. l is the lock that AlertAfterSource names.
 func SkipsAreProblemUntil(l *v1alpha1.DistLock, s v1alpha1.SkippedRuns) time.Time {
 	span := s.Last.Sub(s.First.Time)
 	threshold := cmp.Or(AlertAfter(l), longWait.Seconds())

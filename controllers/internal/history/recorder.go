@@ -241,7 +241,7 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 		h.RecordedUntil = lock.CreationTimestamp
 	}
 	skipsChanged := b.addSkippedTo(h, r.clock.Now())
-	r.OnSkips(key, skipsAreProblemUntil(lock, h))
+	r.OnSkips(key, skipsAreProblemUntil(r.alertAfterSource(ctx, lock), h))
 	startRunRecord(h, lock, isNew && b.isFirstUseOf(lock), r.startedAt, r.clock.Now())
 	runsChanged := b.addRunsTo(h, r.clock.Now())
 	turnsChanged := b.lock != nil && b.addTo(h, r.startedAt, r.clock.Now())

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -73,6 +74,15 @@ func (b *batch) ranBetween(s v1alpha1.SkippedRuns, until time.Time) bool {
 	return slices.ContainsFunc(b.entries, func(t entry) bool {
 		return diagnosis.CronJobOf(t.Holder) == s.CronJob && t.HeldSince.After(s.Last.Time) && !t.HeldSince.After(until)
 	})
+}
+
+// alertAfterSource returns the lock whose alert threshold applies to l, or l if that lock is not cached.
+func (r *Recorder) alertAfterSource(ctx context.Context, l *v1alpha1.DistLock) *v1alpha1.DistLock {
+	source := &v1alpha1.DistLock{}
+	if r.locks.Get(ctx, diagnosis.AlertAfterSource(l), source) != nil {
+		return l
+	}
+	return source
 }
 
 // skipsAreProblemUntil returns when a history's skipped runs stop counting as a problem.

@@ -97,7 +97,11 @@ func (m *Collector) rows() (rows map[types.NamespacedName]*row, missing int) {
 		rows[label] = &row{counters: s.counters, lock: label}
 	}
 	for _, f := range m.locks {
-		rows[f.label].add(f)
+		r := rows[f.label]
+		r.add(f)
+		if source := m.locks[f.alertSource]; source != nil {
+			r.alertAfter = max(r.alertAfter, source.alertAfter)
+		}
 	}
 	return rows, m.missing
 }
@@ -106,7 +110,6 @@ func (r *row) add(f *lockStats) {
 	r.held += len(f.holds)
 	r.waiting += f.waiting
 	r.cooldown = max(r.cooldown, f.cooldown)
-	r.alertAfter = max(r.alertAfter, f.alertAfter)
 	r.waitingSince = earliest(r.waitingSince, f.waitingSince)
 	for _, h := range f.holds {
 		r.since = earliest(r.since, h.acquired)

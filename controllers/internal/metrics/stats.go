@@ -20,10 +20,11 @@ type lockStats struct {
 	uid          types.UID
 	holds        map[string]*holdStats // by owner
 	waiting      int
-	waitingSince time.Time // when the first waiter joined; zero without waiters
-	waitingFor   string    // what blocks the first waiter; empty without waiters
-	cooldown     int32     // closedSeconds
-	alertAfter   float64   // in seconds; zero selects the default
+	waitingSince time.Time            // when the first waiter joined; zero without waiters
+	waitingFor   string               // what blocks the first waiter; empty without waiters
+	cooldown     int32                // closedSeconds
+	alertAfter   float64              // in seconds; zero selects the default
+	alertSource  types.NamespacedName // the lock whose alertAfter applies
 
 	*series
 	namedKey bool // a per-key lock with its own series
@@ -154,6 +155,7 @@ func (m *Collector) observeLock(l *v1alpha1.DistLock, atStart bool) (changes []H
 	f.holds = holds
 	f.cooldown = l.Status.ClosedSeconds
 	f.alertAfter = diagnosis.AlertAfter(l)
+	f.alertSource = diagnosis.AlertAfterSource(l)
 	return changes
 }
 

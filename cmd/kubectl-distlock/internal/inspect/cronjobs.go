@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/remedy"
@@ -61,11 +62,21 @@ func (c Client) SkippedRuns(ctx context.Context, u *diagnosis.Usage) (r Report, 
 		})
 		switch {
 		case s.Ended || !scheduled:
-		case time.Now().Before(diagnosis.SkipsAreProblemUntil(u.Lock, s)):
+		case time.Now().Before(diagnosis.SkipsAreProblemUntil(c.alertAfterSource(ctx, u.Lock), s)):
 			r.Problems = append(r.Problems, u.Skipped(s, history.Runs, time.Now()))
 		default:
 			r.Warnings = append(r.Warnings, u.Skipped(s, history.Runs, time.Now()))
 		}
 	}
 	return r, nil
+}
+
+// alertAfterSource returns the lock whose alert threshold applies to l, or l if that lock can't be read.
+func (c Client) alertAfterSource(ctx context.Context, l *v1alpha1.DistLock) *v1alpha1.DistLock {
+	key := diagnosis.AlertAfterSource(l)
+	source := &v1alpha1.DistLock{}
+	if key.Name == l.Name || c.Get(ctx, key, source) != nil {
+		return l
+	}
+	return source
 }
