@@ -137,6 +137,7 @@ linters:
           - "!${config-path}/controllers/internal/reconciler/missing.go"
           - "!${config-path}/controllers/internal/reconciler/multilock.go"
           - "!${config-path}/controllers/internal/reconciler/perkey.go"
+          - "!${config-path}/controllers/internal/reconciler/problems.go"
           - "!${config-path}/controllers/internal/reconciler/reconciler.go"
           - "!${config-path}/controllers/internal/reconciler/waitreason.go"
           deny:

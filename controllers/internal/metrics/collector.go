@@ -49,6 +49,7 @@ type Collector struct {
 	namespaces   map[string]int                     // their locks
 	since        map[types.UID]time.Time            // when a Job or claim was first seen to wait
 	problems     map[string]map[problem]int         // by namespace
+	hiddenFrom   map[types.NamespacedName][]string  // the namespaces of the last SetHiddenLock
 	skippedUntil map[types.NamespacedName]time.Time // see SetRunsSkipped
 	countedJobs  map[types.UID]bool                 // Jobs that ran without their lock and are already counted
 	missing      int                                // number of missing policies; negative if unknown
@@ -78,6 +79,7 @@ func New(clk clock.PassiveClock, leads func() bool) *Collector {
 		namespaces:      map[string]int{},
 		since:           map[types.UID]time.Time{},
 		problems:        map[string]map[problem]int{},
+		hiddenFrom:      map[types.NamespacedName][]string{},
 		skippedUntil:    map[types.NamespacedName]time.Time{},
 		countedJobs:     map[types.UID]bool{},
 		missing:         -1,
@@ -104,15 +106,10 @@ func (m *Collector) Watch(ctx context.Context, mgr ctrl.Manager) error {
 		},
 		DeleteFunc: func(obj any) { onDelete(obj, m.objectDeleted) },
 	}
-	locks := toolscache.ResourceEventHandlerDetailedFuncs{
-		AddFunc:    func(obj any, atStart bool) { m.lockChanged(nil, obj.(*v1alpha1.DistLock), atStart) },
-		UpdateFunc: func(old, obj any) { m.lockChanged(old.(*v1alpha1.DistLock), obj.(*v1alpha1.DistLock), false) },
-		DeleteFunc: func(obj any) { onDelete(obj, m.forgetLock) },
-	}
 	for _, w := range []struct {
 		obj     client.Object
 		handler toolscache.ResourceEventHandler
-	}{{&v1alpha1.DistLock{}, locks}, {&v1alpha1.LockClaim{}, arrivals}, {&batchv1.Job{}, arrivals}} {
+	}{{&v1alpha1.DistLock{}, m.OnLocks()}, {&v1alpha1.LockClaim{}, arrivals}, {&batchv1.Job{}, arrivals}} {
 		informer, err := mgr.GetCache().GetInformer(ctx, w.obj, cache.BlockUntilSynced(false))
 		if err != nil {
 			return fmt.Errorf("watching %T for the metrics: %w", w.obj, err)
@@ -122,6 +119,15 @@ func (m *Collector) Watch(ctx context.Context, mgr ctrl.Manager) error {
 		}
 	}
 	return nil
+}
+
+// OnLocks returns the handler for DistLock events, which Watch registers.
+func (m *Collector) OnLocks() toolscache.ResourceEventHandler {
+	return toolscache.ResourceEventHandlerDetailedFuncs{
+		AddFunc:    func(obj any, atStart bool) { m.lockChanged(nil, obj.(*v1alpha1.DistLock), atStart) },
+		UpdateFunc: func(old, obj any) { m.lockChanged(old.(*v1alpha1.DistLock), obj.(*v1alpha1.DistLock), false) },
+		DeleteFunc: func(obj any) { onDelete(obj, m.forgetLock) },
+	}
 }
 
 func onDelete(obj any, do func(client.Object)) {
@@ -218,7 +224,7 @@ type Decision struct {
 	MoreWaiting int
 	// WaitingFor is the reason for distlock_waiting_for, or empty without waiters.
 	WaitingFor string
-	// JobExists reports whether a Job still exists. Deleted Jobs have already been counted.
+	// JobExists reports whether to count a Job that is running without the lock.
 	JobExists func(types.UID) bool
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	missingLockDesc = newDesc("missing_lock_waiters", "Jobs and LockClaims waiting for a lock that does not exist.", "namespace", "lock")
+	missingLockDesc = newDesc("missing_lock_waiters", "Jobs and LockClaims waiting for a lock that does not exist, or is hidden from their namespace.", "namespace", "lock")
 	problemDesc     = newDesc("lock_problem", "1 for each problem that affects only this lock.", "namespace", "lock", "reason")
 )
 
@@ -30,6 +30,15 @@ const (
 	HolderNotStarted Problem = "HolderNotStarted"
 	// Backlog means that the waiting runs of a CronJob are accumulating.
 	Backlog Problem = "Backlog"
+	// RequestRejected means that the lock, as configured, is never granted to a waiter from an allowed namespace.
+	RequestRejected Problem = "RequestRejected"
+	// HubRejected means that the lock's hub rejects a waiter, or issues tokens that are too low.
+	HubRejected Problem = "HubRejected"
+	// HubUnavailable means that the lock's hub is reachable, but its controller does not respond.
+	HubUnavailable Problem = "HubUnavailable"
+	// Repair means that a requested lock is being deleted or has exhausted its tokens. distlock_waiting_for ignores
+	// multi-lock requests, and has the same reason, so that the two series raise one alert.
+	Repair Problem = "repair"
 )
 
 // maxProblems limits the number of series per namespace, for problems and missing locks together.
@@ -43,11 +52,30 @@ type problem struct {
 
 // SetMissingLock sets the number of waiters for a lock that does not exist. Zero removes the series.
 func (m *Collector) SetMissingLock(lock types.NamespacedName, waiters int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.setProblem(lock, "", waiters)
+}
+
+// SetHiddenLock sets the number of waiters in each namespace that must not learn whether a lock exists. Their series are
+// those of a missing lock NAMESPACE/NAME in their own namespace, and count toward its limit.
+func (m *Collector) SetHiddenLock(lock types.NamespacedName, waiters map[string]int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, namespace := range m.hiddenFrom[lock] {
+		m.setProblem(types.NamespacedName{Namespace: namespace, Name: lock.String()}, "", 0)
+	}
+	delete(m.hiddenFrom, lock)
+	for namespace, count := range waiters {
+		m.setProblem(types.NamespacedName{Namespace: namespace, Name: lock.String()}, "", count)
+		m.hiddenFrom[lock] = append(m.hiddenFrom[lock], namespace)
+	}
 }
 
 // SetProblem records whether a lock has a problem.
 func (m *Collector) SetProblem(lock types.NamespacedName, reason Problem, present bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	value := 0
 	if present {
 		value = 1
@@ -65,9 +93,8 @@ func (m *Collector) SetRunsSkipped(lock types.NamespacedName, until time.Time) {
 	}
 }
 
+// setProblem sets one series, or removes it if the value is zero. The caller must hold m.mu.
 func (m *Collector) setProblem(lock types.NamespacedName, reason Problem, value int) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	key := problem{lock.Name, reason}
 	delete(m.problems[lock.Namespace], key)
 	if len(m.problems[lock.Namespace]) == 0 {

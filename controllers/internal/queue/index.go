@@ -347,6 +347,23 @@ func (s *Index) CountWaiting(lock types.NamespacedName, wanted func(namespace st
 	return matching, len(l.waiting)
 }
 
+// CountGuests returns the number of a lock's waiters in each namespace other than its own.
+func (s *Index) CountGuests(lock types.NamespacedName) map[string]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.locks[lock]
+	if l == nil {
+		return nil
+	}
+	guests := map[string]int{}
+	for _, e := range l.waiting {
+		if e.Namespace != "" && e.Phase == Waiting {
+			guests[e.Namespace]++
+		}
+	}
+	return guests
+}
+
 // IsRequested reports whether a lock has a waiter, a holder that is a Job or claim, or an entry that needs a check.
 func (s *Index) IsRequested(lock types.NamespacedName) bool {
 	s.mu.Lock()

@@ -25,7 +25,9 @@ func (r *Reporter) reportWaiter(ctx context.Context, v View, w protocol.Request,
 	case w.Ineligible && !v.IsCrossNamespace(w): // it is one of v.BadRequests
 	case w.Ineligible, v.State.Missing:
 		r.reportMissingLock(v, w, job, wait)
-		r.Index.SetReported(v.Key, job.UID, w.Ineligible)
+		// A rejected Job from an allowed namespace stays unreported, so that the metrics see it at any queue position.
+		allowed := protocol.Allows(v.Lock.Spec, v.Key.Namespace, job.Namespace)
+		r.Index.SetReported(v.Key, job.UID, w.Ineligible && !allowed)
 	case w.Running:
 		r.warnJob(v, w.Ref, events.RunningWithoutLock, "Suspend", "Suspending the Job, which is running without holding DistLock %s; the lock is not granted until its pods have terminated", v.Key.Name)
 	case wait.Cause == diagnosis.CauseRejected && !w.MultiLock:

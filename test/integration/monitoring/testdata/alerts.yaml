@@ -116,6 +116,20 @@ tests:
         description: Check the name for a typo before you create the lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlocknotfound
 
+- name: a Job requests a lock that is hidden from its namespace
+  interval: 1m
+  input_series:
+  - {series: 'distlock_missing_lock_waiters{namespace="books", lock="platform/database"}', values: 2x10}
+  alert_rule_test:
+  - eval_time: 6m
+    alertname: DistLockNotFound
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: books, lock: platform/database}
+      exp_annotations:
+        summary: DistLock platform/database does not exist or does not allow the namespace books, but has 2 waiters.
+        description: Check the name for a typo before you create the lock.
+        runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlocknotfound
+
 - name: one replica does not reach the hub
   interval: 1m
   input_series:
