@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strconv"
 
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -96,6 +97,19 @@ func blockingRequest(spec v1alpha1.DistLockSpec, owner string, ref *v1alpha1.Obj
 		Waiter:  protocol.NewWaiter(spec, owner, new(v1alpha1.Exclusive), nil, nil, ref),
 		Running: true,
 	}
+}
+
+// countsAsIntruder reports whether the metrics count a Job that is running without a hold. A deleted Job has already
+// been counted. A holder whose lock is gone has bypassed nothing: the deletion of a namespace can remove the lock first.
+func (d *decision) countsAsIntruder(uid types.UID) bool {
+	job := d.Jobs[uid]
+	if job == nil {
+		return false
+	}
+	state := workload.StateOf(job)
+	token, err := strconv.ParseInt(state.Token, 10, 64)
+	wasHolder := err == nil && token > state.RevokedToken
+	return !d.State.Missing || !wasHolder
 }
 
 // suspendWithoutLock suspends the Jobs that run without the lock. They stay at the head of the queue until their
