@@ -224,8 +224,8 @@ type Decision struct {
 	MoreWaiting int
 	// WaitingFor is the reason for distlock_waiting_for, or empty without waiters.
 	WaitingFor string
-	// JobExists reports whether to count a Job that is running without the lock.
-	JobExists func(types.UID) bool
+	// CountsJob reports whether to count a Job that is running without the lock.
+	CountsJob func(types.UID) bool
 }
 
 // RecordDecision updates the metrics after a decision.
@@ -249,12 +249,12 @@ func (m *Collector) RecordDecision(d Decision) {
 		if !w.Running {
 			break // running requests sort first
 		}
-		if d.JobExists(w.Ref.UID) {
+		if d.CountsJob(w.Ref.UID) {
 			m.countJobWithoutLock(w.Ref.UID)
 		}
 	}
 	for _, h := range e.Granted {
-		if h.Ref != nil && h.RevokeTime != nil && !d.JobExists(h.Ref.UID) {
+		if h.Ref != nil && h.RevokeTime != nil && !d.CountsJob(h.Ref.UID) {
 			continue
 		}
 		if h.Ref != nil && h.RevokeTime != nil {

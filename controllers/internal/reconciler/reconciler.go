@@ -184,6 +184,7 @@ func (r *Reconciler) recordProblems(d *decision) {
 	r.metrics.SetProblem(d.Key, metrics.HolderNotStarted, d.Starts.Overdue)
 	hasBacklog := !d.State.Missing && r.replica.Index.LongestBacklog(d.Key) >= diagnosis.MinBacklog
 	r.metrics.SetProblem(d.Key, metrics.Backlog, hasBacklog)
+	r.recordBlockedRequests(d)
 }
 
 // advance makes one attempt to bring a lock's status up to date: it reads, decides and stores. After a stale error, the
@@ -259,7 +260,7 @@ func (r *Reconciler) reportLock(ctx context.Context, d *decision) time.Duration 
 		Effects:     d.Effects,
 		MoreWaiting: d.Observed.MoreWaiting,
 		WaitingFor:  string(d.Blocker.Reason),
-		JobExists:   func(uid types.UID) bool { return d.Jobs[uid] != nil },
+		CountsJob:   d.countsAsIntruder,
 	})
 	return protocol.Soonest(afterDiagnosis, afterHubReport)
 }
