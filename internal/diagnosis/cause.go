@@ -34,10 +34,11 @@ const (
 	CauseHubRejected    Cause = HubRejected
 )
 
+// InterventionCauses are the causes that need an intervention. Each must raise an alert.
+var InterventionCauses = []Cause{CauseMissing, CauseKeyNotCreated, CauseRejected, CauseDeleted, CauseNoToken, CauseHubUnavailable, CauseHubRejected}
+
 // NeedsIntervention reports whether the wait can outlast every hold and pause.
-func (c Cause) NeedsIntervention() bool {
-	return slices.Contains([]Cause{CauseMissing, CauseKeyNotCreated, CauseRejected, CauseDeleted, CauseNoToken, CauseHubUnavailable, CauseHubRejected}, c)
-}
+func (c Cause) NeedsIntervention() bool { return slices.Contains(InterventionCauses, c) }
 
 // IsHubProblem reports whether the lock's hub is unavailable or rejects the request.
 func (c Cause) IsHubProblem() bool { return c == CauseHubUnavailable || c == CauseHubRejected }

@@ -85,6 +85,7 @@ func (c *cluster) recordHistory(histories *sharedStore) (crash func()) {
 	leader := c.liveReplicas()[0]
 	api, locks := &sharedClient{sharedStore: histories}, &sharedClient{sharedStore: &sharedStore{objects: store{}}}
 	recorder := history.New(api, locks, clock.RealClock{}, func() bool { return true })
+	recorder.OnSkips = leader.options.Metrics.SetRunsSkipped
 	leader.options.OnGiveUp = recorder.ExpectGiveUp
 	leader.options.OnSkip = recorder.ObserveSkip
 	leader.reconciler = reconciler.New(leader.options)

@@ -65,6 +65,7 @@ func (c *cluster) startReplica() *replica {
 		OnSkip: func(*v1alpha1.DistLock, string, time.Time) {},
 		Wake:   func(key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) },
 	}
+	r.options.Metrics.Hubs = func() map[string]bool { return r.options.Hubs.Reachable(w.ctx, clients.Client) }
 	r.options.Pods.Start = r.watchPod(c)
 	r.reconciler, r.watches = reconciler.New(r.options), &reconciler.Watches{Cluster: clients, Replica: r.options.Replica, Scope: r.options.Scope}
 	r.watch(c, "DistLock", r.watches.OnLocks())
@@ -89,6 +90,9 @@ func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
 			if job, ok := c.object.(*batchv1.Job); ok && !c.deleted && finish.IsDue(job) {
 				r.world.spawn(r.process, func() { r.finishJob(job) })
 			}
+			if kind == "DistLock" {
+				r.updateMetrics(before, c)
+			}
 			switch {
 			case c.deleted:
 				h.Delete(ctx, event.DeleteEvent{Object: c.object}, r)
@@ -99,6 +103,18 @@ func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
 			}
 		},
 	})
+}
+
+// updateMetrics passes the change of a lock to the metrics.
+func (r *replica) updateMetrics(before client.Object, c change) {
+	switch h := r.options.Metrics.OnLocks(); {
+	case c.deleted:
+		h.OnDelete(c.object)
+	case before == nil:
+		h.OnAdd(c.object, false)
+	default:
+		h.OnUpdate(before, c.object)
+	}
 }
 
 // finishJob runs the controller in package finish for one event. A conflict is followed by another event.

@@ -103,7 +103,7 @@ func TestAlerts_OtherLabelLayouts_Weekly(t *testing.T) {
 // checkAlerts lints the rules, and runs their cases with promtool.
 func checkAlerts(t *testing.T, layout labelLayout) {
 	t.Helper()
-	promtool := findPromtool(t)
+	promtool := suite.Promtool(t)
 	dir := t.TempDir()
 	fixture.Must(t, os.WriteFile(filepath.Join(dir, "rules.yaml"), layout.rules(t), 0o600))
 	fixture.Must(t, os.WriteFile(filepath.Join(dir, "alerts.yaml"), layout.cases(t), 0o600))
@@ -114,20 +114,6 @@ func checkAlerts(t *testing.T, layout labelLayout) {
 			t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
-}
-
-// findPromtool returns promtool from the PATH or from bin/.
-func findPromtool(t *testing.T) string {
-	t.Helper()
-	path, err := exec.LookPath("promtool")
-	if err == nil {
-		return path
-	}
-	path = inTree(t, "bin", "promtool")
-	if _, err := os.Stat(path); err != nil {
-		suite.MissingTool(t, "promtool", "run `make test-tools`")
-	}
-	return path
 }
 
 // Each alert has a test and a documented remedy.
