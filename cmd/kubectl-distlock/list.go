@@ -188,7 +188,7 @@ func (o *listOptions) printChanges(ctx context.Context, c *cli.Cluster, printer 
 
 // watchedWidths are the minimum column widths of a watched list. They leave room for later values.
 func (o *listOptions) watchedWidths() []int {
-	widths := []int{0, 11, 33, 13, 9, 21, 10, 10, 15, 9} // name, state, holder, token, held, expires, permits, waiting, longest wait, age
+	widths := []int{0, 11, 33, 13, 9, 21, 12, 10, 15, 9} // name, state, holder, token, held, expires, permits, waiting, longest wait, age
 	if o.AllNamespaces {
 		return append([]int{0}, widths...)
 	}
