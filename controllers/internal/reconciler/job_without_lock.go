@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strconv"
 
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -106,9 +105,7 @@ func (d *decision) countsAsIntruder(uid types.UID) bool {
 	if job == nil {
 		return false
 	}
-	state := workload.StateOf(job)
-	token, err := strconv.ParseInt(state.Token, 10, 64)
-	wasHolder := err == nil && token > state.RevokedToken
+	wasHolder := workload.Token(job) > workload.StateOf(job).RevokedToken
 	return !d.State.Missing || !wasHolder
 }
 
