@@ -11,6 +11,10 @@ spec:
     spec:
       serviceAccountName: report-service
       restartPolicy: Never
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       containers:
       - name: report
         image: reports
@@ -19,6 +23,14 @@ spec:
         env:
         - name: REPORTS
           value: /var/lib/reports/log
+        resources:
+          requests:   # for the plugin; add what your command needs
+            cpu: 10m
+            memory: 48Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop: [ALL]
         volumeMounts:
         - name: reports
           mountPath: /var/lib/reports

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -24,23 +23,25 @@ import (
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
-// This runs both examples of docs/tasks/startup.md, with a parallel StatefulSet and a gated Job, under one lock. They
+// This runs the examples of startup.md and applications.md, a parallel StatefulSet and a gated Job under one lock. They
 // never overlap, they start in order, and each startup hold ends because its pod is Ready.
 func TestStartup_OneAtATime(t *testing.T) {
 	s := newNodeFixture(t)
 	keepLeader(t)
 	var shop *appsv1.Deployment
-	var reindex *batchv1.Job
-	for _, o := range s.examples("startup.md", "shop.yaml", "reindex.yaml") {
+	var reindex *corev1.Pod
+	examples := slices.Concat(s.examples("startup.md", "shop.yaml"), s.examples("applications.md", "account.yaml", "reindex.yaml"))
+	for _, o := range examples {
 		switch o := o.(type) {
 		case *appsv1.Deployment:
 			shop = o
 			shop.Spec.Replicas = new(int32(5))
 			s.runInstead(&o.Spec.Template.Spec, "/work", "start", "-for=1s")
-		case *batchv1.Job:
+		case *corev1.Pod:
 			reindex = o
-			wrapper := o.Spec.Template.Spec.Containers[0].Command
-			s.runInstead(&o.Spec.Template.Spec, append(wrapper[:len(wrapper)-2], "/work", "guard")...)
+			wrapper := o.Spec.Containers[0].Command
+			wrapper[slices.Index(wrapper, "ledger")] = "starts"
+			s.runInstead(&o.Spec, append(wrapper, "/work", "guard")...)
 		default:
 			fixture.Must(s, c.Create(t.Context(), o))
 		}
@@ -64,7 +65,7 @@ func TestStartup_OneAtATime(t *testing.T) {
 	in.Create(reindex)
 	s.untilWaiting("starts", 10)
 	fixture.Must(s, c.Delete(t.Context(), first))
-	fixture.Await(s, c, reindex, "complete", fixture.Complete)
+	fixture.Await(s, c, reindex, "succeeded", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodSucceeded })
 	s.awaitEntry(10, guard.Ended, "")
 
 	started := slices.DeleteFunc(s.log(), func(e guard.Entry) bool { return e.Event != guard.Started && e.Event != guard.Overlap })
