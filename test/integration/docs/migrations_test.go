@@ -49,3 +49,32 @@ func TestMigrations_AfterFirstRelease(t *testing.T) {
 		})
 	}
 }
+
+// The documented command puts one name in both manifests, and that name changes only with the migration files.
+func TestMigrations_DerivedName(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	dir := t.TempDir()
+	for _, block := range matches(read(t, path(t, migrationsPage)), "(?s)^```yaml\n# (.*?)^```", "$1") {
+		file, manifest, _ := strings.Cut(block, "\n")
+		fixture.Must(t, os.WriteFile(filepath.Join(dir, file), []byte(manifest), 0o600))
+	}
+	nameAfter := func(change string) string {
+		t.Helper()
+		const commit = "\ngit add .\ngit -c user.name=test -c user.email=test@example.com -c commit.gpgSign=false commit -m release\n"
+		testEnv.Shell(t, dir, ns, change+commit+env.Commands(t, migrationsPage, "derive"))
+		name := testEnv.Shell(t, dir, ns, `kubectl create --dry-run=server -f migrate.yaml -o jsonpath='{.metadata.annotations.distlock\.dev/once}'`)
+		if !strings.Contains(read(t, filepath.Join(dir, "shop.yaml")), "--done="+name+"]") {
+			t.Fatalf("the pods do not wait for %q", name)
+		}
+		return name
+	}
+
+	first := nameAfter("git init; mkdir migrations; echo create >migrations/1.sql")
+	if got := nameAfter("echo fix >main.go"); got != first {
+		t.Errorf("without a new migration, the name changes from %s to %s", first, got)
+	}
+	if got := nameAfter("echo alter >migrations/2.sql"); got == first {
+		t.Errorf("with a new migration, the name is still %s", got)
+	}
+}
