@@ -1,0 +1,148 @@
+package gate
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	admissionv1 "k8s.io/api/admission/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+var update = flag.Bool("update", false, "rewrite the expected changes in testdata")
+
+// policiesWithExamples each have a directory in testdata.
+var policiesWithExamples = []string{"gate-jobs", "gate-late-jobs", "gate-cronjobs", "gate-job-status", "keep-jobs"}
+
+const separator = "----\n"
+
+// example is a file in testdata. It has an AdmissionRequest in YAML, the separator, and the changes that a policy makes to
+// the request's object. Each change is a line with a field that is removed (-) or added (+).
+type example struct {
+	file, request, want string
+}
+
+// Each policy makes exactly the changes that its examples show.
+func TestExamples_Changes(t *testing.T) {
+	for _, name := range policiesWithExamples {
+		gate, err := compile(mutatingPolicy(t, name))
+		fixture.Must(t, err)
+		for _, e := range examplesOf(t, name) {
+			got, err := e.changes(t.Context(), gate)
+			switch {
+			case err != nil:
+				t.Errorf("%s: %v", e.file, err)
+			case *update:
+				fixture.Must(t, os.WriteFile(e.file, []byte(e.request+separator+got), 0o600))
+			case got != e.want:
+				t.Errorf("%s: got\n%swant\n%sIf that is intended, run: go test ./internal/gate -run Examples -update", e.file, got, e.want)
+			}
+		}
+	}
+}
+
+// For each variable of a policy, an example fails if that variable is always empty or false.
+func TestExamples_CoverEachVariable(t *testing.T) {
+	const emptied = `[dyn(%s)].map(v, type(v) == bool ? dyn(false) : type(v) == list ? dyn([]) : type(v) == map ? dyn({}) : dyn(''))[0]`
+	for _, name := range policiesWithExamples {
+		original := mutatingPolicy(t, name)
+		examples := examplesOf(t, name)
+		for i, v := range original.Spec.Variables {
+			if name == "gate-late-jobs" && v.Name != "annotated" { // the others are generated from gate-jobs
+				continue
+			}
+			broken := original.DeepCopy()
+			broken.Spec.Variables[i].Expression = fmt.Sprintf(emptied, v.Expression)
+			gate, err := compile(broken)
+			fixture.Must(t, err)
+			noticed := slices.ContainsFunc(examples, func(e example) bool {
+				got, err := e.changes(t.Context(), gate)
+				return err != nil || got != e.want
+			})
+			if !noticed {
+				t.Errorf("testdata/%s needs an example that depends on the variable %s", name, v.Name)
+			}
+		}
+	}
+}
+
+func examplesOf(t *testing.T, name string) (examples []example) {
+	t.Helper()
+	dir := filepath.Join("testdata", name)
+	entries, err := os.ReadDir(dir)
+	fixture.Must(t, err)
+	for _, entry := range entries {
+		file := filepath.Join(dir, entry.Name())
+		text, err := os.ReadFile(file)
+		fixture.Must(t, err)
+		request, want, _ := strings.Cut(string(text), separator)
+		examples = append(examples, example{file: file, request: request, want: want})
+	}
+	return examples
+}
+
+// changes evaluates a policy for the example, and returns the part that follows the separator.
+func (e example) changes(ctx context.Context, gate *evaluator) (string, error) {
+	var request admissionv1.AdmissionRequest
+	request.UserInfo.Username = "alice"
+	request.Options.Raw = []byte(`{"kind": "CreateOptions"}`)
+	if err := yaml.UnmarshalStrict([]byte(e.request), &request); err != nil {
+		return "", err
+	}
+	admitted, err := gate.admit(ctx, &request)
+	if err != nil {
+		return "", err
+	}
+	var before, after any
+	if err := json.Unmarshal(request.Object.Raw, &before); err != nil {
+		return "", err
+	}
+	if err := json.Unmarshal(admitted, &after); err != nil {
+		return "", err
+	}
+	return diff(fieldsOf("", before), fieldsOf("", after)), nil
+}
+
+func diff(before, after sets.Set[string]) string {
+	if before.Equal(after) {
+		return "no changes\n"
+	}
+	var text strings.Builder
+	for _, field := range sets.List(before.Difference(after)) {
+		text.WriteString("- " + field + "\n")
+	}
+	for _, field := range sets.List(after.Difference(before)) {
+		text.WriteString("+ " + field + "\n")
+	}
+	return text.String()
+}
+
+// fieldsOf returns "PATH: VALUE" for each scalar in a JSON value, and the path of each managed field.
+func fieldsOf(path string, value any) sets.Set[string] {
+	fields := sets.New[string]()
+	switch value := value.(type) {
+	case map[string]any:
+		if len(value) == 0 && strings.Contains(path, ".f:") {
+			fields.Insert(path)
+		}
+		for key, item := range value {
+			fields = fields.Union(fieldsOf(path+"."+key, item))
+		}
+	case []any:
+		for i, item := range value {
+			fields = fields.Union(fieldsOf(fmt.Sprintf("%s[%d]", path, i), item))
+		}
+	default:
+		fields.Insert(fmt.Sprintf("%s: %#v", path, value))
+	}
+	return fields
+}
