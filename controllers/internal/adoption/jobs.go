@@ -173,7 +173,7 @@ func namesLock(m metav1.ManagedFieldsEntry) bool {
 }
 
 // adoptJob adds the gated label to a Job, so that it is cached and queued. A running Job is suspended later, once it
-// has started (see confirmRunsWithoutLock). Suspending it here would leave no proof that no pod creation is in flight.
+// has started (see suspendStarted in package reconciler). Suspending it here would leave no proof that no pod creation is in flight.
 // Its pod template is updated when it is resumed. A Job with an invalid request is stopped and never resumed.
 func (s *Scanner) adoptJob(ctx context.Context, job *batchv1.Job) (found int, err error) {
 	ops := objects.JobPatch{
