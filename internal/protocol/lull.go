@@ -76,6 +76,15 @@ type Lull struct {
 	Holds []v1alpha1.Hold
 	// Conflicted means that another write came first.
 	Conflicted bool
+	// MayBatch is the result of State.MayBatch for the write's decision.
+	MayBatch bool
+}
+
+// MayBatch reports whether a lock's requests can wait for a write that stores several handovers. Between a hub and a
+// member, each grant needs its own write, so the waits would add up. An application can have a very short timeout.
+func (s State) MayBatch(requests []Request) bool {
+	cannotWait := func(r Request) bool { return r.FromMember || r.LeaseDurationSeconds != nil }
+	return s.Spec.Hub == nil && !slices.ContainsFunc(requests, cannotWait)
 }
 
 // Left returns the rest of the lull, or zero. unchanged returns the time since an owner's last renewal was observed, and
@@ -118,7 +127,8 @@ func (l Lull) shortest() time.Duration { return min(l.Took, MaxLull) }
 // batchInterval returns the time for which a lock collects handovers. It is zero if the lock is small, or if an
 // application holds it.
 func (l Lull) batchInterval() time.Duration {
-	if len(l.Holds) < minBatchHolds || slices.ContainsFunc(l.Holds, isSharedLease) || slices.ContainsFunc(l.Holds, InSession) {
+	hasApplication := slices.ContainsFunc(l.Holds, isSharedLease) || slices.ContainsFunc(l.Holds, InSession)
+	if !l.MayBatch || hasApplication || len(l.Holds) < minBatchHolds {
 		return 0
 	}
 	return min(time.Duration(len(l.Holds))*batchLullPerHold, maxBatchLull)

@@ -130,6 +130,8 @@ func TestLull_CollectsHandovers(t *testing.T) {
 	inSession := []v1alpha1.Hold{{Mode: v1alpha1.Shared, Ref: &v1alpha1.ObjectRef{Kind: "DistLock"}}}
 	for name, c := range map[string]struct {
 		jobs                int
+		spec                v1alpha1.DistLockSpec
+		waiter              protocol.Request
 		others              []v1alpha1.Hold
 		conflicted          bool
 		elapsed, sinceGrant time.Duration
@@ -139,6 +141,9 @@ func TestLull_CollectsHandovers(t *testing.T) {
 		"large":              {jobs: 100, leader: second, follower: 2 * second},
 		"largest":            {jobs: 256, leader: 2 * second, follower: 4 * second},
 		"with a lease":       {jobs: 100, others: renewedAgo(0)},
+		"in a member":        {jobs: 100, spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{}}},
+		"in a hub":           {jobs: 100, waiter: protocol.Request{FromMember: true}},
+		"leased waiter":      {jobs: 100, waiter: protocol.Request{Waiter: shared("a", 1)}},
 		"with a session":     {jobs: 100, others: inSession},
 		"conflict":           {jobs: 100, conflicted: true, follower: 2 * second},
 		"leader is granting": {jobs: 100, elapsed: 10 * second, sinceGrant: second, follower: second},
@@ -149,6 +154,7 @@ func TestLull_CollectsHandovers(t *testing.T) {
 		granted := v1alpha1.DistLockStatus{FencingToken: 1, LastGranted: job.Owner, Holders: holds}
 		turnover := protocol.Turnover{}.Observe(granted, lullNow.Add(-c.sinceGrant))
 		lull := protocol.Lull{Began: lullNow.Add(-c.elapsed), Holds: holds, Conflicted: c.conflicted}
+		lull.MayBatch = protocol.State{Spec: c.spec}.MayBatch([]protocol.Request{c.waiter})
 		leader := lull.Left(lullNow, func(string) time.Duration { return 0 })
 		follower := lull.LeftForLeader(lullNow, turnover)
 		if leader != c.leader || follower != c.follower {

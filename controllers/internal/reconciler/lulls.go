@@ -34,11 +34,8 @@ func newLulls(c *Cluster, seen *tracker.Tracker) *lulls {
 }
 
 // begin starts the lull after a write or a conflict, whose watch event makes a reconcile call take.
-func (l *lulls) begin(lock *v1alpha1.DistLock, took time.Duration, conflicted bool) {
-	begun := lull{
-		Lull: protocol.Lull{Began: l.clock.Now(), Took: took, Holds: lock.Status.Holders, Conflicted: conflicted},
-		lock: lock.UID,
-	}
+func (l *lulls) begin(lock *v1alpha1.DistLock, after protocol.Lull) {
+	begun := lull{Lull: after, lock: lock.UID}
 	if l.left(begun) == 0 {
 		return
 	}

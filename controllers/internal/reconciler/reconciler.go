@@ -227,7 +227,13 @@ func (r *Reconciler) store(ctx context.Context, s snapshot, next protocol.State,
 	stored, err := storeStatus(ctx, r.cluster.Client, s.Lock, next)
 	written := stored != s.Lock
 	if written || isStale(err) {
-		r.lulls.begin(stored, r.cluster.Clock.Since(began), isStale(err))
+		r.lulls.begin(stored, protocol.Lull{
+			Began:      r.cluster.Clock.Now(),
+			Took:       r.cluster.Clock.Since(began),
+			Holds:      stored.Status.Holders,
+			Conflicted: isStale(err),
+			MayBatch:   s.State.MayBatch(s.Observed.Requests),
+		})
 	}
 	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: written}, r.metrics.CountConflict(err)
 }

@@ -84,11 +84,22 @@ func TestBatch_Interventions(t *testing.T) {
 func TestBatch_OtherKindsJoin(t *testing.T) {
 	for _, kind := range []requestKind{claim, program} {
 		duringBatch(t, func(w *world, _ *request) {
-			joined := w.local.submit(request{kind: kind, locks: "a", ahead: 3600, leaseSeconds: 5, duration: 6 * time.Second})
+			joined := w.local.submit(request{kind: kind, locks: "a", ahead: 3600, leaseSeconds: 5, duration: 2 * time.Second})
 			w.within(batchStep, "it holds a permit", func() bool {
 				return slices.ContainsFunc(w.local.lock("a").Status.Holders, func(h v1alpha1.Hold) bool { return !protocol.IsJob(h.Ref) })
 			})
 			w.within(10*time.Second, "it succeeds", func() bool { return joined.outcome == succeeded })
 		})
 	}
+}
+
+// A hub lock stores one grant per write, so it must not wait between them.
+func TestBatch_HubLockDoesNotWait(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withHubLock(spec{Capacity: new(int32(batchPermits))})
+		for range batchPermits {
+			w.local.submit(request{kind: job, locks: "a", duration: time.Hour})
+		}
+		w.within(14*batchLull, "all Jobs hold the lock", func() bool { return len(w.local.lock("a").Status.Holders) == batchPermits })
+	})
 }
