@@ -92,6 +92,7 @@ func (o *describeOptions) describeLocks(ctx context.Context, c *cli.Cluster, nam
 		return err
 	}
 	c.Inspector().AddKeptLocks(ctx, snapshot)
+	c.Inspector().TryAddPods(ctx, snapshot)
 	usages := snapshot.Usages()
 	if printer != nil {
 		for _, l := range diagnosis.Pointers(locks.Items) {

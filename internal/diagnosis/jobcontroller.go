@@ -62,3 +62,10 @@ func (h Holder) failing(now time.Time) Blocker {
 	detail := fmt.Sprintf("the Job has ended (%s), and the Job controller has not deleted its pods yet", decision.Reason)
 	return awaitingJobController(ForPods, now.Sub(decision.LastTransitionTime.Time), detail)
 }
+
+// CountsEndedPod reports whether a Job still counts a pod, although the snapshot shows that all have ended. It is false if
+// the snapshot may lack the Job's pods.
+func (u *Usage) CountsEndedPod(job *batchv1.Job) bool {
+	hasPods := u.pods != nil && job.Namespace == u.Key.Namespace
+	return hasPods && len(u.pods[job.UID]) == 0 && workload.CountsLivePod(job)
+}

@@ -303,11 +303,13 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 	s := u.state()
 	r := protocol.JobRequest(s.Spec, j)
 	h, holds := s.Hold(r.Owner)
-	timeToStop := max(workload.TimeToStop(&j.Spec.Template.Spec), slowHolderGrace) // the Job controller must count a success first
 	switch {
 	case holds && workload.FinalCondition(j) != nil && late(workload.FinalCondition(j).LastTransitionTime.Time) && (s.Spec.Hub == nil || r.Once == ""):
 		return "has finished but still holds the lock"
-	case h.RevokeTime != nil && late(h.RevokeTime.Add(timeToStop)) && workload.IsActive(j) && !workload.IsWaiting(j) && !workload.StateOf(j).Decided:
+	case h.RevokeTime != nil && late(h.RevokeTime.Add(workload.TimeToStop(&j.Spec.Template.Spec))) && workload.IsActive(j) && !workload.IsWaiting(j) && !workload.StateOf(j).Decided:
+		if u.CountsEndedPod(j) { // the Job controller must count a success first
+			return ""
+		}
 		return "was revoked but has not been stopped"
 	case !workload.IsWaiting(j) || r.MultiLock || workload.StateOf(j).Decided:
 		return ""

@@ -74,3 +74,35 @@ func (c *cluster) revokeAndFail(lock string) {
 	c.revoke(lock)
 	c.failJobs(lock)
 }
+
+// doctor finds an unrecorded end among more holders than it explains one by one.
+func TestJobBacklog_ManyHolders(t *testing.T) {
+	withScene(t, func(s *scene) {
+		s.lock(spec{Capacity: new(int32(6))}, "a")
+		for range 5 {
+			s.local.start(request{kind: job, locks: "a", duration: 7 * time.Minute})
+		}
+		s.holder = s.local.start(request{kind: job, locks: "a", duration: 10 * time.Second})
+		s.runFor(3 * time.Second)
+		s.holder.controller.behindUntil = time.Hour
+		ready := clone(s.holder.storedJob())
+		ready.Status.Ready = new(int32(1)) // the simulated Job controller does not count ready pods
+		must(s.local.update("kube", ready, true))
+		s.block(request{locks: "a"})
+		s.runFor(6 * time.Minute)
+		s.follow(remedy.CheckJobController, func([]string) { s.holder.controller.behindUntil = 0 })
+	})
+}
+
+// If a revoked Job with a running pod is not suspended, DistLock's own controller is at fault.
+func TestJobBacklog_NoExcuseForStalledController(t *testing.T) {
+	withScene(t, func(s *scene) {
+		s.behind(request{kind: job, duration: 3 * time.Minute})
+		s.runFor(time.Second)
+		s.local.crashControllers()
+		s.local.revoke("a")
+		s.runFor(time.Minute)
+		s.within(0, "doctor reports it", func() bool { return s.user.reports(diagnosis.ControllerStalled) })
+		s.local.startControllers()
+	})
+}

@@ -89,14 +89,16 @@ func List[T client.Object](ctx context.Context, c client.Reader, kind client.Obj
 // NamesLock reports whether a Job or CronJob has a lock annotation.
 func NamesLock(o metav1.Object) bool { return workload.LockNamedBy(o) != "" }
 
-// Snapshot reads the locks of a namespace, or of all if it is empty, and the objects that name locks.
+// Snapshot reads the locks of a namespace, or of all if it is empty, the objects that name locks, and the gated pods.
 func (c Client) Snapshot(ctx context.Context, namespace string) (*diagnosis.Snapshot, error) {
 	locks, err := List[*v1alpha1.DistLock](ctx, c, &v1alpha1.DistLockList{}, nil, client.InNamespace(namespace))
 	s := &diagnosis.Snapshot{Locks: locks, Namespace: namespace, HasAllLocks: err == nil}
 	if err := c.tolerate("DistLocks", err); err != nil {
 		return nil, err
 	}
-	return s, c.AddUsers(ctx, s)
+	err = c.AddUsers(ctx, s)
+	c.TryAddPods(ctx, s)
+	return s, err
 }
 
 // Usage reads the objects that name one lock.
@@ -122,6 +124,12 @@ func (c Client) AddPods(ctx context.Context, s *diagnosis.Snapshot) (err error) 
 	}
 	s.HasPods = err == nil
 	return c.tolerate("pods", err)
+}
+
+// TryAddPods is AddPods for callers of Diagnose, which reports for each holder if its pods can't be read.
+func (c Client) TryAddPods(ctx context.Context, s *diagnosis.Snapshot) {
+	c.Warn = func(string, ...any) {}
+	_ = c.AddPods(ctx, s)
 }
 
 // AddKeptLocks adds the locks that a snapshot's waiters hold, and those that their waiters hold in turn, so that a

@@ -87,7 +87,7 @@ func (c Client) explainRejection(ctx context.Context, u *diagnosis.Usage, proble
 
 func looksHealthy(u *diagnosis.Usage, h v1alpha1.Hold) bool {
 	return h.RevokeTime == nil && !u.IsStartup(h) && (!protocol.IsJob(h.Ref) || slices.ContainsFunc(u.Jobs, func(j *batchv1.Job) bool {
-		return j.UID == h.Ref.UID && j.Status.Active > 0 && ptr.Deref(j.Status.Ready, 0) == j.Status.Active
+		return j.UID == h.Ref.UID && j.Status.Active > 0 && ptr.Deref(j.Status.Ready, 0) == j.Status.Active && !u.CountsEndedPod(j)
 	}))
 }
 
