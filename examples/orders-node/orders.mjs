@@ -48,6 +48,7 @@ async function pay(idempotencyKey, cents) {
     signal: AbortSignal.timeout(30_000),
   });
   if (!response.ok) throw new Error(`the payment service responded with ${response.status}`);
-  const created = /** @type {{id: string}} */ (await response.json());
+  const created = /** @type {{id?: string}} */ (await response.json());
+  if (!created.id) throw new Error("the payment service responded without a charge ID");
   return created.id;
 }

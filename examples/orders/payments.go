@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -38,6 +39,9 @@ func payAt(url string) payFunc {
 		}
 		var charge struct{ ID string }
 		err = json.NewDecoder(response.Body).Decode(&charge)
+		if err == nil && charge.ID == "" {
+			err = errors.New("the payment service responded without a charge ID")
+		}
 		return charge.ID, err
 	}
 }

@@ -34,7 +34,7 @@ func TestOrders_ChargedOnce(t *testing.T) {
 		t.Run(language, func(t *testing.T) {
 			example := prepare(t)
 			t.Run("Simultaneous", func(t *testing.T) { simultaneousRequests(newShop(t, example, postgres, orderIDs()...)) })
-			for name, play := range map[string]func(*shop){"Killed": killedDuringCall, "Paused": pausedDuringCall, "StaleStatements": staleStatements} {
+			for name, play := range map[string]func(*shop){"Killed": killedDuringCall, "Paused": pausedDuringCall, "StaleStatements": staleStatements, "NoChargeID": noChargeID} {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
 					play(newShop(t, example, postgres, "4711"))
@@ -118,6 +118,16 @@ func pausedDuringCall(s *shop) {
 	successorCall.reply()
 	successor.expectExit(0)
 	s.payments.expectKeys("4711", "4711")
+	s.expectPaid("4711")
+}
+
+// A reply without a charge is an error, after which a retry records the order.
+func noChargeID(s *shop) {
+	s.payments.replyToAll()
+	s.payments.omitsID.Store(true)
+	s.charge("4711").expectExit(1)
+	s.payments.omitsID.Store(false)
+	s.charge("4711").expectExit(0)
 	s.expectPaid("4711")
 }
 

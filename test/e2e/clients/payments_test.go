@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -15,8 +16,9 @@ const orderCents = 1999
 // payments stands in for a payment service. It records each call before it applies the idempotency key, and withholds
 // the reply until the test sends it.
 type payments struct {
-	t   *testing.T
-	url string
+	t       *testing.T
+	url     string
+	omitsID atomic.Bool
 
 	mu       sync.Mutex
 	recorded []paymentCall
@@ -48,7 +50,11 @@ func (p *payments) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	key := r.Header.Get("Idempotency-Key")
 	select {
 	case <-p.record(key):
-		_ = json.NewEncoder(w).Encode(map[string]string{"id": chargeFor(key)}) // the caller may have been killed
+		charge := map[string]string{"id": chargeFor(key)}
+		if p.omitsID.Load() {
+			clear(charge)
+		}
+		_ = json.NewEncoder(w).Encode(charge) // the caller may have been killed
 	case <-p.t.Context().Done():
 	}
 }
