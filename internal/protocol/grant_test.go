@@ -282,3 +282,12 @@ func TestLease_LongerWithManySharedHolds(t *testing.T) {
 		}
 	}
 }
+
+// A request keeps waiting after a denial that time can cure, and after no other.
+func TestIsContention_Table(t *testing.T) {
+	for denial, want := range map[error]bool{protocol.ErrHeld: true, protocol.ErrCooldown: true, protocol.ErrQueued: true, protocol.ErrTooManyPermits: false} {
+		if got := protocol.IsContention(denial); got != want {
+			t.Errorf("%v: got %t, want %t", denial, got, want)
+		}
+	}
+}

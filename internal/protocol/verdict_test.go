@@ -28,15 +28,17 @@ func TestVerdict_Table(t *testing.T) {
 		revoked = &v1alpha1.Hold{FencingToken: 7, RevokeTime: &metav1.MicroTime{}}
 		regrant = &v1alpha1.Hold{FencingToken: 8, RevokeTime: &metav1.MicroTime{}}
 
-		resumed   = withOutlook(state{Token: "7"})
-		running   = withOutlook(state{Token: "7", Started: true, MaxPods: 2})
-		full      = withOutlook(state{Token: "7", Started: true, MaxPods: 2, HasAllPods: true})
-		stopping  = withOutlook(state{Suspended: true})
-		stopped   = withOutlook(state{Suspended: true, Stopped: true})
-		failing   = withOutlook(state{Decided: true})
-		succeeded = withOutlook(state{Decided: true, DecidedByKubernetes: true})
-		finished  = withOutlook(state{Decided: true, Finished: true})
-		gone      = protocol.DeletedJob()
+		resumed            = withOutlook(state{Token: "7"})
+		running            = withOutlook(state{Token: "7", Started: true, MaxPods: 2})
+		full               = withOutlook(state{Token: "7", Started: true, MaxPods: 2, HasAllPods: true})
+		stopping           = withOutlook(state{Suspended: true})
+		stopped            = withOutlook(state{Suspended: true, Stopped: true})
+		failing            = withOutlook(state{Decided: true})
+		succeeded          = withOutlook(state{Decided: true, DecidedByKubernetes: true})
+		finished           = withOutlook(state{Decided: true, Finished: true})
+		deleting           = withOutlook(state{Deleted: true, WasGranted: true})
+		deletedWhenDecided = withOutlook(state{Deleted: true, Decided: true, DecidedByKubernetes: true})
+		gone               = protocol.DeletedJob()
 
 		unknown   = record{}
 		seen      = unknown.Observe
@@ -99,6 +101,7 @@ func TestVerdict_Table(t *testing.T) {
 		"decided: pod left":            {unknown, succeeded, held, long, one, blocks},
 		"decided: revoked":             {unknown, succeeded, revoked, short, none, ended},
 		"decided: failed by DistLock":  {unknown, failing, revoked, short, none, recheck(short, 0)},
+		"decided: had all pods":        {seen(full), failing, held, short, none, recheck(short, 0)},
 		"decided: no hold, pod left":   {seen(succeeded), succeeded, nil, 0, one, blocks},
 		"decided: no hold and no pods": {seen(succeeded), succeeded, nil, 0, none, ended},
 
@@ -116,14 +119,20 @@ func TestVerdict_Table(t *testing.T) {
 		"deleted: a copy listed":       {deletedAs(running), gone, held, short, copied, recheck(long-short, long-short)},
 		"deleted: both listed":         {deletedAs(running), gone, held, short, two, blocks},
 		"deleted: both listed earlier": {deletedAs(running).AfterVerdict(protocol.Blocks, gone, held, two, time.Time{}), gone, held, short, none, ended},
+		"deleted: one listed earlier":  {deletedAs(running).AfterVerdict(protocol.Blocks, gone, held, one, time.Time{}), gone, held, short, none, recheck(long-short, long-short)},
+		"deleted: listed while alive":  {seen(running).AfterVerdict(protocol.Blocks, running, held, two, time.Time{}), gone, held, short, none, recheck(long-short, long-short)},
 		"deleted: ran without lock":    {deletedAs(running), gone, regrant, short, none, ended},
 
-		"deleted without hold: never seen":  {unknown, gone, nil, 0, unread, list},
-		"deleted without hold: pod left":    {unknown, gone, nil, 0, one, blocks},
-		"deleted without hold: waiter":      {seen(stopped), gone, nil, 0, none, ended},
-		"deleted without hold: released":    {released, gone, nil, 0, none, ended},
-		"deleted without hold: started":     {deletedAs(running), gone, nil, 0, none, recheck(short, short)},
-		"deleted without hold: not started": {deletedAs(resumed), gone, nil, short, none, recheck(long-short, long-short)},
+		"deleted without hold: never seen":    {unknown, gone, nil, 0, unread, list},
+		"deleted without hold: pod left":      {unknown, gone, nil, 0, one, blocks},
+		"deleted without hold: waiter":        {seen(stopped), gone, nil, 0, none, ended},
+		"deleted without hold: released":      {released, gone, nil, 0, none, ended},
+		"deleted without hold: decided":       {seen(running), deletedWhenDecided, nil, 0, none, recheck(short, short)},
+		"deleted without hold: while watched": {seen(resumed).Observe(deleting), deleting, nil, 0, none, recheck(short, long)},
+		"deleted without hold: found so":      {seen(deleting).Observe(deleting), deleting, nil, 0, none, ended},
+		"deleted without hold: pods ended":    {deletedAs(running).AfterHold(), gone, nil, 0, none, ended},
+		"deleted without hold: started":       {deletedAs(running), gone, nil, 0, none, recheck(short, short)},
+		"deleted without hold: not started":   {deletedAs(resumed), gone, nil, short, none, recheck(long-short, long-short)},
 	} {
 		now := time.Now()
 		if c.since > 0 {
