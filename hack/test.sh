@@ -21,6 +21,7 @@ fi
 slow='_Slow$'
 weekly='_Weekly$'
 fault_tests='TestLinearizability_UnderAllFaults|TestBusySemaphore_' # make faults runs them
+long_simulations='^TestRandomSchedules_|^TestLargeSemaphore_' # make test runs them
 same_with_both_gates='^TestUpgrade_BusySemaphore'
 
 # Patterns of import paths.
@@ -79,7 +80,8 @@ link_programs() {
 }
 
 tier_unit() {
-  run . -skip="$slow|$weekly" $(without_control_plane | grep -Ev "$tools")
+  # Only the simulator's _Slow tests start a control plane.
+  run . -skip="$slow|$weekly|$long_simulations" ./controllers/internal/simulation ./lock/locktest $(without_control_plane | grep -Ev "$tools")
 }
 
 tier_fast() {
