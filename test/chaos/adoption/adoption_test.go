@@ -20,6 +20,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -334,6 +335,7 @@ func TestAdoption_InvalidJobNotAdopted(t *testing.T) {
 
 // An edited policy is reported.
 func TestPolicyWatch_EditedPolicy(t *testing.T) {
+	env.RequireMutatingPolicies(t, shared.Cluster)
 	s := newTestNamespace(t, shared)
 	m := s.startManager()
 	m.untilReady()

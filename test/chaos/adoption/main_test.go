@@ -163,6 +163,7 @@ func (s testNamespace) untilEvent(namespace, kind, name, reason, note string) {
 // deletePolicies deletes the policies until the test ends, and returns once the gate is off.
 func (s testNamespace) deletePolicies() {
 	s.t.Helper()
+	env.RequireMutatingPolicies(s.t, s.Cluster)
 	s.t.Cleanup(func() {
 		if err := s.restore(context.WithoutCancel(s.t.Context())); err != nil {
 			s.t.Error(err)
