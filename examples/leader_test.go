@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -91,8 +92,16 @@ func TestLeader_ExitsIfWorkOutlastsHold(t *testing.T) {
 
 	testEnv.Shell(t, t.TempDir(), ns, "kubectl distlock revoke worker")
 	awaitLog("still working after losing the lock")
-	if leader.Wait() == nil {
-		t.Error("the leader exited with code 0")
+	expectFatalExit(t, leader)
+}
+
+// expectFatalExit waits until a process exits by itself, with the code of log.Fatal.
+func expectFatalExit(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	kill := time.AfterFunc(fixture.Timeout, func() { _ = cmd.Process.Kill() })
+	defer kill.Stop()
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 1 {
+		t.Errorf("the process ended with %v, want exit code 1", err)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -46,12 +47,18 @@ func (n trafficNamespace) submit(command, page string) {
 // startReplica creates an idle pod, and runs the example in its name, with the page's permissions.
 func (n trafficNamespace) startReplica(pod string) (awaitLog func(pattern string) []string) {
 	n.Helper()
+	return startLogged(n.T, n.newReplica(pod))
+}
+
+// newReplica is startReplica without starting the process.
+func (n trafficNamespace) newReplica(pod string) *exec.Cmd {
+	n.Helper()
 	kubectlIn(n.T, n.ns, "run", pod, "--image=example.com/worker:1", `--overrides={"spec": {"serviceAccountName": "worker"}}`, "--command", "--", "sleep", "3600")
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(n.Context(), n.ns, "worker")
 	fixture.Must(n, err)
 	cmd := in(n.T, n.ns, "leader-traffic")
 	cmd.Env = append(cmd.Env, "KUBECONFIG="+kubeconfig, "POD_NAMESPACE="+n.ns, "POD_NAME="+pod, "ADDRESS=127.0.0.1:0")
-	return startLogged(n.T, cmd)
+	return cmd
 }
 
 // selected returns the names of the pods that the Service selects.
@@ -111,7 +118,8 @@ func TestLeaderTraffic_Failover(t *testing.T) {
 func TestLeaderTraffic_ExitsIfRequestOutlastsHold(t *testing.T) {
 	t.Parallel()
 	n := newTrafficNamespace(t)
-	awaitLog := n.startReplica("worker-a")
+	leader := n.newReplica("worker-a")
+	awaitLog := startLogged(t, leader)
 	connection, err := net.Dial("tcp", awaitLog("listening on (.*)\n")[1])
 	fixture.Must(t, err)
 	defer func() { _ = connection.Close() }()
@@ -120,6 +128,7 @@ func TestLeaderTraffic_ExitsIfRequestOutlastsHold(t *testing.T) {
 	n.awaitSelected("worker-a")
 	testEnv.Shell(t, t.TempDir(), n.ns, "kubectl distlock revoke worker")
 	awaitLog("exiting to stop the remaining requests")
+	expectFatalExit(t, leader)
 }
 
 // Applying the Service's manifest keeps the selection, and the leader restores it after the Service was replaced.
