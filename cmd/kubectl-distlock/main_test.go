@@ -43,7 +43,6 @@ func TestMain(m *testing.M) {
 		main()
 	}
 	ctrl.SetLogger(logr.Discard())
-	_ = os.Unsetenv("GITHUB_ACTIONS") // the tests act as people, also in the project's own workflows
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM} {
 		if signal.Ignored(s) { // as by nohup; the plugin's processes would be, too
 			signal.Notify(make(chan os.Signal, 1), s)

@@ -25,8 +25,17 @@ var prepare = sync.OnceValue(func() error {
 	dir, err := assets.Ensure(context.Background(), assets.Options{From: []assets.Source{assets.FromDownload, assets.FromConda}})
 	flag.Parse()
 	// No test may reach a cluster that it did not start.
-	return errors.Join(err, setDefaults(flag.CommandLine), os.Setenv("KUBEBUILDER_ASSETS", dir), os.Unsetenv("KUBECONFIG"))
+	return errors.Join(err, setDefaults(flag.CommandLine), os.Setenv("KUBEBUILDER_ASSETS", dir), os.Unsetenv("KUBECONFIG"), LeavePipeline())
 })
+
+// LeavePipeline unsets the variables by which the plugin recognizes a pipeline and its job, so that tests behave in CI as
+// they do in a terminal. Prepare calls it.
+func LeavePipeline() (err error) {
+	for _, name := range []string{"GITHUB_ACTIONS", "GITHUB_JOB", "GITLAB_CI", "CI_JOB_NAME", "BUILD_TAG", "STAGE_NAME", "TEKTON_PIPELINE_RUN"} {
+		err = errors.Join(err, os.Unsetenv(name))
+	}
+	return err
+}
 
 // skipped counts the tests that NeedControlPlane skips. It is nil if there is a control plane.
 var skipped *atomic.Int32

@@ -15,6 +15,7 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 	realnode "github.com/distlock-dev/distlock/test/framework/node"
 )
@@ -42,6 +43,9 @@ func TestMain(m *testing.M) {
 func run(m *testing.M) (code int, err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	if err := suite.LeavePipeline(); err != nil {
+		return 0, err
+	}
 	if realnode.InSandbox() {
 		return runOn(ctx, m, startLocalSite, realnode.Disk)
 	}

@@ -16,6 +16,14 @@ const environmentsPage = "docs/tasks/environments.md"
 // The documented fix passes a queued deploy, which keeps waiting afterwards.
 func TestEnvironments_IncidentGoesFirst(t *testing.T) {
 	t.Parallel()
+	t.Run("terminal", func(t *testing.T) { goFirstInIncident(t, "") })
+	t.Run("pipeline", func(t *testing.T) {
+		goFirstInIncident(t, "export GITHUB_ACTIONS=true GITHUB_ACTOR=anna GITHUB_JOB=fix\n")
+	})
+}
+
+func goFirstInIncident(t *testing.T, setUp string) {
+	t.Helper()
 	testEnv.RunController(t)
 	ns := namespace(t)
 	in := fixture.In(t, testEnv.Client(), ns)
@@ -26,7 +34,7 @@ func TestEnvironments_IncidentGoesFirst(t *testing.T) {
 	in.AwaitClaim("queued", v1alpha1.ReasonWaiting)
 
 	dir := t.TempDir()
-	commands := env.Commands(t, environmentsPage, "incident")
+	commands := setUp + env.Commands(t, environmentsPage, "incident")
 	script := withPlugin(t, strings.NewReplacer("./deploy.sh", "echo fixed >log", "acquire", "acquire --wait=2m").Replace(commands))
 	var incident sync.WaitGroup
 	t.Cleanup(incident.Wait)
