@@ -77,4 +77,8 @@ func TestMigrations_DerivedName(t *testing.T) {
 	if got := nameAfter("echo alter >migrations/2.sql"); got == first {
 		t.Errorf("with a new migration, the name is still %s", got)
 	}
+	otherSpelling := "sed -i.old 's/schema-.*/v42/' migrate.yaml\n"
+	if _, err := testEnv.TryShell(t.Context(), t, dir, ns, otherSpelling+env.Commands(t, migrationsPage, "derive")); err == nil {
+		t.Error("the command succeeds although it cannot replace the Job's name")
+	}
 }
