@@ -322,3 +322,24 @@ func TestDecide_AtMost256Grants(t *testing.T) {
 		t.Errorf("%d holds, token %d, %d of %d waiters stored", len(st.Holders), st.FencingToken, len(st.Queue), st.Waiting)
 	}
 }
+
+// A pause or a partial hold is not revoked at the maximum hold.
+func TestDecide_IdleHoldHasNoDeadline(t *testing.T) {
+	s := play(t, v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(10))}, step{acquire(bound(exclusive("a"))), nil, "a=100"})
+	for _, held := range []time.Duration{0, time.Hour} {
+		_, e := protocol.Decide(s.read(), protocol.Observed{Holds: map[string]protocol.HoldFacts{"a": {Idle: true, Held: held}}}, noon)
+		if len(e.Revoked) > 0 || e.RequeueAfter > 0 {
+			t.Errorf("after %s: revoked %v, next deadline in %s", held, e.Revoked, e.RequeueAfter)
+		}
+	}
+}
+
+// A member records finished work while it keeps the hold for its hub, so that deleting the Job cannot repeat the work.
+func TestDecide_MemberRecordsWorkBeforeRelease(t *testing.T) {
+	s := play(t, v1alpha1.DistLockSpec{}, step{acquire(bound(exclusive("a"))), nil, "a=100"}).read()
+	s.Spec.Hub = &v1alpha1.Hub{Name: "hub"}
+	next, _ := protocol.Decide(s, protocol.Observed{Holds: map[string]protocol.HoldFacts{"a": {Done: "work"}}}, noon)
+	if len(next.Status.Done) != 1 {
+		t.Errorf("the records are %v", next.Status.Done)
+	}
+}

@@ -50,3 +50,59 @@ func valueIf[T any](set bool, value T) (zero T) {
 	}
 	return zero
 }
+
+// A hold ends or stops only for the reasons that its claim proves.
+func TestEvaluateClaimHold_Table(t *testing.T) {
+	type facts = protocol.HoldFacts
+	for name, c := range map[string]struct {
+		locks                                                 string
+		leased, disallowed, started, done, revoked, withdrawn bool
+		want                                                  facts
+	}{
+		"done":                            {started: true, done: true, want: facts{Ended: true, Done: "work"}},
+		"done, but its client renews":     {leased: true, started: true, done: true},
+		"done before its status":          {done: true, want: facts{Ended: true, Done: "work"}},
+		"done, and disallowed since":      {disallowed: true, started: true, done: true, want: facts{Ended: true, Done: "work"}},
+		"done, but never allowed":         {disallowed: true, done: true, want: facts{MustStop: true, Idle: true}},
+		"disallowed, and not told yet":    {disallowed: true, want: facts{MustStop: true, Idle: true}},
+		"disallowed, and told":            {disallowed: true, revoked: true, want: facts{Ended: true, MustStop: true, Idle: true}},
+		"token is not withdrawn yet":      {revoked: true},
+		"token is withdrawn":              {withdrawn: true, want: facts{Ended: true, MustStop: true, Idle: true}},
+		"collecting":                      {locks: "a,b", want: facts{Idle: true}},
+		"revoked at another of its locks": {locks: "a,b", started: true, revoked: true, want: facts{MustStop: true}},
+	} {
+		claim := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: c.locks, Once: "work"}}
+		claim.Namespace = "app" + valueIf(c.disallowed, "-other")
+		claim.Annotations = valueIf(c.done, map[string]string{v1alpha1.DoneAnnotation: "true"})
+		claim.Status.FencingToken = valueIf(c.started, int64(7))
+		claim.Status.RevokedToken = valueIf(c.withdrawn, int64(7))
+		claim.Status.Conditions = valueIf(c.revoked, []metav1.Condition{{Type: "Granted", Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonRevoked}})
+		hold := v1alpha1.Hold{FencingToken: 7, RevokeTime: &metav1.MicroTime{}, LeaseDurationSeconds: valueIf(c.leased, new(int32(lease)))}
+		got := protocol.State{}.EvaluateClaimHold(hold, claim, "app")
+		got.Claimed = false
+		if got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+// A claim is told of a loss only by a lock that is at least as recent as its grant.
+func TestClaimHoldIsGone_Table(t *testing.T) {
+	for name, c := range map[string]struct {
+		claim, lock, hold int64 // their tokens
+		want              bool
+	}{
+		"waiting":       {lock: 7},
+		"holding":       {claim: 7, lock: 8, hold: 7},
+		"lock is stale": {claim: 7, lock: 6},
+		"ended":         {claim: 7, lock: 7, want: true},
+		"granted again": {claim: 7, lock: 8, hold: 8, want: true},
+	} {
+		claim := &v1alpha1.LockClaim{Status: v1alpha1.LockClaimStatus{FencingToken: c.claim}}
+		holds := valueIf(c.hold > 0, []v1alpha1.Hold{{Owner: protocol.ClaimOwner(""), FencingToken: c.hold}})
+		lock := &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{FencingToken: c.lock, Holders: holds}}
+		if got := protocol.ClaimHoldIsGone(claim, lock); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
