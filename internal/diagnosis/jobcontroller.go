@@ -66,6 +66,9 @@ func (h Holder) failing(now time.Time) Blocker {
 // CountsEndedPod reports whether a Job still counts a pod, although the snapshot shows that all have ended. It is false if
 // the snapshot may lack the Job's pods.
 func (u *Usage) CountsEndedPod(job *batchv1.Job) bool {
-	hasPods := u.pods != nil && job.Namespace == u.Key.Namespace
-	return hasPods && len(u.pods[job.UID]) == 0 && workload.CountsLivePod(job)
+	return u.hasPodsOf(job) && len(u.pods[job.UID]) == 0 && workload.CountsLivePod(job)
+}
+
+func (u *Usage) hasPodsOf(job *batchv1.Job) bool {
+	return u.pods != nil && job.Namespace == u.Key.Namespace
 }

@@ -306,10 +306,7 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 	switch {
 	case holds && workload.FinalCondition(j) != nil && late(workload.FinalCondition(j).LastTransitionTime.Time) && (s.Spec.Hub == nil || r.Once == ""):
 		return "has finished but still holds the lock"
-	case h.RevokeTime != nil && late(h.RevokeTime.Add(workload.TimeToStop(&j.Spec.Template.Spec))) && workload.IsActive(j) && !workload.IsWaiting(j) && !workload.StateOf(j).Decided:
-		if u.CountsEndedPod(j) { // the Job controller must count a success first
-			return ""
-		}
+	case h.RevokeTime != nil && u.shouldHaveStopped(j, h.RevokeTime.Time, late):
 		return "was revoked but has not been stopped"
 	case !workload.IsWaiting(j) || r.MultiLock || workload.StateOf(j).Decided:
 		return ""
@@ -317,6 +314,17 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 		return "has not been queued"
 	}
 	return ""
+}
+
+// shouldHaveStopped reports whether the controller is late in suspending a revoked Job. It lets the Job controller count a
+// success first, and only the pods show whether there is one.
+func (u *Usage) shouldHaveStopped(j *batchv1.Job, revoked time.Time, late func(time.Time) bool) bool {
+	isRunning := workload.IsActive(j) && !workload.IsWaiting(j) && !workload.StateOf(j).Decided
+	allowed := workload.TimeToStop(&j.Spec.Template.Spec)
+	if !u.hasPodsOf(j) {
+		allowed = max(allowed, slowHolderGrace)
+	}
+	return isRunning && !u.CountsEndedPod(j) && late(revoked.Add(allowed))
 }
 
 // belongsInStoredQueue reports whether a request should be in status.queue, but is not.

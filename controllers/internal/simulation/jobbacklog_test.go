@@ -31,20 +31,22 @@ func (s *scene) expectOnlyDescribed(text string) {
 func TestJobBacklog_NormalForFiveMinutes(t *testing.T) {
 	for name, c := range map[string]struct {
 		beforeStart bool
+		guest       bool
 		work        time.Duration
 		then        func(c *cluster, lock string)
 		detail      string
 	}{
-		"granted":                 {beforeStart: true, detail: "has not started it"},
-		"pod has ended":           {work: 5 * time.Second, detail: "has not recorded that"},
-		"revoked":                 {work: 7 * time.Minute, then: (*cluster).revoke, detail: "has not acknowledged"},
-		"revoked after its work":  {work: 5 * time.Second, then: (*cluster).revoke, detail: "has not recorded that"},
-		"failed by administrator": {work: 7 * time.Minute, then: (*cluster).revokeAndFail, detail: "has not deleted its pods"},
+		"granted":                      {beforeStart: true, detail: "has not started it"},
+		"pod has ended":                {work: 5 * time.Second, detail: "has not recorded that"},
+		"revoked":                      {work: 7 * time.Minute, then: (*cluster).revoke, detail: "has not acknowledged"},
+		"revoked after its work":       {work: 5 * time.Second, then: (*cluster).revoke, detail: "has not recorded that"},
+		"revoked in another namespace": {guest: true, work: 5 * time.Second, then: (*cluster).revoke, detail: "has not recorded that"},
+		"failed by administrator":      {work: 7 * time.Minute, then: (*cluster).revokeAndFail, detail: "has not deleted its pods"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withScene(t, func(s *scene) {
-				s.lock(withStartTimeout(60), "a")
-				s.holder = s.local.submit(request{kind: job, locks: "a", duration: c.work})
+				s.lock(spec{StartTimeoutSeconds: new(int32(60)), AllowedNamespaces: []string{guestNamespace}}, "a")
+				s.holder = s.local.submit(request{kind: job, locks: "a", duration: c.work, guest: c.guest})
 				if !c.beforeStart {
 					s.runFor(3 * time.Second)
 				}
