@@ -45,6 +45,10 @@ func TestBackend_NoController(t *testing.T) {
 		}
 		return j
 	}
+	running := func(j *batchv1.Job) {
+		j.Spec.Suspend = new(false)
+		j.Status = batchv1.JobStatus{StartTime: &longAgo, Active: 1}
+	}
 	ended := func(at metav1.Time) func(*batchv1.Job) {
 		return func(j *batchv1.Job) {
 			j.Spec.Suspend = new(false)
@@ -73,7 +77,7 @@ func TestBackend_NoController(t *testing.T) {
 		"multi-lock Job":               {v1alpha1.DistLockStatus{}, job(func(j *batchv1.Job) { j.Annotations[v1alpha1.LockAnnotation] = "ledger,other" }), ""},
 		"a Job that was not started":   {held(longAgo), job(), "or the controller is down"},
 		"a Job that is about to start": {held(justNow), job(), ""},
-		"a Job that runs":              {held(longAgo), job(func(j *batchv1.Job) { j.Spec.Suspend = new(false) }), ""},
+		"a Job that runs":              {held(longAgo), job(running), ""},
 		"a Job that ended long ago":    {held(longAgo), job(ended(longAgo)), "Job/nightly has finished but still holds the lock"},
 		"a Job that has just ended":    {held(longAgo), job(ended(justNow)), ""},
 		"claim without a status":       {v1alpha1.DistLockStatus{}, claim, "LockClaim/patient has no status"},
