@@ -1,0 +1,38 @@
+package protocol_test
+
+import (
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+// A multi-lock request begins to collect its locks long before its caller gives up.
+func TestCollectionDelay_ShortTimeout(t *testing.T) {
+	claim := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: "a,b"}}
+	protocol.AnnotateWait(claim, 20*time.Second)
+	if got := protocol.CollectionDelay(request.FromClaim(claim)); got != 2*time.Second {
+		t.Errorf("got %s, want a tenth of the timeout", got)
+	}
+}
+
+// A request keeps no lock while another of its locks can never be granted to it. An ordinary holder is no such obstacle.
+func TestCanCollect_Table(t *testing.T) {
+	for name, c := range map[string]struct {
+		lock protocol.State
+		want bool
+	}{
+		"holder without an object": {lock: protocol.State{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{{Owner: "a"}}}}, want: true},
+		"being deleted":            {lock: protocol.State{Deleted: true}},
+		"in a hub":                 {lock: protocol.State{Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{}}}},
+	} {
+		facts := protocol.MultiLockFacts{Locks: []protocol.State{c.lock}}
+		if got := facts.CanCollect(func(int, types.UID) bool { return false }); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
