@@ -23,7 +23,7 @@ import (
 // documentedUIRules returns the manual's table of the web UI's permissions.
 func documentedUIRules(t *testing.T) (rules []rbacv1.PolicyRule) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs/operations/rbac.md"))
+	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "operations", "rbac.md"))
 	fixture.Must(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Web UI\n")
 	section, _, _ = strings.Cut(section, "\n## ")

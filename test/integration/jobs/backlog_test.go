@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"github.com/distlock-dev/distlock/internal/testing/build"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -20,14 +20,13 @@ func TestJobBacklog_OnlyRejectedPodIsReported_Slow(t *testing.T) {
 	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
 	w := fixture.In(t, admin, ns)
-	program, err := build.Plugin()
-	fixture.Must(t, err)
+	program := env.BuildPlugin(t)
 	plugin := func(args ...string) string {
 		out, err := exec.CommandContext(t.Context(), program, append(args, "--kubeconfig", testEnv.Kubeconfig(), "-n", ns)...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %v\n%s", args, err, out)
 		}
-		return string(out)
+		return strings.Join(strings.Fields(string(out)), " ") // describe wraps its lines
 	}
 
 	fixture.Must(t, testEnv.ControllerManager.Pause())
