@@ -1,0 +1,64 @@
+package locktest_test
+
+import (
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+// deniedSessionClient returns a client with sessions, for which the API server denies some requests.
+func deniedSessionClient(t *testing.T, s *locktest.Server, denies func(*http.Request) bool) *lock.Client {
+	t.Helper()
+	return faultyClient(t, s, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+		if denies(req) {
+			return respond(http.StatusForbidden, 0)(req)
+		}
+		return next.RoundTrip(req)
+	}, lock.Sessions("sessions"))
+}
+
+// A hold whose claim can't be deleted stays out of the session, because that claim would be granted the lock again.
+func TestSession_ClaimRemains(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		c := deniedSessionClient(t, s, func(req *http.Request) bool { return req.Method == http.MethodDelete })
+		first := s.Hold("a")
+		time.AfterFunc(time.Second, func() { _ = first.Release(t.Context()) })
+		h, err := c.Acquire(t.Context(), "a")
+		fixture.Must(t, err)
+		advance(time.Minute)
+		if protocol.InSession(s.Status("a").Holders[0]) {
+			t.Error("the hold has joined the session")
+		}
+		fixture.Must(t, h.Release(t.Context()))
+	})
+}
+
+// A hold in a session does not expire, so its client retries even a release that is rejected for minutes.
+func TestSession_ReleaseRejectedForMinutes(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		var denied atomic.Bool
+		c := deniedSessionClient(t, s, func(req *http.Request) bool { return denied.Load() && strings.HasSuffix(req.URL.Path, "/a/status") })
+		h, err := c.Acquire(t.Context(), "a")
+		fixture.Must(t, err)
+		_, err = c.Acquire(t.Context(), "b") // it keeps the session alive
+		fixture.Must(t, err)
+		advance(time.Minute)
+		denied.Store(true)
+		if h.Release(t.Context()) == nil {
+			t.Fatal("the release has succeeded")
+		}
+		advance(10 * time.Minute)
+		denied.Store(false)
+		advance(time.Minute)
+		if s.Held("a") {
+			t.Error("the lock is still held")
+		}
+	})
+}
