@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	admissionv1 "k8s.io/api/admission/v1"
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/yaml"
 
@@ -52,7 +53,6 @@ func TestExamples_Changes(t *testing.T) {
 
 // For each variable of a policy, an example fails if that variable is always empty or false.
 func TestExamples_CoverEachVariable(t *testing.T) {
-	const emptied = `[dyn(%s)].map(v, type(v) == bool ? dyn(false) : type(v) == list ? dyn([]) : type(v) == map ? dyn({}) : dyn(''))[0]`
 	for _, name := range policiesWithExamples {
 		original := mutatingPolicy(t, name)
 		examples := examplesOf(t, name)
@@ -60,19 +60,42 @@ func TestExamples_CoverEachVariable(t *testing.T) {
 			if name == "gate-late-jobs" && v.Name != "annotated" { // the others are generated from gate-jobs
 				continue
 			}
-			broken := original.DeepCopy()
-			broken.Spec.Variables[i].Expression = fmt.Sprintf(emptied, v.Expression)
-			gate, err := compile(broken)
-			fixture.Must(t, err)
-			noticed := slices.ContainsFunc(examples, func(e example) bool {
-				got, err := e.changes(t.Context(), gate)
-				return err != nil || got != e.want
-			})
-			if !noticed {
+			if !dependOnVariable(t, examples, original, i) {
 				t.Errorf("testdata/%s needs an example that depends on the variable %s", name, v.Name)
 			}
 		}
 	}
+}
+
+// emptyingFormats turn an expression into an empty value of its type. The first suits every type, but loses the static one.
+var emptyingFormats = []string{
+	`[dyn(%s)].map(v, type(v) == bool ? dyn(false) : type(v) == list ? dyn([]) : type(v) == map ? dyn({}) : dyn(''))[0]`,
+	`false ? (%s) : ''`,
+	`(%s).filter(item, false)`,
+}
+
+// dependOnVariable reports whether an example fails if the ith variable of a policy is empty. A type error does not count.
+func dependOnVariable(t *testing.T, examples []example, original *admissionregistrationv1.MutatingAdmissionPolicy, i int) bool {
+	t.Helper()
+	for _, format := range emptyingFormats {
+		broken := original.DeepCopy()
+		broken.Spec.Variables[i].Expression = fmt.Sprintf(format, original.Spec.Variables[i].Expression)
+		gate, err := compile(broken)
+		if err != nil {
+			continue
+		}
+		fails := slices.ContainsFunc(examples, func(e example) bool {
+			var got string
+			got, err = e.changes(t.Context(), gate)
+			return got != e.want
+		})
+		isTypeError := err != nil && strings.Contains(err.Error(), "ERROR: <input>") // variables report it only when they are used
+		if !isTypeError {
+			return fails
+		}
+	}
+	t.Fatalf("no format can empty the variable %s", original.Spec.Variables[i].Name)
+	return false
 }
 
 func examplesOf(t *testing.T, name string) (examples []example) {
