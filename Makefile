@@ -140,7 +140,7 @@ fmt: $(GOLANGCI_LINT) ## Format the code.
 ## Check
 
 .PHONY: test-unit
-test-unit: $(GOTESTSUM) ## Test the packages that need no control plane, and the simulator's scenarios, in about two minutes.
+test-unit: $(GOTESTSUM) ## Test the packages that need no control plane, and the simulator's short scenarios.
 	@$(call run_tier,unit)
 
 .PHONY: test
