@@ -181,6 +181,21 @@ func TestBusyLock_ReleaseReportsEarlierLoss(t *testing.T) {
 	})
 }
 
+// The lock is deleted while a release starts its watch. Another request finds it missing, but the watch cache is behind.
+func TestBusyLock_DeletedDuringRelease(t *testing.T) {
+	simulate(t, "stale watch", func(t *testing.T, s *locktest.Server) {
+		u := newUnluckyClient(t, s)
+		h := acquireEach(t, u.Client, []string{"a"})[0]
+		u.failMethod(http.MethodGet, func(watch *http.Request) (*http.Response, error) {
+			u.failMethod(http.MethodGet, respond(http.StatusNotFound, 0))
+			u.failMethod(http.MethodPut, respond(http.StatusNotFound, 0))
+			wantIs(t, u.TryDo(watch.Context(), "a", nothing), lock.ErrNoLock)
+			return s.Config().Transport.RoundTrip(watch)
+		})
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
+	})
+}
+
 func (l *sale) clients() (clients []*lock.Client) {
 	for _, h := range l.holders {
 		clients = append(clients, h.clients[0])
