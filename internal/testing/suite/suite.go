@@ -24,17 +24,17 @@ const installControlPlane = "run `make assets` to build the control plane"
 var prepare = sync.OnceValue(func() error {
 	dir, err := assets.Ensure(context.Background(), assets.Options{From: []assets.Source{assets.FromDownload, assets.FromConda}})
 	flag.Parse()
+	LeavePipeline()
 	// No test may reach a cluster that it did not start.
-	return errors.Join(err, setDefaults(flag.CommandLine), os.Setenv("KUBEBUILDER_ASSETS", dir), os.Unsetenv("KUBECONFIG"), LeavePipeline())
+	return errors.Join(err, setDefaults(flag.CommandLine), os.Setenv("KUBEBUILDER_ASSETS", dir), os.Unsetenv("KUBECONFIG"))
 })
 
 // LeavePipeline unsets the variables by which the plugin recognizes a pipeline and its job, so that tests behave in CI as
 // they do in a terminal. Prepare calls it.
-func LeavePipeline() (err error) {
+func LeavePipeline() {
 	for _, name := range []string{"GITHUB_ACTIONS", "GITHUB_JOB", "GITLAB_CI", "CI_JOB_NAME", "BUILD_TAG", "STAGE_NAME", "TEKTON_PIPELINE_RUN"} {
-		err = errors.Join(err, os.Unsetenv(name))
+		_ = os.Unsetenv(name) // it fails only for an invalid name
 	}
-	return err
 }
 
 // skipped counts the tests that NeedControlPlane skips. It is nil if there is a control plane.

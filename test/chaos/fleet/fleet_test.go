@@ -21,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -37,6 +38,7 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
+	suite.LeavePipeline()
 	ctrl.SetLogger(logr.Discard())
 	ctx := context.Background()
 	var err error

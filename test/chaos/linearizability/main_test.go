@@ -8,12 +8,14 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // ownMounts is the variable that marks a process with a private mount namespace.
 const ownMounts = "TEST_HAS_OWN_MOUNTS"
 
 func TestMain(m *testing.M) {
+	suite.LeavePipeline()
 	ctrl.SetLogger(logr.Discard())
 	fixture.Timeout = stepTimeout
 	if os.Getuid() != 0 || os.Getenv(ownMounts) != "" {

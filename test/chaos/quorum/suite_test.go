@@ -25,6 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -52,6 +53,7 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
+	suite.LeavePipeline()
 	ctrl.SetLogger(logr.Discard())
 	fixture.Timeout = waitTimeout
 	errs := make([]error, len(members))

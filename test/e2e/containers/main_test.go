@@ -43,9 +43,7 @@ func TestMain(m *testing.M) {
 func run(m *testing.M) (code int, err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := suite.LeavePipeline(); err != nil {
-		return 0, err
-	}
+	suite.LeavePipeline()
 	if realnode.InSandbox() {
 		return runOn(ctx, m, startLocalSite, realnode.Disk)
 	}
