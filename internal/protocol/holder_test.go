@@ -7,6 +7,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -40,6 +41,32 @@ func TestEvaluateJobHold_RequiresEvidenceAboutPods(t *testing.T) {
 		verdict := protocol.JobRecord{}.Verdict(j, &h, protocol.LivePods{Listed: true, Counted: &j}, time.Now())
 		if endsWithPods && verdict.Answer == protocol.Ended && !stopped && !final {
 			t.Fatalf("%+v: the hold can end while a pod is being created", j)
+		}
+	}
+}
+
+// maxHoldSeconds applies to a Job that may be working, and a revoked hold lasts until its Job has stopped.
+func TestEvaluateJobHold_Table(t *testing.T) {
+	type job = protocol.JobState
+	type facts = protocol.HoldFacts
+	const stopped, mayStart = protocol.StoppedUntilResumed, protocol.MayStartPods
+	for name, c := range map[string]struct {
+		job                   job
+		revoked, endsWithPods bool
+		want                  facts
+	}{
+		"running":                       {job: job{Pods: mayStart, Token: "7"}},
+		"about to start":                {job: job{Pods: mayStart, Suspended: true}},
+		"collecting":                    {job: job{Pods: mayStart, Suspended: true, Lock: "a,b"}, want: facts{Idle: true}},
+		"resumed while collecting":      {job: job{Pods: mayStart, Lock: "a,b"}, want: facts{MustStop: true}},
+		"requeued, but not yet stopped": {job: job{Pods: mayStart, Suspended: true, RevokedToken: 7}, revoked: true},
+		"requeued and stopped":          {job: job{Pods: stopped, Suspended: true, RevokedToken: 7}, revoked: true, endsWithPods: true},
+		"requeued, but not yet revoked": {job: job{Pods: stopped, Suspended: true, RevokedToken: 7}, want: facts{MustStop: true}},
+	} {
+		hold := v1alpha1.Hold{FencingToken: 7, RevokeTime: valueIf(c.revoked, &metav1.MicroTime{})}
+		got, endsWithPods := protocol.State{}.EvaluateJobHold(hold, c.job, true)
+		if got != c.want || endsWithPods != c.endsWithPods {
+			t.Errorf("%s: got %+v, and endsWithPods is %t", name, got, endsWithPods)
 		}
 	}
 }
@@ -84,6 +111,39 @@ func TestEvaluateClaimHold_Table(t *testing.T) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
+}
+
+// A client learns of its grant from the lock, so it can be working although its claim has timed out.
+func TestEvaluateClaimHold_LeaseOutlastsTimeout(t *testing.T) {
+	claim := claimWith(v1alpha1.ReasonWaitTimeout, 0)
+	for _, leased := range []bool{false, true} {
+		hold := v1alpha1.Hold{FencingToken: 7, LeaseDurationSeconds: valueIf(leased, new(int32(lease)))}
+		got := protocol.State{}.EvaluateClaimHold(hold, claim, "")
+		if got.Ended == leased {
+			t.Errorf("leased is %t: got %+v", leased, got)
+		}
+	}
+}
+
+// maxHoldSeconds does not end a pause, even before its status is written. A pause that has ended protects nothing.
+func TestPause_LastsUntilItEnds(t *testing.T) {
+	pause := protocol.PauseClaim(types.NamespacedName{Name: "a"}, "maintenance", 0)
+	facts := protocol.State{}.EvaluateClaimHold(v1alpha1.Hold{FencingToken: 7}, pause, "")
+	if !facts.Idle {
+		t.Errorf("got %+v", facts)
+	}
+	pause.Status = claimWith(v1alpha1.ReasonLost, 7).Status
+	if protocol.Pauses(pause, &v1alpha1.DistLock{}) {
+		t.Error("a lost pause still counts")
+	}
+}
+
+func claimWith(reason string, token int64) *v1alpha1.LockClaim {
+	condition := metav1.Condition{Type: v1alpha1.GrantedCondition, Status: metav1.ConditionFalse, Reason: reason}
+	if reason == v1alpha1.ReasonGranted {
+		condition.Status = metav1.ConditionTrue
+	}
+	return &v1alpha1.LockClaim{Status: v1alpha1.LockClaimStatus{FencingToken: token, Conditions: []metav1.Condition{condition}}}
 }
 
 // A claim is told of a loss only by a lock that is at least as recent as its grant.

@@ -28,6 +28,13 @@ func TestHub_LocalGrantRequiresHubGrant(t *testing.T) {
 	s1, s2 := requestAt(bound(shared("a", 1)), 1, 1), requestAt(bound(shared("b", 1)), 2, 2)
 	runs := a
 	runs.Running = true
+	mutex := granted(a, 7)
+	mutex.OnSemaphore = &s1.Waiter
+	slot, allSlots := mutex, granted(a, 7)
+	slot.AtHub.HasSlots = true
+	allSlots.AtHub.HasSlots = true
+	lastChance := granted(s2, 8)
+	lastChance.TimedOut = true
 	const notYet = "; because not granted by its hub"
 	checkDecisions(t, map[string]decideCase{
 		"none before the hub has decided": {spec: ofHub, waiting: []protocol.Request{granted(a, 0), granted(b, 0)},
@@ -38,6 +45,15 @@ func TestHub_LocalGrantRequiresHubGrant(t *testing.T) {
 			want: "a~7 b~7", effects: "granted a~7; granted b~7"},
 		"one token in each write, the lowest first": {spec: ofHub, waiting: []protocol.Request{granted(s1, 8), granted(s2, 7)},
 			want: "b~7 < a", effects: "granted b~7; waiting a; because other requests are queued for the lock"},
+		"no timeout while only the next write is missing": {spec: ofHub, waiting: []protocol.Request{granted(s1, 7), lastChance},
+			want: "a~7 < b", effects: "granted a~7; waiting b; because other requests are queued for the lock"},
+		"no local cooldown, which would consume a token": {spec: v1alpha1.DistLockSpec{Hub: ofHub.Hub, MinHoldSeconds: 60},
+			given: given(decide(protocol.Observed{Requests: []protocol.Request{granted(a, 7)}})),
+			holds: factsOf("a", protocol.HoldFacts{Ended: true}), waiting: []protocol.Request{granted(b, 8)},
+			want: "b=8", effects: "granted b=8; released a=7"},
+		"Exclusive by default":              {spec: ofHub, waiting: []protocol.Request{mutex}, want: "a=7", effects: "granted a=7"},
+		"Shared if the hub grants a slot":   {spec: ofHub, waiting: []protocol.Request{slot}, want: "a~7", effects: "granted a~7"},
+		"Exclusive with slots if requested": {spec: ofHub, waiting: []protocol.Request{allSlots}, want: "a=7", effects: "granted a=7"},
 		"none while pods run without the lock": {spec: ofHub, waiting: []protocol.Request{granted(runs, 0), granted(b, 7)},
 			want: "free < a b", effects: "waiting a b" + heldSuffix},
 	})
@@ -107,6 +123,11 @@ func TestHub_HoldRenewedAtHub(t *testing.T) {
 	if got := next.Status.Holders[0].RenewTime.Time; !got.Equal(at) {
 		t.Errorf("an earlier renewal changed it to %s", got)
 	}
+	next.Status.Holders[0].RevokeTime = new(metav1.NewMicroTime(at))
+	next, _ = protocol.Decide(next, protocol.Observed{Holds: factsOf("a", protocol.HoldFacts{RenewedAtHub: at.Add(time.Minute)})}, noon)
+	if got := next.Status.Holders[0].RenewTime.Time; !got.Equal(at) {
+		t.Errorf("a revoked hold was renewed at %s", got)
+	}
 }
 
 // The claim at the hub makes the same request as the local waiter.
@@ -141,6 +162,9 @@ func TestHub_ClaimMirrorsRequest(t *testing.T) {
 	if c = protocol.ClaimAtHub(lock, ofHub, r, 2*time.Hour, 0, false); *c.Spec.AheadSeconds != 3600 || c.Spec.RenewSeconds != nil || c.Spec.IfHeld != "" {
 		t.Errorf("the hub claim requests %+v", c.Spec)
 	}
+	if (protocol.State{Spec: spec}).CanServe(c, r) {
+		t.Error("a claim from before lostAfterSeconds was set is still used")
+	}
 	semaphore := spec
 	semaphore.Capacity = new(int32(4))
 	if c = protocol.ClaimAtHub(lock, semaphore, r, 0, 0, false); c.Spec.Mode != nil || *c.Spec.Permits != 3 {
@@ -156,6 +180,11 @@ func TestHub_ClaimIdentifiesRequester(t *testing.T) {
 		c := protocol.ClaimAtHub(lock, v1alpha1.DistLockSpec{}, protocol.Request{Waiter: v1alpha1.Waiter{Ref: ref}}, 0, 0, false)
 		if found, namespace := protocol.RepresentedBy(c); !reflect.DeepEqual(found, ref) || namespace != "shop" {
 			t.Errorf("it represents %v in %q, want %v", found, namespace, ref)
+		}
+		renamed := c.DeepCopy()
+		renamed.Name = "short"
+		if found, _ := protocol.RepresentedBy(renamed); found != nil {
+			t.Errorf("a claim without a uid in its name represents %v", found)
 		}
 		delete(c.Annotations, v1alpha1.ForAnnotation)
 		if found, _ := protocol.RepresentedBy(c); found != nil {
@@ -190,5 +219,36 @@ func TestHub_ClaimConditions(t *testing.T) {
 	}
 	if fresh := (&v1alpha1.LockClaim{}); lockclaim.HoldsAtHub(nil) || lockclaim.HoldsAtHub(fresh) || lockclaim.HasEndedAtHub(fresh) {
 		t.Error("a claim without a response is waiting")
+	}
+}
+
+// Another replica may delete a claim whose token was withdrawn, so nothing may start under it.
+func TestHub_WithdrawnClaimBacksNoHold(t *testing.T) {
+	for withdrawn, want := range map[int64]bool{6: true, 7: false} {
+		if got := protocol.BacksHold(claimWith(v1alpha1.ReasonGranted, 7), 7, withdrawn); got != want {
+			t.Errorf("with %d withdrawn: got %t, want %t", withdrawn, got, want)
+		}
+	}
+}
+
+// A member deletes a hub claim only if nothing can run under it.
+func TestDisposalOf_Table(t *testing.T) {
+	type requester = protocol.HubClaimRequester
+	holding := claimWith(v1alpha1.ReasonGranted, 7)
+	for name, c := range map[string]struct {
+		claim     *v1alpha1.LockClaim
+		requester requester
+		want      protocol.Disposal
+	}{
+		"gone":           {holding, requester{}, protocol.DeleteClaim},
+		"running":        {holding, requester{Running: true}, protocol.KeepClaim},
+		"about to start": {holding, requester{Waiting: true}, protocol.WithdrawFirst},
+		"withdrawn":      {holding, requester{Waiting: true, RevokedToken: 7}, protocol.DeleteClaim},
+		"queued":         {claimWith(v1alpha1.ReasonWaiting, 0), requester{Waiting: true}, protocol.KeepClaim},
+		"lost":           {claimWith(v1alpha1.ReasonLost, 0), requester{Waiting: true}, protocol.DeleteClaim},
+	} {
+		if got := protocol.DisposalOf(c.claim, c.requester); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
 	}
 }

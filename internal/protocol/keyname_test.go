@@ -15,6 +15,9 @@ func TestPerKey_StableMapping(t *testing.T) {
 	for key, want := range map[string]string{
 		"4711":                   "4711",
 		strings.Repeat("a", 246): strings.Repeat("a", 246),
+		strings.Repeat("a", 247): "sha256--d1c97f05a04d45d67be0d82b39f93d8e06e52db3aeb4752067c9b5e61583b641",
+		strings.Repeat("A", 100): "b32--" + strings.Repeat("ifaucqkb", 20),
+		strings.Repeat("A", 101): "sha256--aac76dab773c00c8ad4bb128147945c70798eae5a2511fef01e853c6e3051ab9",
 		"user:42":                "b32--ovzwk4r2gqza",
 		"":                       "sha256--e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
 	} {

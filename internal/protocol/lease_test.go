@@ -160,3 +160,52 @@ func TestRevoke_KeepsFirstTimestamp(t *testing.T) {
 		t.Errorf("revoked at %v, want %v", h.RevokeTime, noon)
 	}
 }
+
+// A silent client's claim expires unless work may be running under its lease.
+func TestUntilWaiterExpires_Holders(t *testing.T) {
+	for name, c := range map[string]struct {
+		locks        string
+		leased, want bool
+	}{
+		"one lock":          {locks: "a", leased: true},
+		"all of its locks":  {locks: "a,b", leased: true},
+		"some of its locks": {locks: "a,b", want: true},
+	} {
+		hold := v1alpha1.Hold{Owner: protocol.ClaimOwner(""), LeaseDurationSeconds: valueIf(c.leased, new(int32(lease)))}
+		s := protocol.State{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{hold}}}
+		claim := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: c.locks}}
+		if _, got := s.UntilWaiterExpires(claim, time.Hour); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+// Only the named Job fails, and only after a revocation.
+func TestFailJob_OnlyRevokedOwner(t *testing.T) {
+	ref := protocol.JobRef("job", "1")
+	failed := v1alpha1.Hold{Owner: "failed", Ref: ref, RevokeTime: &metav1.MicroTime{}}
+	requeued := v1alpha1.Hold{Owner: "requeued", Ref: ref, RevokeTime: &metav1.MicroTime{}}
+	working := v1alpha1.Hold{Owner: "working", Ref: ref}
+	s := protocol.State{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{failed, requeued, working}}}
+	s = s.FailJob(failed.Owner, v1alpha1.ReasonRevoked)
+	s = s.FailJob(working.Owner, v1alpha1.ReasonRevoked)
+	if len(s.Status.Failing) != 1 || s.FailReason(failed) != v1alpha1.ReasonRevoked {
+		t.Errorf("failing: %v", s.Status.Failing)
+	}
+	grantedAgain := v1alpha1.Hold{Owner: failed.Owner, Ref: ref}
+	for _, h := range []v1alpha1.Hold{requeued, grantedAgain} {
+		if reason := s.FailReason(h); reason != "" {
+			t.Errorf("%+v fails with %s", h, reason)
+		}
+	}
+}
+
+// A Job does not fail for the time in which it collected its locks.
+func TestExceedsMaxHold_NotWhileIdle(t *testing.T) {
+	spec := v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))}
+	for _, idle := range []bool{false, true} {
+		if protocol.ExceedsMaxHold(spec, protocol.HoldFacts{Held: time.Hour, Idle: idle}) == idle {
+			t.Errorf("wrong result if idle is %t", idle)
+		}
+	}
+}

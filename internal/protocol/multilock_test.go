@@ -202,3 +202,23 @@ func (w *multiLockWorld) check(t *rapid.T) {
 		}
 	}
 }
+
+// A replica that has read one lock before another replica granted it keeps the token, which may already be in use.
+func TestGrantAll_StaleReadKeepsToken(t *testing.T) {
+	w := bound(exclusive("a"))
+	held := play(t, v1alpha1.DistLockSpec{}, step{acquire(w), nil, "a=100"}).read()
+	stale := newServer(90, v1alpha1.DistLockSpec{}).read()
+	stale.Status.Queue = []v1alpha1.Waiter{w}
+	next, err := protocol.GrantAll([]protocol.State{held, stale}, func(v1alpha1.DistLockSpec) v1alpha1.Waiter { return w }, 0, noon)
+	if token := protocol.GreatestToken(next, w.Owner); err != nil || token != 100 {
+		t.Errorf("got the token %d, and the error %v", token, err)
+	}
+}
+
+func TestCheckLocks_EachNameOnce(t *testing.T) {
+	for names, valid := range map[string]bool{"a,b": true, "a,a": false} {
+		if err := protocol.CheckLocks(protocol.LockNames(names)); (err == nil) != valid {
+			t.Errorf("%s: got %v", names, err)
+		}
+	}
+}

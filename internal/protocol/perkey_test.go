@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"cmp"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -53,6 +54,10 @@ func TestPerKey_StartsAboveRaisedToken(t *testing.T) {
 	if l := LockForKey(perKeyLock(raised), "orders.4711"); l.Spec.MinFencingToken != 5001 {
 		t.Errorf("begins at %d", l.Spec.MinFencingToken)
 	}
+	atHub := func(l *v1alpha1.DistLock) { l.Spec.Hub = &v1alpha1.Hub{Name: "main"} }
+	if l := LockForKey(perKeyLock(raised, atHub), "orders.4711"); l.Spec.MinFencingToken != 0 {
+		t.Errorf("begins at %d, although the hub issues its tokens", l.Spec.MinFencingToken)
+	}
 	higher := func(l *v1alpha1.DistLock) { l.Spec.MinFencingToken = 9000 }
 	if l := LockForKey(perKeyLock(raised, higher), "orders.4711"); l.Spec.MinFencingToken != 9000 {
 		t.Errorf("begins at %d", l.Spec.MinFencingToken)
@@ -75,5 +80,67 @@ func TestPerKey_Idle(t *testing.T) {
 	}
 	if s := (State{Status: v1alpha1.DistLockStatus{FencingToken: 7}}); !s.IsIdle() {
 		t.Error("a free lock is not idle")
+	}
+}
+
+// A lock that something else owns is not a key, so it is not deleted when it is idle.
+func TestPerKey_OtherOwner(t *testing.T) {
+	for _, owner := range []metav1.OwnerReference{{Kind: "Deployment", Name: "orders"}, {Kind: "DistLock", Name: "customers"}} {
+		owner.Controller = new(true)
+		l := LockForKey(perKeyLock(), "orders.4711")
+		l.OwnerReferences[0] = owner
+		if ParentRef(l) != nil {
+			t.Errorf("%s/%s is taken for the parent", owner.Kind, owner.Name)
+		}
+	}
+}
+
+// The parent keeps a key's token if a recreated key would otherwise start below it.
+func TestPerKey_TokenToKeep(t *testing.T) {
+	for token, want := range map[int64]int64{100: 0, 101: 101} {
+		s := State{Version: 100, Status: v1alpha1.DistLockStatus{FencingToken: token}}
+		if got := s.TokenToKeep(); got != want {
+			t.Errorf("token %d: got %d, want %d", token, got, want)
+		}
+	}
+}
+
+// A key moves with its parent, because two hubs would not exclude each other. A hub that a user has set stays.
+func TestPerKey_FollowsParentToHub(t *testing.T) {
+	atHub := func(name string) *v1alpha1.DistLock {
+		return perKeyLock(func(l *v1alpha1.DistLock) { l.Spec.Hub = &v1alpha1.Hub{Name: name} })
+	}
+	for name, c := range map[string]struct {
+		change func(*v1alpha1.DistLock)
+		want   string
+	}{
+		"inherited hub": {func(*v1alpha1.DistLock) {}, "new"},
+		"created by an older version": {func(l *v1alpha1.DistLock) {
+			l.Annotations = nil
+			l.Generation = 1
+		}, "new"},
+		"own hub":        {func(l *v1alpha1.DistLock) { l.Spec.Hub.Name = "own" }, "own"},
+		"no parent":      {func(l *v1alpha1.DistLock) { l.OwnerReferences = nil }, "old"},
+		"earlier parent": {func(l *v1alpha1.DistLock) { l.OwnerReferences[0].UID = "0" }, "old"},
+	} {
+		key := LockForKey(atHub("old"), "orders.4711")
+		key.Generation = 2
+		c.change(key)
+		parent := atHub("new")
+		parent.Spec.AllowedNamespaces = []string{"billing"}
+		key = cmp.Or(FollowParent(key, parent), key)
+		inherits := key.Annotations[v1alpha1.InheritedHubAnnotation] == "new"
+		if key.Spec.Hub.Name != c.want || inherits != (c.want == "new") {
+			t.Errorf("%s: got hub %s and %v, want hub %s", name, key.Spec.Hub.Name, key.Annotations, c.want)
+		}
+	}
+}
+
+// A key that leaves its hub starts above the token to which its parent was raised.
+func TestPerKey_LeavesHubAboveRaisedToken(t *testing.T) {
+	key := LockForKey(perKeyLock(func(l *v1alpha1.DistLock) { l.Spec.Hub = &v1alpha1.Hub{Name: "main"} }), "orders.4711")
+	key = FollowParent(key, perKeyLock(func(l *v1alpha1.DistLock) { l.Status.FencingToken = 5000 }))
+	if key.Spec.Hub != nil || key.Spec.MinFencingToken != 5001 {
+		t.Errorf("got %+v", key.Spec)
 	}
 }

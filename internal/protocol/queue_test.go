@@ -1,6 +1,7 @@
 package protocol_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
@@ -319,6 +320,36 @@ func TestMode_DefaultFollowsLock(t *testing.T) {
 		want := v1alpha1.Waiter{Owner: "o", Mode: c.wantMode, Permits: c.wantPermits, LeaseDurationSeconds: new(int32(9)), Ref: ref}
 		if !reflect.DeepEqual(w, want) {
 			t.Errorf("%+v: %+v", c, w)
+		}
+	}
+}
+
+// A request that may never be granted keeps no other request waiting, and does not acquire several locks.
+func TestQueue_SkippedRequestBlocksNobody(t *testing.T) {
+	type request = protocol.Request
+	type result struct{ blocksLater, precedesMultiLock, isMultiLockCandidate bool }
+	w := shared("a", 1)
+	for name, c := range map[string]struct {
+		request request
+		want    result
+	}{
+		"ordinary":         {request{Waiter: w}, result{true, true, true}},
+		"holder":           {request{Waiter: shared("holder", 1)}, result{}},
+		"invalid":          {request{Waiter: w, Ineligible: true, Invalid: errors.New("invalid")}, result{}},
+		"too many permits": {request{Waiter: shared("a", 3)}, result{}},
+		"lost member":      {request{Waiter: w, FromMember: true, Deferred: protocol.MemberLost}, result{}},
+		"outdated":         {request{Waiter: w, Outdated: "its CronJob has changed"}, result{precedesMultiLock: true}},
+		"shared work":      {request{Waiter: w, Once: "work"}, result{isMultiLockCandidate: true}},
+		"without the lock": {request{Waiter: w, Running: true}, result{blocksLater: true, precedesMultiLock: true}},
+	} {
+		s := play(t, semaphore(2), step{acquire(shared("holder", 1)), nil, "holder~100"}).read()
+		s.Spec.Remember = 1
+		got := result{blocksLater: s.BlocksLaterRequests(nil)(c.request), precedesMultiLock: s.PrecedesMultiLock(c.request, "")}
+		c.request.MultiLock = true
+		_, candidates := s.MultiLockCandidates([]request{c.request})
+		got.isMultiLockCandidate = len(candidates) > 0
+		if got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
 }

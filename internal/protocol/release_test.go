@@ -234,3 +234,20 @@ func TestCooldown_LimitedBySpec(t *testing.T) {
 		}
 	}
 }
+
+// An observer that has missed the end of one cooldown still waits for all of the next one.
+func TestCooldown_TimedFromItsOwnStart(t *testing.T) {
+	seen := protocol.ObservedCooldown[int]{Token: 7, Seconds: 30, First: 1}
+	for name, c := range map[string]struct {
+		status v1alpha1.DistLockStatus
+		want   int
+	}{
+		"unchanged":  {v1alpha1.DistLockStatus{FencingToken: 7, ClosedSeconds: 30}, 1},
+		"new token":  {v1alpha1.DistLockStatus{FencingToken: 9, ClosedSeconds: 30}, 2},
+		"new length": {v1alpha1.DistLockStatus{FencingToken: 7, ClosedSeconds: 60}, 2},
+	} {
+		if got := seen.Observe(c.status, 2).First; got != c.want {
+			t.Errorf("%s: timed from %d, want %d", name, got, c.want)
+		}
+	}
+}

@@ -49,3 +49,16 @@ func TestStartupOf_Values(t *testing.T) {
 		}
 	}
 }
+
+// A failed revision is passed over, unless it may have collected a lock that the other revision needs.
+func TestPlanStartupYields_MultiLockKeepsOrder(t *testing.T) {
+	bad, good := Revision{Hash: "bad"}, Revision{Hash: "good"}
+	queue := []v1alpha1.Waiter{{Owner: "without a claim"}, {Ref: ClaimRef("bad", "1")}}
+	for _, multiLock := range []bool{false, true} {
+		waiters := []RevisionClaim{{UID: "1", Revision: bad, MultiLock: multiLock}, {UID: "2", Revision: good}}
+		yields := PlanStartupYields(FailedRevisions{bad.Workload: bad}, nil, waiters)
+		if yields.PassesOverAny(queue) == multiLock {
+			t.Errorf("multiLock is %t: passed over %v", multiLock, yields.PassedOver)
+		}
+	}
+}

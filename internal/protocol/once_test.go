@@ -1,0 +1,48 @@
+package protocol_test
+
+import (
+	"testing"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// A repeated record does not evict other work, which would then run again.
+func TestRemember_Repeated(t *testing.T) {
+	s := protocol.State{Spec: v1alpha1.DistLockSpec{Remember: 2}}
+	s = s.Remember("a").Remember("b").Remember("b")
+	if !s.HasDone("a") {
+		t.Errorf("the lock remembers %v", s.Status.Done)
+	}
+	s.Spec.Remember = 0
+	s = s.Remember("c")
+	if !s.HasDone("a") {
+		t.Errorf("without spec.remember, the records became %v", s.Status.Done)
+	}
+}
+
+// Only a request that can do the work defers a duplicate, and pods that are already running are stopped.
+func TestDecide_DuplicateWork(t *testing.T) {
+	type requests = []protocol.Request
+	spec := semaphore(2)
+	a, b := requestAt(bound(shared("a", 1)), 1, 1), requestAt(bound(shared("b", 1)), 2, 2)
+	a.Once = "work"
+	b.Once = "work"
+	ineligible, deferred := a, a
+	ineligible.Ineligible = true
+	deferred.Deferred = protocol.MemberLost
+	for name, c := range map[string]struct {
+		waiting requests
+		want    string
+	}{
+		"both can run":        {requests{a, b}, "a~100"},
+		"first is ineligible": {requests{ineligible, b}, "b~100"},
+		"first is deferred":   {requests{deferred, b}, "b~100"},
+		"both are running":    {requests{running(a), running(b)}, "a~100! b~100!"},
+	} {
+		_, e := protocol.Decide(newServer(100, spec).read(), protocol.Observed{Requests: c.waiting}, noon)
+		if got := show(v1alpha1.DistLockStatus{Holders: e.Granted}); got != c.want {
+			t.Errorf("%s: granted %s, want %s", name, got, c.want)
+		}
+	}
+}
