@@ -252,3 +252,16 @@ func TestDisposalOf_Table(t *testing.T) {
 		}
 	}
 }
+
+// A run that was created after a yield keeps its hub claim. Otherwise each new claim would be replaced before it was used.
+func TestHub_ClaimAfterYield(t *testing.T) {
+	s := protocol.State{Spec: ofHub}
+	for created, want := range map[int64]bool{9: false, 11: true} {
+		r := protocol.Request{Waiter: v1alpha1.Waiter{Ref: protocol.JobRef("run", "1")}, Since: time.Unix(created, 0)}
+		claim := protocol.ClaimAtHub(types.NamespacedName{Name: "a"}, ofHub, r, 0, 0, false)
+		r.Move = protocol.Move{To: 10, Created: created}
+		if got := s.CanServe(claim, r); got != want {
+			t.Errorf("created in second %d: got %t, want %t", created, got, want)
+		}
+	}
+}
