@@ -251,3 +251,16 @@ func TestCooldown_TimedFromItsOwnStart(t *testing.T) {
 		}
 	}
 }
+
+// A handover keeps the modes that the controller has stored, unless the capacity was removed since.
+func TestHandOver_StoredModes(t *testing.T) {
+	waiting := []protocol.Request{requestAt(shared("b", 1), 1, 1), requestAt(shared("c", 1), 2, 2)}
+	for want, spec := range map[string]v1alpha1.DistLockSpec{"b~103 c~103": semaphore(3), "b=103 < c": {}} {
+		play(t, semaphore(2),
+			step{acquire(exclusive("a")), nil, "a=100"},
+			step{decide(protocol.Observed{Requests: waiting}), nil, "a=100 < b c"},
+			step{setSpec(func(s *v1alpha1.DistLockSpec) { *s = spec }), nil, "a=100 < b c"},
+			step{release("a", 100, 0), nil, want},
+		)
+	}
+}
