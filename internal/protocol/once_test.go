@@ -46,3 +46,11 @@ func TestDecide_DuplicateWork(t *testing.T) {
 		}
 	}
 }
+
+// The schema accepts an empty record. It must not skip every request that names no work.
+func TestHasDone_EmptyRecord(t *testing.T) {
+	s := protocol.State{Status: v1alpha1.DistLockStatus{Done: []string{""}}}
+	if s.HasDone("") {
+		t.Error("a request without run-once work is already done")
+	}
+}
