@@ -353,3 +353,15 @@ func TestQueue_SkippedRequestBlocksNobody(t *testing.T) {
 		}
 	}
 }
+
+// An explicit Shared mode applies to run-once work too, and its permits need no capacity.
+func TestMode_ExplicitShared(t *testing.T) {
+	spec := v1alpha1.DistLockSpec{Remember: 1}
+	claim := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{Mode: new(v1alpha1.Shared), Permits: new(int32(2)), Once: "work"}}
+	if r := protocol.ClaimRequest(spec, claim); r.Mode != v1alpha1.Shared {
+		t.Errorf("the request is %s", r.Mode)
+	}
+	if protocol.PermitsWithoutCapacity(spec, claim.Spec.Mode, claim.Spec.Permits) {
+		t.Error("a client would reject the request")
+	}
+}
