@@ -132,6 +132,12 @@ func TestPause_LastsUntilItEnds(t *testing.T) {
 	if !facts.Idle {
 		t.Errorf("got %+v", facts)
 	}
+	ordinary := claimWith(v1alpha1.ReasonGranted, 7)
+	pause.Status = ordinary.Status
+	held := &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{{Owner: protocol.ClaimOwner("")}}}}
+	if !protocol.Pauses(pause, held) || protocol.Pauses(ordinary, held) {
+		t.Error("only the pause must count as one")
+	}
 	pause.Status = claimWith(v1alpha1.ReasonLost, 7).Status
 	if protocol.Pauses(pause, &v1alpha1.DistLock{}) {
 		t.Error("a lost pause still counts")

@@ -31,8 +31,8 @@ func TestJobGroup_DeletedJob(t *testing.T) {
 	}
 }
 
-// A restarted replica first observes a Job at its latest version. If DistLock wrote that version before another Job of the
-// same second arrived, the Job is still the older one.
+// A restarted replica first observes each Job at its latest version. A Job that has started, ended or inherited a position
+// is still the first of its second. Otherwise, the one that was updated last counts as the newer one.
 func TestSupersede_TieAfterRestart(t *testing.T) {
 	for name, c := range map[string]struct {
 		request request.Request
@@ -72,7 +72,7 @@ func TestSupersede_OlderJob(t *testing.T) {
 		"waiting":                  {job: job{Stopped: true}, want: result{superseded: true}},
 		"running":                  {holds: true, want: result{canceled: true}},
 		"running without the lock": {want: result{blocks: true}},
-		"stopping":                 {job: job{Stopped: true}, holds: true, revoked: true},
+		"stopping":                 {job: job{Stopped: true}, holds: true, revoked: true, want: result{canceled: true}},
 		"decided":                  {job: job{Stopped: true, Decided: true}, holds: true},
 		"run-once work":            {holds: true, once: "work"},
 		"order is not stored yet":  {holds: true, tied: true},
@@ -85,9 +85,9 @@ func TestSupersede_OlderJob(t *testing.T) {
 		hold := v1alpha1.Hold{Owner: r.Owner, Mode: r.Mode, Ref: r.Ref, RevokeTime: valueIf(c.revoked, &metav1.MicroTime{})}
 		s.Status.Holders = valueIf(c.holds, []v1alpha1.Hold{hold})
 		observed := protocol.Observed{Requests: []protocol.Request{r, requestOf(newer)}, Groups: [][]protocol.GroupMember{{older, newer}}}
-		_, e := protocol.Decide(s, observed, noon)
+		next, e := protocol.Decide(s, observed, noon)
 		plan := e.Supersessions[0]
-		got := result{superseded: len(plan.Waiters) > 0, canceled: len(e.Revoked) > 0, blocks: plan.Blocked}
+		got := result{superseded: len(plan.Waiters) > 0, canceled: next.Status.Failing != nil, blocks: plan.Blocked}
 		if got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
