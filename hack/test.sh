@@ -21,7 +21,8 @@ fi
 slow='_Slow$'
 weekly='_Weekly$'
 fault_tests='TestLinearizability_UnderAllFaults|TestBusySemaphore_' # make faults runs them
-long_simulations='^TestRandomSchedules_|^TestLargeSemaphore_' # make test runs them
+# make test-unit leaves these to make test: random schedules and workloads, and scenarios that measure cost.
+long_simulations='^Test(RandomSchedules_|OptionPairs_Random|SteadyWorkload_|Diagnosis_Random|LargeSemaphore_|RequestCount_(Jobs|Clients)|Startup_RequestCount)'
 same_with_both_gates='^TestUpgrade_BusySemaphore'
 
 # Patterns of import paths.
@@ -80,8 +81,8 @@ link_programs() {
 }
 
 tier_unit() {
-  # Only the simulator's _Slow tests start a control plane.
-  run . -skip="$slow|$weekly|$long_simulations" ./controllers/internal/simulation ./lock/locktest $(without_control_plane | grep -Ev "$tools")
+  # Only the simulator's _Slow tests start a control plane. A mistake can make a scenario loop forever.
+  run . -timeout=5m -skip="$slow|$weekly|$long_simulations" ./controllers/internal/simulation ./lock/locktest $(without_control_plane | grep -Ev "$tools")
 }
 
 tier_fast() {
