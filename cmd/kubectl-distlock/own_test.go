@@ -50,6 +50,17 @@ func TestOwnHold_OtherHost(t *testing.T) {
 	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitUsage, "you do not hold it", "release lockclaim/mine -n "+ns)
 }
 
+// A revocation does not end a reservation, so the error names the claim even if that holds other locks too.
+func TestRelease_PartOfAnothersReservation(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	lockIn(t, ns, "reports")
+	as(t, "anna", ns, "acquire", "ledger,reports", "--for", "1h", "--claim", "annas").expectSuccess(t)
+	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitUsage, "ledger,reports", "release lockclaim/annas")
+	distlock(t, ns, "extend", "ledger", "--for", "2h").expectExit(t, cli.ExitLost, "extend lockclaim/annas")
+	claimNamed(t, ns, "annas")
+}
+
 func TestRelease_Typo(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)

@@ -198,7 +198,7 @@ func (t Target) findOwn(ctx context.Context, c *cli.Cluster, lock string) (*v1al
 		return nil, cli.UsageError("NAME: %q does not identify one hold of yours. If you mean one of these, run:%s", lock, t.choices(c, related))
 	}
 	return nil, t.notHeld(ctx, c, me, lock, keep(all, func(claim *v1alpha1.LockClaim) bool {
-		return sameLocks(claim.Spec.LockName, lock) && lockclaim.IsHolding(claim)
+		return hasAllLocks(claim.Spec.LockName, lock) && lockclaim.IsHolding(claim)
 	}))
 }
 
