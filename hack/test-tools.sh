@@ -12,6 +12,9 @@ hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql || 
 hack/debian.sh bin/databases /usr/sbin/mariadbd mariadb-server-core mariadb-client-core || unavailable MariaDB
 installed chromium || installed chromium-browser || installed google-chrome ||
   hack/debian.sh bin/chromium /usr/lib/chromium/chromium chromium fonts-dejavu-core || unavailable Chromium
+installed tini || hack/debian.sh bin/wrappers /usr/bin/tini tini || unavailable tini
+# The program itself is in /bin or in /usr/bin, depending on the release.
+installed busybox || hack/debian.sh bin/wrappers /usr/share/doc/busybox/copyright busybox || unavailable busybox
 
 # Only root can run the test that uses buildah.
 [[ $(id -u) != 0 ]] || hack/debian.sh bin/buildah /usr/bin/buildah buildah || unavailable buildah

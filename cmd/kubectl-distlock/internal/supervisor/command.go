@@ -36,10 +36,15 @@ type child struct {
 	cmd  *exec.Cmd
 }
 
+// newMark returns the environment entry for the descendants of a new command.
+func newMark() string { return markEnv + "=" + os.Getenv(markEnv) + string(uuid.NewUUID()) + " " }
+
+// ownMark matches the descendants that do not belong to a nested supervisor.
+func (c *child) ownMark() string { return c.mark + "\x00" }
+
 // start starts the command, in the foreground of a terminal unless that is nil. The kernel kills the
 // command when the calling thread exits.
-func (c Command) start(foreground *terminal) (*child, error) {
-	mark := markEnv + "=" + os.Getenv(markEnv) + string(uuid.NewUUID()) + " "
+func (c Command) start(mark string, foreground *terminal) (*child, error) {
 	cmd := &exec.Cmd{
 		Path: c.Path, Args: c.Args, Env: append(slices.Clip(c.Env), mark),
 		Stdin: c.Stdin, Stdout: c.Stdout, Stderr: c.Stderr,

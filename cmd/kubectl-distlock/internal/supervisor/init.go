@@ -10,6 +10,19 @@ import (
 	"syscall"
 )
 
+// underInitEnv tells the child of RunAsInit about its parent.
+const underInitEnv = "DISTLOCK_UNDER_INIT"
+
+// underInit reports whether RunAsInit has started this process, which therefore ends its container when it exits.
+var underInit = takeEnv(underInitEnv) != ""
+
+// takeEnv removes a variable, so that no command inherits it, and returns its value.
+func takeEnv(name string) string {
+	value := os.Getenv(name)
+	_ = os.Unsetenv(name) // it fails only for an invalid name
+	return value
+}
+
 // RunAsInit acts as PID 1 of a container: it runs this program again as a child, forwards signals, reaps
 // orphans, and returns the child's exit code. Reaping in the same process would steal exit codes from
 // other code, such as kubeconfig credential plugins.
@@ -21,16 +34,15 @@ func RunAsInit() (int, error) {
 	if err != nil {
 		self = os.Args[0]
 	}
-	p, err := os.StartProcess(self, os.Args, &os.ProcAttr{Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}})
+	env := append(os.Environ(), underInitEnv+"=true")
+	p, err := os.StartProcess(self, os.Args, &os.ProcAttr{Env: env, Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}})
 	if err != nil {
 		return 0, fmt.Errorf("starting as PID 1: %w", err)
 	}
 	for {
 		select {
 		case sig := <-caught:
-			switch sig {
-			case syscall.SIGCHLD, syscall.SIGURG, syscall.SIGPIPE: // meant for this process
-			default:
+			if !isOwnSignal(sig.(syscall.Signal)) {
 				_ = syscall.Kill(p.Pid, sig.(syscall.Signal))
 			}
 		case <-children:

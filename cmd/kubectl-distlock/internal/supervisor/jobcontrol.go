@@ -72,6 +72,8 @@ func canSuspend() bool { return !ignoresCtrlZ() && !groupIsOrphaned() }
 // onStopSignal handles a stop signal that was sent to this process or its group.
 func (s *Supervisor) onStopSignal(sig syscall.Signal) {
 	switch {
+	case s.terminal == nil && s.status == nil && handlesSignal(s.pid, sig): // a server's own signal, such as Sidekiq's TSTP
+		s.signalCommand(sig)
 	case isTerminalAccess(sig) && (s.takeTerminal() || s.terminal.isOurs()): // a pager in the pipeline needs it
 		s.wantsTerminal = false
 		_ = syscall.Kill(0, syscall.SIGCONT)
@@ -139,9 +141,9 @@ func (s *Supervisor) finishStopping(elapsed time.Duration) {
 		s.confirm()
 	default:
 		s.job.enter(running)
-		if s.killAt.IsZero() {
+		if s.shutdown.killAt.IsZero() {
 			go s.Logf("the command needs the terminal, and no shell can move it to the foreground: terminating it")
-			s.killAfter(s.Grace)
+			s.shutdown.killAfter(s.Grace)
 			s.forward(syscall.SIGTERM)
 		}
 	}
@@ -204,7 +206,7 @@ func awaitConfirmation(ctx context.Context, h Hold, reserve time.Duration) bool 
 func (s *Supervisor) thaw() {
 	if !s.mayContinue() {
 		s.job.enter(confirming)
-		if s.why == nil { // otherwise it is killed while stopped
+		if s.shutdown.stage < clearing { // otherwise it is killed while stopped
 			s.confirm()
 		}
 		return
@@ -213,7 +215,7 @@ func (s *Supervisor) thaw() {
 	if s.wantsTerminal {
 		s.terminal.give(s.pid)
 	}
-	for _, group := range groupsCreatedBy(s.pid, s.mark+"\x00") {
+	for _, group := range groupsCreatedBy(s.pid, s.ownMark()) {
 		_ = syscall.Kill(-group, syscall.SIGCONT)
 	}
 	s.signalGroup(syscall.SIGCONT)
@@ -223,6 +225,13 @@ func (s *Supervisor) thaw() {
 func (s *Supervisor) wake() {
 	if s.job.phase == running && s.mayContinue() {
 		s.signalGroup(syscall.SIGCONT)
+	}
+}
+
+// wakeIfStopped is wake, but spares a running command the SIGCONT.
+func (s *Supervisor) wakeIfStopped() {
+	if mayHaveStoppedMember(s.pid) {
+		s.wake()
 	}
 }
 

@@ -27,7 +27,7 @@ type leftovers struct {
 // awaitLeftovers stops the processes once their time is up. It does not wait if the command was interrupted.
 func (s *Supervisor) awaitLeftovers() {
 	if s.interrupted != 0 || s.status.Signaled() {
-		s.stopLeftovers()
+		s.clearLeftovers()
 		return
 	}
 	if s.leftovers.since.IsZero() {
@@ -38,16 +38,11 @@ func (s *Supervisor) awaitLeftovers() {
 	waited := time.Since(s.leftovers.since)
 	switch {
 	case waited >= s.Grace:
-		s.stopLeftovers()
+		s.clearLeftovers()
 	case waited >= leftoverPoll && !s.leftovers.announced:
 		s.leftovers.announced = true
 		go s.Logf("the command has exited; waiting up to %s for its background processes to finish: %s", s.Grace, s.leftoverNames())
 	}
-}
-
-func (s *Supervisor) stopLeftovers() {
-	s.leftovers.stopped = s.leftoverNames()
-	s.stop(errLeftOver)
 }
 
 // leftoverNames lists the first few programs that are still running.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -30,11 +29,16 @@ func GroupRuns(group int) bool {
 
 // groupsCreatedBy returns the running process groups that a command has created, as timeout(1) does. It
 // finds them by the mark in their environment, and ignores daemons with their own session.
-func groupsCreatedBy(command int, mark string) (groups []int) {
+func groupsCreatedBy(command int, mark string) []int {
 	session, err := unix.Getsid(0)
 	if err != nil {
 		return nil
 	}
+	return groupsInSession(session, command, mark)
+}
+
+// groupsInSession is groupsCreatedBy for a command in the given session.
+func groupsInSession(session, command int, mark string) (groups []int) {
 	for _, p := range processes() {
 		if p.session != session || p.group == command || !p.mayRun() || slices.Contains(groups, p.group) {
 			continue
@@ -65,15 +69,20 @@ func programsIn(groups []int) (names []string) {
 func groupsStopped(groups []int, afterSIGSTOP bool) (stopped bool, err error) {
 	stopped = true
 	for _, p := range processes() {
-		if !slices.Contains(groups, p.group) || !p.mayRun() || p.state == "T" || p.state == "t" {
+		if !slices.Contains(groups, p.group) || !p.canExecute() {
 			continue
 		}
-		if pid, _ := strconv.Atoi(p.pid); errors.Is(syscall.Kill(pid, 0), syscall.EPERM) {
+		if errors.Is(syscall.Kill(p.id().pid, 0), syscall.EPERM) {
 			return false, errForeignProcess
 		}
 		stopped = stopped && afterSIGSTOP && p.state == "D"
 	}
 	return stopped, nil
+}
+
+// mayHaveStoppedMember is false only if no member of a group is stopped.
+func mayHaveStoppedMember(group int) bool {
+	return !seesProcesses() || slices.ContainsFunc(processes(), func(p processInfo) bool { return p.group == group && p.isStopped() })
 }
 
 // groupIsOrphaned reports whether no member of this process's group has a parent that could do job
@@ -87,48 +96,4 @@ func groupIsOrphaned() bool {
 		parent := readProcess(p.parent)
 		return parent.group != 0 && parent.session == self.session && parent.group != self.group
 	})
-}
-
-type processInfo struct {
-	pid, parent, state string
-	group, session     int // 0 if it has exited
-}
-
-// mayRun is false for a zombie.
-func (p processInfo) mayRun() bool { return p.state != "Z" && p.state != "X" }
-
-// maxScans bounds the work on a machine with many short-lived processes.
-const maxScans = 20
-
-// processes returns all running processes, and some that have exited. A process can fork and exit during
-// a scan, so it rescans until no new process has exited.
-func processes() (all []processInfo) {
-	read := map[string]bool{}
-	for again, scans := true, 0; again && scans < maxScans; scans++ {
-		again = false
-		entries, _ := os.ReadDir("/proc")
-		for _, e := range entries {
-			if read[e.Name()] || e.Name()[0] > '9' { // not a process
-				continue
-			}
-			read[e.Name()] = true
-			p := readProcess(e.Name())
-			if p.group != 0 {
-				all = append(all, p)
-			}
-			again = again || p.group == 0 || !p.mayRun()
-		}
-	}
-	return all
-}
-
-func readProcess(pid string) processInfo {
-	stat, _ := os.ReadFile("/proc/" + pid + "/stat")
-	words := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])) // the preceding name can contain any character
-	if len(words) < 4 {
-		return processInfo{pid: pid}
-	}
-	group, _ := strconv.Atoi(words[2])
-	session, _ := strconv.Atoi(words[3])
-	return processInfo{pid: pid, parent: words[1], state: words[0], group: group, session: session}
 }

@@ -24,6 +24,15 @@ func programsIn([]int) []string { return nil }
 // groupsStopped assumes that SIGSTOP has worked: the state of other processes cannot be read.
 func groupsStopped(_ []int, afterSIGSTOP bool) (bool, error) { return afterSIGSTOP, nil }
 
+// mayHaveStoppedMember assumes so: the state of other processes cannot be read.
+func mayHaveStoppedMember(int) bool { return true }
+
+// handlesSignal assumes that it does not: the dispositions of other processes cannot be read.
+func handlesSignal(int, syscall.Signal) bool { return false }
+
+// terminateFromTop returns false: the parents of other processes cannot be read.
+func (*Supervisor) terminateFromTop(int) bool { return false }
+
 // groupIsOrphaned reports whether no shell does job control for this process's group. It recognizes the
 // group of the session leader, and a process whose parent has exited.
 func groupIsOrphaned() bool {

@@ -4,7 +4,6 @@ package supervisor
 
 import (
 	"cmp"
-	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -96,8 +95,7 @@ func (s *Supervisor) takeTerminal() bool {
 
 // restoreTerminal reclaims the foreground, and records whether Ctrl-C has ended the command.
 func (s *Supervisor) restoreTerminal() {
-	byCtrlC := s.why == nil || errors.Is(s.why, errLeftOver)
-	byCtrlC = byCtrlC && s.status.Signaled() && s.status.Signal() == syscall.SIGINT
+	byCtrlC := s.shutdown.stage != evicting && s.status.Signaled() && s.status.Signal() == syscall.SIGINT
 	switch {
 	case s.takeTerminal():
 		_ = syscall.Kill(0, syscall.SIGCONT) // a pager might be waiting for the terminal
