@@ -133,10 +133,11 @@ func clientsOf(ctx context.Context, p *cli.Plugin, contexts []string, lockName s
 }
 
 func (o *runOptions) runUnderQuorum(ctx context.Context, q *lock.Quorum, name string, scopes []enclosing.Scope, cmd supervisor.Command, s *supervisor.Supervisor) error {
-	h, err := untilSignal(ctx, s.Signals, func(ctx context.Context) (*lock.QuorumHold, error) {
+	acquire := func(ctx context.Context) (*lock.QuorumHold, error) {
 		defer time.AfterFunc(claimant.ResponseWarningDelay, func() { s.Logf("waiting for %s in a majority of %s", name, strings.Join(o.contexts, ", ")) }).Stop()
 		return q.Acquire(attribution.NewContext(ctx, o.Declared()), name, o.lockOptions()...)
-	})
+	}
+	h, err := untilSignal(ctx, s.Signals, untilConnected(o, s.Logf, acquire))
 	if err != nil {
 		return o.withExitCode(name, err)
 	}

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -109,9 +108,11 @@ func runHelp() string {
 	return fmt.Sprintf(`Acquire a lock, run a command, and release the lock. The command receives DISTLOCK_NAME,
 DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT.
 
-Signals are forwarded to the command's process group. If the hold is lost or revoked, the group
-receives SIGTERM, then SIGKILL before the lease ends. Background processes that outlive the command
-get --grace to finish, and are then stopped, except for daemons with their own session.
+Signals are forwarded to the command. On Linux, the command stops its own children after SIGTERM,
+unless it is a shell. SIGINT, SIGHUP and SIGQUIT go to its process group. If the hold is lost or
+revoked, the command receives SIGTERM, and all its processes receive SIGKILL before the lease ends.
+Background processes that outlive the command get --grace to finish, and are then stopped, except for
+daemons with their own session.
 
 Ctrl-Z stops the command and the renewal of its lease. After fg or bg, the command continues only
 if the lock is still held. If this process is frozen or receives SIGSTOP, it cannot stop the
@@ -183,8 +184,7 @@ func (o *runOptions) run(ctx context.Context, c *cli.Cluster, args []string) err
 
 // catchRunSignals catches the signals that run forwards.
 func catchRunSignals() chan os.Signal {
-	return cli.CatchSignals(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT,
-		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGCONT)
+	return cli.CatchSignals(supervisor.ForwardedSignals()...)
 }
 
 // findCommand resolves a command as a shell does.
@@ -200,10 +200,11 @@ func findCommand(p *cli.Plugin, args []string) (supervisor.Command, error) {
 }
 
 func (o *runOptions) runUnderLock(ctx context.Context, c *cli.Cluster, locks *lock.Client, name string, cmd supervisor.Command, s *supervisor.Supervisor) error {
-	h, err := untilSignal(ctx, s.Signals, func(ctx context.Context) (*lock.Hold, error) {
+	acquire := func(ctx context.Context) (*lock.Hold, error) {
 		defer warnAboutParents(ctx, c, name)()
 		return o.acquire(ctx, c, locks, name)
-	})
+	}
+	h, err := untilSignal(ctx, s.Signals, untilConnected(o, s.Logf, acquire))
 	if errors.Is(err, lock.ErrAlreadyDone) {
 		c.Infof("%s has already succeeded: nothing to do", o.once)
 		return nil
