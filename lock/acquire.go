@@ -45,17 +45,21 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 	return c.Acquire(ctx, name, append(slices.Clip(opts), noWait)...)
 }
 
-// AcquireAll acquires up to eight locks, all or none, without risk of deadlock. It requires the
-// controller. The Hold's token exceeds every earlier token of each lock. If any of the locks is lost
-// or revoked, all are. A repeated name counts once.
+// AcquireAll acquires up to eight locks, all or none. It requires the controller. The Hold's token
+// exceeds every earlier token of each lock. If any of the locks is lost or revoked, all are. A
+// repeated name counts once.
 //
 // The request lets other waiters pass for a tenth of its timeout, which is [Wait] or the deadline of
 // ctx, and for at most five minutes. It then queues as of its arrival, and keeps each lock that it
 // gets. Set a timeout if the locks are busy.
 //
+// Such requests cannot deadlock with each other. If other code acquires the same locks one after the
+// other, list them in the order in which that code does: a request for a and b can keep a while it
+// waits for b, but never the reverse. Semaphores count as last, wherever you list them.
+//
 // Options and errors are those of [Client.Acquire], except that Permits, Once, OnWait and
-// LocalTurns are not supported. The lease defaults to 15 seconds regardless of the locks'
-// specs.
+// LocalTurns are not supported. The lease defaults to the longest of the locks' leases, and to at
+// least 15 seconds.
 func (c *Client) AcquireAll(ctx context.Context, names []string, opts ...Option) (*Hold, error) {
 	names = distinct(names)
 	o, err := resolve(opts)

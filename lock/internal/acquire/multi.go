@@ -66,7 +66,7 @@ func (m *multi) obtain(ctx context.Context) outcome {
 	if o := m.waitOutside(ctx, m.survey); !o.canWait() {
 		return o
 	}
-	if err := m.enqueue(ctx, v1alpha1.DistLockSpec{}); err != nil {
+	if err := m.enqueue(ctx, m.claimSpec()); err != nil {
 		return outcomeOf(err)
 	}
 	if o := await(ctx, m.request, m); o.state != granted {
@@ -83,6 +83,15 @@ func (m *multi) obtain(ctx context.Context) outcome {
 		}
 	}
 	return outcome{state: granted}
+}
+
+// claimSpec returns what the claim takes from the surveyed locks: their longest lease, and at least the default one.
+func (m *multi) claimSpec() v1alpha1.DistLockSpec {
+	longest := m.options.leaseOn(v1alpha1.DistLockSpec{})
+	for _, t := range m.targets {
+		longest = max(longest, m.options.leaseOn(t.seen.Spec))
+	}
+	return v1alpha1.DistLockSpec{LeaseDurationSeconds: int32(longest / time.Second)} //nolint:gosec // at most an hour
 }
 
 // survey reads the locks to learn what the request is waiting for, or why it can never be granted. It
@@ -173,7 +182,7 @@ func (m *multi) checkClaim(ctx context.Context, delay time.Duration) outcome {
 }
 
 func (m *multi) interval() time.Duration {
-	return cmp.Or(m.options.Lease, v1alpha1.DefaultLeaseSeconds*time.Second) / 4 // a longer DefaultLease must not delay noticing the grant
+	return cmp.Or(m.options.Lease, v1alpha1.DefaultLeaseSeconds*time.Second) / 4 // a longer default must not delay noticing the grant
 }
 
 func (m *multi) nextPoll() time.Duration { return m.pollAt }
