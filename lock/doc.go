@@ -14,6 +14,17 @@
 // ClusterRole distlock-holder-role in the lock's namespace. Unit tests need neither: see package
 // [github.com/distlock-dev/distlock/lock/locktest].
 //
+// # Start here
+//
+// Most programs need only these:
+//
+//   - [NewClient] and [Client.Close], once per process
+//   - [Client.Do] with [Wait], to run a function under a lock
+//   - [Client.TryDo], to skip the work if the lock is held
+//   - [Key], to lock one order, user or other entity
+//   - [Hold.Token], to let the protected resource reject an earlier holder
+//   - [Client.Lead], to keep one replica active
+//
 // # Leases
 //
 // A [Hold] renews its lease in the background, every third of the lease duration. If renewals keep

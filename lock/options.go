@@ -18,6 +18,9 @@ type options acquire.Options
 // Wait sets a timeout for Acquire, Do and Lead, after which they return a [*HeldError] or
 // [ErrUnavailable]. Until then, they retry through outages. d must be positive. By default, they wait
 // until the context ends.
+//
+// A context deadline is no substitute. With Do and Lead, it also cancels the callback, so a request that
+// is granted late has little time left for its work. Without Wait, an outage can also fail the request at once.
 func Wait(d time.Duration) Option {
 	return func(o *options) error {
 		if d <= 0 {
