@@ -130,7 +130,7 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 		t.leaseStart = b.Now()
 	}
 	claim := &v1alpha1.LockClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: b.Namespace, Name: b.Identity.NewClaimName(r.name), OwnerReferences: b.Identity.OwnerReferences(b.Namespace)},
+		ObjectMeta: metav1.ObjectMeta{Namespace: b.Namespace, Name: b.Identity.NewClaimName(r.name), OwnerReferences: b.PodOwner.References()},
 		Spec: v1alpha1.LockClaimSpec{
 			LockName: r.name, Mode: o.Mode, Permits: o.Permits, AheadSeconds: o.Ahead,
 			LeaseDurationSeconds: r.waiter(spec).LeaseDurationSeconds, Client: b.ID,
@@ -198,6 +198,7 @@ func (r *request) refreshClaim(ctx context.Context) error {
 	r.progress.recordRequest(ctx, err)
 	replacedOrDeleted := err == nil && (claim.UID != r.claim.UID || claim.DeletionTimestamp != nil)
 	if apierrors.IsNotFound(err) || replacedOrDeleted {
+		r.backend.PodOwner.ClaimDisappeared(ctx)
 		return claimDeletedError{name: r.claimName, arrived: r.options.arrived}
 	}
 	if err == nil {

@@ -51,6 +51,7 @@ type Backend struct {
 	Requests *transport.Conn
 	Watches  *watches.Pool
 	Claims   *WaitingClaims
+	PodOwner *PodOwner
 	// Open ends when Close is called, and Lifetime when it returns.
 	Open, Lifetime context.Context
 
@@ -86,6 +87,7 @@ func New(config Config) (*Backend, error) {
 		return nil, err
 	}
 	b.Watches = watches.NewPool(b.Lifetime, b.Requests, b.Go, b.ID)
+	b.PodOwner = newPodOwner(b)
 	b.Claims = &WaitingClaims{backend: b, waiting: map[string]chan struct{}{}, renewed: b.Now()}
 	return b, nil
 }

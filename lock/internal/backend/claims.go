@@ -22,6 +22,9 @@ const (
 	firstClaimRenewal = 250 * time.Millisecond
 	// claimRenewalInterval is the time after a renewal or its rejection, and claimRenewalRetry that after a failure.
 	claimRenewalInterval, claimRenewalRetry = lockclaim.UnconfirmedPeriod / 3, 2 * time.Second
+	// earlyRenewals is how many renewals follow each other after claimRenewalRetry if the pod can be in another cluster.
+	// They show soon whether the garbage collector has deleted the claim.
+	earlyRenewals = 5
 	// checksAfterLapse is how often each request checks its claim once that may have expired. At the first check, the
 	// controller can still be about to delete it.
 	checksAfterLapse = 2
@@ -103,6 +106,9 @@ func (w *WaitingClaims) renewIfDue(ctx context.Context) time.Duration {
 	case err == nil:
 		w.recordRenewal(sent)
 		w.mayPatch = true
+		if w.renewsEarly() {
+			return claimRenewalRetry
+		}
 		return claimRenewalInterval
 	case apierrors.IsNotFound(err) && w.waiting[name] == nil: // its request has ended meanwhile
 		return 0
@@ -126,11 +132,15 @@ func (w *WaitingClaims) nextRenewal() (name string, count int, untilDue time.Dur
 		return "", 0, claimRenewalInterval
 	}
 	untilDue = claimRenewalInterval - w.backend.Now().Elapsed(w.renewed)
-	if w.mayPatch && untilDue > 0 {
+	if w.mayPatch && untilDue > 0 && !w.renewsEarly() {
 		return "", 0, untilDue
 	}
 	w.renewals++
 	return slices.Min(slices.Collect(maps.Keys(w.waiting))), w.renewals, 0
+}
+
+func (w *WaitingClaims) renewsEarly() bool {
+	return w.renewals < earlyRenewals && !w.backend.PodOwner.isKnown.Load()
 }
 
 func (w *WaitingClaims) requestChecks() {

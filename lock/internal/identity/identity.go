@@ -5,11 +5,11 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/uuid"
 
@@ -34,6 +34,7 @@ type Identity struct {
 	pod       string
 	uid       types.UID
 	name      string // the pod, or the user and host
+	server    string // the URL of the pod's own API server, if it is known
 }
 
 // Detect reads the downward API variables and the service account token.
@@ -41,6 +42,9 @@ func Detect() Identity { return detect(serviceAccountDir, os.Getenv) }
 
 func detect(dir string, getenv func(string) string) Identity {
 	id := Identity{Namespace: getenv(envNamespace), pod: getenv(envPodName), uid: types.UID(getenv(envPodUID))}
+	if host := getenv("KUBERNETES_SERVICE_HOST"); host != "" {
+		id.server = "https://" + net.JoinHostPort(host, getenv("KUBERNETES_SERVICE_PORT"))
+	}
 	if id.Namespace == "" || id.pod == "" || id.uid == "" {
 		token, _ := os.ReadFile(filepath.Join(dir, "token"))
 		id.readToken(string(token))
@@ -106,14 +110,9 @@ func (id Identity) PodIn(namespace string) *v1alpha1.ObjectRef {
 	return &v1alpha1.ObjectRef{APIVersion: "v1", Kind: "Pod", Name: id.pod, UID: id.uid}
 }
 
-// OwnerReferences makes the garbage collector delete a claim with the pod.
-func (id Identity) OwnerReferences(namespace string) []metav1.OwnerReference {
-	pod := id.PodIn(namespace)
-	if pod == nil {
-		return nil
-	}
-	return []metav1.OwnerReference{{APIVersion: pod.APIVersion, Kind: pod.Kind, Name: pod.Name, UID: pod.UID}}
-}
+// IsOwnServer reports whether an API server has the address that the kubelet has given to the pod. Any other address can
+// lead to the same cluster too.
+func (id Identity) IsOwnServer(address string) bool { return id.server != "" && address == id.server }
 
 // NewClaimName returns a unique name of at most 253 characters. It includes the Label, because
 // users see it as the holder's name. The hold ownership policies require it to end with the pod's UID.

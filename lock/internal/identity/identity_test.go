@@ -77,10 +77,16 @@ func TestIdentity_PodReferenceOnlyInOwnNamespace(t *testing.T) {
 	if pod := id.PodIn("reports"); pod == nil || pod.Kind != "Pod" || pod.Name != "worker-0" || pod.UID != "u-1" {
 		t.Errorf("got %+v", pod)
 	}
-	if id.PodIn("elsewhere") != nil || id.OwnerReferences("elsewhere") != nil || (Identity{Namespace: "reports"}).PodIn("reports") != nil {
+	if id.PodIn("elsewhere") != nil || (Identity{Namespace: "reports"}).PodIn("reports") != nil {
 		t.Error("a pod is named in a namespace that it is not in")
 	}
-	if owners := id.OwnerReferences("reports"); len(owners) != 1 || owners[0].UID != "u-1" {
-		t.Errorf("got %+v", owners)
+}
+
+// Only the address from the kubelet proves that an API server is that of the pod's cluster.
+func TestIdentity_OwnServer(t *testing.T) {
+	variables := map[string]string{"KUBERNETES_SERVICE_HOST": "fd00::1", "KUBERNETES_SERVICE_PORT": "443"}
+	inPod := detect(t.TempDir(), func(name string) string { return variables[name] })
+	if !inPod.IsOwnServer("https://[fd00::1]:443") || inPod.IsOwnServer("https://hub.example.com") || (Identity{}).IsOwnServer("") {
+		t.Errorf("got %+v", inPod)
 	}
 }
