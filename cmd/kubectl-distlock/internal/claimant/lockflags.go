@@ -138,9 +138,21 @@ type KeyFlag struct{ key *string }
 func (f *KeyFlag) AddKey(cmd *cobra.Command) {
 	cmd.Flags().Func("key", "Select the per-key lock of NAME for this `string`, such as an order ID.", func(key string) error {
 		WarnIfEmpty(cmd, key)
+		switch {
+		case f.key != nil && *f.key != key:
+			warnOneKey(cmd, fmt.Sprintf("--key %q replaces --key %q", key, *f.key))
+		case strings.Contains(key, ","):
+			warnOneKey(cmd, fmt.Sprintf("--key %q is one key, not a list", key))
+		}
 		f.key = &key
 		return nil
 	})
+}
+
+// warnOneKey warns about a command line that seems to expect several keys.
+func warnOneKey(cmd *cobra.Command, problem string) {
+	cmd.PrintErrf("distlock: warning: %s. To lock two keys, omit --key, and use this as NAME: %s\n", problem,
+		`"$(kubectl distlock key PARENT KEY1),$(kubectl distlock key PARENT KEY2)"`)
 }
 
 // LockName returns the comma-separated locks that NAME and --key select.
