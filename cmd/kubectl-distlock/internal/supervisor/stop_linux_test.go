@@ -42,6 +42,7 @@ type supervised struct {
 	input   *os.File // descriptor 3 of the script
 	output  *bufio.Scanner
 	printed []string
+	logged  chan string // the format of each message
 	ended   chan error
 }
 
@@ -58,7 +59,8 @@ func supervise(t *testing.T, s *Supervisor, script string) *supervised {
 	r := &supervised{t: t, hold: &localHold{}, signals: make(chan os.Signal), input: input, output: bufio.NewScanner(output), ended: make(chan error, 1)}
 	r.hold.ctx, r.hold.end = context.WithCancelCause(context.WithoutCancel(t.Context()))
 	s.Signals = r.signals
-	s.Logf = func(string, ...any) {}
+	r.logged = make(chan string, 16)
+	s.Logf = func(format string, _ ...any) { r.logged <- format }
 	go func() {
 		defer close(r.ended)
 		_, err := s.Run(r.hold, Command{Path: "/bin/sh", Args: []string{"sh", "-c", "exec 3<&0; " + script}, Env: os.Environ(), Stdin: stdin, Stdout: stdout})
@@ -198,15 +200,12 @@ func TestGrace_ChildOfTerminatedScript(t *testing.T) {
 		failure                    error
 		survives                   bool
 	}{
-		"not PID 1":        {},
-		"PID 1":            {underInit: true, survives: true},
-		"PID 1 with grace": {underInit: true, limitsForwarded: true},
-		"PID 1, revoked":   {underInit: true, then: func(h *localHold) { h.end(lockerr.ErrRevoked) }, failure: lockerr.ErrRevoked},
-		"PID 1, lost":      {underInit: true, then: func(h *localHold) { h.end(lockerr.ErrLost) }, failure: lockerr.ErrLost},
-		"PID 1, not renewed": {underInit: true, then: func(h *localHold) {
-			<-time.After(leftoverPoll)
-			h.last.Store(new(time.Now().Add(timeout / killReserve)))
-		}},
+		"not PID 1":          {},
+		"PID 1":              {underInit: true, survives: true},
+		"PID 1 with grace":   {underInit: true, limitsForwarded: true},
+		"PID 1, revoked":     {underInit: true, then: func(h *localHold) { h.end(lockerr.ErrRevoked) }, failure: lockerr.ErrRevoked},
+		"PID 1, lost":        {underInit: true, then: func(h *localHold) { h.end(lockerr.ErrLost) }, failure: lockerr.ErrLost},
+		"PID 1, not renewed": {underInit: true, then: func(h *localHold) { h.last.Store(new(time.Now().Add(timeout / killReserve))) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			underInit = c.underInit
@@ -215,6 +214,9 @@ func TestGrace_ChildOfTerminatedScript(t *testing.T) {
 			r := supervise(t, &Supervisor{Grace: grace, LimitsForwarded: c.limitsForwarded}, `(trap '' TERM; echo ready; read go <&3; echo finished); true`)
 			r.until("ready")
 			r.signals <- syscall.SIGTERM
+			if !c.limitsForwarded { // otherwise SIGKILL can come first
+				<-r.logged // that the command has exited
+			}
 			if c.then != nil {
 				c.then(r.hold)
 			}
