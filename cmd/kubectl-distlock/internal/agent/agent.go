@@ -99,7 +99,7 @@ func (a *Agent) handler(stopping context.Context) http.Handler {
 }
 
 // maxBody is the maximum size of a request body, in bytes.
-const maxBody = 4 << 10
+const maxBody = 64 << 10
 
 // withBody reads the body within readTimeout, and only then lets the handler keep the connection.
 func (a *Agent) withBody(handle func(http.ResponseWriter, *http.Request, []byte)) http.HandlerFunc {

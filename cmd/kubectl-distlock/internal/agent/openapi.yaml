@@ -146,7 +146,7 @@ components:
     Error:
       description: >-
         400: invalid request. 401: wrong secret. 403: the agent lacks permission, or the request comes from a website. 404: the lock
-        does not exist. 408: incomplete body. 409: the lock was observed held. 410: the hold has ended. 413: the body exceeds 4096
+        does not exist. 408: incomplete body. 409: the lock was observed held. 410: the hold has ended. 413: the body exceeds 65536
         bytes. 502: the API server is unavailable, so the lock might be free. 503: the agent is shutting down, full or busy, the controller
         is unavailable, or the limit of per-key locks is reached.
       content:

@@ -16,11 +16,13 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// request is a client's request for locks. Omitted fields are nil.
+// request is a client's request for locks. Omitted fields are nil. It lasts as long as the wait and the
+// hold, so a parsed request has its key only as part of the names, and its reason and link as they are stored.
 type request struct {
 	names              []string
 	wait, lease, ahead *int32 // seconds
@@ -64,7 +66,20 @@ func parseRequest(names string, body []byte) (r request, err error) {
 	for i := 0; r.key != nil && i < len(r.names); i++ {
 		r.names[i] = lock.Key(r.names[i], *r.key)
 	}
-	return r, nil
+	return r.withoutLongValues(), nil
+}
+
+// withoutLongValues drops the values that can be as long as the body.
+func (r request) withoutLongValues() request {
+	stored := attribution.Storable(v1alpha1.Attribution{Reason: ptr.Deref(r.reason, ""), Link: ptr.Deref(r.link, "")})
+	r.key = nil
+	if r.reason != nil {
+		r.reason = &stored.Reason
+	}
+	if r.link != nil {
+		r.link = &stored.Link
+	}
+	return r
 }
 
 // decodeFields decodes a JSON object into the known destinations, and rejects other fields.

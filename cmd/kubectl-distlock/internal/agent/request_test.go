@@ -1,10 +1,13 @@
 package agent
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock/locktest"
@@ -25,7 +28,7 @@ func TestRequest_InvalidValues(t *testing.T) {
 		{http.MethodPost, "/v1/locks/a", `{"waitSeconds": 99999999999}`, http.StatusBadRequest, `waitSeconds: 99999999999: must be a whole number`},
 		{http.MethodPost, "/v1/locks/a", `{"once": 42}`, http.StatusBadRequest, `once: 42: must be a string`},
 		{http.MethodPost, "/v1/locks/a", `{"mode": "read"}`, http.StatusBadRequest, `mode: \"read\": must be Exclusive or Shared`},
-		{http.MethodPost, "/v1/locks/a", strings.Repeat(" ", maxBody+1), http.StatusRequestEntityTooLarge, "body: more than 4096 bytes"},
+		{http.MethodPost, "/v1/locks/a", strings.Repeat(" ", maxBody+1), http.StatusRequestEntityTooLarge, "body: more than 65536 bytes"},
 		{http.MethodPost, "/v1/locks/a", `{"reason": 42}`, http.StatusBadRequest, `reason: 42: must be a string`},
 		{http.MethodGet, "/v1/holds/none", "", http.StatusGone, `hold \"none\": has ended or is unknown: `},
 		{http.MethodDelete, "/v1/holds/none?done=yes", "", http.StatusBadRequest, `done: \"yes\": must be true`},
@@ -39,6 +42,44 @@ func TestRequest_InvalidValues(t *testing.T) {
 			t.Errorf("%s %s %.40s: %d: %s; want %d: %s", c.method, c.path, c.body, w.Code, w.Body, c.want, c.says)
 		}
 	}
+}
+
+// A long reason is cut, up to the limit of the body. JSON escapes take six bytes for each of these characters.
+func TestRequest_LongReason(t *testing.T) {
+	serve(t, func(s *served) {
+		body := `{"reason": "` + strings.Repeat(`\ud55c`, 700) + `"}`
+		largest := body + strings.Repeat(" ", 64<<10-len(body))
+		s.want(http.StatusRequestEntityTooLarge, "POST /v1/locks/a", largest+" ")
+		s.want(http.StatusOK, "POST /v1/locks/a", largest)
+		reason := s.Status("a").Attributions[0].Reason
+		if !strings.HasPrefix(reason, "한한") || utf8.RuneCountInString(reason) != 200 {
+			s.t.Errorf("stored the reason %q", reason)
+		}
+	})
+}
+
+// A request lasts as long as its wait and its hold, so its size must not depend on the size of its body.
+func TestRequest_LongValuesAreNotKept(t *testing.T) {
+	const requests, valueBytes = 200, 20_000
+	body := fmt.Appendf(nil, `{"key": "%[1]s", "reason": "%[1]s", "link": "https://example.com/%[1]s"}`, strings.Repeat("x", valueBytes))
+	before := liveHeapBytes()
+	parsed := make([]request, requests)
+	for i := range parsed {
+		var err error
+		parsed[i], err = parseRequest("a", body)
+		fixture.Must(t, err)
+	}
+	if each := (liveHeapBytes() - before) / requests; each > valueBytes/2 {
+		t.Errorf("each request keeps %d bytes", each)
+	}
+	runtime.KeepAlive(parsed)
+}
+
+func liveHeapBytes() int {
+	runtime.GC()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
 }
 
 func TestRequest_ReasonAndLink(t *testing.T) {
