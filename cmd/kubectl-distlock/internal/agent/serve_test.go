@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -111,6 +112,20 @@ func TestRunOnce_ReleaseRecordsOrFails(t *testing.T) {
 			s.want(204, "POST /v1/locks/a", once)
 		}
 		s.want(204, "DELETE /v1/holds/"+s.want(200, "POST /v1/locks/a", "").ID+"?cache=1", "ignored without once")
+	})
+}
+
+// Without chunks, Python's requests would deliver no line until it has 512 bytes, and so report a loss too late.
+func TestStream_ChunkedForHTTP11(t *testing.T) {
+	serve(t, func(s *served) {
+		conn := s.dial("POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		response, err := http.ReadResponse(bufio.NewReader(conn), nil) //nolint:bodyclose // the connection is the hold
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		if !slices.Equal(response.TransferEncoding, []string{"chunked"}) {
+			s.t.Errorf("the transfer encoding is %q", response.TransferEncoding)
+		}
 	})
 }
 
