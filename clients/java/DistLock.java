@@ -294,7 +294,7 @@ public final class DistLock {
       case 409 -> new Busy(response.error(), lock);
       case 410 -> new Lost(response.error(), lock);
       case 408, 502, 503 -> new Unavailable(response.error(), lock);
-      case Response.FAILED -> causedBy(response.cause, new Unavailable("no response from the agent: " + response.error(), lock));
+      case Response.FAILED -> causedBy(response.cause, new Unavailable(stream.agent.noResponse(response.error()), lock));
       default -> new Invalid(response.error(), lock);
     };
   }
@@ -494,6 +494,11 @@ public final class DistLock {
         throw new Invalid("DISTLOCK_AGENT_SECRET: contains a line break: remove it, also for the agent", "");
       }
       return new Agent(new InetSocketAddress(parts.group(1), Integer.parseInt(parts.group(2))), secret);
+    }
+
+    String noResponse(String problem) {
+      String remedy = "start kubectl distlock agent, or kubectl distlock test-agent for tests, and check DISTLOCK_AGENT";
+      return "no response from the agent at " + address.getHostString() + ":" + address.getPort() + ": " + problem + ": " + remedy;
     }
   }
 

@@ -163,7 +163,7 @@ async function requestHold(lock, options, outer, canceled) {
     if (status === 204)
         throw new AlreadyDone(`the work "${options.once}" has already succeeded`, lock);
     if (status <= 0)
-        throw new Unavailable(`no response from the agent: ${line.error}`, lock);
+        throw new Unavailable(`no response from the agent at ${stream.address}: ${line.error}: ${REMEDY}`, lock);
     const kinds = { 408: Unavailable, 409: Busy, 410: Lost, 502: Unavailable, 503: Unavailable };
     throw new (kinds[(status)] ?? Invalid)(line.error, lock);
 }
@@ -290,6 +290,7 @@ class Line {
 }
 const DISCONNECTED = 0;
 const GAVE_UP = -1;
+const REMEDY = "start kubectl distlock agent, or kubectl distlock test-agent for tests, and check DISTLOCK_AGENT";
 class Request {
     lines = [];
     status = 0;
@@ -307,6 +308,7 @@ class Request {
         if (/[\r\n]/.test(secret))
             throw new Invalid("DISTLOCK_AGENT_SECRET: contains a line break: remove it, also for the agent");
         const head = `${method} ${path} HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer ${secret}\r\n`;
+        this.address = address;
         this.patience = patience;
         this.socket = node_net_1.default.connect(Number(port), host).setEncoding("utf8");
         this.socket.on("data", (text) => this.receive(String(text)));

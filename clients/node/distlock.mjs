@@ -221,7 +221,7 @@ async function requestHold(lock, options, outer, canceled) {
   if (status === 200) return new Holder(lock, stream, line);
   stream.close();
   if (status === 204) throw new AlreadyDone(`the work "${options.once}" has already succeeded`, lock);
-  if (status <= 0) throw new Unavailable(`no response from the agent: ${line.error}`, lock);
+  if (status <= 0) throw new Unavailable(`no response from the agent at ${stream.address}: ${line.error}: ${REMEDY}`, lock);
   const kinds = { 408: Unavailable, 409: Busy, 410: Lost, 502: Unavailable, 503: Unavailable };
   throw new (kinds[/** @type {keyof kinds} */ (status)] ?? Invalid)(line.error, lock);
 }
@@ -372,6 +372,8 @@ class Line {
 const DISCONNECTED = 0;
 const GAVE_UP = -1;
 
+const REMEDY = "start kubectl distlock agent, or kubectl distlock test-agent for tests, and check DISTLOCK_AGENT";
+
 /** An HTTP/1.0 request. An HTTP library would hide when a line arrived, and might use a proxy or a timeout. */
 class Request {
   /** @type {Line[]} */
@@ -391,6 +393,7 @@ class Request {
     const secret = process.env.DISTLOCK_AGENT_SECRET ?? "";
     if (/[\r\n]/.test(secret)) throw new Invalid("DISTLOCK_AGENT_SECRET: contains a line break: remove it, also for the agent");
     const head = `${method} ${path} HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer ${secret}\r\n`;
+    this.address = address;
     this.patience = patience; // counts down only while waiting, so a blocked event loop does not use it up
     this.socket = net.connect(Number(port), host).setEncoding("utf8");
     this.socket.on("data", (text) => this.receive(String(text)));

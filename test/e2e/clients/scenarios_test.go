@@ -89,6 +89,11 @@ var scenarios = []scenario{
 		if s.driver[0] == "java" && !strings.Contains(message, "[caused by java.net.ConnectException") {
 			s.Errorf("%q lacks its cause", message)
 		}
+		for _, want := range []string{s.address, "kubectl distlock agent", "kubectl distlock test-agent"} {
+			if !strings.Contains(message, want) {
+				s.Errorf("%q lacks %q", message, want)
+			}
+		}
 		s.startAgent()
 		s.holder()
 		holder.do("write", "Lost")
