@@ -5,7 +5,7 @@ import os
 import urllib.request
 
 import distlock
-from django.db import models, transaction
+from django.db import connection, models, transaction
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import get_object_or_404
 from django.urls import path
@@ -41,14 +41,18 @@ def charge_view(request: HttpRequest, order_id: str) -> HttpResponse:
 
 def charge(order_id: str) -> None:
     """Charges an order unless it is paid. After an error, it is safe to call it again."""
+    with transaction.atomic(durable=True):  # fails inside another transaction
+        get_object_or_404(Order, id=order_id)  # an unknown ID must not create a lock
+    connection.close()  # a waiter needs no connection
     with distlock.hold("orders", key=order_id, wait=30) as hold:
-        with transaction.atomic(durable=True):  # fails inside another transaction
+        with transaction.atomic(durable=True):
             Order.objects.filter(id=order_id, token__lte=hold.token).update(token=hold.token)
             order = get_object_or_404(Order, id=order_id)
         if order.token > hold.token:
             raise StaleToken(f"order {order_id}: stale fencing token {hold.token}, the order has {order.token}")
         if order.charge_id is not None:
             return
+        connection.close()  # the database might restart during the call
         hold.check()
         charge_id = pay(idempotency_key=order_id, cents=order.cents)
         with transaction.atomic(durable=True):
@@ -63,7 +67,10 @@ def pay(idempotency_key: str, cents: int) -> str:
     body = json.dumps({"cents": cents}).encode()
     request = urllib.request.Request(os.environ["PAYMENTS_URL"], body, headers)
     with urllib.request.urlopen(request, timeout=30) as response:
-        return str(json.load(response)["id"])
+        charge_id = json.load(response).get("id")
+    if not charge_id:
+        raise ValueError("the payment service responded without a charge ID")
+    return str(charge_id)
 
 
 urlpatterns = [path("orders/<order_id>/charge", charge_view)]

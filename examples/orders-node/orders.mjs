@@ -11,8 +11,10 @@ export class StaleToken extends Error {}
  * @param {string} id
  * @returns {Promise<void>}
  */
-export function charge(pool, id) {
-  return distlock.hold("orders", { key: id, waitSeconds: 30 }, async (hold) => {
+export async function charge(pool, id) {
+  const found = await pool.query("SELECT 1 FROM orders WHERE id = $1", [id]); // an unknown ID must not create a lock
+  if (found.rowCount === 0) throw new Error(`order ${id} does not exist`);
+  await distlock.hold("orders", { key: id, waitSeconds: 30 }, async (hold) => {
     /** @type {import("pg").QueryResult<{token: string, cents: number, charge_id: string | null}>} */
     const read = await pool.query(
       "UPDATE orders SET token = GREATEST(token, $2) WHERE id = $1 RETURNING token, cents, charge_id",

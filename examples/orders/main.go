@@ -32,7 +32,7 @@ func main() {
 }
 
 func run(ctx context.Context, postgres, payments string, ids []string) (err error) {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // stops the work, and so releases its lock
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // ends the waits, but not a started payment
 	defer stop()
 	var s shop
 	switch {

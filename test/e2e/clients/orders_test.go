@@ -2,6 +2,7 @@ package clients
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"strings"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
@@ -26,6 +28,12 @@ func orderIDs() []string {
 	return ids
 }
 
+// casesByLanguage test what only one example does itself. A server or a connection pool does it for the others.
+var casesByLanguage = map[string]map[string]func(*shop){
+	"go":     {"Terminated": terminatedDuringCall, "Revoked": revokedDuringCall},
+	"django": {"Disconnected": disconnectedDuringCall},
+}
+
 // Each order example charges an order once, through races, crashes and pauses. The languages run one at a time,
 // because their bursts of requests would delay the renewals of short leases.
 func TestOrders_ChargedOnce(t *testing.T) {
@@ -34,7 +42,12 @@ func TestOrders_ChargedOnce(t *testing.T) {
 		t.Run(language, func(t *testing.T) {
 			example := prepare(t)
 			t.Run("Simultaneous", func(t *testing.T) { simultaneousRequests(newShop(t, example, postgres, orderIDs()...)) })
-			for name, play := range map[string]func(*shop){"Killed": killedDuringCall, "Paused": pausedDuringCall, "StaleStatements": staleStatements, "NoChargeID": noChargeID} {
+			cases := map[string]func(*shop){
+				"Killed": killedDuringCall, "Paused": pausedDuringCall, "StaleStatements": staleStatements,
+				"NoChargeID": noChargeID, "MissingOrder": missingOrder,
+			}
+			maps.Copy(cases, casesByLanguage[language])
+			for name, play := range cases {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
 					play(newShop(t, example, postgres, "4711"))
@@ -89,6 +102,10 @@ func killedDuringCall(s *shop) {
 	killed := s.charge("4711")
 	killed.awaitCall(1)
 	killed.Kill()
+	s.execSQL("INSERT INTO orders VALUES ('never-requested', 1, NULL, 0), ('paid', 1, 'charge-paid', 7)")
+	if listed := s.shell(env.Commands(s.T, transactionsPage, "interrupted")); listed != "4711\n" {
+		s.Errorf("the page's query lists %q", listed)
+	}
 
 	successor := s.startSuccessor()
 	successor.awaitCall(2).reply()
@@ -124,11 +141,73 @@ func pausedDuringCall(s *shop) {
 // A reply without a charge is an error, after which a retry records the order.
 func noChargeID(s *shop) {
 	s.payments.replyToAll()
-	s.payments.omitsID.Store(true)
-	s.charge("4711").expectExit(1)
-	s.payments.omitsID.Store(false)
+	for _, body := range []string{`{}`, `{"id": null}`, `{"id": ""}`} {
+		s.Log("the service replies with", body)
+		s.payments.body.Store(&body)
+		s.charge("4711").expectExit(1)
+	}
+	s.payments.body.Store(nil)
 	s.charge("4711").expectExit(0)
 	s.expectPaid("4711")
+}
+
+// Otherwise, requests with arbitrary IDs could use up the limit on keys.
+func missingOrder(s *shop) {
+	s.charge("9999").expectExit(1)
+	s.payments.expectKeys()
+	if locks := s.shell("kubectl get distlocks -o jsonpath={.items[*].metadata.name}"); locks != "orders" {
+		s.Errorf("the locks are %q, want only the parent", locks)
+	}
+}
+
+// SIGTERM ends a wait, but a started call finishes and is recorded.
+func terminatedDuringCall(s *shop) {
+	s.execSQL("INSERT INTO orders (id, cents) VALUES ('4712', $1)", orderCents)
+	s.charge("4712").awaitCall(1)
+	terminated := s.charge("4711", "4712")
+	call := terminated.awaitCall(2)
+	s.awaitWaiters(1)
+	fixture.Must(s, terminated.Signal(syscall.SIGTERM))
+	s.awaitWaiters(0) // the replica has handled the signal
+	call.reply()
+	terminated.expectExit(1) // because of order 4712
+	s.payments.expectKeys("4711", "4712")
+	s.expectPaid("4711")
+}
+
+// A loss cancels a started call.
+func revokedDuringCall(s *shop) {
+	s.patchLock("orders", `{"leaseDurationSeconds": 4}`)
+	revoked := s.charge("4711")
+	revoked.awaitCall(1)
+	s.shell("kubectl distlock revoke orders.4711")
+	revoked.expectExit(1)
+	if !strings.Contains(revoked.output(), "context canceled") { // as opposed to the call's own timeout
+		s.Errorf("the call was not canceled:\n%s", revoked.output())
+	}
+}
+
+// Neither a caller nor a waiter keeps a connection, which a restart of the database would break.
+func disconnectedDuringCall(s *shop) {
+	caller := s.charge("4711")
+	call := caller.awaitCall(1)
+	waiter := s.charge("4711")
+	s.awaitWaiters(1)
+	var terminated int
+	const terminate = `SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
+		WHERE datname = $1 AND backend_type = 'client backend' AND pid <> pg_backend_pid()`
+	fixture.Must(s, s.db.QueryRowContext(s.Context(), terminate, s.dbName).Scan(&terminated))
+	s.Logf("terminated %d connections", terminated)
+	call.reply()
+	caller.expectExit(0)
+	waiter.expectExit(0)
+	s.payments.expectKeys("4711")
+	s.expectPaid("4711")
+}
+
+func (s *shop) awaitWaiters(n int) {
+	s.Helper()
+	fixture.Until(s, fmt.Sprint(n, " requests are waiting"), func() bool { return s.countWaiters() == n })
 }
 
 // startSuccessor requests order 4711 with a lease that outlasts the test.

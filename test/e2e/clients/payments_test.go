@@ -2,12 +2,16 @@ package clients
 
 import (
 	"encoding/json"
+	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"k8s.io/utils/ptr"
 )
 
 // orderCents is the amount of every order.
@@ -16,9 +20,10 @@ const orderCents = 1999
 // payments stands in for a payment service. It records each call before it applies the idempotency key, and withholds
 // the reply until the test sends it.
 type payments struct {
-	t       *testing.T
-	url     string
-	omitsID atomic.Bool
+	t   *testing.T
+	url string
+	// body replaces the body of each reply, unless it is nil.
+	body atomic.Pointer[string]
 
 	mu       sync.Mutex
 	recorded []paymentCall
@@ -50,11 +55,8 @@ func (p *payments) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	key := r.Header.Get("Idempotency-Key")
 	select {
 	case <-p.record(key):
-		charge := map[string]string{"id": chargeFor(key)}
-		if p.omitsID.Load() {
-			clear(charge)
-		}
-		_ = json.NewEncoder(w).Encode(charge) // the caller may have been killed
+		charge := fmt.Sprintf(`{"id": %q}`, chargeFor(key))
+		_, _ = io.WriteString(w, ptr.Deref(p.body.Load(), charge)) // the caller may have been killed
 	case <-p.t.Context().Done():
 	}
 }
