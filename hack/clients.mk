@@ -18,6 +18,12 @@ lint-clients: $(RUFF) $(MYPY) $(ESLINT) $(PYTHON_LIBRARIES) ## Lint and type-che
 
 test-tools: test-tools-pip test-tools-libraries
 
+test-weekly: example-runtimes
+
+.PHONY: example-runtimes
+example-runtimes: ## Install Ruby, PHP and the .NET SDK into bin/, for the weekly test of their examples.
+	@hack/example-runtimes.sh
+
 # pg is installed together with ESLint.
 .PHONY: test-tools-libraries
 test-tools-libraries:
