@@ -54,7 +54,11 @@ func (o *doctorOptions) run(ctx context.Context, c *cli.Cluster, _ []string) err
 	config := rest.CopyConfig(c.Config)
 	config.WarningHandler = rest.NoWarnings{} // they would be about the dry run
 	config.Timeout = cmp.Or(config.Timeout, 20*time.Second)
-	api, err := client.New(config, client.Options{Scheme: cli.Scheme})
+	httpClient, _, err := cli.NewHTTPClient(config)
+	if err != nil {
+		return err
+	}
+	api, err := client.New(config, client.Options{HTTPClient: httpClient, Scheme: cli.Scheme})
 	if err != nil {
 		return err
 	}

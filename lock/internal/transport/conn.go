@@ -58,9 +58,9 @@ func (c *Conn) WhyLate() error { return c.endpoint.whyLate(c.Queue) }
 
 func (e *Endpoint) whyLate(q *Queue) error {
 	if q.Busy() {
-		return cmp.Or(e.credentials.blocked(), lockerr.ErrBusy)
+		return cmp.Or(e.blockedByPlugin(), lockerr.ErrBusy)
 	}
-	return cmp.Or(e.credentials.blocked(), lockerr.ErrNoResponse)
+	return cmp.Or(e.blockedByPlugin(), lockerr.ErrNoResponse)
 }
 
 // enter waits until a request may be sent. The caller sends it with trace and then passes the result to

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/util/connrotation"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/credentials"
 )
 
 const dialTimeout = 5 * time.Second
@@ -24,7 +25,7 @@ const dialTimeout = 5 * time.Second
 type Endpoint struct {
 	config      *rest.Config
 	namespace   string
-	credentials *credentials
+	credentials *credentials.Plugin
 }
 
 // NewEndpoint returns an Endpoint without dialing.
@@ -43,11 +44,7 @@ func NewEndpoint(config *rest.Config, namespace string) (*Endpoint, error) {
 	config.ContentType = runtime.ContentTypeJSON
 	config.AcceptContentTypes = runtime.ContentTypeJSON
 	config.UserAgent = cmp.Or(config.UserAgent, rest.DefaultKubernetesUserAgent())
-	e := &Endpoint{config: config, namespace: namespace, credentials: credentialsOf(config)}
-	if e.credentials != nil {
-		config.Wrap(e.credentials.inside)
-	}
-	return e, nil
+	return &Endpoint{config: config, namespace: namespace, credentials: credentials.Observe(config)}, nil
 }
 
 // Connect returns a Conn whose requests pass through a queue, without dialing.
@@ -74,10 +71,7 @@ func (e *Endpoint) restClient(d *dialer) (rest.Interface, error) {
 	if err != nil {
 		return nil, err
 	}
-	if e.credentials != nil {
-		transport = e.credentials.outside(transport)
-	}
-	return rest.RESTClientForConfigAndClient(&config, &http.Client{Transport: transport})
+	return rest.RESTClientForConfigAndClient(&config, &http.Client{Transport: e.credentials.Wrap(transport)})
 }
 
 // dialer tracks the TCP connections of a Conn. It must not refer to the Conn: client-go's goroutines keep

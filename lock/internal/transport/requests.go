@@ -80,7 +80,7 @@ func (c *Conn) sendOnce(ctx context.Context, timeout time.Duration, request *res
 	}
 	if err != nil && ctx.Err() == nil && bounded.Err() != nil {
 		c.onTimeout(c)
-		err = cmp.Or(c.endpoint.credentials.blocked(), err)
+		err = cmp.Or(c.endpoint.blockedByPlugin(), err)
 	}
 	err = c.translate(ctx, err)
 	done(err)

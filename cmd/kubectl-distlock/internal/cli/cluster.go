@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"os"
 
 	"github.com/go-logr/logr"
@@ -21,6 +24,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/credentials"
 	"github.com/distlock-dev/distlock/internal/kubeconfig"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
@@ -41,6 +45,8 @@ type Cluster struct {
 	client.WithWatch
 	Config    *rest.Config
 	Namespace string
+
+	credentials *credentials.Plugin // of WithWatch
 }
 
 // Connect reads the kubeconfig. It sends no request yet.
@@ -54,8 +60,28 @@ func (p *Plugin) Connect() (*Cluster, error) {
 	config.Burst = 100
 	config.UserAgent = "kubectl-distlock/" + p.version
 	config.WarningHandler = rest.NewWarningWriter(p.Messages, rest.WarningWriterOptions{Deduplicate: true})
-	c, err := client.NewWithWatch(config, client.Options{Scheme: Scheme, DryRun: ptr.To(p.DryRun == dryRunServer)})
-	return &Cluster{Plugin: p, WithWatch: c, Config: config, Namespace: namespace}, err
+	httpClient, plugin, err := NewHTTPClient(config)
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.NewWithWatch(config, client.Options{HTTPClient: httpClient, Scheme: Scheme, DryRun: ptr.To(p.DryRun == dryRunServer)})
+	return &Cluster{Plugin: p, WithWatch: c, Config: config, Namespace: namespace, credentials: plugin}, err
+}
+
+// NewHTTPClient returns a client whose errors name a failed credential plugin. It also returns that plugin, or nil.
+func NewHTTPClient(config *rest.Config) (*http.Client, *credentials.Plugin, error) {
+	config = rest.CopyConfig(config)
+	plugin := credentials.Observe(config)
+	transport, err := rest.TransportFor(config)
+	if err != nil {
+		return nil, nil, err
+	}
+	return &http.Client{Transport: plugin.Wrap(transport), Timeout: config.Timeout}, plugin, nil
+}
+
+// WhyLate returns the error for a request that has had no response in time.
+func (c *Cluster) WhyLate() error {
+	return cmp.Or(c.credentials.Blocked(), errors.New("the API server has not responded"))
 }
 
 // SelectNamespace continues as if the user had passed -n.

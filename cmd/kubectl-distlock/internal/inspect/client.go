@@ -24,6 +24,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/credentials"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
@@ -44,8 +45,12 @@ type Client struct {
 // Explain adds the remedy to an error from the API server.
 func Explain(err error) error {
 	failed, unreachable := errors.AsType[*url.Error](err)
+	plugin, lacksCredentials := errors.AsType[*credentials.PluginError](err)
+	inDiscovery := unreachable && strings.HasPrefix(err.Error(), "failed to get server groups") // the first request
 	switch {
-	case unreachable && strings.HasPrefix(err.Error(), "failed to get server groups"): // discovery, the first request
+	case inDiscovery && lacksCredentials:
+		return plugin
+	case inDiscovery:
 		return fmt.Errorf("the API server cannot be reached: %w", failed)
 	case meta.IsNoMatchError(err):
 		return fmt.Errorf("DistLock is not installed in this cluster, or its CRDs are outdated: %w", err)

@@ -63,6 +63,9 @@ func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Cl
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, o.Wait+preflightTimeout)
 		defer cancel()
+		if err := signInInTime(ctx, c); err != nil {
+			return nil, err
+		}
 	}
 	ctx = attribution.NewContext(ctx, o.Attribution(ctx, c))
 	settings := runcontext.Settings{DefaultLease: defaultLease()}
