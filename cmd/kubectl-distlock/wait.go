@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
@@ -23,7 +24,7 @@ const (
 	// recordRetryDelay is the least time between two reads of the lock, as during an outage or without permission to
 	// watch. Jitter can double it.
 	recordRetryDelay = 2 * time.Second
-	// recordWatchTime is how long one watch lasts, so that a stalled one can't hide the record for longer.
+	// recordWatchTime is how long one watch lasts, so that one on a dead connection is replaced.
 	recordWatchTime = time.Minute
 )
 
@@ -116,7 +117,7 @@ func (o *waitOptions) awaitRecord(ctx context.Context, c *cli.Cluster, name stri
 				c.Infof("waiting until DistLock %s records that %s", name, succeeded(o.pending))
 			}
 			wasRead = true
-			if o.watchForRecord(ctx, c, name) {
+			if o.watchForRecord(ctx, c, name, l.ResourceVersion) {
 				return nil
 			}
 		case !wasRead && isFinalAnswer(err):
@@ -153,12 +154,19 @@ func readLockInTime(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1
 	case err := <-read:
 		return l, err
 	case <-ctx.Done():
-		return nil, errors.New("the API server has not responded")
+		return nil, c.WhyLate()
 	}
 }
 
-// watchForRecord reports whether one watch has shown the last record. It leaves every error to the next read.
-func (o *waitOptions) watchForRecord(ctx context.Context, c *cli.Cluster, name string) bool {
+// watchForRecord reports whether one watch has shown the last record. version is the resource version of the last read. It
+// leaves every error, and every change that the watch has missed, to the next read.
+func (o *waitOptions) watchForRecord(ctx context.Context, c *cli.Cluster, name, version string) bool {
+	ctx, lag, stop := cli.DetectLag(ctx, version, func(ctx context.Context) (string, error) {
+		l := &v1alpha1.DistLock{}
+		err := c.Get(ctx, c.Key(name), l)
+		return l.ResourceVersion, client.IgnoreNotFound(err)
+	})
+	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, recordWatchTime)
 	defer cancel()
 	w, err := c.Watch(ctx, &v1alpha1.DistLockList{}, c.NameSelector(name)) // it begins with the current version
@@ -171,6 +179,7 @@ func (o *waitOptions) watchForRecord(ctx context.Context, c *cli.Cluster, name s
 		if !isLock || e.Type == watch.Deleted || checkKeepsRecords(l) != nil {
 			return false
 		}
+		lag.Observe(l.ResourceVersion)
 		if o.observe(l) {
 			return true
 		}

@@ -37,7 +37,7 @@ func (b *Backend) watch(ctx context.Context, kind client.Object, list client.Obj
 	w := &watched{Store: cache.NewStore(cache.MetaNamespaceKeyFunc), changed: b.change, match: match}
 	c, in := b.client, (&client.ListOptions{Namespace: b.namespace}).ApplyOptions(where)
 	discard := logr.Discard()
-	reflector := cache.NewReflectorWithOptions(&cache.ListWatch{
+	reflector := cache.NewReflectorWithOptions(listFirst{&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 			found := list.DeepCopyObject().(client.ObjectList)
 			err := c.List(ctx, found, in, &client.ListOptions{Raw: &o, Limit: o.Limit, Continue: o.Continue})
@@ -49,10 +49,17 @@ func (b *Backend) watch(ctx context.Context, kind client.Object, list client.Obj
 			w.recordResult(err)
 			return found, err
 		},
-	}, kind, w, cache.ReflectorOptions{Backoff: &retryBackoff, Logger: &discard})
+	}}, kind, w, cache.ReflectorOptions{Backoff: &retryBackoff, Logger: &discard})
 	go reflector.RunWithContext(klog.NewContext(ctx, discard))
 	return w
 }
+
+// listFirst makes a reflector begin with a list. It would otherwise stream the existing objects through a watch, and wait for
+// the bookmark that ends them, which some access proxies drop.
+type listFirst struct{ *cache.ListWatch }
+
+// IsWatchListSemanticsUnSupported is called by the reflector.
+func (listFirst) IsWatchListSemanticsUnSupported() bool { return true }
 
 func (w *watched) recordResult(err error) {
 	w.mu.Lock()
