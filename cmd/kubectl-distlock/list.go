@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -171,7 +170,7 @@ func (o *listOptions) printChanges(ctx context.Context, c *cli.Cluster, printer 
 		}
 	}
 	var failed error
-	err := c.Follow(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
+	err := c.FollowMany(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
 		l, there := found.(*v1alpha1.DistLock)
 		if !there || printedVersion[l.UID] == l.ResourceVersion {
 			return false
@@ -230,7 +229,7 @@ func withKeys(t *metav1.Table) *metav1.Table {
 	keys := make([]string, len(t.Rows))
 	for i, row := range t.Rows {
 		if key, encoded := protocol.OriginalKey(row.Object.Object.(*v1alpha1.DistLock).Name); encoded {
-			keys[i] = strconv.Quote(key)
+			keys[i] = printable.Quote(key)
 		}
 	}
 	if cmp.Or(keys...) == "" {

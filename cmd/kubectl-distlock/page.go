@@ -3,12 +3,10 @@ package main
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"strings"
-	"text/tabwriter"
-	"unicode/utf8"
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/columns"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
@@ -57,7 +55,7 @@ func (p *page) advice(text string) {
 func (p *page) wrap(first, indent, continuation, text string) {
 	line, empty := first, true
 	for _, word := range words(printable.Line(text), continuation != "") {
-		tooLong := utf8.RuneCountInString(line+" "+word+continuation) > pageWidth
+		tooLong := columns.Width(line+" "+word+continuation) > pageWidth
 		switch {
 		case empty:
 			line += word
@@ -111,15 +109,11 @@ func (p *page) table(title, summary string, header []string, rows []row) {
 
 // align returns a line for each row.
 func align(rows []row) []string {
-	var text strings.Builder
-	columns := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	for _, r := range rows {
-		cells := make([]string, len(r.cells))
-		for i, cell := range r.cells {
-			cells[i] = printable.Line(cell)
+	escaped := make([][]string, len(rows))
+	for i, r := range rows {
+		for _, cell := range r.cells {
+			escaped[i] = append(escaped[i], printable.Line(cell))
 		}
-		_, _ = io.WriteString(columns, strings.Join(cells, "\t")+"\n") // writing to a strings.Builder can't fail
 	}
-	_ = columns.Flush()
-	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
+	return columns.Align(escaped)
 }

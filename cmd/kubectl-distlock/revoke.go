@@ -129,9 +129,9 @@ func (o *revokeOptions) choose(u *diagnosis.Usage, owner []string) ([]v1alpha1.H
 		found := slices.DeleteFunc(slices.Clone(holds), func(h v1alpha1.Hold) bool { return !inspect.MatchesHolder(u, owner[0], h) })
 		switch {
 		case len(found) == 0:
-			return nil, cli.ExitWith(cli.ExitFailed, "OWNER: %q does not hold DistLock %q; its holders are: %s%s", owner[0], l.Name, names, remoteHoldsHint(l))
+			return nil, cli.ExitWith(cli.ExitFailed, "OWNER: %s does not hold DistLock %q; its holders are: %s%s", printable.Quote(owner[0]), l.Name, names, remoteHoldsHint(l))
 		case len(found) > 1:
-			return nil, cli.UsageError("OWNER: %q matches %d holders of DistLock %q: name one of %s", owner[0], len(found), l.Name, names)
+			return nil, cli.UsageError("OWNER: %s matches %d holders of DistLock %q: name one of %s", printable.Quote(owner[0]), len(found), l.Name, names)
 		}
 		return found, nil
 	case len(holds) > 1 && !o.all:

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -80,7 +81,8 @@ func (o *timelineOptions) run(ctx context.Context, c *cli.Cluster, names []strin
 	if len(names) > 1 {
 		part, found := t.Explain(names[1])
 		if !found {
-			return cli.ExitWith(cli.ExitFailed, "JOB: no wait or hold of %q on DistLock %q is recorded in the last %s: omit JOB to see all, or increase --since", names[1], l.Name, o.since)
+			return cli.ExitWith(cli.ExitFailed, "JOB: no wait or hold of %s on DistLock %q is recorded in the last %s: omit JOB to see all, or increase --since",
+				printable.Quote(names[1]), l.Name, o.since)
 		}
 		t = part
 	}

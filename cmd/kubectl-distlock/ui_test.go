@@ -239,7 +239,7 @@ func TestUI_RevokeWithoutResponse_Slow(t *testing.T) {
 
 // The page renders names as text.
 func TestUI_EscapesNames_Slow(t *testing.T) {
-	const odd = `<script>document.title="odd"</script><img src=x onerror="document.title='odd'">'"&amp;` + "\u202e"
+	const odd = `<script>document.title="odd"</script><img src=x onerror="document.title='odd'">'"&amp;` + typedText + "\u202e"
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	claim := claimOn(t, ns, "patient", "ledger", func(c *v1alpha1.LockClaim) { c.Spec.Client = odd[:40] })

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -23,12 +24,17 @@ func Text(a v1alpha1.Attribution) string {
 			parts = append(parts, fmt.Sprintf(format, value))
 		}
 	}
+	addQuoted := func(format, value string) {
+		if value != "" {
+			add(format, printable.Quote(value))
+		}
+	}
 	add("user %s (authenticated)", a.User)
-	add("%q (self-declared)", a.DeclaredUser)
+	addQuoted("%s (self-declared)", a.DeclaredUser)
 	if a.EndTime != nil {
 		add("until %s", a.EndTime.Local().Format(time.RFC3339))
 	}
-	add("reason %q", a.Reason)
+	addQuoted("reason %s", a.Reason)
 	if IsWebLink(a.Link) {
 		add("link %s", a.Link)
 	} else {
@@ -70,8 +76,9 @@ func StorableText(text string) string {
 // IsWebLink reports whether a link is an http or https URL without credentials, and so may be clickable.
 func IsWebLink(link string) bool {
 	u, err := url.Parse(link)
+	hasInvisible := strings.ContainsFunc(link, func(r rune) bool { return !unicode.IsPrint(r) })
 	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && u.User == nil &&
-		!strings.ContainsAny(link, ` "\`) && utf8.ValidString(link) && printable.Line(link) == link
+		!strings.ContainsAny(link, ` "\`) && utf8.ValidString(link) && !hasInvisible
 }
 
 type contextKey struct{}

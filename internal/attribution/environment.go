@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 // FromEnvironment returns the pipeline run that the environment describes, or else the local user and host.
@@ -25,7 +26,7 @@ func PipelineJob(getenv func(string) string) string {
 
 // PipelineRun returns the pipeline run that the environment describes, or the zero value.
 func PipelineRun(getenv func(string) string) v1alpha1.Attribution {
-	words := func(all ...string) string { return strings.Join(strings.Fields(strings.Join(all, " ")), " ") }
+	words := func(all ...string) string { return strings.Join(printable.Words(strings.Join(all, " ")), " ") }
 	switch {
 	case getenv("GITHUB_ACTIONS") == "true":
 		return v1alpha1.Attribution{

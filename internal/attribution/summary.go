@@ -3,7 +3,6 @@ package attribution
 import (
 	"cmp"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
@@ -19,16 +18,27 @@ func IsShared(user string) bool {
 	return strings.Contains(user, ":") || strings.Contains(strings.ToLower(user), "admin")
 }
 
-// Person returns the name by which colleagues know a holder, or "". That is the authenticated user, unless it IsShared.
-func Person(a v1alpha1.Attribution) string {
-	name := cmp.Or(a.User, a.DeclaredUser)
+// PersonName returns the name by which colleagues know a holder, or "". That is the authenticated user, unless it IsShared. It
+// is neither quoted nor escaped, so display Person instead.
+func PersonName(a v1alpha1.Attribution) string {
 	if IsShared(a.User) {
-		name = cmp.Or(a.DeclaredUser, a.User)
+		return cmp.Or(a.DeclaredUser, a.User)
 	}
+	return cmp.Or(a.User, a.DeclaredUser)
+}
+
+// Person returns PersonName for display. It quotes a name that could pass for other text.
+func Person(a v1alpha1.Attribution) string {
+	name := PersonName(a)
 	if !plainName.MatchString(name) {
-		return strconv.Quote(name)
+		return printable.Quote(name)
 	}
 	return name
+}
+
+// MatchesPerson reports whether an argument names the person behind a hold, either as they would type it or as it is displayed.
+func MatchesPerson(given string, a v1alpha1.Attribution) bool {
+	return given != "" && (given == PersonName(a) || given == Person(a))
 }
 
 // Summary describes a hold as in "anna, until 17:00, load test", in the time zone of now. name stands in for an unknown

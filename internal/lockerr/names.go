@@ -8,6 +8,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -53,7 +54,7 @@ func LockName(names string) string {
 	all := strings.Split(names, ",")
 	for i, name := range all {
 		if key, encoded := protocol.OriginalKey(name); encoded {
-			all[i] = fmt.Sprintf("%s (key %q)", protocol.ParentOf(name), key)
+			all[i] = fmt.Sprintf("%s (key %s)", protocol.ParentOf(name), printable.Quote(key))
 		}
 	}
 	return strings.Join(all, ",")

@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 // The annotations with which acquire records its Caller, in addition to the attribution. Version 0.4.0 wrote neither.
@@ -144,7 +145,7 @@ func Describe(claim *v1alpha1.LockClaim) string {
 	owner := callerOf(claim)
 	text := attribution.Summary(owner.Attribution, "LockClaim/"+claim.Name, time.Now())
 	if owner.job != "" {
-		text += fmt.Sprintf(" (job %q)", owner.job)
+		text += " (job " + printable.Quote(owner.job) + ")"
 	}
 	return text + attribution.Details(owner.Attribution)
 }

@@ -3,7 +3,9 @@ package cli
 import (
 	"io"
 	"sync"
+	"unicode"
 
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/columns"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
@@ -44,16 +46,16 @@ func (m *Messages) replace(line string) {
 	_, _ = io.WriteString(m.out, "\r\x1b[J"+line)
 }
 
-// Cut truncates a line to a terminal width. Non-ASCII characters count as two columns.
-func Cut(line string, columns int) string {
-	for i, r := range line {
-		columns--
-		if r >= 0x80 {
-			columns--
+// Cut truncates a line to a terminal width, and never splits a composed character. Each code point beyond ASCII counts as two
+// columns, so that the line also fits a terminal that composes nothing.
+func Cut(line string, width int) string {
+	return columns.Prefix(line, width, func(character string) (most int) {
+		for _, r := range character {
+			most++
+			if r > unicode.MaxASCII {
+				most++
+			}
 		}
-		if columns < 0 {
-			return line[:i]
-		}
-	}
-	return line
+		return most
+	})
 }

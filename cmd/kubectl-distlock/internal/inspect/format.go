@@ -3,7 +3,6 @@ package inspect
 import (
 	"cmp"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -178,7 +178,7 @@ func Settings(l *v1alpha1.DistLock) (all []Setting) {
 	key, hasKey := protocol.OriginalKey(l.Name)
 	add(true, "Name", l.Name)
 	add(true, "Namespace", l.Namespace)
-	add(hasKey && protocol.ParentRef(l) != nil, "Key", strconv.Quote(key))
+	add(hasKey && protocol.ParentRef(l) != nil, "Key", printable.Quote(key))
 	add(true, "Age", Age(l.CreationTimestamp.Time))
 	add(true, "Fencing Token", l.Status.FencingToken)
 	add(l.Spec.MinFencingToken > 0, "Min Token", l.Spec.MinFencingToken)

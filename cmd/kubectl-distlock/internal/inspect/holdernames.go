@@ -7,6 +7,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -27,7 +28,10 @@ func HolderNames(u *diagnosis.Usage) []string {
 // MatchesHolder reports whether an argument names a holder. It accepts the person, the owner, the name that describe
 // prints, and KIND/NAME.
 func MatchesHolder(u *diagnosis.Usage, given string, h v1alpha1.Hold) bool {
-	if given != "" && given == attribution.Person(u.Attribution(h.Owner, h.Ref)) {
+	a := u.Attribution(h.Owner, h.Ref)
+	// The name of a client is displayed as a DNS label. Many names share one, so the label alone must not select a holder.
+	isClientName := given != "" && given == a.DeclaredUser && lockerr.ClientLabel(given) == lockerr.ClientLabel(u.Name(h.Owner, h.Ref))
+	if attribution.MatchesPerson(given, a) || isClientName {
 		return true
 	}
 	resource, name, _ := strings.Cut(given, "/")

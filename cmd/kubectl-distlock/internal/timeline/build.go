@@ -36,6 +36,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 	b.addHistory(from)
 	b.addRecordedRuns(from)
 	b.addHolders()
+	b.removeUnusedGrants()
 	known := len(b.entries)
 	for _, j := range s.Jobs {
 		b.addJob(j)
@@ -53,9 +54,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 	b.addOutcomes()
 	b.addUnrecordedRuns(from)
 	incomplete := b.addUnwritten(from)
-	for i := range b.entries {
-		b.narrowGap(&b.entries[i])
-	}
+	b.narrowGaps()
 	entries := slices.DeleteFunc(b.entries, func(e Entry) bool {
 		negligibleGap := e.State == Gap && e.Held(now) <= precision
 		endedEarlier := e.end(now).Before(from) && !e.isSeries()
@@ -87,7 +86,9 @@ type builder struct {
 	Sources
 	now       time.Time
 	entries   []Entry
-	positions map[string]int // queue positions by name
+	index     entryIndex
+	holders   map[string]int64 // the tokens of the current holds, by owner
+	positions map[string]int   // queue positions by name
 
 	runs        []v1alpha1.PastRuns
 	runsWritten time.Time // when the history's runs were last written, or zero
@@ -163,7 +164,7 @@ func (b *builder) deductFromSums(rebuilt []Entry) {
 			}
 		}
 	}
-	b.entries = slices.DeleteFunc(b.entries, func(e Entry) bool { return e.State == SummedUp && e.Turns == 0 })
+	b.removeEntries(func(e Entry) bool { return e.State == SummedUp && e.Turns == 0 })
 }
 
 // writeDelay is the longest time for which a running controller leaves a hold unrecorded.
@@ -203,23 +204,6 @@ func (b *builder) addUnwritten(from time.Time) string {
 	return ""
 }
 
-// endBeforeNext ends each hold no later than the start of the next one, unless both are Shared. The recorded end can be
-// missing or too late.
-func (b *builder) endBeforeNext() {
-	for i := range b.entries {
-		e := &b.entries[i]
-		if e.Token == 0 || e.State == Holding {
-			continue
-		}
-		for _, next := range b.entries {
-			alone := e.Mode == v1alpha1.Exclusive || next.Mode == v1alpha1.Exclusive
-			if alone && next.Token > e.Token && next.HeldSince.After(e.HeldSince) && next.HeldSince.Before(firstNonZero(e.Until, b.now)) {
-				e.Until = next.HeldSince
-			}
-		}
-	}
-}
-
 func timeOf(t *metav1.Time) time.Time {
 	if t == nil {
 		return time.Time{}
@@ -233,42 +217,14 @@ func (b *builder) isHeld(e Entry) bool {
 	})
 }
 
-// find returns the entry of a hold, or nil.
-func (b *builder) find(holder string, token int64) *Entry {
-	i := slices.IndexFunc(b.entries, func(e Entry) bool { return e.Token == token && attribution.MatchesName(e.Holder, holder) })
-	if i < 0 {
-		return nil
-	}
-	return &b.entries[i]
-}
-
 // precision is the resolution of Kubernetes timestamps.
 const precision = time.Second
 
-// narrowGap shrinks a gap by the periods in which a known holder had the lock exclusively.
-func (b *builder) narrowGap(gap *Entry) {
-	for again := gap.State == Gap; again; {
-		again = false
-		for _, e := range b.entries {
-			if e.Mode != v1alpha1.Exclusive || e.State == Unknown {
-				continue
-			}
-			end := e.end(b.now)
-			if end.After(gap.HeldSince) && !e.HeldSince.After(gap.HeldSince.Add(precision)) {
-				gap.HeldSince = end
-				again = true
-			}
-			if e.HeldSince.Before(gap.Until) && !end.Before(gap.Until.Add(-precision)) {
-				gap.Until = e.HeldSince
-				again = true
-			}
-		}
-	}
-}
-
 // addHolders adds the current holders, and records the queue positions.
 func (b *builder) addHolders() {
+	b.holders = map[string]int64{}
 	for _, h := range b.Lock.Status.Holders {
+		b.holders[h.Owner] = h.FencingToken
 		holder := attribution.HistoryNameOf(h.Owner, h.Ref)
 		if b.find(holder, h.FencingToken) == nil {
 			b.entries = append(b.entries, Entry{Holder: holder, State: Holding, HeldSince: h.AcquireTime.Time, Token: h.FencingToken, Mode: h.Mode})

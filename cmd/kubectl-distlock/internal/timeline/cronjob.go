@@ -27,12 +27,9 @@ type cronJobFacts struct {
 	known []v1alpha1.PastRuns
 }
 
-// describeCronJob must be called after the runs of existing Jobs and of holds were added.
-func (b *builder) describeCronJob(c *batchv1.CronJob, name string) cronJobFacts {
-	facts := cronJobFacts{created: c.CreationTimestamp.Time, schedule: scheduleOf(c)}
-	facts.known = slices.DeleteFunc(slices.Clone(b.runs), func(r v1alpha1.PastRuns) bool { return r.CronJob != name })
-	facts.hasLockSince = b.adoptionTime(c, facts.known)
-	return facts
+// describeCronJob takes the known runs of a CronJob, which must include those of existing Jobs and of holds.
+func (b *builder) describeCronJob(c *batchv1.CronJob, known []v1alpha1.PastRuns) cronJobFacts {
+	return cronJobFacts{created: c.CreationTimestamp.Time, hasLockSince: b.adoptionTime(c, known), schedule: scheduleOf(c), known: known}
 }
 
 // hadLockBefore reports whether the CronJob also had runs with the lock before those without it.

@@ -17,15 +17,21 @@ func (b *builder) addGrants() {
 	if b.History != nil {
 		written = b.History.FencingToken
 	}
+	waits := map[types.UID][]time.Time{}
+	for _, e := range b.Events {
+		if e.Reason == diagnosis.EventWaiting {
+			waits[e.InvolvedObject.UID] = append(waits[e.InvolvedObject.UID], LastSeen(e))
+		}
+	}
 	for _, e := range b.Events {
 		holder, hold := "Job/"+e.InvolvedObject.Name, diagnosis.HoldOf(&e)
 		if e.Reason != diagnosis.EventGranted || hold.Token <= written || b.find(holder, hold.Token) != nil {
 			continue
 		}
 		entry := Entry{Holder: holder, State: Unknown, HeldSince: LastSeen(e), Token: hold.Token, Mode: hold.Mode}
-		for _, waits := range b.Events {
-			if waits.Reason == diagnosis.EventWaiting && waits.InvolvedObject.UID == e.InvolvedObject.UID && LastSeen(waits).Before(entry.HeldSince) {
-				entry.WaitingSince = LastSeen(waits)
+		for _, since := range waits[e.InvolvedObject.UID] {
+			if since.Before(entry.HeldSince) {
+				entry.WaitingSince = since
 			}
 		}
 		b.entries = append(b.entries, entry)
@@ -71,17 +77,25 @@ func (b *builder) addDeletedWaiters() {
 // addRevocations marks the unrecorded holds that ended by revocation. The end is known only if a waiter then got the
 // lock.
 func (b *builder) addRevocations() {
+	lastRevoked := map[int64]time.Time{} // by token
 	for _, event := range b.Events {
-		if event.Reason != diagnosis.EventRevoked {
-			continue
+		if event.Reason == diagnosis.EventRevoked {
+			token := diagnosis.HoldOf(&event).Token
+			lastRevoked[token] = laterOf(lastRevoked[token], LastSeen(event))
 		}
-		token := diagnosis.HoldOf(&event).Token
-		for i, e := range b.entries {
-			if e.Token == token && e.State == Unknown && !e.Until.IsZero() && slices.ContainsFunc(b.entries, func(next Entry) bool {
-				return next.HeldSince.Equal(e.Until) && !next.WaitingSince.IsZero() && !next.WaitingSince.After(LastSeen(event))
-			}) {
-				b.entries[i].State = Revoked
-			}
+	}
+	longestWait := map[time.Time]time.Time{} // its start, by the time of the grant in UTC
+	for _, e := range b.entries {
+		since, found := longestWait[e.HeldSince.UTC()]
+		if !e.WaitingSince.IsZero() && (!found || e.WaitingSince.Before(since)) {
+			longestWait[e.HeldSince.UTC()] = e.WaitingSince
+		}
+	}
+	for i, e := range b.entries {
+		revoked, wasRevoked := lastRevoked[e.Token]
+		since, wentToWaiter := longestWait[e.Until.UTC()]
+		if wasRevoked && e.State == Unknown && !e.Until.IsZero() && wentToWaiter && !since.After(revoked) {
+			b.entries[i].State = Revoked
 		}
 	}
 }
@@ -89,15 +103,21 @@ func (b *builder) addRevocations() {
 // notesFromEvents returns the events that the entries don't already cover. An event on both the lock and a Job counts
 // once.
 func notesFromEvents(events []corev1.Event, entries []Entry, from time.Time) (notes []Note) {
+	type content struct{ reason, text string }
+	holders, noted := sets.New[string](), sets.New[content]()
+	for _, e := range entries {
+		holders.Insert(e.Holder)
+	}
 	for _, e := range events {
 		n := Note{Time: LastSeen(e), About: e.InvolvedObject.Kind + "/" + e.InvolvedObject.Name, Reason: e.Reason, Text: e.Message}
 		isTurn := e.Reason == diagnosis.EventGranted || e.Reason == diagnosis.EventWaiting
 		switch {
 		case n.Time.Before(from):
-		case isTurn && slices.ContainsFunc(entries, func(e Entry) bool { return e.Holder == n.About }):
-		case slices.ContainsFunc(notes, func(other Note) bool { return other.Reason == n.Reason && other.Text == n.Text }):
+		case isTurn && holders.Has(n.About):
+		case noted.Has(content{n.Reason, n.Text}):
 		default:
 			notes = append(notes, n)
+			noted.Insert(content{n.Reason, n.Text})
 		}
 	}
 	slices.SortStableFunc(notes, func(a, b Note) int { return a.Time.Compare(b.Time) })

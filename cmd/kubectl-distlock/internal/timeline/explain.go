@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -17,13 +18,16 @@ import (
 const minExplainedDelay = 10 * time.Second
 
 // Explain returns the part of a timeline that explains a wait, and sets its Answer. name is a holder, with or without
-// its kind, or a CronJob (see ExplainCronJob). If several entries match, it picks the longest wait. ok is false if nothing
-// matches.
+// its kind, a person, or a CronJob (see ExplainCronJob). If several entries match, it picks the longest wait. ok is false if
+// nothing matches.
 func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 	if cronJob := t.cronJobNamed(name); cronJob != "" {
 		return t.ExplainCronJob(cronJob), true
 	}
 	if found, called := t.find(func(e Entry) bool { return e.matchesName(DisplayName(name)) }); found >= 0 {
+		return t.explain(found, called), true
+	}
+	if found, called := t.find(func(e Entry) bool { return e.State != SummedUp && attribution.MatchesPerson(name, e.Attribution) }); found >= 0 {
 		return t.explain(found, called), true
 	}
 	holder := "Job/" + strings.TrimPrefix(DisplayName(name), "Job/")

@@ -12,17 +12,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
-// shorten truncates a text to a number of characters.
-func shorten(s string, most int) string {
-	if r := []rune(s); len(r) > most {
-		return string(r[:most-1]) + "…"
-	}
-	return s
-}
-
 // lines wraps a text at an approximate width.
 func lines(s string, most int) (all []string) {
-	for word := range strings.FieldsSeq(s) {
+	for _, word := range printable.Words(s) {
 		if last := len(all) - 1; last >= 0 && len(all[last])+len(word) < most {
 			all[last] += " " + word
 		} else {

@@ -8,10 +8,10 @@ import (
 	"io"
 	"math"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/columns"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
@@ -27,8 +27,8 @@ const (
 func (t Timeline) Text(w io.Writer) error { return t.TextWithin(w, 0) }
 
 // TextWithin is Text for a terminal with this many columns. Zero means no limit.
-func (t Timeline) TextWithin(w io.Writer, columns int) error {
-	columns = cmp.Or(columns, math.MaxInt)
+func (t Timeline) TextWithin(w io.Writer, width int) error {
+	width = cmp.Or(width, math.MaxInt)
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "DistLock %s in namespace %s, %s\n", printable.Line(t.Lock), printable.Line(t.Namespace), t.Period())
 	if t.Answer != "" {
@@ -37,7 +37,7 @@ func (t Timeline) TextWithin(w io.Writer, columns int) error {
 	if len(t.Entries) == 0 {
 		b.WriteString("No holds or waits are recorded.\n")
 	} else {
-		t.writeTable(&b, columns)
+		t.writeTable(&b, width)
 	}
 	for _, e := range t.Entries {
 		endedWithoutAnswer := (!e.FinishedAt.IsZero() || e.isSeries()) && t.Answer == ""
@@ -58,7 +58,7 @@ func (t Timeline) TextWithin(w io.Writer, columns int) error {
 	for _, n := range t.Notes {
 		fmt.Fprintf(&b, "  %s  %s  %s: %s\n", t.clockTime(n.Time), n.Reason, printable.Line(n.About), printable.Line(n.Text))
 	}
-	_, err := io.WriteString(w, wrap(b.String(), columns))
+	_, err := io.WriteString(w, wrap(b.String(), width))
 	return err
 }
 
@@ -95,7 +95,7 @@ func (t Timeline) durations(e Entry) (waited, held string) {
 
 // writeTable fits the table to a width. It gives up, in this order: most of the chart, the tokens, the queuing times,
 // the rest of the chart, and the ends of long names.
-func (t Timeline) writeTable(b *bytes.Buffer, columns int) {
+func (t Timeline) writeTable(b *bytes.Buffer, width int) {
 	rows := make([][]string, 0, 1+len(t.Entries))
 	rows = append(rows, []string{"NAME", "QUEUED", "WAITED", "ACQUIRED", "HELD", "STATE", "TOKEN"})
 	for _, e := range t.Entries {
@@ -106,7 +106,7 @@ func (t Timeline) writeTable(b *bytes.Buffer, columns int) {
 		}
 		rows = append(rows, []string{t.tableName(e), t.clockTime(e.WaitingSince), waited, t.clockTime(e.HeldSince), held, e.outcome(), token})
 	}
-	barLength := func() int { return min(columns-tableWidth(rows)-padding-len("||"), maxBarLength) }
+	barLength := func() int { return min(width-tableWidth(rows)-columns.Padding-len("||"), maxBarLength) }
 	for _, optional := range []string{"TOKEN", "QUEUED"} {
 		if barLength() < minBarLength {
 			removeColumn(rows, optional)
@@ -119,15 +119,15 @@ func (t Timeline) writeTable(b *bytes.Buffer, columns int) {
 			rows[i+1] = append(rows[i+1], "|"+t.bar(e, length)+"|")
 		}
 	}
-	excess := max(tableWidth(rows)-columns, 0)
+	excess := max(tableWidth(rows)-width, 0)
 	nameLength := max(columnWidth(rows, 0)-excess, minNameLength)
 	b.WriteString("\n")
-	table := tabwriter.NewWriter(b, 0, 0, padding, ' ', 0)
 	for _, cells := range rows {
-		cells[0] = shorten(cells[0], nameLength)
-		_, _ = fmt.Fprintln(table, strings.Join(cells, "\t")) // writing to a buffer can't fail
+		cells[0] = columns.Shorten(cells[0], nameLength)
 	}
-	_ = table.Flush()
+	for _, line := range columns.Align(rows) {
+		b.WriteString(line + "\n")
+	}
 }
 
 // tableName shortens a row's name if it includes a reason, which a later line repeats.
@@ -136,7 +136,7 @@ func (t Timeline) tableName(e Entry) string {
 	if e.Attribution.Reason == "" {
 		return t.rowName(e)
 	}
-	return shorten(t.rowName(e), length)
+	return columns.Shorten(t.rowName(e), length)
 }
 
 // upperBound marks a duration as an upper bound, with the prefix <=.

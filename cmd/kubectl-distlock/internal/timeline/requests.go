@@ -1,7 +1,6 @@
 package timeline
 
 import (
-	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -15,18 +14,28 @@ import (
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
+// removeUnusedGrants removes the last grant of each outdated Job, which has failed instead of using it.
+func (b *builder) removeUnusedGrants() {
+	lastUsed := map[string]int64{}
+	for _, j := range b.Jobs {
+		if outcome := workload.FinalCondition(j); outcome != nil && outcome.Reason == v1alpha1.ReasonOutdated {
+			lastUsed[b.ObjectName("Job", j)] = workload.Token(j)
+		}
+	}
+	b.removeEntries(func(e Entry) bool {
+		token, isOutdated := lastUsed[e.Holder]
+		return isOutdated && e.Token > token && e.State != Holding
+	})
+}
+
 // addJob adds the wait and the hold that a Job records.
 func (b *builder) addJob(j *batchv1.Job) {
 	holder, since := b.ObjectName("Job", j), request.FromJob(j).Since
 	outcome := ptr.Deref(workload.FinalCondition(j), batchv1.JobCondition{})
 	finished, ending := outcome.LastTransitionTime.Time, protocol.EndingOf(outcome.Reason)
 	token := workload.Token(j)
-	e, holds := b.find(holder, token), b.holds(protocol.JobOwner(j.Name, j.UID))
-	if outcome.Reason == v1alpha1.ReasonOutdated { // it has failed instead of using its last grant
-		b.entries = slices.DeleteFunc(b.entries, func(hold Entry) bool {
-			return hold.Holder == holder && hold.Token > token && hold.State != Holding
-		})
-	}
+	e := b.find(holder, token)
+	_, holds := b.holders[protocol.JobOwner(j.Name, j.UID)]
 	switch {
 	case ending.IsWithoutGrant():
 		b.entries = append(b.entries, Entry{Holder: holder, State: State(ending), WaitingSince: since, Until: finished})
@@ -70,18 +79,13 @@ func (b *builder) addUnguarded() {
 	}
 }
 
-func (b *builder) holds(owner string) bool {
-	return slices.ContainsFunc(b.Lock.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == owner })
-}
-
 // addClaim adds a waiting claim. Holders have already been added.
 func (b *builder) addClaim(c *v1alpha1.LockClaim) {
 	holder, since := b.ObjectName("LockClaim", c), lockclaim.Arrival(c)
-	if b.holds(protocol.ClaimOwner(c.UID)) {
-		for i, e := range b.entries {
-			if e.Holder == holder && e.State == Holding && e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
-				b.entries[i].WaitingSince = since
-			}
+	if token, holds := b.holders[protocol.ClaimOwner(c.UID)]; holds {
+		e := b.find(holder, token)
+		if e != nil && e.State == Holding && e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
+			e.WaitingSince = since
 		}
 		return
 	}

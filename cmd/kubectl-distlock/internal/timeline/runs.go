@@ -8,6 +8,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -52,11 +53,16 @@ func (b *builder) addRecordedRuns(from time.Time) {
 			b.addEarlierSkips(s, complete)
 		}
 	}
+	existing := map[runKey]v1alpha1.Outcome{}
+	for _, j := range b.Jobs {
+		run := diagnosis.PastRunOf(j, b.Lock.Namespace)
+		existing[lastRunOf(run)] = run.Outcome
+	}
 	for _, all := range b.runs {
 		if statesWithoutLock[all.Outcome] == "" {
 			continue
 		}
-		if r, found := runsSince(b.withoutExistingJobs(all), from); found && r.Runs > 0 {
+		if r, found := runsSince(withoutExistingJobs(all, existing), from); found && r.Runs > 0 {
 			b.entries = append(b.entries, Entry{
 				Holder: "CronJob/" + r.CronJob, State: statesWithoutLock[r.Outcome], Outcome: r.Outcome, Cause: causeOf(r),
 				WaitingSince: r.First.Time, Until: r.Last.Time, Turns: r.Runs,
@@ -65,14 +71,20 @@ func (b *builder) addRecordedRuns(from time.Time) {
 	}
 }
 
+// runKey identifies a scheduled run.
+type runKey struct {
+	cronJob   string
+	scheduled time.Time // in UTC
+}
+
+func lastRunOf(r v1alpha1.PastRuns) runKey {
+	return runKey{cronJob: r.CronJob, scheduled: r.Last.UTC()}
+}
+
 // withoutExistingJobs removes the latest runs from an entry if their Jobs still exist, because each has its own Entry.
-func (b *builder) withoutExistingJobs(r v1alpha1.PastRuns) v1alpha1.PastRuns {
-	isLast := func(j *batchv1.Job) bool {
-		run := diagnosis.PastRunOf(j, b.Lock.Namespace)
-		return run.CronJob == r.CronJob && run.Outcome == r.Outcome && run.Last.Equal(&r.Last)
-	}
+func withoutExistingJobs(r v1alpha1.PastRuns, existing map[runKey]v1alpha1.Outcome) v1alpha1.PastRuns {
 	step := diagnosis.RunInterval(r)
-	for r.Runs > 0 && !r.Merged && slices.ContainsFunc(b.Jobs, isLast) {
+	for r.Runs > 0 && !r.Merged && existing[lastRunOf(r)] == r.Outcome {
 		r.Runs--
 		r.Last = metav1.NewTime(r.Last.Add(-step))
 	}
@@ -101,6 +113,15 @@ func (b *builder) addEarlierSkips(s v1alpha1.SkippedRuns, complete time.Time) {
 
 // addUnrecordedRuns adds the runs that only their Jobs, their holds or their CronJobs show.
 func (b *builder) addUnrecordedRuns(from time.Time) {
+	recorded, added := slices.Clone(b.runs), sets.New[runKey]()
+	// add adds a single run unless it is known. ended is zero if it has not ended, or that time is unknown.
+	add := func(run v1alpha1.PastRuns, ended time.Time) {
+		endedBeforeWrite := !isUnfinished(run) && !ended.After(b.runsWritten)
+		if !added.Has(lastRunOf(run)) && !diagnosis.HasRun(recorded, run, endedBeforeWrite) {
+			b.runs = diagnosis.AddRuns(b.runs, run)
+			added.Insert(lastRunOf(run))
+		}
+	}
 	jobs := slices.DeleteFunc(slices.Clone(b.Jobs), func(j *batchv1.Job) bool { return request.ScheduledTime(j).IsZero() })
 	slices.SortFunc(jobs, func(x, y *batchv1.Job) int { return request.ScheduledTime(x).Compare(request.ScheduledTime(y)) })
 	for _, j := range jobs {
@@ -112,7 +133,7 @@ func (b *builder) addUnrecordedRuns(from time.Time) {
 			run.Outcome = cmp.Or(run.Outcome, stillPending)
 		}
 		run.Outcome = cmp.Or(run.Outcome, stillRunning)
-		b.addRun(run, ptr.Deref(workload.Decision(j), batchv1.JobCondition{}).LastTransitionTime.Time)
+		add(run, ptr.Deref(workload.Decision(j), batchv1.JobCondition{}).LastTransitionTime.Time)
 	}
 	for _, e := range slices.Backward(b.entries) { // the last hold of a run has its outcome
 		cronJob, scheduled := diagnosis.RunNamed(e.Holder)
@@ -123,15 +144,24 @@ func (b *builder) addUnrecordedRuns(from time.Time) {
 		if e.Outcome == v1alpha1.OutcomeSucceeded || e.Outcome == v1alpha1.OutcomeFailed {
 			run.Outcome = e.Outcome
 		}
-		b.addRun(run, e.Until)
+		add(run, e.Until)
+	}
+	b.addLastScheduledRuns(from)
+}
+
+// addLastScheduledRuns describes each CronJob, and adds its last run if only its status shows that.
+func (b *builder) addLastScheduledRuns(from time.Time) {
+	known := map[string][]v1alpha1.PastRuns{}
+	for _, r := range b.runs {
+		known[r.CronJob] = append(known[r.CronJob], r)
 	}
 	for _, cron := range b.CronJobs {
 		name := strings.TrimPrefix(b.ObjectName("CronJob", cron), "CronJob/")
-		facts := b.describeCronJob(cron, name)
+		facts := b.describeCronJob(cron, known[name])
 		b.cronJobs[name] = facts
 		last := timeOf(cron.Status.LastScheduleTime)
 		run := unknownRun(name, last.Truncate(time.Minute))
-		if last.Before(from) || !last.After(facts.hasLockSince) || diagnosis.HasRun(b.runs, run, true) {
+		if last.Before(from) || !last.After(facts.hasLockSince) || diagnosis.HasRun(facts.known, run, true) {
 			continue
 		}
 		if b.now.Sub(last) < maxRecordDelay {
@@ -145,14 +175,6 @@ func (b *builder) addUnrecordedRuns(from time.Time) {
 			gap.CronJob = run.CronJob
 			b.runs = append(b.runs, gap)
 		}
-	}
-}
-
-// addRun adds a single run unless it is known. ended is zero if it has not ended, or that time is unknown.
-func (b *builder) addRun(run v1alpha1.PastRuns, ended time.Time) {
-	endedBeforeWrite := !isUnfinished(run) && !ended.After(b.runsWritten)
-	if !diagnosis.HasRun(b.runs, run, endedBeforeWrite) {
-		b.runs = diagnosis.AddRuns(b.runs, run)
 	}
 }
 

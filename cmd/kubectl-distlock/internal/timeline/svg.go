@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/columns"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
@@ -21,7 +22,7 @@ const (
 	rowHeight    = 24
 	barHeight    = 14
 	lineHeight   = 19
-	nameLength   = 34  // in characters
+	nameLength   = 34  // in terminal columns
 	lineLength   = 130 // in characters
 )
 
@@ -117,7 +118,7 @@ func (t Timeline) x(at time.Time) float64 {
 func (t Timeline) drawRow(b *bytes.Buffer, top int, e Entry) {
 	sentence := escape(t.Sentence(e))
 	fmt.Fprintf(b, `<g role="img" aria-label="%s"><title>%s</title>`+"\n", sentence, sentence)
-	label(b, 16, top+17, "", shorten(t.rowName(e), nameLength))
+	label(b, 16, top+17, "", columns.Shorten(t.rowName(e), nameLength))
 	if !e.WaitingSince.IsZero() {
 		t.drawBar(b, top, "distlock-wait", e.WaitingSince, firstNonZero(e.HeldSince, e.end(t.To)))
 	}

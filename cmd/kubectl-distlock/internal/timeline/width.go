@@ -3,24 +3,22 @@ package timeline
 import (
 	"slices"
 	"strings"
-	"unicode/utf8"
-)
 
-// padding is the space between the columns of the text table.
-const padding = 2
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/columns"
+)
 
 func columnWidth(rows [][]string, column int) (width int) {
 	for _, cells := range rows {
-		width = max(width, utf8.RuneCountInString(cells[column]))
+		width = max(width, columns.Width(cells[column]))
 	}
 	return width
 }
 
 func tableWidth(rows [][]string) (width int) {
 	for column := range rows[0] {
-		width += columnWidth(rows, column) + padding
+		width += columnWidth(rows, column) + columns.Padding
 	}
-	return width - padding
+	return width - columns.Padding
 }
 
 // removeColumn removes the column that has a header in the first row.
@@ -32,13 +30,13 @@ func removeColumn(rows [][]string, header string) {
 }
 
 // wrap breaks the lines that exceed a width at their spaces, and indents the continuations.
-func wrap(text string, columns int) string {
+func wrap(text string, width int) string {
 	const continuation = "    "
 	all := strings.Split(text, "\n")
 	for i, line := range all {
-		if utf8.RuneCountInString(line) > columns {
+		if columns.Width(line) > width {
 			indent := strings.TrimSuffix(line, strings.TrimLeft(line, " "))
-			all[i] = indent + strings.Join(lines(line, columns-len(continuation)), "\n"+continuation)
+			all[i] = indent + strings.Join(lines(line, width-len(continuation)), "\n"+continuation)
 		}
 	}
 	return strings.Join(all, "\n")

@@ -9,7 +9,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
-// PageSize is the maximum number of locks, and of requests, in a View.
+// PageSize is the maximum number of locks, and of requests, in a View. It also limits the queue and the timeline in Details.
 const PageSize = 100
 
 // Source reads and changes the cluster with the user's permissions.

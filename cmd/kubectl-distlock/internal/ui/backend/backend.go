@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -227,7 +228,7 @@ func lockRow(s diagnosis.Summary) ui.Lock {
 		row.WaitingSince = &s.WaitingSince
 	}
 	if key, encoded := protocol.OriginalKey(l.Name); encoded {
-		row.Key = strconv.Quote(key)
+		row.Key = printable.Quote(key)
 	}
 	if len(l.Status.Holders) > 0 {
 		row.Holder = inspect.Holders(u)

@@ -54,10 +54,11 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 		summary := t.Summarize(strings.TrimPrefix(cron.Name, "CronJob/"))
 		d.CronJobs[i].Value += "." + strings.Replace(summary, cron.Name+" since", " Since", 1) // the page has the name
 	}
+	var selected string
 	if owner != "" {
-		t = explainTo(d, t, requestsOn(u), owner)
+		t, selected = explainTo(d, t, requestsOn(u), owner)
 	}
-	addTimeline(d, t)
+	addTimeline(d, t, selected)
 	return d, nil
 }
 
@@ -124,8 +125,9 @@ func addEvents(d *ui.Details, events []corev1.Event, owner string) {
 	}
 }
 
-// explainTo explains an owner's current or past wait, and returns the relevant part of the timeline.
-func explainTo(d *ui.Details, t timeline.Timeline, requests []ui.Request, owner string) timeline.Timeline {
+// explainTo explains an owner's current or past wait, and returns the relevant part of the timeline. It also returns the
+// name that the owner has there, or "".
+func explainTo(d *ui.Details, t timeline.Timeline, requests []ui.Request, owner string) (timeline.Timeline, string) {
 	i := slices.IndexFunc(requests, func(r ui.Request) bool { return r.Owner == owner })
 	if i < 0 {
 		d.Answer = "It was deleted or no longer requests this lock."
@@ -133,12 +135,12 @@ func explainTo(d *ui.Details, t timeline.Timeline, requests []ui.Request, owner 
 		if found {
 			d.Answer += " " + part.Answer
 		}
-		return part
+		return part, attribution.NameOf(owner, nil)
 	}
 	r := requests[i]
 	d.Answer = r.Name + " " + r.State + "."
 	if !strings.HasPrefix(r.Object, "Job/") && !strings.HasPrefix(r.Object, "LockClaim/") { // an application's name covers many holds
-		return t
+		return t, ""
 	}
 	part, _ := t.Explain(r.Object)
 	var latest timeline.Entry // its last hold or wait
@@ -151,10 +153,16 @@ func explainTo(d *ui.Details, t timeline.Timeline, requests []ui.Request, owner 
 		d.Answer = "" // the timeline's answer is more detailed
 	}
 	d.Answer = strings.TrimSpace(d.Answer + " " + part.Answer)
-	return part
+	return part, r.Object
 }
 
-func addTimeline(d *ui.Details, t timeline.Timeline) {
+// addTimeline adds the picture and its text. Like the queue, both are limited, and include the selected holder at any position.
+func addTimeline(d *ui.Details, t timeline.Timeline, selected string) {
+	t, omitted := t.Limit(ui.PageSize, selected)
+	if omitted > 0 {
+		d.NotRecorded = append(d.NotRecorded, fmt.Sprintf("The timeline shows %d of %d entries. To see all, run: kubectl distlock timeline %s -n %s",
+			len(t.Entries), len(t.Entries)+omitted, d.Name, d.Namespace))
+	}
 	if t.Incomplete != "" {
 		d.NotRecorded = append(d.NotRecorded, t.Incomplete)
 	}

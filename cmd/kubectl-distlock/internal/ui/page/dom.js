@@ -1,7 +1,10 @@
 // DOM helpers. Names from the cluster become text nodes, so they stay text whatever they contain.
 
-// plain replaces invisible characters, such as bidirectional overrides.
-export const plain = (text) => String(text).replace(/[\p{Cc}\p{Cf}]/gu, "\ufffd");
+// invisible matches control and format characters. Its group has those that belong to ordinary text, as in package printable.
+const invisible = /(\u200c|\u200d|\u{1f3f4}[\u{e0030}-\u{e0039}\u{e0061}-\u{e007a}]{3,7}\u{e007f})|[\p{Cc}\p{Cf}]/gu;
+
+// plain replaces invisible characters, such as bidirectional overrides. It keeps joiners and composed emoji.
+export const plain = (text) => String(text).replace(invisible, (_, ordinary) => ordinary ?? "\ufffd");
 
 // el makes an element. Attributes that are undefined or false, and children that are undefined, are left out.
 export function el(name, attributes, ...children) {
