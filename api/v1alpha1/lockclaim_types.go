@@ -37,6 +37,7 @@ type LockClaim struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.mode) || self.mode == 'Shared' || !has(self.permits) || self.permits == 1",message="spec.permits requires mode Shared: remove it, or set spec.mode to Shared"
 // +kubebuilder:validation:XValidation:rule="!has(self.permits) || !self.lockName.contains(',')",message="spec.permits is not supported with multiple locks: remove it, or name one lock in spec.lockName"
 // +kubebuilder:validation:XValidation:rule="!self.lockName.contains('/') || (!self.lockName.contains(',') && !has(self.leaseDurationSeconds))",message="spec.lockName: a lock in another namespace cannot be combined with other locks or spec.leaseDurationSeconds"
+// +kubebuilder:validation:XValidation:rule="self.lockName.split(',', 9).size() <= 8",message="spec.lockName must name at most 8 locks: remove some, or protect several resources with one lock"
 // +kubebuilder:validation:XValidation:rule="!self.lockName.contains(',') || self.lockName.split(',', 8).all(l, self.lockName.split(',', 8).exists_one(m, m == l))",message="spec.lockName must name each lock once"
 // +kubebuilder:validation:XValidation:rule="self.lockName.split(',', 8).all(l, l.size() <= 253)",message="spec.lockName: each lock name must have at most 253 characters"
 // +kubebuilder:validation:XValidation:rule="!has(self.leaseDurationSeconds) || (!has(self.ifHeld) && !has(self.waitTimeoutSeconds))",message="spec.ifHeld and spec.waitTimeoutSeconds cannot be combined with spec.leaseDurationSeconds: delete a leased claim to stop waiting"
@@ -49,7 +50,7 @@ type LockClaimSpec struct {
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=2031
-	// +kubebuilder:validation:Pattern=`^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(,[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*){0,7}$`
+	// +kubebuilder:validation:Pattern=`^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(,[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)*$`
 	LockName string `json:"lockName"`
 	// Exclusive or Shared. Defaults to Shared if the lock has a capacity or slots, and to
 	// Exclusive otherwise.

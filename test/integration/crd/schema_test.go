@@ -76,7 +76,7 @@ func TestSchema_InvalidSpec(t *testing.T) {
 		{"LockClaim", spec{"lockName": "l", "mode": "Exclusive", "permits": int64(2)}, "spec.permits requires mode Shared"},
 		{"LockClaim", spec{"lockName": "a,b.c,d"}, ""},
 		{"LockClaim", spec{"lockName": "a,b,c,d,e,f,g,h"}, ""},
-		{"LockClaim", spec{"lockName": "a,b,c,d,e,f,g,h,i"}, "spec.lockName: Invalid value"},
+		{"LockClaim", spec{"lockName": "a,b,c,d,e,f,g,h,i"}, "spec.lockName must name at most 8 locks"},
 		{"LockClaim", spec{"lockName": "shared/a.b"}, ""},
 		{"LockClaim", spec{"lockName": "shared/a,b"}, "a lock in another namespace cannot be combined with other locks"},
 		{"LockClaim", spec{"lockName": "shared/a", "leaseDurationSeconds": int64(15)}, "a lock in another namespace cannot be combined with other locks or spec.leaseDurationSeconds"},

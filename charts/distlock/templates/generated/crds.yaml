@@ -828,7 +828,7 @@ spec:
                   this namespace. A comma-separated list of up to 8 names acquires all the locks or none.
                 maxLength: 2031
                 minLength: 1
-                pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(,[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*){0,7}$
+                pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(,[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)*$
                 type: string
               mode:
                 description: |-
@@ -909,6 +909,9 @@ spec:
                 with other locks or spec.leaseDurationSeconds'
               rule: '!self.lockName.contains(''/'') || (!self.lockName.contains('','')
                 && !has(self.leaseDurationSeconds))'
+            - message: 'spec.lockName must name at most 8 locks: remove some, or protect
+                several resources with one lock'
+              rule: self.lockName.split(',', 9).size() <= 8
             - message: spec.lockName must name each lock once
               rule: '!self.lockName.contains('','') || self.lockName.split('','',
                 8).all(l, self.lockName.split('','', 8).exists_one(m, m == l))'
