@@ -12,11 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // TestShell_MutualExclusion has several append to a file, which would
-// mix if two did it at a time.
+// mix if two did it at a time. Each releases the lock, although its kuberc file makes deletions interactive.
 func TestShell_MutualExclusion(t *testing.T) {
 	ns := namespace(t, "nightly/lock.yaml")
 	kubectlIn(t, ns, "patch", "distlock", "nightly", "--type=merge", "-p", `{"spec":{"minHoldSeconds":0}}`)
@@ -25,6 +26,7 @@ func TestShell_MutualExclusion(t *testing.T) {
 	for range 5 {
 		cmd := in(t, ns, "shell/with-lock.sh", "nightly", "sh", "-c",
 			`echo "begin $DISTLOCK_FENCING_TOKEN" >> "$0"; sleep 0.3; echo "end $DISTLOCK_FENCING_TOKEN" >> "$0"`, file)
+		cmd.Env = append(cmd.Env, env.SuggestedKuberc(t), "DISTLOCK_WAIT=1m")
 		all.Go(func() {
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Errorf("%v: %s", err, out)

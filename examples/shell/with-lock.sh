@@ -12,7 +12,8 @@ shift
 claim="$(printf %s "$lock" | tr ,/ --)-$(hostname | tr -cd a-z0-9)-$$-$(date +%s)${POD_UID:+-$POD_UID}"
 
 waiter=
-trap '[ -z "$waiter" ] || kill "$waiter" 2>/dev/null || true; kubectl delete lockclaim "$claim" --ignore-not-found >/dev/null' EXIT
+# A kuberc file can make kubectl delete ask first. Without an answer, the lock would stay held.
+trap '[ -z "$waiter" ] || kill "$waiter" 2>/dev/null || true; kubectl delete lockclaim "$claim" --ignore-not-found --interactive=false >/dev/null' EXIT
 trap 'exit 129' HUP
 trap 'exit 130' INT
 trap 'exit 143' TERM

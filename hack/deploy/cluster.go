@@ -94,6 +94,12 @@ func (c *cluster) kubectl(ctx context.Context, args ...string) (string, error) {
 	return output(c.command(ctx, args...))
 }
 
+// deletion returns the arguments of kubectl delete. A kuberc file can make that command interactive, and without an answer it
+// would delete nothing and succeed. Turning the file off would also turn off the user's policy on credential plugins.
+func deletion(args ...string) []string {
+	return append([]string{"delete", "--interactive=false", "--ignore-not-found"}, args...)
+}
+
 func (c *cluster) decode(ctx context.Context, into any, args ...string) error {
 	out, err := c.kubectl(ctx, args...)
 	if err != nil {

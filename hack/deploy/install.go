@@ -125,7 +125,7 @@ func prune(ctx context.Context, c *cluster, kinds, keep string) error {
 	if len(retired) == 0 {
 		return nil
 	}
-	return show(c.command(ctx, append([]string{"delete", "--ignore-not-found"}, retired...)...))
+	return show(c.command(ctx, deletion(retired...)...))
 }
 
 // verify builds the plugin for this machine and runs its doctor.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 )
 
 const (
@@ -33,13 +34,14 @@ func uninstall(ctx context.Context, c *cluster, o options) error {
 		return err
 	}
 	for _, part := range slices.Concat([]string{"config/manager", "config/priority-level"}, c.gate.policies, []string{"config/crd", "config/rbac"}) {
-		fmt.Printf("Deleting %s.\n", part)
-		wait := part == "config/manager" || part == "config/crd" // the others are deleted immediately
-		if _, err := c.kubectl(ctx, "delete", "--kustomize="+part, "--ignore-not-found", fmt.Sprint("--wait=", wait), "--timeout="+o.timeout.String()); err != nil {
+		if err := remove(ctx, c, part, o.timeout); err != nil {
 			return err
 		}
 	}
 	if err := prune(ctx, c, c.gate.kinds, ""); err != nil {
+		return err
+	}
+	if err := awaitGone(ctx, c, o.timeout, c.gate.kinds, "--selector="+ownLabel); err != nil {
 		return err
 	}
 	if err := restoreWorkloads(ctx, c, o); err != nil {
@@ -47,6 +49,28 @@ func uninstall(ctx context.Context, c *cluster, o options) error {
 	}
 	fmt.Println("DistLock is uninstalled.")
 	return nil
+}
+
+// remove deletes the objects of a kustomization, and returns when they are gone.
+func remove(ctx context.Context, c *cluster, kustomization string, timeout time.Duration) error {
+	fmt.Printf("Deleting %s.\n", kustomization)
+	if _, err := c.kubectl(ctx, deletion("--kustomize="+kustomization, "--wait=false")...); err != nil {
+		return err
+	}
+	return awaitGone(ctx, c, timeout, "--kustomize="+kustomization)
+}
+
+// awaitGone waits until kubectl get finds none of the selected objects. A successful kubectl delete does not prove that.
+func awaitGone(ctx context.Context, c *cluster, timeout time.Duration, selection ...string) error {
+	return retry(ctx, timeout, func() error {
+		left, err := c.kubectl(ctx, append([]string{"get", "--ignore-not-found", "--output=name"}, selection...)...)
+		if err != nil || left == "" {
+			return err
+		}
+		return fmt.Errorf("DistLock is not uninstalled, because these objects still exist after %s:\n  %s\n"+
+			"Check their finalizers, and whether another tool creates them again. Then run make undeploy again, or raise TIMEOUT",
+			timeout, strings.Join(strings.Fields(left), "\n  "))
+	})
 }
 
 // checkNoJobIsWaiting fails if Jobs are waiting and RESUME is not set. Only their owners know whether they may run without their locks.

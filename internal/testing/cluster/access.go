@@ -58,6 +58,7 @@ func (c *Cluster) ServiceAccountKubeconfig(ctx context.Context, namespace, name 
 }
 
 // Kubectl runs kubectl as the administrator, and returns its standard output. An error includes its standard error.
+// It ignores the user's kuberc file.
 func (c *Cluster) Kubectl(ctx context.Context, args ...string) ([]byte, error) {
 	return c.kubectl(ctx, nil, args...)
 }
@@ -65,6 +66,7 @@ func (c *Cluster) Kubectl(ctx context.Context, args ...string) ([]byte, error) {
 func (c *Cluster) kubectl(ctx context.Context, stdin []byte, args ...string) ([]byte, error) {
 	flags := []string{"--kubeconfig", c.Kubeconfig(), "--cache-dir", filepath.Join(c.dir, "kubectl-cache")}
 	cmd := exec.CommandContext(ctx, filepath.Join(c.assets, "kubectl"), append(flags, args...)...)
+	cmd.Env = append(os.Environ(), "KUBERC=off") // the user's preferences are for other clusters
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin = bytes.NewReader(stdin)
 	cmd.Stdout = &stdout

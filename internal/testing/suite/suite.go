@@ -24,16 +24,17 @@ const installControlPlane = "run `make assets` to build the control plane"
 var prepare = sync.OnceValue(func() error {
 	dir, err := assets.Ensure(context.Background(), assets.Options{From: []assets.Source{assets.FromDownload, assets.FromConda}})
 	flag.Parse()
-	LeavePipeline()
+	IgnoreSurroundings()
 	// No test may reach a cluster that it did not start.
 	return errors.Join(err, setDefaults(flag.CommandLine), os.Setenv("KUBEBUILDER_ASSETS", dir), os.Unsetenv("KUBECONFIG"))
 })
 
-// LeavePipeline unsets the variables by which the plugin recognizes a pipeline and its job, so that tests behave in CI as
-// they do in a terminal. Prepare calls it.
-func LeavePipeline() {
+// IgnoreSurroundings makes tests behave alike on every machine. It turns off the developer's kuberc file, and unsets the
+// variables by which the plugin recognizes a pipeline and its job. Prepare calls it.
+func IgnoreSurroundings() {
+	_ = os.Setenv("KUBERC", "off") // it fails only for an invalid name
 	for _, name := range []string{"GITHUB_ACTIONS", "GITHUB_JOB", "GITLAB_CI", "CI_JOB_NAME", "BUILD_TAG", "STAGE_NAME", "TEKTON_PIPELINE_RUN"} {
-		_ = os.Unsetenv(name) // it fails only for an invalid name
+		_ = os.Unsetenv(name)
 	}
 }
 

@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
-	suite.LeavePipeline()
+	suite.IgnoreSurroundings()
 	ctrl.SetLogger(logr.Discard())
 	ctx := context.Background()
 	var err error

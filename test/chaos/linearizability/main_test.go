@@ -15,7 +15,7 @@ import (
 const ownMounts = "TEST_HAS_OWN_MOUNTS"
 
 func TestMain(m *testing.M) {
-	suite.LeavePipeline()
+	suite.IgnoreSurroundings()
 	ctrl.SetLogger(logr.Discard())
 	fixture.Timeout = stepTimeout
 	if os.Getuid() != 0 || os.Getenv(ownMounts) != "" {

@@ -53,7 +53,7 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
-	suite.LeavePipeline()
+	suite.IgnoreSurroundings()
 	ctrl.SetLogger(logr.Discard())
 	fixture.Timeout = waitTimeout
 	errs := make([]error, len(members))

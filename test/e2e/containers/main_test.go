@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 func run(m *testing.M) (code int, err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	suite.LeavePipeline()
+	suite.IgnoreSurroundings()
 	if realnode.InSandbox() {
 		return runOn(ctx, m, startLocalSite, realnode.Disk)
 	}

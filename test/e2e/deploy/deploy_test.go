@@ -120,7 +120,7 @@ EOF`)
 }
 
 // While Jobs are waiting, nothing is removed until RESUME is set. Afterwards nothing of DistLock is left on the workloads, and a Job
-// that its owner has suspended is still suspended.
+// that its owner has suspended is still suspended. A kuberc file that makes deletions interactive has no effect.
 func TestUndeploy_WaitingJobs_Slow(t *testing.T) {
 	testEnv.RunController(t)
 	ns := testEnv.Namespace(t)
@@ -143,7 +143,7 @@ func TestUndeploy_WaitingJobs_Slow(t *testing.T) {
 	}
 	shell(t, ns, "kubectl get distlock ledger")
 
-	if out := shell(t, ns, "make undeploy RESUME=true"+confirmed); !strings.Contains(out, ns+"/ledger is held") {
+	if out := shell(t, ns, env.SuggestedKuberc(t)+" make undeploy RESUME=true"+confirmed); !strings.Contains(out, ns+"/ledger is held") {
 		t.Errorf("the held lock is not listed:\n%s", out)
 	}
 	if got := suspended(); got != "paused" {
@@ -157,6 +157,15 @@ func TestUndeploy_WaitingJobs_Slow(t *testing.T) {
 	if strings.Contains(left, "distlock") || strings.Contains(left, "ledger") {
 		t.Errorf("something of DistLock is left in:\n%s", left)
 	}
+}
+
+// An object that outlives its deletion is reported instead of a success.
+func TestUndeploy_ObjectRemains_Slow(t *testing.T) {
+	shell(t, "default", "make undeploy RESUME=true"+confirmed+`
+		kubectl create clusterrole distlock-viewer-role --verb=get --resource=pods
+		kubectl patch clusterrole distlock-viewer-role -p '{"metadata": {"finalizers": ["example.com/keep"]}}'`)
+	defer shell(t, "default", `kubectl patch clusterrole distlock-viewer-role -p '{"metadata": {"finalizers": null}}'`)
+	wantFailure(t, "make undeploy TIMEOUT=1s"+confirmed, "still exist after 1s:\n  clusterrole.rbac.authorization.k8s.io/distlock-viewer-role\n")
 }
 
 // On an empty cluster, the gate for its version is applied. A controller that never starts is reported with a remedy.
