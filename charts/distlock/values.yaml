@@ -37,6 +37,14 @@ topologySpreadConstraints: # the labelSelector is added
   maxSkew: 1
   whenUnsatisfiable: ScheduleAnyway
   matchLabelKeys: [pod-template-hash] # in a rollout, the old pods must not count
+# Your fields are merged into these, as in {runAsUser: 20001}. To remove a field, set it to null.
+podSecurityContext:
+  runAsNonRoot: true
+  seccompProfile: {type: RuntimeDefault}
+securityContext: # of the controller's container
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
 podDisruptionBudget:
   enabled: true
 
@@ -49,6 +57,7 @@ labels: {}         # for every object
 podLabels: {}      # for the controller's pods
 podAnnotations: {} # for the controller's pods
 args: []           # additional controller flags, such as [--zap-log-level=debug]
+env: []            # additional environment variables, such as [{name: HTTP2_PING_TIMEOUT_SECONDS, value: "15"}]
 
 # These need the Prometheus operator. kube-prometheus-stack ignores them unless `labels` above has `release`, with the name
 # of the stack's Helm release. kube-prometheus needs permissions instead. See docs/operations/monitoring.md.

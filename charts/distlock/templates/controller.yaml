@@ -8,6 +8,17 @@
 {{- /* helm upgrade --reuse-values omits the defaults of new values. */}}
 {{- $metricsPort := int ((.Values.metrics).port | default 8443) }}
 {{- $healthPort := int ((.Values.health).port | default 8081) }}
+{{- $podSecurityContext := .Values.podSecurityContext | default dict }}
+{{- $securityContext := .Values.securityContext | default dict }}
+{{- /* If one of these values is missing, the others can lack their defaults too. An upgrade must not drop them. */}}
+{{- if not (and (hasKey .Values "podSecurityContext") (hasKey .Values "securityContext") (hasKey .Values "env")) }}
+{{- $podSecurityContext = mergeOverwrite (dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault")) $podSecurityContext }}
+{{- $securityContext = mergeOverwrite (dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL"))) $securityContext }}
+{{- end }}
+{{- $setsMemoryLimit := false }}
+{{- range .Values.env }}
+{{- $setsMemoryLimit = or $setsMemoryLimit (eq .name "GOMEMLIMIT") }}
+{{- end }}
 {{- if ne 3 (len (uniq (list $metricsPort $healthPort (int .Values.webhook.port)))) }}
 {{- fail (printf "\n\nmetrics.port (%d), health.port (%d) and webhook.port (%v) must differ" $metricsPort $healthPort .Values.webhook.port) }}
 {{- end }}
@@ -67,9 +78,7 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       securityContext:
-        runAsNonRoot: true
-        seccompProfile:
-          type: RuntimeDefault
+        {{- toYaml $podSecurityContext | nindent 8 }}
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
       {{- range . }}
@@ -121,16 +130,18 @@ spec:
         resources:
           {{- toYaml .Values.resources | nindent 10 }}
         env:
+        {{- if not $setsMemoryLimit }}
         - name: GOMEMLIMIT
           valueFrom:
             resourceFieldRef:
               resource: limits.memory
               divisor: "1"
+        {{- end }}
+        {{- with .Values.env }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
+          {{- toYaml $securityContext | nindent 10 }}
         volumeMounts:
         - name: hubs
           mountPath: /etc/distlock/hubs

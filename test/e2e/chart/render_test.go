@@ -108,6 +108,9 @@ func TestChart_EachValueTakesEffect(t *testing.T) {
 		{"podLabels.mesh=yes", `mesh: "yes"`},
 		{"podAnnotations.note=x", "note: x"},
 		{"args={--zap-log-level=debug}", "- --zap-log-level=debug"},
+		{"podSecurityContext.runAsUser=20001", `runAsNonRoot: true\s+runAsUser: 20001\s+seccompProfile:`},
+		{"securityContext.readOnlyRootFilesystem=false", `allowPrivilegeEscalation: false\s+capabilities:\s+drop:\s+- ALL\s+readOnlyRootFilesystem: false`},
+		{"env[0].name=TZ,env[0].value=UTC", `(?s)name: GOMEMLIMIT.*- name: TZ\s+value: UTC`},
 		{"serviceMonitor.enabled=true", "kind: ServiceMonitor"},
 		{"alerts.enabled=true", `DistLock \{\{ or \$labels.exported_namespace \$labels.namespace }}`},
 		{"dashboard.enabled=true", `"title": "DistLock"`},
@@ -128,6 +131,28 @@ func TestChart_EachValueTakesEffect(t *testing.T) {
 	without := rendered("--set=podDisruptionBudget.enabled=false,gate=webhook,webhook.port=10250")
 	if strings.Contains(without, "PodDisruptionBudget") || !strings.Contains(without, "targetPort: 10250") || !strings.Contains(without, "--webhook-bind-address=:10250") {
 		t.Errorf("renders\n%s", without)
+	}
+}
+
+// A default of the container can be replaced or removed, but an upgrade that lacks the defaults keeps them.
+func TestChart_ContainerDefaults(t *testing.T) {
+	helm := env.Helm(t, nil)
+	for _, tc := range []struct {
+		set, text string
+		count     int
+	}{
+		{set: "env[0].name=GOMEMLIMIT,env[0].value=1GiB", text: "name: GOMEMLIMIT", count: 1},
+		{set: "podSecurityContext.seccompProfile=null", text: "seccompProfile", count: 0},
+		// The values are missing after helm upgrade --reuse-values from 0.11.0.
+		{set: "podSecurityContext=null,securityContext=null,env=null", text: "runAsNonRoot: true", count: 1},
+		{set: "podSecurityContext=null,securityContext=null,env[0].name=TZ", text: "readOnlyRootFilesystem: true", count: 1},
+		{set: "podSecurityContext=null,securityContext.readOnlyRootFilesystem=false", text: "readOnlyRootFilesystem: false", count: 1},
+	} {
+		out, err := helm(t.Context(), "template", "any", env.Chart(t), "--kube-version=v1.37.1", "--show-only=templates/controller.yaml", "--set", tc.set)
+		fixture.Must(t, err)
+		if got := strings.Count(out, tc.text); got != tc.count {
+			t.Errorf("%s: %q occurs %d times, want %d", tc.set, tc.text, got, tc.count)
+		}
 	}
 }
 
@@ -168,6 +193,9 @@ func TestChart_InvalidValue(t *testing.T) {
 		"resources.limits.cpu=all": "cpu",
 		"podDisruptionBudgets=1":   "podDisruptionBudgets",
 		"args={debug}":             "args",
+		"env[0].value=a":           "name",
+		"env.TZ=UTC":               "env",
+		"securityContext=none":     "securityContext",
 		"serviceMonitor.enable=no": "enable",
 	} {
 		if _, err := helm(t.Context(), "template", "any", env.Chart(t), "--kube-version=v1.37.1", "--set", set); err == nil || !strings.Contains(err.Error(), want) {
