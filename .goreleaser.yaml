@@ -12,6 +12,8 @@ before:
   - bin/helm package --destination bin/manifests --version {{ .Version }} --app-version v{{ .Version }} charts/distlock
   - make bin/pip
   - hack/package-clients.sh bin/manifests
+  - make bin/go-licenses
+  - hack/licenses.sh bin/licenses
 
 builds:
 - id: plugin
@@ -38,7 +40,9 @@ archives:
   name_template: kubectl-distlock-{{ .Os }}-{{ .Arch }}
   format_overrides:
   - {goos: windows, formats: [zip]}
-  files: [LICENSE]
+  files:
+  - LICENSE
+  - {src: bin/licenses, dst: licenses}
 
 checksum:
   name_template: checksums.txt
@@ -51,6 +55,7 @@ dockers_v2:
   tags:
   - v{{ .Version }}
   - "{{ if not .Prerelease }}latest{{ end }}" # which config/manager names
+  extra_files: [bin/licenses]
   flags: [--target=release]
 
 docker_signs:

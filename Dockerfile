@@ -7,9 +7,11 @@ LABEL org.opencontainers.image.source=https://github.com/distlock-dev/distlock \
 USER 65532:65532
 ENTRYPOINT ["/manager"]
 
-# A release uses the binaries that .goreleaser.yaml builds.
+# A release uses the binaries and the licenses that .goreleaser.yaml builds.
 FROM base AS release
 ARG TARGETPLATFORM
+ARG LICENSES=bin/licenses
+COPY $LICENSES /licenses
 COPY $TARGETPLATFORM/manager /manager
 COPY $TARGETPLATFORM/kubectl-distlock /usr/local/bin/kubectl-distlock
 

@@ -15,5 +15,8 @@ $(HELM): hack/prebuilt.mk
 $(HELM4): hack/prebuilt.mk
 	PROGRAM=helm $(call prebuilt,kubernetes-helm,4.2.0,helm.sh/helm/v4/cmd/helm)
 
+bin/go-licenses: hack/prebuilt.mk
+	$(call prebuilt,go-licenses,2.0.1,github.com/google/go-licenses/v2)
+
 $(KUSTOMIZE): hack/prebuilt.mk
 	$(call prebuilt,kustomize,5.8.1,sigs.k8s.io/kustomize/kustomize/v5)

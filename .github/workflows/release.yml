@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: 120
     permissions:
       contents: write # the release
-      packages: write # the image
+      packages: write # the image and the chart
       id-token: write # signatures in the name of this workflow
       attestations: write # provenance
     env:
@@ -37,7 +37,7 @@ jobs:
         docker buildx create --use
         docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GITHUB_TOKEN"
     - run: make release
-    - run: bin/helm push "bin/manifests/distlock-${GITHUB_REF_NAME#v}.tgz" oci://ghcr.io/distlock-dev/charts
+    - run: hack/publish-chart.sh "bin/manifests/distlock-${GITHUB_REF_NAME#v}.tgz" ghcr.io/distlock-dev/charts
     - uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
       with: {subject-checksums: bin/release/checksums.txt}
     - uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
