@@ -42,6 +42,7 @@ var phases = map[string]func(context.Context, *testbed) error{
 	"read-lock":          measureReadLock,
 	"large-semaphore":    measureLargeSemaphore,
 	"keys":               measureNewKeys,
+	"storage":            measureStorage,
 	"rounds":             measureRounds,
 	"kueue":              measureKueue,
 	"batch":              measureBatch,
@@ -53,7 +54,7 @@ var phases = map[string]func(context.Context, *testbed) error{
 }
 
 var (
-	only       = flag.String("only", "client,handover,hot,overload,mutex,semaphore,semaphore-overload,long-holders,cancel,agent-cancel,mutex-hang-up,semaphore-hang-up,read-lock,large-semaphore,keys,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there are also kueue and batch, which build Kueue")
+	only       = flag.String("only", "client,handover,hot,overload,mutex,semaphore,semaphore-overload,long-holders,cancel,agent-cancel,mutex-hang-up,semaphore-hang-up,read-lock,large-semaphore,keys,storage,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there are also kueue and batch, which build Kueue")
 	samples    = flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
 	slowWrites = flag.Bool("slow-writes", false, "make etcd's writes take 15 to 40 ms, and 1% of them 300 ms; leaves out Redis and ZooKeeper")
 )

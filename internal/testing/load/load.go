@@ -58,6 +58,8 @@ type Workload struct {
 type Result struct {
 	// PerSecond is the rate at which callbacks started.
 	PerSecond float64
+	// Sections is the number of callbacks that started, also before and after the measured period.
+	Sections int
 	// Requested is the number of calls that began, and Waits has the waiting time of those that were served.
 	Requested int
 	Waits     []time.Duration
@@ -184,6 +186,9 @@ func (w *Workload) work(ctx context.Context, d time.Duration) error {
 func (r *run) record(requested, started time.Time, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if !started.IsZero() {
+		r.result.Sections++
+	}
 	if r.isMeasured(started) {
 		r.result.PerSecond += 1 / r.Period.Seconds()
 	}
