@@ -21,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -423,5 +424,6 @@ func PauseText(c *v1alpha1.LockClaim) string {
 	if end := lockclaim.PauseEnd(c); !end.IsZero() {
 		text += " until " + TimeText(end)
 	}
-	return fmt.Sprintf("%s: %.*q", text, MaxPauseReason, lockclaim.PauseReason(c))
+	reason := fmt.Sprintf("%.*s", MaxPauseReason, lockclaim.PauseReason(c))
+	return text + ": " + printable.Quote(reason)
 }
