@@ -32,14 +32,13 @@ func untilConnected[H runHold](o *runOptions, logf func(string, ...any), acquire
 		if o.Wait > 0 || !isConnectionFailure(err) {
 			return h, err
 		}
-		err = inspect.Explain(err)
 		switch {
 		case o.NoWait:
-			return h, fmt.Errorf("%w; to retry, use --wait instead of --no-wait", err)
+			return h, fmt.Errorf("%w; to retry, use --wait instead of --no-wait", inspect.Explain(err))
 		case !inPod():
-			return h, fmt.Errorf("%w; to retry, set --wait", err)
+			return h, fmt.Errorf("%w; to retry, set --wait", inspect.Explain(err))
 		}
-		logf("waiting up to %s for a connection to the API server: %v", networkTimeout, err)
+		logf("waiting up to %s for a connection to the API server: %v", networkTimeout, inspect.Explain(err))
 		for loop := retry.NewLoop(); isConnectionFailure(err); h, err = acquire(ctx) {
 			loop.Sleep(ctx)
 			if ctx.Err() != nil || time.Now().After(deadline) {
@@ -50,7 +49,8 @@ func untilConnected[H runHold](o *runOptions, logf func(string, ...any), acquire
 	}
 }
 
-// isConnectionFailure reports whether a request has failed without a response.
+// isConnectionFailure reports whether a request has failed without a response. That includes a failure of a credential
+// plugin, which can need the network too.
 func isConnectionFailure(err error) bool {
 	_, failed := errors.AsType[*url.Error](err)
 	return failed || errors.Is(err, lockerr.ErrNoResponse)

@@ -31,7 +31,7 @@ const remoteLease = 2 * time.Minute
 
 // defaultLease returns zero in a pod, where the lock's default applies.
 func defaultLease() time.Duration {
-	if os.Getenv("KUBERNETES_SERVICE_HOST") != "" || os.Getenv(claimant.PodEnv) != "" {
+	if inPod() {
 		return 0
 	}
 	return remoteLease
