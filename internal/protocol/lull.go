@@ -19,16 +19,6 @@ const (
 	maxExtendedLull = 3 * time.Second
 )
 
-const (
-	// A lock with at least minBatchHolds holds, and no lease, has a lull of batchLullPerHold for each, up to maxBatchLull.
-	minBatchHolds    = 32
-	batchLullPerHold = 10 * time.Millisecond
-	maxBatchLull     = 2 * time.Second
-	// maxFollowerBatchLull bounds a follower's lull on such a lock. It must keep observing the holders' Jobs, in order
-	// to judge their starts after a failover.
-	maxFollowerBatchLull = 15 * time.Second
-)
-
 // RenewalInterval returns the time between the renewals of a lease.
 func RenewalInterval(lease time.Duration) time.Duration { return lease / 3 }
 
@@ -65,9 +55,8 @@ func LongestLull(took time.Duration) time.Duration { return max(MaxLull, maxLull
 
 // Lull is the time without writes that follows one of the controller's writes to a Shared lock. The zero value has ended.
 //
-// With leases, it protects the renewals. The controller would write a busy semaphore continuously, and a writer that must
-// read first would always lose against that. Without leases, it collects several handovers of a large lock in one write,
-// because each write costs the API server time for every holder.
+// It protects the renewals of leases. The controller would write a busy semaphore continuously, and a writer that must
+// read first would always lose against that. A lock without leases has no lull, but can have a Batch.
 type Lull struct {
 	// Began is when the write was answered, and Took is its duration.
 	Began time.Time
@@ -76,15 +65,6 @@ type Lull struct {
 	Holds []v1alpha1.Hold
 	// Conflicted means that another write came first.
 	Conflicted bool
-	// MayBatch is the result of State.MayBatch for the write's decision.
-	MayBatch bool
-}
-
-// MayBatch reports whether a lock's requests can wait for a write that stores several handovers. Between a hub and a
-// member, each grant needs its own write, so the waits would add up. An application can have a very short timeout.
-func (s State) MayBatch(requests []Request) bool {
-	cannotWait := func(r Request) bool { return r.FromMember || r.LeaseDurationSeconds != nil }
-	return s.Spec.Hub == nil && !slices.ContainsFunc(requests, cannotWait)
 }
 
 // Left returns the rest of the lull, or zero. unchanged returns the time since an owner's last renewal was observed, and
@@ -98,9 +78,6 @@ func (s State) MayBatch(requests []Request) bool {
 // which lets a saturated API server catch up. Being late is not enough for that, because a crashed holder is late too.
 func (l Lull) Left(now time.Time, unchanged func(owner string) time.Duration) time.Duration {
 	elapsed := now.Sub(l.Began)
-	if interval := l.batchInterval(); interval > 0 && !l.Conflicted {
-		return max(interval-elapsed, 0)
-	}
 	if !slices.ContainsFunc(l.Holds, isSharedLease) {
 		return 0
 	}
@@ -123,16 +100,6 @@ func (l Lull) Left(now time.Time, unchanged func(owner string) time.Duration) ti
 }
 
 func (l Lull) shortest() time.Duration { return min(l.Took, MaxLull) }
-
-// batchInterval returns the time for which a lock collects handovers. It is zero if the lock is small, or if an
-// application holds it.
-func (l Lull) batchInterval() time.Duration {
-	hasApplication := slices.ContainsFunc(l.Holds, isSharedLease) || slices.ContainsFunc(l.Holds, InSession)
-	if !l.MayBatch || hasApplication || len(l.Holds) < minBatchHolds {
-		return 0
-	}
-	return min(time.Duration(len(l.Holds))*batchLullPerHold, maxBatchLull)
-}
 
 // renewals summarizes the Shared leases of a lull that still exist.
 type renewals struct {
@@ -167,16 +134,10 @@ func (l Lull) renewals(now time.Time, unchanged func(owner string) time.Duration
 //
 // A busy Shared lock always has pending changes, and a write that conflicts costs the API server as much as one that
 // succeeds. So after a conflict, each grant to a claim or Job extends a follower's lull.
-// On a lock that collects handovers, that also applies after a successful write, which may have cut the leader's lull short.
 func (l Lull) LeftForLeader(now time.Time, t Turnover) time.Duration {
-	elapsed := now.Sub(l.Began)
-	quiet := min(elapsed, now.Sub(t.lastQueuedGrant))
-	if interval := l.batchInterval(); interval > 0 {
-		left := min(2*interval-quiet, maxFollowerBatchLull-elapsed)
-		return max(left, 0)
-	}
 	if !l.Conflicted || !slices.ContainsFunc(l.Holds, isSharedLease) {
 		return 0
 	}
+	quiet := min(now.Sub(l.Began), now.Sub(t.lastQueuedGrant))
 	return max(LongestLull(l.Took)-quiet, 0)
 }

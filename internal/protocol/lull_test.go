@@ -3,7 +3,6 @@ package protocol_test
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -119,46 +118,6 @@ func TestRenewalsAhead_Table(t *testing.T) {
 	for owner, want := range map[string]int{"1": 0, "0": 1, "2": 2, "3": 3, "no holder": 0} {
 		if got := len(protocol.RenewalsAhead(holds, owner, lullNow)); got != want {
 			t.Errorf("%s: got %d, want %d", owner, got, want)
-		}
-	}
-}
-
-// Only a large lock that no application holds collects handovers, and a follower's lull on it is bounded.
-func TestLull_CollectsHandovers(t *testing.T) {
-	const second = time.Second
-	job := v1alpha1.Hold{Owner: "job", Mode: v1alpha1.Shared, Ref: protocol.JobRef("a", "x")}
-	inSession := []v1alpha1.Hold{{Mode: v1alpha1.Shared, Ref: &v1alpha1.ObjectRef{Kind: "DistLock"}}}
-	for name, c := range map[string]struct {
-		jobs                int
-		spec                v1alpha1.DistLockSpec
-		waiter              protocol.Request
-		others              []v1alpha1.Hold
-		conflicted          bool
-		elapsed, sinceGrant time.Duration
-		leader, follower    time.Duration
-	}{
-		"small":              {jobs: 31},
-		"large":              {jobs: 100, leader: second, follower: 2 * second},
-		"largest":            {jobs: 256, leader: 2 * second, follower: 4 * second},
-		"with a lease":       {jobs: 100, others: renewedAgo(0)},
-		"in a member":        {jobs: 100, spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{}}},
-		"in a hub":           {jobs: 100, waiter: protocol.Request{FromMember: true}},
-		"leased waiter":      {jobs: 100, waiter: protocol.Request{Waiter: shared("a", 1)}},
-		"with a session":     {jobs: 100, others: inSession},
-		"conflict":           {jobs: 100, conflicted: true, follower: 2 * second},
-		"leader is granting": {jobs: 100, elapsed: 10 * second, sinceGrant: second, follower: second},
-		"leader has stopped": {jobs: 100, elapsed: 10 * second, sinceGrant: 2 * second},
-		"follower's bound":   {jobs: 100, elapsed: 15 * second},
-	} {
-		holds := append(slices.Repeat([]v1alpha1.Hold{job}, c.jobs), c.others...)
-		granted := v1alpha1.DistLockStatus{FencingToken: 1, LastGranted: job.Owner, Holders: holds}
-		turnover := protocol.Turnover{}.Observe(granted, lullNow.Add(-c.sinceGrant))
-		lull := protocol.Lull{Began: lullNow.Add(-c.elapsed), Holds: holds, Conflicted: c.conflicted}
-		lull.MayBatch = protocol.State{Spec: c.spec}.MayBatch([]protocol.Request{c.waiter})
-		leader := lull.Left(lullNow, func(string) time.Duration { return 0 })
-		follower := lull.LeftForLeader(lullNow, turnover)
-		if leader != c.leader || follower != c.follower {
-			t.Errorf("%s: got %s and %s, want %s and %s", name, leader, follower, c.leader, c.follower)
 		}
 	}
 }

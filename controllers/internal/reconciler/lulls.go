@@ -13,8 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// lulls has the locks that this replica leaves to other writers for a moment (see protocol.Lull). It is safe for
-// concurrent use.
+// lulls has the locks that this replica does not write for a moment, either to let renewals through (see protocol.Lull)
+// or to collect handovers (see protocol.Batch). It is safe for concurrent use.
 type lulls struct {
 	clock   clock.PassiveClock
 	tracker *tracker.Tracker
@@ -25,8 +25,9 @@ type lulls struct {
 }
 
 type lull struct {
-	protocol.Lull
-	lock types.UID
+	renewals protocol.Lull
+	batch    protocol.Batch
+	lock     types.UID
 }
 
 func newLulls(c *Cluster, seen *tracker.Tracker) *lulls {
@@ -34,8 +35,8 @@ func newLulls(c *Cluster, seen *tracker.Tracker) *lulls {
 }
 
 // begin starts the lull after a write or a conflict, whose watch event makes a reconcile call take.
-func (l *lulls) begin(lock *v1alpha1.DistLock, after protocol.Lull) {
-	begun := lull{Lull: after, lock: lock.UID}
+func (l *lulls) begin(lock *v1alpha1.DistLock, renewals protocol.Lull, batch protocol.Batch) {
+	begun := lull{renewals: renewals, batch: batch, lock: lock.UID}
 	if l.left(begun) == 0 {
 		return
 	}
@@ -57,12 +58,14 @@ func (l *lulls) take(lock types.NamespacedName) time.Duration {
 
 func (l *lulls) left(of lull) time.Duration {
 	now := l.clock.Now()
-	left := of.Left(now, func(owner string) time.Duration {
+	forRenewals := of.renewals.Left(now, func(owner string) time.Duration {
 		unchanged, _ := l.tracker.HoldAge(of.lock, owner)
 		return unchanged
 	})
+	left := max(forRenewals, of.batch.Left(now))
 	if l.leads() {
 		return left
 	}
-	return max(left, of.LeftForLeader(now, l.tracker.Turnover(of.lock)))
+	turnover := l.tracker.Turnover(of.lock)
+	return max(left, of.renewals.LeftForLeader(now, turnover), of.batch.LeftForLeader(now, turnover))
 }

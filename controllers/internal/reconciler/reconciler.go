@@ -227,13 +227,12 @@ func (r *Reconciler) store(ctx context.Context, s snapshot, next protocol.State,
 	stored, err := storeStatus(ctx, r.cluster.Client, s.Lock, next)
 	written := stored != s.Lock
 	if written || isStale(err) {
-		r.lulls.begin(stored, protocol.Lull{
-			Began:      r.cluster.Clock.Now(),
-			Took:       r.cluster.Clock.Since(began),
-			Holds:      stored.Status.Holders,
-			Conflicted: isStale(err),
-			MayBatch:   s.State.MayBatch(s.Observed.Requests),
-		})
+		answered := r.cluster.Clock.Now()
+		holds := stored.Status.Holders
+		interval := protocol.BatchInterval(s.State.Spec, holds, s.Observed.Requests)
+		r.lulls.begin(stored,
+			protocol.Lull{Began: answered, Took: answered.Sub(began), Holds: holds, Conflicted: isStale(err)},
+			protocol.Batch{Began: answered, Interval: interval, Conflicted: isStale(err)})
 	}
 	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: written}, r.metrics.CountConflict(err)
 }
