@@ -1,0 +1,123 @@
+package lease
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+const hedgeDelay = leaseTime / 5
+
+// A write without a response is repeated on another connection, and the first attempt is aborted afterwards.
+func TestHedge_SilentConnection(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		before, done := r.backend.Renewals.Reserve()
+		done()
+		r.use(writesInTurn(silent))
+		r.must(l.renew(r.t.Context(), nil))
+		r.wantWrites(0, hedgeDelay)
+		r.wantBetween("the duration", r.elapsed(), hedgeDelay, hedgeDelay)
+		after, done := r.backend.Renewals.Reserve()
+		done()
+		if after == before {
+			r.t.Error("the silent connection is still in use")
+		}
+	})
+}
+
+// The failure of a later attempt does not end the wait for a slow one.
+func TestHedge_SlowAttemptSucceeds(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		const delay = hedgeDelay + time.Second
+		r.use(func(server http.RoundTripper, req *http.Request) (*http.Response, error) {
+			if r.elapsed() == 0 {
+				return slow(delay)(server, req)
+			}
+			return unavailable(server, req)
+		})
+		r.must(l.renew(r.t.Context(), nil))
+		r.wantBetween("the duration", r.elapsed(), delay, delay)
+	})
+}
+
+// An attempt that finds the hold gone or revoked does not wait for the others.
+func TestHedge_LossEndsAllAttempts(t *testing.T) {
+	type loss struct {
+		change func(protocol.State, v1alpha1.Hold) (protocol.State, error)
+		want   error
+	}
+	eachCase(t, map[string]loss{
+		"removed": {change: remove, want: lockerr.ErrLost},
+		"revoked": {change: revoke, want: lockerr.ErrRevoked},
+	}, func(r *rig, c loss) {
+		l := r.hold()
+		r.changeHolds(c.change)
+		r.use(writesInTurn(silent))
+		r.wantError(l.renew(r.t.Context(), nil), c.want)
+		r.wantBetween("the duration", r.elapsed(), hedgeDelay, hedgeDelay+100*time.Millisecond)
+	})
+}
+
+// A conflict is retried after a short delay, with the lock's current version.
+func TestHedge_Conflict(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		r.cluster.Apply("a", v1alpha1.DistLockSpec{Remember: 6})
+		r.must(l.renew(r.t.Context(), nil))
+		if writes, reads := r.writes(), r.times(http.MethodGet); len(writes) != 2 || len(reads) != 1 {
+			r.t.Errorf("wrote at %v, and read at %v", writes, reads)
+		}
+		r.wantBetween("the duration", r.elapsed(), 50*time.Millisecond, 75*time.Millisecond)
+	})
+}
+
+// The attempts end after one lease.
+func TestHedge_GivesUp(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		r.use(silent)
+		r.wantError(l.renew(r.t.Context(), nil), lockerr.ErrNoResponse)
+		r.wantBetween("the duration", r.elapsed(), leaseTime, leaseTime)
+	})
+}
+
+// A lock with several holders has probably changed, so it is read before each write.
+func TestUpdate_ReadsSharedLock(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.grant("other", v1alpha1.Shared)
+		l := r.start(r.grant("owner", v1alpha1.Shared))
+		r.cluster.Apply("a", v1alpha1.DistLockSpec{Remember: 6})
+		r.must(l.renew(r.t.Context(), nil))
+		r.wantWrites(0)
+	})
+}
+
+// A read that finds the hold gone also informs the client's other requests.
+func TestUpdate_ObservesRead(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		r.changeHolds(remove)
+		r.wantError(l.renew(r.t.Context(), nil), lockerr.ErrLost)
+		r.wantError(l.LossIn(l.View.Latest()), lockerr.ErrLost)
+	})
+}
+
+// Only a throttled write of a token is retried, within a third of the lease.
+func TestRaiseToken_Retries(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		r.use(writesInTurn(unavailable, throttled(2)))
+		r.wantError(l.RaiseToken(r.t.Context(), 1000), lockerr.ErrUnavailable)
+		r.must(l.RaiseToken(r.t.Context(), 1000))
+		r.wantWrites(0, 0, 2*time.Second)
+		if token := r.cluster.Status("a").FencingToken; token != 1000 {
+			r.t.Errorf("the token is %d", token)
+		}
+	})
+}
