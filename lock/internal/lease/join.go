@@ -1,12 +1,15 @@
 package lease
 
+import (
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
 // prepareToJoin deletes the claim of a hold that can join a session, because the claim would rejoin the
 // queue once the hold no longer refers to it. The deletion runs ahead of a renewal, which never waits for it.
 func (l *Lease) prepareToJoin() {
-	l.mu.Lock()
-	sessions := l.sessions
-	l.mu.Unlock()
-	if l.claim != nil && !l.claimGone.Load() && sessions != nil && sessions.For(l.Duration) != nil {
+	if l.hasClaim() && l.currentMembership() == eligible && l.sessions.For(l.Duration) != nil {
 		l.deleteClaim()
 	}
 }
@@ -15,31 +18,56 @@ func (l *Lease) prepareToJoin() {
 // hold ends with that session, because the outcome of the renewal might never be known.
 func (l *Lease) joinSession() Session {
 	l.mu.Lock()
-	joined, sessions := l.session, l.sessions
+	state, joined := l.membership, l.session
 	l.mu.Unlock()
-	switch {
-	case sessions == nil:
+	switch state {
+	case individual, leaving:
 		return nil
-	case joined != nil:
+	case joining, bound:
 		return joined
+	case eligible:
 	}
-	s := sessions.For(l.Duration)
-	claimRemains := l.claim != nil && !l.claimGone.Load()
-	if s == nil || claimRemains {
+	s := l.sessions.For(l.Duration)
+	if s == nil || l.hasClaim() {
 		return nil
 	}
 	s.Add(l)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.session = s
+	l.advanceLocked(bindingSent)
 	return s
 }
+
+func (l *Lease) hasClaim() bool { return l.claim != nil && !l.claimGone.Load() }
 
 // stopJoining makes an unbound lease renew individually, because a policy can forbid sessions.
 func (l *Lease) stopJoining() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.stored == l.Duration {
-		l.sessions = nil
+	l.advanceLocked(renewalRejected)
+}
+
+// advanceLocked applies an event to the hold's membership, and leaves a session that the hold no longer ends with.
+func (l *Lease) advanceLocked(e membershipEvent) {
+	before := l.membership
+	l.membership = before.after(e)
+	if before.endsWithSession() && !l.membership.endsWithSession() {
+		l.session.Remove(l)
+		l.session = nil
 	}
+}
+
+func (l *Lease) currentMembership() membership {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.membership
+}
+
+// storedLease returns the lease that the lock is known to have for the hold. The caller must hold l.mu.
+func (l *Lease) storedLease() time.Duration {
+	if l.membership == bound {
+		return protocol.BoundLease
+	}
+	return l.Duration
 }

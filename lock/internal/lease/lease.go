@@ -62,6 +62,7 @@ type Lease struct {
 	granted  v1alpha1.Hold
 	backend  *backend.Backend
 	claim    *v1alpha1.LockClaim
+	sessions Sessions      // nil if the hold can never join one
 	renewing chan struct{} // held while a renewal is in flight
 
 	unconfirmedReleases        atomic.Int32 // attempts that might have been stored
@@ -72,9 +73,8 @@ type Lease struct {
 
 	mu         sync.Mutex
 	start      clock.Instant // when the last successful renewal was sent
-	stored     time.Duration // the lease in the lock; longer than Duration once bound to a session
-	sessions   Sessions
-	session    Session   // that the hold is, or might be, bound to
+	membership membership
+	session    Session   // nil unless membership.endsWithSession
 	conflicted time.Time // when the last attempt to renew ended, if that was with a conflict
 }
 
@@ -85,9 +85,10 @@ func Start(ctx context.Context, b *backend.Backend, g Grant) (*Lease, error) {
 		return nil, lockerr.ErrRevoked
 	}
 	duration := protocol.Lease(g.Stored)
-	l := &Lease{View: g.View, Duration: duration, Acquired: b.Now(), granted: g.Stored, backend: b, claim: g.Claim, start: g.Start, stored: duration, renewing: make(chan struct{}, 1)}
-	if g.Stored.Mode == v1alpha1.Exclusive {
+	l := &Lease{View: g.View, Duration: duration, Acquired: b.Now(), granted: g.Stored, backend: b, claim: g.Claim, start: g.Start, renewing: make(chan struct{}, 1)}
+	if g.Stored.Mode == v1alpha1.Exclusive && g.Sessions != nil {
 		l.sessions = g.Sessions
+		l.membership = eligible
 	}
 	l.Hold = hold.New(ctx, hold.Grant{Name: g.View.Name, Owner: g.Stored.Owner, Token: g.Stored.FencingToken, Slot: g.Slot, Once: g.Once, Domain: b.Domain}, l, b.Now)
 	if b.Now().Elapsed(g.Start) > duration/2 {
@@ -143,8 +144,8 @@ func (l *Lease) RenewedAt() clock.Instant {
 func (l *Lease) Remaining() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	remaining := clock.Remaining(l.stored, l.start, l.backend.Now())
-	if l.session != nil {
+	remaining := clock.Remaining(l.storedLease(), l.start, l.backend.Now())
+	if l.membership.endsWithSession() {
 		remaining = min(remaining, l.session.Remaining())
 	}
 	return remaining

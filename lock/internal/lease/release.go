@@ -39,9 +39,7 @@ func (l *Lease) Release(ctx context.Context) error {
 // session outlives its own lease, so even a rejected release is retried.
 func (l *Lease) releaseInBackground() {
 	b, timeout := l.backend, max(l.Duration, backend.CleanupTimeout)
-	l.mu.Lock()
-	inSession := l.session != nil
-	l.mu.Unlock()
+	inSession := l.currentMembership().endsWithSession()
 	if inSession {
 		timeout = protocol.BoundLease
 	}

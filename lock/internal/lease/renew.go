@@ -80,8 +80,8 @@ func (l *Lease) renewAndReport(result chan<- error) {
 func (l *Lease) nextRenewal() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.stored != l.Duration { // spread out holds that joined a session together
-		return l.start.Mono + wait.Jitter(l.stored/3, 1)
+	if l.membership == bound { // spread out holds that joined a session together
+		return l.start.Mono + wait.Jitter(protocol.BoundLease/3, 1)
 	}
 	return l.start.Mono + protocol.RenewalInterval(l.Duration)
 }
@@ -92,20 +92,19 @@ func (l *Lease) nextRenewal() time.Duration {
 func (l *Lease) nextAttempt(failures int, err error) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, first := l.backend.Now(), l.stored/30
-	left := clock.Remaining(l.stored, l.start, now)
+	stored := l.storedLease()
+	now, first := l.backend.Now(), stored/30
+	left := clock.Remaining(stored, l.start, now)
 	delay := max(min(wait.Jitter(first<<min(failures, 4), 0.2), left/3), first)
 	if after := retry.After(err); after > 0 {
-		delay = max(delay, min(after, left-protocol.Margin(l.stored)))
+		delay = max(delay, min(after, left-protocol.Margin(stored)))
 	}
 	return now.Mono + delay
 }
 
 func (l *Lease) pollInterval() time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.stored != l.Duration { // the session reads the clocks
-		return l.stored
+	if l.currentMembership() == bound { // the session reads the clocks
+		return protocol.BoundLease
 	}
 	return clock.PollInterval(l.Duration)
 }
@@ -182,7 +181,8 @@ func (l *Lease) WhyExpired() error {
 	return lockerr.ErrLost
 }
 
-func (l *Lease) recordRenewal(sent clock.Instant, bound bool) {
+// recordRenewal records a renewal that was stored. hasBound means that it has bound the hold to its session.
+func (l *Lease) recordRenewal(sent clock.Instant, hasBound bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if sent.Mono <= l.start.Mono { // a later attempt finished first
@@ -190,10 +190,9 @@ func (l *Lease) recordRenewal(sent clock.Instant, bound bool) {
 	}
 	l.start = sent
 	switch lock := l.View.Latest(); {
-	case bound:
-		l.stored = protocol.BoundLease
-	case l.sessions == nil && l.session != nil && lock != nil && !slices.ContainsFunc(lock.Status.Holders, protocol.InSession):
-		l.session.Remove(l) // the lock proves that no attempt to bind was stored
-		l.session = nil
+	case hasBound:
+		l.advanceLocked(bindingStored)
+	case lock != nil && !slices.ContainsFunc(lock.Status.Holders, protocol.InSession):
+		l.advanceLocked(renewedUnbound)
 	}
 }
