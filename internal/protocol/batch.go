@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"reflect"
 	"slices"
 	"time"
 
@@ -46,14 +47,42 @@ func (b Batch) LeftForLeader(now time.Time, t Turnover) time.Duration {
 	return max(left, 0)
 }
 
-// BatchInterval returns the time for which a lock collects handovers after a write. It is zero if the lock is small, or
-// if it has a holder or waiter that cannot wait. holds are those that the write has stored, or else those that
-// it was based on.
+// BatchInterval returns the time for which a lock collects handovers after a write. It is zero unless the lock is large,
+// and every holder and waiter is known to tolerate the delay. holds are those that the write has stored, or else those
+// that it was based on.
 func BatchInterval(spec v1alpha1.DistLockSpec, holds []v1alpha1.Hold, requests []Request) time.Duration {
-	cannotWait := func(r Request) bool { return r.FromMember || r.LeaseDurationSeconds != nil }
-	hasApplication := slices.ContainsFunc(holds, isSharedLease) || slices.ContainsFunc(holds, InSession)
-	if len(holds) < Limits.BatchHolders || spec.Hub != nil || hasApplication || slices.ContainsFunc(requests, cannotWait) {
+	if len(holds) < Limits.BatchHolders || spec.Hub != nil { // a member grants one request per write
+		return 0
+	}
+	if slices.ContainsFunc(holds, holdPreventsBatch) || slices.ContainsFunc(requests, Request.preventsBatch) {
 		return 0
 	}
 	return min(time.Duration(len(holds))*Limits.BatchTimePerHolder, maxBatchInterval)
+}
+
+// isBatchableKind reports whether a holder or waiter is a Job, or a claim without a lease, for this one lock.
+func isBatchableKind(ref *v1alpha1.ObjectRef, leaseSeconds *int32) bool {
+	referent := DecodeRef(ref)
+	referent.Namespace = ""
+	isJobOrClaim := referent == Referent{Kind: KindJob} || referent == Referent{Kind: KindClaim}
+	return isJobOrClaim && leaseSeconds == nil
+}
+
+func holdPreventsBatch(h v1alpha1.Hold) bool { return !isBatchableKind(h.Ref, h.LeaseDurationSeconds) }
+
+// preventsBatch reports whether a request has any property that is not known to tolerate batching.
+//
+// It lists the properties that do, so a new field of Request turns batching off for the requests that set it. Before you
+// add a field here, add its requests to TestLargeSemaphore_Twins in the simulator.
+func (r Request) preventsBatch() bool {
+	tolerant := Request{
+		Waiter: r.Waiter,
+		// Its position.
+		Since: r.Since, Waited: r.Waited, Ahead: r.Ahead, FirstVersion: r.FirstVersion, InheritedOrder: r.InheritedOrder, Move: r.Move,
+		// Its options.
+		Once: r.Once, Group: r.Group, CancelsRunning: r.CancelsRunning, TryLock: r.TryLock,
+		// What has become of it.
+		TimedOut: r.TimedOut, Ineligible: r.Ineligible, Invalid: r.Invalid, RevokedToken: r.RevokedToken,
+	}
+	return !isBatchableKind(r.Ref, r.LeaseDurationSeconds) || !reflect.DeepEqual(r, tolerant)
 }

@@ -20,6 +20,42 @@ func TestBatchInterval_Size(t *testing.T) {
 	}
 }
 
+// A large lock collects handovers only while all its holders and waiters are Jobs, or claims without a lease, for this one
+// lock.
+func TestBatchInterval_Kinds(t *testing.T) {
+	job := v1alpha1.Waiter{Ref: protocol.JobRef("a", "x")}
+	claim := v1alpha1.Waiter{Ref: protocol.ClaimRef("a", "x")}
+	guest := v1alpha1.Waiter{Ref: protocol.MarkRef(protocol.JobRef("a", "x"), false, "guest")}
+	leased := v1alpha1.Waiter{Ref: claim.Ref, LeaseDurationSeconds: new(int32(15))}
+	multiLock := v1alpha1.Waiter{Ref: protocol.MarkRef(protocol.JobRef("a", "x"), true, "")}
+	unknown := v1alpha1.Waiter{Ref: &v1alpha1.ObjectRef{APIVersion: "example.com/v1", Kind: "Job"}}
+	for name, c := range map[string]struct {
+		spec    v1alpha1.DistLockSpec
+		holds   []v1alpha1.Hold
+		waiters []protocol.Request
+		want    bool
+	}{
+		"Jobs and claims":      {holds: []v1alpha1.Hold{{Ref: claim.Ref}}, waiters: []protocol.Request{{Waiter: job}, {Waiter: claim}}, want: true},
+		"other namespace":      {holds: []v1alpha1.Hold{{Ref: guest.Ref}}, waiters: []protocol.Request{{Waiter: guest, Ineligible: true}}, want: true},
+		"options":              {waiters: []protocol.Request{{Waiter: job, Ahead: time.Minute, TryLock: true, Once: "w", Group: "g"}}, want: true},
+		"leased holder":        {holds: renewedAgo(0)},
+		"holder in a session":  {holds: []v1alpha1.Hold{{Ref: &v1alpha1.ObjectRef{Kind: "DistLock"}}}},
+		"multi-lock holder":    {holds: []v1alpha1.Hold{{Ref: multiLock.Ref}}},
+		"leased waiter":        {waiters: []protocol.Request{{Waiter: leased}}},
+		"multi-lock waiter":    {waiters: []protocol.Request{{Waiter: multiLock, MultiLock: true}}},
+		"collecting waiter":    {waiters: []protocol.Request{{Waiter: multiLock}}},
+		"in a member":          {spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{}}},
+		"in a hub":             {waiters: []protocol.Request{{Waiter: claim, FromMember: true}}},
+		"unknown kind":         {waiters: []protocol.Request{{Waiter: unknown}}},
+		"running without lock": {waiters: []protocol.Request{{Waiter: job, Running: true}}},
+	} {
+		holds := append(slices.Repeat([]v1alpha1.Hold{jobHold}, 100), c.holds...)
+		if got := protocol.BatchInterval(c.spec, holds, c.waiters) > 0; got != c.want {
+			t.Errorf("%s: collects handovers: %t, want %t", name, got, c.want)
+		}
+	}
+}
+
 // The leader waits for one interval. A follower waits while the leader is granting, up to a bound.
 func TestBatchLeft_Table(t *testing.T) {
 	const second = time.Second

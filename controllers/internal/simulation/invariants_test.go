@@ -23,6 +23,7 @@ type run struct {
 	*request
 	token     int64
 	slots     []string
+	began     time.Duration
 	until     time.Duration
 	succeeded bool
 }
@@ -84,7 +85,7 @@ func (w *world) isExclusive(r *request, lock string) bool {
 
 func (w *world) begin(r *request, token int64, slots string) *run {
 	w.logf("%s BEGINS with token %d %s", r.name, token, slots)
-	next := &run{request: r, token: token, slots: strings.FieldsFunc(slots, func(c rune) bool { return c == ',' }), until: math.MaxInt64}
+	next := &run{request: r, token: token, slots: strings.FieldsFunc(slots, func(c rune) bool { return c == ',' }), began: w.now, until: math.MaxInt64}
 	for lock := range strings.SplitSeq(r.locks, ",") {
 		running := []*run{next}
 		for _, earlier := range w.runs {
