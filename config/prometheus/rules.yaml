@@ -85,9 +85,12 @@ spec:
         severity: warning
         namespace: '{{ or $labels.exported_namespace $labels.namespace }}'
       annotations:
-        summary: DistLock {{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.lock }} has the problem {{ $labels.reason }}.
+        summary: >-
+          {{ if match "/" $labels.lock }}A request from the namespace {{ or $labels.exported_namespace $labels.namespace }} for
+          DistLock {{ else }}DistLock {{ or $labels.exported_namespace $labels.namespace }}/{{ end }}{{ $labels.lock }} has the problem {{ $labels.reason }}.
         description: >-
-          Run kubectl distlock doctor -n {{ or $labels.exported_namespace $labels.namespace }} for the remedy.
+          {{ if match "/" $labels.lock }}Describe the waiting Job or LockClaim{{ else }}Run
+          kubectl distlock doctor -n {{ or $labels.exported_namespace $labels.namespace }}{{ end }} for the remedy.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockproblem
     - alert: DistLockWaitingLong
       expr: >-

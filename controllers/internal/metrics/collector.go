@@ -48,8 +48,9 @@ type Collector struct {
 	series       seriesIndex
 	namespaces   map[string]int                     // their locks
 	since        map[types.UID]time.Time            // when a Job or claim was first seen to wait
-	problems     map[string]map[problem]int         // by namespace
-	hiddenFrom   map[types.NamespacedName][]string  // the namespaces of the last SetHiddenLock
+	problems     map[budget]map[problem]int         // the values of the series
+	guests       map[lockProblem][]string           // the namespaces of the last setForGuests
+	onlyGuests   map[types.NamespacedName]bool      // see SetOnlyGuests
 	skippedUntil map[types.NamespacedName]time.Time // see SetRunsSkipped
 	countedJobs  map[types.UID]bool                 // Jobs that ran without their lock and are already counted
 	missing      int                                // number of missing policies; negative if unknown
@@ -78,8 +79,9 @@ func New(clk clock.PassiveClock, leads func() bool) *Collector {
 		series:          seriesIndex{byLabel: map[types.NamespacedName]*series{}, namedKeys: map[types.NamespacedName]int{}},
 		namespaces:      map[string]int{},
 		since:           map[types.UID]time.Time{},
-		problems:        map[string]map[problem]int{},
-		hiddenFrom:      map[types.NamespacedName][]string{},
+		problems:        map[budget]map[problem]int{},
+		guests:          map[lockProblem][]string{},
+		onlyGuests:      map[types.NamespacedName]bool{},
 		skippedUntil:    map[types.NamespacedName]time.Time{},
 		countedJobs:     map[types.UID]bool{},
 		missing:         -1,

@@ -41,13 +41,50 @@ const (
 	Repair Problem = "repair"
 )
 
-// maxProblems limits the number of series per namespace, for problems and missing locks together.
+// maxProblems limits the number of series in a budget, for problems and missing locks together.
 const maxProblems = 100
+
+// origin is what has caused a series. Each origin has its own budget, so that none can displace the series of another.
+type origin int
+
+const (
+	// ordinaryLock is a lock that exists and is no key. The number of locks bounds its series, so they have no limit.
+	ordinaryLock origin = iota
+	// ownRequests are those of the series' namespace, for a key, a missing lock, or a lock in another namespace.
+	ownRequests
+	// guestRequests are those of other namespaces, for a key or a missing lock.
+	guestRequests
+)
+
+var origins = []origin{ordinaryLock, ownRequests, guestRequests}
+
+// budget identifies the series of a namespace that share a limit.
+type budget struct {
+	namespace string
+	origin    origin
+}
 
 // problem identifies a series in a namespace. A missing lock has no reason.
 type problem struct {
 	lock   string
 	reason Problem
+}
+
+// lockProblem identifies the series that a lock has in the namespaces of its waiters. A hidden lock has no reason.
+type lockProblem struct {
+	lock   types.NamespacedName
+	reason Problem
+}
+
+// SetOnlyGuests records whether a lock has requests, and all of them are from other namespaces. It decides the budget of
+// the series that are set afterwards.
+func (m *Collector) SetOnlyGuests(lock types.NamespacedName, onlyGuests bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.onlyGuests, lock)
+	if onlyGuests {
+		m.onlyGuests[lock] = true
+	}
 }
 
 // SetMissingLock sets the number of waiters for a lock that does not exist. Zero removes the series.
@@ -60,15 +97,30 @@ func (m *Collector) SetMissingLock(lock types.NamespacedName, waiters int) {
 // SetHiddenLock sets the number of waiters in each namespace that must not learn whether a lock exists. Their series are
 // those of a missing lock NAMESPACE/NAME in their own namespace, and count toward its limit.
 func (m *Collector) SetHiddenLock(lock types.NamespacedName, waiters map[string]int) {
+	m.setForGuests(lockProblem{lock: lock}, waiters)
+}
+
+// SetGuestProblem sets the other namespaces whose requests have a problem with a lock. Each gets the series of a lock
+// NAMESPACE/NAME, which counts toward its own limit.
+func (m *Collector) SetGuestProblem(lock types.NamespacedName, reason Problem, namespaces []string) {
+	values := map[string]int{}
+	for _, namespace := range namespaces {
+		values[namespace] = 1
+	}
+	m.setForGuests(lockProblem{lock: lock, reason: reason}, values)
+}
+
+// setForGuests replaces the series that a lock has in other namespaces with values, by namespace.
+func (m *Collector) setForGuests(p lockProblem, values map[string]int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, namespace := range m.hiddenFrom[lock] {
-		m.setProblem(types.NamespacedName{Namespace: namespace, Name: lock.String()}, "", 0)
+	for _, namespace := range m.guests[p] {
+		m.setProblem(types.NamespacedName{Namespace: namespace, Name: p.lock.String()}, p.reason, 0)
 	}
-	delete(m.hiddenFrom, lock)
-	for namespace, count := range waiters {
-		m.setProblem(types.NamespacedName{Namespace: namespace, Name: lock.String()}, "", count)
-		m.hiddenFrom[lock] = append(m.hiddenFrom[lock], namespace)
+	delete(m.guests, p)
+	for namespace, value := range values {
+		m.setProblem(types.NamespacedName{Namespace: namespace, Name: p.lock.String()}, p.reason, value)
+		m.guests[p] = append(m.guests[p], namespace)
 	}
 }
 
@@ -96,17 +148,33 @@ func (m *Collector) SetRunsSkipped(lock types.NamespacedName, until time.Time) {
 // setProblem sets one series, or removes it if the value is zero. The caller must hold m.mu.
 func (m *Collector) setProblem(lock types.NamespacedName, reason Problem, value int) {
 	key := problem{lock.Name, reason}
-	delete(m.problems[lock.Namespace], key)
-	if len(m.problems[lock.Namespace]) == 0 {
-		delete(m.problems, lock.Namespace)
+	for _, o := range origins {
+		former := budget{namespace: lock.Namespace, origin: o}
+		delete(m.problems[former], key)
+		if len(m.problems[former]) == 0 {
+			delete(m.problems, former)
+		}
 	}
-	if value == 0 || len(m.problems[lock.Namespace]) >= maxProblems {
+	b := budget{namespace: lock.Namespace, origin: m.originOf(lock)}
+	isFull := b.origin != ordinaryLock && len(m.problems[b]) >= maxProblems
+	if value == 0 || isFull {
 		return
 	}
-	if m.problems[lock.Namespace] == nil {
-		m.problems[lock.Namespace] = map[problem]int{}
+	if m.problems[b] == nil {
+		m.problems[b] = map[problem]int{}
 	}
-	m.problems[lock.Namespace][key] = value
+	m.problems[b][key] = value
+}
+
+// originOf returns the origin of a lock's series. The caller must hold m.mu.
+func (m *Collector) originOf(lock types.NamespacedName) origin {
+	switch stats := m.locks[lock]; {
+	case stats != nil && !stats.isKey:
+		return ordinaryLock
+	case m.onlyGuests[lock]:
+		return guestRequests
+	}
+	return ownRequests
 }
 
 func (m *Collector) problemMetrics() (all []prometheus.Metric) {
@@ -118,12 +186,12 @@ func (m *Collector) problemMetrics() (all []prometheus.Metric) {
 	for lock := range m.skippedUntil {
 		all = append(all, prometheus.MustNewConstMetric(problemDesc, prometheus.GaugeValue, 1, lock.Namespace, lock.Name, string(RunsSkipped)))
 	}
-	for namespace, problems := range m.problems {
+	for b, problems := range m.problems {
 		for p, value := range problems {
 			if p.reason == "" {
-				all = append(all, prometheus.MustNewConstMetric(missingLockDesc, prometheus.GaugeValue, float64(value), namespace, p.lock))
+				all = append(all, prometheus.MustNewConstMetric(missingLockDesc, prometheus.GaugeValue, float64(value), b.namespace, p.lock))
 			} else {
-				all = append(all, prometheus.MustNewConstMetric(problemDesc, prometheus.GaugeValue, float64(value), namespace, p.lock, string(p.reason)))
+				all = append(all, prometheus.MustNewConstMetric(problemDesc, prometheus.GaugeValue, float64(value), b.namespace, p.lock, string(p.reason)))
 			}
 		}
 	}

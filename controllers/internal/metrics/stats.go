@@ -27,6 +27,7 @@ type lockStats struct {
 	alertSource  types.NamespacedName // the lock whose alertAfter applies
 
 	*series
+	isKey    bool // a per-key lock
 	namedKey bool // a per-key lock with its own series
 }
 
@@ -207,7 +208,7 @@ func (m *Collector) addLock(l *v1alpha1.DistLock) *lockStats {
 	} else {
 		m.namespaces[l.Namespace]++
 	}
-	f := &lockStats{uid: l.UID, waiting: int(l.Status.Waiting)}
+	f := &lockStats{uid: l.UID, waiting: int(l.Status.Waiting), isKey: protocol.ParentRef(l) != nil}
 	f.series, f.namedKey = m.series.assign(l)
 	m.locks[key] = f
 	return f

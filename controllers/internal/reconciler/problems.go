@@ -3,12 +3,20 @@ package reconciler
 import (
 	"slices"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
+
+// recordRequesters tells the metrics whether only other namespaces are requesting a lock. It must precede the lock's problems.
+func (r *Reconciler) recordRequesters(lock types.NamespacedName) {
+	isOwn := func(namespace string) bool { return namespace == lock.Namespace }
+	onlyGuests := !r.replica.Index.AnyFrom(lock, isOwn) && r.replica.Index.IsRequested(lock)
+	r.metrics.SetOnlyGuests(lock, onlyGuests)
+}
 
 // recordBlockedRequests updates the metrics for the requests that wait until someone intervenes.
 func (r *Reconciler) recordBlockedRequests(d *decision) {
@@ -26,19 +34,31 @@ func (r *Reconciler) recordBlockedRequests(d *decision) {
 	r.metrics.SetHiddenLock(d.Key, hidden)
 
 	causes := sets.New[diagnosis.Cause]()
+	guests := map[diagnosis.Cause][]string{} // the other namespaces whose requests have each cause
 	for _, req := range append(d.Effects.NotGranted(), d.Effects.MultiLockReady...) {
-		if !isHiddenFrom(protocol.NamespaceOf(req.Ref, "")) {
-			situation := diagnosis.Situation{State: d.State, Namespace: d.Key.Namespace, Hub: d.Hub.responses[req.Owner]}
-			causes.Insert(situation.Explain(req).Cause)
+		namespace := protocol.NamespaceOf(req.Ref, "")
+		if isHiddenFrom(namespace) {
+			continue
+		}
+		situation := diagnosis.Situation{State: d.State, Namespace: d.Key.Namespace, Hub: d.Hub.responses[req.Owner]}
+		cause := situation.Explain(req).Cause
+		causes.Insert(cause)
+		if namespace != "" && namespace != d.Key.Namespace {
+			guests[cause] = append(guests[cause], namespace)
 		}
 	}
-	r.metrics.SetProblem(d.Key, metrics.RequestRejected, causes.Has(diagnosis.CauseRejected))
+	// A rejected request has a series in its own namespace, and in that of its lock.
+	setRejection := func(problem metrics.Problem, cause diagnosis.Cause) {
+		r.metrics.SetProblem(d.Key, problem, causes.Has(cause))
+		r.metrics.SetGuestProblem(d.Key, problem, guests[cause])
+	}
+	setRejection(metrics.RequestRejected, diagnosis.CauseRejected)
 	r.metrics.SetProblem(d.Key, metrics.Repair, causes.HasAny(diagnosis.CauseDeleted, diagnosis.CauseNoToken))
 	// An unknown or unreachable hub has its own alert.
 	r.metrics.SetProblem(d.Key, metrics.HubUnavailable, causes.Has(diagnosis.CauseHubUnavailable) && d.Hub.Available())
 	// Clearing the series for each retry would keep its alert from firing.
-	if rejected := causes.Has(diagnosis.CauseHubRejected); rejected || !d.awaitsHubResponse() {
-		r.metrics.SetProblem(d.Key, metrics.HubRejected, rejected)
+	if causes.Has(diagnosis.CauseHubRejected) || !d.awaitsHubResponse() {
+		setRejection(metrics.HubRejected, diagnosis.CauseHubRejected)
 	}
 }
 

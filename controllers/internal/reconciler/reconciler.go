@@ -132,6 +132,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 	if entering {
 		return enteringPollInterval, nil
 	}
+	r.recordRequesters(key)
 	if !inScope {
 		r.pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
 		return r.reconcileOutOfScope(ctx, key)

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -27,6 +28,11 @@ func hiddenLockAlert(lock string) alert {
 
 func problemAlert(lock, reason string) alert {
 	return alert{name: "DistLockProblem", namespace: lockNamespace, lock: lock, reason: reason}
+}
+
+// guestAlerts returns the alerts about a guest's request for the lock a, in both namespaces.
+func guestAlerts(reason string) []alert {
+	return []alert{{name: "DistLockProblem", namespace: guestNamespace, lock: lockNamespace + "/a", reason: reason}, problemAlert("a", reason)}
 }
 
 // neverRuns is one way in which a Job can wait forever.
@@ -132,8 +138,16 @@ var neverRunning = map[string]neverRuns{
 	},
 	"guest, only Shared is allowed": {
 		spec: spec{Capacity: new(int32(2)), AllowedNamespaces: []string{v1alpha1.AnyNamespace}}, before: fillQueue,
-		job: request{locks: "a", guest: true, mode: v1alpha1.Exclusive}, cause: diagnosis.CauseRejected, want: rejectedAtA,
+		job: request{locks: "a", guest: true, mode: v1alpha1.Exclusive}, cause: diagnosis.CauseRejected, want: guestAlerts("RequestRejected"),
 		correct: changeLock(allowGuests),
+	},
+	"guest, too many permits": {
+		spec: spec{Capacity: new(int32(2)), AllowedNamespaces: []string{v1alpha1.AnyNamespace}},
+		job:  request{locks: "a", guest: true, permits: 3}, cause: diagnosis.CauseRejected, want: guestAlerts("RequestRejected"),
+	},
+	"guest, rejected by the hub": {
+		spec: spec{Slots: []string{"a1"}, AllowedNamespaces: []string{guestNamespace}}, hub: true,
+		job: request{locks: "a", guest: true, permits: 2}, cause: diagnosis.CauseHubRejected, want: guestAlerts("HubRejected"),
 	},
 
 	"hub, unreachable": {
@@ -282,6 +296,40 @@ func TestAlerts_HiddenLockLooksTheSame(t *testing.T) {
 			maps.DeleteFunc(got, func(series string, _ float64) bool { return !strings.Contains(series, guestNamespace) })
 			if !maps.Equal(got, want) {
 				w.failf("%s: got %v, want %v", name, got, want)
+			}
+		})
+	}
+}
+
+// Requests from another namespace cannot use up the series that a namespace needs for its own alerts.
+func TestAlerts_GuestsCannotHideOwnSeries(t *testing.T) {
+	for name, prefix := range map[string]string{"missing locks": "missing-", "rejected keys": "open."} {
+		simulate(t, 0, func(w *world) {
+			w.withLocks(spec{PerKey: true, Capacity: new(int32(1)), AllowedNamespaces: []string{v1alpha1.AnyNamespace}}, "open")
+			for i := range 110 {
+				w.local.submit(request{kind: claim, guest: true, locks: fmt.Sprint(prefix, i), permits: 2})
+			}
+			w.runFor(2 * time.Second)
+			w.local.submit(request{kind: claim, locks: "typo"})
+			w.local.submit(request{kind: claim, locks: "open.own", permits: 2})
+			w.local.submit(request{kind: claim, guest: true, locks: "open", permits: 2})
+			w.runFor(2 * time.Second)
+			got := w.local.scrape()
+			maps.DeleteFunc(got, func(series string, _ float64) bool {
+				isProblem := strings.HasPrefix(series, "distlock_missing_lock_waiters") || strings.HasPrefix(series, "distlock_lock_problem")
+				return !isProblem || !strings.Contains(series, `namespace="app"`)
+			})
+			for _, series := range []string{
+				`distlock_missing_lock_waiters{lock="typo",namespace="app"}`,
+				`distlock_lock_problem{lock="open.own",namespace="app",reason="RequestRejected"}`,
+				`distlock_lock_problem{lock="open",namespace="app",reason="RequestRejected"}`,
+			} {
+				if got[series] != 1 {
+					w.failf("%s: %s is missing", name, series)
+				}
+			}
+			if len(got) != 100+3 {
+				w.failf("%s: the namespace has %d series, want 100 for its guests and its own 3", name, len(got))
 			}
 		})
 	}

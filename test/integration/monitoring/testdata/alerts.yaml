@@ -316,6 +316,20 @@ tests:
         description: Its oldest hold is 20m 0s old.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockheldlong
 
+- name: a lock in another namespace rejects a tenant's request
+  interval: 1m
+  input_series:
+  - {series: 'distlock_lock_problem{namespace="books", lock="platform/backups", reason="RequestRejected"}', values: 1x20}
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: DistLockProblem
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: books, lock: platform/backups, reason: RequestRejected}
+      exp_annotations:
+        summary: A request from the namespace books for DistLock platform/backups has the problem RequestRejected.
+        description: Describe the waiting Job or LockClaim for the remedy.
+        runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockproblem
+
 - name: a tenant misspells a hub, and another has exhausted its tokens
   interval: 1m
   input_series:
