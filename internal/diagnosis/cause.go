@@ -61,6 +61,11 @@ func (w Wait) String() string {
 // HiddenLock is the explanation for a namespace that must not learn whether the lock exists.
 var HiddenLock = Wait{CauseMissing, "it does not exist, or does not allow this namespace", remedy.CheckHiddenLock.Text() + ". " + remedy.RecreateJob.Text()}
 
+// AtHolderLimit returns the explanation for a request that waits although the lock has the permits for it.
+func AtHolderLimit() Wait {
+	return Wait{Cause: CauseHeld, Text: fmt.Sprintf("it has reached the limit of %d holders, which applies regardless of its capacity", protocol.Limits.Holders)}
+}
+
 // Situation is what the controller or the plugin knows about a request's lock.
 type Situation struct {
 	State protocol.State
@@ -96,6 +101,8 @@ func (s Situation) Explain(r protocol.Request) Wait {
 		return s.Hub
 	case status.ClosedSeconds > 0:
 		return Wait{Cause: CauseCooldown, Text: fmt.Sprintf("it is in cooldown for up to %d seconds (minHoldSeconds, lockDelaySeconds)", status.ClosedSeconds)}
+	case s.State.IsBlockedByHolderLimit(r.Waiter):
+		return AtHolderLimit()
 	case isBlockedBy(s.State.Spec, r.Waiter, status.Holders):
 		return Wait{Cause: CauseHeld, Text: "it is held"}
 	case s.State.Spec.Hub != nil:

@@ -52,6 +52,7 @@ const (
 	Backlog           = "Backlog"
 	BacklogUnbounded  = "BacklogUnbounded"
 	SlotShared        = "SlotShared"
+	HolderLimit       = "HolderLimit"
 	TokensExhausted   = "TokensExhausted"
 	HubUnavailable    = EventHubUnavailable
 	HubRejected       = "HubRejected"

@@ -136,7 +136,17 @@ func (u *Usage) Warnings() (found []Problem) {
 	for _, cron := range u.CronJobs {
 		found = append(found, u.failedRun(cron)...)
 	}
-	return append(found, u.claimsRejectedAtHub()...)
+	return slices.Concat(found, u.claimsRejectedAtHub(), u.holderLimit())
+}
+
+// holderLimit reports a lock whose next waiter would be granted if the lock could have more holders.
+func (u *Usage) holderLimit() []Problem {
+	s := u.state()
+	if len(s.Status.Queue) == 0 || !s.IsBlockedByHolderLimit(s.Status.Queue[0]) {
+		return nil
+	}
+	message := fmt.Sprintf("Requests are waiting for DistLock %s although it has free permits: %s", u.Key, AtHolderLimit().Text)
+	return []Problem{{HolderLimit, message, remedy.DescribeLock.Text(u.Key.Namespace, u.Key.Name)}}
 }
 
 // SharedSlots returns the finding about a Job that runs more pods at once than it has slots, if it does. slots is a

@@ -103,6 +103,15 @@ func (s State) FreePermits() int {
 	return free
 }
 
+// IsBlockedByHolderLimit reports whether the lock has the permits for a request, but no room for another holder.
+func (s State) IsBlockedByHolderLimit(r v1alpha1.Waiter) bool {
+	if r.Mode != v1alpha1.Shared || len(s.Status.Holders) < Limits.Holders {
+		return false
+	}
+	all := s.Spec.Permits()
+	return all == nil || s.permitsHeld()+int64(r.Permits) <= int64(*all)
+}
+
 // ExceedsCapacity reports whether a request needs more permits than the lock has, and so can never be granted.
 func (s State) ExceedsCapacity(r v1alpha1.Waiter) bool {
 	all := s.Spec.Permits()

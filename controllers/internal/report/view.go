@@ -56,12 +56,13 @@ func (v View) Explain(r protocol.Request) diagnosis.Wait {
 	w := s.Explain(r)
 	disallowed := errors.Is(v.State.CheckEligible(r, v.Key.Namespace), protocol.ErrNamespaceNotAllowed)
 	waitsForHolders := len(v.Lock.Status.Holders) > 0 && (w.Cause == diagnosis.CauseHeld || w.Cause == diagnosis.CauseQueued)
+	namesHolder := waitsForHolders && w != diagnosis.AtHolderLimit() // no single holder explains the limit
 	switch {
 	case v.IsCrossNamespace(r) && (v.State.Missing || disallowed || r.Invalid != nil):
 		return diagnosis.HiddenLock
 	case w.Cause == diagnosis.CauseMissing && jobOf(v, r.Ref) != nil:
 		w.Remedy += " " + remedy.RecreateJob.Text()
-	case waitsForHolders && !v.IsCrossNamespace(r):
+	case namesHolder && !v.IsCrossNamespace(r):
 		w.Text = heldBy(v)
 	}
 	return w

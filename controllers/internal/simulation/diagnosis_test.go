@@ -75,6 +75,35 @@ func TestDiagnosis_HealthyRun(t *testing.T) {
 	}
 }
 
+// A request that waits at the limit of holders is told so, and doctor warns. One that lacks permits is not.
+func TestDiagnosis_HolderLimit(t *testing.T) {
+	const limit = "the limit of 3 holders"
+	for capacity, want := range map[int32]bool{3: false, 5: true} {
+		simulate(t, 0, func(w *world) {
+			protocol.Limits.Holders = 3
+			w.withLocks(spec{Capacity: &capacity}, "a")
+			o := w.local.observe()
+			for range protocol.Limits.Holders {
+				w.local.start(request{kind: claim, locks: "a", duration: time.Hour})
+			}
+			waitingJob := w.local.submit(request{kind: job, locks: "a"})
+			waitingClaim := w.local.submit(request{kind: claim, locks: "a"})
+			w.runFor(30 * time.Second)
+			_, warnings := o.doctor()
+			for source, said := range map[string]any{
+				"describe":              o.describe(waitingJob).Locks,
+				"doctor":                warnings,
+				"the events":            o.events,
+				"the claim's condition": latest(w.local, waitingClaim.asClaim()).Status.Conditions,
+			} {
+				if strings.Contains(fmt.Sprint(said), limit) != want {
+					w.failf("with a capacity of %d, %s: %v", capacity, source, said)
+				}
+			}
+		})
+	}
+}
+
 // Whenever a Job makes no progress, describe names the cause that the simulator knows, and doctor reports it if it
 // needs an intervention.
 func TestDiagnosis_RandomWaits(t *testing.T) {
