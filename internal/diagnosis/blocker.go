@@ -128,10 +128,10 @@ type Holder struct {
 	// Pods are pods of the Job that have not terminated. Healthy ones may be left out. For a startup claim, it is
 	// the pod, if that was read.
 	Pods []corev1.Pod
-	// PodsEnded is a time by which all pods had ended, although the Job still counts one. It is zero if that is not known.
-	PodsEnded time.Time
 	// LatePods is how much longer a deleted Job might get a pod, if that is known.
 	LatePods time.Duration
+
+	podsEnded time.Time // see WithPodsEnded
 }
 
 // Blocker returns what keeps the hold from ending.
@@ -263,7 +263,7 @@ func (h Holder) starting(now time.Time) Blocker {
 		return partlyExited(&h.Pods[0], now)
 	case len(h.Pods) > 0 && !slices.ContainsFunc(h.Pods, func(p corev1.Pod) bool { return p.Status.Phase != corev1.PodPending }):
 		return stillStarting(&h.Pods[0], now)
-	case !h.PodsEnded.IsZero():
+	case !h.podsEnded.IsZero():
 		return h.counting(ForHolder, now)
 	case len(h.Pods) > 0 || workload.CountsLivePod(j):
 		return Blocker{Reason: ForHolder}

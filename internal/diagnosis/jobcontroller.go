@@ -2,9 +2,11 @@ package diagnosis
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -37,7 +39,7 @@ func (h Holder) finishing(now time.Time) Blocker {
 func (h Holder) stopping(now time.Time) Blocker {
 	const stops = "the hold was revoked and ends when the Job has stopped"
 	state := workload.StateOf(h.Job)
-	if !state.Suspended && h.PodsEnded.IsZero() {
+	if !state.Suspended && h.podsEnded.IsZero() {
 		return Blocker{Reason: ForPods, Detail: stops}
 	}
 	if !state.Suspended { // DistLock lets the Job controller count a success first
@@ -53,7 +55,7 @@ func (h Holder) stopping(now time.Time) Blocker {
 
 // counting diagnoses a Job that still counts a pod, although all its pods have ended.
 func (h Holder) counting(reason Reason, now time.Time) Blocker {
-	return awaitingJobController(reason, now.Sub(h.PodsEnded), "its pods have ended, and the Job controller has not recorded that yet")
+	return awaitingJobController(reason, now.Sub(h.podsEnded), "its pods have ended, and the Job controller has not recorded that yet")
 }
 
 // failing diagnoses a Job whose outcome is decided, and whose pod the Job controller has yet to delete.
@@ -63,12 +65,51 @@ func (h Holder) failing(now time.Time) Blocker {
 	return awaitingJobController(ForPods, now.Sub(decision.LastTransitionTime.Time), detail)
 }
 
-// CountsEndedPod reports whether a Job still counts a pod, although the snapshot shows that all have ended. It is false if
-// the snapshot may lack the Job's pods.
+// CountsEndedPod reports whether a Job, which may be nil, still counts a pod although all its pods have ended.
+func CountsEndedPod(job *batchv1.Job, hasLivePod bool) bool {
+	return job != nil && !hasLivePod && workload.CountsLivePod(job)
+}
+
+// WithPodsEnded returns the holder with the time since which its Job has been counting a pod that has ended, if it is.
+// end is a time by which the Job's terminated pods had ended, or zero if that is not known.
+func (h Holder) WithPodsEnded(hasLivePod bool, end time.Time) Holder {
+	if CountsEndedPod(h.Job, hasLivePod) {
+		h.podsEnded = end
+	}
+	return h
+}
+
+// WithPods returns the holder with all pods of its Job, including those that have terminated.
+func (h Holder) WithPods(all []corev1.Pod) Holder {
+	h.Pods = slices.DeleteFunc(slices.Clone(all), func(p corev1.Pod) bool { return workload.IsTerminal(&p) })
+	if h.Job == nil {
+		return h
+	}
+	return h.WithPodsEnded(len(h.Pods) > 0, workload.PodsOf(h.Job, all...).LastProgress())
+}
+
+// CountsEndedPod is the function of that name for the snapshot's pods. It is false if the snapshot may lack the Job's pods.
 func (u *Usage) CountsEndedPod(job *batchv1.Job) bool {
-	return u.hasPodsOf(job) && len(u.pods[job.UID]) == 0 && workload.CountsLivePod(job)
+	return u.hasPodsOf(job) && CountsEndedPod(job, includesLivePod(u.pods[job.UID]))
 }
 
 func (u *Usage) hasPodsOf(job *batchv1.Job) bool {
 	return u.pods != nil && job.Namespace == u.Key.Namespace
+}
+
+// JobsWithEndedPods returns the Jobs for which CountsEndedPod is true. To tell whether such a holder is stuck, Pods must
+// include its terminated pods.
+func (s *Snapshot) JobsWithEndedPods() (jobs []*batchv1.Job) {
+	pods := s.podsByJob()
+	for _, job := range s.Jobs {
+		hasPods := pods != nil && (s.Namespace == "" || job.Namespace == s.Namespace)
+		if hasPods && !workload.IsUnguarded(job) && CountsEndedPod(job, includesLivePod(pods[job.UID])) {
+			jobs = append(jobs, job)
+		}
+	}
+	return jobs
+}
+
+func includesLivePod(pods []corev1.Pod) bool {
+	return slices.ContainsFunc(pods, func(p corev1.Pod) bool { return !workload.IsTerminal(&p) })
 }

@@ -90,11 +90,11 @@ func (u *Usage) stuckHolders(now time.Time) (found []Problem) {
 		if h.Ref == nil || protocol.NamespaceOf(h.Ref, "") != "" {
 			continue
 		}
-		holder := Holder{Lock: u.Key, Hold: h, Held: now.Sub(h.AcquireTime.Time), Claim: u.claims[h.Ref.UID], Pods: u.pods[h.Ref.UID]}
+		holder := Holder{Lock: u.Key, Hold: h, Held: now.Sub(h.AcquireTime.Time), Claim: u.claims[h.Ref.UID]}
 		if i := slices.IndexFunc(u.Jobs, func(j *batchv1.Job) bool { return j.UID == h.Ref.UID }); i >= 0 {
 			holder.Job = u.Jobs[i]
 		}
-		found = append(found, u.Stuck(holder.Blocker(now))...)
+		found = append(found, u.Stuck(holder.WithPods(u.pods[h.Ref.UID]).Blocker(now))...)
 	}
 	return found
 }

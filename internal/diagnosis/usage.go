@@ -28,7 +28,8 @@ type Snapshot struct {
 	Claims   []*v1alpha1.LockClaim
 	// Runs are the Jobs that a CronJob controls, including those that name no lock.
 	Runs []*batchv1.Job
-	// Pods are the gated pods of Namespace. HasPods reports whether they were read.
+	// Pods are the gated pods of Namespace. Terminated ones may be left out, except those of JobsWithEndedPods. HasPods
+	// reports whether they were read.
 	Pods    []*corev1.Pod
 	HasPods bool
 	// HasAllLocks reports whether Locks is complete for Namespace, or for the cluster if that is empty.
@@ -57,7 +58,7 @@ type Usage struct {
 	future  *v1alpha1.DistLock   // what the controller will create, if OnDemand
 	members map[types.UID]string // MemberName by claim
 	claims  map[types.UID]*v1alpha1.LockClaim
-	pods    map[types.UID][]corev1.Pod // that have not terminated, by Job; nil if they were not read
+	pods    map[types.UID][]corev1.Pod // as in Snapshot, by Job; nil if they were not read
 	runs    []*batchv1.Job             // as in Snapshot
 	cycle   []string                   // the steps of the wait cycle that includes this lock
 }
@@ -131,9 +132,8 @@ func (s *Snapshot) podsByJob() map[types.UID][]corev1.Pod {
 	}
 	pods := map[types.UID][]corev1.Pod{}
 	for _, p := range s.Pods {
-		if job := types.UID(p.Labels[batchv1.ControllerUidLabel]); !workload.IsTerminal(p) {
-			pods[job] = append(pods[job], *p)
-		}
+		job := types.UID(p.Labels[batchv1.ControllerUidLabel])
+		pods[job] = append(pods[job], *p)
 	}
 	return pods
 }

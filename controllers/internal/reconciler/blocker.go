@@ -94,8 +94,8 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 	withPods := t.pods.Jobs(d.Key)
 	for _, h := range d.Stored.Status.Holders {
 		holder := t.describeHolder(ctx, d, h)
-		if job := holder.Job; job != nil && workload.CountsLivePod(job) && withPods[job.UID] == nil {
-			holder.PodsEnded = now
+		if job := holder.Job; job != nil { // the cache does not show when a pod ended, so the tracker times the blocker
+			holder = holder.WithPodsEnded(withPods[job.UID] != nil, now)
 		}
 		b := holder.Blocker(now)
 		notable := b.Detail != "" || b.Reason != diagnosis.ForHolder

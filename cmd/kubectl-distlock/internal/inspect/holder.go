@@ -11,6 +11,8 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/selection"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -170,16 +172,40 @@ func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) 
 	}
 	err := c.List(ctx, pods, client.InNamespace(key.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(h.Ref.UID)}, NotTerminated)
 	holder.Pods = pods.Items
-	if err == nil && len(holder.Pods) == 0 && holder.Job != nil && workload.CountsLivePod(job) {
-		holder.PodsEnded, err = c.endOfPods(ctx, job)
+	if err != nil || !diagnosis.CountsEndedPod(holder.Job, len(holder.Pods) > 0) {
+		return holder, err
 	}
-	return holder, err
+	all, err := c.podsOfJobs(ctx, key.Namespace, job)
+	return holder.WithPods(all), err
 }
 
-// endOfPods returns when the last pod of a Job ended, or zero if it has none.
-func (c Client) endOfPods(ctx context.Context, job *batchv1.Job) (time.Time, error) {
-	pods, err := c.podsOf(ctx, job)
-	return pods.LastProgress(), err
+// podsOfJobs returns the pods of Jobs, including those that have terminated. An empty namespace selects all.
+func (c Client) podsOfJobs(ctx context.Context, namespace string, jobs ...*batchv1.Job) ([]corev1.Pod, error) {
+	uids := make([]string, len(jobs))
+	for i, job := range jobs {
+		uids[i] = string(job.UID)
+	}
+	ofJobs, err := labels.NewRequirement(batchv1.ControllerUidLabel, selection.In, uids)
+	if err != nil {
+		return nil, fmt.Errorf("selecting the pods of Jobs: %w", err)
+	}
+	var pods corev1.PodList
+	err = c.List(ctx, &pods, client.InNamespace(namespace), client.MatchingLabelsSelector{Selector: labels.NewSelector().Add(*ofJobs)})
+	return pods.Items, err
+}
+
+// AddEndedPods adds the terminated pods that a snapshot needs to diagnose its holders as Diagnose does. It sends no request
+// unless a Job still counts a pod that has ended.
+func (c Client) AddEndedPods(ctx context.Context, s *diagnosis.Snapshot) error {
+	const jobsPerRequest = 100 // the selector is part of the URL
+	for jobs := range slices.Chunk(s.JobsWithEndedPods(), jobsPerRequest) {
+		pods, err := c.podsOfJobs(ctx, s.Namespace, jobs...)
+		if err != nil {
+			return err
+		}
+		s.Pods = append(s.Pods, diagnosis.Pointers(pods)...)
+	}
+	return nil
 }
 
 // startupPod returns the pod of a startup claim, if it has one that the user may read.
