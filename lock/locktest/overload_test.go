@@ -39,6 +39,7 @@ type sale struct {
 	holders []holder
 	cpus    chan struct{} // two per API server, so that needless requests delay the others
 	random  *faults.Rand
+	latency locktest.Latency
 	work    time.Duration
 	calls   sync.WaitGroup
 
@@ -55,6 +56,7 @@ func (p profile) newSale(t *testing.T, s *locktest.Server, kind string, clients 
 	if p == fastWrites {
 		latency.Write = func() time.Duration { return 3 * time.Millisecond }
 	}
+	l.latency = latency
 	switch kind {
 	case "semaphore":
 		s.Apply("a", v1alpha1.DistLockSpec{Capacity: new(int32(3))})
@@ -77,6 +79,13 @@ func (p profile) newSale(t *testing.T, s *locktest.Server, kind string, clients 
 		l.holders = append(l.holders, h)
 	}
 	return l
+}
+
+// withLag returns the cluster's latency with a controller that takes this long to react.
+func (l *sale) withLag(lag time.Duration) locktest.Latency {
+	latency := l.latency
+	latency.Lag = lag
+	return latency
 }
 
 func (l *sale) upTo(d time.Duration) time.Duration { return l.random.Duration(d) }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,6 +23,9 @@ var steadySeeds = flag.Uint64("steady.seeds", 0, "number of steady workloads to 
 // client's jitter, so add only a seed that passes with -count 20.
 var usualSteadySeeds = []uint64{0, 1, 3, 15, 18, 23}
 
+// usualNewKeySeeds have pools with more workers than their client may have keys created.
+var usualNewKeySeeds = []uint64{4, 17, 19}
+
 const (
 	// steadyPeriod is for how long a steady workload makes requests.
 	steadyPeriod = 25 * time.Second
@@ -34,7 +38,16 @@ const (
 
 // A steady workload has no timeouts if its timeout is at least three seconds, and twice its longest wait without a timeout.
 func TestSteadyWorkload_NoTimeouts(t *testing.T) {
-	selected := usualSteadySeeds
+	checkSteadyWorkloads(t, usualSteadySeeds, randomSteadyWorkload)
+}
+
+// The same holds for a per-key lock, if each request is for a new key.
+func TestSteadyWorkload_NewKeys(t *testing.T) {
+	checkSteadyWorkloads(t, usualNewKeySeeds, randomNewKeyWorkload)
+}
+
+// checkSteadyWorkloads runs the workload of each seed without a timeout, and then with the recommended one.
+func checkSteadyWorkloads(t *testing.T, selected []uint64, workloadOf func(seed uint64) steadyWorkload) {
 	if *steadySeeds > 0 {
 		selected = nil
 		for seed := range *steadySeeds {
@@ -44,7 +57,7 @@ func TestSteadyWorkload_NoTimeouts(t *testing.T) {
 	for _, seed := range selected {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			w := randomSteadyWorkload(seed)
+			w := workloadOf(seed)
 			patient := w.run(t)
 			wantNoErrors(t, patient.errs)
 			timeout := max(2*slices.Max(patient.waits), minSteadyTimeout)
@@ -85,6 +98,7 @@ const (
 	steadySemaphore steadyLock = "semaphore"
 	steadySlots     steadyLock = "slots"
 	steadyReadLock  steadyLock = "read lock"
+	steadyNewKeys   steadyLock = "new keys"
 )
 
 // steadyWorkload is constant demand for the lock a.
@@ -92,6 +106,7 @@ type steadyWorkload struct {
 	kind    steadyLock
 	permits int32 // a read lock has no limit, and uses it only to choose the interval
 	writes  profile
+	lag     time.Duration // of the controller, unless it is zero
 	work    time.Duration // of each call, give or take a fifth
 	workers []int         // of each client
 	// interval is the time between requests, each of which comes from a random worker's client. If it is zero, each
@@ -100,12 +115,12 @@ type steadyWorkload struct {
 }
 
 func (w steadyWorkload) String() string {
-	return fmt.Sprintf("%s, %d permits, %s, work %s, workers %v, interval %s", w.kind, w.permits, w.writes, w.work, w.workers, w.interval)
+	return fmt.Sprintf("%s, %d permits, %s, lag %s, work %s, workers %v, interval %s", w.kind, w.permits, w.writes, w.lag, w.work, w.workers, w.interval)
 }
 
 // timeForWaiters returns a second for every ten workers that have no permit.
 func (w steadyWorkload) timeForWaiters() time.Duration {
-	if w.kind == steadyReadLock {
+	if w.kind == steadyReadLock || w.kind == steadyNewKeys {
 		return 0
 	}
 	waiters := -int(w.permits)
@@ -142,11 +157,29 @@ func randomSteadyWorkload(seed uint64) steadyWorkload {
 	return w
 }
 
+// randomNewKeyWorkload returns pools of workers, such as the consumers of a queue, which lock one new key per message.
+func randomNewKeyWorkload(seed uint64) steadyWorkload {
+	random := rand.New(rand.NewPCG(seed, 2))
+	w := steadyWorkload{
+		kind:    steadyNewKeys,
+		writes:  oneOf(random, slowWrites, slowWrites, fastWrites),
+		lag:     oneOf(random, 0, 300*time.Millisecond, 600*time.Millisecond, 800*time.Millisecond),
+		work:    oneOf(random, 50*time.Millisecond, 200*time.Millisecond, 600*time.Millisecond),
+		workers: []int{oneOf(random, 6, 12, 50)},
+	}
+	for range oneOf(random, 0, 0, 2) {
+		w.workers = append(w.workers, oneOf(random, 2, 8))
+	}
+	return w
+}
+
 // createLock returns the options that the lock's requests need.
 func (w steadyWorkload) createLock(s *locktest.Server) (opts []lock.Option) {
 	var spec v1alpha1.DistLockSpec
 	switch w.kind {
 	case steadyMutex:
+	case steadyNewKeys:
+		spec.PerKey = true
 	case steadySemaphore:
 		spec.Capacity = &w.permits
 	case steadySlots:
@@ -167,10 +200,10 @@ type steadyCalls struct {
 	errs  []error
 }
 
-func (c *steadyCalls) call(ctx context.Context, client *lock.Client, work time.Duration, opts []lock.Option) {
+func (c *steadyCalls) call(ctx context.Context, client *lock.Client, name string, work time.Duration, opts []lock.Option) {
 	began := time.Now()
 	var waited time.Duration
-	err := client.Do(ctx, "a", func(context.Context, *lock.Hold) error {
+	err := client.Do(ctx, name, func(context.Context, *lock.Hold) error {
 		waited = time.Since(began)
 		advance(work)
 		return nil
@@ -190,14 +223,22 @@ func (w steadyWorkload) run(t *testing.T, opts ...lock.Option) *steadyCalls {
 	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
 		opts := append(w.createLock(s), opts...)
 		cluster := w.writes.newSale(t, s, "mutex", len(w.workers))
+		if w.lag > 0 {
+			s.SetLatency(cluster.withLag(w.lag))
+		}
 		var workers []*lock.Client
 		for i, n := range w.workers {
 			workers = append(workers, slices.Repeat(cluster.holders[i].clients, n)...)
 		}
 		random := faults.NewRand(1, 1)
+		var keys atomic.Int64
 		w.demand(workers, func(client *lock.Client) {
 			work := w.work*4/5 + random.Duration(w.work*2/5)
-			calls.call(t.Context(), client, work, opts)
+			name := "a"
+			if w.kind == steadyNewKeys {
+				name = lock.Key(name, fmt.Sprint(keys.Add(1)))
+			}
+			calls.call(t.Context(), client, name, work, opts)
 		})
 	})
 	return calls

@@ -71,7 +71,7 @@ func (s *single) awaitTurnToCreate(ctx context.Context) error {
 	if s.creation == nil {
 		return nil
 	}
-	s.creation.pass = s.newKeys().Join(s.view.Name, !s.request.deadline(ctx).IsZero())
+	s.creation.pass = s.newKeys().Join(s.view.Name, s.request.deadline(ctx))
 	if !retry.Await(ctx, s.creation.pass.MayQueue()) {
 		return ctx.Err()
 	}

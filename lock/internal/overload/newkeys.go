@@ -42,8 +42,10 @@ func (l creationLimit) after(took time.Duration, created bool) creationLimit {
 
 // NewKeys has one client's requests for the keys of one parent that do not exist yet. It is safe for concurrent use.
 //
-// It serves the newest key first, because under overload the oldest would time out before it exists. Requests without a
-// deadline never would, so they go before those, in FIFO order. The requests for one key create their claims in order.
+// It serves the keys in FIFO order, so that the workers of a pool do not pass each other. Once a request has given up or
+// has used two thirds of its time, the client is overloaded. It then serves the newest key first, because the oldest would
+// time out before it exists, until no key with a deadline is waiting. Requests without a deadline never time out, so they
+// always go before the others, in FIFO order. The requests for one key create their claims in order.
 //
 // A request makes these calls, in this order:
 //
@@ -60,7 +62,9 @@ type NewKeys struct {
 	rejection  error              // if it did the latter
 	keys       map[string]*newKey // until a key is in keyEnded and has no unqueued request
 	patient    list.List          // of *newKey, oldest first
-	hurried    list.List          // of *newKey, newest first
+	hurried    list.List          // of the other waiting *newKey, by their first request, oldest first
+	recent     list.List          // of the keys in hurried, by their last request, newest first
+	overloaded bool               // recent decides the order instead of hurried
 }
 
 // keyState is the progress of a newKey. It only advances: NewKeys.begin sets keyCreating, and NewKeys.end sets keyEnded.
@@ -81,11 +85,11 @@ const (
 type newKey struct {
 	name     string
 	state    keyState
-	unqueued []*Pass     // the requests that have no claim yet, in FIFO order
-	unlist   func()      // removes it from patient or hurried; idempotent
-	patient  bool        // one of its requests has had no deadline
-	began    time.Time   // when it entered keyCreating
-	timer    *time.Timer // ends keyCreating after stuckCreation
+	unqueued []*Pass // the requests that have no claim yet, in FIFO order
+	// Its elements in the lists of NewKeys, or nil. It is patient once one of its requests has had no deadline.
+	patient, hurried, recent *list.Element
+	began                    time.Time   // when it entered keyCreating
+	timer                    *time.Timer // ends keyCreating after stuckCreation
 }
 
 // Pass is a request's place in NewKeys.
@@ -93,7 +97,8 @@ type Pass struct {
 	gate     *NewKeys
 	key      *newKey
 	mayQueue chan struct{}
-	open     func() // idempotent
+	open     func()      // idempotent
+	late     *time.Timer // fires after two thirds of the request's time; nil without a deadline
 }
 
 // NewNewKeys returns a NewKeys without requests.
@@ -117,37 +122,66 @@ func (g *NewKeys) AnswerSince(t time.Time) (answered bool, rejection error) {
 	return g.lastAnswer.After(t), g.rejection
 }
 
-// Join adds a request for a key. The caller must call Leave.
-func (g *NewKeys) Join(name string, hasDeadline bool) *Pass {
+// Join adds a request for a key. deadline is zero if it has none. The caller must call Leave.
+func (g *NewKeys) Join(name string, deadline time.Time) *Pass {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	k := g.keys[name]
 	if k == nil {
-		k = &newKey{name: name, unlist: func() {}}
+		k = &newKey{name: name}
 		g.keys[name] = k
 	}
-	if k.state == keyWaiting && !k.patient {
+	hasDeadline := !deadline.IsZero()
+	if k.state == keyWaiting && k.patient == nil {
 		g.enlist(k, hasDeadline)
 	}
 	p := &Pass{gate: g, key: k, mayQueue: make(chan struct{})}
 	p.open = sync.OnceFunc(func() { close(p.mayQueue) })
+	if hasDeadline {
+		p.late = time.AfterFunc(time.Until(deadline)/3*2, g.recordLateRequest)
+	}
 	k.unqueued = append(k.unqueued, p)
 	g.dispatch(k)
 	return p
 }
 
-// enlist gives a key the position of its newest request.
+// enlist updates the positions of a waiting key that is not patient, after a request for it.
 func (g *NewKeys) enlist(k *newKey, hasDeadline bool) {
-	k.unlist()
-	k.patient = !hasDeadline
-	if hasDeadline {
-		e := g.hurried.PushFront(k)
-		k.unlist = func() { g.hurried.Remove(e) }
-		return
+	switch {
+	case !hasDeadline:
+		g.unlist(k)
+		k.patient = g.patient.PushBack(k)
+	case k.hurried == nil:
+		k.hurried = g.hurried.PushBack(k)
+		k.recent = g.recent.PushFront(k)
+	default:
+		g.recent.MoveToFront(k.recent)
 	}
-	e := g.patient.PushBack(k)
-	k.unlist = func() { g.patient.Remove(e) }
 }
+
+// unlist removes a key from the lists of waiting keys. It is idempotent. An overload ends with the last hurried key.
+func (g *NewKeys) unlist(k *newKey) {
+	if k.patient != nil {
+		g.patient.Remove(k.patient)
+	}
+	if k.hurried != nil {
+		g.hurried.Remove(k.hurried)
+		g.recent.Remove(k.recent)
+	}
+	k.patient, k.hurried, k.recent = nil, nil, nil
+	if g.hurried.Len() == 0 {
+		g.overloaded = false
+	}
+}
+
+func (g *NewKeys) recordLateRequest() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.beginOverload()
+}
+
+// beginOverload makes the newest key go first. Without a backlog, it does nothing.
+func (g *NewKeys) beginOverload() { g.overloaded = g.hurried.Len() > 0 }
 
 // MayQueue is closed when the request may create its claim.
 func (p *Pass) MayQueue() <-chan struct{} { return p.mayQueue }
@@ -168,6 +202,12 @@ func (p *Pass) Leave(created bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p.dequeue()
+	if p.late != nil {
+		p.late.Stop()
+	}
+	if !created {
+		g.beginOverload()
+	}
 	if created || len(k.unqueued) == 0 {
 		g.end(k, created)
 	}
@@ -195,7 +235,7 @@ func (p *Pass) dequeue() {
 func (g *NewKeys) end(k *newKey, created bool) {
 	wasCreating := k.state == keyCreating
 	k.state = keyEnded
-	k.unlist()
+	g.unlist(k)
 	if !wasCreating {
 		return
 	}
@@ -217,16 +257,24 @@ func (g *NewKeys) dispatch(changed *newKey) {
 		delete(g.keys, changed.name)
 	}
 	for g.creating < int(g.limit.keys) && g.patient.Len()+g.hurried.Len() > 0 {
-		next := cmp.Or(g.patient.Front(), g.hurried.Front())
-		g.begin(next.Value.(*newKey))
+		g.begin(g.next())
 	}
+}
+
+// next returns the waiting key that goes first. There must be one.
+func (g *NewKeys) next() *newKey {
+	withDeadline := g.hurried.Front()
+	if g.overloaded {
+		withDeadline = g.recent.Front()
+	}
+	return cmp.Or(g.patient.Front(), withDeadline).Value.(*newKey)
 }
 
 // begin moves a key from keyWaiting to keyCreating, and lets its first request create a claim.
 func (g *NewKeys) begin(k *newKey) {
 	k.state = keyCreating
 	g.creating++
-	k.unlist()
+	g.unlist(k)
 	k.began = time.Now()
 	k.timer = time.AfterFunc(stuckCreation, func() {
 		g.mu.Lock()

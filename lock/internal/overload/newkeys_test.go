@@ -39,33 +39,46 @@ func (p *Pass) isOpen() bool {
 	}
 }
 
+func inAnHour() time.Time { return time.Now().Add(time.Hour) }
+
 // fullNewKeys returns a NewKeys at its limit, and the requests that have queued.
 func fullNewKeys() (g *NewKeys, queued []*Pass) {
 	g = NewNewKeys()
 	for i := range initialCreations {
-		queued = append(queued, g.Join(fmt.Sprint("first-", i), true))
+		queued = append(queued, g.Join(fmt.Sprint("first-", i), inAnHour()))
 		queued[i].Queued()
 	}
 	return g, queued
 }
 
-// Keys without a deadline go first, and then the most recently requested. The requests for one key keep their order.
+// wantServed creates one key after the other, and fails unless they begin in this order. It keeps the limit
+// constant, and returns the requests whose keys are then being created.
+func wantServed(t *testing.T, g *NewKeys, creating []*Pass, order ...*Pass) (stillCreating []*Pass) {
+	t.Helper()
+	for i, next := range order {
+		if next.isOpen() {
+			t.Fatalf("request %d may queue early", i)
+		}
+		g.limit = creationLimit{keys: initialCreations}
+		creating[0].Leave(true)
+		if !next.isOpen() {
+			t.Fatalf("request %d may not queue", i)
+		}
+		creating = append(creating[1:], next)
+	}
+	return creating
+}
+
+// Keys without a deadline go first, and then the others by their first request. The requests for one key keep their order.
 func TestNewKeys_Order(t *testing.T) {
 	virtualtime.Run(t, func(t *testing.T) {
-		g, first := fullNewKeys()
-		patient := g.Join("patient", false)
-		older := g.Join("requested twice", true)
-		other := g.Join("requested once", true)
-		newer := g.Join("requested twice", true)
-		for i, next := range []*Pass{patient, older, other} {
-			if next.isOpen() {
-				t.Fatalf("request %d may queue early", i)
-			}
-			first[i].Leave(false)
-			if !next.isOpen() {
-				t.Fatalf("request %d may not queue", i)
-			}
-		}
+		g, creating := fullNewKeys()
+		older := g.Join("requested twice", inAnHour())
+		other := g.Join("requested once", inAnHour())
+		newer := g.Join("requested twice", inAnHour())
+		last := g.Join("last", inAnHour())
+		patient := g.Join("patient", time.Time{})
+		wantServed(t, g, creating, patient, older, other, last)
 		if newer.isOpen() {
 			t.Error("a request can create its claim before an older one for its key")
 		}
@@ -76,11 +89,66 @@ func TestNewKeys_Order(t *testing.T) {
 	})
 }
 
+// Once a request has given up or has used two thirds of its time, the most recently requested key goes first. The order
+// returns to FIFO when the backlog is gone.
+func TestNewKeys_OrderUnderOverload(t *testing.T) {
+	const timeout = 300 * time.Millisecond
+	for name, c := range map[string]struct {
+		wait         time.Duration
+		givesUp      bool
+		isOverloaded bool
+	}{
+		"in time":  {wait: timeout*2/3 - time.Millisecond},
+		"late":     {wait: timeout*2/3 + time.Millisecond, isOverloaded: true},
+		"gives up": {givesUp: true, isOverloaded: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Run(t, func(t *testing.T) {
+				g, creating := fullNewKeys()
+				first := g.Join("first", time.Now().Add(timeout))
+				second := g.Join("second", inAnHour())
+				third := g.Join("third", inAnHour())
+				g.Join("second", inAnHour())
+				patient := g.Join("patient", time.Time{})
+				<-time.After(c.wait)
+				if c.givesUp {
+					g.Join("abandoned", inAnHour()).Leave(false)
+				}
+				order := []*Pass{patient, first, second, third}
+				if c.isOverloaded {
+					order = []*Pass{patient, second, third, first}
+				}
+				creating = wantServed(t, g, creating, order...)
+				earlier := g.Join("earlier", inAnHour())
+				later := g.Join("later", inAnHour())
+				wantServed(t, g, creating, earlier, later)
+			})
+		})
+	}
+}
+
+// A request that was served in time causes no overload afterwards, and neither does one that gave up without a backlog.
+func TestNewKeys_PastRequestsCauseNoOverload(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		g, creating := fullNewKeys()
+		served := g.Join("served", time.Now().Add(time.Millisecond))
+		wantServed(t, g, creating, served)
+		served.Leave(true)
+		g.Join("abandoned", inAnHour()).Leave(false)
+		g.limit = creationLimit{keys: initialCreations}
+		creating = append(creating[1:], g.Join("fills the limit", inAnHour()))
+		earlier := g.Join("earlier", inAnHour())
+		later := g.Join("later", inAnHour())
+		<-time.After(100 * time.Millisecond)
+		wantServed(t, g, creating, earlier, later)
+	})
+}
+
 // Keys that are never created do not block the others for good, and leave nothing behind.
 func TestNewKeys_StuckKeys(t *testing.T) {
 	virtualtime.Run(t, func(t *testing.T) {
 		g, stuck := fullNewKeys()
-		healthy := g.Join("healthy", true)
+		healthy := g.Join("healthy", inAnHour())
 		<-healthy.MayQueue()
 		for _, p := range append(stuck, healthy) {
 			p.Leave(false)
