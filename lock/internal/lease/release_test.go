@@ -4,8 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"runtime"
+	"strings"
 	"testing"
 	"time"
+	"weak"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
@@ -180,6 +185,69 @@ func TestRelease_BackgroundGivesUp(t *testing.T) {
 		r.wantBetween("the last attempt", writes[len(writes)-1]-began, c.least, c.most)
 		if c.least > 0 {
 			r.wantUntracked()
+		}
+	})
+}
+
+// A release without any time left says so, and continues in the background.
+func TestRelease_NoTimeLeft(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		r.use(writesInTurn(unavailable, unavailable))
+		r.wantError(l.Hold.ReleaseWithin(r.within(0)), lockerr.ErrNoResponse)
+		r.runFor(time.Second)
+		r.wantHolders(0)
+	})
+}
+
+// A rejected release reports the API server's response, and blames no context.
+func TestRelease_Rejected(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		r.use(invalid)
+		err := l.Hold.Release(r.t.Context())
+		if !apierrors.IsBadRequest(err) || !strings.HasSuffix(err.Error(), "invalid") {
+			r.t.Errorf("got the error %v", err)
+		}
+	})
+}
+
+// While releases are waiting for their turns and others are being answered, a late one is blamed on the client's load.
+func TestRelease_BehindOtherReleases(t *testing.T) {
+	eachCase(t, map[string]error{"released": nil, "gone": lockerr.ErrNotHeld}, func(r *rig, want error) {
+		turns := r.backend.Renewals.Releases
+		for !turns.Full() {
+			r.must(turns.Enter(r.t.Context(), time.Second))
+		}
+		answered := r.hold()
+		if want != nil {
+			r.changeHolds(remove)
+		}
+		time.AfterFunc(time.Second, func() { turns.Leave(false) })
+		r.wantError(answered.Hold.Release(r.t.Context()), want)
+		late := r.hold()
+		r.use(silent)
+		r.wantError(late.Hold.ReleaseWithin(r.within(time.Second)), lockerr.ErrBusy)
+	})
+}
+
+// A client does not accumulate the holds that it has released.
+func TestRelease_ForgetsHold(t *testing.T) {
+	eachCase(t, map[string]error{"released": nil, "gone": lockerr.ErrNotHeld}, func(r *rig, want error) {
+		release := func() weak.Pointer[Lease] {
+			l := r.hold()
+			if want != nil {
+				r.changeHolds(remove)
+			}
+			r.wantError(l.Hold.Release(r.t.Context()), want)
+			return weak.Make(l)
+		}
+		released := release()
+		r.must(r.hold().Hold.Release(r.t.Context())) // the view keeps its last batch
+		r.runFor(time.Minute)
+		runtime.GC()
+		if released.Value() != nil {
+			r.t.Error("the client still refers to the hold")
 		}
 	})
 }

@@ -81,6 +81,30 @@ func TestRenewal_Expiry(t *testing.T) {
 	})
 }
 
+// A failure after the last conflict shows that conflicts are not the cause.
+func TestWhyExpired_FailureAfterConflict(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		r.use(writesInTurn(conflicting, unavailable))
+		r.wantError(l.renew(r.t.Context(), nil), lockerr.ErrUnavailable)
+		if err := l.WhyExpired(); errors.Is(err, errKeptConflicting) {
+			r.t.Errorf("the cause is %v", err)
+		}
+	})
+}
+
+// Another request can find the lock deleted before a renewal's response arrives. That proves nothing about a binding.
+func TestRenewal_LockDeletedMeanwhile(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l, s := r.holdWithSession()
+		r.use(forbidden)
+		r.runUntil(renewalEvery)
+		l.View.ObserveMissing(l.View.Version())
+		l.recordRenewal(r.now(), false)
+		r.wantMembers(s, 1)
+	})
+}
+
 // An attempt that was aborted, or that has left the lock to another renewal, does not erase a conflict.
 func TestWhyExpired_AttemptWithoutResponse(t *testing.T) {
 	withRig(t, func(r *rig) {
