@@ -116,7 +116,7 @@ func (tw twinWorkload) capacity() int32 {
 	if tw.hasBacklog {
 		return int32(*twinHolders)
 	}
-	return int32(2**twinHolders + twinSpare)
+	return 2*int32(*twinHolders) + twinSpare
 }
 
 func twinTimePerHolder() time.Duration { return twinInterval / time.Duration(*twinHolders) }

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -56,10 +55,14 @@ func respond(failure *apierrors.StatusError) network {
 	return func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 		status := failure.ErrStatus
 		status.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "Status"}
-		body, err := json.Marshal(status)
-		header := http.Header{"Content-Type": {"application/json"}}
-		return &http.Response{StatusCode: int(status.Code), Header: header, Body: io.NopCloser(bytes.NewReader(body)), Request: req}, err
+		return jsonResponse(req, int(status.Code), status)
 	}
+}
+
+func jsonResponse(req *http.Request, code int, object any) (*http.Response, error) {
+	body, err := json.Marshal(object)
+	header := http.Header{"Content-Type": {"application/json"}}
+	return &http.Response{StatusCode: code, Header: header, Body: io.NopCloser(bytes.NewReader(body)), Request: req}, err
 }
 
 var (
@@ -310,7 +313,7 @@ func (r *rig) grantToClaim(mode v1alpha1.Mode) Grant {
 
 func (r *rig) hasClaim() bool {
 	r.t.Helper()
-	req, err := http.NewRequestWithContext(r.t.Context(), http.MethodGet, "/namespaces/default/lockclaims/claim", strings.NewReader(""))
+	req, err := http.NewRequestWithContext(r.t.Context(), http.MethodGet, "/namespaces/default/lockclaims/claim", http.NoBody)
 	r.must(err)
 	response, err := r.cluster.RoundTrip(req)
 	r.must(err)

@@ -110,6 +110,18 @@ func TestRelease_RecordsWork(t *testing.T) {
 	})
 }
 
+// A lock that keeps no records is released, but the work is not reported as recorded.
+func TestRelease_LockKeepsNoRecords(t *testing.T) {
+	withRig(t, func(r *rig) {
+		g := r.grant("owner", v1alpha1.Exclusive)
+		g.Once = "work"
+		l := r.start(g)
+		r.cluster.Apply("a", v1alpha1.DistLockSpec{})
+		r.wantError(l.Hold.Complete(r.t.Context()), lockerr.ErrNotRecorded)
+		r.wantHolders(0)
+	})
+}
+
 // A release retries a conflict promptly, because waiters are blocked, and an outage with a backoff.
 func TestRelease_Retries(t *testing.T) {
 	type retries struct {
@@ -305,6 +317,18 @@ func TestRelease_ControllerIgnoresClaim(t *testing.T) {
 	})
 }
 
+// The direct release of a hold without a claim says nothing about the controller.
+func TestRelease_DirectOnBusyLock(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.holdBusyLock()
+		l := r.start(r.grant("owner", v1alpha1.Shared))
+		r.must(l.Hold.Release(r.t.Context()))
+		if !l.View.PrefersClaims() {
+			r.t.Error("the client avoids claims")
+		}
+	})
+}
+
 // After a failed release, a claim that states the release is kept, because the controller can still act on it.
 func TestRelease_KeepsStatedClaim(t *testing.T) {
 	withRig(t, func(r *rig) {
@@ -317,6 +341,9 @@ func TestRelease_KeepsStatedClaim(t *testing.T) {
 		r.runFor(time.Second)
 		if !r.hasClaim() {
 			r.t.Error("the claim was deleted")
+		}
+		if !l.View.PrefersClaims() {
+			r.t.Error("the client avoids claims, although its direct write has failed too")
 		}
 		r.cluster.PauseController(false)
 		r.wantHolders(busyHolders)

@@ -1,30 +1,40 @@
 package lease
 
 import (
+	"errors"
 	"net/http"
 	"testing"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
 )
 
 const hedgeDelay = leaseTime / 5
+
+// connection returns the connection that the next write would use.
+func (r *rig) connection() *transport.Conn {
+	conn, done := r.backend.Renewals.Reserve()
+	done()
+	return conn
+}
 
 // A write without a response is repeated on another connection, and the first attempt is aborted afterwards.
 func TestHedge_SilentConnection(t *testing.T) {
 	withRig(t, func(r *rig) {
 		l := r.hold()
-		before, done := r.backend.Renewals.Reserve()
-		done()
+		before := r.connection()
 		r.use(writesInTurn(silent))
 		r.must(l.renew(r.t.Context(), nil))
 		r.wantWrites(0, hedgeDelay)
 		r.wantBetween("the duration", r.elapsed(), hedgeDelay, hedgeDelay)
-		after, done := r.backend.Renewals.Reserve()
-		done()
-		if after == before {
+		if r.connection() == before {
 			r.t.Error("the silent connection is still in use")
 		}
 	})
@@ -74,6 +84,52 @@ func TestHedge_Conflict(t *testing.T) {
 			r.t.Errorf("wrote at %v, and read at %v", writes, reads)
 		}
 		r.wantBetween("the duration", r.elapsed(), 50*time.Millisecond, 75*time.Millisecond)
+	})
+}
+
+// A delay between two attempts is no silence, so it does not replace the connection. Neither does any number of writes.
+func TestHedge_KeepsHealthyConnection(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		before := r.connection()
+		conflict := apierrors.NewConflict(schema.GroupResource{}, "a", errors.New("modified"))
+		conflict.ErrStatus.Details.RetryAfterSeconds = 4
+		r.use(writesInTurn(respond(conflict)))
+		for range 101 {
+			r.must(l.renew(r.t.Context(), nil))
+		}
+		if r.connection() != before {
+			r.t.Error("the client uses another connection")
+		}
+	})
+}
+
+// No attempt is still running when a write returns, so that a release cannot overtake a renewal.
+func TestHedge_WaitsForAbortedAttempt(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		r.use(writesInTurn(func(server http.RoundTripper, req *http.Request) (*http.Response, error) {
+			defer r.runFor(time.Second)
+			return silent(server, req)
+		}))
+		r.must(l.renew(r.t.Context(), nil))
+		r.wantBetween("the duration", r.elapsed(), hedgeDelay+time.Second, hedgeDelay+time.Second)
+	})
+}
+
+// A read that has failed, or has returned an invalid version, shows no loss.
+func TestUpdate_ReadFails(t *testing.T) {
+	withoutVersion := func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
+		return jsonResponse(req, http.StatusOK, v1alpha1.DistLock{TypeMeta: metav1.TypeMeta{APIVersion: v1alpha1.GroupVersion.String(), Kind: "DistLock"}})
+	}
+	eachCase(t, map[string]network{"unavailable": unavailable, "no resourceVersion": withoutVersion}, func(r *rig, n network) {
+		r.grant("other", v1alpha1.Shared)
+		l := r.start(r.grant("owner", v1alpha1.Shared))
+		r.use(only(http.MethodGet, n))
+		if err := l.renew(r.t.Context(), nil); err == nil || lockerr.IsLoss(err) {
+			r.t.Errorf("got the error %v", err)
+		}
+		r.wantWrites()
 	})
 }
 
