@@ -41,6 +41,29 @@ func TestSession_Join(t *testing.T) {
 	})
 }
 
+// noSession is the Sessions of a client that cannot get a session.
+type noSession struct{}
+
+func (noSession) For(time.Duration) Session { return nil }
+
+// Without a session, a hold renews individually, and keeps its claim.
+func TestSession_Unavailable(t *testing.T) {
+	eachCase(t, map[string]func(*rig) Grant{
+		"direct grant": func(r *rig) Grant { return r.grant("owner", v1alpha1.Exclusive) },
+		"claim":        func(r *rig) Grant { return r.grantToClaim(v1alpha1.Exclusive) },
+	}, func(r *rig, grant func(*rig) Grant) {
+		g := grant(r)
+		g.Sessions = noSession{}
+		l := r.start(g)
+		r.runUntil(time.Minute)
+		r.wantError(l.Hold.Err(), nil)
+		r.wantBound(false)
+		if deletions := r.times(http.MethodDelete); len(deletions) > 0 {
+			r.t.Errorf("deleted the claim at %v", deletions)
+		}
+	})
+}
+
 // A Shared hold never joins a session.
 func TestSession_SharedHold(t *testing.T) {
 	withRig(t, func(r *rig) {

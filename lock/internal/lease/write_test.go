@@ -133,6 +133,16 @@ func TestUpdate_ReadFails(t *testing.T) {
 	})
 }
 
+// A read that finds the lock deleted ends the hold.
+func TestUpdate_ReadFindsNoLock(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.grant("other", v1alpha1.Shared)
+		l := r.start(r.grant("owner", v1alpha1.Shared))
+		r.use(notFound)
+		r.wantError(l.renew(r.t.Context(), nil), lockerr.ErrLost)
+	})
+}
+
 // The attempts end after one lease.
 func TestHedge_GivesUp(t *testing.T) {
 	withRig(t, func(r *rig) {
