@@ -27,7 +27,16 @@ func (s *scene) expectOnlyDescribed(text string) {
 	}
 }
 
-// Each wait for the Job controller is only described for five minutes. Then the advice is to check that controller.
+// expectListed fails unless list shows lock a in a state.
+func (s *scene) expectListed(want diagnosis.State) {
+	snapshot := must(s.user.inspector().Snapshot(s.ctx, lockNamespace))
+	if got := snapshot.Usages().Of(s.local.lock("a")).Summary(time.Now()).State; got != want {
+		s.failf("list says %s, want %s", got, want)
+	}
+}
+
+// Each wait for the Job controller is only described for five minutes. Then list agrees with doctor that the lock is stuck,
+// and the advice is to check that controller.
 func TestJobBacklog_NormalForFiveMinutes(t *testing.T) {
 	for name, c := range map[string]struct {
 		beforeStart bool
@@ -58,7 +67,11 @@ func TestJobBacklog_NormalForFiveMinutes(t *testing.T) {
 				}
 				s.runFor(280 * time.Second)
 				s.expectOnlyDescribed(c.detail)
+				s.expectListed(diagnosis.Held)
 				s.runFor(40 * time.Second)
+				if !c.guest { // list does not read the pods of other namespaces
+					s.expectListed(diagnosis.Stuck)
+				}
 				s.within(0, "an event reports it", func() bool {
 					return slices.ContainsFunc(s.user.events, func(e corev1.Event) bool {
 						return e.Reason == events.Blocked && strings.Contains(e.Message, c.detail)

@@ -128,6 +128,9 @@ func (c Client) AddPods(ctx context.Context, s *diagnosis.Snapshot) (err error) 
 		s.Pods, err = List[*corev1.Pod](ctx, c, &corev1.PodList{}, nil, client.InNamespace(s.Namespace), client.HasLabels{v1alpha1.GatedLabel}, NotTerminated)
 	}
 	s.HasPods = err == nil
+	if s.HasPods {
+		err = c.AddEndedPods(ctx, s)
+	}
 	return c.tolerate("pods", err)
 }
 
