@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
@@ -21,6 +22,7 @@ func main() {
 	})
 	node := flag.Bool("node", false, "kubelet and kube-scheduler instead of the control plane")
 	flag.StringVar(&options.Kubernetes, "kubernetes", "", `minor version such as "1.32", or "newest" (default: the newest that is prebuilt)`)
+	packages := flag.String("compile", "", "instead of installing the binaries, compile these packages, separated by spaces")
 	flag.Parse()
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "assets: unexpected argument %q\n", flag.Arg(0))
@@ -28,14 +30,23 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ensure := assets.Ensure
-	if *node {
-		ensure = assets.EnsureNode
-	}
-	dir, err := ensure(ctx, options)
-	if err != nil {
+	if err := run(ctx, options, *node, strings.Fields(*packages)); err != nil {
 		fmt.Fprintln(os.Stderr, "assets:", err)
 		os.Exit(1) //nolint:gocritic // exitAfterDefer: the process ends here, and its signal handler with it
 	}
-	fmt.Println(dir)
+}
+
+func run(ctx context.Context, options assets.Options, node bool, packages []string) error {
+	if len(packages) > 0 {
+		return assets.Compile(ctx, options.Log, packages...)
+	}
+	ensure := assets.Ensure
+	if node {
+		ensure = assets.EnsureNode
+	}
+	dir, err := ensure(ctx, options)
+	if err == nil {
+		fmt.Println(dir)
+	}
+	return err
 }

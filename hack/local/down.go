@@ -80,7 +80,7 @@ func killOrphans(ctx context.Context, p stateDir) error {
 func isComponent(command string) bool {
 	program, _, _ := strings.Cut(strings.TrimSpace(command), " ")
 	switch filepath.Base(program) {
-	case "etcd", "kube-apiserver", "kube-controller-manager":
+	case "etcd", "kube-apiserver", "kube-controller-manager", "manager":
 		return true
 	}
 	return false

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
@@ -56,12 +57,23 @@ func TestUp_IdempotentAndSurvivesKilledSupervisor_Slow(t *testing.T) {
 	}
 }
 
-// The down command stops a running control plane.
-func TestDown_RunningControlPlane(t *testing.T) {
-	t.Parallel()
+// With the programs, one export command is enough to hold a lock. The down command then stops the controller too.
+func TestUp_WithController(t *testing.T) {
 	suite.NeedControlPlane(t)
-	p := stateDir(filepath.Join(t.TempDir(), "local"))
+	*programs = t.TempDir()
+	t.Cleanup(func() { *programs = "" })
+	for _, program := range []string{env.BuildController(t), env.BuildPlugin(t)} {
+		fixture.Must(t, os.Symlink(program, filepath.Join(*programs, filepath.Base(program))))
+	}
+	p := stateDir(filepath.Join(t.TempDir(), "it's local"))
+	t.Cleanup(func() { _ = down(context.WithoutCancel(t.Context()), p) })
 	fixture.Must(t, up(t.Context(), p))
+	export, err := exportCommand(t.Context(), p)
+	fixture.Must(t, err)
+	script := export + "; kubectl-distlock create ledger; kubectl-distlock acquire ledger --wait 1m"
+	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script).CombinedOutput(); err != nil || !p.hasController() {
+		t.Errorf("%s: %v: %s", script, err, out)
+	}
 	fixture.Must(t, down(t.Context(), p))
 	wantNothingLeft(t, p)
 }

@@ -1,6 +1,6 @@
 // Command local runs a control plane with DistLock's CRDs, RBAC and policies in the
-// background: `make up` and `make down`. The controller is not part of it; run it
-// with the printed KUBECONFIG.
+// background: `make up` and `make down`. The controller is part of it only with
+// the flag -programs. Otherwise, run it with the printed KUBECONFIG.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"syscall"
 )
 
-const usage = `usage: local [-dir DIR] up|down|status
+const usage = `usage: local [-dir DIR] [-programs DIR] up|down|status
 
   up      start a control plane in the background, unless it is running, wait until
           it is ready, and print how to use it
@@ -28,6 +28,9 @@ To run several control planes, give each its own -dir.
 var commands = map[string]func(context.Context, stateDir) error{
 	"up": up, "down": down, "status": status, "supervise": supervise,
 }
+
+// programs is the directory of the controller and the plugin, or empty.
+var programs = flag.String("programs", "", "directory with manager and kubectl-distlock; if it is set, up also starts that controller")
 
 func main() {
 	flag.Usage = func() { _, _ = fmt.Fprint(flag.CommandLine.Output(), usage); flag.PrintDefaults() }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -31,15 +32,41 @@ func up(ctx context.Context, p stateDir) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("The control plane %s. To use it:\n\n  export KUBECONFIG=%s\n", state, p.kubeconfig())
-	if dir, err := assets.Find(ctx); err == nil {
-		if _, err := exec.LookPath("kubectl"); err != nil {
-			fmt.Printf("  export PATH=\"%s:$PATH\"   # kubectl\n", dir)
-		}
+	export, err := exportCommand(ctx, p)
+	if err != nil {
+		return err
 	}
-	fmt.Printf("\nStart the controller before you create Jobs or LockClaims:\n\n  KUBECONFIG=%s CGO_ENABLED=0 go run %s . --leader-elect --health-probe-bind-address=0   # Ctrl-C before `make down`\n", p.controllerKubeconfig(), assets.GoFlags)
+	fmt.Printf("The control plane %s. To use it:\n\n  %s\n", state, export)
+	if p.hasController() {
+		fmt.Printf("\nThe controller is running, and logs to %s.\n", filepath.Join(p.clusterDir(), "logs"))
+	} else {
+		fmt.Printf("\nStart the controller before you create Jobs or LockClaims:\n\n  KUBECONFIG=%s CGO_ENABLED=0 go run %s . --leader-elect --health-probe-bind-address=0   # Ctrl-C before `make down`\n", p.controllerKubeconfig(), assets.GoFlags)
+	}
 	fmt.Print("\nPods run as processes of yours, by their `command`; one without a command runs until it is deleted.\n")
 	return nil
+}
+
+// exportCommand returns the shell command that selects the cluster, the plugin and, if none is installed, kubectl.
+func exportCommand(ctx context.Context, p stateDir) (string, error) {
+	quote := func(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+	var path string
+	if *programs != "" {
+		dir, err := filepath.Abs(*programs)
+		if err != nil {
+			return "", err
+		}
+		path = dir + ":"
+	}
+	if _, err := exec.LookPath("kubectl"); err != nil {
+		if dir, err := assets.Find(ctx); err == nil {
+			path += dir + ":"
+		}
+	}
+	command := "export KUBECONFIG=" + quote(p.kubeconfig())
+	if path != "" {
+		command += " PATH=" + quote(path) + `"$PATH"`
+	}
+	return command, nil
 }
 
 func launch(ctx context.Context, p stateDir) error {
@@ -60,7 +87,7 @@ func launch(ctx context.Context, p stateDir) error {
 		return err
 	}
 	defer func() { _ = steps.Close() }()
-	cmd := exec.CommandContext(context.WithoutCancel(ctx), self, "-dir", string(p), "supervise")
+	cmd := exec.CommandContext(context.WithoutCancel(ctx), self, "-dir", string(p), "-programs", *programs, "supervise")
 	cmd.Stdout, cmd.Stderr = said, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // survive the closing of this terminal
 	if err := errors.Join(cmd.Start(), said.Close()); err != nil {
@@ -130,6 +157,13 @@ func supervise(ctx context.Context, p stateDir) error {
 	}
 	if _, err := c.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount); err != nil {
 		return err
+	}
+	if *programs != "" {
+		stop, err := startController(ctx, c, p)
+		if err != nil {
+			return err
+		}
+		defer stop()
 	}
 	fmt.Println(readyLine)
 	if err := os.Stdout.Close(); err != nil {
