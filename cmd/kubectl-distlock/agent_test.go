@@ -304,7 +304,7 @@ func TestAgent_DocumentedCurlScript(t *testing.T) {
 	ns := newLedgerNamespace(t)
 	a := startAgent(t, ns)
 	const work = "# … the work, which passes on $token …\n"
-	script := strings.ReplaceAll(env.Commands(t, "docs/tasks/agent.md", "curl"), "127.0.0.1:7717", a.address)
+	script := strings.ReplaceAll(env.Commands(t, "docs/tasks/other-languages.md", "curl"), "127.0.0.1:7717", a.address)
 	if !strings.Contains(script, work) {
 		t.Fatalf("no work in\n%s", script)
 	}
@@ -317,7 +317,7 @@ func TestAgent_DocumentedCurlScript(t *testing.T) {
 	}
 	const withoutVarying = ` | sed 's/"id":"[^"]*"/ID/; s/[0-9.]//g'`
 	got := testEnv.Shell(t, dir, ns, "cat line"+withoutVarying)
-	shown := testEnv.Shell(t, env.Root(t), ns, "grep '^{' docs/tasks/agent.md"+withoutVarying)
+	shown := testEnv.Shell(t, env.Root(t), ns, "grep '^{' docs/tasks/other-languages.md"+withoutVarying)
 	if got != shown {
 		t.Errorf("the agent responds with %s, but the page shows %s", got, shown)
 	}

@@ -32,7 +32,7 @@ func TestPlugin_RunAndCompletedByKubectl(t *testing.T) {
 	ns := newLedgerNamespace(t)
 	out := asKubectlPlugin(t, ns, `
 kubectl distlock run ledger --wait 1m -- sh -c 'echo "runs with $DISTLOCK_NAME"; exit 3' || echo "code $?"
-`+env.Commands(t, "docs/getting-started/install.md", "complete")+`
+`+env.Commands(t, "docs/reference/installation.md", "complete")+`
 kubectl __complete distlock describe l`)
 	for _, want := range []string{"runs with ledger\n", "code 3\n", "ledger\n:4"} {
 		if !strings.Contains(out, want) {

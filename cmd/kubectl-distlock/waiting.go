@@ -259,7 +259,7 @@ func checkUninstalled(ctx context.Context, c *cli.Cluster) error {
 }
 
 func stillInstalled(what, name string) error {
-	return cli.ExitWith(cli.ExitFailed, "--resume: DistLock is installed (the %s %s exists) and starts waiting Jobs itself: to free a lock, run kubectl distlock revoke; to uninstall, see "+remedy.Manual+"getting-started/install.md#uninstall",
+	return cli.ExitWith(cli.ExitFailed, "--resume: DistLock is installed (the %s %s exists) and starts waiting Jobs itself: to free a lock, run kubectl distlock revoke; to uninstall, see "+remedy.Manual+"getting-started/uninstall.md",
 		what, name)
 }
 

@@ -11,14 +11,18 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// documented returns the code block that follows a marker on the task page.
+// documented returns the code block that follows a marker on one of the agent's pages.
 func documented(t *testing.T, marker string) string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "agent.md"))
-	fixture.Must(t, err)
-	example := regexp.MustCompile("(?s)<!-- " + marker + ": .*?```[a-z]+\n(.*?)```").FindSubmatch(page)
+	var pages []byte
+	for _, name := range []string{"tasks/agent.md", "tasks/java.md", "tasks/other-languages.md", "reference/agent.md"} {
+		page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", name))
+		fixture.Must(t, err)
+		pages = append(pages, page...)
+	}
+	example := regexp.MustCompile("(?s)<!-- " + marker + ": .*?```[a-z]+\n(.*?)```").FindSubmatch(pages)
 	if example == nil {
-		t.Fatalf("the page has no example %q", marker)
+		t.Fatalf("no page has the example %q", marker)
 	}
 	return string(example[1])
 }
@@ -104,4 +108,18 @@ public class Periodic {
 	s.expire("ledger", "")
 	p.do("continue", "rent")
 	p.do("continue", "power")
+}
+
+// The first program of the Java page compiles and books its entries.
+func TestManual_JavaProgram(t *testing.T) {
+	t.Parallel()
+	source := filepath.Join(t.TempDir(), "Main.java")
+	fixture.Must(t, os.WriteFile(source, []byte(documented(t, "java-main")), 0o600))
+	classes, compile := javaClasses(t, source)
+	compile(t)
+	s := &scene{T: t}
+	s.startTestAgent()
+	if out := run(t, classes, s.environment(), "java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Main"); !strings.Contains(out, "booking power with token ") {
+		t.Errorf("printed %q", out)
+	}
 }

@@ -15,8 +15,6 @@ import (
 // Each package installs without a registry, has its types, and runs the manual's example once its source is gone.
 func TestPackages_InstallAndUse(t *testing.T) {
 	root := env.Root(t)
-	page, err := os.ReadFile(filepath.Join(root, "docs", "tasks", "agent.md"))
-	fixture.Must(t, err)
 	for _, c := range []struct {
 		name, codeBlock, types string
 		install, program       []string
@@ -32,6 +30,8 @@ func TestPackages_InstallAndUse(t *testing.T) {
 			program: []string{"node", "main.mjs"},
 		},
 	} {
+		page, err := os.ReadFile(filepath.Join(root, "docs", "tasks", c.name+".md"))
+		fixture.Must(t, err)
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			requireProgram(t, c.install[0])

@@ -25,11 +25,11 @@ func TestReinstall_PartsAppliedInAnyOrder(t *testing.T) {
 	removal := env.Commands(t, "docs/getting-started/install.md", "remove")
 	shell(t, "sleep() { echo 'the loop retries without DistLock'; exit 1; }\n"+removal)
 	dir := t.TempDir()
-	waiting := "cd " + dir + "\n" + env.Commands(t, "docs/getting-started/install.md", "waiting")
+	waiting := "cd " + dir + "\n" + env.Commands(t, "docs/getting-started/uninstall.md", "waiting")
 	if out := shell(t, waiting); out != s.ns+" waiter\n" {
 		t.Errorf("listed as waiting: %q, want only the waiter", out)
 	}
-	shell(t, "cd "+dir+"\n"+env.Commands(t, "docs/getting-started/install.md", "resume"))
+	shell(t, "cd "+dir+"\n"+env.Commands(t, "docs/getting-started/uninstall.md", "resume"))
 	s.awaitEntry(1, guard.Ended, "waiter") // they overlap, because the lock is gone
 	if log := s.log(); count(log, "holder") != 1 || len(s.processes(s.awaitEntry(1, guard.Started, "holder").Pod)) != 1 {
 		t.Errorf("a running Job was interrupted: %s", text(log))
@@ -60,6 +60,6 @@ func TestReinstall_PartsAppliedInAnyOrder(t *testing.T) {
 func (s *nodeFixture) uninstall() {
 	s.Helper()
 	begun := s.logTime()
-	shell(s.T, env.Commands(s.T, "docs/getting-started/install.md", "uninstall"))
+	shell(s.T, env.Commands(s.T, "docs/getting-started/uninstall.md", "uninstall"))
 	s.Logf("removed in %s", formatDuration(s.logTime()-begun))
 }

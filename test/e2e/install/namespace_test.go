@@ -26,7 +26,7 @@ func TestInstall_OtherNamespace(t *testing.T) {
 	tree := t.TempDir()
 	fixture.Must(t, os.CopyFS(filepath.Join(tree, "config"), os.DirFS(filepath.Join(env.Root(t), "config"))))
 	create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: elsewhere}})
-	commands := env.Commands(t, "docs/getting-started/install.md", "namespace")
+	commands := env.Commands(t, "docs/reference/installation.md", "namespace")
 	testEnv.Shell(t, tree, elsewhere, strings.Replace(commands, "../config/default", "../config/default, ../config/priority-level", 1))
 	fixture.Must(t, testEnv.AwaitPolicies(t.Context()))
 	t.Cleanup(func() { fixture.Must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests

@@ -1,4 +1,4 @@
-// Package install runs the commands that docs/getting-started/install.md gives to users.
+// Package install runs the commands that the pages on installing and uninstalling give to users.
 package install
 
 import (
@@ -41,7 +41,7 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 	cron, run := lockedCronJob(t, ns)
 	addPriorityLevel(t)
 
-	t.Log(testEnv.Shell(t, env.Root(t), ns, env.Commands(t, "docs/getting-started/install.md", "uninstall")))
+	t.Log(testEnv.Shell(t, env.Root(t), ns, env.Commands(t, "docs/getting-started/uninstall.md", "uninstall")))
 	fixture.Must(t, testEnv.AwaitPolicies(t.Context())) // they are gone a moment after their deletion
 
 	for _, was := range []*batchv1.Job{ordinary, holder, waiter} {
@@ -56,10 +56,10 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 	}
 
 	dir := t.TempDir()
-	if out := testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/install.md", "waiting")); out != ns+" waiter\n" {
+	if out := testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/uninstall.md", "waiting")); out != ns+" waiter\n" {
 		t.Errorf("listed as waiting: %q, want only the waiter", out)
 	}
-	testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/install.md", "resume"))
+	testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/uninstall.md", "resume"))
 	get(t, ns, "waiter", fixture.Running)
 	if !fixture.Suspended(get(t, ns, "paused", func(*batchv1.Job) bool { return true })) {
 		t.Error("a Job that was never behind a lock was started")
@@ -67,7 +67,7 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 	create(t, fixture.Job(ns, "later", "ledger"))
 	get(t, ns, "later", fixture.Running) // the annotation has no meaning now
 
-	testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/install.md", "cleanup"))
+	testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/uninstall.md", "cleanup"))
 	fixture.Must(t, testEnv.Client().Get(t.Context(), client.ObjectKeyFromObject(cron), cron))
 	run = get(t, ns, run.Name, func(*batchv1.Job) bool { return true })
 	if copies := cron.Spec.JobTemplate.Spec.Template.Annotations; len(copies) > 0 || len(cron.Annotations) != 2 {

@@ -15,7 +15,7 @@ import (
 func TestInstall_FromRepositoryURL_Weekly(t *testing.T) {
 	user := newUser(t)
 	url := "file://" + published(t, user)
-	user.run(t, strings.ReplaceAll(env.Commands(t, "docs/getting-started/install.md", "copy"), "https://git.example.com/distlock", url))
+	user.run(t, strings.ReplaceAll(env.Commands(t, "docs/reference/installation.md", "copy"), "https://git.example.com/distlock", url))
 
 	t.Run("kustomize", func(t *testing.T) {
 		commands := env.Commands(t, "docs/getting-started/install.md", "kustomize")
@@ -34,7 +34,7 @@ import "github.com/distlock-dev/distlock/lock"
 func main() { _, _ = lock.NewClient(nil) }
 `)
 		user.run(t, "go mod init example.com/program")
-		user.run(t, env.Commands(t, "docs/getting-started/install.md", "go"))
+		user.run(t, env.Commands(t, "docs/reference/installation.md", "go"))
 		user.run(t, "go build -o program .")
 		for _, program := range []string{"program", "bin/kubectl-distlock"} {
 			if says := user.run(t, "go version -m "+program); !strings.Contains(says, "github.com/distlock-dev/distlock\tv0.1.0") {

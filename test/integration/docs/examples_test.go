@@ -75,7 +75,7 @@ func TestTroubleshooting_DoctorOutput(t *testing.T) {
 // The API server accepts the controller's NetworkPolicy, which selects the pods of the controller's Deployment.
 func TestInstallation_NetworkPolicy(t *testing.T) {
 	t.Parallel()
-	policy := firstManifest(t, section(t, read(t, path(t, "docs/getting-started/install.md")), "Network policies"))
+	policy := firstManifest(t, section(t, read(t, path(t, "docs/reference/installation.md")), "Network policies"))
 	const dryRun = "kubectl create --dry-run=server "
 	got := shell(t, "distlock-system", dryRun+"-o jsonpath='{.spec.podSelector}' -f - <<'EOF'\n"+policy+"\nEOF")
 	want := shell(t, "distlock-system", dryRun+"-o jsonpath='{.spec.selector}' -f '"+path(t, "config/manager/manager.yaml")+"'")
@@ -87,7 +87,7 @@ func TestInstallation_NetworkPolicy(t *testing.T) {
 // The examples with an init container pass the production checklist's dry run, which fails on any warning.
 func TestInitContainerExamples_NoWarnings(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"startup", "migrations"} {
+	for _, name := range []string{"startup", "migrations", "migration-job"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			page := read(t, path(t, "docs/tasks/"+name+".md"))

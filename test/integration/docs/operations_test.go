@@ -28,7 +28,7 @@ func TestOperations_ReleaseStuckLock(t *testing.T) {
 	t.Log("an editor may revoke, a viewer may not")
 	shell(t, ns, "kubectl create rolebinding ed --clusterrole=edit --user=ed; kubectl create rolebinding vi --clusterrole=view --user=vi")
 	awaitOutput(t, ns, "kubectl auth can-i patch distlocks --subresource=status --as=ed", "yes")
-	revoke := env.Commands(t, "docs/operations/troubleshooting.md", "revoke")
+	revoke := env.Commands(t, "docs/operations/stuck-lock.md", "revoke")
 	if out := runFailingScript(t, ns, impersonate("vi", revoke)); !strings.Contains(out, "Forbidden") {
 		t.Errorf("got %q", out)
 	}

@@ -126,7 +126,8 @@ func TestIndex_ListsEveryPage(t *testing.T) {
 	}
 	for _, page := range pages(t) {
 		name, inDocs := strings.CutPrefix(page, path(t, "docs")+"/")
-		if inDocs && name != "README.md" && !listed[name] {
+		isOldPath := strings.HasPrefix(read(t, page), "Earlier versions print this path.")
+		if inDocs && name != "README.md" && !isOldPath && !listed[name] {
 			t.Errorf("docs/README.md has no row with a question for %s", name)
 		}
 	}
@@ -167,7 +168,9 @@ func pages(t *testing.T) []string {
 	t.Helper()
 	all, err := filepath.Glob(path(t, "docs/*/*.md"))
 	fixture.Must(t, err)
-	return append(all, path(t, operations), path(t, "docs/README.md"), path(t, "README.md"), path(t, "CONTRIBUTING.md"), path(t, "CHANGELOG.md"), path(t, "SECURITY.md"))
+	top, err := filepath.Glob(path(t, "docs/*.md"))
+	fixture.Must(t, err)
+	return append(slices.Concat(all, top), path(t, "README.md"), path(t, "CONTRIBUTING.md"), path(t, "CHANGELOG.md"), path(t, "SECURITY.md"))
 }
 
 func path(t *testing.T, file string) string {

@@ -28,43 +28,10 @@ func TestQuickstart_Output(t *testing.T) {
 	).Replace(read(t, path(t, quickstart))))
 }
 
-// The README's installation and init container are those of the manual, which test/e2e/containers runs.
+// The README's installation is that of the manual, which test/e2e/containers runs.
 func TestREADME_MatchesTheManual(t *testing.T) {
 	if env.Commands(t, "README.md", "install") != env.Commands(t, "docs/getting-started/install.md", "install") {
 		t.Error("the README and the install page have different installation commands")
-	}
-	command := regexp.MustCompile(`command: \[kubectl-distlock.*`).FindString(read(t, path(t, "README.md")))
-	if command == "" || !strings.Contains(read(t, path(t, "docs/tasks/startup.md")), command) {
-		t.Errorf("the page on startup locks lacks the README's init container command %q", command)
-	}
-}
-
-// Each example in the README puts its workload under the lock that it creates.
-func TestREADME_Examples(t *testing.T) {
-	t.Parallel()
-	testEnv.RunController(t)
-	for name, tc := range map[string]struct{ before, check, want string }{
-		"semaphore": {
-			before: "kubectl create job export --image=example.com/work --dry-run=client -o yaml >job.yaml",
-			check:  `kubectl get distlock exports -o jsonpath='{.status.holders[*].ref.name} {.status.holders[*].mode}'`,
-			want:   "export Shared",
-		},
-		"reserve": {
-			before: "kubectl distlock create staging",
-			check:  `kubectl get distlock staging -o jsonpath='{.status.holders}{.status.fencingToken}' | grep -qx '[1-9][0-9]*' && echo released`,
-			want:   "released",
-		},
-		"environment": {
-			before: `printf '#!/bin/sh\nkubectl create configmap "deployed-under-$DISTLOCK_NAME"\n' >deploy.sh; chmod +x deploy.sh`,
-			check:  "kubectl get configmap deployed-under-staging -o name",
-			want:   "configmap/deployed-under-staging",
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			ns := namespace(t)
-			shell(t, ns, withPlugin(t, tc.before+"\n"+env.Commands(t, "README.md", name)))
-			awaitOutput(t, ns, tc.check, tc.want)
-		})
 	}
 }
 

@@ -50,7 +50,7 @@ func TestREADME_GoCodeMatchesExample(t *testing.T) {
 	}
 }
 
-// The README's second step can be applied while a run of its first example holds the lock, and the next run is recorded.
+// The steps for an existing CronJob can be applied while a run of the README's example holds the lock, and the next run is recorded.
 func TestREADME_OnceAddedWhileHeld(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
@@ -65,9 +65,9 @@ func TestREADME_OnceAddedWhileHeld(t *testing.T) {
 	shell(t, ns, "kubectl create job running --from=cronjob/invoices")
 	awaitOutput(t, ns, "kubectl get job running -o jsonpath={.status.ready}", "1")
 
-	text := section(t, readme, "Run a CronJob once per scheduled time")
-	setting := matches(text, "`(remember: .*?)`", "$1")[0]
-	annotations := strings.ReplaceAll(firstManifest(t, text), "\n", "\n  ")
+	page := firstManifest(t, read(t, path(t, runOncePage)))
+	setting := matches(page, `remember: \d+`, "$0")[0]
+	annotations := "annotations:\n    distlock.dev/lock: ledger\n    " + matches(page, `distlock.dev/once: \w+`, "$0")[0]
 	second := strings.Replace(first, "\n---", "\nspec: {"+setting+"}\n---", 1)
 	second = regexp.MustCompile(`annotations:\n.*`).ReplaceAllLiteralString(second, annotations)
 	shell(t, ns, "kubectl apply -f - <<'EOF'\n"+second+"\nEOF\n")

@@ -11,7 +11,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-const runOncePage = "docs/tasks/run-once.md"
+const (
+	runOncePage  = "docs/tasks/run-once.md"
+	onceADayPage = "docs/tasks/once-a-day.md"
+)
 
 // Kubernetes schedules one time twice, and the work runs once. A manual run and a changed schedule repeat it.
 func TestRunOnce_DocumentedCronJob(t *testing.T) {
@@ -46,7 +49,7 @@ func TestRunOnce_DocumentedCronJob(t *testing.T) {
 func TestRunOnce_DocumentedDailyLimit(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
-	manifest := firstManifest(t, section(t, read(t, path(t, runOncePage)), "Run at most once a day"))
+	manifest := firstManifest(t, section(t, read(t, path(t, onceADayPage)), "Run at most once a day"))
 	failsOnce := `[sh, -c, "! mkdir ` + t.TempDir() + `/ran"]`
 	ns := namespace(t, strings.NewReplacer(nightly, yearly, `[sleep, "1"]`, failsOnce).Replace(manifest))
 	in := fixture.In(t, testEnv.Client(), ns)
@@ -55,7 +58,7 @@ func TestRunOnce_DocumentedDailyLimit(t *testing.T) {
 	shell(t, ns, "kubectl create job second --from=cronjob/digest")
 	awaitOutput(t, ns, "kubectl get job second -o jsonpath='{.status.conditions[-1].reason}'", v1alpha1.ReasonLockHeld)
 
-	retry := withPlugin(t, strings.Replace(env.Commands(t, runOncePage, "retry"), "1h", "2m", 1))
+	retry := withPlugin(t, strings.Replace(env.Commands(t, onceADayPage, "retry"), "1h", "2m", 1))
 	shell(t, ns, retry)
 	shell(t, ns, retry)
 	awaitOutput(t, ns, "kubectl get distlock digest -o jsonpath='{.status.holders}{.status.closedSeconds}'", "")
@@ -65,13 +68,13 @@ func TestRunOnce_DocumentedJobs(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
 	_, text, _ := strings.Cut(read(t, path(t, runOncePage)), "## Run a Job once")
-	wantSamples(t, namespace(t, firstManifest(t, text)), text)
+	followPage(t, namespace(t), text)
 }
 
 // The documented command runs again after a failure and on the next day, but not after that day's success.
 func TestRunOnce_UntilOneSuccessADay(t *testing.T) {
 	t.Parallel()
-	manifest := firstManifest(t, section(t, read(t, path(t, runOncePage)), "Run until one success a day"))
+	manifest := firstManifest(t, section(t, read(t, path(t, onceADayPage)), "Run until one success a day"))
 	ns := namespace(t, strings.Replace(manifest, "0 3-23 * * *", "0"+yearly, 1))
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), ns, "report")
 	fixture.Must(t, err)

@@ -135,7 +135,7 @@ func TestRecipes_Output(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
 	page := read(t, path(t, "docs/tasks/recipes.md"))
-	for _, heading := range []string{"Limit concurrency", "Limit each tenant and all tenants together", "Assign a device or shard", "Run a final step"} {
+	for _, heading := range []string{"Limit each tenant and all tenants together", "Run a final step"} {
 		text := section(t, page, heading)
 		manifest := strings.ReplaceAll(firstManifest(t, text), "- name: main\n", "- name: main\n        command: [sh, -c, sleep 3600]\n")
 		ns := namespace(t)
@@ -147,9 +147,6 @@ func TestRecipes_Output(t *testing.T) {
 		}
 		wantSamples(t, ns, text)
 	}
-
-	skip := section(t, page, "Skip a run while the lock is held")
-	followPage(t, namespace(t, strings.Replace(firstManifest(t, skip), "*/5 * * * *", "0"+yearly, 1)), skip)
 
 	barrier := section(t, page, "Start Jobs together")
 	objects := strings.Split(firstManifest(t, barrier), "---\n")
@@ -205,7 +202,7 @@ func TestRecipes_CronJobKeepsItsLock(t *testing.T) {
 	t.Parallel()
 	const file = "docs/tasks/recipes.md"
 	page := read(t, path(t, file))
-	ns := namespace(t, firstManifest(t, page), cronJob)
+	ns := namespace(t, firstManifest(t, read(t, path(t, "docs/tasks/skip.md"))), cronJob)
 	shell(t, ns, strings.Replace(env.Commands(t, file, "require"), "default/", ns+"/", 1))
 	removal := samples(t, section(t, page, "Make sure that a CronJob keeps its lock"))[0]
 	awaitOutput(t, ns, removal.command+" 2>&1 | tail -1", strings.TrimSpace(removal.output))

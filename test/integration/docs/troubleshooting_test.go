@@ -44,7 +44,7 @@ func TestTroubleshooting_TwoQuestions(t *testing.T) {
 		return normalizeOutput(strings.Join(strings.Fields(timeOrPod.ReplaceAllString(output, "*")), " "))
 	}
 	page := read(t, path(t, "docs/operations/troubleshooting.md"))
-	for _, s := range samples(t, section(t, page, "Why is it waiting?")+section(t, page, "Why did it not run?")) {
+	for _, s := range samples(t, section(t, page, "Why is my Job suspended?")+section(t, page, "Why did it not run?")) {
 		var got string
 		err := fixture.Poll(t.Context(), func(ctx context.Context) (bool, error) {
 			got, _ = testEnv.TryShell(ctx, t, t.TempDir(), ns, withPlugin(t, s.command))

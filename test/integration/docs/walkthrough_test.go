@@ -24,7 +24,7 @@ func followPage(t *testing.T, ns, page string) {
 	t.Helper()
 	dir := t.TempDir()
 	finish := filepath.Join(dir, "finish")
-	page = strings.NewReplacer("sleep 30", "until test -e "+finish+"; do sleep 0.2; done", nightly, yearly).Replace(page)
+	page = strings.NewReplacer("sleep 30", "until test -e "+finish+"; do sleep 0.2; done", nightly, yearly, "*/5 * * * *", "0"+yearly).Replace(page)
 	steps := step.FindAllStringSubmatch(page, -1)
 	if len(steps) == 0 {
 		t.Fatal("the page has no steps")
@@ -72,7 +72,10 @@ func awaitController(t *testing.T) {
 func TestWalkthroughs_Output(t *testing.T) {
 	t.Parallel()
 	awaitController(t)
-	for _, page := range []string{"tasks/jobs", "tasks/time-limits", "tasks/multi-lock", "tasks/integrations", "operations/production"} {
+	for _, page := range []string{
+		"tasks/jobs", "tasks/time-limits", "tasks/multi-lock", "tasks/integrations", "operations/production",
+		"tasks/semaphore", "tasks/devices", "tasks/skip", "tasks/priority", "tasks/scheduler", "tasks/reboot",
+	} {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
 			followPage(t, namespace(t), read(t, path(t, "docs/"+page+".md")))
