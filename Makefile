@@ -36,6 +36,9 @@ generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/sco
 # with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.38, or newest, which is that of our libraries. The default is the newest cached or prebuilt version.
 with_control_plane = KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes '$(KUBERNETES)') && export KUBEBUILDER_ASSETS
 
+# compile_verbosely compiles the controller and further packages, and reports its progress.
+compile_verbosely = go run ./hack/assets -compile '. $(1)'
+
 # run_tier runs a tier of hack/test.sh, prints each package's time, and keeps each test's time and output in bin/test-results.
 # It fails if no test ran, which go test accepts.
 run_tier = $(GOTESTSUM) --format-hide-empty-pkg --jsonfile bin/test-results/$@.json --raw-command -- hack/test.sh $(1) $(TEST_ARGS) && \
@@ -66,16 +69,20 @@ help: ## List the targets.
 
 .PHONY: demo
 demo: ## Run CronJobs and Jobs under one lock on a local control plane.
-	@$(with_control_plane) && go run ./hack/demo
+	@$(with_control_plane) && $(call compile_verbosely,./hack/demo) && go run ./hack/demo
 
 .PHONY: demo-fleet
 demo-fleet: ## Run one CronJob across three local clusters, with outages.
-	@$(with_control_plane) && go run ./hack/demo fleet
+	@$(with_control_plane) && $(call compile_verbosely,./hack/demo) && go run ./hack/demo fleet
 
 .PHONY: up
-up: ## Start a local control plane with DistLock installed. KUBERNETES=1.32 selects a version.
+up: ## Start a local cluster with DistLock, and build the plugin. KUBERNETES=1.32 selects a version, and CONTROLLER=false omits the controller.
+	@$(call compile_verbosely,./hack/local $(if $(with_controller),./cmd/kubectl-distlock))
 	@go build -o bin/hack-local ./hack/local
-	@$(with_control_plane) && bin/hack-local up
+	@$(if $(with_controller),$(MAKE) -s build)
+	@$(with_control_plane) && bin/hack-local $(if $(with_controller),-programs bin) up
+
+with_controller = $(filter-out false,$(or $(CONTROLLER),true))
 
 .PHONY: down
 down: ## Stop the local control plane and remove it.
@@ -330,4 +337,4 @@ $(DEPLOY): $(wildcard hack/deploy/*)
 $(GORELEASER): hack/tools/goreleaser/go.mod hack/tools/goreleaser/go.sum
 	go build -modfile=hack/tools/goreleaser/go.mod -trimpath -ldflags '-s -w' -o $@ github.com/goreleaser/goreleaser/v2
 
-include hack/prebuilt.mk hack/clients.mk
+include hack/prebuilt.mk hack/clients.mk hack/site/site.mk

@@ -11,13 +11,15 @@ trap 'rm -rf "$output"' EXIT
 
 python=(clients/python/distlock examples/python "$drivers"/*.py "$drivers"/v*/*.py)
 django=examples/orders-django
-bin/ruff check --no-cache --config hack/tools/ruff.toml "${python[@]}" $django
-bin/ruff format --no-cache --config hack/tools/ruff.toml --diff --quiet "${python[@]}" $django
+site=hack/site/hooks.py
+bin/ruff check --no-cache --config hack/tools/ruff.toml "${python[@]}" $django $site
+bin/ruff format --no-cache --config hack/tools/ruff.toml --diff --quiet "${python[@]}" $django $site
 bin/mypy --strict --python-version 3.10 --cache-dir bin/mypy.cache "${python[@]}"
 # Django has no annotations, so mypy takes its names and signatures from the source.
 MYPYPATH=clients/python bin/mypy --strict --python-version 3.10 --cache-dir bin/mypy-django.cache \
   --python-executable bin/python-libraries/bin/python --follow-untyped-imports \
   --untyped-calls-exclude django --allow-untyped-decorators --implicit-reexport $django
+bin/mypy --strict --cache-dir bin/mypy-site.cache --python-executable bin/conda/mkdocs/bin/python $site
 
 modules=bin/node-tools/node_modules
 tsc=("$modules/.bin/tsc" --strict --allowJs --checkJs --skipLibCheck --target es2022 --module nodenext --typeRoots "$modules/@types" --types node)

@@ -42,3 +42,21 @@ jobs:
       with: {subject-checksums: bin/release/checksums.txt}
     - uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
       with: {subject-checksums: bin/release/digests.txt}
+
+  manual:
+    needs: release
+    if: ${{ !contains(github.ref_name, '-') }} # not for a pre-release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: github-pages
+    permissions:
+      contents: read
+      pages: write
+      id-token: write
+    steps:
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      with: {persist-credentials: false}
+    - run: PATH=$PATH:$CONDA/bin make docs
+    - uses: actions/upload-pages-artifact@7b1f4a764d45c48632c6b24a0339c27f5614fb0b # v4.0.0
+      with: {path: bin/site}
+    - uses: actions/deploy-pages@d6db90164ac5ed86f2b6aed7e0febac5b3c0c03e # v4.0.5

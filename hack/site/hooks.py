@@ -1,0 +1,65 @@
+"""Adapts the manual, which is written for GitHub, to MkDocs."""
+
+import posixpath
+import re
+from pathlib import Path
+
+from mkdocs.config.defaults import MkDocsConfig
+from mkdocs.structure.files import File, Files
+from mkdocs.structure.pages import Page
+from mkdocs.utils import get_relative_url
+
+ROOT = Path(__file__).parents[2]
+SOURCE = "https://github.com/distlock-dev/distlock/blob/main/"
+MERMAID = "assets/mermaid.js"
+MERMAID_PACKAGE = ROOT / "bin/node-tools/node_modules/@mermaid-js/tiny/dist/mermaid.tiny.js"
+
+# The search prefers a page that solves a problem to one that lists every field or message.
+SEARCH_BOOSTS = {"development/": 0.3, "reference/": 0.5, "operations.md": 0.5, "operations/older-versions.md": 0.3}
+
+
+def repository_url(page: str, link: str) -> str | None:
+    """Returns the URL for a page's link that leaves docs/, and None for any other link."""
+    target = posixpath.normpath(posixpath.join("docs", posixpath.dirname(page), link))
+    return None if target.startswith("docs/") else SOURCE + target
+
+
+def on_config(config: MkDocsConfig) -> MkDocsConfig:
+    """Turns each table of the index into a section of the navigation."""
+    index = (ROOT / "docs/README.md").read_text(encoding="utf-8")
+    navigation: list[object] = [{"Overview": "README.md"}]
+    for section in index.split("\n## ")[1:]:
+        title, _, table = section.partition("\n")
+        rows = re.findall(r"^\| \[(.+?)\]\((.+?)\)", table, re.MULTILINE)
+        navigation.append({title: [{label: repository_url("README.md", link) or link} for label, link in rows]})
+    config.nav = navigation
+    return config
+
+
+def on_files(files: Files, config: MkDocsConfig) -> Files:
+    """Adds Mermaid, and omits the pages that only keep an old path on GitHub working."""
+    for file in files.documentation_pages():
+        if file.content_string.startswith("Earlier versions print this path."):
+            files.remove(file)
+    files.append(File.generated(config, MERMAID, abs_src_path=str(MERMAID_PACKAGE)))
+    return files
+
+
+def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
+    """Points the links that leave docs/ at the repository, and ranks the page."""
+    for prefix, boost in SEARCH_BOOSTS.items():
+        if page.file.src_uri.startswith(prefix):
+            page.meta["search"] = {"boost": boost}
+
+    def rewrite(link: re.Match[str]) -> str:
+        return "](" + (repository_url(page.file.src_uri, link[1]) or link[1])
+
+    markdown = re.sub(r":_\n(?=- )", ":_\n\n", markdown)  # the lists of the generated API reference need an empty line
+    return re.sub(r"\]\((\.\./[^)#]*)", rewrite, markdown)
+
+
+def on_page_content(html: str, page: Page, config: MkDocsConfig, files: Files) -> str:
+    """Loads Mermaid on a page with a diagram. Otherwise the theme would download it."""
+    if 'class="mermaid"' not in html:
+        return html
+    return f'{html}<script src="{get_relative_url(MERMAID, page.url)}"></script>'
