@@ -17,10 +17,7 @@ theme:
   - media: "(prefers-color-scheme: dark)"
     scheme: slate
     toggle: {icon: material/weather-sunny, name: Use the light theme}
-plugins:
-- search:
-    separator: '[\s\-,:/.]+'
-    pipeline: [stemmer, stopWordFilter, trimmer]
+plugins: [search]
 markdown_extensions:
 - toc: {permalink: true}
 - pymdownx.highlight

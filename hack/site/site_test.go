@@ -2,7 +2,6 @@
 package site
 
 import (
-	"fmt"
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
@@ -88,7 +87,8 @@ func expectRenderedMarkdown(t *testing.T, dir string) {
 func expectSearchResults(t *testing.T, page *browser.Page) {
 	t.Helper()
 	page.Resize(t, 1280)
-	page.Until(t, `document.querySelector(".md-search-result__meta").textContent.includes("Type to start")`)
+	const status = `document.querySelector(".md-search-result__meta").textContent`
+	page.Until(t, status+`.includes("Type to start")`)
 	for query, want := range map[string]string{
 		"priority":        "tasks/priority/",
 		"job suspended":   "operations/troubleshooting/",
@@ -103,11 +103,12 @@ func expectSearchResults(t *testing.T, page *browser.Page) {
 		"security":        "operations/security/",
 	} {
 		page.Eval(t, `document.querySelector(".md-search__input").focus(); document.querySelector(".md-search__input").select()`)
+		page.Press(t, input.Backspace)
+		page.Until(t, status+`.includes("Type to start")`)
 		page.Type(t, query)
 		page.Press(t, input.End) // the theme searches when a key is released
-		// Each link names the terms to highlight, which tells these results from the previous ones.
 		const firstLinks = `[...document.querySelectorAll(".md-search-result__item > a:first-child")]`
-		page.Until(t, fmt.Sprintf(`%s.length >= 3 && new URL(%[1]s[0].href).searchParams.get("h").includes(%q)`, firstLinks, query[:3]))
+		page.Until(t, status+`.includes("matching") && `+firstLinks+`.length >= Math.min(3, parseInt(`+status+`) || 0)`)
 		found := strings.Fields(page.Eval(t, firstLinks+`.slice(0, 3).map(a => a.pathname).join(" ")`).(string))
 		if !slices.Contains(found, "/distlock/"+want) {
 			t.Errorf("%q finds %v, but not %s", query, found, want)
