@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"os"
 	"os/exec"
@@ -136,6 +137,7 @@ func TestRun_BehavesLikeCommandWithoutLock_Slow(t *testing.T) {
 			t.Parallel()
 			alone := exec.CommandContext(t.Context(), "/bin/sh", "-c", "exec "+c.command)
 			alone.Env = os.Environ()
+			alone.Stderr = &bytes.Buffer{}
 			t.Run("without run", func(t *testing.T) {
 				c.expect(t, programs, alone, c.want, func(r *runningPlugin) { c.sendSignals(t, r, c.want) })
 			})
@@ -201,6 +203,9 @@ func (c twinCase) expect(t *testing.T, programs string, cmd *exec.Cmd, want obse
 	}
 	if code := r.shellExitCode(); code != want.code {
 		t.Errorf("exit code %d, want %d", code, want.code)
+	}
+	if strings.Contains(r.errs.String(), "might be incomplete") {
+		t.Errorf("a graceful shutdown causes a warning: %s", r.errs)
 	}
 }
 

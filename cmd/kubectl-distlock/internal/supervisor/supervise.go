@@ -85,7 +85,8 @@ type Result struct {
 	Code int
 	// Interrupted is the first terminating signal that was forwarded to the running command, or 0.
 	Interrupted syscall.Signal
-	// Stopped names the processes that outlived the command and had to be stopped. It is empty if there were none.
+	// Stopped names the processes that outlived the command and had to be stopped. It is empty if there were none, or if they
+	// ended in time after a forwarded SIGTERM.
 	Stopped string
 }
 
@@ -118,6 +119,9 @@ func (s *Supervisor) Run(h Hold, cmd Command) (Result, error) {
 		why = s.whyLost()
 	}
 	result := Result{Code: exitCodeOf(*s.status), Interrupted: s.interrupted, Stopped: s.leftovers.stopped}
+	if s.interrupted == syscall.SIGTERM && !s.shutdown.isKilling() { // they have shut down as the sender has asked
+		result.Stopped = ""
+	}
 	if result.Code == 0 && s.leftovers.interrupted != 0 {
 		result.Code = signalBase + int(s.leftovers.interrupted)
 	}
