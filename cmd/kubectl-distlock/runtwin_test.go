@@ -178,7 +178,8 @@ func isContinued(line string) bool { return strings.HasSuffix(line, "continued")
 // expect runs one twin, and calls disturb once that is ready.
 func (c twinCase) expect(t *testing.T, programs string, cmd *exec.Cmd, want observation, disturb func(*runningPlugin)) {
 	t.Helper()
-	path := os.Getenv("PATH") + ":" + filepath.Join(env.Root(t), "bin/wrappers/usr/bin") + ":" + filepath.Join(env.Root(t), "bin/wrappers/bin")
+	wrappers := filepath.Join(env.Root(t), "bin", "wrappers")
+	path := os.Getenv("PATH") + ":" + filepath.Join(wrappers, "usr", "bin") + ":" + filepath.Join(wrappers, "bin")
 	cmd.Env = append(cmd.Env, "PATH="+path, "MAKEFLAGS=")
 	cmd.Dir = twinDirectory(t, programs)
 	if c.needs != "" {
@@ -238,7 +239,7 @@ func (c twinCase) normalize(lines []string) []string {
 func twinPrograms(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	fixture.Must(t, build.Program(t.Context(), filepath.Join(env.Root(t), "internal/testing/observer"), filepath.Join(dir, "observer"), build.Options{}))
+	fixture.Must(t, build.Program(t.Context(), filepath.Join(env.Root(t), "internal", "testing", "observer"), filepath.Join(dir, "observer"), build.Options{}))
 	// Another process writes them, because a file cannot be executed while a concurrent fork has it open.
 	script := `bash=$(command -v bash) && cp "$bash" interpreter && cp "$bash" bash-5.2 &&
 		while [ $# -gt 0 ]; do printf %s "$2" >"$1" && chmod +x "$1" && shift 2 || exit; done`

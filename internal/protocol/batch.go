@@ -84,5 +84,5 @@ func (r Request) preventsBatch() bool {
 		// What has become of it.
 		TimedOut: r.TimedOut, Ineligible: r.Ineligible, Invalid: r.Invalid, RevokedToken: r.RevokedToken,
 	}
-	return !isBatchableKind(r.Ref, r.LeaseDurationSeconds) || !reflect.DeepEqual(r, tolerant)
+	return !isBatchableKind(r.Ref, r.LeaseDurationSeconds) || !reflect.DeepEqual(r, tolerant) //nolint:govet // both have the same errors
 }

@@ -273,7 +273,7 @@ func (tw twinWorkload) isNearDeadline(result twinResult, i int) bool {
 	waited := start - r.created
 	// Each handover that the request has waited for can add one interval. Deadlines count from whole seconds.
 	handovers := 1 + waited/twinWork
-	delay := (1+handovers)*twinInterval + time.Second
+	delay := time.Duration(1+int64(handovers))*twinInterval + time.Second
 	switch {
 	case r.skip:
 		return true

@@ -40,7 +40,7 @@ func main() {
 
 func serve(file string, signals <-chan os.Signal) int {
 	awaitIdleParent()
-	worker := exec.CommandContext(context.Background(), os.Args[0], file, "worker") //nolint:gosec // this program
+	worker := exec.CommandContext(context.Background(), os.Args[0], file, "worker")
 	worker.Stdout = os.Stdout
 	exit := make(chan int)
 	go func() {
@@ -64,7 +64,7 @@ func serve(file string, signals <-chan os.Signal) int {
 // awaitLastWork returns some time after a file exists, and at the latest after the lifetime.
 func awaitLastWork(file string) {
 	for began := time.Now(); time.Since(began) < lifetime; <-time.After(poll) {
-		if _, err := os.Stat(file); err == nil { //nolint:gosec // the test names the file
+		if _, err := os.Stat(file); err == nil {
 			break
 		}
 	}

@@ -205,7 +205,7 @@ func TestRelease_BackgroundGivesUp(t *testing.T) {
 func TestRelease_NoTimeLeft(t *testing.T) {
 	withRig(t, func(r *rig) {
 		l := r.hold()
-		r.use(writesInTurn(unavailable, unavailable))
+		r.use(writesInTurn(unavailable, unavailable)) //nolint:gocritic // one for each write
 		r.wantError(l.Hold.ReleaseWithin(r.within(0)), lockerr.ErrNoResponse)
 		r.runFor(time.Second)
 		r.wantHolders(0)

@@ -161,7 +161,7 @@ func TestRenewal_Backoff(t *testing.T) {
 	const first = leaseTime / 30
 	withRig(t, func(r *rig) {
 		l := r.hold()
-		r.use(writesInTurn(unavailable, unavailable, unavailable, unavailable, healthy, unavailable))
+		r.use(writesInTurn(unavailable, unavailable, unavailable, unavailable, healthy, unavailable)) //nolint:gocritic // one for each write
 		r.runUntil(20 * time.Second)
 		r.wantError(l.Hold.Err(), nil)
 		at := r.writes()

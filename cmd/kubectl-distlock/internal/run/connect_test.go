@@ -9,10 +9,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -37,7 +37,7 @@ func TestUntilConnected_Limits(t *testing.T) {
 			if c.inPod {
 				t.Setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
 			}
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Run(t, func(t *testing.T) {
 				began, messages := time.Now(), 0
 				acquire := func(context.Context) (*lock.Hold, error) {
 					if time.Since(began) < c.refused {

@@ -25,7 +25,7 @@ type localHold struct {
 
 func (h *localHold) Context() context.Context { return h.ctx }
 
-func (h *localHold) Check(context.Context) error { return context.Cause(h.ctx) }
+func (h *localHold) Check(context.Context) error { return nil }
 
 func (h *localHold) ValidUntil() time.Time {
 	if last := h.last.Load(); last != nil {
