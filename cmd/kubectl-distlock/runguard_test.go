@@ -3,7 +3,9 @@
 package main
 
 import (
+	"bytes"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,6 +39,35 @@ func TestRun_KilledByGroupDuringShutdown(t *testing.T) {
 			fixture.Until(t, "the command's processes are gone", func() bool { return !supervisor.GroupRuns(group) })
 		})
 	}
+}
+
+// A supervisor sends SIGTERM, and later kills run with its children. The script's child is an orphan by then, and dies too.
+func TestRun_KilledWithItsChildrenDuringShutdown(t *testing.T) {
+	t.Parallel()
+	r := startRun(t, newLedgerNamespace(t), "exec 3<&0; "+slowToStop+"; echo next step", "--grace", "1h")
+	group := groupOf(t, strings.TrimPrefix(r.until(t, "inner "), "inner "))
+	guard := childNamed(t, r.Process.Pid, "distlock-guard")
+	arguments, err := os.ReadFile("/proc/" + strconv.Itoa(guard) + "/cmdline")
+	fixture.Must(t, err)
+	fixture.Must(t, r.Process.Signal(syscall.SIGTERM))
+	r.until(t, "got TERM")
+	fixture.Until(t, "there is a second guard", func() bool { return countProcesses(arguments) == 2 })
+	fixture.Must(t, r.Process.Signal(syscall.SIGSTOP)) // so that it cannot react
+	fixture.Must(t, syscall.Kill(guard, syscall.SIGKILL))
+	fixture.Must(t, r.Process.Kill())
+	fixture.Until(t, "the command's processes are gone", func() bool { return !supervisor.GroupRuns(group) })
+	fixture.Until(t, "the second guard is gone", func() bool { return countProcesses(arguments) == 0 })
+}
+
+// countProcesses returns the number of processes that have a command line, in the format of /proc.
+func countProcesses(arguments []byte) (count int) {
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	for _, file := range files {
+		if other, _ := os.ReadFile(file); bytes.Equal(other, arguments) {
+			count++
+		}
+	}
+	return count
 }
 
 // Without its guard, run cannot keep the children from outliving it, so it signals all of them at once.

@@ -13,13 +13,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// guardName is the first argument of a guard, which is this program started again.
-const guardName = "distlock-guard"
+// A guard is this program, started again with one of these names as its first argument. A launcher starts a guard and
+// exits.
+const (
+	guardName    = "distlock-guard"
+	launcherName = "distlock-guard-launcher"
+)
+
+// dismissal is the group with which a guard exits without acting.
+const dismissal = -1
 
 // A guard runs before main, so that it works in every program that supervises a command, and initializes little else.
 func init() {
-	if len(os.Args) == 3 && os.Args[0] == guardName {
+	if len(os.Args) != 3 {
+		return
+	}
+	switch os.Args[0] {
+	case guardName:
 		runGuard(os.Args[1], os.Args[2])
+		os.Exit(0)
+	case launcherName:
+		_ = guardCommand(guardName, os.Args[1:], os.Stdin).Start() // the first guard remains
 		os.Exit(0)
 	}
 }
@@ -27,9 +41,12 @@ func init() {
 // guard is a process that kills the command's processes if the supervisor dies, because nothing renews their hold then.
 // The kernel kills only the command itself. A nil guard does nothing.
 type guard struct {
-	process *os.Process
-	input   *os.File // which the kernel closes when the supervisor dies
-	exited  chan struct{}
+	args     []string // the session and the mark
+	process  *os.Process
+	exited   chan struct{}
+	inputs   []*os.File // which the kernel closes when the supervisor dies
+	group    int
+	detached bool
 }
 
 // startGuard starts a guard for the processes that have a mark. It returns nil if it cannot see them.
@@ -41,21 +58,12 @@ func startGuard(mark string) (*guard, error) {
 	if err != nil {
 		return nil, err
 	}
-	output, input, err := os.Pipe()
+	g := &guard{args: []string{strconv.Itoa(session), mark}, exited: make(chan struct{})}
+	cmd, err := g.start(guardName)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = output.Close() }()
-	// Its own session and empty environment hide it from those who kill the supervisor by group or by variable.
-	cmd := &exec.Cmd{
-		Path: "/proc/self/exe", Args: []string{guardName, strconv.Itoa(session), mark}, Env: []string{}, Dir: "/",
-		Stdin: output, SysProcAttr: &syscall.SysProcAttr{Setsid: true},
-	}
-	if err := cmd.Start(); err != nil {
-		_ = input.Close()
-		return nil, err
-	}
-	g := &guard{process: cmd.Process, input: input, exited: make(chan struct{})}
+	g.process = cmd.Process
 	go func() {
 		_ = cmd.Wait()
 		close(g.exited)
@@ -63,10 +71,53 @@ func startGuard(mark string) (*guard, error) {
 	return g, nil
 }
 
+// start starts a guard or a launcher, and adds its input.
+func (g *guard) start(name string) (*exec.Cmd, error) {
+	output, input, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = output.Close() }()
+	cmd := guardCommand(name, g.args, output)
+	if err := cmd.Start(); err != nil {
+		_ = input.Close()
+		return nil, err
+	}
+	g.inputs = append(g.inputs, input)
+	return cmd, nil
+}
+
+// guardCommand has its own session and an empty environment, which hide it from those who kill the supervisor by its
+// group or by a variable.
+func guardCommand(name string, args []string, input *os.File) *exec.Cmd {
+	return &exec.Cmd{
+		Path: "/proc/self/exe", Args: append([]string{name}, args...), Env: []string{}, Dir: "/",
+		Stdin: input, SysProcAttr: &syscall.SysProcAttr{Setsid: true},
+	}
+}
+
+// detach adds a second guard that is no descendant of the supervisor. During a shutdown, the command's processes become
+// orphans, so killing the supervisor's process tree would miss them, but not the first guard. That one is a child
+// because an orphan stays a zombie in a container without an init process.
+func (g *guard) detach() {
+	if g == nil || g.detached {
+		return
+	}
+	g.detached = true
+	if cmd, err := g.start(launcherName); err == nil { // otherwise the first guard remains
+		go func() { _ = cmd.Wait() }()
+		g.follow(g.group)
+	}
+}
+
 // follow names the command's process group. Zero means that the group is gone, so that its ID can be reused.
 func (g *guard) follow(group int) {
-	if g != nil {
-		_, _ = fmt.Fprintln(g.input, group) // isWatching reports a guard that has exited
+	if g == nil {
+		return
+	}
+	g.group = group
+	for _, input := range g.inputs {
+		_, _ = fmt.Fprintln(input, group) // isWatching reports a guard that has exited
 	}
 }
 
@@ -82,12 +133,16 @@ func (g *guard) isWatching() bool {
 	}
 }
 
-// dismiss ends the guard without letting it act.
+// dismiss ends the guards without letting them act.
 func (g *guard) dismiss() {
-	if g != nil {
-		_ = g.process.Kill()
-		<-g.exited
-		_ = g.input.Close()
+	if g == nil {
+		return
+	}
+	g.follow(dismissal)
+	_ = g.process.Kill() // it might be stopped, or still starting
+	<-g.exited
+	for _, input := range g.inputs {
+		_ = input.Close()
 	}
 }
 
@@ -97,6 +152,9 @@ func runGuard(sessionID, mark string) {
 	group := 0
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		group, _ = strconv.Atoi(lines.Text())
+	}
+	if group == dismissal {
+		return
 	}
 	if group > 1 {
 		_ = syscall.Kill(-group, syscall.SIGKILL)

@@ -9,6 +9,8 @@ func startGuard(string) (*guard, error) { return nil, nil }
 
 func (*guard) follow(int) {}
 
+func (*guard) detach() {}
+
 func (*guard) isWatching() bool { return false }
 
 func (*guard) dismiss() {}

@@ -57,6 +57,9 @@ func (d *shutdown) killAfter(grace time.Duration) {
 	}
 }
 
+// round returns how many SIGTERMs a process should have had, once it is due.
+func (d *shutdown) round() int { return max(d.forwarded, 1) }
+
 func (d *shutdown) isKilling() bool { return !d.killAt.IsZero() && !time.Now().Before(d.killAt) }
 
 // forwardSIGTERM passes on a SIGTERM that this process has received.
@@ -81,12 +84,13 @@ func (s *Supervisor) clearLeftovers() {
 
 // evict stops the command because its hold is ending. It never extends the grace period.
 func (s *Supervisor) evict(why error) {
+	grace := s.Grace
+	if errors.Is(why, lockerr.ErrLost) { // the next holder can be running, so no worker may wait for its parent
+		grace = min(grace, s.longest/killReserve, maxOverlap)
+		s.terminateGroup()
+	}
 	if s.shutdown.stage == evicting {
 		return
-	}
-	grace := s.Grace
-	if errors.Is(why, lockerr.ErrLost) {
-		grace = min(grace, s.longest/killReserve, maxOverlap)
 	}
 	s.shutdown.why = why
 	go s.Logf("%v: stopping the command", why)
@@ -99,26 +103,32 @@ func (s *Supervisor) enterStage(next stage) {
 	s.shutdown.stage = max(s.shutdown.stage, next)
 	s.changed = time.Now()
 	s.terminate()
+	s.guard.detach()
 	s.wakeIfStopped()
 }
 
 // terminate sends the SIGTERMs that are due. A process gets one for each that was forwarded. If none was, it gets one.
-// Many programs abort at a second SIGTERM, so a further reason to stop never adds one.
+// Many programs abort at a second SIGTERM, so a further reason to stop adds none, except for a lost hold.
 func (s *Supervisor) terminate() {
 	sigterms := &s.shutdown.sigterms
-	round := max(s.shutdown.forwarded, 1)
+	round := s.shutdown.round()
 	isGuarded := underInit || s.guard.isWatching() // otherwise the children could outlive this process, and so the hold
 	if isGuarded && s.terminateFromTop(round) {
 		return
 	}
 	if sigterms.group < round {
-		sigterms.group = round
-		s.signalGroup(syscall.SIGTERM)
+		s.terminateGroup()
 	}
 	if s.status != nil && sigterms.otherGroups < round { // a running command stops its own children
 		sigterms.otherGroups = round
 		s.signalOtherGroups(syscall.SIGTERM)
 	}
+}
+
+// terminateGroup sends SIGTERM to the whole process group, which ends the round from the top down.
+func (s *Supervisor) terminateGroup() {
+	s.shutdown.sigterms.group = s.shutdown.round()
+	s.signalGroup(syscall.SIGTERM)
 }
 
 // advanceShutdown enforces the deadlines, and signals the processes whose parent has exited since the last call.

@@ -127,6 +127,15 @@ func TestTerminate_OneSignalForSeveralReasons(t *testing.T) {
 	}
 }
 
+// After a loss, the next holder can be running. So a worker gets SIGTERM at once, although its parent would stop it.
+func TestTerminate_LostHoldSignalsEveryProcess(t *testing.T) {
+	const parent = "exec env --ignore-signal=TERM xargs -a /dev/null env --default-signal=TERM "
+	r := supervise(t, &Supervisor{Grace: timeout}, parent+reporter)
+	r.until("ready")
+	r.hold.end(lockerr.ErrLost)
+	r.expect(lockerr.ErrLost, "ready", "got TERM")
+}
+
 // A process whose parent dies gets SIGTERM, also while the command is waiting for its output.
 func TestTerminate_OrphanOfLivingCommand(t *testing.T) {
 	r := supervise(t, &Supervisor{Grace: timeout}, `trap 'echo trap' TERM; exec 4>&1; output=$(exec xargs -a /dev/null `+reporter+` 5>&1 >&4)`)

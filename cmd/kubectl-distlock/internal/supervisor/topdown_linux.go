@@ -6,6 +6,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -35,6 +36,9 @@ func (s *Supervisor) terminateFromTop(round int) bool {
 	var paused []processInfo
 	deadline := time.Now().Add(min(pauseTimeout, s.untilDeadline()/2)) // SIGKILL must not be late
 	tree := s.scanTree()
+	if _, isVisible := tree[strconv.Itoa(s.pid)]; s.status == nil && !isVisible { // as with the mount option hidepid
+		return false
+	}
 	due, shells := s.dueProcesses(tree, round)
 	for range maxPauses {
 		running := slices.DeleteFunc(shells, func(p processInfo) bool { return p.isStopped() || slices.ContainsFunc(paused, p.is) })
