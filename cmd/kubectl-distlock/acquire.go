@@ -274,7 +274,11 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 	defer late.Stop()
 	var refusal error
 	waits := false
-	err := c.Follow(following, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool {
+	follow := c.Follow
+	if _, isStartup := lockclaim.StartupOf(claim); isStartup { // thousands of pods can be waiting, and they connect directly
+		follow = c.FollowWithoutPolling
+	}
+	err := follow(following, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool {
 		now, there := found.(*v1alpha1.LockClaim)
 		if !there || now.UID != claim.UID { // after a relist, the name can belong to another caller's claim
 			refusal = cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted while waiting", claim.Name)

@@ -317,7 +317,7 @@ func TestAgent_DocumentedCurlScript(t *testing.T) {
 	}
 	const withoutVarying = ` | sed 's/"id":"[^"]*"/ID/; s/[0-9.]//g'`
 	got := testEnv.Shell(t, dir, ns, "cat line"+withoutVarying)
-	shown := testEnv.Shell(t, env.Root(t), ns, "grep '^{' docs/tasks/other-languages.md"+withoutVarying)
+	shown := testEnv.Shell(t, env.Root(t), ns, "grep '^{.id' docs/tasks/other-languages.md"+withoutVarying)
 	if got != shown {
 		t.Errorf("the agent responds with %s, but the page shows %s", got, shown)
 	}

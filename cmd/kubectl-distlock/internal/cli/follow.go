@@ -28,8 +28,8 @@ func (c *Cluster) Follow(ctx context.Context, list client.ObjectList, done func(
 	return follower{cluster: c, kind: list, where: where, done: done, polling: new(waitPolling())}.persist(ctx)
 }
 
-// FollowMany is Follow for any number of objects. It does not poll, because the list can be large.
-func (c *Cluster) FollowMany(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
+// FollowWithoutPolling is Follow for any number of objects, or for many callers, whose polls would be expensive.
+func (c *Cluster) FollowWithoutPolling(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
 	return follower{cluster: c, kind: list, where: where, done: done}.persist(ctx)
 }
 
