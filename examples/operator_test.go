@@ -2,6 +2,7 @@ package examples
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -48,6 +49,14 @@ func TestOperator_ObjectsTakeTurns(t *testing.T) {
 	if tokenOf(second) != 0 || shortWorkRuns() || tokenOf(second) != 0 {
 		t.Fatal("other work ran under the first object's hold")
 	}
+	if token, err := operator.Claim(t.Context(), c, c, first, "other"); token != 0 || err == nil {
+		t.Errorf("a request for another lock returned %d and %v", token, err)
+	}
+	testEnv.Shell(t, t.TempDir(), ns, "kubectl-distlock revoke database")
+	fixture.Until(t, "the first object is told to stop", func() bool {
+		_, err := operator.Claim(t.Context(), c, c, first, "database")
+		return errors.Is(err, operator.ErrRevoked)
+	})
 	fixture.Must(t, operator.Release(t.Context(), c, first))
 	fixture.Until(t, "the second object holds the lock", func() bool { return tokenOf(second) > earlier })
 	fixture.Must(t, c.Delete(t.Context(), second))

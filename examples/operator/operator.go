@@ -4,6 +4,7 @@ package operator
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -26,7 +27,11 @@ func DoOrRequeue(ctx context.Context, locks *lock.Client, name string, work func
 	return ctrl.Result{}, err
 }
 
-// Claim requests a lock for an object. It returns the fencing token while the object holds the lock, and otherwise zero.
+// ErrRevoked means that an object's hold has ended. Stop the work, and then call Release.
+var ErrRevoked = errors.New("the hold was revoked")
+
+// Claim requests a lock for an object. It returns the fencing token while the object holds the lock, and zero while
+// it waits. It fails with ErrRevoked, or if the object has requested another lock.
 func Claim(ctx context.Context, c client.Client, live client.Reader, owner client.Object, name string) (token int64, err error) {
 	claim := claimOf(owner)
 	err = live.Get(ctx, client.ObjectKeyFromObject(claim), claim)
@@ -37,10 +42,21 @@ func Claim(ctx context.Context, c client.Client, live client.Reader, owner clien
 		}
 		return 0, c.Create(ctx, claim)
 	}
-	if err != nil || !meta.IsStatusConditionTrue(claim.Status.Conditions, v1alpha1.GrantedCondition) {
+	if err != nil {
 		return 0, err
 	}
-	return claim.Status.FencingToken, nil
+	granted := meta.FindStatusCondition(claim.Status.Conditions, v1alpha1.GrantedCondition)
+	switch {
+	case claim.Spec.LockName != name:
+		return 0, fmt.Errorf("the object has requested lock %q: release that before you request %q", claim.Spec.LockName, name)
+	case granted == nil:
+		return 0, nil
+	case granted.Status == metav1.ConditionTrue:
+		return claim.Status.FencingToken, nil
+	case granted.Reason == v1alpha1.ReasonRevoked, granted.Reason == v1alpha1.ReasonLost:
+		return 0, ErrRevoked
+	}
+	return 0, nil
 }
 
 // Release releases an object's lock, or leaves the queue. It succeeds if the object has no claim.
