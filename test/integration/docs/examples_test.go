@@ -52,7 +52,10 @@ func TestREADME_OpeningExample(t *testing.T) {
 	awaitOutput(t, ns, holder, "invoices-29972640")
 	shell(t, ns, "kubectl create job payments-29972640 --from=cronjob/payments")
 	wantSamples(t, ns, strings.Replace(readme, section(t, readme, claimHeading), "", 1))
-	runInlineCommands(t, ns, "README.md", strings.NewReplacer(createSharedClaim, "true")) // TestREADME_ClaimExpires runs it
+	runInlineCommands(t, ns, "README.md", strings.NewReplacer(
+		createSharedClaim, "true", // TestREADME_ClaimExpires runs it
+		"make docs-serve", "true", // it does not exit, and hack/site tests the site
+	))
 
 	testEnv.Shell(t, env.Root(t), ns, env.Commands(t, "docs/getting-started/install.md", "remove"))
 	if left := shell(t, ns, "kubectl get distlocks,cronjobs -o name"); left != "" {
