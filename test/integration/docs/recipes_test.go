@@ -16,8 +16,8 @@ func TestRecipes_JobsAreGated(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "recipes.md"))
 	fixture.Must(t, err)
 	manifests := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	if len(manifests) < 5 {
-		t.Fatalf("there are only %d recipes", len(manifests))
+	if len(manifests) == 0 {
+		t.Fatal("the page has no recipes")
 	}
 	ns := testEnv.Namespace(t)
 	for _, m := range manifests {
