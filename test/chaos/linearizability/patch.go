@@ -2,12 +2,10 @@ package linearizability
 
 import (
 	_ "embed" // what is added to the product
-	"encoding/json"
-	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
+
+	sources "github.com/distlock-dev/distlock/internal/testing/overlay"
 )
 
 // patch modifies a source file for the binaries of one run.
@@ -36,36 +34,11 @@ var clocks = []patch{
 // commonPatches are the patches for every run. They shorten the retry interval of sessions to fit a short run.
 var commonPatches = slices.Concat(clocks, []patch{{"lock/internal/session/manager.go", "< retryInterval", "< time.Second"}})
 
-// overlay writes patched copies of files into dir, and returns the -overlay flag for go build. It fails if a patch no
-// longer applies.
+// overlay is sources.Write for this package's patches.
 func overlay(tree, dir string, patches []patch) (flag string, err error) {
-	files := map[string]string{}
-	for _, p := range patches {
-		text, changed := files[p.file]
-		if p.old != "" && !changed {
-			original, err := os.ReadFile(filepath.Join(tree, p.file))
-			if err != nil {
-				return "", err
-			}
-			text = string(original)
-		}
-		if n := strings.Count(text, p.old); p.old != "" && n != 1 {
-			return "", fmt.Errorf("%s has %d times: %s", p.file, n, p.old)
-		}
-		files[p.file] = strings.Replace(text, p.old, p.new, 1)
+	converted := make([]sources.Patch, len(patches))
+	for i, p := range patches {
+		converted[i] = sources.Patch{File: p.file, Old: p.old, New: p.new}
 	}
-	replace := map[string]string{}
-	for file, text := range files {
-		copied := filepath.Join(dir, strings.ReplaceAll(file, "/", "_")+".txt") // a .go file in bin/ would break ./...
-		if err := os.WriteFile(copied, []byte(text), 0o600); err != nil {
-			return "", err
-		}
-		replace[filepath.Join(tree, file)] = copied
-	}
-	list, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(dir, "overlay.json")
-	return "-overlay=" + path, os.WriteFile(path, list, 0o600)
+	return sources.Write(tree, dir, converted)
 }
