@@ -87,7 +87,7 @@ tier_unit() {
 
 tier_fast() {
   local packages
-  packages=$(tested . ./controllers/integration ./lock ./... | grep -Ev "$plugin|$tools")
+  packages=$(tested . ./controllers/internal/simulation ./controllers/integration ./lock ./... | grep -Ev "$plugin|$tools")
   if ((!race)); then
     run . -skip="$slow|$weekly" $packages
     return
