@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [webhook-gate, policy-gate, faults, containers, lint, generated]
+        stage: [webhook-gate, policy-gate-slow, policy-gate-integration, policy-gate-fast, faults, containers, lint, generated]
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with: {persist-credentials: false, fetch-depth: 0} # apidiff and the upgrade tests need the released commits
