@@ -7,6 +7,10 @@
 //	go test ./controllers/internal/simulation -run TestRandomSchedules -seeds 10000 -v
 //	go test ./controllers/internal/simulation -run TestRandomSchedules -first-seed 42 -seeds 1 -trace-lines 500
 //
+// A search also tries every fault at every step of some short scenarios:
+//
+//	go test ./controllers/internal/simulation -run TestSearch -faults 1 -v
+//
 // The Job controller, the kubelet, the policies for a pod's status and users are models. Programs use
 // internal/protocol, but not package lock. Sessions, quorum locks and clock skew are not simulated.
 package simulation

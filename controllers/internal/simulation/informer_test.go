@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -53,6 +54,9 @@ func (i *informer) send(c change) {
 	w := i.world
 	i.inFlight = append(i.inFlight, c)
 	i.busyUntil = max(i.busyUntil, w.now+w.latency())
+	if w.plan != nil {
+		w.plan.send(i, c)
+	}
 	w.after(i.busyUntil-w.now, i.process, func() { i.receive(popFront(&i.inFlight)) })
 }
 
@@ -67,8 +71,12 @@ func (i *informer) receive(c change) {
 	i.world.after(i.world.randomDuration(time.Millisecond), i.process, func() { popFront(&i.unhandled)() })
 }
 
-// read returns a cached object once the cache includes the process's own writes to it.
-func (i *informer) read(ctx context.Context, key types.NamespacedName, like client.Object) (client.Object, error) {
+// read returns a cached object once the cache includes the process's own writes to it, unless an option says not
+// to wait for them.
+func (i *informer) read(ctx context.Context, key types.NamespacedName, like client.Object, opts ...client.GetOption) (client.Object, error) {
+	if slices.Contains(opts, client.GetOption(client.DisableReadYourWritesConsistency)) {
+		return i.cache.get(key, like)
+	}
 	for pause := time.Millisecond; i.version < i.ownWrites[key]; pause = min(2*pause, time.Second) {
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= 0 {
 			return nil, context.DeadlineExceeded

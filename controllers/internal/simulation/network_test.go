@@ -38,8 +38,26 @@ func (w *world) latency() time.Duration {
 	return w.randomDuration(3 * time.Millisecond)
 }
 
-// call executes a request at the server. written is nil for a read.
-func (c *connection) call(ctx context.Context, written client.Object, execute func() error) error {
+// operation describes a request.
+type operation struct {
+	verb, kind, name string
+	written          client.Object // nil for a read
+}
+
+func writeOf(verb string, o client.Object) operation {
+	return operation{verb: verb, kind: kindOf(o), name: o.GetName(), written: o}
+}
+
+// call executes a request at the server, unless a planned fault prevents that.
+func (c *connection) call(ctx context.Context, op operation, execute func() error) error {
+	if plan := c.cluster.world.plan; plan != nil {
+		return plan.call(ctx, c, op, execute)
+	}
+	return c.transmit(ctx, op.written, execute)
+}
+
+// transmit sends a request over the network, and waits for the response. written is nil for a read.
+func (c *connection) transmit(ctx context.Context, written client.Object, execute func() error) error {
 	w, result := c.cluster.world, errConnection
 	if c.remote && w.now < w.partitionedUntil {
 		w.sleep(2 * time.Second)
@@ -71,9 +89,9 @@ func copyInto(to, from client.Object) {
 	reflect.ValueOf(to).Elem().Set(reflect.ValueOf(clone(from)).Elem())
 }
 
-func (c *connection) write(ctx context.Context, o client.Object, execute func(sent client.Object) (client.Object, error)) error {
+func (c *connection) write(ctx context.Context, verb string, o client.Object, execute func(sent client.Object) (client.Object, error)) error {
 	sent, stored := clone(o), o
-	if err := c.call(ctx, sent, func() (err error) { stored, err = execute(sent); return err }); err != nil {
+	if err := c.call(ctx, writeOf(verb, sent), func() (err error) { stored, err = execute(sent); return err }); err != nil {
 		return err
 	}
 	if i := c.informers[kindOf(o)]; i != nil {
@@ -86,9 +104,10 @@ func (c *connection) write(ctx context.Context, o client.Object, execute func(se
 func (c *connection) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) (err error) {
 	var stored client.Object
 	if i := c.informers[kindOf(o)]; i != nil {
-		stored, err = i.read(ctx, key, o)
+		stored, err = i.read(ctx, key, o, opts...)
 	} else {
-		err = c.call(ctx, nil, func() (err error) { stored, err = c.cluster.get(key, o); return err })
+		op := operation{verb: "get", kind: kindOf(o), name: key.Name}
+		err = c.call(ctx, op, func() (err error) { stored, err = c.cluster.get(key, o); return err })
 	}
 	if err == nil && slices.Contains(opts, client.GetOption(client.UnsafeDisableDeepCopy)) {
 		reflect.ValueOf(o).Elem().Set(reflect.ValueOf(stored).Elem())
@@ -109,7 +128,7 @@ func (c *connection) List(ctx context.Context, list client.ObjectList, opts ...c
 	var found []client.Object
 	if i := c.informers[kind]; i != nil {
 		found = i.cache.list(kind, opts...)
-	} else if err := c.call(ctx, nil, func() error { found = c.cluster.list(kind, opts...); return nil }); err != nil {
+	} else if err := c.call(ctx, operation{verb: "list", kind: kind}, func() error { found = c.cluster.list(kind, opts...); return nil }); err != nil {
 		return err
 	}
 	items := make([]runtime.Object, len(found))
@@ -120,15 +139,15 @@ func (c *connection) List(ctx context.Context, list client.ObjectList, opts ...c
 }
 
 func (c *connection) Create(ctx context.Context, o client.Object, _ ...client.CreateOption) error {
-	return c.write(ctx, o, func(o client.Object) (client.Object, error) { return c.cluster.create(c.process.name, o) })
+	return c.write(ctx, "create", o, func(o client.Object) (client.Object, error) { return c.cluster.create(c.process.name, o) })
 }
 
 func (c *connection) Update(ctx context.Context, o client.Object, _ ...client.UpdateOption) error {
-	return c.write(ctx, o, func(o client.Object) (client.Object, error) { return c.cluster.update(c.process.name, o, false) })
+	return c.write(ctx, "update", o, func(o client.Object) (client.Object, error) { return c.cluster.update(c.process.name, o, false) })
 }
 
 func (c *connection) Patch(ctx context.Context, o client.Object, p client.Patch, _ ...client.PatchOption) error {
-	return c.write(ctx, o, func(o client.Object) (client.Object, error) { return c.patch(o, p, false) })
+	return c.write(ctx, "patch", o, func(o client.Object) (client.Object, error) { return c.patch(o, p, false) })
 }
 
 func (c *connection) patch(o client.Object, p client.Patch, status bool) (client.Object, error) {
@@ -148,7 +167,7 @@ func (c *connection) Delete(ctx context.Context, o client.Object, opts ...client
 		return invalid(errors.New("denied by a policy"))
 	}
 	sent := clone(o)
-	return c.call(ctx, sent, func() error { _, err := c.cluster.delete(c.process.name, sent, opts...); return err })
+	return c.call(ctx, writeOf("delete", sent), func() error { _, err := c.cluster.delete(c.process.name, sent, opts...); return err })
 }
 
 func (c *connection) Status() client.SubResourceWriter { return statusWriter{c: c} }
@@ -159,7 +178,7 @@ type statusWriter struct {
 }
 
 func (s statusWriter) Update(ctx context.Context, o client.Object, _ ...client.SubResourceUpdateOption) error {
-	return s.c.write(ctx, o, func(o client.Object) (client.Object, error) {
+	return s.c.write(ctx, "update the status of", o, func(o client.Object) (client.Object, error) {
 		stored, err := s.c.cluster.update(s.c.process.name, o, true)
 		if apierrors.IsInvalid(err) && !s.c.cluster.world.allowInvalid {
 			s.c.cluster.world.failf("validation: %s sent an invalid status: %v", s.c.process.name, err)
@@ -169,13 +188,14 @@ func (s statusWriter) Update(ctx context.Context, o client.Object, _ ...client.S
 }
 
 func (s statusWriter) Patch(ctx context.Context, o client.Object, p client.Patch, _ ...client.SubResourcePatchOption) error {
-	return s.c.write(ctx, o, func(o client.Object) (client.Object, error) { return s.c.patch(o, p, true) })
+	return s.c.write(ctx, "patch the status of", o, func(o client.Object) (client.Object, error) { return s.c.patch(o, p, true) })
 }
 
 // RoundTrip serves the request for the API server's time.
 func (c *connection) RoundTrip(r *http.Request) (*http.Response, error) {
 	header := http.Header{}
-	if err := c.call(r.Context(), nil, func() error { header.Set("Date", time.Now().UTC().Format(http.TimeFormat)); return nil }); err != nil {
+	op := operation{verb: "get", kind: "the time"}
+	if err := c.call(r.Context(), op, func() error { header.Set("Date", time.Now().UTC().Format(http.TimeFormat)); return nil }); err != nil {
 		return nil, err
 	}
 	return &http.Response{StatusCode: http.StatusOK, Header: header, Body: http.NoBody}, nil

@@ -60,7 +60,8 @@ type world struct {
 	events              chan string // receives the recorded events, unless it is nil
 	// extraDelay, if set, delays chosen requests on their way to the server. written is nil for a read.
 	extraDelay func(c *connection, written client.Object) time.Duration
-	unlistable string // a kind whose lists fail
+	unlistable string     // a kind whose lists fail
+	plan       *faultPlan // nil outside the search
 }
 
 type cluster struct {
@@ -72,15 +73,28 @@ type cluster struct {
 	changed   signal
 	previous  map[types.UID]*v1alpha1.DistLock
 	history   []invariants.Version
+	// endedClaims has the reason of each claim that has shown the end of its hold.
+	endedClaims map[types.UID]string
 
 	podWatches int // that the replicas have started
 }
 
 // simulate runs a scenario in a new world that has one cluster and no controller yet.
-func simulate(t *testing.T, seed uint64, scenario func(*world)) (w *world) {
+func simulate(t *testing.T, seed uint64, scenario func(*world)) *world {
 	t.Helper()
 	limits := protocol.Limits
 	defer func() { protocol.Limits = limits }()
+	w := runWorld(t, seed, scenario)
+	if w.failure != "" {
+		t.Errorf("seed %d: %s\n%s", seed, w.failure, w.endOfTrace())
+	}
+	return w
+}
+
+// runWorld is like simulate, but leaves the report of a failure to the caller. It does not restore protocol.Limits, so
+// parallel tests can call it.
+func runWorld(t *testing.T, seed uint64, scenario func(*world)) (w *world) {
+	t.Helper()
 	virtualtime.Run(t, func(t *testing.T) {
 		w = &world{ctx: log.IntoContext(t.Context(), logr.Discard()), specs: map[string][]specVersion{}, followerDelay: 300 * time.Millisecond}
 		w.rand = rand.New(rand.NewPCG(seed, 0))
@@ -91,14 +105,15 @@ func simulate(t *testing.T, seed uint64, scenario func(*world)) (w *world) {
 			task.stop()
 		}
 	})
-	if w.failure != "" {
-		t.Errorf("seed %d: %s\n%s", seed, w.failure, strings.Join(w.trace[max(len(w.trace)-*traceLines, 0):], "\n"))
-	}
 	return w
 }
 
+func (w *world) endOfTrace() string {
+	return strings.Join(w.trace[max(len(w.trace)-*traceLines, 0):], "\n")
+}
+
 func (w *world) newCluster(name string, version int64) *cluster {
-	c := &cluster{world: w, name: name, previous: map[types.UID]*v1alpha1.DistLock{}}
+	c := &cluster{world: w, name: name, previous: map[types.UID]*v1alpha1.DistLock{}, endedClaims: map[types.UID]string{}}
 	c.apiServer = apiServer{store: store{}, version: version, onChange: c.publish}
 	c.apply(change{object: &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "distlocks.distlock.dev", UID: types.UID(name)}}})
 	return c
@@ -135,6 +150,9 @@ func (c *cluster) publish(actor string, ch change) {
 		c.checkWorkIsCovered(l)
 		c.checkPause(l)
 		c.checkRecords(l)
+	}
+	if claim, ok := ch.object.(*v1alpha1.LockClaim); ok {
+		c.checkClaimStaysEnded(claim)
 	}
 	for _, i := range c.informers {
 		i.send(ch)

@@ -1,0 +1,194 @@
+package simulation
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
+)
+
+var (
+	faultsPerRun = flag.Int("faults", 0, "number of faults that the search combines in one run")
+	shortest     = flag.Int("shortest", 0, "number of scenarios to search, starting with the fewest points; 0 searches all")
+	replay       = flag.String("replay", "", "faults of one run of the search, as POINT:FAULT[,POINT:FAULT]")
+)
+
+// Each scenario keeps every invariant, with every combination of up to -faults faults. By default, this only checks that
+// the scenarios do what they describe.
+func TestSearch_EveryFault(t *testing.T) {
+	previous := debug.SetGCPercent(800) // the live heap is tiny
+	t.Cleanup(func() { debug.SetGCPercent(previous) })
+	replayed, err := parseInjections(*replay)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, scenario := range shortestScenarios(t, *shortest) {
+		t.Run(scenario.name, func(t *testing.T) {
+			t.Parallel()
+			s := &search{t: t, scenario: scenario}
+			if len(replayed) > 0 {
+				t.Log("the run keeps every invariant:\n" + s.run(replayed, nil).world.endOfTrace())
+				return
+			}
+			faultless := s.run(nil, nil)
+			s.explore(faultless, *faultsPerRun)
+			t.Logf("%d points, %d runs with faults", len(faultless.points), s.runs-1)
+		})
+	}
+}
+
+// shortestScenarios returns the n scenarios with the fewest points, or all for zero.
+func shortestScenarios(t *testing.T, n int) []searchScenario {
+	t.Helper()
+	if n <= 0 {
+		return searchScenarios
+	}
+	points := map[string]int{}
+	for _, scenario := range searchScenarios {
+		points[scenario.name] = len(scenario.run(t, nil).points)
+	}
+	byPoints := func(a, b searchScenario) int { return cmp.Compare(points[a.name], points[b.name]) }
+	sorted := slices.SortedStableFunc(slices.Values(searchScenarios), byPoints)
+	return sorted[:min(n, len(sorted))]
+}
+
+// search runs one scenario with many faults. It ends the test at the first violation.
+type search struct {
+	t        *testing.T
+	scenario searchScenario
+	runs     int
+}
+
+// explore repeats a run with up to depth further faults, at the points that follow its last fault. A fault changes what
+// happens after it, so each run has its own list of points.
+func (s *search) explore(from *faultPlan, depth int) {
+	if depth <= 0 {
+		return
+	}
+	first := 0
+	if n := len(from.injections); n > 0 {
+		first = from.injections[n-1].point + 1
+	}
+	for index := first; index < len(from.points); index++ {
+		for _, f := range from.points[index].faults {
+			injections := append(slices.Clone(from.injections), injection{point: index, fault: f})
+			s.explore(s.run(injections, from.points[:index+1]), depth-1)
+		}
+	}
+}
+
+// run runs the scenario once. The run must begin with the given points, because the search would otherwise skip some.
+func (s *search) run(injections []injection, prefix []point) *faultPlan {
+	s.runs++
+	plan := s.scenario.run(s.t, injections)
+	samePoint := func(a, b point) bool { return a.at == b.at && a.what == b.what }
+	if len(plan.points) < len(prefix) || !slices.EqualFunc(plan.points[:len(prefix)], prefix, samePoint) {
+		plan.world.failf("search: the run is not deterministic")
+	}
+	if plan.world.failure != "" {
+		s.t.Fatal(describeViolation(s.scenario.name, plan))
+	}
+	return plan
+}
+
+// run runs a scenario with faults, and checks the invariants. A violation is the failure of the plan's world.
+func (s searchScenario) run(t *testing.T, injections []injection) *faultPlan {
+	t.Helper()
+	plan := &faultPlan{injections: injections}
+	runWorld(t, *firstSeed, func(w *world) {
+		s.setUp(w)
+		plan.world = w
+		w.plan = plan
+		s.script(w)
+		plan.endScript()
+		w.runUntil(time.Hour, w.allEnded)
+		w.runFor(cleanupTime)
+		w.plan = nil
+		w.within(minFaultTime+time.Second, "the faults end", plan.isHealthy)
+		w.settle()
+		s.checkResult(plan)
+	})
+	return plan
+}
+
+// cleanupTime is how long the search still lists points after the last request has ended. It covers the last release.
+const cleanupTime = 15 * time.Second
+
+func (w *world) allEnded() bool {
+	return !slices.ContainsFunc(w.requests, func(r *request) bool { return !r.ended() })
+}
+
+// checkResult checks a run that has settled. One healthy replica is enough to serve a lock, so a single fault must change
+// no outcome. Two faults can stop both replicas, and then a request can time out or miss a step of the script.
+func (s searchScenario) checkResult(plan *faultPlan) {
+	w := plan.world
+	for _, planned := range plan.injections {
+		if planned.point >= len(plan.points) {
+			w.failf("search: the run has no point %d", planned.point)
+		}
+	}
+	for _, c := range w.clusters() {
+		c.checkStopsAreJustified()
+	}
+	if !s.unknownToHistoryCheck {
+		for _, violation := range invariants.Check(w.local.history) {
+			w.failf("%s", violation)
+		}
+	}
+	if len(plan.injections) > 1 {
+		return
+	}
+	if plan.missedStep != "" {
+		w.failf("progress: expected within %s: %s", stepTime, plan.missedStep)
+	}
+	var outcomes []string
+	for _, r := range w.requests {
+		outcomes = append(outcomes, r.outcome)
+	}
+	if !slices.Equal(outcomes, s.outcomes) {
+		w.failf("outcome: the requests have ended as %q, want %q", outcomes, s.outcomes)
+	}
+}
+
+// describeViolation returns the violation, the scenario, each fault with its point, the command that replays the run,
+// and the end of its trace.
+func describeViolation(scenario string, plan *faultPlan) string {
+	lines := []string{"violation: " + plan.world.failure, "scenario: " + scenario}
+	for _, planned := range plan.injections {
+		if planned.point < len(plan.points) {
+			lines = append(lines, fmt.Sprintf("point %d: %s", planned.point, plan.points[planned.point]), "fault: "+faultDescriptions[planned.fault])
+		}
+	}
+	command := fmt.Sprintf("go test ./controllers/internal/simulation -run 'TestSearch_EveryFault/^%s$' -first-seed %d -replay '%s'",
+		scenario, *firstSeed, formatInjections(plan.injections))
+	return strings.Join(append(lines, "replay: "+command, plan.world.endOfTrace()), "\n")
+}
+
+func formatInjections(injections []injection) string {
+	var parts []string
+	for _, planned := range injections {
+		parts = append(parts, fmt.Sprintf("%d:%s", planned.point, planned.fault))
+	}
+	return strings.Join(parts, ",")
+}
+
+// parseInjections is the inverse of formatInjections.
+func parseInjections(text string) ([]injection, error) {
+	var injections []injection
+	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
+		number, name, _ := strings.Cut(part, ":")
+		index, err := strconv.Atoi(number)
+		if _, known := faultDescriptions[fault(name)]; err != nil || index < 0 || !known {
+			return nil, fmt.Errorf("-replay has %q: use POINT:FAULT, such as 7:%s", part, lostRequest)
+		}
+		injections = append(injections, injection{point: index, fault: fault(name)})
+	}
+	return injections, nil
+}
