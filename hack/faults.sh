@@ -1,8 +1,14 @@
 #!/usr/bin/env bash
-# Runs the linearizability check. Arguments are flags for go test. A failed run keeps its output, histories and
-# logs in bin/faults, and its last line says whether safety was violated.
+# Runs the simulator's search with every single fault, and then the linearizability check. Arguments are flags for go
+# test, and select only the latter. A failed check keeps its output, histories and logs in bin/faults, and its last line
+# says whether safety was violated.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
+
+if (($# == 0)) && ! go test ./controllers/internal/simulation -count 1 -vet=off -timeout 0 -run TestSearch_EveryFault -faults 1; then
+  echo 'faults: FAIL: the search in the simulator has failed; the output above says how to replay a violation' >&2
+  exit 1
+fi
 
 export GOGC=${GOGC:-300} # trades memory for CPU time
 mkdir -p bin/faults
