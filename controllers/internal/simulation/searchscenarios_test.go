@@ -140,7 +140,7 @@ var searchScenarios = []searchScenario{
 	},
 	{
 		// The application queues behind a claim, and works for longer than its lease.
-		name:  "lease",
+		name:  "queued-lease",
 		setUp: withMutex,
 		script: func(w *world) {
 			w.local.stepStart(request{kind: claim, locks: "a", duration: briefWork})
@@ -148,6 +148,16 @@ var searchScenarios = []searchScenario{
 			w.local.stepStart(request{kind: job, locks: "a", duration: lastingWork})
 		},
 		outcomes: []string{succeeded, succeeded, succeeded},
+	},
+	{
+		// The application acquires the free lock directly, and works for longer than its lease.
+		name:  "renewed-lease",
+		setUp: withMutex,
+		script: func(w *world) {
+			w.local.stepStart(request{kind: program, locks: "a", duration: 20 * time.Second})
+			w.local.stepStart(request{kind: job, locks: "a", duration: lastingWork})
+		},
+		outcomes: []string{succeeded, succeeded},
 	},
 	{
 		name:  "expired-lease",
