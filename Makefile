@@ -222,7 +222,7 @@ recovery: ## Measure the recovery from API server faults and floods, in about si
 	@$(with_control_plane) && go test -C test ./chaos/recovery -count 1 -vet=off -timeout 20m -v $(RECOVERY_ARGS)
 
 .PHONY: faults
-faults: ## Check linearizability under random faults. Example: FAULTS_ARGS='-faults.time=10m -faults.seed=7'.
+faults: ## Try every single fault in the simulator, and check linearizability under random faults. Example: FAULTS_ARGS='-faults.time=10m -faults.seed=7'.
 	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql
 	@$(with_control_plane) && hack/faults.sh $(FAULTS_ARGS)
 
