@@ -42,10 +42,11 @@ func (l creationLimit) after(took time.Duration, created bool) creationLimit {
 
 // NewKeys has one client's requests for the keys of one parent that do not exist yet. It is safe for concurrent use.
 //
-// It serves the keys in FIFO order, so that the workers of a pool do not pass each other. Once a request has given up or
-// has used two thirds of its time, the client is overloaded. It then serves the newest key first, because the oldest would
-// time out before it exists, until no key with a deadline is waiting. Requests without a deadline never time out, so they
-// always go before the others, in FIFO order. The requests for one key create their claims in order.
+// It serves the key with the earliest deadline first. That is FIFO order for equal timeouts, so the workers of a pool do
+// not pass each other. Once a request has given up or has used two thirds of its time, the client is overloaded. It then
+// serves the newest key first, because the oldest would time out before it exists, until no key with a deadline is waiting.
+// Requests without a deadline never time out, so they always go before the others, in FIFO order. The requests for one key
+// create their claims in order.
 //
 // A request makes these calls, in this order:
 //
@@ -62,7 +63,7 @@ type NewKeys struct {
 	rejection  error              // if it did the latter
 	keys       map[string]*newKey // until a key is in keyEnded and has no unqueued request
 	patient    list.List          // of *newKey, oldest first
-	hurried    list.List          // of the other waiting *newKey, by their first request, oldest first
+	hurried    list.List          // of the other waiting *newKey, by deadline, earliest first
 	recent     list.List          // of the keys in hurried, by their last request, newest first
 	overloaded bool               // recent decides the order instead of hurried
 }
@@ -88,6 +89,7 @@ type newKey struct {
 	unqueued []*Pass // the requests that have no claim yet, in FIFO order
 	// Its elements in the lists of NewKeys, or nil. It is patient once one of its requests has had no deadline.
 	patient, hurried, recent *list.Element
+	deadline                 time.Time   // the earliest of its requests, while it is in NewKeys.hurried
 	began                    time.Time   // when it entered keyCreating
 	timer                    *time.Timer // ends keyCreating after stuckCreation
 }
@@ -131,13 +133,12 @@ func (g *NewKeys) Join(name string, deadline time.Time) *Pass {
 		k = &newKey{name: name}
 		g.keys[name] = k
 	}
-	hasDeadline := !deadline.IsZero()
 	if k.state == keyWaiting && k.patient == nil {
-		g.enlist(k, hasDeadline)
+		g.enlist(k, deadline)
 	}
 	p := &Pass{gate: g, key: k, mayQueue: make(chan struct{})}
 	p.open = sync.OnceFunc(func() { close(p.mayQueue) })
-	if hasDeadline {
+	if !deadline.IsZero() {
 		p.late = time.AfterFunc(time.Until(deadline)/3*2, g.recordLateRequest)
 	}
 	k.unqueued = append(k.unqueued, p)
@@ -146,17 +147,31 @@ func (g *NewKeys) Join(name string, deadline time.Time) *Pass {
 }
 
 // enlist updates the positions of a waiting key that is not patient, after a request for it.
-func (g *NewKeys) enlist(k *newKey, hasDeadline bool) {
+func (g *NewKeys) enlist(k *newKey, deadline time.Time) {
 	switch {
-	case !hasDeadline:
+	case deadline.IsZero():
 		g.unlist(k)
 		k.patient = g.patient.PushBack(k)
 	case k.hurried == nil:
 		k.hurried = g.hurried.PushBack(k)
 		k.recent = g.recent.PushFront(k)
+		g.advance(k, deadline)
 	default:
 		g.recent.MoveToFront(k.recent)
+		if deadline.Before(k.deadline) {
+			g.advance(k, deadline)
+		}
 	}
+}
+
+// advance sets the deadline of a hurried key, and moves it before the keys whose deadline is later.
+func (g *NewKeys) advance(k *newKey, deadline time.Time) {
+	k.deadline = deadline
+	place := k.hurried
+	for ahead := place.Prev(); ahead != nil && ahead.Value.(*newKey).deadline.After(deadline); ahead = ahead.Prev() {
+		place = ahead
+	}
+	g.hurried.MoveBefore(k.hurried, place)
 }
 
 // unlist removes a key from the lists of waiting keys. It is idempotent. An overload ends with the last hurried key.

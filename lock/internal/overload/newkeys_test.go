@@ -69,7 +69,7 @@ func wantServed(t *testing.T, g *NewKeys, creating []*Pass, order ...*Pass) (sti
 	return creating
 }
 
-// Keys without a deadline go first, and then the others by their first request. The requests for one key keep their order.
+// Keys without a deadline go first, and then those with equal timeouts by their first request. The requests for one key keep their order.
 func TestNewKeys_Order(t *testing.T) {
 	virtualtime.Run(t, func(t *testing.T) {
 		g, creating := fullNewKeys()
@@ -86,6 +86,20 @@ func TestNewKeys_Order(t *testing.T) {
 		if !newer.isOpen() {
 			t.Error("the second request for a key may not queue")
 		}
+	})
+}
+
+// A request with a short timeout does not wait behind a batch that has more time, even if the batch has requested its key.
+func TestNewKeys_EarliestDeadlineFirst(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		g, creating := fullNewKeys()
+		first := g.Join("first", inAnHour())
+		second := g.Join("second", inAnHour())
+		shared := g.Join("shared", inAnHour())
+		urgent := g.Join("urgent", time.Now().Add(time.Second))
+		g.Join("urgent", inAnHour())
+		g.Join("shared", time.Now().Add(time.Minute))
+		wantServed(t, g, creating, urgent, shared, first, second)
 	})
 }
 
