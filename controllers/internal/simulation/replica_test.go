@@ -206,9 +206,13 @@ func (c *cluster) elect() {
 	}
 }
 
-// startControllers brings the cluster to two replicas, one of which leads.
+// startControllers starts the cluster's missing replicas, and lets one of them lead.
 func (c *cluster) startControllers() {
-	for len(c.liveReplicas()) < 2 {
+	wanted := 2
+	if c.world.singleReplica {
+		wanted = 1
+	}
+	for len(c.liveReplicas()) < wanted {
 		c.startReplica()
 	}
 	c.elect()

@@ -23,13 +23,30 @@ var (
 // Each scenario keeps every invariant, with every combination of up to -faults faults. By default, this only checks that
 // the scenarios do what they describe.
 func TestSearch_EveryFault(t *testing.T) {
+	searchEach(t, shortestScenarios(t, *shortest))
+}
+
+// A second replica would finish the work that the first has dropped after an error. A single replica must retry it.
+func TestSearch_SingleReplica(t *testing.T) {
+	if *faultsPerRun != 1 && *replay == "" {
+		t.Skip("runs with -faults 1")
+	}
+	scenarios := slices.Clone(shortestScenarios(t, *shortest))
+	for i := range scenarios {
+		scenarios[i].singleReplica = true
+	}
+	searchEach(t, scenarios)
+}
+
+func searchEach(t *testing.T, scenarios []searchScenario) {
+	t.Helper()
 	previous := debug.SetGCPercent(800) // the live heap is tiny
 	t.Cleanup(func() { debug.SetGCPercent(previous) })
 	replayed, err := parseInjections(*replay)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, scenario := range shortestScenarios(t, *shortest) {
+	for _, scenario := range scenarios {
 		t.Run(scenario.name, func(t *testing.T) {
 			t.Parallel()
 			s := &search{t: t, scenario: scenario}
@@ -78,6 +95,9 @@ func (s *search) explore(from *faultPlan, depth int) {
 	}
 	for index := first; index < len(from.points); index++ {
 		for _, f := range from.points[index].faults {
+			if s.scenario.singleReplica && f != lostRequest && f != lostResponse {
+				continue // the other faults stop the only replica, which changes outcomes
+			}
 			injections := append(slices.Clone(from.injections), injection{point: index, fault: f})
 			s.explore(s.run(injections, from.points[:index+1]), depth-1)
 		}
@@ -93,7 +113,7 @@ func (s *search) run(injections []injection, prefix []point) *faultPlan {
 		plan.world.failf("search: the run is not deterministic")
 	}
 	if plan.world.failure != "" {
-		s.t.Fatal(describeViolation(s.scenario.name, plan))
+		s.t.Fatal(describeViolation(s.t.Name(), plan))
 	}
 	return plan
 }
@@ -103,6 +123,7 @@ func (s searchScenario) run(t *testing.T, injections []injection) *faultPlan {
 	t.Helper()
 	plan := &faultPlan{injections: injections}
 	runWorld(t, *firstSeed, func(w *world) {
+		w.singleReplica = s.singleReplica
 		s.setUp(w)
 		plan.world = w
 		w.plan = plan
@@ -159,15 +180,16 @@ func (s searchScenario) checkResult(plan *faultPlan) {
 
 // describeViolation returns the violation, the scenario, each fault with its point, the command that replays the run,
 // and the end of its trace.
-func describeViolation(scenario string, plan *faultPlan) string {
+func describeViolation(subtest string, plan *faultPlan) string {
+	test, scenario, _ := strings.Cut(subtest, "/")
 	lines := []string{"violation: " + plan.world.failure, "scenario: " + scenario}
 	for _, planned := range plan.injections {
 		if planned.point < len(plan.points) {
 			lines = append(lines, fmt.Sprintf("point %d: %s", planned.point, plan.points[planned.point]), "fault: "+faultDescriptions[planned.fault])
 		}
 	}
-	command := fmt.Sprintf("go test ./controllers/internal/simulation -run 'TestSearch_EveryFault/^%s$' -first-seed %d -replay '%s'",
-		scenario, *firstSeed, formatInjections(plan.injections))
+	command := fmt.Sprintf("go test ./controllers/internal/simulation -run '%s/^%s$' -first-seed %d -replay '%s'",
+		test, scenario, *firstSeed, formatInjections(plan.injections))
 	return strings.Join(append(lines, "replay: "+command, plan.world.endOfTrace()), "\n")
 }
 

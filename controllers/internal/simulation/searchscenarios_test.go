@@ -21,6 +21,8 @@ type searchScenario struct {
 	outcomes []string // of the requests, in the order of their submission
 	// unknownToHistoryCheck is set if the checker of the real-time tests does not model a feature of the scenario.
 	unknownToHistoryCheck bool
+	// singleReplica runs the scenario with one replica, and only with lost requests and responses.
+	singleReplica bool
 }
 
 const (

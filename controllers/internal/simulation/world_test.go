@@ -62,6 +62,8 @@ type world struct {
 	extraDelay func(c *connection, written client.Object) time.Duration
 	unlistable string     // a kind whose lists fail
 	plan       *faultPlan // nil outside the search
+	// singleReplica starts one replica in each cluster instead of two.
+	singleReplica bool
 }
 
 type cluster struct {
