@@ -55,9 +55,9 @@ func TestCredentialPlugin_SlowSignIn(t *testing.T) {
 	distlock(t, ns, kubeconfig, "run", "ledger", "--wait=1m", "--", "true").expectSuccess(t)
 }
 
-// With --wait, run retries a plugin that fails at first.
+// With --wait, run reports a plugin that fails at first, and retries it.
 func TestCredentialPlugin_Recovers(t *testing.T) {
 	t.Parallel()
 	kubeconfig, _ := withCredentialPlugin(t, `echo >>"$0.runs"; [ "$(wc -l <"$0.runs")" -gt 3 ] && `+printCredentials)
-	distlock(t, newLedgerNamespace(t), kubeconfig, "run", "ledger", "--wait=1m", "--", "true").expectSuccess(t)
+	distlock(t, newLedgerNamespace(t), kubeconfig, "run", "ledger", "--wait=1m", "--", "true").expectExit(t, 0, `credential plugin "sh" failed`)
 }

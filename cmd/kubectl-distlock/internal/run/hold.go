@@ -63,7 +63,7 @@ func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Cl
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, o.Wait+preflightTimeout)
 		defer cancel()
-		if err := signInInTime(ctx, c); err != nil {
+		if err := signInInTime(ctx, c, name); err != nil {
 			return nil, err
 		}
 	}
