@@ -161,7 +161,7 @@ func readLockInTime(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1
 // watchForRecord reports whether one watch has shown the last record. version is the resource version of the last read. It
 // leaves every error, and every change that the watch has missed, to the next read.
 func (o *waitOptions) watchForRecord(ctx context.Context, c *cli.Cluster, name, version string) bool {
-	ctx, lag, stop := cli.DetectLag(ctx, version, func(ctx context.Context) (string, error) {
+	ctx, lag, stop := c.DetectLag(ctx, version, func(ctx context.Context) (string, error) {
 		l := &v1alpha1.DistLock{}
 		err := c.Get(ctx, c.Key(name), l)
 		return l.ResourceVersion, client.IgnoreNotFound(err)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"math"
+	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -29,7 +31,13 @@ type LagDetector struct {
 
 // DetectLag returns a context for a watch that continues from a resource version. The context ends when read returns a version
 // that Observe has not received. Both versions are empty for a missing object. Call stop when the watch has ended.
-func DetectLag(ctx context.Context, version string, read func(context.Context) (string, error)) (_ context.Context, _ *LagDetector, stop func()) {
+//
+// A pod never polls its own cluster, because it uses no proxy, and thousands of pods can be waiting.
+func (c *Cluster) DetectLag(ctx context.Context, version string, read func(context.Context) (string, error)) (_ context.Context, _ *LagDetector, stop func()) {
+	inClusterHost := "https://" + net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"))
+	if c.Config.Host == inClusterHost {
+		return ctx, &LagDetector{}, func() {}
+	}
 	return detectLag(ctx, version, waitPolling(), read)
 }
 
