@@ -10,8 +10,7 @@
 {{- $healthPort := int ((.Values.health).port | default 8081) }}
 {{- $podSecurityContext := .Values.podSecurityContext | default dict }}
 {{- $securityContext := .Values.securityContext | default dict }}
-{{- /* If one of these values is missing, the others can lack their defaults too. An upgrade must not drop them. */}}
-{{- if not (and (hasKey .Values "podSecurityContext") (hasKey .Values "securityContext") (hasKey .Values "env")) }}
+{{- if not .Values.hasContextDefaults }}
 {{- $podSecurityContext = mergeOverwrite (dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault")) $podSecurityContext }}
 {{- $securityContext = mergeOverwrite (dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL"))) $securityContext }}
 {{- end }}

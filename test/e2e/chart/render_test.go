@@ -136,6 +136,7 @@ func TestChart_EachValueTakesEffect(t *testing.T) {
 
 // A default of the container can be replaced or removed, but an upgrade that lacks the defaults keeps them.
 func TestChart_ContainerDefaults(t *testing.T) {
+	const reused = "hasContextDefaults=null,"
 	helm := env.Helm(t, nil)
 	for _, tc := range []struct {
 		set, text string
@@ -144,9 +145,9 @@ func TestChart_ContainerDefaults(t *testing.T) {
 		{set: "env[0].name=GOMEMLIMIT,env[0].value=1GiB", text: "name: GOMEMLIMIT", count: 1},
 		{set: "podSecurityContext.seccompProfile=null", text: "seccompProfile", count: 0},
 		// The values are missing after helm upgrade --reuse-values from 0.11.0.
-		{set: "podSecurityContext=null,securityContext=null,env=null", text: "runAsNonRoot: true", count: 1},
-		{set: "podSecurityContext=null,securityContext=null,env[0].name=TZ", text: "readOnlyRootFilesystem: true", count: 1},
-		{set: "podSecurityContext=null,securityContext.readOnlyRootFilesystem=false", text: "readOnlyRootFilesystem: false", count: 1},
+		{set: reused + "podSecurityContext=null,securityContext=null,env=null", text: "runAsNonRoot: true", count: 1},
+		{set: reused + "securityContext.readOnlyRootFilesystem=false", text: "readOnlyRootFilesystem: false", count: 1},
+		{set: reused + "podSecurityContext.runAsNonRoot=null,podSecurityContext.runAsUser=20001,env[0].name=TZ", text: "runAsNonRoot: true", count: 1},
 	} {
 		out, err := helm(t.Context(), "template", "any", env.Chart(t), "--kube-version=v1.37.1", "--show-only=templates/controller.yaml", "--set", tc.set)
 		fixture.Must(t, err)
