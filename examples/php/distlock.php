@@ -9,18 +9,23 @@ final class Busy extends \RuntimeException {} // The lock is held. The function 
 final class Unavailable extends \RuntimeException {} // The lock might be free. The function has not run.
 final class Lost extends \RuntimeException {} // Another holder might have overlapped the function.
 
+enum Key
+{
+    case None;
+}
+
 const AGENT_TIMEOUT = 30; // how many seconds the agent can take to respond, beyond the requested wait
 
 /**
- * Returns the result of $work. The key cannot be null, so that a missing ID does not lock the parent.
+ * Returns the result of $work. The key cannot be null or false, so that a missing ID does not lock the parent.
  *
  * @template T
  * @param callable(Hold): T $work
  * @return T
  */
-function hold(string $name, int $waitSeconds, callable $work, string|false $key = false): mixed
+function hold(string $name, int $waitSeconds, callable $work, string|Key $key = Key::None): mixed
 {
-    $fields = ['waitSeconds' => $waitSeconds] + ($key === false ? [] : ['key' => $key]);
+    $fields = ['waitSeconds' => $waitSeconds] + ($key === Key::None ? [] : ['key' => $key]);
     $body = json_encode($fields, JSON_THROW_ON_ERROR);
     [$stream, $status, $line] = request('POST', '/v1/locks/' . rawurlencode($name), $body, $waitSeconds);
     if ($status !== 200) {

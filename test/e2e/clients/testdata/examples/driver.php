@@ -42,7 +42,7 @@ function work(DistLock\Hold $hold): string
 function request(string $name, array $options): string
 {
     try {
-        return DistLock\hold($name, (int) ($options['waitSeconds'] ?? 600), work(...), $options['key'] ?? false);
+        return DistLock\hold($name, (int) ($options['waitSeconds'] ?? 600), work(...), $options['key'] ?? DistLock\Key::None);
     } catch (Failure) {
         return 'failed';
     } catch (InvalidArgumentException $error) {
