@@ -298,7 +298,11 @@ func TestSession_IneligibleHoldRenewsItself_Slow(t *testing.T) {
 	l := lockIn(t, ns, "ledger", short)
 	h, err := p.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
-	<-refused
+	select {
+	case <-refused:
+	case <-h.Lost():
+		t.Fatal("the hold was lost before it tried to join a session")
+	}
 	fixture.Await(t, admin, l, "renewed for longer than a lease, or lost", func(l *v1alpha1.DistLock) bool {
 		return free(l) || l.Status.Holders[0].RenewTime.Sub(l.Status.Holders[0].AcquireTime.Time) > 7*time.Second
 	})
