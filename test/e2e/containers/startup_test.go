@@ -147,7 +147,9 @@ func (s *nodeFixture) runInstead(example *corev1.PodSpec, command ...string) {
 
 // Every command of the page prints what the page shows, under restricted Pod Security.
 func TestStartup_Walkthrough(t *testing.T) {
-	newReader(t, "startup.md").followPage()
+	r := newReader(t, "startup.md")
+	keepLeader(t) // the page shows the history
+	r.followPage()
 }
 
 // A bad release holds the lock, and the only healthy pod is evicted. The rollback completes within half of --for, which
