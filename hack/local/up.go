@@ -88,7 +88,8 @@ func launch(ctx context.Context, p stateDir) error {
 	}
 	defer func() { _ = steps.Close() }()
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), self, "-dir", string(p), "-programs", *programs, "supervise")
-	cmd.Stdout, cmd.Stderr = said, log
+	cmd.Stdout = said
+	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // survive the closing of this terminal
 	if err := errors.Join(cmd.Start(), said.Close()); err != nil {
 		return err

@@ -183,7 +183,9 @@ func (g *NewKeys) unlist(k *newKey) {
 		g.hurried.Remove(k.hurried)
 		g.recent.Remove(k.recent)
 	}
-	k.patient, k.hurried, k.recent = nil, nil, nil
+	k.patient = nil
+	k.hurried = nil
+	k.recent = nil
 	if g.hurried.Len() == 0 {
 		g.overloaded = false
 	}
