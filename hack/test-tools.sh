@@ -13,6 +13,7 @@ hack/debian.sh bin/databases /usr/sbin/mariadbd mariadb-server-core mariadb-clie
 installed chromium || installed chromium-browser || installed google-chrome ||
   hack/debian.sh bin/chromium /usr/lib/chromium/chromium chromium fonts-dejavu-core || unavailable Chromium
 installed tini || hack/debian.sh bin/wrappers /usr/bin/tini tini || unavailable tini
+installed dumb-init || hack/debian.sh bin/wrappers /usr/bin/dumb-init dumb-init || unavailable dumb-init
 # The program itself is in /bin or in /usr/bin, depending on the release.
 installed busybox || hack/debian.sh bin/wrappers /usr/share/doc/busybox/copyright busybox || unavailable busybox
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/build"
@@ -117,12 +118,17 @@ func preStopCases(pid1 bool) []twinCase {
 	}
 	const direct = "./observer finish"
 	twice := []syscall.Signal{syscall.SIGTERM, syscall.SIGTERM}
+	group := seenBy(toGroup, "server", "worker")
+	if pid1 { // an image can name one of the others as its stop signal
+		group = seenBy(toGroup, "server")
+		group.signals = append(group.signals, "worker: continued")
+	}
 	return []twinCase{
 		{name: "signals for the command" + suffix, command: direct, pid1: pid1, send: toCommand, want: seenBy(toCommand, "server")},
 		{name: "two SIGTERMs" + suffix, command: direct, pid1: pid1, send: twice, want: seenBy(twice, "server")},
 		{
 			name: "signals for the group" + suffix, command: direct, pid1: pid1, send: toGroup,
-			want: seenBy(toGroup, "server"), underRun: new(seenBy(toGroup, "server", "worker")),
+			want: seenBy(toGroup, "server"), underRun: &group,
 		},
 	}
 }
@@ -178,17 +184,8 @@ func isContinued(line string) bool { return strings.HasSuffix(line, "continued")
 // expect runs one twin, and calls disturb once that is ready.
 func (c twinCase) expect(t *testing.T, programs string, cmd *exec.Cmd, want observation, disturb func(*runningPlugin)) {
 	t.Helper()
-	wrappers := filepath.Join(env.Root(t), "bin", "wrappers")
-	path := os.Getenv("PATH") + ":" + filepath.Join(wrappers, "usr", "bin") + ":" + filepath.Join(wrappers, "bin")
-	cmd.Env = append(cmd.Env, "PATH="+path, "MAKEFLAGS=")
+	cmd.Env = append(cmd.Env, pathWithWrappers(t, c.needs), "MAKEFLAGS=")
 	cmd.Dir = twinDirectory(t, programs)
-	if c.needs != "" {
-		find := exec.CommandContext(t.Context(), "/bin/sh", "-c", "command -v "+c.needs)
-		find.Env = cmd.Env
-		if find.Run() != nil {
-			suite.MissingTool(t, c.needs, "run `make test-tools`")
-		}
-	}
 	if c.pid1 {
 		cmd = runAsPID1(t, cmd)
 	}
@@ -210,6 +207,21 @@ func (c twinCase) expect(t *testing.T, programs string, cmd *exec.Cmd, want obse
 	}
 }
 
+// pathWithWrappers returns the variable PATH with the programs of `make test-tools`. The test needs one of them, unless that is "".
+func pathWithWrappers(t *testing.T, needs string) string {
+	t.Helper()
+	wrappers := filepath.Join(env.Root(t), "bin", "wrappers")
+	path := "PATH=" + os.Getenv("PATH") + ":" + filepath.Join(wrappers, "usr", "bin") + ":" + filepath.Join(wrappers, "bin") + ":/usr/sbin"
+	if needs != "" {
+		find := exec.CommandContext(t.Context(), "/bin/sh", "-c", "command -v "+needs)
+		find.Env = []string{path}
+		if find.Run() != nil {
+			suite.MissingTool(t, needs, "run `make test-tools`")
+		}
+	}
+	return path
+}
+
 // sendSignals waits for each signal to arrive, because pending signals can merge.
 func (c twinCase) sendSignals(t *testing.T, r *runningPlugin, want observation) {
 	t.Helper()
@@ -221,6 +233,9 @@ func (c twinCase) sendSignals(t *testing.T, r *runningPlugin, want observation) 
 		fixture.Must(t, syscall.Kill(target, syscall.SIGTERM))
 	}
 	for i, sig := range c.send {
+		if sig == syscall.SIGTERM && slices.Contains(c.send[:i], sig) {
+			<-time.After(200 * time.Millisecond) // otherwise the two count as one
+		}
 		fixture.Must(t, syscall.Kill(target, sig))
 		r.awaitLines(t, want.signals[:(i+1)*len(want.signals)/len(c.send)])
 	}

@@ -109,10 +109,10 @@ func runHelp() string {
 DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT.
 
 Signals are forwarded to the command. On Linux, the command stops its own children after SIGTERM,
-unless it is a shell. SIGINT, SIGHUP and SIGQUIT go to its process group. If the hold is lost or
-revoked, the command receives SIGTERM, and all its processes receive SIGKILL before the lease ends.
-Background processes that outlive the command get --grace to finish, and are then stopped, except for
-daemons with their own session.
+unless it is a shell. If the hold is lost or revoked, the command receives SIGTERM, and all its
+processes receive SIGKILL before the lease ends. Background processes that outlive the command get
+--grace to finish, and are then stopped. run stops neither a daemon nor a process of another user,
+so put sudo before run.
 
 Ctrl-Z stops the command and the renewal of its lease. After fg or bg, the command continues only
 if the lock is still held. If this process is frozen or receives SIGSTOP, it cannot stop the
@@ -271,27 +271,40 @@ type runHold interface {
 func (o *runOptions) runAndRelease(ctx context.Context, s *supervisor.Supervisor, cmd supervisor.Command, h runHold, complete func(context.Context) error) error {
 	result, failure := s.Run(h, cmd) //nolint:contextcheck // only the hold stops the command
 	release, unrecorded := complete, error(nil)
-	if result.Code != 0 || failure != nil || result.Interrupted != 0 || result.Stopped != "" {
+	if result.Code != 0 || failure != nil || result.Interrupted != 0 || result.Stopped != "" || result.Abandoned {
 		release = h.Release
 		if result.Code == 0 && o.once != "" {
 			unrecorded = fmt.Errorf("run-once work %s: the command exited with code 0, but was interrupted: %w", o.once, lock.ErrNotRecorded)
 		}
 	}
-	err := release(ctx)
-	if result.Stopped != "" {
+	if result.Abandoned {
+		exitWithoutRelease(outcomeOf(result, failure, unrecorded, nil), s.Logf)
+	}
+	released := release(ctx)
+	switch {
+	case result.Stopped == "":
+	case result.Denied:
+		s.Logf("warning: these background processes did not finish in time: %s. Let the command wait for them, or raise --grace", result.Stopped)
+	default:
 		s.Logf("warning: stopped background processes whose work might be incomplete: %s. Let the command wait for them, or raise --grace", result.Stopped)
 	}
+	isInOutcome := failure != nil || errors.Is(released, lock.ErrNotHeld) || errors.Is(released, lock.ErrNotRecorded)
+	if released != nil && !isInOutcome {
+		s.Logf("%v; the hold ends when its lease expires", released)
+	}
+	return outcomeOf(result, failure, unrecorded, released)
+}
+
+// outcomeOf returns the error of run, with its exit code. failure is the error of the supervisor, unrecorded says why
+// run-once work does not count, and released is the error of the release.
+func outcomeOf(result supervisor.Result, failure, unrecorded, released error) error {
 	switch {
 	case errors.Is(failure, supervisor.ErrStart):
 		return cli.ExitWith(cli.ExitCannotRun, "COMMAND: %w", failure)
-	case failure != nil, errors.Is(err, lock.ErrNotHeld):
-		return cli.ExitError{Code: cli.ExitLost, Err: errors.Join(cmp.Or(failure, err), unrecorded)}
-	case errors.Is(err, lock.ErrNotRecorded):
-		return cli.ExitError{Code: cli.ExitFailed, Err: err}
-	case err != nil:
-		s.Logf("%v; the hold ends when its lease expires", err)
-	}
-	switch {
+	case failure != nil, errors.Is(released, lock.ErrNotHeld):
+		return cli.ExitError{Code: cli.ExitLost, Err: errors.Join(cmp.Or(failure, released), unrecorded)}
+	case errors.Is(released, lock.ErrNotRecorded):
+		return cli.ExitError{Code: cli.ExitFailed, Err: released}
 	case unrecorded != nil:
 		return cli.ExitError{Code: cli.ExitFailed, Err: unrecorded}
 	case result.Code != 0:

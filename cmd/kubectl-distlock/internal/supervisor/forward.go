@@ -7,10 +7,14 @@ import (
 	"os"
 	"slices"
 	"syscall"
+	"time"
 )
 
 // lastSignal is the greatest signal number of Linux. Package signal ignores those that a platform lacks.
 const lastSignal = 64
+
+// survivalTime is how long a command must keep running after a signal to have survived it.
+const survivalTime = time.Second
 
 // ForwardedSignals returns the signals that Supervisor.Signals should deliver. The Supervisor catches the stop signals
 // itself.
@@ -40,22 +44,47 @@ func (s *Supervisor) forward(sig syscall.Signal) {
 		if endsWait {
 			s.clearLeftovers()
 		}
-	case syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT: // as from a terminal; an interactive command can survive them
-		if s.recordInterruption(sig) {
-			s.clearLeftovers()
-		}
-		s.signalGroup(sig)
-		s.wakeIfStopped()
+	case syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT:
+		s.forwardInterruption(sig)
 	default:
 		s.signalCommand(sig)
 	}
 }
 
+// forwardInterruption passes on SIGINT, SIGHUP or SIGQUIT, which the command can survive. They go to the whole process group,
+// as from a terminal. But an image can name one of them as its stop signal, and a server then needs its workers as it does
+// after SIGTERM.
+func (s *Supervisor) forwardInterruption(sig syscall.Signal) {
+	if s.recordInterruption(sig) {
+		s.clearLeftovers()
+	}
+	s.adoptSessions()
+	mayBeStopSignal := underInit && s.terminal == nil && s.commandRuns()
+	if mayBeStopSignal && !s.commandMayBeShell() {
+		s.terminateProcess(s.pid, sig)
+	} else {
+		s.terminateGroups(s.commandGroup(), sig)
+	}
+	s.wakeIfStopped()
+}
+
+// wasStopped reports whether the command, which has just exited, did so because of a signal or the end of its hold.
+// Nothing shows whether a command has survived SIGINT, SIGHUP or SIGQUIT. It counts as stopped unless it has gone on
+// working, and has then succeeded.
+func (s *Supervisor) wasStopped() bool {
+	if s.shutdown.stage != working || s.status.Signaled() {
+		return true
+	}
+	survived := time.Since(s.changed) >= survivalTime && s.status.ExitStatus() == 0
+	return s.interrupted != 0 && !survived
+}
+
 // recordInterruption reports whether a terminating signal ends the wait for the processes that have outlived the command.
 func (s *Supervisor) recordInterruption(sig syscall.Signal) (endsWait bool) {
 	s.pollCommand()
-	if s.status == nil {
+	if s.commandRuns() {
 		s.interrupted = cmp.Or(s.interrupted, sig)
+		s.changed = time.Now()
 		return false
 	}
 	endsWait = s.shutdown.stage < clearing && s.leftOver()
@@ -66,20 +95,38 @@ func (s *Supervisor) recordInterruption(sig syscall.Signal) (endsWait bool) {
 }
 
 func (s *Supervisor) signalCommand(sig syscall.Signal) {
-	if s.status == nil {
+	if s.commandRuns() {
 		_ = syscall.Kill(s.pid, sig)
 	}
 }
 
-func (s *Supervisor) signalGroup(sig syscall.Signal) {
-	if !s.groupGone {
-		_ = syscall.Kill(-s.pid, sig)
+func (s *Supervisor) signalGroup(sig syscall.Signal) { signalGroups(s.commandGroup(), sig) }
+
+func signalGroups(groups []int, sig syscall.Signal) {
+	for _, group := range groups {
+		_ = syscall.Kill(-group, sig)
 	}
 }
 
-// signalOtherGroups signals the process groups that the command has created.
-func (s *Supervisor) signalOtherGroups(sig syscall.Signal) {
-	for _, group := range groupsCreatedBy(s.pid, s.mark) {
-		_ = syscall.Kill(-group, sig)
+// commandGroup returns the command's process group, or none once its ID can be reused.
+func (s *Supervisor) commandGroup() []int {
+	if s.groupGone {
+		return nil
 	}
+	return []int{s.pid}
+}
+
+// otherGroups returns the running process groups that the command has created, including those of the adopted sessions.
+func (s *Supervisor) otherGroups() []int {
+	return append(groupsCreatedBy(s.pid, s.mark), s.sessionGroups()...)
+}
+
+// freeze sends SIGSTOP to all processes of the command, and returns their groups. It looks for sessions only once the
+// command's group is stopped, so that no step can start unseen.
+func (s *Supervisor) freeze() []int {
+	s.signalGroup(syscall.SIGSTOP)
+	s.adoptSessions()
+	groups := append(s.commandGroup(), s.otherGroups()...)
+	signalGroups(groups, syscall.SIGSTOP)
+	return groups
 }

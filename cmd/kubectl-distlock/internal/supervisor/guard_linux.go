@@ -3,14 +3,15 @@ package supervisor
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // A guard is this program, started again with one of these names as its first argument. A launcher starts a guard and
@@ -46,6 +47,7 @@ type guard struct {
 	exited   chan struct{}
 	inputs   []*os.File // which the kernel closes when the supervisor dies
 	group    int
+	sessions []int // the adopted ones
 	detached bool
 }
 
@@ -54,11 +56,7 @@ func startGuard(mark string) (*guard, error) {
 	if !seesProcesses() {
 		return nil, nil
 	}
-	session, err := unix.Getsid(0)
-	if err != nil {
-		return nil, err
-	}
-	g := &guard{args: []string{strconv.Itoa(session), mark}, exited: make(chan struct{})}
+	g := &guard{args: []string{strconv.Itoa(ownSession()), mark}, exited: make(chan struct{})}
 	cmd, err := g.start(guardName)
 	if err != nil {
 		return nil, err
@@ -106,7 +104,7 @@ func (g *guard) detach() {
 	g.detached = true
 	if cmd, err := g.start(launcherName); err == nil { // otherwise the first guard remains
 		go func() { _ = cmd.Wait() }()
-		g.follow(g.group)
+		g.send()
 	}
 }
 
@@ -116,8 +114,42 @@ func (g *guard) follow(group int) {
 		return
 	}
 	g.group = group
+	g.send()
+}
+
+// followSessions names the adopted sessions. A guard cannot find them itself, because the command dies with the supervisor.
+func (g *guard) followSessions(sessions []int) {
+	if g == nil || slices.Equal(sessions, g.sessions) {
+		return
+	}
+	g.sessions = sessions
+	g.send()
+}
+
+// send writes the group and the sessions as one line, which replaces the previous one.
+func (g *guard) send() {
+	line := []any{g.group}
+	for _, session := range g.sessions {
+		line = append(line, session)
+	}
 	for _, input := range g.inputs {
-		_, _ = fmt.Fprintln(input, group) // isWatching reports a guard that has exited
+		_, _ = fmt.Fprintln(input, line...) // isWatching reports a guard that has exited
+	}
+}
+
+// receive waits for the end of a guard's input, and returns the last complete line of send.
+func receive(input io.Reader) (group int, sessions []int) {
+	ids := []int{0}
+	for lines := bufio.NewReader(input); ; {
+		line, err := lines.ReadString('\n')
+		if err != nil {
+			return ids[0], ids[1:]
+		}
+		ids = nil
+		for word := range strings.SplitSeq(strings.TrimSpace(line), " ") {
+			id, _ := strconv.Atoi(word)
+			ids = append(ids, id)
+		}
 	}
 }
 
@@ -149,10 +181,7 @@ func (g *guard) dismiss() {
 // runGuard waits for the end of its input, and then kills the command's processes.
 func runGuard(sessionID, mark string) {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT)
-	group := 0
-	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		group, _ = strconv.Atoi(lines.Text())
-	}
+	group, adopted := receive(os.Stdin)
 	if group == dismissal {
 		return
 	}
@@ -161,13 +190,12 @@ func runGuard(sessionID, mark string) {
 	}
 	session, _ := strconv.Atoi(sessionID)
 	for range maxScans { // new groups can appear
-		others := groupsInSession(session, group, mark)
+		all := processes()
+		others := append(markedGroups(all, session, group, mark), groupsInSessions(all, adopted...)...)
 		if len(others) == 0 {
 			return
 		}
-		for _, other := range others {
-			_ = syscall.Kill(-other, syscall.SIGKILL)
-		}
+		signalGroups(others, syscall.SIGKILL)
 		<-time.After(fastPoll)
 	}
 }

@@ -72,7 +72,7 @@ func canSuspend() bool { return !ignoresCtrlZ() && !groupIsOrphaned() }
 // onStopSignal handles a stop signal that was sent to this process or its group.
 func (s *Supervisor) onStopSignal(sig syscall.Signal) {
 	switch {
-	case s.terminal == nil && s.status == nil && handlesSignal(s.pid, sig): // a server's own signal, such as Sidekiq's TSTP
+	case s.terminal == nil && s.commandRuns() && handlesSignal(s.pid, sig): // a server's own signal, such as Sidekiq's TSTP
 		s.signalCommand(sig)
 	case isTerminalAccess(sig) && (s.takeTerminal() || s.terminal.isOurs()): // a pager in the pipeline needs it
 		s.wantsTerminal = false
@@ -151,9 +151,7 @@ func (s *Supervisor) finishStopping(elapsed time.Duration) {
 
 // suspend stops this process once every process of the command is stopped.
 func (s *Supervisor) suspend(elapsed time.Duration) {
-	s.signalGroup(syscall.SIGSTOP)
-	s.signalOtherGroups(syscall.SIGSTOP)
-	switch stopped, err := groupsStopped(append(groupsCreatedBy(s.pid, s.mark), s.pid), true); {
+	switch stopped, err := groupsStopped(s.freeze(), true); {
 	case stopped:
 		s.takeTerminal()
 		s.job.enter(suspended)
@@ -215,10 +213,12 @@ func (s *Supervisor) thaw() {
 	if s.wantsTerminal {
 		s.terminal.give(s.pid)
 	}
-	for _, group := range groupsCreatedBy(s.pid, s.ownMark()) {
-		_ = syscall.Kill(-group, syscall.SIGCONT)
-	}
+	signalGroups(s.ownSessionGroups(), syscall.SIGCONT) // first, because su stops itself if it sees its child stopped
+	signalGroups(groupsCreatedBy(s.pid, s.ownMark()), syscall.SIGCONT)
 	s.signalGroup(syscall.SIGCONT)
+	if s.shutdown.stage == working && s.interrupted == 0 {
+		s.spareSessions()
+	}
 }
 
 // wake continues a command that another process has stopped, so that it can handle a signal.

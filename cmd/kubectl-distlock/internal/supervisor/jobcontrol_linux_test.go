@@ -121,6 +121,29 @@ func TestJobControl_HoldLostWhileStopped(t *testing.T) {
 	}
 }
 
+// Job control also stops a step that has its own session. That step is killed if the hold was lost meanwhile.
+func TestJobControl_StepInOwnSession(t *testing.T) {
+	t.Parallel()
+	s := newShell(t, map[string]string{
+		"command": "export others=\"$PPID $$\"; " + inOwnSession + "sh step; true",
+		"step":    "echo $others $$ >pids; exec sleep 1000",
+	})
+	s.types("$run sh command\n")
+	pids := s.pids("pids")
+	s.types("\x1a")
+	s.wantSuspended(pids)
+	s.types("fg\n")
+	s.wantResumed(pids)
+	s.types("\x1a")
+	s.wantSuspended(pids)
+	s.types("fg\n")
+	s.nextCheck()("lost")
+	s.shows("supervised <the command was stopped")
+	if !hasExited(pids[2]) {
+		t.Error("the step has outlived its hold")
+	}
+}
+
 // A pager keeps the terminal, and does not stop the supervisor.
 func TestJobControl_Pager(t *testing.T) {
 	t.Parallel()

@@ -48,7 +48,7 @@ func (s *Supervisor) awaitLeftovers() {
 // leftoverNames lists the first few programs that are still running.
 func (s *Supervisor) leftoverNames() string {
 	const shown = 5
-	names := programsIn(append(groupsCreatedBy(s.pid, s.mark), s.pid))
+	names := programsIn(append(s.otherGroups(), s.pid))
 	slices.Sort(names)
 	names = slices.Compact(names)
 	if len(names) > shown {

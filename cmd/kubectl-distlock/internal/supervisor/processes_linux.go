@@ -32,6 +32,8 @@ func (id processID) exists() bool { return readProcess(strconv.Itoa(id.pid)).id(
 
 func (p processInfo) signal(sig syscall.Signal) { _ = syscall.Kill(p.id().pid, sig) }
 
+func (p processInfo) leadsSession() bool { return p.session == p.id().pid }
+
 func (p processInfo) isStopped() bool { return p.state == "T" || p.state == "t" }
 
 func (p processInfo) canExecute() bool { return p.group != 0 && p.mayRun() && !p.isStopped() }

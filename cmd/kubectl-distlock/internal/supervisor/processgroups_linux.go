@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -27,28 +28,49 @@ func GroupRuns(group int) bool {
 	return slices.ContainsFunc(members, processInfo.mayRun)
 }
 
-// groupsCreatedBy returns the running process groups that a command has created, as timeout(1) does. It
-// finds them by the mark in their environment, and ignores daemons with their own session.
-func groupsCreatedBy(command int, mark string) []int {
-	session, err := unix.Getsid(0)
-	if err != nil {
-		return nil
-	}
-	return groupsInSession(session, command, mark)
+// ownSession returns the session of this process, and so of its command.
+func ownSession() int {
+	session, _ := unix.Getsid(0) // it fails only for another process
+	return session
 }
 
-// groupsInSession is groupsCreatedBy for a command in the given session.
-func groupsInSession(session, command int, mark string) (groups []int) {
-	for _, p := range processes() {
+// groupsCreatedBy returns the running process groups that a command has created in its own session, as timeout(1) does. It
+// finds them by the mark in their environment.
+func groupsCreatedBy(command int, mark string) []int {
+	return markedGroups(processes(), ownSession(), command, mark)
+}
+
+// markedGroups is groupsCreatedBy for the result of a scan, and a command in the given session.
+func markedGroups(all []processInfo, session, command int, mark string) (groups []int) {
+	for _, p := range all {
 		if p.session != session || p.group == command || !p.mayRun() || slices.Contains(groups, p.group) {
 			continue
 		}
-		environment, _ := os.ReadFile("/proc/" + p.pid + "/environ") // another user's process can be neither read nor stopped
+		environment, _ := os.ReadFile("/proc/" + p.pid + "/environ") // that of another user's process cannot be read
 		if bytes.Contains(environment, []byte(mark)) {
 			groups = append(groups, p.group)
 		}
 	}
 	return groups
+}
+
+// groupsInSessions returns the running process groups of the sessions.
+func groupsInSessions(all []processInfo, sessions ...int) (groups []int) {
+	for _, p := range all {
+		if slices.Contains(sessions, p.session) && p.mayRun() && !slices.Contains(groups, p.group) {
+			groups = append(groups, p.group)
+		}
+	}
+	return groups
+}
+
+// programOf returns the name of a process, or "" if it cannot be read.
+func programOf(pid int) string {
+	if !seesProcesses() {
+		return ""
+	}
+	name, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/comm")
+	return strings.TrimSpace(string(name))
 }
 
 // programsIn returns the names of the running processes in the groups.
@@ -57,11 +79,24 @@ func programsIn(groups []int) (names []string) {
 		if !slices.Contains(groups, p.group) || !p.mayRun() {
 			continue
 		}
-		if name, err := os.ReadFile("/proc/" + p.pid + "/comm"); err == nil {
-			names = append(names, strings.TrimSpace(string(name)))
+		if name := programOf(p.id().pid); name != "" {
+			names = append(names, name)
 		}
 	}
 	return names
+}
+
+// deniedMember returns a running member of the groups that this process may not signal.
+func deniedMember(groups []int) (pid int, found bool) {
+	if !seesProcesses() {
+		return 0, false
+	}
+	for _, p := range processes() {
+		if slices.Contains(groups, p.group) && p.mayRun() && isDenied(p.id().pid) {
+			return p.id().pid, true
+		}
+	}
+	return 0, false
 }
 
 // groupsStopped reports whether no member of the groups can execute. After SIGSTOP, that includes a
@@ -72,7 +107,7 @@ func groupsStopped(groups []int, afterSIGSTOP bool) (stopped bool, err error) {
 		if !slices.Contains(groups, p.group) || !p.canExecute() {
 			continue
 		}
-		if errors.Is(syscall.Kill(p.id().pid, 0), syscall.EPERM) {
+		if isDenied(p.id().pid) {
 			return false, errForeignProcess
 		}
 		stopped = stopped && afterSIGSTOP && p.state == "D"

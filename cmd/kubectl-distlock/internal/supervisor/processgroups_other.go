@@ -21,6 +21,15 @@ func groupsCreatedBy(int, string) []int { return nil }
 // programsIn finds none: the names of other processes cannot be read.
 func programsIn([]int) []string { return nil }
 
+// programOf finds no name: that of another process cannot be read.
+func programOf(int) string { return "" }
+
+// deniedMember finds none: the members of a group cannot be listed.
+func deniedMember([]int) (int, bool) { return 0, false }
+
+// commandMayBeShell assumes so: the names of other processes cannot be read.
+func (*Supervisor) commandMayBeShell() bool { return true }
+
 // groupsStopped assumes that SIGSTOP has worked: the state of other processes cannot be read.
 func groupsStopped(_ []int, afterSIGSTOP bool) (bool, error) { return afterSIGSTOP, nil }
 

@@ -118,20 +118,24 @@ func (s *Supervisor) terminate() {
 	}
 	if sigterms.group < round {
 		s.terminateGroup()
+	} else {
+		s.adoptSessions()
 	}
-	if s.status != nil && sigterms.otherGroups < round { // a running command stops its own children
+	if !s.commandRuns() && sigterms.otherGroups < round { // a running command stops its own children
 		sigterms.otherGroups = round
-		s.signalOtherGroups(syscall.SIGTERM)
+		s.terminateGroups(groupsCreatedBy(s.pid, s.mark), syscall.SIGTERM)
 	}
 }
 
-// terminateGroup sends SIGTERM to the whole process group, which ends the round from the top down.
+// terminateGroup sends SIGTERM to the whole process group and the adopted sessions, which ends the round from the top down.
 func (s *Supervisor) terminateGroup() {
 	s.shutdown.sigterms.group = s.shutdown.round()
-	s.signalGroup(syscall.SIGTERM)
+	s.adoptSessions()
+	s.terminateGroups(append(s.commandGroup(), s.ownSessionGroups()...), syscall.SIGTERM)
 }
 
-// advanceShutdown enforces the deadlines, and signals the processes whose parent has exited since the last call.
+// advanceShutdown enforces the deadlines. During a shutdown, it also adopts new sessions, and signals the processes whose
+// parent has exited since the last call.
 func (s *Supervisor) advanceShutdown() {
 	left := s.left()
 	s.longest = max(s.longest, left)
@@ -140,7 +144,7 @@ func (s *Supervisor) advanceShutdown() {
 		s.furthestEnd = max(s.furthestEnd, untilEnd)
 	}
 	switch {
-	case s.status != nil && !s.leftOver():
+	case !s.commandRuns() && !s.leftOver():
 		return
 	case untilEnd <= s.endReserve():
 		s.shutdown.killAfter(untilEnd)
@@ -148,7 +152,7 @@ func (s *Supervisor) advanceShutdown() {
 	case s.shutdown.stage >= clearing:
 	case left <= s.longest/termReserve && !s.job.frozen(): // a stopped command can wait for the next renewal
 		s.evict(ErrNotRenewed)
-	case s.status != nil:
+	case !s.commandRuns():
 		s.awaitLeftovers()
 	}
 	leaseRunsOut := s.shutdown.stage >= clearing && left <= s.longest/killReserve
@@ -157,16 +161,12 @@ func (s *Supervisor) advanceShutdown() {
 	}
 	switch {
 	case s.shutdown.isKilling(): // repeated, because new groups can appear
-		s.signalGroup(syscall.SIGKILL)
-		s.signalOtherGroups(syscall.SIGKILL)
-	case s.awaitsOrphans():
+		s.terminateGroups(s.freeze(), syscall.SIGKILL)
+	case s.shutdown.stage != working:
 		s.terminate()
+	default:
+		s.forgetEndedSessions()
 	}
-}
-
-// awaitsOrphans reports whether a process can still need SIGTERM when its parent exits.
-func (s *Supervisor) awaitsOrphans() bool {
-	return s.shutdown.stage != working && (s.status != nil || len(s.shutdown.sigterms.owed) > 0)
 }
 
 // untilDeadline returns the time until advanceShutdown has a deadline to enforce.

@@ -188,6 +188,28 @@ func TestTerminate_ChildrenForkedDuringScan(t *testing.T) {
 	})
 }
 
+// A background shell is not stopped while the command can exit, because the kernel would then send SIGHUP to the group. A
+// paused shell would get SIGCONT, so its absence shows that on every kernel.
+func TestTerminate_BackgroundShellGetsNoSIGHUP(t *testing.T) {
+	t.Setenv("helper", `trap 'echo got HUP' HUP; trap 'echo got CONT' CONT; trap 'echo got TERM' TERM; echo $$ >&5; exec 5>&-; until read go <&3; do :; done`)
+	r := supervise(t, &Supervisor{Grace: timeout}, `exec 4>&1; started=$(sh -c "$helper" 5>&1 >&4 &); exec xargs -a /dev/null sh -c 'echo ready; exec sleep 600'`)
+	r.until("ready")
+	r.signals <- syscall.SIGTERM
+	r.until("got TERM")
+	r.finish()
+	r.expect(nil, "ready", "got TERM")
+}
+
+// As PID 1, a shell's children get the image's stop signal too, because the shell does not pass it on.
+func TestForward_StopSignalForShellAsPID1(t *testing.T) {
+	underInit = true
+	t.Cleanup(func() { underInit = false })
+	r := supervise(t, &Supervisor{Grace: timeout}, `trap : HUP; sh -c 'trap "echo got HUP; exit" HUP; echo ready; read go'; true`)
+	r.until("ready")
+	r.signals <- syscall.SIGHUP
+	r.expect(nil, "ready", "got HUP")
+}
+
 // Only the nested supervisor signals the orphans of its own command.
 func TestTerminate_NestedSupervisor(t *testing.T) {
 	self, err := os.Executable()

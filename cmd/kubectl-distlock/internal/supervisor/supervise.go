@@ -66,17 +66,20 @@ type Supervisor struct {
 	job             suspension
 	wantsTerminal   bool // the command gets the foreground when it is continued
 	guard           *guard
+	sessions        sessions
+	denials         denials
 
-	deadline    time.Time           // the hold's last ValidUntil before any loss
-	longest     time.Duration       // the longest validity observed
-	furthestEnd time.Duration       // the longest time until an end
-	groupGone   bool                // the group is empty, so its ID can be reused
-	status      *syscall.WaitStatus // set once the command has exited
-	interrupted syscall.Signal      // the first terminating signal that was forwarded before that
-	changed     time.Time           // when the command exited or was last told to stop
-	shutdown    shutdown
-	leftovers   leftovers
-	ctrlC       *int // the argument of kill(2) that propagates Ctrl-C, if that ended the command
+	deadline      time.Time           // the hold's last ValidUntil before any loss
+	longest       time.Duration       // the longest validity observed
+	furthestEnd   time.Duration       // the longest time until an end
+	groupGone     bool                // the group is empty, so its ID can be reused
+	status        *syscall.WaitStatus // set once the command has exited
+	endedByItself bool                // the command has exited without being stopped, so all its sessions are daemons
+	interrupted   syscall.Signal      // the first terminating signal that was forwarded before that
+	changed       time.Time           // when the command exited or was last told to stop
+	shutdown      shutdown
+	leftovers     leftovers
+	ctrlC         *int // the argument of kill(2) that propagates Ctrl-C, if that ended the command
 }
 
 // Result describes how a command ended.
@@ -88,9 +91,14 @@ type Result struct {
 	// Stopped names the processes that outlived the command and had to be stopped. It is empty if there were none, or if they
 	// ended in time after a forwarded SIGTERM.
 	Stopped string
+	// Denied reports that SIGTERM or SIGKILL could not be sent to one of the processes, which belongs to another user.
+	Denied bool
+	// Abandoned reports that such a process is still running under RunAsInit. The caller must exit at once and must not
+	// release the hold, so that the kernel kills the process before the lease ends.
+	Abandoned bool
 }
 
-// Run starts a command and waits until all its processes have exited. An error is either ErrStart or
+// Run starts a command and waits until all its processes have exited, or are abandoned. An error is either ErrStart or
 // the reason why the hold ended. Code is -1 if the command was not started.
 func (s *Supervisor) Run(h Hold, cmd Command) (Result, error) {
 	runtime.LockOSThread() // the command dies with this thread
@@ -110,25 +118,41 @@ func (s *Supervisor) Run(h Hold, cmd Command) (Result, error) {
 	s.followCommand()
 	s.guard.dismiss()
 	s.job.enter(running)
-	s.restoreTerminal()
-	s.flushOutput()
+	if !s.denials.abandoned {
+		s.restoreTerminal()
+		s.flushOutput()
+	}
+	return s.outcome()
+}
+
+// outcome returns the results of Run for a command that was started.
+func (s *Supervisor) outcome() (Result, error) {
 	why := s.shutdown.why
 	expiredUnnoticed := s.shutdown.stage < clearing && s.left() <= 0
-	lostDuringCleanup := s.shutdown.stage == clearing && h.Context().Err() != nil
+	lostDuringCleanup := s.shutdown.stage == clearing && s.hold.Context().Err() != nil
 	if expiredUnnoticed || lostDuringCleanup {
 		why = s.whyLost()
 	}
-	result := Result{Code: exitCodeOf(*s.status), Interrupted: s.interrupted, Stopped: s.leftovers.stopped}
+	result := Result{
+		Code: signalBase + int(syscall.SIGKILL), Interrupted: s.interrupted, Stopped: s.leftovers.stopped,
+		Denied: s.denials.unstopped != "", Abandoned: s.denials.abandoned,
+	}
+	if !s.commandRuns() {
+		result.Code = exitCodeOf(*s.status)
+	}
 	if s.interrupted == syscall.SIGTERM && !s.shutdown.isKilling() { // they have shut down as the sender has asked
 		result.Stopped = ""
 	}
 	if result.Code == 0 && s.leftovers.interrupted != 0 {
 		result.Code = signalBase + int(s.leftovers.interrupted)
 	}
-	if why != nil {
-		return result, fmt.Errorf("the command was stopped: %w", why)
+	switch {
+	case why == nil:
+		return result, nil
+	case result.Denied:
+		return result, fmt.Errorf("the command could not be stopped, because %s belongs to another user: %w", s.denials.unstopped, why)
 	}
-	return result, nil
+	return result, fmt.Errorf("the command was stopped: %w", why)
 }
 
 // start starts the command in the foreground if it is the terminal's only user. Otherwise, the command
@@ -159,6 +183,8 @@ func (s *Supervisor) start(cmd Command) (err error) {
 	return nil
 }
 
+func (s *Supervisor) commandRuns() bool { return s.status == nil }
+
 func (s *Supervisor) whyLost() error { return cmp.Or(context.Cause(s.hold.Context()), lockerr.ErrLost) }
 
 // left returns how long the command may run if no renewal succeeds. If the hold is removed before its
@@ -178,14 +204,17 @@ func (s *Supervisor) untilEnd() time.Duration {
 	return s.UntilEnd()
 }
 
-// followCommand handles events until the command and all its processes have exited.
+// followCommand handles events until the command and all its processes have exited, or are abandoned.
 func (s *Supervisor) followCommand() {
+	done := make(chan struct{})
+	defer close(done)
+	signals := withoutRepeats(s.Signals, done)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	over := s.hold.Context().Done()
 	for {
 		select {
-		case sig := <-s.Signals:
+		case sig := <-signals:
 			s.forward(sig.(syscall.Signal))
 		case sig := <-s.stops:
 			s.onStopSignal(sig.(syscall.Signal))
@@ -200,7 +229,8 @@ func (s *Supervisor) followCommand() {
 		}
 		s.advanceShutdown()
 		s.advanceSuspension()
-		if s.status != nil && !s.leftOver() {
+		hasEnded := !s.commandRuns() && !s.leftOver()
+		if hasEnded || s.denials.abandoned {
 			return
 		}
 		timer.Reset(s.untilDue())
@@ -209,13 +239,17 @@ func (s *Supervisor) followCommand() {
 
 // pollCommand handles a stop or the exit of the command.
 func (s *Supervisor) pollCommand() {
-	if s.status != nil {
+	if !s.commandRuns() {
 		return
 	}
 	switch status, changed := s.poll(); {
 	case !changed:
 	case status.Exited(), status.Signaled():
 		s.status = &status
+		s.endedByItself = !s.wasStopped()
+		if s.endedByItself {
+			s.spareSessions()
+		}
 		s.changed = time.Now()
 	default:
 		s.onCommandStopped(status.StopSignal())
@@ -227,13 +261,18 @@ func (s *Supervisor) untilDue() time.Duration {
 	poll := slowPoll
 	switch {
 	case s.shutdown.isKilling():
-		return fastPoll
+		return pollSince(s.shutdown.killAt)
 	case s.job.phase != running:
 		poll = fastPoll
-	case s.status != nil || s.awaitsOrphans(): // most processes exit soon after a change, but some take an hour
-		poll = min(max(time.Since(s.changed)/10, fastPoll), leftoverPoll)
+	case !s.commandRuns() || s.shutdown.stage != working:
+		poll = pollSince(s.changed)
 	}
 	return max(min(poll, s.untilDeadline()), time.Millisecond)
+}
+
+// pollSince returns the polling interval after a change. Most processes exit soon after it, but some take an hour.
+func pollSince(change time.Time) time.Duration {
+	return min(max(time.Since(change)/10, fastPoll), leftoverPoll)
 }
 
 // leftOver reports whether any of the command's processes might still be running.
@@ -242,5 +281,5 @@ func (s *Supervisor) leftOver() bool {
 		s.groupGone = true
 		s.guard.follow(0)
 	}
-	return !s.groupGone || len(groupsCreatedBy(s.pid, s.mark)) > 0
+	return !s.groupGone || len(s.otherGroups()) > 0
 }

@@ -12,9 +12,22 @@ import (
 	"time"
 )
 
-// A program stops its own children, and many need them until then. So a process gets SIGTERM only if it is the command,
-// if its parent has exited, or if its parent is a shell that gets the signal too. A shell does not pass the signal on,
-// and runs its trap only after its child has exited.
+// This file decides which of a command's processes get SIGTERM.
+//
+// A server stops its own workers, and needs them until then, so the signal must not go to the whole process group. A shell
+// does the opposite: it passes no signal on, and runs its trap only after its child has exited. So a process gets SIGTERM
+// if it is the command, if its parent has exited, or if its parent is a shell that gets the signal too:
+//
+//	sh deploy.sh          now, as the command
+//	└─ tofu apply         now, as the child of a shell
+//	   └─ provider        only if tofu exits and leaves it behind
+//
+// The provider is "owed" a signal. The supervisor keeps calling terminateFromTop, and the signal is "due" once tofu has exited.
+//
+// Many programs abort at a second SIGTERM, so those calls must not signal a process twice. They share a "round", which
+// advances only when the supervisor itself receives another SIGTERM. A process gets at most one signal per round.
+//
+// None of this protects the lock. SIGKILL goes to every process before the hold ends; see advanceShutdown.
 
 const (
 	// pauseTimeout limits the wait for shells to stop, which takes long only on a busy machine.
@@ -23,50 +36,75 @@ const (
 	maxPauses = 4
 )
 
-// terminateFromTop sends SIGTERM to each process that is due and has not had that of this round. It returns false if it
-// cannot see the processes.
-//
-// It pauses each shell before it signals it. A child that the shell was forking is then not missed, and a command of
-// its trap is not mistaken for such a child.
+// terminateFromTop sends the SIGTERMs that are due in a round. If it returns false, it has sent none, because /proc does
+// not show the command or the whole group has had this round's signal.
 func (s *Supervisor) terminateFromTop(round int) bool {
 	sigterms := &s.shutdown.sigterms
 	if !seesProcesses() || sigterms.group >= round {
 		return false
 	}
-	var paused []processInfo
 	deadline := time.Now().Add(min(pauseTimeout, s.untilDeadline()/2)) // SIGKILL must not be late
 	tree := s.scanTree()
-	if _, isVisible := tree[strconv.Itoa(s.pid)]; s.status == nil && !isVisible { // as with the mount option hidepid
+	_, isVisible := tree[strconv.Itoa(s.pid)]
+	if s.commandRuns() && !isVisible { // as with the mount option hidepid
 		return false
 	}
-	due, shells := s.dueProcesses(tree, round)
-	for range maxPauses {
-		running := slices.DeleteFunc(shells, func(p processInfo) bool { return p.isStopped() || slices.ContainsFunc(paused, p.is) })
-		if len(running) == 0 || s.job.frozen() { // a frozen shell must not be continued
-			break
-		}
-		paused = append(paused, running...)
-		pause(running, deadline)
-		tree = s.scanTree()
-		due, shells = s.dueProcesses(tree, round)
-	}
+
+	due, paused := s.pauseShells(tree, round, deadline)
 	for _, p := range due {
-		p.signal(syscall.SIGTERM)
+		s.terminateProcess(p.id().pid, syscall.SIGTERM)
 	}
 	if sigterms.scanned < round {
-		tree = s.scanTree() // with the children that were forked meanwhile
+		sigterms.beginRound(round, s.scanTree()) // with the children that were forked meanwhile
 	}
-	sigterms.record(tree, due, round)
+	sigterms.recordSignals(due, round)
 	for _, p := range slices.Backward(paused) { // children first, so that no shell sees its child stopped
 		p.signal(syscall.SIGCONT)
 	}
 	return true
 }
 
+// pauseShells stops the shells that are due, so that they cannot fork between the scan and their signal. Otherwise a new
+// step of the script would be missed, or a command of its trap would be mistaken for such a step. It returns the processes
+// that are due as of then, and the shells that the caller must continue, parents first.
+func (s *Supervisor) pauseShells(tree processTree, round int, deadline time.Time) (due, paused []processInfo) {
+	due, shells := s.dueProcesses(tree, round)
+	for range maxPauses {
+		running := slices.DeleteFunc(s.pausable(shells), func(p processInfo) bool { return p.isStopped() || slices.ContainsFunc(paused, p.is) })
+		if len(running) == 0 || s.job.frozen() { // a frozen shell must not be continued
+			break
+		}
+		paused = append(paused, running...)
+		pause(running, deadline)
+		due, shells = s.dueProcesses(s.scanTree(), round)
+	}
+	return due, paused
+}
+
+// pausable returns the shells that can be stopped without causing a SIGHUP. The kernel sends that signal to a process group
+// that becomes orphaned while one of its members is stopped. The command's group becomes orphaned when the command exits,
+// so the command must be the first to stop. The group of a session's leader is orphaned from the start.
+func (s *Supervisor) pausable(shells []processInfo) (safe []processInfo) {
+	if i := slices.IndexFunc(shells, s.isCommand); i >= 0 {
+		safe = append(safe, shells[i])
+	}
+	commandStays := !s.commandRuns() || len(safe) > 0
+	for _, p := range shells {
+		isSafe := p.group == p.session || p.group == s.pid && commandStays
+		if isSafe && !s.isCommand(p) {
+			safe = append(safe, p)
+		}
+	}
+	return safe
+}
+
 // pause stops processes in order, and waits for each until the deadline. After vfork, a parent can stop only while its
 // child is running.
 func pause(all []processInfo, deadline time.Time) {
 	for _, p := range all {
+		if isDenied(p.id().pid) {
+			continue
+		}
 		p.signal(syscall.SIGSTOP)
 		for readProcess(p.pid).canExecute() && time.Now().Before(deadline) {
 			<-time.After(time.Millisecond)
@@ -77,14 +115,19 @@ func pause(all []processInfo, deadline time.Time) {
 // processTree has the processes of a command, by PID.
 type processTree map[string]processInfo
 
-// scanTree omits the groups of a nested supervisor's command, which that supervisor signals.
+// scanTree adopts new sessions, and returns the command's processes. It omits the groups of a nested supervisor's command,
+// which that supervisor signals.
 func (s *Supervisor) scanTree() processTree {
-	groups := groupsCreatedBy(s.pid, s.ownMark())
-	if !s.groupGone {
-		groups = append(groups, s.pid)
-	}
+	all := processes()
+	s.adoptSessionsAmong(all)
+	return s.treeOf(all, append(markedGroups(all, ownSession(), s.pid, s.ownMark()), s.sessions.ownGroups(all)...))
+}
+
+// treeOf returns the command, and the members of its own process group and of the other groups.
+func (s *Supervisor) treeOf(all []processInfo, otherGroups []int) processTree {
+	groups := append(s.commandGroup(), otherGroups...)
 	tree := processTree{}
-	for _, p := range processes() {
+	for _, p := range all {
 		if slices.Contains(groups, p.group) || s.isCommand(p) {
 			tree[p.pid] = p
 		}
@@ -92,29 +135,23 @@ func (s *Supervisor) scanTree() processTree {
 	return tree
 }
 
-func (s *Supervisor) isCommand(p processInfo) bool { return s.status == nil && p.id().pid == s.pid }
+func (s *Supervisor) isCommand(p processInfo) bool { return s.commandRuns() && p.id().pid == s.pid }
 
-// dueProcesses returns the processes that need SIGTERM now, parents first, and the shells among them.
+// dueProcesses returns the processes that need SIGTERM now, parents first, and the shells among them. It begins with the
+// roots, which are the command and the orphans, and descends through shells.
 func (s *Supervisor) dueProcesses(tree processTree, round int) (due, shells []processInfo) {
-	sigterms := &s.shutdown.sigterms
-	needsSignal := func(p processInfo) bool {
-		leftToCommand := s.status == nil && p.group != s.pid && !s.isCommand(p) // as timeout(1) in a script
-		return !leftToCommand && sigterms.processes[p.id()] < round
-	}
-	// While the command lives, it can start background work as a part of its shutdown.
-	wasThere := func(p processInfo) bool { return s.status != nil || sigterms.scanned < round || sigterms.owed[p.id()] }
 	children := map[string][]processInfo{}
 	for _, p := range tree {
-		_, hasParent := tree[p.parent]
-		switch {
-		case !needsSignal(p):
-		case hasParent:
+		if s.isExempt(p, round) {
+			continue
+		}
+		if _, hasParent := tree[p.parent]; hasParent {
 			children[p.parent] = append(children[p.parent], p)
-		case wasThere(p):
+		} else if !s.belongsToShutdown(p, round) {
 			due = append(due, p)
 		}
 	}
-	for i := 0; i < len(due); i++ {
+	for i := 0; i < len(due); i++ { // due grows
 		if p := due[i]; mayBeShell(programNames(p.pid)) {
 			shells = append(shells, p)
 			due = append(due, children[p.pid]...)
@@ -123,15 +160,30 @@ func (s *Supervisor) dueProcesses(tree processTree, round int) (due, shells []pr
 	return due, shells
 }
 
-// record notes the signals that were sent, and forgets the processes that have exited.
-func (t *termination) record(tree processTree, signaled []processInfo, round int) {
-	if t.scanned < round {
-		t.scanned = round
-		t.owed = map[processID]bool{}
-		for _, p := range tree {
-			t.owed[p.id()] = true
-		}
+// isExempt reports whether a process has had this round's signal, or is in a group that the running command has created,
+// as timeout(1) does in a script. The command stops such a group itself, unless it is in a step's own session.
+func (s *Supervisor) isExempt(p processInfo, round int) bool {
+	inOtherGroup := p.group != s.pid && !s.isCommand(p) && !s.sessions.has(p)
+	return s.shutdown.sigterms.processes[p.id()] >= round || s.commandRuns() && inOtherGroup
+}
+
+// belongsToShutdown reports whether the running command has started an orphan after its signal, as a trap can.
+func (s *Supervisor) belongsToShutdown(p processInfo, round int) bool {
+	sigterms := &s.shutdown.sigterms
+	return s.commandRuns() && sigterms.scanned >= round && !sigterms.owed[p.id()]
+}
+
+// beginRound notes that every existing process is owed a signal.
+func (t *termination) beginRound(round int, tree processTree) {
+	t.scanned = round
+	t.owed = map[processID]bool{}
+	for _, p := range tree {
+		t.owed[p.id()] = true
 	}
+}
+
+// recordSignals notes the signals that were sent, and forgets the processes that have exited.
+func (t *termination) recordSignals(signaled []processInfo, round int) {
 	if t.processes == nil {
 		t.processes = map[processID]int{}
 	}
@@ -141,6 +193,11 @@ func (t *termination) record(tree processTree, signaled []processInfo, round int
 	}
 	maps.DeleteFunc(t.owed, func(id processID, _ bool) bool { return !id.exists() })
 	maps.DeleteFunc(t.processes, func(id processID, _ int) bool { return !id.exists() })
+}
+
+// commandMayBeShell reports whether the running command may be a shell.
+func (s *Supervisor) commandMayBeShell() bool {
+	return !seesProcesses() || mayBeShell(programNames(strconv.Itoa(s.pid)))
 }
 
 // shellName also matches names such as -bash, bash-5.2, ksh93, .zsh-wrapped and "dash (deleted)".

@@ -1,0 +1,16 @@
+//go:build unix && !linux
+
+package supervisor
+
+// sessions is always empty on this platform, where the parents of other processes cannot be read.
+type sessions struct{}
+
+func (*Supervisor) adoptSessions() {}
+
+func (*Supervisor) forgetEndedSessions() {}
+
+func (*Supervisor) sessionGroups() []int { return nil }
+
+func (*Supervisor) ownSessionGroups() []int { return nil }
+
+func (*Supervisor) spareSessions() {}

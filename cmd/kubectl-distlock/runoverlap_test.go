@@ -1,0 +1,194 @@
+//go:build linux
+
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// overlapWrappers start the script job. The first word of each is the program that it needs.
+var overlapWrappers = map[string]string{
+	"none":      "sh job",
+	"su":        `su root -s /bin/sh -c "sh job; true"`,
+	"runuser":   `runuser root -s /bin/sh -c "sh job; true"`,
+	"setpriv":   "setpriv --no-new-privs sh job",
+	"script":    `script -q -c "sh job; true" /dev/null`,
+	"dumb-init": "dumb-init sh job",
+	"tini":      "tini -s -- sh job",
+	"timeout":   "timeout 1h sh job",
+	"flock":     "flock flock.lock sh job",
+	"setsid":    "setsid --fork --wait sh job", // as a library does that starts a step in a new session, and waits for it
+}
+
+// The kinds of steps.
+const (
+	plainStep    = "plain"
+	ignoringStep = "ignores SIGTERM"
+	emptyEnvStep = "empty environment"
+	lateStep     = "starts during the grace period"
+)
+
+// The ways in which a hold ends.
+const (
+	bySIGTERM    = "SIGTERM"
+	byRevocation = "revocation"
+	byOutage     = "lease not renewed"
+	byMaxHold    = "maxHoldSeconds"
+	bySIGKILL    = "SIGTERM and SIGKILL"
+)
+
+// overlapCase is a step that logs continuously behind a wrapper, and the end of its hold.
+type overlapCase struct{ wrapper, step, end string }
+
+// No line of a step follows the first line of the next holder.
+func TestRun_StepEndsBeforeNextHolder_Slow(t *testing.T) {
+	t.Parallel()
+	expectNoOverlap(t, []overlapCase{
+		{wrapper: "su", step: plainStep, end: byRevocation},
+		{wrapper: "script", step: ignoringStep, end: bySIGTERM},
+		{wrapper: "setsid", step: emptyEnvStep, end: byRevocation},
+		{wrapper: "setsid", step: lateStep, end: bySIGKILL},
+	})
+}
+
+// That holds for every combination of a wrapper, a step and an end.
+func TestRun_EveryStepEndsBeforeNextHolder_Weekly(t *testing.T) {
+	for wrapper := range overlapWrappers {
+		var cases []overlapCase
+		for _, step := range []string{plainStep, ignoringStep, emptyEnvStep, lateStep} {
+			for _, end := range []string{bySIGTERM, byRevocation, byOutage, byMaxHold, bySIGKILL} {
+				cases = append(cases, overlapCase{wrapper: wrapper, step: step, end: end})
+			}
+		}
+		expectNoOverlap(t, cases)
+	}
+}
+
+func expectNoOverlap(t *testing.T, cases []overlapCase) {
+	t.Helper()
+	var tests sync.WaitGroup // they mostly wait, so t.Parallel would run too few at a time
+	for _, c := range cases {
+		tests.Go(func() { t.Run(c.wrapper+", "+c.step+", "+c.end, c.run) })
+	}
+	tests.Wait()
+}
+
+func (c overlapCase) run(t *testing.T) {
+	program, _, _ := strings.Cut(overlapWrappers[c.wrapper], " ")
+	if (program == "su" || program == "runuser") && os.Getuid() != 0 {
+		t.Skipf("only root can run %s without a password", program)
+	}
+	path := pathWithWrappers(t, program)
+	dir := t.TempDir()
+	for name, script := range c.scripts() {
+		fixture.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(script+"\n"), 0o600))
+	}
+	log := workLog(filepath.Join(dir, "log"))
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) {
+		if c.end == byMaxHold {
+			l.Spec.MaxHoldSeconds = new(int32(8))
+		}
+	})
+	p := newProxy(t, testEnv.Config().Host)
+	cmd := process(t, ns, slices.Concat([]string{"run", "ledger", "--server", p.url}, c.flags(), []string{"--", "sh", "command"})...)
+	cmd.Dir = dir
+	cmd.Env = append(cmd.Env, path, "SHELL=/bin/sh")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	holder := start(t, cmd)
+	log.await(t, "ready")
+	next := log.startNextHolder(t, ns)
+	if c.end != byMaxHold {
+		untilLock(t, ns, "ledger", "waited for", waiting(1))
+	}
+
+	switch c.end {
+	case bySIGTERM:
+		fixture.Must(t, holder.Process.Signal(syscall.SIGTERM))
+	case byRevocation:
+		distlock(t, ns, "revoke", "ledger").expectSuccess(t)
+	case byOutage:
+		p.disconnect()
+	case bySIGKILL:
+		fixture.Must(t, holder.Process.Signal(syscall.SIGTERM))
+		log.await(t, "step")
+		<-time.After(2 * time.Second) // a CI runner's grace period
+		fixture.Must(t, holder.Process.Kill())
+	}
+	next.awaitExit(t, 0)
+	log.expectNoOverlap(t)
+	_ = holder.Process.Kill() // it might still be retrying the release
+	_ = holder.Wait()
+}
+
+// flags returns a lease and a grace period that leave a late step the time to start.
+func (c overlapCase) flags() []string {
+	switch c.end {
+	case byOutage:
+		return []string{"--lease", "15s"}
+	case bySIGKILL:
+		return []string{"--lease", "8s"}
+	}
+	return []string{"--lease", "10m", "--grace", "3s"}
+}
+
+// scripts returns the files of the command. The step ends by itself once the test has removed its directory.
+func (c overlapCase) scripts() map[string]string {
+	const work = "while echo step >>log; do sleep 0.05; done"
+	scripts := map[string]string{
+		"command": "exec " + overlapWrappers[c.wrapper],
+		"job":     "sh step; echo next step",
+		"step":    "echo step >>log; echo ready >>log; " + work,
+	}
+	switch c.step {
+	case ignoringStep:
+		scripts["step"] = "trap '' TERM HUP; " + scripts["step"]
+	case emptyEnvStep:
+		scripts["job"] = "env -i /bin/sh step; echo next step"
+	case lateStep:
+		scripts["command"] = "trap '" + overlapWrappers[c.wrapper] + "; exit' TERM; echo ready >>log; while [ -e log ]; do sleep 0.05; done"
+		scripts["step"] = "trap '' HUP; " + work
+	}
+	return scripts
+}
+
+// workLog is a file to which a step and the next holder append lines.
+type workLog string
+
+func (l workLog) lines() []string {
+	content, _ := os.ReadFile(string(l)) // it might not exist yet
+	return strings.Split(string(content), "\n")
+}
+
+func (l workLog) await(t *testing.T, line string) {
+	t.Helper()
+	fixture.Until(t, "the log has the line "+line, func() bool { return slices.Contains(l.lines(), line) })
+}
+
+// startNextHolder queues a command that logs its start, and then gives a surviving step the time to log too.
+func (l workLog) startNextHolder(t *testing.T, ns string) *runningPlugin {
+	t.Helper()
+	return start(t, process(t, ns, "run", "ledger", "--", "sh", "-c", `echo next holder >>"$0"; sleep 1`, string(l)))
+}
+
+func (l workLog) expectNoOverlap(t *testing.T) {
+	t.Helper()
+	lines := l.lines()
+	handover := slices.Index(lines, "next holder")
+	if handover < 0 || !slices.Contains(lines[:handover], "step") {
+		t.Fatalf("the log lacks the step or the next holder: %q", lines)
+	}
+	if late := lines[handover+1:]; slices.Contains(late, "step") {
+		t.Errorf("the step logged %d lines after the next holder had started", len(late)-1)
+	}
+}
