@@ -56,7 +56,7 @@ func TestRun_StepEndsBeforeNextHolder_Slow(t *testing.T) {
 	expectNoOverlap(t, []overlapCase{
 		{wrapper: "su", step: plainStep, end: byRevocation},
 		{wrapper: "script", step: ignoringStep, end: bySIGTERM},
-		{wrapper: "setsid", step: emptyEnvStep, end: byRevocation},
+		{wrapper: "tini", step: emptyEnvStep, end: byRevocation},
 		{wrapper: "setsid", step: lateStep, end: bySIGKILL},
 	})
 }
@@ -64,13 +64,13 @@ func TestRun_StepEndsBeforeNextHolder_Slow(t *testing.T) {
 // That holds for every combination of a wrapper, a step and an end.
 func TestRun_EveryStepEndsBeforeNextHolder_Weekly(t *testing.T) {
 	for wrapper := range overlapWrappers {
-		var cases []overlapCase
 		for _, step := range []string{plainStep, ignoringStep, emptyEnvStep, lateStep} {
+			var cases []overlapCase
 			for _, end := range []string{bySIGTERM, byRevocation, byOutage, byMaxHold, bySIGKILL} {
 				cases = append(cases, overlapCase{wrapper: wrapper, step: step, end: end})
 			}
+			expectNoOverlap(t, cases)
 		}
-		expectNoOverlap(t, cases)
 	}
 }
 

@@ -116,11 +116,6 @@ func (s *Supervisor) commandGroup() []int {
 	return []int{s.pid}
 }
 
-// otherGroups returns the running process groups that the command has created, including those of the adopted sessions.
-func (s *Supervisor) otherGroups() []int {
-	return append(groupsCreatedBy(s.pid, s.mark), s.sessionGroups()...)
-}
-
 // freeze sends SIGSTOP to all processes of the command, and returns their groups. It looks for sessions only once the
 // command's group is stopped, so that no step can start unseen.
 func (s *Supervisor) freeze() []int {

@@ -1,15 +1,13 @@
 package supervisor
 
 import (
-	"bufio"
-	"fmt"
+	"encoding/json"
 	"io"
 	"os"
 	"os/exec"
 	"os/signal"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -46,9 +44,15 @@ type guard struct {
 	process  *os.Process
 	exited   chan struct{}
 	inputs   []*os.File // which the kernel closes when the supervisor dies
-	group    int
-	sessions []int // the adopted ones
+	targets  targets
 	detached bool
+}
+
+// targets is a message to a guard, which replaces the previous one. It names what to kill besides the groups that have the mark.
+type targets struct {
+	Group       int // the command's
+	Sessions    []int
+	OtherGroups []int
 }
 
 // startGuard starts a guard for the processes that have a mark. It returns nil if it cannot see them.
@@ -113,43 +117,36 @@ func (g *guard) follow(group int) {
 	if g == nil {
 		return
 	}
-	g.group = group
+	g.targets.Group = group
 	g.send()
 }
 
-// followSessions names the adopted sessions. A guard cannot find them itself, because the command dies with the supervisor.
-func (g *guard) followSessions(sessions []int) {
-	if g == nil || slices.Equal(sessions, g.sessions) {
+// followAdopted names the adopted sessions and the noted groups. A guard cannot find them itself, because the command dies
+// with the supervisor.
+func (g *guard) followAdopted(sessions, groups []int) {
+	if g == nil || slices.Equal(sessions, g.targets.Sessions) && slices.Equal(groups, g.targets.OtherGroups) {
 		return
 	}
-	g.sessions = sessions
+	g.targets.Sessions = sessions
+	g.targets.OtherGroups = groups
 	g.send()
 }
 
-// send writes the group and the sessions as one line, which replaces the previous one.
 func (g *guard) send() {
-	line := []any{g.group}
-	for _, session := range g.sessions {
-		line = append(line, session)
-	}
 	for _, input := range g.inputs {
-		_, _ = fmt.Fprintln(input, line...) // isWatching reports a guard that has exited
+		_ = json.NewEncoder(input).Encode(g.targets) // isWatching reports a guard that has exited
 	}
 }
 
-// receive waits for the end of a guard's input, and returns the last complete line of send.
-func receive(input io.Reader) (group int, sessions []int) {
-	ids := []int{0}
-	for lines := bufio.NewReader(input); ; {
-		line, err := lines.ReadString('\n')
-		if err != nil {
-			return ids[0], ids[1:]
+// receive waits for the end of a guard's input, and returns the last complete message.
+func receive(input io.Reader) (last targets) {
+	messages := json.NewDecoder(input)
+	for {
+		var next targets
+		if messages.Decode(&next) != nil {
+			return last
 		}
-		ids = nil
-		for word := range strings.SplitSeq(strings.TrimSpace(line), " ") {
-			id, _ := strconv.Atoi(word)
-			ids = append(ids, id)
-		}
+		last = next
 	}
 }
 
@@ -181,17 +178,18 @@ func (g *guard) dismiss() {
 // runGuard waits for the end of its input, and then kills the command's processes.
 func runGuard(sessionID, mark string) {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT)
-	group, adopted := receive(os.Stdin)
-	if group == dismissal {
+	doomed := receive(os.Stdin)
+	if doomed.Group == dismissal {
 		return
 	}
-	if group > 1 {
-		_ = syscall.Kill(-group, syscall.SIGKILL)
+	if doomed.Group > 1 {
+		_ = syscall.Kill(-doomed.Group, syscall.SIGKILL)
 	}
+	signalGroups(doomed.OtherGroups, syscall.SIGKILL)
 	session, _ := strconv.Atoi(sessionID)
 	for range maxScans { // new groups can appear
 		all := processes()
-		others := append(markedGroups(all, session, group, mark), groupsInSessions(all, adopted...)...)
+		others := append(markedGroups(all, session, doomed.Group, mark), groupsInSessions(all, doomed.Sessions...)...)
 		if len(others) == 0 {
 			return
 		}

@@ -213,8 +213,7 @@ func (s *Supervisor) thaw() {
 	if s.wantsTerminal {
 		s.terminal.give(s.pid)
 	}
-	signalGroups(s.ownSessionGroups(), syscall.SIGCONT) // first, because su stops itself if it sees its child stopped
-	signalGroups(groupsCreatedBy(s.pid, s.ownMark()), syscall.SIGCONT)
+	signalGroups(s.ownGroups(), syscall.SIGCONT) // first, because su stops itself if it sees its child stopped
 	s.signalGroup(syscall.SIGCONT)
 	if s.shutdown.stage == working && s.interrupted == 0 {
 		s.spareSessions()

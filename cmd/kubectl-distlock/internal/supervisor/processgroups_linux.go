@@ -34,13 +34,8 @@ func ownSession() int {
 	return session
 }
 
-// groupsCreatedBy returns the running process groups that a command has created in its own session, as timeout(1) does. It
-// finds them by the mark in their environment.
-func groupsCreatedBy(command int, mark string) []int {
-	return markedGroups(processes(), ownSession(), command, mark)
-}
-
-// markedGroups is groupsCreatedBy for the result of a scan, and a command in the given session.
+// markedGroups returns the running process groups in a session, other than the command's, that have a member with the mark in
+// its environment.
 func markedGroups(all []processInfo, session, command int, mark string) (groups []int) {
 	for _, p := range all {
 		if p.session != session || p.group == command || !p.mayRun() || slices.Contains(groups, p.group) {

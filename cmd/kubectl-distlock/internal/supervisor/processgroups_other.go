@@ -15,9 +15,6 @@ func dieWithParent(*syscall.SysProcAttr) {}
 // GroupRuns reports whether there is a process in a group.
 func GroupRuns(group int) bool { return !errors.Is(syscall.Kill(-group, 0), syscall.ESRCH) }
 
-// groupsCreatedBy finds none: the environment of other processes cannot be read.
-func groupsCreatedBy(int, string) []int { return nil }
-
 // programsIn finds none: the names of other processes cannot be read.
 func programsIn([]int) []string { return nil }
 

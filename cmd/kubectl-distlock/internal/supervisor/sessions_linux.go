@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // This file decides which sessions belong to a command.
@@ -19,12 +20,19 @@ import (
 //
 // A signal can end that parent. So the supervisor looks for steps before each signal, and "adopts" their sessions: it
 // remembers them until they are empty, and treats their process groups like the others that the command has created.
+//
+// It also notes the process group of each descendant that it passes. A group is otherwise recognized by the mark in the
+// environment of its members, and the last of those can exit before a step that has cleared its environment.
 
 // sessions has the adopted sessions.
 type sessions struct {
 	leaders []processID // parents first; a leader can have exited
-	// nested has the process groups of the commands of nested supervisors, which send SIGTERM and SIGCONT themselves.
-	nested map[int]bool
+	noted   map[int]notedGroup
+}
+
+// notedGroup describes a process group, other than the command's, in which a descendant was found.
+type notedGroup struct {
+	isNested bool // it belongs to the command of a nested supervisor, which sends SIGTERM and SIGCONT itself
 }
 
 // ids returns the IDs of the sessions.
@@ -46,8 +54,8 @@ func (a *sessions) forgetEnded(all []processInfo) {
 		isReused := slices.ContainsFunc(all, func(p processInfo) bool { return p.id().pid == leader.pid && p.id() != leader })
 		return isReused || len(groupsInSessions(all, leader.pid)) == 0
 	})
-	maps.DeleteFunc(a.nested, func(group int, _ bool) bool {
-		return !slices.ContainsFunc(all, func(p processInfo) bool { return p.group == group })
+	maps.DeleteFunc(a.noted, func(group int, _ notedGroup) bool {
+		return !slices.ContainsFunc(all, func(p processInfo) bool { return p.group == group && p.mayRun() })
 	})
 }
 
@@ -59,13 +67,23 @@ func (a *sessions) groups(all []processInfo) (groups []int) {
 	return groups
 }
 
-// ownGroups is groups without those of nested supervisors.
-func (a *sessions) ownGroups(all []processInfo) []int {
-	return slices.DeleteFunc(a.groups(all), func(group int) bool { return a.nested[group] })
+// notedGroups returns the noted groups that are in the command's own session.
+func (a *sessions) notedGroups(all []processInfo) []int {
+	return slices.DeleteFunc(groupsInSessions(all, ownSession()), func(group int) bool {
+		_, isNoted := a.noted[group]
+		return !isNoted
+	})
+}
+
+// withoutNested removes the groups of nested supervisors.
+func (a *sessions) withoutNested(groups []int) []int {
+	return slices.DeleteFunc(groups, func(group int) bool { return a.noted[group].isNested })
 }
 
 // adoptBelow adopts the sessions of the steps below a process. It removes the visited parents from children.
-func (a *sessions) adoptBelow(parent processInfo, children map[string][]processInfo) {
+func (s *Supervisor) adoptBelow(parent processInfo, children map[string][]processInfo) {
+	a := &s.sessions
+	s.noteGroup(parent.group, false)
 	below := children[parent.pid]
 	delete(children, parent.pid)
 	isSupervisor := slices.ContainsFunc(below, isGuard)
@@ -78,11 +96,21 @@ func (a *sessions) adoptBelow(parent processInfo, children map[string][]processI
 			a.leaders = append(a.leaders, p.id())
 		}
 		isNestedCommand := isSupervisor && p.group != parent.group
-		if isNestedCommand || a.nested[parent.group] {
-			a.nested[p.group] = true
-		}
-		a.adoptBelow(p, children)
+		s.noteGroup(p.group, isNestedCommand || a.noted[parent.group].isNested)
+		s.adoptBelow(p, children)
 	}
+}
+
+// noteGroup notes a descendant's process group. A group that is nested stays so. This process's own group is never noted,
+// although a descendant can join it.
+func (s *Supervisor) noteGroup(group int, isNested bool) {
+	if group == s.pid || group == syscall.Getpgrp() {
+		return
+	}
+	if s.sessions.noted == nil {
+		s.sessions.noted = map[int]notedGroup{}
+	}
+	s.sessions.noted[group] = notedGroup{isNested: isNested || s.sessions.noted[group].isNested}
 }
 
 // isGuard reports whether a process is a supervisor's guard or its launcher. A guard has to outlive its supervisor.
@@ -104,10 +132,7 @@ func (s *Supervisor) adoptSessionsAmong(all []processInfo) {
 		return
 	}
 	s.sessions.forgetEnded(all)
-	if s.sessions.nested == nil {
-		s.sessions.nested = map[int]bool{}
-	}
-	tree := s.treeOf(all, append(markedGroups(all, ownSession(), s.pid, s.mark), s.sessions.groups(all)...))
+	tree := s.treeOf(all, append(s.createdAmong(all, s.mark), s.sessions.groups(all)...))
 	children := map[string][]processInfo{}
 	for _, p := range all {
 		if p.mayRun() {
@@ -116,34 +141,62 @@ func (s *Supervisor) adoptSessionsAmong(all []processInfo) {
 	}
 	for _, p := range tree {
 		if _, hasParent := tree[p.parent]; !hasParent {
-			s.sessions.adoptBelow(p, children)
+			s.adoptBelow(p, children)
 		}
 	}
-	s.guard.followSessions(s.sessions.ids())
+	s.informGuard(all)
 }
 
-// scanSessions forgets the sessions that have ended, and returns all processes. It scans nothing if no session is adopted.
-func (s *Supervisor) scanSessions() []processInfo {
-	if len(s.sessions.leaders) == 0 {
-		return nil
-	}
+func (s *Supervisor) informGuard(all []processInfo) {
+	s.guard.followAdopted(s.sessions.ids(), s.sessions.notedGroups(all))
+}
+
+// createdAmong returns the running groups in the command's own session that have a mark or were noted.
+func (s *Supervisor) createdAmong(all []processInfo, mark string) []int {
+	groups := append(markedGroups(all, ownSession(), s.pid, mark), s.sessions.notedGroups(all)...)
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
+// ownGroupsAmong returns the groups of otherGroups that no nested supervisor signals, with those of the sessions first.
+func (s *Supervisor) ownGroupsAmong(all []processInfo) []int {
+	return s.sessions.withoutNested(append(s.sessions.groups(all), s.createdAmong(all, s.ownMark())...))
+}
+
+// rescan returns all processes, after it has forgotten the sessions and groups that have ended.
+func (s *Supervisor) rescan() []processInfo {
 	all := processes()
 	s.sessions.forgetEnded(all)
-	s.guard.followSessions(s.sessions.ids())
+	s.informGuard(all)
 	return all
 }
 
-// forgetEndedSessions must be called regularly, so that no signal goes to an unrelated session that has reused an ID.
-func (s *Supervisor) forgetEndedSessions() { s.scanSessions() }
+// forgetEndedSessions must be called regularly, so that no signal goes to an unrelated process that has reused an ID.
+func (s *Supervisor) forgetEndedSessions() {
+	if len(s.sessions.leaders) > 0 || len(s.sessions.noted) > 0 {
+		s.rescan()
+	}
+}
 
-// sessionGroups returns the running process groups of the adopted sessions, children first.
-func (s *Supervisor) sessionGroups() []int { return s.sessions.groups(s.scanSessions()) }
+// createdGroups returns the running process groups that the command has created in its own session, as timeout(1) does.
+func (s *Supervisor) createdGroups() []int { return s.createdAmong(s.rescan(), s.mark) }
 
-// ownSessionGroups is sessionGroups without the groups of nested supervisors.
-func (s *Supervisor) ownSessionGroups() []int { return s.sessions.ownGroups(s.scanSessions()) }
+// otherGroups returns createdGroups and the running groups of the adopted sessions.
+func (s *Supervisor) otherGroups() []int {
+	all := s.rescan()
+	return append(s.createdAmong(all, s.mark), s.sessions.groups(all)...)
+}
+
+// ownGroups is ownGroupsAmong for a new scan.
+func (s *Supervisor) ownGroups() []int { return s.ownGroupsAmong(s.rescan()) }
+
+// ownSessionGroups returns the running groups of the adopted sessions that no nested supervisor signals.
+func (s *Supervisor) ownSessionGroups() []int {
+	return s.sessions.withoutNested(s.sessions.groups(s.rescan()))
+}
 
 // spareSessions treats the adopted sessions as daemons again.
 func (s *Supervisor) spareSessions() {
 	s.sessions = sessions{}
-	s.guard.followSessions(nil)
+	s.guard.followAdopted(nil, nil)
 }

@@ -91,7 +91,7 @@ func TestSessions_CommandSurvivesSignal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := supervise(t, &Supervisor{Grace: timeout}, "trap '"+c.trap+"' HUP; "+inOwnSession+sleeper+" & until read go; do :; done; "+c.exit)
+			r := supervise(t, &Supervisor{Grace: timeout}, "trap 'interrupted=1; "+c.trap+"' HUP; "+inOwnSession+sleeper+" & "+awaitInput+"; "+c.exit)
 			p := r.nextProcess()
 			r.signals <- syscall.SIGHUP
 			r.until("handled")

@@ -2,14 +2,18 @@
 
 package supervisor
 
-// sessions is always empty on this platform, where the parents of other processes cannot be read.
+// sessions is always empty on this platform, where the parents and environments of other processes cannot be read.
 type sessions struct{}
 
 func (*Supervisor) adoptSessions() {}
 
 func (*Supervisor) forgetEndedSessions() {}
 
-func (*Supervisor) sessionGroups() []int { return nil }
+func (*Supervisor) createdGroups() []int { return nil }
+
+func (*Supervisor) otherGroups() []int { return nil }
+
+func (*Supervisor) ownGroups() []int { return nil }
 
 func (*Supervisor) ownSessionGroups() []int { return nil }
 

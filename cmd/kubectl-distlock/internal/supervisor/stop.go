@@ -123,7 +123,7 @@ func (s *Supervisor) terminate() {
 	}
 	if !s.commandRuns() && sigterms.otherGroups < round { // a running command stops its own children
 		sigterms.otherGroups = round
-		s.terminateGroups(groupsCreatedBy(s.pid, s.mark), syscall.SIGTERM)
+		s.terminateGroups(s.createdGroups(), syscall.SIGTERM)
 	}
 }
 

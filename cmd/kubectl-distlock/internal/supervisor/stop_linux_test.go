@@ -46,8 +46,11 @@ type supervised struct {
 	ended   chan error
 }
 
-// reporter is a shell command that reports each SIGTERM. It exits after a line of input.
-const reporter = `sh -c 'trap "echo got TERM" TERM; echo ready; until read go <&3; do :; done'`
+// reporter is a shell command that reports each SIGTERM. It exits after a line of input, or at its end.
+const reporter = `sh -c 'trap "echo got TERM; interrupted=1" TERM; echo ready; ` + awaitInput + `'`
+
+// awaitInput reads a line, and repeats that if a trap has set the variable interrupted.
+const awaitInput = `until read go <&3 || [ -z "$interrupted" ]; do interrupted=; done`
 
 func supervise(t *testing.T, s *Supervisor, script string) *supervised {
 	t.Helper()
@@ -191,7 +194,7 @@ func TestTerminate_ChildrenForkedDuringScan(t *testing.T) {
 // A background shell is not stopped while the command can exit, because the kernel would then send SIGHUP to the group. A
 // paused shell would get SIGCONT, so its absence shows that on every kernel.
 func TestTerminate_BackgroundShellGetsNoSIGHUP(t *testing.T) {
-	t.Setenv("helper", `trap 'echo got HUP' HUP; trap 'echo got CONT' CONT; trap 'echo got TERM' TERM; echo $$ >&5; exec 5>&-; until read go <&3; do :; done`)
+	t.Setenv("helper", `for sig in HUP CONT TERM; do trap "echo got $sig; interrupted=1" $sig; done; exec 5>&-; `+awaitInput)
 	r := supervise(t, &Supervisor{Grace: timeout}, `exec 4>&1; started=$(sh -c "$helper" 5>&1 >&4 &); exec xargs -a /dev/null sh -c 'echo ready; exec sleep 600'`)
 	r.until("ready")
 	r.signals <- syscall.SIGTERM

@@ -80,7 +80,7 @@ func (t *terminal) give(group int) {
 // hasTerminal reports whether one of the command's groups is in the foreground.
 func (s *Supervisor) hasTerminal() bool {
 	group := s.terminal.foreground()
-	return group != 0 && group != s.terminal.own && (group == s.pid || slices.Contains(groupsCreatedBy(s.pid, s.mark), group))
+	return group != 0 && group != s.terminal.own && (group == s.pid || slices.Contains(s.createdGroups(), group))
 }
 
 // takeTerminal reclaims the foreground from the command, and reports whether the command had it.

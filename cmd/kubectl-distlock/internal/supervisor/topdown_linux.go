@@ -120,7 +120,7 @@ type processTree map[string]processInfo
 func (s *Supervisor) scanTree() processTree {
 	all := processes()
 	s.adoptSessionsAmong(all)
-	return s.treeOf(all, append(markedGroups(all, ownSession(), s.pid, s.ownMark()), s.sessions.ownGroups(all)...))
+	return s.treeOf(all, s.ownGroupsAmong(all))
 }
 
 // treeOf returns the command, and the members of its own process group and of the other groups.
