@@ -212,6 +212,60 @@ func TestRelease_NoTimeLeft(t *testing.T) {
 	})
 }
 
+// endedContext has ended as soon as a function says so. Its Done channel never shows that, as if it had ended a moment ago.
+type endedContext struct {
+	context.Context
+	hasEnded func() bool
+}
+
+func (c endedContext) Err() error {
+	if c.hasEnded() {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+// A release that was stored succeeds, even if its caller's time runs out just after the response.
+func TestRelease_ContextEndsAfterResponse(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		ctx := endedContext{Context: context.WithoutCancel(r.t.Context()), hasEnded: func() bool { return len(r.holders()) == 0 }}
+		r.wantError(l.Hold.ReleaseWithin(ctx), nil)
+		r.wantHolders(0)
+	})
+}
+
+// Two attempts of one release can share a batch, in which the first has already removed the hold. The second must not take
+// that for a stored release, so both have the result of the write.
+func TestRelease_TwoAttemptsInOneBatch(t *testing.T) {
+	type batch struct {
+		write    network
+		succeeds bool
+		holders  int
+	}
+	eachCase(t, map[string]batch{
+		"stored":     {write: healthy, succeeds: true, holders: 1},
+		"not stored": {write: unavailable, holders: 2},
+	}, func(r *rig, c batch) {
+		r.start(r.grant("other", v1alpha1.Shared)) // with a second hold, a batch waits for further changes
+		l := r.start(r.grant("owner", v1alpha1.Shared))
+		r.use(only(http.MethodPut, c.write))
+		results := make(chan error)
+		for range 2 {
+			go func() { results <- l.releaseOnce(r.t.Context(), r.connection()) }()
+		}
+		for range 2 {
+			if err := <-results; (err == nil) != c.succeeds {
+				r.t.Errorf("an attempt has returned %v", err)
+			}
+		}
+		if writes := r.writes(); len(writes) != 1 {
+			r.t.Errorf("wrote at %v, want one batch", writes)
+		}
+		r.wantHolders(c.holders)
+	})
+}
+
 // A rejected release reports the API server's response, and blames no context.
 func TestRelease_Rejected(t *testing.T) {
 	withRig(t, func(r *rig) {

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/transport"
+	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
 const hedgeDelay = leaseTime / 5
@@ -71,6 +73,22 @@ func TestHedge_LossEndsAllAttempts(t *testing.T) {
 		r.use(writesInTurn(silent))
 		r.wantError(l.renew(r.t.Context(), nil), c.want)
 		r.wantBetween("the duration", r.elapsed(), hedgeDelay, hedgeDelay+100*time.Millisecond)
+	})
+}
+
+// An attempt that finds the lock busy does not wait for a silent one either, so that the release can switch to the claim.
+func TestHedge_BusyLockEndsAllAttempts(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.hold()
+		err := l.hedge(r.t.Context(), func() time.Duration { return time.Second }, func(ctx context.Context, _ *transport.Conn) error {
+			if r.elapsed() > 0 {
+				return view.ErrNotWritten
+			}
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		r.wantError(err, view.ErrNotWritten)
+		r.wantBetween("the duration", r.elapsed(), hedgeDelay, hedgeDelay)
 	})
 }
 
