@@ -18,10 +18,14 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/watches"
 )
 
+// This file releases a hold through its claim. The writes of many Shared holders to one lock would keep conflicting. So on
+// a busy lock, a holder states its release in its own claim, and the controller stores many such releases in one write.
+// The holder watches the lock until its hold is gone. If that takes too long, it writes the lock itself.
+
 // releasesThroughClaim reports whether to leave the release to the controller. Run-once work is always Exclusive, so
 // its record is always written directly. A multi-lock claim can't name one of its holds.
 func (l *Lease) releasesThroughClaim() bool {
-	if l.claim == nil || l.claimGone.Load() || l.claimTried.Load() || protocol.IsMultiLock(l.claim.Spec.LockName) {
+	if !l.currentRelease().mayState() || protocol.IsMultiLock(l.claim.Spec.LockName) {
 		return false
 	}
 	return l.granted.Mode == v1alpha1.Shared && l.View.PrefersClaims()
@@ -30,7 +34,7 @@ func (l *Lease) releasesThroughClaim() bool {
 // releaseThroughClaim states the release in the claim, and reports whether the lock has shown it in time. Otherwise
 // the caller must release directly, which also finds out whether the hold had ended before.
 func (l *Lease) releaseThroughClaim(ctx context.Context) (released bool) {
-	l.claimTried.Store(true)
+	l.advanceRelease(statementBegun)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() { // the grace period is for a direct write
@@ -59,7 +63,7 @@ func (l *Lease) releaseThroughClaim(ctx context.Context) (released bool) {
 				continue
 			}
 			if view.IsOlder(lock, claim) { // the hold was removed before the holder released it
-				l.unconfirmedReleases.Add(-1)
+				l.advanceRelease(attemptVoid)
 				return false
 			}
 			return true
@@ -115,7 +119,7 @@ func (l *Lease) stateRelease(ctx context.Context) *v1alpha1.LockClaim {
 	defer done()
 	claim, err := conn.AnnotateClaim(ctx, l.claim.Name, lockclaim.Release(l.Hold.Token), l.HedgeDelay())
 	if !transport.Refused(err) {
-		l.unconfirmedReleases.Add(1)
+		l.advanceRelease(attemptSent)
 	}
 	if retry.Rejected(err) && !apierrors.IsNotFound(err) {
 		l.View.AvoidClaims()
@@ -123,22 +127,19 @@ func (l *Lease) stateRelease(ctx context.Context) *v1alpha1.LockClaim {
 	if err != nil {
 		return nil
 	}
-	l.releaseStated.Store(true)
+	l.advanceRelease(statementStored)
 	return claim
 }
 
-// deleteClaim deletes the request's claim in the background, unless it is gone or being deleted.
+// deleteClaim deletes the request's claim, and returns once that is no longer retried.
 func (l *Lease) deleteClaim() {
 	b := l.backend
-	if l.claim == nil || l.claimGone.Load() || !l.deletingClaim.CompareAndSwap(false, true) {
-		return
-	}
-	b.Go(func() {
-		defer l.deletingClaim.Store(false)
-		<-b.Cleanup(b.Lifetime, backend.CleanupTimeout, func(ctx context.Context) error {
-			err := b.Requests.DeleteClaim(ctx, l.claim.Name, l.claim.UID)
-			l.claimGone.Store(err == nil)
-			return err
-		})
+	defer l.advanceRelease(deletionEnded)
+	<-b.Cleanup(b.Lifetime, backend.CleanupTimeout, func(ctx context.Context) error {
+		err := b.Requests.DeleteClaim(ctx, l.claim.Name, l.claim.UID)
+		if err == nil {
+			l.advanceRelease(deletionSucceeded)
+		}
+		return err
 	})
 }

@@ -10,7 +10,7 @@ import (
 // queue once the hold no longer refers to it. The deletion runs ahead of a renewal, which never waits for it.
 func (l *Lease) prepareToJoin() {
 	if l.hasClaim() && l.currentMembership() == eligible && l.sessions.For(l.Duration) != nil {
-		l.deleteClaim()
+		l.advanceRelease(sessionAvailable)
 	}
 }
 
@@ -39,7 +39,7 @@ func (l *Lease) joinSession() Session {
 	return s
 }
 
-func (l *Lease) hasClaim() bool { return l.claim != nil && !l.claimGone.Load() }
+func (l *Lease) hasClaim() bool { return l.currentRelease().hasClaim() }
 
 // stopJoining makes an unbound lease renew individually, because a policy can forbid sessions.
 func (l *Lease) stopJoining() {

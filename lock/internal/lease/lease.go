@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -65,11 +64,8 @@ type Lease struct {
 	sessions Sessions      // nil if the hold can never join one
 	renewing chan struct{} // held while a renewal is in flight
 
-	unconfirmedReleases        atomic.Int32 // attempts that might have been stored
-	releaseClaim, retryRelease sync.Once
-	deletingClaim, claimGone   atomic.Bool
-	claimTried                 atomic.Bool // releaseThroughClaim was called
-	releaseStated              atomic.Bool // the claim names the hold as released
+	releaseMu    sync.Mutex // no other mutex is acquired while it is held, because a batch acquires it
+	releaseState releaseState
 
 	mu         sync.Mutex
 	start      clock.Instant // when the last successful renewal was sent
@@ -86,6 +82,9 @@ func Start(ctx context.Context, b *backend.Backend, g Grant) (*Lease, error) {
 	}
 	duration := protocol.Lease(g.Stored)
 	l := &Lease{View: g.View, Duration: duration, Acquired: b.Now(), granted: g.Stored, backend: b, claim: g.Claim, start: g.Start, renewing: make(chan struct{}, 1)}
+	if g.Claim != nil {
+		l.releaseState.claim = claimStored
+	}
 	if g.Stored.Mode == v1alpha1.Exclusive && g.Sessions != nil {
 		l.sessions = g.Sessions
 		l.membership = eligible

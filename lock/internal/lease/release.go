@@ -14,6 +14,10 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file releases a hold by a write to the lock. That write also grants the lock to the next waiter, so every delay
+// blocks others: a conflict is retried promptly, and a late response is hedged with a second attempt. A call that runs out
+// of time goes on in the background. releasestate.go defines the words, and claim.go has the route for a busy lock.
+
 // Release implements hold.Backing. After a failure, it keeps trying in the background.
 func (l *Lease) Release(ctx context.Context) error {
 	b := l.backend
@@ -24,15 +28,33 @@ func (l *Lease) Release(ctx context.Context) error {
 	<-l.renewing
 	err := l.release(ctx)
 	ended := err == nil || errors.Is(err, lockerr.ErrNotHeld)
-	if ended || !l.releaseStated.Load() { // also if the hold is left to expire, unless the controller can still release it
-		l.releaseClaim.Do(l.deleteClaim)
-	}
-	if ended {
-		b.Untrack(l.Hold)
+	if !ended {
+		l.advanceRelease(callFailed)
 		return err
 	}
-	l.retryRelease.Do(func() { b.Go(l.releaseInBackground) })
+	l.advanceRelease(callFinished)
+	b.Untrack(l.Hold)
 	return err
+}
+
+// advanceRelease applies an event to the state of the release, and starts the work that follows from it.
+func (l *Lease) advanceRelease(e releaseEvent) {
+	l.releaseMu.Lock()
+	next, effects := l.releaseState.after(e)
+	l.releaseState = next
+	l.releaseMu.Unlock()
+	if effects.deleteClaim {
+		l.backend.Go(l.deleteClaim)
+	}
+	if effects.retry {
+		l.backend.Go(l.releaseInBackground)
+	}
+}
+
+func (l *Lease) currentRelease() releaseState {
+	l.releaseMu.Lock()
+	defer l.releaseMu.Unlock()
+	return l.releaseState
 }
 
 // releaseInBackground retries until the stored hold has expired or Close takes over. A hold in a
@@ -121,20 +143,21 @@ func (l *Lease) releaseOnce(ctx context.Context, conn *transport.Conn) error {
 			}
 			// After any other error, an earlier attempt in this batch has removed the hold.
 			written = next.Remember(work)
-			l.unconfirmedReleases.Add(1)
+			l.advanceRelease(attemptSent)
 			return written, nil
 		},
-		Refused: func() { l.unconfirmedReleases.Add(-1) },
+		Refused: func() { l.advanceRelease(attemptVoid) },
 	})
 	err := notHeldIfMissing(result.Err)
-	if err == nil && l.releaseStated.Load() { // the controller should have done this
+	if err == nil && l.currentRelease().statement == stated { // the controller should have done this
 		l.View.RecordFallback()
 	}
 	recorded := err == nil && written.HasDone(work)
 	if errors.Is(err, protocol.ErrNotHeld) {
 		l.backend.Watches.RecordDisruption()
-		if l.unconfirmedReleases.Load() > 0 && (work == "" || l.View.HasDone(work)) {
-			recorded, err = work != "", nil
+		if l.currentRelease().mayHaveRemovedHold() && (work == "" || l.View.HasDone(work)) {
+			recorded = work != ""
+			err = nil
 		}
 	}
 	if recorded {
