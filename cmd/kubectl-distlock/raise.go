@@ -34,7 +34,7 @@ all earlier ones. Run this before starting the controller or any client. See
 By default, the token becomes the current Unix time in milliseconds, so this machine's clock must be
 correct. If existing tokens are larger, microseconds or nanoseconds are used. If the old cluster used
 nanosecond resourceVersions and all locks were recreated, pass --nanoseconds. First, check
-`+remedy.Manual+`operations/older-versions.md#010
+`+remedy.Source+`OLDER-VERSIONS.md#010
 
 Current holders keep their tokens. The maximum token is %d.
 

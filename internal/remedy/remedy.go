@@ -5,8 +5,11 @@ package remedy
 
 import "fmt"
 
+// Source is the URL of the repository's top directory.
+const Source = "https://github.com/distlock-dev/distlock/blob/main/"
+
 // Manual is the URL of the directory docs. A message cites a page by its URL, with no period after it.
-const Manual = "https://github.com/distlock-dev/distlock/blob/main/docs/"
+const Manual = Source + "docs/"
 
 // Remedy is a format for fmt.Sprintf with only %s and %d.
 type Remedy string

@@ -58,7 +58,7 @@ func rollBackEveryFeature(t *testing.T, version string) {
 	crons := s.useNewFeatures(t, shell)
 	blocker := s.job("blocker")
 	s.Create(blocker)
-	check := env.Commands(t, "docs/operations/older-versions.md", "rollback-check")
+	check := env.Commands(t, "OLDER-VERSIONS.md", "rollback-check")
 	needsCheck := version == thirdRelease
 	if needsCheck {
 		out, err := shell(check)
