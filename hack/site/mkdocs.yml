@@ -17,7 +17,8 @@ theme:
   - media: "(prefers-color-scheme: dark)"
     scheme: slate
     toggle: {icon: material/weather-sunny, name: Use the light theme}
-plugins: [search]
+plugins:
+- search: {separator: '[\s\-,:()"`/.]+'} # by default, "ahead" would not find distlock.dev/ahead
 markdown_extensions:
 - toc: {permalink: true}
 - pymdownx.highlight

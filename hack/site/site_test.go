@@ -90,17 +90,23 @@ func expectSearchResults(t *testing.T, page *browser.Page) {
 	const status = `document.querySelector(".md-search-result__meta").textContent`
 	page.Until(t, status+`.includes("Type to start")`)
 	for query, want := range map[string]string{
-		"priority":        "tasks/priority/",
-		"job suspended":   "operations/troubleshooting/",
-		"semaphore":       "tasks/semaphore/",
-		"skip if running": "tasks/skip/",
-		"stuck":           "operations/stuck-lock/",
-		"lease":           "tasks/lease/",
-		"python":          "tasks/python/",
-		"migration":       "tasks/migrations/",
-		"github actions":  "tasks/pipelines/",
-		"uninstall":       "getting-started/uninstall/",
-		"security":        "operations/security/",
+		"priority":                "tasks/priority/",
+		"job suspended":           "operations/troubleshooting/",
+		"semaphore":               "tasks/semaphore/",
+		"skip if running":         "tasks/skip/",
+		"stuck":                   "operations/stuck-lock/",
+		"lease":                   "tasks/lease/",
+		"python":                  "tasks/python/",
+		"migration":               "tasks/migrations/",
+		"github actions":          "tasks/pipelines/",
+		"uninstall":               "getting-started/uninstall/",
+		"security":                "operations/security/",
+		"rbac":                    "operations/rbac/",
+		"force unlock":            "operations/stuck-lock/",
+		"ttl":                     "tasks/time-limits/",
+		"read write lock":         "tasks/read-write/",
+		"kubectl lock":            "tasks/applications/",
+		"how do I release a lock": "operations/stuck-lock/",
 	} {
 		page.Eval(t, `document.querySelector(".md-search__input").focus(); document.querySelector(".md-search__input").select()`)
 		page.Press(t, input.Backspace)
