@@ -118,3 +118,18 @@ func TestPerKey_TimelineOfDeletedKey(t *testing.T) {
 	fixture.Must(t, admin.Delete(t.Context(), untilLock(t, ns, "orders.7", "free", isFree)))
 	untilPageHas(t, ns, "deletes an idle per-key lock together with its history", "timeline", "job/refund").expectExit(t, 0, "Job/refund", "Succeeded")
 }
+
+// A request for a key of a missing parent advises creating the parent, and that advice lets the request succeed.
+func TestPerKey_MissingParent(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "customers", func(l *v1alpha1.DistLock) { l.Spec.PerKey = true })
+	const advice = "kubectl distlock create orders --per-key"
+	distlock(t, ns, "run", "orders", "--key", "4711", "--", "true").expectExit(t, cli.ExitNoLock, advice)
+	distlock(t, ns, "run", "customers,orders", "--key", "user:42", "--", "true").expectExit(t, cli.ExitNoLock, advice)
+	distlock(t, ns, "acquire", "orders", "--key", "4711").expectExit(t, cli.ExitNoLock, advice)
+	distlock(t, ns, "run", "customer", "--key", "4711", "--", "true").expectExit(t, cli.ExitNoLock, "Did you mean customers.4711?")
+
+	distlock(t, ns, strings.Fields(advice)[2:]...).expectSuccess(t)
+	distlock(t, ns, "run", "orders", "--key", "4711", "--", "true").expectSuccess(t)
+}

@@ -39,6 +39,9 @@ var (
 	ErrBusy error = &usageError{format: "the time ran out behind other requests; allow more time, or make fewer concurrent calls", causes: []error{ErrUnavailable}}
 )
 
+// ErrInherited is the cause of an ErrNested whose enclosing hold is that of the process's own Job or run.
+var ErrInherited = errors.New("the process runs under the lock")
+
 // IsLoss reports whether err means that a hold has ended or must end.
 func IsLoss(err error) bool { return errors.Is(err, ErrLost) || errors.Is(err, ErrRevoked) }
 
@@ -57,17 +60,22 @@ func Unavailable(err error) error {
 
 // NoLock returns ErrNoLock with its remedy.
 func NoLock(namespace, name string) error {
-	if parent, key, _ := strings.Cut(name, "."); strings.Contains(key, ".") {
-		return fmt.Errorf("%w: DistLock %s in namespace %s; for the key %q of DistLock %s, request %s; otherwise check the name, and that its parent has spec.perKey",
-			ErrNoLock, LockName(name), namespace, key, parent, protocol.KeyName(parent, key))
-	}
 	if parent := protocol.ParentOf(name); parent != "" {
-		return fmt.Errorf("%w: DistLock %s in namespace %s; if DistLock %s has spec.slots, request that lock, because a slot can't be requested by name; "+
-			"for a per-key lock, check that DistLock %[4]s exists and has spec.perKey; otherwise check the name, or create it",
-			ErrNoLock, LockName(name), namespace, parent)
+		return fmt.Errorf("%w: DistLock %s in namespace %s; for a key of DistLock %s, check that DistLock %[4]s exists and has spec.perKey, "+
+			"or if it is new, run: kubectl distlock create -n %[3]s %[4]s --per-key; %s; otherwise check the name, or create it",
+			ErrNoLock, LockName(name), namespace, parent, otherReading(name))
 	}
 	return fmt.Errorf("%w: DistLock %s in namespace %s; check the name and namespace, because a second lock would not prevent overlap; "+
 		"if the lock is new, run: kubectl distlock create -n %[3]s %[2]s", ErrNoLock, name, namespace)
+}
+
+// otherReading returns the remedy for a name with a dot that is not a key of its parent.
+func otherReading(name string) string {
+	first, rest, _ := strings.Cut(name, ".")
+	if strings.Contains(rest, ".") {
+		return fmt.Sprintf("for the key %q of DistLock %s, request %s", rest, first, protocol.KeyName(first, rest))
+	}
+	return fmt.Sprintf("if DistLock %s has spec.slots, request that lock, because a slot can't be requested by name", first)
 }
 
 // NotMade returns an error that matches ErrNotMade and ErrNoController.

@@ -1,6 +1,8 @@
 package locktest_test
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -36,6 +38,20 @@ func TestRemedy_RejectedRequest(t *testing.T) {
 			}
 			s.Apply("a", c.after)
 			fixture.Must(t, s.Client().Do(t.Context(), c.retry, nothing, options...))
+		})
+	}
+}
+
+// The first advice for a key of a missing parent is about that parent, even if its name has a dot.
+func TestRemedy_MissingParent(t *testing.T) {
+	for _, parent := range []string{"orders", "shop.orders"} {
+		simulate(t, parent, func(t *testing.T, s *locktest.Server) {
+			_, err := s.Client().TryAcquire(t.Context(), lock.Key(parent, "4711"))
+			_, advice, _ := strings.Cut(fmt.Sprint(err), "; ")
+			first, _, _ := strings.Cut(advice, "; ")
+			if !errors.Is(err, lock.ErrNoLock) || !strings.HasSuffix(first, "kubectl distlock create -n default "+parent+" --per-key") {
+				t.Errorf("got %v", err)
+			}
 		})
 	}
 }

@@ -171,7 +171,15 @@ func (c *Cluster) LockToAcquire(ctx context.Context, given string) (*v1alpha1.Di
 
 // LockNotFound returns the error for a missing lock, with the code ExitNoLock.
 func (c *Cluster) LockNotFound(ctx context.Context, name string) error {
-	return ExitError{Code: ExitNoLock, Err: c.Inspector().NotFound(ctx, c.Key(name))}
+	err := c.Inspector().NotFound(ctx, c.Key(name))
+	missing, ok := errors.AsType[*inspect.NotFoundError](err)
+	advisesCreation := ok && missing.Remedy == remedy.CreateLock.Text()
+	parent := protocol.ParentOf(name)
+	if advisesCreation && parent != "" && apierrors.IsNotFound(c.Get(ctx, c.Key(parent), &v1alpha1.DistLock{})) {
+		missing.Remedy = fmt.Sprintf("A per-key lock needs its parent, DistLock %q, to be created with --per-key. "+
+			"Check the name and namespace, and if the parent is new, run: %s", parent, c.Suggest("create", parent, "--per-key"))
+	}
+	return ExitError{Code: ExitNoLock, Err: err}
 }
 
 // Inspector returns an inspector that prints its warnings.

@@ -259,7 +259,18 @@ func (c Client) NotFound(ctx context.Context, lock types.NamespacedName) error {
 	var list v1alpha1.DistLockList
 	_ = c.List(ctx, &list, client.InNamespace(lock.Namespace), client.Limit(500)) // the suggestion is optional
 	existing := append(c.Ancestors(ctx, lock), diagnosis.Pointers(list.Items)...) // the list can be incomplete
-	return fmt.Errorf("DistLock %q does not exist in namespace %q. %s", lock.Name, lock.Namespace, diagnosis.MissingLockRemedy(lock.Name, existing))
+	return &NotFoundError{Lock: lock, Remedy: diagnosis.MissingLockRemedy(lock.Name, existing)}
+}
+
+// NotFoundError means that a lock does not exist, although its namespace might.
+type NotFoundError struct {
+	Lock   types.NamespacedName
+	Remedy string
+}
+
+// Error names the lock, and gives the remedy.
+func (e *NotFoundError) Error() string {
+	return fmt.Sprintf("DistLock %q does not exist in namespace %q. %s", e.Lock.Name, e.Lock.Namespace, e.Remedy)
 }
 
 // Ancestors returns the readable locks whose names precede a dot in a lock's name.
