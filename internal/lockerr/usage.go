@@ -40,12 +40,12 @@ func (e *usageError) Unwrap() []error { return e.causes }
 // Invalid returns an error that matches ErrInvalid. Pass option names as Option arguments.
 func Invalid(format string, args ...any) error { return &usageError{format, args, []error{ErrInvalid}} }
 
-// Nested returns an error that matches ErrNested and held. token is that of the enclosing hold.
-func Nested(held *HeldError, token int64) error {
+// Nested returns an error that matches ErrNested, held and the causes. token is that of the enclosing hold.
+func Nested(held *HeldError, token int64, causes ...error) error {
 	return &usageError{
 		"%v: the caller already holds DistLock %s with fencing token %d; to share that hold, add %s, which works if the hold covers all requested locks, the mode and the permits",
 		[]any{ErrNested, LockName(held.Lock), token, Reentrant},
-		[]error{ErrNested, held},
+		append([]error{ErrNested, held}, causes...),
 	}
 }
 

@@ -39,10 +39,14 @@ func CheckNested(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLoc
 		_, err := best.Grant(w, time.Time{})
 		return errors.Is(err, protocol.ErrHeld)
 	}
-	if blocked(o.waiterOn(lock.Spec, owner)) || slices.ContainsFunc(ahead, blocked) {
-		return lockerr.Nested(lockerr.Held(lock, protocol.ErrHeld), own[0].FencingToken)
+	if !blocked(o.waiterOn(lock.Spec, owner)) && !slices.ContainsFunc(ahead, blocked) {
+		return nil
 	}
-	return nil
+	held := lockerr.Held(lock, protocol.ErrHeld)
+	if len(inheritedHolds(inherited(ctx, b), lock)) > 0 {
+		return lockerr.Nested(held, own[0].FencingToken, lockerr.ErrInherited)
+	}
+	return lockerr.Nested(held, own[0].FencingToken)
 }
 
 // inherited returns the holds that the whole process runs under.

@@ -42,7 +42,7 @@ type Agent struct {
 	Locks *lock.Client
 	// Secret is the bearer token that clients must send. If it is empty, none is required.
 	Secret string
-	// Logf reports errors that cannot be sent to a client.
+	// Logf reports errors and warnings that cannot be sent to a client.
 	Logf func(format string, args ...any)
 	// TestCluster enables POST /test/expire/NAME. It is nil for a real cluster.
 	TestCluster TestCluster
