@@ -41,6 +41,9 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Hol
 // TryAcquire acquires the lock without waiting and without overtaking the stored queue. It
 // returns a [*HeldError] if the lock is not free, [ErrNoLock] if it does not exist, and
 // [ErrNotMade] if the controller does not create a per-key lock within ten seconds.
+//
+// Skip on [ErrHeld] only if the next run makes up for the work, as with a poll, and treat [ErrNested] as an
+// error first. For work that must happen, use [Client.Do] with [Wait] and [Once].
 func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*Hold, error) {
 	return c.Acquire(ctx, name, append(slices.Clip(opts), noWait)...)
 }

@@ -20,7 +20,7 @@
 //
 //   - [NewClient] and [Client.Close], once per process
 //   - [Client.Do] with [Wait], to run a function under a lock
-//   - [Client.TryDo], to skip the work if the lock is held
+//   - [Client.TryDo], to skip work that the next run makes up for, such as a poll
 //   - [Key], to lock one order, user or other entity
 //   - [Hold.Token], to let the protected resource reject an earlier holder
 //   - [Client.Lead], to keep one replica active

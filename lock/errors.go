@@ -14,9 +14,13 @@ import (
 var (
 	// ErrHeld means that the lock was observed held, in cooldown or reserved for earlier waiters.
 	// The error is always a *HeldError.
+	//
+	// It does not mean that the work is being done: the holder can have crashed, can still fail, or can be
+	// the caller's own Job. Skip only work that the next run makes up for, such as a poll.
 	ErrHeld = lockerr.ErrHeld
-	// ErrNested means that the caller's own hold blocks the request; see Reentrant. The error also
-	// matches ErrHeld.
+	// ErrNested means that the caller's own hold blocks the request; see Reentrant. That includes the hold
+	// of the Job or kubectl distlock run that started the process. The error also matches ErrHeld, so test for
+	// ErrNested before you skip or retry.
 	ErrNested = lockerr.ErrNested
 	// ErrUnavailable means that the API server, or the controller where it is required, did not
 	// respond in time, failed, or did not accept the client's credentials. The lock might be free.

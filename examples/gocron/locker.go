@@ -1,7 +1,11 @@
 // Package cronlock runs each gocron job on one replica:
 //
 //	locker := cronlock.Locker{Locks: locks, Parent: "cron"}
-//	_, err := scheduler.NewJob(gocron.CronJob("0 * * * *", false), locker.Task("invoices", sendInvoices))
+//	_, err := scheduler.NewJob(gocron.CronJob("0 * * * *", false), locker.Task("inbox", pollInbox))
+//
+// It suits work that the next run makes up for, such as a poll. A replica skips a run while the lock is held,
+// even if the holder has crashed or is about to fail. gocron does not tell a task its scheduled time, so this
+// package cannot record which runs have succeeded. If every run must happen, follow examples/nightly.
 //
 // All replicas must schedule a job for the same times. A CronJob does that if they share a time zone. A
 // DurationJob counts from the start of each replica, so every replica would run it unless you add [Aligned].
@@ -33,6 +37,9 @@ type Locker struct {
 func (l Locker) Task(job string, work func(context.Context, *lock.Hold) error) gocron.Task {
 	return gocron.NewTask(func(ctx context.Context) error {
 		err := l.Locks.TryDo(ctx, lock.Key(l.Parent, job), work)
+		if errors.Is(err, lock.ErrNested) { // this process's own Job holds the lock, so no replica is doing the work
+			return err
+		}
 		if errors.Is(err, lock.ErrHeld) {
 			return nil
 		}

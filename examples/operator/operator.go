@@ -18,9 +18,12 @@ import (
 )
 
 // DoOrRequeue runs work under a lock, or requeues the object if the lock is held. It returns the error of the work or
-// of the lock.
+// of the lock. That includes lock.ErrNested, because no requeue outlasts the operator's own hold.
 func DoOrRequeue(ctx context.Context, locks *lock.Client, name string, work func(context.Context, *lock.Hold) error) (ctrl.Result, error) {
 	err := locks.TryDo(ctx, name, work)
+	if errors.Is(err, lock.ErrNested) { // it also matches ErrHeld
+		return ctrl.Result{}, err
+	}
 	if errors.Is(err, lock.ErrHeld) {
 		return ctrl.Result{RequeueAfter: 10 * time.Second}, nil
 	}
