@@ -1,5 +1,6 @@
-# The ten-minute cooldown makes a server that starts less than ten minutes late skip the run, even if the run has failed.
 apiVersion: distlock.dev/v1alpha1
 kind: DistLock
-metadata: {name: nightly}
-spec: {minHoldSeconds: 600}
+metadata:
+  name: nightly
+spec:
+  remember: 100   # the number of successful runs that the lock records

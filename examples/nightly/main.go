@@ -1,16 +1,31 @@
-// Command nightly is started by cron on two servers and runs on only one.
+// Command nightly is a batch that must succeed once a day. cron starts it on two servers at 23:00 UTC.
+//
+// A held lock does not mean that the work will be done, because its holder can fail or can already have crashed.
+// Each server therefore waits for the lock, and skips the run only if the lock records it as done. The command
+// exits with code 0 only if the run has succeeded, here or elsewhere, so it is safe to retry.
+//
+// The command acquires the lock itself. If a Job runs it, do not annotate that Job with the same lock.
 package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/distlock-dev/distlock/lock"
+)
+
+const (
+	// timeOfDay is the time after midnight UTC for which the batch is scheduled.
+	timeOfDay = 23 * time.Hour
+	// clockSkew is how far this machine's clock can be behind the scheduler's.
+	clockSkew = time.Minute
+	// maxWait must exceed the longest run plus the lease, so that this server is still waiting if the other fails.
+	maxWait = 2 * time.Hour
 )
 
 func main() {
@@ -27,18 +42,32 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer locks.Close(context.Background())
+	return doOnce(ctx, locks, report)
+}
 
-	err = locks.TryDo(ctx, "nightly", report)
-	if errors.Is(err, lock.ErrHeld) {
-		fmt.Println("skipped:", err)
-		return nil
+// doOnce calls work unless the most recent scheduled run has succeeded. A timeout is an error.
+func doOnce(ctx context.Context, locks *lock.Client, work func(context.Context, *lock.Hold) error) error {
+	name := lastScheduledTime(time.Now()).Format("2006-01-02T150405Z")
+	if err := locks.Do(ctx, "nightly", work, lock.Once(name), lock.Wait(maxWait)); err != nil {
+		return fmt.Errorf("run %s: %w", name, err)
 	}
-	return err
+	log.Printf("run %s is done", name)
+	return nil
+}
+
+// lastScheduledTime returns the same time, in UTC, for every attempt at a run. With the current date instead, a retry
+// after midnight would be recorded as the next run, which would then be skipped.
+func lastScheduledTime(now time.Time) time.Time {
+	day := now.UTC().Add(clockSkew - timeOfDay).Truncate(24 * time.Hour)
+	return day.Add(timeOfDay)
 }
 
 // report does the work. Its context is canceled on SIGTERM, and if the lock is lost. Pass the token to the
 // protected resource.
 func report(ctx context.Context, h *lock.Hold) error {
-	fmt.Println("reporting with fencing token", h.Token())
-	return ctx.Err()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	_, err := fmt.Println("reporting with fencing token", h.Token())
+	return err
 }
