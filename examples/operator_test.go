@@ -3,14 +3,22 @@ package examples
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/healthz"
+	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/examples/operator"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -64,10 +72,99 @@ func TestOperator_ObjectsTakeTurns(t *testing.T) {
 	fixture.Must(t, operator.Release(t.Context(), c, second))
 }
 
+// startManager starts a replica that has the manager's own election, and a task that reports each of its terms.
+// It returns the address of the replica's probes.
+func startManager(t *testing.T, ns, name string, terms chan<- term) string {
+	t.Helper()
+	ports, err := cluster.FreePorts(t.Context(), 1)
+	fixture.Must(t, err)
+	probes := fmt.Sprint("127.0.0.1:", ports[0])
+	mgr, err := ctrl.NewManager(testEnv.Config(), ctrl.Options{
+		LeaderElection: true, LeaderElectionID: "operator", LeaderElectionNamespace: ns,
+		HealthProbeBindAddress: probes, Metrics: metricsserver.Options{BindAddress: "0"},
+	})
+	fixture.Must(t, err)
+	fixture.Must(t, mgr.AddHealthzCheck("ping", healthz.Ping))
+	fixture.Must(t, mgr.AddReadyzCheck("ping", healthz.Ping))
+	locks, err := lock.NewClient(mgr.GetConfig(), lock.Namespace(ns))
+	fixture.Must(t, err)
+	fixture.Must(t, mgr.Add(operator.LeaderTask{Locks: locks, Lock: "exporter", Work: func(ctx context.Context, h *lock.Hold) error {
+		terms <- term{replica: name, token: h.Token()}
+		<-ctx.Done()
+		return ctx.Err()
+	}}))
+	stopped := make(chan error)
+	go func() { stopped <- mgr.Start(t.Context()) }()
+	t.Cleanup(func() { fixture.Must(t, errors.Join(<-stopped, locks.Close(context.WithoutCancel(t.Context())))) })
+	return probes
+}
+
+// term is one call of a leader's work.
+type term struct {
+	replica string
+	token   int64
+}
+
+func answersProbe(ctx context.Context, url string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
+	if err != nil {
+		return false
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	return response.StatusCode == http.StatusOK
+}
+
+// Both replicas answer their probes in every term, and the first leads again after both have been revoked in turn.
+func TestOperator_LeaderTaskInManager(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	workspace := fixture.In(t, testEnv.Client(), ns)
+	workspace.CreateLock("exporter", fixture.Spec(v1alpha1.DistLockSpec{LeaseDurationSeconds: 9}))
+	terms := make(chan term, 10)
+	var latest term
+	expectTerm := func(replica string) {
+		t.Helper()
+		fixture.Until(t, replica+" leads", func() bool { return len(terms) > 0 })
+		next := <-terms
+		if next.replica != replica || next.token <= latest.token {
+			t.Fatalf("the term %+v follows %+v", next, latest)
+		}
+		latest = next
+	}
+	probes := []string{startManager(t, ns, "first", terms)}
+	expectTerm("first")
+	probes = append(probes, startManager(t, ns, "second", terms))
+	expectHealthyStandby := func() {
+		t.Helper()
+		workspace.AwaitLock("exporter", "with a standby", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+		for _, address := range probes {
+			for _, path := range []string{"/healthz", "/readyz"} {
+				fixture.Until(t, address+path+" responds", func() bool { return answersProbe(t.Context(), "http://"+address+path) })
+			}
+		}
+	}
+
+	for _, successor := range []string{"second", "first"} {
+		expectHealthyStandby()
+		testEnv.Shell(t, t.TempDir(), ns, "kubectl distlock revoke exporter")
+		expectTerm(successor)
+	}
+	expectHealthyStandby()
+}
+
 // The page shows the tested code.
 func TestOperator_PageMatchesExample(t *testing.T) {
-	source, err := os.ReadFile("operator/operator.go")
+	reconciler, err := os.ReadFile("operator/operator.go")
 	fixture.Must(t, err)
+	leader, err := os.ReadFile("operator/leader.go")
+	fixture.Must(t, err)
+	source := string(reconciler) + string(leader)
 	page, err := os.ReadFile("../docs/tasks/operator.md")
 	fixture.Must(t, err)
 	blocks := strings.Split(string(page), "```go\n")[1:]
@@ -75,8 +172,8 @@ func TestOperator_PageMatchesExample(t *testing.T) {
 		t.Fatal("the page has no code")
 	}
 	for _, block := range blocks {
-		if code, _, _ := strings.Cut(block, "```"); !strings.Contains(string(source), code) {
-			t.Errorf("operator.go lacks\n%s", code)
+		if code, _, _ := strings.Cut(block, "```"); !strings.Contains(source, code) {
+			t.Errorf("the example lacks\n%s", code)
 		}
 	}
 }

@@ -27,8 +27,9 @@ import (
 // client-go's interface links every built-in Kubernetes API type. The build tag distlock_noelection
 // omits ElectionLock, which halves the size of a small program.
 //
-// Deprecated: Use [Client.Lead], which queues its candidates, tolerates a slow API server and does not
-// depend on the elector's timing. ElectionLock keeps working.
+// Deprecated: A controller-runtime manager should use its own leader election, and must not be started inside
+// Lead; see docs/tasks/operator.md. Other programs should use [Client.Lead], which queues its candidates,
+// tolerates a slow API server and does not depend on the elector's timing. ElectionLock keeps working.
 type ElectionLock struct {
 	candidate       *election.Candidate
 	namespace, name string
@@ -39,7 +40,8 @@ var _ resourcelock.Interface = &ElectionLock{}
 // ElectionLock returns a candidate for an existing lock. Its identity is the candidate name
 // plus a random suffix, so a restarted process gets a new token.
 //
-// Deprecated: Use [Client.Lead].
+// Deprecated: A controller-runtime manager should use its own leader election. Other programs should use
+// [Client.Lead].
 func (c *Client) ElectionLock(name, candidate string) (*ElectionLock, error) {
 	if candidate == "" || len(candidate) > 280 {
 		return nil, lockerr.Invalid("candidate: %d characters: must have 1 to 280", len(candidate))
