@@ -1,0 +1,55 @@
+package clientgo
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"k8s.io/client-go/tools/leaderelection"
+	"k8s.io/client-go/tools/leaderelection/resourcelock"
+
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+// unrenewableLease is free, and accepts only its first write.
+type unrenewableLease struct {
+	resourcelock.Interface
+	acquired bool
+}
+
+func (*unrenewableLease) Identity() string   { return "replica" }
+func (*unrenewableLease) Describe() string   { return "worker" }
+func (*unrenewableLease) RecordEvent(string) {}
+
+func (*unrenewableLease) Get(context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
+	return &resourcelock.LeaderElectionRecord{}, nil, nil
+}
+
+func (l *unrenewableLease) Update(context.Context, resourcelock.LeaderElectionRecord) error {
+	if l.acquired {
+		return errors.New("the Lease cannot be renewed")
+	}
+	l.acquired = true
+	return nil
+}
+
+// A replica that loses only its Lease stops working before the Lease expires, and Lead fails although the work returns nil.
+func TestWithLease_LeaseLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := leaderelection.LeaderElectionConfig{
+			Lock: &unrenewableLease{}, LeaseDuration: 15 * time.Second, RenewDeadline: 10 * time.Second, RetryPeriod: 2 * time.Second,
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), config.LeaseDuration)
+		defer cancel()
+		err := locktest.New(t, "worker").Client().Lead(ctx, "worker", WithLease(config, func(ctx context.Context, _ *lock.Hold) error {
+			<-ctx.Done()
+			return nil
+		}))
+		if !errors.Is(err, ErrLeaseLost) || ctx.Err() != nil {
+			t.Errorf("Lead returned %v, and its context has the error %v", err, ctx.Err())
+		}
+	})
+}
