@@ -49,6 +49,15 @@ func Nested(held *HeldError, token int64, causes ...error) error {
 	}
 }
 
+// NestedOnce is Nested for run-once work, which cannot be reentrant.
+func NestedOnce(held *HeldError, token int64, causes ...error) error {
+	return &usageError{
+		"%v: the caller already holds DistLock %s with fencing token %d; a request with %s cannot share that hold, so remove the lock from the enclosing Job, run or code",
+		[]any{ErrNested, LockName(held.Lock), token, Once},
+		append([]error{ErrNested, held}, causes...),
+	}
+}
+
 // Message returns the message of err with other names for the options that it mentions.
 func Message(err error, names map[Option]string) string {
 	usage, ok := errors.AsType[*usageError](err)

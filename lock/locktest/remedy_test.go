@@ -55,3 +55,17 @@ func TestRemedy_MissingParent(t *testing.T) {
 		})
 	}
 }
+
+// A nested request for run-once work is not advised to add Reentrant, which would be rejected.
+func TestRemedy_NestedOnce(t *testing.T) {
+	simulate(t, "once", func(t *testing.T, s *locktest.Server) {
+		s.Apply("a", v1alpha1.DistLockSpec{Remember: 100})
+		c := s.Client()
+		outer, err := c.Acquire(t.Context(), "a")
+		fixture.Must(t, err)
+		err = c.Do(outer.Context(), "a", nothing, lock.Once("work"))
+		if !errors.Is(err, lock.ErrNested) || !errors.Is(err, lock.ErrHeld) || strings.Contains(err.Error(), "Reentrant") {
+			t.Errorf("got %v", err)
+		}
+	})
+}

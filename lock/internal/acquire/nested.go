@@ -42,11 +42,15 @@ func CheckNested(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLoc
 	if !blocked(o.waiterOn(lock.Spec, owner)) && !slices.ContainsFunc(ahead, blocked) {
 		return nil
 	}
-	held := lockerr.Held(lock, protocol.ErrHeld)
+	var causes []error
 	if len(inheritedHolds(inherited(ctx, b), lock)) > 0 {
-		return lockerr.Nested(held, own[0].FencingToken, lockerr.ErrInherited)
+		causes = append(causes, lockerr.ErrInherited)
 	}
-	return lockerr.Nested(held, own[0].FencingToken)
+	held := lockerr.Held(lock, protocol.ErrHeld)
+	if o.Once != "" {
+		return lockerr.NestedOnce(held, own[0].FencingToken, causes...)
+	}
+	return lockerr.Nested(held, own[0].FencingToken, causes...)
 }
 
 // inherited returns the holds that the whole process runs under.

@@ -26,7 +26,7 @@ const shuttingDown = "the agent is shutting down"
 
 // blockedByOwnHold is logged because a client cannot tell this case from a busy lock, and might skip its work forever.
 const blockedByOwnHold = "warning: the request for DistLock %s is blocked by the hold of this agent's own Job or kubectl distlock run. " +
-	"The client sees a busy lock, but no other process is doing its work. Remove the lock from the Job or run, or make the request reentrant"
+	"The client sees a busy lock, but no other process is doing its work. Remove the lock from that Job or run"
 
 // line is one line of the response to a holder. Only the first line has the constant fields.
 type line struct {
