@@ -149,6 +149,7 @@ tier_weekly() {
   run_with_race -run="$slow|$weekly" $(tested . ./controllers/integration ./lock ./cmd/... ./... | grep -Ev "$simulator")
   run . -run="$weekly" $(tested . ./... | grep -E "$simulator")
   run test -timeout=60m -run="$weekly" $(tested test ./e2e/upgrade ./... | grep -Ev "$own_target")
+  run examples -run="$weekly" .
 }
 
 tier_compile() {
