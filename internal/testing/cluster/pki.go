@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -13,6 +14,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"k8s.io/client-go/util/cert"
@@ -22,8 +24,14 @@ import (
 // validity is the lifetime of certificates, which are replaced at each start.
 const validity = 365 * 24 * time.Hour
 
-// pki is a certificate authority, and the key that signs service account tokens. The
-// authority signs the certificates of the API server and of its clients. Each start creates
+// tokenKey returns the key that signs service account tokens. It is an RSA key, as with kubeadm. Unlike ECDSA, RSA gives
+// equal claims an equal signature, so a recreated Secret gets its old token again.
+//
+// The clusters of a process share the key, because it is slow to generate. They still reject each other's tokens, which
+// name the UID of their service account.
+var tokenKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
+
+// pki is a certificate authority, which signs the certificates of the API server and of its clients. Each start creates
 // a new one.
 type pki struct {
 	dir string
@@ -56,7 +64,7 @@ func newPKI(dir string) (*pki, error) {
 	if err != nil {
 		return nil, err
 	}
-	tokens, err := newKey()
+	tokens, err := tokenKey()
 	if err != nil {
 		return nil, err
 	}
