@@ -28,7 +28,7 @@ func TestOperations_ReleaseStuckLock(t *testing.T) {
 	t.Log("an editor may revoke, a viewer may not")
 	shell(t, ns, "kubectl create rolebinding ed --clusterrole=edit --user=ed; kubectl create rolebinding vi --clusterrole=view --user=vi")
 	awaitOutput(t, ns, "kubectl auth can-i patch distlocks --subresource=status --as=ed", "yes")
-	revoke := env.Commands(t, "docs/operations/stuck-lock.md", "revoke")
+	revoke := revokeCommands(t, "stuck")
 	if out := runFailingScript(t, ns, impersonate("vi", revoke)); !strings.Contains(out, "Forbidden") {
 		t.Errorf("got %q", out)
 	}
@@ -42,7 +42,8 @@ func TestOperations_ReleaseStuckLock(t *testing.T) {
 	shell(t, ns, "node="+cluster.NodeName+"\n"+env.Commands(t, "docs/operations/troubleshooting.md", "force"))
 	awaitOutput(t, ns, holder, "next")
 	awaitOutput(t, ns, `kubectl get distlock ledger -o jsonpath='{.status.queue[*].ref.name}'`, "stuck")
-	if out := runFailingScript(t, ns, strings.Replace(revoke, "token=$(", "token=1 # $(", 1)); !strings.Contains(out, "request is invalid") {
+	stale := strings.Replace(revoke, "kubectl patch", "token=1 index=0\nkubectl patch", 1) // as read before the lock changed hands
+	if out := runFailingScript(t, ns, stale); !strings.Contains(out, "request is invalid") {
 		t.Errorf("a revocation of another hold printed %q", out)
 	}
 
@@ -57,6 +58,52 @@ func TestOperations_ReleaseStuckLock(t *testing.T) {
 	t.Log("a manual run is gated like a scheduled one")
 	shell(t, ns, "kubectl create job --from=cronjob/invoices by-hand")
 	awaitOutput(t, ns, `kubectl get job by-hand -o jsonpath='{.spec.suspend} {.metadata.annotations.distlock\.dev/lock}'`, "true ledger")
+}
+
+// revokeCommands returns the documented commands that revoke a holder without the plugin.
+func revokeCommands(t *testing.T, holder string) string {
+	t.Helper()
+	return strings.Replace(env.Commands(t, "docs/operations/stuck-lock.md", "revoke"), "holder=invoices", "holder="+holder, 1)
+}
+
+// On a semaphore, the documented commands revoke only the named holder, and none if the name is unknown or ambiguous.
+func TestOperations_RevokeOneOfSeveralHolders(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	ns := namespace(t, lock+"\nspec: {capacity: 5}")
+	in := fixture.In(t, testEnv.Client(), ns)
+	awaitHolders := func(n int) *v1alpha1.DistLock {
+		return in.AwaitLock("ledger", fmt.Sprint("held ", n, " times"), func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == n })
+	}
+	for i, name := range []string{"hung-not", "hung", "twin"} {
+		in.CreateClaim(name, "ledger")
+		awaitHolders(i + 1)
+	}
+	in.CreateJob(fixture.WithGrace(1, fixture.Job(ns, "twin", "ledger")))
+	before := awaitHolders(4).Status.Holders
+	wantRevoked := func(after string, want ...string) {
+		t.Helper()
+		var revoked []string
+		for _, h := range awaitHolders(4).Status.Holders {
+			if h.RevokeTime != nil {
+				revoked = append(revoked, h.Owner)
+			}
+		}
+		if !slices.Equal(revoked, want) {
+			t.Fatalf("after %s, %q are revoked, want %q", after, revoked, want)
+		}
+	}
+
+	for _, name := range []string{"nobody", "twin"} {
+		if out := runFailingScript(t, ns, revokeCommands(t, name)); !strings.Contains(out, "no single holder is named "+name) {
+			t.Errorf("%s: got %q", name, out)
+		}
+		wantRevoked(name)
+	}
+	shell(t, ns, revokeCommands(t, "hung"))
+	wantRevoked("a name", before[1].Owner)
+	shell(t, ns, strings.Replace(revokeCommands(t, before[2].Owner), "@.ref.name", "@.owner", 1))
+	wantRevoked("an owner", before[1].Owner, before[2].Owner)
 }
 
 // Every Job in this cluster is gated, so invert the command's selector.
