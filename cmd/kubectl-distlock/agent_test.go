@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -298,7 +299,7 @@ func TestAgent_SecretRequiredOutsidePod(t *testing.T) {
 	distlock(t, "default", "agent", "ledger").expectExit(t, cli.ExitUsage, `"ledger": unexpected argument`)
 }
 
-// The documented curl script acquires and releases the lock.
+// The documented curl script acquires and releases the lock, and does not send the secret to a proxy.
 func TestAgent_DocumentedCurlScript(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
@@ -310,7 +311,12 @@ func TestAgent_DocumentedCurlScript(t *testing.T) {
 	}
 	script = strings.Replace(script, work, "kubectl get distlock ledger -o jsonpath='{.status.fencingToken}'; echo \" is $token\"; echo \"$line\" >line\n", 1)
 	dir := t.TempDir()
-	out := testEnv.Shell(t, dir, ns, "export "+agent.SecretEnv+"='"+agentSecret+"'\n"+script)
+	httpProxy := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("the proxy got %s %s, with the authorization %q", r.Method, r.URL, r.Header.Get("Authorization"))
+	}))
+	defer httpProxy.Close()
+	variables := fmt.Sprintf("unset no_proxy NO_PROXY\nexport http_proxy=%s %s='%s'\n", httpProxy.URL, agent.SecretEnv, agentSecret)
+	out := testEnv.Shell(t, dir, ns, variables+script)
 	token := protocol.TokenText(v1alpha1.Hold{FencingToken: untilLock(t, ns, "ledger", "free", isFree).Status.FencingToken})
 	if out != token+" is "+token+"\n" {
 		t.Errorf("prints %q, and the token is %s", out, token)
