@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -8,6 +9,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
 // ScopeBinding is the ValidatingAdmissionPolicyBinding whose namespace selector defines the scope of an
@@ -36,6 +39,24 @@ func ScopedWebhooks() (names []string) {
 		}
 	}
 	return names
+}
+
+// WebhookSelectors returns the namespace selector that an installation with the given scope gives to each webhook, by
+// the webhook's name. A webhook that selects every namespace has an empty selector. It fails if the embedded policies
+// are invalid.
+func WebhookSelectors(scope *metav1.LabelSelector) (map[string]*metav1.LabelSelector, error) {
+	shipped, err := Webhooks(v1alpha1.ControllerNamespace)
+	if err != nil {
+		return nil, err
+	}
+	selectors := map[string]*metav1.LabelSelector{}
+	for _, w := range shipped.Webhooks {
+		selectors[w.Name] = cmp.Or(w.NamespaceSelector, &metav1.LabelSelector{})
+	}
+	for _, name := range ScopedWebhooks() {
+		selectors[name] = scope
+	}
+	return selectors, nil
 }
 
 // ScopeOf returns the namespace selector of a binding. An empty one selects every namespace.

@@ -116,6 +116,7 @@ const (
 	ElectLeader      Remedy = "A controller outside the cluster is detected only if it runs with --leader-elect."
 	ReinstallIfSame  Remedy = "If this plugin has the installed version, apply the manifests or the Helm chart again."
 	ReinstallGate    Remedy = "The gate was not in effect at creation. Reinstall the admission policies; the controller then suspends and queues such Jobs."
+	RecreateWebhook  Remedy = "If an administrator changed it, delete MutatingWebhookConfiguration distlock-gate, and apply the manifests or the Helm chart again. Otherwise, see " + Manual + "operations/security.md#recover-from-a-compromise"
 	RestoreGate      Remedy = "With the webhook gate, check that the controller is running and reachable. Otherwise, restore the policy that the message names."
 	UpgradeCRDs      Remedy = "Upgrade DistLock, or use the plugin of the installed version."
 	UpgradeOlder     Remedy = "Upgrade the older one."

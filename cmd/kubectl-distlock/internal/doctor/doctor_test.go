@@ -166,6 +166,7 @@ func TestDoctor_ReportsEachFault(t *testing.T) {
 	p.prepareRollback()
 	p.leaveScope()
 	p.breakOtherNamespace()
+	p.widenWebhook()
 	p.breakMutations()
 	p.breakGate()
 	p.breakCRDs()

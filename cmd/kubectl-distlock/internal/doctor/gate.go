@@ -23,6 +23,7 @@ import (
 
 func (d *doctor) checkGate(ctx context.Context, c *Check) {
 	d.checkPolicies(ctx, c)
+	d.checkWebhookSelectors(ctx, c)
 	namespaces := slices.DeleteFunc(d.namespacesInUse(), func(name string) bool { return d.isExcluded(ctx, c, name) })
 	if len(namespaces) == 0 {
 		c.skipf("namespace %s is outside the scope of DistLock, so the gate is not tested there; select another with -n", d.Namespace)
