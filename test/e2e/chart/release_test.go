@@ -29,7 +29,7 @@ type helmCluster struct {
 	*cluster.Cluster
 	fixture.Workspace
 	t     *testing.T
-	admin client.Client
+	admin client.WithWatch
 	try   func(ctx context.Context, args ...string) (string, error) // runs helm
 }
 
