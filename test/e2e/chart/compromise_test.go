@@ -1,35 +1,20 @@
 package chart
 
-// These tests follow "Recover from a compromise" on the Security page. The controller's Deployment gets pods, which run
-// nothing. In place of a kubelet, a test requests a token for one of them, and runs the controller as a process with it.
-
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
-	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 
-	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/rest"
-	"k8s.io/client-go/tools/clientcmd"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/config/policy"
-	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
-	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -159,10 +144,6 @@ until kubectl get servicemonitors; do :; done
 `
 )
 
-func withDeployments(o *cluster.Options) {
-	o.ControllerManagerArgs = []string{"--controllers=deployment-controller,replicaset-controller"} // adds to the others
-}
-
 // shell runs commands in the namespace of the workloads, and returns their output.
 func (s helmCluster) shell(script string) string {
 	s.t.Helper()
@@ -198,103 +179,6 @@ func (s helmCluster) reinstallWithHelm() {
 		words[i] = os.Expand(word, func(name string) string { return variables[name] })
 	}
 	s.helm(words[1:]...)
-}
-
-// controllerPod is a controller process that has the token of one of the Deployment's pods.
-type controllerPod struct {
-	*faults.Replica
-	token          string
-	webhookAddress string
-}
-
-// runControllerPod returns once Jobs are gated.
-func (s helmCluster) runControllerPod(webhook bool) controllerPod {
-	s.t.Helper()
-	ctx := s.t.Context()
-	pod := fixture.AwaitAny(s.t, s.admin, system, "running", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
-	token, err := s.Kubectl(ctx, "create", "token", pod.Spec.ServiceAccountName, "-n", system, "--bound-object-kind=Pod", "--bound-object-name="+pod.Name)
-	fixture.Must(s.t, err)
-	ports, err := cluster.FreePorts(ctx, 1)
-	fixture.Must(s.t, err)
-	p := controllerPod{token: strings.TrimSpace(string(token)), webhookAddress: fmt.Sprint("127.0.0.1:", ports[0])}
-	fixture.Must(s.t, s.AwaitCRDs(ctx))
-	fixture.Must(s.t, s.AwaitPolicies(ctx))
-	s.awaitTokenStatus(p.token, http.StatusOK)
-	p.Replica = faults.StartReplica(s.t, s.Cluster, faults.ReplicaOptions{
-		Kubeconfig: s.kubeconfigWith(p.token), Once: true, Flags: []string{"--metrics-secure", "--webhook-bind-address=" + p.webhookAddress},
-	})
-	if webhook {
-		s.routeWebhooks(p)
-	}
-	return p
-}
-
-// kubeconfigWith returns the path of a kubeconfig that has only a token.
-func (s helmCluster) kubeconfigWith(token string) string {
-	s.t.Helper()
-	config, err := clientcmd.LoadFromFile(s.Kubeconfig())
-	fixture.Must(s.t, err)
-	for _, user := range config.AuthInfos {
-		user.ClientCertificateData = nil
-		user.ClientKeyData = nil
-		user.Token = token
-	}
-	path := filepath.Join(s.t.TempDir(), "kubeconfig")
-	fixture.Must(s.t, clientcmd.WriteToFile(*config, path))
-	return path
-}
-
-// tokenStatus returns the status with which the API server responds to a token's request for the locks.
-func (s helmCluster) tokenStatus(token string) int {
-	s.t.Helper()
-	config := rest.AnonymousClientConfig(s.Config())
-	c, err := rest.HTTPClientFor(config)
-	fixture.Must(s.t, err)
-	status, _ := get(s.t, c, config.Host+"/apis/distlock.dev/v1alpha1/distlocks", token)
-	return status
-}
-
-func (s helmCluster) awaitTokenStatus(token string, want int) {
-	s.t.Helper()
-	fixture.Until(s.t, fmt.Sprint("the API server responds with ", want), func() bool { return s.tokenStatus(token) == want })
-}
-
-// scrape returns the status of a request to the metrics endpoint, and the endpoint's certificate.
-func (p controllerPod) scrape(t *testing.T, token string) (status int, certificate []byte) {
-	t.Helper()
-	selfSigned := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}
-	return get(t, &http.Client{Transport: &http.Transport{TLSClientConfig: selfSigned, DisableKeepAlives: true}}, "https://"+p.Metrics+"/metrics", token)
-}
-
-func (p controllerPod) awaitScrapeStatus(t *testing.T, token string, want int) {
-	t.Helper()
-	fixture.Until(t, fmt.Sprint("the metrics endpoint responds with ", want), func() bool {
-		status, _ := p.scrape(t, token)
-		return status == want
-	})
-}
-
-func (p controllerPod) metricsCertificate(t *testing.T) (certificate []byte) {
-	t.Helper()
-	fixture.Until(t, "the metrics are served", func() bool {
-		_, certificate = p.scrape(t, p.token)
-		return certificate != nil
-	})
-	return certificate
-}
-
-// get returns the status of an HTTPS request and the server's certificate, or zero values if there is no response.
-func get(t *testing.T, c *http.Client, url, token string) (status int, certificate []byte) {
-	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, http.NoBody)
-	fixture.Must(t, err)
-	request.Header.Set("Authorization", "Bearer "+token)
-	response, err := c.Do(request)
-	if err != nil {
-		return 0, nil
-	}
-	fixture.Must(t, response.Body.Close())
-	return response.StatusCode, response.TLS.PeerCertificates[0].Raw
 }
 
 func (s helmCluster) scraperToken() string {
@@ -344,72 +228,6 @@ func (s helmCluster) awaitDoctor(want string) {
 	}) {
 		s.t.Fatalf("want %q in\n%s", want, report)
 	}
-}
-
-func webhookConfiguration() *admissionregistrationv1.MutatingWebhookConfiguration {
-	return &admissionregistrationv1.MutatingWebhookConfiguration{ObjectMeta: metav1.ObjectMeta{Name: policy.WebhookName}}
-}
-
-func (s helmCluster) patchWebhook(name, fields string) {
-	s.t.Helper()
-	patch := fmt.Appendf(nil, `{"webhooks": [{"name": %q, %s}]}`, name, fields)
-	fixture.Must(s.t, s.admin.Patch(s.t.Context(), webhookConfiguration(), client.RawPatch(types.StrategicMergePatchType, patch)))
-}
-
-// routeWebhook sends a webhook's calls to a loopback address, because Services do not work here.
-func (s helmCluster) routeWebhook(name, address string) {
-	s.t.Helper()
-	path := policy.WebhookPath("distlock-" + strings.TrimSuffix(name, ".distlock.dev"))
-	s.patchWebhook(name, fmt.Sprintf(`"clientConfig": {"service": null, "url": %q}`, "https://"+address+path))
-}
-
-// routeWebhooks sends all calls to a controller, and returns once Jobs are gated. The webhook that AwaitGate calls comes last.
-func (s helmCluster) routeWebhooks(to controllerPod) {
-	s.t.Helper()
-	shipped, err := policy.Webhooks(system)
-	fixture.Must(s.t, err)
-	for _, w := range shipped.Webhooks {
-		if w.Name != jobsWebhook {
-			s.routeWebhook(w.Name, to.webhookAddress)
-		}
-	}
-	s.routeWebhook(jobsWebhook, to.webhookAddress)
-	fixture.Must(s.t, s.AwaitGate(s.t.Context()))
-}
-
-const jobsWebhook = "gate-jobs.distlock.dev"
-
-// webhookKey returns the webhook's only certificate, with its key.
-func (s helmCluster) webhookKey() tls.Certificate {
-	s.t.Helper()
-	secret := &corev1.Secret{}
-	fixture.Must(s.t, s.admin.Get(s.t.Context(), client.ObjectKey{Namespace: system, Name: policy.WebhookName}, secret))
-	byExtension := map[string][]byte{}
-	for name, content := range secret.Data {
-		byExtension[filepath.Ext(name)] = content
-	}
-	key, err := tls.X509KeyPair(byExtension[".crt"], byExtension[".key"])
-	fixture.Must(s.t, err)
-	return key
-}
-
-// trustsWebhookKey reports whether the API server sends a Job to a server that has a key. Afterwards, the controller
-// gets the calls again.
-func (s helmCluster) trustsWebhookKey(key tls.Certificate, controller controllerPod) bool {
-	s.t.Helper()
-	var called atomic.Bool
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { called.Store(true) }))
-	server.TLS = &tls.Config{Certificates: []tls.Certificate{key}, MinVersion: tls.VersionTLS12}
-	server.StartTLS()
-	defer server.Close()
-	s.routeWebhook(jobsWebhook, server.Listener.Addr().String())
-	fixture.Must(s.t, fixture.Poll(s.t.Context(), func(ctx context.Context) (bool, error) {
-		err := s.admin.Create(ctx, job("probe"), client.DryRunAll)
-		isRejected := err != nil && strings.Contains(err.Error(), "x509")
-		return called.Load() || isRejected, nil
-	}))
-	s.routeWebhooks(controller)
-	return called.Load()
 }
 
 // leaveWebhookChanges widens a selector and adds a field to the CronJob. Doctor reports the first, and applying the
