@@ -20,7 +20,6 @@ import (
 // mix if two did it at a time. Each releases the lock, although its kuberc file makes deletions interactive.
 func TestShell_MutualExclusion(t *testing.T) {
 	ns := namespace(t, "nightly/lock.yaml")
-	kubectlIn(t, ns, "patch", "distlock", "nightly", "--type=merge", "-p", `{"spec":{"minHoldSeconds":0}}`)
 	file := filepath.Join(t.TempDir(), "file")
 	var all sync.WaitGroup
 	for range 5 {

@@ -66,7 +66,8 @@ func revokeCommands(t *testing.T, holder string) string {
 	return strings.Replace(env.Commands(t, "docs/operations/stuck-lock.md", "revoke"), "holder=invoices", "holder="+holder, 1)
 }
 
-// On a semaphore, the documented commands revoke only the named holder, and none if the name is unknown or ambiguous.
+// On a semaphore, the documented commands revoke only the named holder, even if it shares its token. They revoke none
+// if the name is unknown or ambiguous.
 func TestOperations_RevokeOneOfSeveralHolders(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
@@ -75,9 +76,15 @@ func TestOperations_RevokeOneOfSeveralHolders(t *testing.T) {
 	awaitHolders := func(n int) *v1alpha1.DistLock {
 		return in.AwaitLock("ledger", fmt.Sprint("held ", n, " times"), func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == n })
 	}
+	shell(t, ns, "kubectl create -f - <<'EOF'\n"+strings.Replace(claim, "lockName: ledger", "lockName: ledger, mode: Exclusive", 1)+"\nEOF")
+	awaitHolders(1)
 	for i, name := range []string{"hung-not", "hung", "twin"} {
 		in.CreateClaim(name, "ledger")
-		awaitHolders(i + 1)
+		in.AwaitLock("ledger", "waited for by "+name, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == i+1 })
+	}
+	shell(t, ns, "kubectl delete lockclaim migration")
+	if granted := awaitHolders(3).Status.Holders; granted[0].FencingToken != granted[1].FencingToken {
+		t.Fatalf("the holders do not share a token: %+v", granted)
 	}
 	in.CreateJob(fixture.WithGrace(1, fixture.Job(ns, "twin", "ledger")))
 	before := awaitHolders(4).Status.Holders
@@ -89,6 +96,8 @@ func TestOperations_RevokeOneOfSeveralHolders(t *testing.T) {
 				revoked = append(revoked, h.Owner)
 			}
 		}
+		slices.Sort(revoked)
+		slices.Sort(want)
 		if !slices.Equal(revoked, want) {
 			t.Fatalf("after %s, %q are revoked, want %q", after, revoked, want)
 		}
@@ -100,10 +109,12 @@ func TestOperations_RevokeOneOfSeveralHolders(t *testing.T) {
 		}
 		wantRevoked(name)
 	}
+	hung := before[slices.IndexFunc(before, func(h v1alpha1.Hold) bool { return h.Ref.Name == "hung" })].Owner
 	shell(t, ns, revokeCommands(t, "hung"))
-	wantRevoked("a name", before[1].Owner)
-	shell(t, ns, strings.Replace(revokeCommands(t, before[2].Owner), "@.ref.name", "@.owner", 1))
-	wantRevoked("an owner", before[1].Owner, before[2].Owner)
+	wantRevoked("a name", hung)
+	twin := before[slices.IndexFunc(before, func(h v1alpha1.Hold) bool { return h.Ref.Name == "twin" })].Owner
+	shell(t, ns, strings.NewReplacer("ref.name", "owner", "ref/name", "owner").Replace(revokeCommands(t, twin)))
+	wantRevoked("an owner", hung, twin)
 }
 
 // Every Job in this cluster is gated, so invert the command's selector.
