@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/internal/gate"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -134,7 +135,7 @@ func (s *Scanner) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 		}
 		stored := &batchv1.Job{}
 		if err := s.Cluster.Live.Get(ctx, client.ObjectKeyFromObject(o.(client.Object)), stored); err != nil {
-			errs = append(errs, client.IgnoreNotFound(err))
+			errs = append(errs, notfound.IgnoreObject(err))
 			return
 		}
 		job := workload.WithInheritedRequest(stored)

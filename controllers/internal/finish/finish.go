@@ -25,6 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -63,13 +64,13 @@ func (f Reconciler) Reconcile(ctx context.Context, job *batchv1.Job) (reconcile.
 		key := client.ObjectKeyFromObject(job)
 		job = &batchv1.Job{}
 		if err := f.Live.Get(ctx, key, job); err != nil {
-			return reconcile.Result{}, client.IgnoreNotFound(err)
+			return reconcile.Result{}, notfound.IgnoreObject(err)
 		}
 	}
 	if !IsDue(job) {
 		return reconcile.Result{}, nil
 	}
-	if err := f.finish(ctx, job); client.IgnoreNotFound(err) != nil && !apierrors.IsConflict(err) { // the conflicting change triggers another reconcile
+	if err := f.finish(ctx, job); notfound.IgnoreObject(err) != nil && !apierrors.IsConflict(err) { // the conflicting change triggers another reconcile
 		return reconcile.Result{}, fmt.Errorf("unsuspending the finished Job: %w", err)
 	}
 	return reconcile.Result{}, nil

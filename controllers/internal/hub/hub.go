@@ -20,6 +20,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -166,7 +167,7 @@ func (h *Hub) annotate(ctx context.Context, claim, name, value string) (*v1alpha
 		return nil, err
 	}
 	stored := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: h.Namespace, Name: claim}}
-	if err = h.client.Patch(ctx, stored, client.RawPatch(types.MergePatchType, data)); apierrors.IsNotFound(err) {
+	if err = h.client.Patch(ctx, stored, client.RawPatch(types.MergePatchType, data)); notfound.IsObject(err) {
 		return nil, nil
 	}
 	return stored, h.wrapError(err)
@@ -178,7 +179,7 @@ func (h *Hub) Delete(ctx context.Context, c *v1alpha1.LockClaim) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	err := h.client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion})
-	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
+	if notfound.IsObject(err) || apierrors.IsConflict(err) {
 		return nil
 	}
 	return h.wrapError(err)

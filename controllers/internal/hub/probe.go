@@ -18,6 +18,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/notfound"
 )
 
 // probeInterval is the period of health probes. On every third probe, the leader renews this cluster's Lease, without
@@ -125,7 +126,7 @@ func (h *Hub) renewLease(ctx context.Context) error {
 	}
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: h.Namespace, Name: v1alpha1.MemberLease}}
 	err = h.client.Get(ctx, client.ObjectKeyFromObject(lease), lease)
-	missing := apierrors.IsNotFound(err)
+	missing := notfound.IsObject(err)
 	if err != nil && !missing {
 		return err
 	}

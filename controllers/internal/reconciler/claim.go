@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
@@ -275,7 +276,7 @@ func (w *claimWriter) writeStatus(ctx context.Context, next *v1alpha1.LockClaim)
 	if apierrors.IsConflict(err) {
 		return staleError{err}
 	}
-	if client.IgnoreNotFound(err) != nil {
+	if notfound.IgnoreObject(err) != nil {
 		return fmt.Errorf("writing the status of LockClaim %s/%s: %w", next.Namespace, next.Name, err)
 	}
 	return nil

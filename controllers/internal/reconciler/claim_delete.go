@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -190,7 +191,7 @@ func (w *claimWriter) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) er
 	}
 	// Don't wait for the cache to show this deletion. It may never have had the claim, and every later list would block.
 	err := w.cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID}, client.DisableReadYourWritesConsistency)
-	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
+	if err != nil && !notfound.IsObject(err) && !apierrors.IsConflict(err) {
 		return fmt.Errorf("deleting LockClaim %s/%s: %w", c.Namespace, c.Name, err)
 	}
 	return nil
@@ -199,7 +200,7 @@ func (w *claimWriter) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) er
 // deleteIfUnchanged deletes a claim, or returns ErrStale if it has changed, for example by a renewal or extension.
 func (w *claimWriter) deleteIfUnchanged(ctx context.Context, c *v1alpha1.LockClaim, why string) error {
 	err := w.cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion}, client.DisableReadYourWritesConsistency)
-	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
+	if notfound.IsObject(err) || apierrors.IsConflict(err) {
 		return staleError{err}
 	}
 	if err != nil {
@@ -214,7 +215,7 @@ func (w *claimWriter) expire(ctx context.Context, d *decision, c expiredClaim) e
 	owner := protocol.ClaimOwner(c.UID)
 	w.metrics.SetExpiry(locks, owner, c.Expiry)
 	if err := w.deleteIfUnchanged(ctx, c.LockClaim, c.Why); err != nil {
-		if !apierrors.IsNotFound(err) { // otherwise another replica may have been first
+		if !notfound.IsObject(err) { // otherwise another replica may have been first
 			w.metrics.SetExpiry(locks, owner, metrics.NotExpired)
 		}
 		return err

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -15,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/notfound"
 )
 
 // PollInterval is the delay before a lock that depends on unwatched state is reconciled again.
@@ -55,7 +55,7 @@ func (c *Cluster) Leads() bool {
 // prevent, but must not stop running Jobs. The CRD gets its deletionTimestamp before any lock is deleted.
 func isUninstalled(ctx context.Context, live client.Reader) (bool, error) {
 	crd, err := readCRD(ctx, live)
-	if apierrors.IsNotFound(err) {
+	if notfound.IsObject(err) {
 		return true, nil
 	}
 	if err != nil {

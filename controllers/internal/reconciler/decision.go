@@ -10,6 +10,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/serverclock"
@@ -95,7 +96,7 @@ func confirmUnchanged(ctx context.Context, live client.Reader, d *decision) erro
 		return nil
 	}
 	lock := &v1alpha1.DistLock{}
-	if err := live.Get(ctx, d.Key, lock); client.IgnoreNotFound(err) != nil {
+	if err := live.Get(ctx, d.Key, lock); notfound.IgnoreObject(err) != nil {
 		return fmt.Errorf("reading DistLock %s: %w", d.Key, err)
 	}
 	if lock.ResourceVersion != d.Stored.ResourceVersion {

@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -174,7 +175,7 @@ func (w *jobWriter) endWaiting(ctx context.Context, d *decision, job *batchv1.Jo
 func (w *jobWriter) deleteScheduledRun(ctx context.Context, d *decision, job *batchv1.Job, message string) error {
 	err := w.cluster.Client.Delete(ctx, job.DeepCopy(), client.PropagationPolicy(metav1.DeletePropagationBackground),
 		client.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion})
-	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
+	if notfound.IsObject(err) || apierrors.IsConflict(err) {
 		return ErrStale
 	}
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -18,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -204,8 +204,8 @@ func (w *hubWriter) releaseAtFormerHubs(ctx context.Context, d *decision) (time.
 		live := &v1alpha1.DistLock{} // the cached lock may predate its move to this hub
 		err = w.cluster.Live.Get(ctx, d.Key, live)
 		movedHere := live.Spec.Hub != nil && live.Spec.Hub.Name == other.Name
-		if client.IgnoreNotFound(err) != nil || movedHere {
-			retryAfter, errs = PollInterval, append(errs, client.IgnoreNotFound(err))
+		if notfound.IgnoreObject(err) != nil || movedHere {
+			retryAfter, errs = PollInterval, append(errs, notfound.IgnoreObject(err))
 			continue
 		}
 		for _, c := range queue.ByUID(claims) {

@@ -6,13 +6,13 @@ import (
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -49,7 +49,7 @@ func memberLeaseLeft(ctx context.Context, in *reader, namespace string) (left ti
 	if err == nil {
 		err = in.live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: v1alpha1.MemberLease}, lease)
 	}
-	if client.IgnoreNotFound(err) != nil {
+	if notfound.IgnoreObject(err) != nil {
 		log.FromContext(ctx).Error(err, "can't check whether a member cluster is lost", "member", namespace)
 	}
 	if err != nil || lease.Spec.RenewTime == nil || lease.Spec.LeaseDurationSeconds == nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -60,7 +61,7 @@ func (p *JobPatcher) handleError(ctx context.Context, job *batchv1.Job, err erro
 			return staleError{err}
 		}
 	}
-	if apierrors.IsNotFound(err) {
+	if notfound.IsObject(err) {
 		return staleError{err}
 	}
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
@@ -17,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -86,7 +86,7 @@ func listRunningPods(ctx context.Context, in *reader, job *v1alpha1.ObjectRef, l
 	}
 	err = in.cache.Get(ctx, client.ObjectKeyFromObject(&pods[0]), &corev1.Pod{})
 	watchedForOtherLocks := err == nil && !slices.Contains(objects.LocksOf(&pods[0]), in.key)
-	if apierrors.IsNotFound(err) || watchedForOtherLocks {
+	if notfound.IsObject(err) || watchedForOtherLocks {
 		in.recheckAfter(PollInterval)
 		return pods, nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -66,7 +67,7 @@ func (s *queueScan) requestOfJobWithoutHold(ctx context.Context, entry queue.Ent
 // A grant precedes the Job's start, so the Job must have been read first.
 func confirmHasNoHold(ctx context.Context, live client.Reader, read lockSnapshot, job *batchv1.Job) error {
 	lock := &v1alpha1.DistLock{}
-	if err := live.Get(ctx, read.Key, lock); client.IgnoreNotFound(err) != nil {
+	if err := live.Get(ctx, read.Key, lock); notfound.IgnoreObject(err) != nil {
 		return fmt.Errorf("reading DistLock %s: %w", read.Key, err)
 	}
 	if lock.ResourceVersion != read.Lock.ResourceVersion {

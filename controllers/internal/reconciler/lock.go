@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -65,11 +65,16 @@ func (r *lockReader) read(ctx context.Context, in *reader, source lockSource) (l
 	err := source(ctx, in, lock)
 	// A stale cache could return an old version, which would be mistaken for a new change.
 	stale := err == nil && r.replica.Tracker.HasSeenNewer(lock)
-	if apierrors.IsNotFound(err) || stale {
+	if notfound.IsObject(err) || stale {
 		err = in.live.Get(ctx, in.key, lock)
 	}
-	if apierrors.IsNotFound(err) {
+	if notfound.IsObject(err) {
 		return r.readMissing(ctx, in)
+	}
+	if notfound.IsPath(err) {
+		if uninstalled, _ := isUninstalled(ctx, in.live); uninstalled { // otherwise the first error says more
+			return lockSnapshot{Key: in.key}, nil
+		}
 	}
 	if err != nil {
 		return lockSnapshot{}, fmt.Errorf("reading DistLock %s: %w", in.key, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -105,7 +106,7 @@ func (r *queueReader) readGuests(ctx context.Context, in *reader, lock lockSnaps
 		}
 		waiter, object := objects.NewRequester(entry.Kind)
 		err := in.get(ctx, types.NamespacedName{Namespace: entry.Namespace, Name: entry.Name}, object)
-		if client.IgnoreNotFound(err) != nil {
+		if notfound.IgnoreObject(err) != nil {
 			return waitersSnapshot{}, fmt.Errorf("reading the waiter %s/%s: %w", entry.Namespace, entry.Name, err)
 		}
 		if object.GetUID() != entry.UID || !waiter.AwaitsStart() {

@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -158,7 +159,7 @@ func readLocks(ctx context.Context, from client.Reader, names []types.Namespaced
 		if err = from.Get(ctx, name, lock, client.UnsafeDisableDeepCopy); err == nil {
 			state, err = protocol.StateOf(lock)
 		}
-		if client.IgnoreNotFound(err) != nil {
+		if notfound.IgnoreObject(err) != nil {
 			return set, fmt.Errorf("reading DistLock %s: %w", name, err)
 		}
 		set.Objects = append(set.Objects, lock)
@@ -311,7 +312,7 @@ func (w *multiLockWriter) commitPlan(ctx context.Context, d *decision, plan prot
 		}
 	}
 	for i, next := range plan.Next {
-		if _, err := storeStatus(ctx, w.cluster.Client, m.Objects[i], next); apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
+		if _, err := storeStatus(ctx, w.cluster.Client, m.Objects[i], next); apierrors.IsConflict(err) || notfound.IsObject(err) {
 			return staleError{err}
 		} else if err != nil {
 			return err

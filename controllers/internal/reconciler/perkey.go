@@ -21,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -33,7 +34,7 @@ func liveParent(ctx context.Context, live client.Reader, key types.NamespacedNam
 	}
 	parent := &v1alpha1.DistLock{}
 	err := live.Get(ctx, types.NamespacedName{Namespace: key.Namespace, Name: name}, parent)
-	if apierrors.IsNotFound(err) {
+	if notfound.IsObject(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -125,7 +126,7 @@ func (w *keyWriter) rejectLeasedClaims(ctx context.Context, s snapshot) error {
 		}
 		next := claim.DeepCopy()
 		lockclaim.SetCondition(next, metav1.ConditionFalse, v1alpha1.ReasonTooManyKeys, s.Absent.Text)
-		if err := w.cluster.Client.Status().Update(ctx, next); client.IgnoreNotFound(err) != nil {
+		if err := w.cluster.Client.Status().Update(ctx, next); notfound.IgnoreObject(err) != nil {
 			return fmt.Errorf("writing the status of LockClaim %s/%s: %w", claim.Namespace, claim.Name, err)
 		}
 	}
@@ -181,7 +182,7 @@ func (w *keyWriter) update(ctx context.Context, next *v1alpha1.DistLock) error {
 // inherit reads the parent of a per-key lock, and returns the result of protocol.FollowParent.
 func inherit(ctx context.Context, from client.Reader, key *v1alpha1.DistLock) (*v1alpha1.DistLock, error) {
 	parent, name := &v1alpha1.DistLock{}, types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}
-	if err := from.Get(ctx, name, parent, client.DisableReadYourWritesConsistency); client.IgnoreNotFound(err) != nil {
+	if err := from.Get(ctx, name, parent, client.DisableReadYourWritesConsistency); notfound.IgnoreObject(err) != nil {
 		return nil, fmt.Errorf("reading DistLock %s: %w", name, err)
 	}
 	return protocol.FollowParent(key, parent), nil
@@ -212,7 +213,7 @@ func (w *keyWriter) deleteIfIdle(ctx context.Context, d *decision) (time.Duratio
 	}
 	err = w.cluster.Client.Delete(ctx, d.Stored.DeepCopy(), client.Preconditions{UID: &d.Stored.UID, ResourceVersion: &d.Stored.ResourceVersion})
 	switch {
-	case apierrors.IsNotFound(err) || apierrors.IsConflict(err):
+	case notfound.IsObject(err) || apierrors.IsConflict(err):
 		return 0, nil // the watch reports the change
 	case err != nil:
 		return 0, fmt.Errorf("deleting idle DistLock %s: %w", d.Key, err)
@@ -229,7 +230,7 @@ func (w *keyWriter) saveTokenInParent(ctx context.Context, parent types.Namespac
 	}
 	lock := &v1alpha1.DistLock{}
 	if err := w.cluster.Live.Get(ctx, parent, lock); err != nil {
-		return client.IgnoreNotFound(err) // without its parent the lock is removed anyway
+		return notfound.IgnoreObject(err) // without its parent the lock is removed anyway
 	}
 	before, err := protocol.StateOf(lock)
 	if err != nil {

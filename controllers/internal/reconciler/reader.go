@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/clock"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
@@ -92,7 +92,7 @@ func (in *reader) find(ctx context.Context, ref *v1alpha1.ObjectRef, o client.Ob
 	}
 	err := in.get(ctx, key, o)
 	recreated := err == nil && o.GetUID() != ref.UID
-	if apierrors.IsNotFound(err) || recreated {
+	if notfound.IsObject(err) || recreated {
 		found, err := findLive(ctx, in.live, in.key.Namespace, ref, o)
 		if found {
 			in.recheckAfter(PollInterval)
@@ -116,7 +116,7 @@ func findLive(ctx context.Context, live client.Reader, namespace string, ref *v1
 	namespace = protocol.NamespaceOf(ref, namespace)
 	err := live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: ref.Name}, o)
 	recreated := err == nil && o.GetUID() != ref.UID
-	if apierrors.IsNotFound(err) || recreated {
+	if notfound.IsObject(err) || recreated {
 		return false, nil
 	}
 	if err != nil {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/retry"
 )
 
@@ -96,7 +97,7 @@ func (c *Conn) translate(ctx context.Context, err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case isUnknownPath(err):
+	case notfound.IsPath(err):
 		return errors.New("the server does not serve DistLocks: either the CRDs are not installed, or it is not the API server")
 	case apierrors.IsUnauthorized(err): // credentials expire and are refreshed, and authenticators fail
 		return lockerr.Unavailable(err)
@@ -106,17 +107,6 @@ func (c *Conn) translate(ctx context.Context, err error) error {
 		return fmt.Errorf("%w; bind the ClusterRole distlock-holder-role to that user in the lock's namespace", err)
 	}
 	return err
-}
-
-// isUnknownPath reports whether a 404 is about the request's path, rather than about an object. Such a response is plain
-// text before Kubernetes 1.38, and from then on a Status that names no object.
-func isUnknownPath(err error) bool {
-	status, ok := errors.AsType[*apierrors.StatusError](err)
-	if !ok || !apierrors.IsNotFound(err) {
-		return false
-	}
-	details := status.ErrStatus.Details
-	return details == nil || details.Name == "" || apierrors.IsUnexpectedServerError(err)
 }
 
 // deniedByRBAC recognizes RBAC's wording, which differs from that of a policy or a quota.
