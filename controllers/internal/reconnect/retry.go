@@ -4,6 +4,7 @@ package reconnect
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -32,23 +33,35 @@ func Promptly(source toolscache.ListerWatcher) *toolscache.ListWatch {
 		},
 		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
 			isForInformer := func(err error) bool { return needsList(o, err) }
-			w, err := persist(ctx, isForInformer, func() (watch.Interface, error) { return inner.WatchWithContext(ctx, o) })
-			if err != nil {
-				return nil, err
-			}
-			return resumable(w), nil
+			return persist(ctx, isForInformer, func() (watch.Interface, error) { return watchWithDeadline(ctx, inner, o) })
 		},
 	}
 }
 
-// resumable returns a watch that ends without an error if its connection falls silent, so that the informer resumes it
-// and gets every event that it has missed. After an error, it would list instead. A list does not show how a deleted Job
-// has ended, and that Job would then block its lock for up to a minute (rule: pods before the next).
-func resumable(source watch.Interface) watch.Interface {
+// watchMargin is how long a watch may outlive its timeoutSeconds.
+const watchMargin = 30 * time.Second
+
+// watchWithDeadline opens a watch that ends even if a proxy hides its end. Only the API server enforces timeoutSeconds.
+func watchWithDeadline(ctx context.Context, source toolscache.WatcherWithContext, o metav1.ListOptions) (watch.Interface, error) {
+	limit := time.Duration(ptr.Deref(o.TimeoutSeconds, math.MaxInt32))*time.Second + watchMargin
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	w, err := source.WatchWithContext(ctx, o)
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	return resumable(ctx, w, cancel), nil
+}
+
+// resumable returns a watch that ends without an error if its connection falls silent or ctx ends, so that the informer
+// resumes it and gets every event that it has missed. After an error, it would list instead. A list does not show how a
+// deleted Job has ended, and that Job would then block its lock for up to a minute (rule: pods before the next).
+func resumable(ctx context.Context, source watch.Interface, onEnd func()) watch.Interface {
 	events := make(chan watch.Event)
 	proxy := watch.NewProxyWatcher(events)
 	go func() {
 		defer close(events)
+		defer onEnd()
 		defer source.Stop()
 		for {
 			var e watch.Event
@@ -56,8 +69,9 @@ func resumable(source watch.Interface) watch.Interface {
 			select {
 			case e, open = <-source.ResultChan():
 			case <-proxy.StopChan():
+			case <-ctx.Done():
 			}
-			if !open || isConnectionLoss(e) {
+			if !open || ctx.Err() != nil || isConnectionLoss(e) {
 				return
 			}
 			select {
