@@ -196,7 +196,7 @@ func (r *Reconciler) WatchPolicies(ctx context.Context, mgr ctrl.Manager, about 
 	if self, ok := about.(*corev1.ObjectReference); ok {
 		namespace = self.Namespace
 	}
-	patcher := &reconciler.JobPatcher{Cluster: r.Cluster, Metrics: r.metrics, Reported: r.replica.Reported}
+	patcher := &reconciler.JobPatcher{Cluster: r.Cluster, Metrics: r.metrics, Replica: r.replica}
 	s, err := adoption.New(ctx, mgr, adoption.Options{
 		Cluster: r.Cluster, Index: r.replica.Index, Scope: r.scope, PatchJob: patcher.Patch,
 		Watch: policies.Options{Namespace: namespace, Events: r.Cluster.Events, Subject: about, Count: r.metrics.SetMissingPolicies},

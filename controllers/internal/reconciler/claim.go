@@ -17,7 +17,6 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
-	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/notfound"
@@ -26,10 +25,7 @@ import (
 )
 
 // findClaim returns the referenced claim, or nil if it is gone or does not request the lock.
-func (in *reader) findClaim(ctx context.Context, ref *v1alpha1.ObjectRef, seen *tracker.Tracker) (*v1alpha1.LockClaim, error) {
-	if seen.IsDeleted(ref.UID) {
-		return nil, nil
-	}
+func (in *reader) findClaim(ctx context.Context, ref *v1alpha1.ObjectRef) (*v1alpha1.LockClaim, error) {
 	claim := &v1alpha1.LockClaim{}
 	found, err := in.find(ctx, ref, claim)
 	if !found || !slices.Contains(objects.LocksOfClaim(claim), in.key) {
@@ -49,7 +45,7 @@ func liveClaim(ctx context.Context, live client.Reader, ref *v1alpha1.ObjectRef,
 
 // readClaim returns the claim of a hold and the facts about the hold.
 func (r *holdReader) readClaim(ctx context.Context, in *reader, lock lockSnapshot, h v1alpha1.Hold) (holder, error) {
-	claim, err := in.findClaim(ctx, h.Ref, r.tracker)
+	claim, err := in.findClaim(ctx, h.Ref)
 	if err != nil {
 		return holder{}, err
 	}
@@ -67,7 +63,7 @@ func (s *queueScan) loadClaim(ctx context.Context, entry queue.Entry) (*v1alpha1
 	if claim := s.Claims[entry.UID]; claim != nil {
 		return claim, nil
 	}
-	claim, err := s.in.findClaim(ctx, entry.Ref(), s.tracker)
+	claim, err := s.in.findClaim(ctx, entry.Ref())
 	if claim != nil {
 		s.Claims[entry.UID] = claim
 	}
@@ -270,13 +266,13 @@ func (w *claimWriter) writeGrantedCondition(ctx context.Context, next *v1alpha1.
 	return w.writeStatus(ctx, next)
 }
 
-// writeStatus returns ErrStale if the claim has changed since it was read.
+// writeStatus returns ErrStale if the claim has changed since it was read, or is gone.
 func (w *claimWriter) writeStatus(ctx context.Context, next *v1alpha1.LockClaim) error {
 	err := w.cluster.Client.Status().Update(ctx, next)
-	if apierrors.IsConflict(err) {
-		return staleError{err}
+	if apierrors.IsConflict(err) || notfound.IsObject(err) {
+		return noteStaleWrite(w.replica.Tracker, next, err)
 	}
-	if notfound.IgnoreObject(err) != nil {
+	if err != nil {
 		return fmt.Errorf("writing the status of LockClaim %s/%s: %w", next.Namespace, next.Name, err)
 	}
 	return nil

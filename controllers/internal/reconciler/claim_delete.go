@@ -172,8 +172,8 @@ func (w *claimWriter) deleteAfterHold(ctx context.Context, d *decision, h v1alph
 	}
 	claim := d.Claims[h.Ref.UID]
 	err := w.deleteClaim(ctx, claim)
-	if err == nil {
-		return nil
+	if err == nil || isStale(err) {
+		return err
 	}
 	w.replica.Tracker.MarkEnded(claim.UID)
 	if w.replica.Tracker.SinceEnded(claim.UID) < claimDeletionGrace {
@@ -184,14 +184,17 @@ func (w *claimWriter) deleteAfterHold(ctx context.Context, d *decision, h v1alph
 	return errors.Join(err, w.writeGrantedCondition(ctx, next, metav1.ConditionFalse, v1alpha1.ReasonLost, "the hold ended, and this LockClaim could not be deleted"))
 }
 
-// deleteClaim deletes a claim from the snapshot. It ignores nil.
+// deleteClaim deletes a claim from the snapshot. It ignores nil, and returns ErrStale if the claim is already gone.
 func (w *claimWriter) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) error {
 	if c == nil {
 		return nil
 	}
 	// Don't wait for the cache to show this deletion. It may never have had the claim, and every later list would block.
 	err := w.cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID}, client.DisableReadYourWritesConsistency)
-	if err != nil && !notfound.IsObject(err) && !apierrors.IsConflict(err) {
+	if notfound.IsObject(err) || apierrors.IsConflict(err) {
+		return noteStaleWrite(w.replica.Tracker, c, err)
+	}
+	if err != nil {
 		return fmt.Errorf("deleting LockClaim %s/%s: %w", c.Namespace, c.Name, err)
 	}
 	return nil
@@ -201,7 +204,7 @@ func (w *claimWriter) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) er
 func (w *claimWriter) deleteIfUnchanged(ctx context.Context, c *v1alpha1.LockClaim, why string) error {
 	err := w.cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion}, client.DisableReadYourWritesConsistency)
 	if notfound.IsObject(err) || apierrors.IsConflict(err) {
-		return staleError{err}
+		return noteStaleWrite(w.replica.Tracker, c, err)
 	}
 	if err != nil {
 		return fmt.Errorf("deleting LockClaim %s/%s, which %s: %w", c.Namespace, c.Name, why, err)

@@ -176,7 +176,7 @@ func (w *jobWriter) deleteScheduledRun(ctx context.Context, d *decision, job *ba
 	err := w.cluster.Client.Delete(ctx, job.DeepCopy(), client.PropagationPolicy(metav1.DeletePropagationBackground),
 		client.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion})
 	if notfound.IsObject(err) || apierrors.IsConflict(err) {
-		return ErrStale
+		return noteStaleWrite(w.tracker, job, err)
 	}
 	if err != nil {
 		return fmt.Errorf("deleting Job %s/%s: %w", job.Namespace, job.Name, err)

@@ -24,9 +24,9 @@ import (
 
 // JobPatcher patches Jobs, and reports the patches that admission rejects.
 type JobPatcher struct {
-	Cluster  *Cluster
-	Metrics  *metrics.Collector
-	Reported *events.Deduplicator
+	Cluster *Cluster
+	Metrics *metrics.Collector
+	Replica *ReplicaState
 }
 
 // Patch patches a Job. It returns ErrStale if the Job is gone, has changed, or can't be changed yet. It records an
@@ -57,12 +57,15 @@ func (p *JobPatcher) handleError(ctx context.Context, job *batchv1.Job, err erro
 		// The API server reports a failed test and an admission rejection in the same way.
 		live, readErr := liveJob(ctx, p.Cluster.Live, protocol.JobRef(job.Name, job.UID), job.Namespace)
 		unchanged := readErr == nil && live != nil && objects.SameForPatch(live, job)
-		if !unchanged || isTemplateStillImmutable(job, err) {
+		if !unchanged {
+			return noteStaleWrite(p.Replica.Tracker, job, err)
+		}
+		if isTemplateStillImmutable(job, err) {
 			return staleError{err}
 		}
 	}
 	if notfound.IsObject(err) {
-		return staleError{err}
+		return noteStaleWrite(p.Replica.Tracker, job, err)
 	}
 	if err != nil {
 		p.reportRejection(job, err)
@@ -89,7 +92,7 @@ func (p *JobPatcher) reportRejection(job *batchv1.Job, err error) {
 		return
 	}
 	p.Metrics.CountRejection()
-	if p.Reported.MarkIfNew(job.UID, events.UpdateRejected) {
+	if p.Replica.Reported.MarkIfNew(job.UID, events.UpdateRejected) {
 		p.Cluster.Events.Eventf(job, nil, corev1.EventTypeWarning, events.UpdateRejected, "Update", "Cannot be started or suspended: %s", err.Error())
 	}
 }

@@ -94,8 +94,13 @@ func (r *multiLockReader) readCandidate(ctx context.Context, in *reader, ref *v1
 		return nil, none, err
 	}
 	live, err := liveRequester(ctx, in.live, ref, in.key.Namespace)
-	if live == nil || !live.AwaitsStart() {
+	if err != nil {
 		return nil, none, err
+	}
+	if live == nil || !live.AwaitsStart() {
+		in.tracker.Contradict(ref.UID, entry.Version)
+		in.recheckAfter(staleRetryDelay) // the watch may never show the change
+		return nil, none, nil
 	}
 	set, err = r.readLocksFor(ctx, in, in.live, live.Locks(), ref.UID)
 	if err != nil {

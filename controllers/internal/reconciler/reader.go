@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
@@ -28,6 +29,7 @@ type reader struct {
 	cache, live client.Reader
 	clock       clock.PassiveClock
 	server      *serverclock.Clock
+	tracker     *tracker.Tracker
 	// claimsAreBehind means that the watch may have missed changes to claims.
 	claimsAreBehind bool
 
@@ -37,7 +39,10 @@ type reader struct {
 
 func (r *Reconciler) newReader(key types.NamespacedName) *reader {
 	behind := r.cluster.IsBehind != nil && r.cluster.IsBehind(&v1alpha1.LockClaim{})
-	return &reader{key: key, cache: r.cluster.Client, live: r.cluster.Live, clock: r.cluster.Clock, server: r.server, claimsAreBehind: behind}
+	return &reader{
+		key: key, cache: r.cluster.Client, live: r.cluster.Live, clock: r.cluster.Clock, server: r.server,
+		tracker: r.replica.Tracker, claimsAreBehind: behind,
+	}
 }
 
 // recheckAfter schedules a reconcile for a change that no watch reports, such as a deadline. It ignores a delay that is
@@ -87,7 +92,7 @@ func (in *reader) get(ctx context.Context, key types.NamespacedName, o client.Ob
 // the object, the lock is polled, because the object may not be watched.
 func (in *reader) find(ctx context.Context, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
 	key := types.NamespacedName{Namespace: protocol.NamespaceOf(ref, in.key.Namespace), Name: ref.Name}
-	if !isValidRef(ref, in.key.Namespace) {
+	if !isValidRef(ref, in.key.Namespace) || in.tracker.IsDeleted(ref.UID) {
 		return false, nil
 	}
 	err := in.get(ctx, key, o)
@@ -102,7 +107,7 @@ func (in *reader) find(ctx context.Context, ref *v1alpha1.ObjectRef, o client.Ob
 	if err != nil {
 		return false, fmt.Errorf("reading %s %s: %w", ref.Kind, key, err)
 	}
-	return true, nil
+	return in.replaceIfDoubted(ctx, ref, o)
 }
 
 // isValidRef reports whether a reference is well formed. A lock's status can be written manually.

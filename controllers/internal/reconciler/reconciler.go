@@ -91,7 +91,7 @@ type Reconciler struct {
 func New(o Options) *Reconciler {
 	c, replica := o.Cluster, o.Replica
 	reporter := &report.Reporter{Events: c.Events, Live: c.Live, Clock: c.Clock, Index: replica.Index, Reported: replica.Reported}
-	patcher := &JobPatcher{Cluster: c, Metrics: o.Metrics, Reported: replica.Reported}
+	patcher := &JobPatcher{Cluster: c, Metrics: o.Metrics, Replica: replica}
 	multiLocks := &multiLockReader{index: replica.Index, pods: replica.Pods}
 	jobs := &jobWriter{cluster: c, server: o.Server, index: replica.Index, tracker: replica.Tracker, patcher: patcher, reporter: reporter}
 	claims := &claimWriter{cluster: c, server: o.Server, replica: replica, metrics: o.Metrics, reporter: reporter}

@@ -45,10 +45,11 @@ func (s *ReplicaState) startGrace(lock types.NamespacedName, job *v1alpha1.Objec
 	s.Index.UpdateJob(lock, job, func(r protocol.JobRecord) protocol.JobRecord { return r.StartGrace(s.clock.Now()) })
 }
 
-// observeLock records a version of a lock, and the holds that have ended since the previous one.
+// observeLock records a version of a lock, and the holds and requests that have ended since the previous one.
 func (s *ReplicaState) observeLock(lock *v1alpha1.DistLock) {
 	key := client.ObjectKeyFromObject(lock)
-	for _, uid := range s.Tracker.ObserveLock(lock) {
+	ended, left := s.Tracker.ObserveLock(lock)
+	for _, uid := range ended {
 		if isRegranted(lock, uid) {
 			continue
 		}
@@ -56,6 +57,9 @@ func (s *ReplicaState) observeLock(lock *v1alpha1.DistLock) {
 		if _, indexed := s.Index.Find(key, uid); !indexed {
 			s.Reported.Forget(uid) // an event may have been recorded after the Job's deletion
 		}
+	}
+	for _, uid := range left {
+		s.noteEndedRequest(key, uid)
 	}
 }
 

@@ -49,19 +49,6 @@ func (t *Tracker) SinceEnded(claim types.UID) time.Duration {
 	return t.since(t.claimEnds[claim])
 }
 
-// maxDeletedClaims bounds the deleted claims that are remembered. Forgetting one costs a read.
-const maxDeletedClaims = 4096
-
-// RecordDeletion records that the watch has shown the deletion of a leased claim. A busy lock can refer to many such
-// claims, and a live read for each would delay its decision until the write conflicts.
-func (t *Tracker) RecordDeletion(claim types.UID) { t.deletedClaims.Add(claim, nil) }
-
-// IsDeleted reports whether RecordDeletion was recently called for a claim.
-func (t *Tracker) IsDeleted(claim types.UID) bool {
-	_, deleted := t.deletedClaims.Get(claim)
-	return deleted
-}
-
 // ObserveHubClaims records a lock's hub claims, and returns the time since each one's last observed renewal, by its
 // UID at the hub. Unlisted claims are forgotten.
 func (t *Tracker) ObserveHubClaims(lock types.UID, claims map[types.UID]*v1alpha1.LockClaim) map[types.UID]time.Duration {

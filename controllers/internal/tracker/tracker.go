@@ -2,6 +2,7 @@
 package tracker
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -20,22 +21,24 @@ import (
 type Tracker struct {
 	clock clock.PassiveClock
 
-	mu            sync.Mutex
-	locks         map[types.UID]lockState
-	renewals      map[types.UID]renewal // of claims
-	leasedClaims  map[types.UID]leasedClaim
-	clients       map[types.NamespacedName]clientState
-	finished      finishedWork
-	retried       map[types.UID]time.Time
-	members       map[string]memberStatus // by namespace
-	holdCounts    map[types.UID]int       // of Jobs, claims and sessions
-	claimEnds     map[types.UID]time.Time
-	deletedClaims *lru.Cache // of UIDs
+	mu             sync.Mutex
+	locks          map[types.UID]lockState
+	renewals       map[types.UID]renewal // of claims
+	leasedClaims   map[types.UID]leasedClaim
+	clients        map[types.NamespacedName]clientState
+	finished       finishedWork
+	retried        map[types.UID]time.Time
+	members        map[string]memberStatus // by namespace
+	holdCounts     map[types.UID]int       // of Jobs, claims and sessions
+	claimEnds      map[types.UID]time.Time
+	deleted        *lru.Cache // of UIDs
+	contradictions *lru.Cache // by UID
 }
 
 type lockState struct {
 	newest     int64                // resourceVersion
 	holds      map[string]holdState // by owner
+	listed     []types.UID          // the objects of its holds and its stored queue
 	cooldown   protocol.ObservedCooldown[time.Time]
 	turnover   protocol.Turnover
 	waiting    int32     // status.waiting
@@ -67,23 +70,24 @@ type blockerState struct {
 // New returns an empty Tracker.
 func New(c clock.PassiveClock) *Tracker {
 	return &Tracker{
-		clock:         c,
-		locks:         map[types.UID]lockState{},
-		renewals:      map[types.UID]renewal{},
-		leasedClaims:  map[types.UID]leasedClaim{},
-		clients:       map[types.NamespacedName]clientState{},
-		finished:      finishedWork{work: map[types.UID]string{}},
-		retried:       map[types.UID]time.Time{},
-		members:       map[string]memberStatus{},
-		holdCounts:    map[types.UID]int{},
-		claimEnds:     map[types.UID]time.Time{},
-		deletedClaims: lru.New(maxDeletedClaims),
+		clock:          c,
+		locks:          map[types.UID]lockState{},
+		renewals:       map[types.UID]renewal{},
+		leasedClaims:   map[types.UID]leasedClaim{},
+		clients:        map[types.NamespacedName]clientState{},
+		finished:       finishedWork{work: map[types.UID]string{}},
+		retried:        map[types.UID]time.Time{},
+		members:        map[string]memberStatus{},
+		holdCounts:     map[types.UID]int{},
+		claimEnds:      map[types.UID]time.Time{},
+		deleted:        lru.New(maxDeletions),
+		contradictions: lru.New(maxContradictions),
 	}
 }
 
 // ObserveLock records a version of a lock. It forgets and returns the objects whose hold has ended since the previous
-// version.
-func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
+// version. It also returns those that have left, and now neither hold the lock nor are in its stored queue.
+func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended, left []types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.clock.Now()
@@ -114,6 +118,12 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 			ended = append(ended, was.object)
 		}
 	}
+	var listed []types.UID
+	for _, ref := range protocol.RefsIn(l.Status) {
+		listed = append(listed, ref.UID)
+	}
+	left = slices.DeleteFunc(slices.Clone(seen.listed), func(uid types.UID) bool { return slices.Contains(listed, uid) })
+	seen.listed = listed
 	if version := objects.VersionOf(l); !known || version > seen.newest {
 		seen.newest = version
 		seen.usedAt = now
@@ -130,7 +140,7 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 	}
 	t.locks[l.UID] = seen
 	t.replaceHolds(before, seen.holds)
-	return ended
+	return ended, left
 }
 
 // replaceHolds updates the hold counts, and forgets each object whose hold has ended, unless it holds another lock.

@@ -1,0 +1,63 @@
+package reconciler
+
+// This file lets a replica learn from the API server that a cached Job or claim is outdated, although its watch shows no
+// change. Package tracker defines contradictions and doubts.
+
+import (
+	"context"
+	"reflect"
+
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
+	"github.com/distlock-dev/distlock/internal/notfound"
+)
+
+// noteStaleWrite records that a write has found a Job or claim changed or gone, and returns ErrStale with that cause.
+func noteStaleWrite(seen *tracker.Tracker, written client.Object, cause error) error {
+	if notfound.IsObject(cause) {
+		seen.Doubt(written.GetUID(), objects.VersionOf(written))
+	} else {
+		seen.Contradict(written.GetUID(), objects.VersionOf(written))
+	}
+	return staleError{cause}
+}
+
+// noteEndedRequest records that a request appears to have ended. That contradicts the cache if it still shows the
+// request.
+func (s *ReplicaState) noteEndedRequest(lock types.NamespacedName, request types.UID) {
+	if entry, _ := s.Index.Find(lock, request); entry.IsActive() {
+		s.Tracker.Contradict(request, entry.Version)
+	}
+}
+
+// replaceIfDoubted replaces a cached object with its live version if it is doubted, and reports whether it exists.
+//
+// A deletion is remembered, because the cache may keep the object for good. The reference must match the cached object.
+// Otherwise a hand-written one with another name could make any UID count as deleted.
+func (in *reader) replaceIfDoubted(ctx context.Context, ref *v1alpha1.ObjectRef, cached client.Object) (bool, error) {
+	version := objects.VersionOf(cached)
+	if !in.tracker.IsDoubted(ref.UID, version) {
+		return true, nil
+	}
+	reflect.ValueOf(cached).Elem().SetZero() // decoding merges maps
+	found, err := findLive(ctx, in.live, in.key.Namespace, ref, cached)
+	switch {
+	case err != nil:
+		return false, err
+	case !found:
+		in.tracker.RecordDeletion(ref.UID)
+		return false, nil
+	case objects.VersionOf(cached) == version:
+		in.tracker.Trust(ref.UID)
+	default:
+		in.recheckAfter(PollInterval) // the watch may not report the next change either
+		_, isClaim := cached.(*v1alpha1.LockClaim)
+		in.claimsAreBehind = in.claimsAreBehind || isClaim
+	}
+	objects.Trim(cached) // a snapshot can hold hundreds
+	return true, nil
+}
