@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -103,6 +104,18 @@ func (r JobRecord) AfterHold() JobRecord {
 		return r.With(HoldEnded)
 	}
 	return r
+}
+
+// AfterEarlierHold returns the record of a deleted Job, if the hold that Seen shows it to be resumed for has ended. The
+// watch may have shown that version only after the end of the hold, whose grace period must not begin again. That does
+// not apply to a Job that was requeued since, or of whose pods more is known.
+func (r JobRecord) AfterEarlierHold() JobRecord {
+	token, err := strconv.ParseInt(r.Seen.Token, 10, 64)
+	requeued := err != nil || r.Seen.RevokedToken >= token
+	if requeued || r.Evidence != NoEvidence {
+		return r
+	}
+	return r.With(HoldEnded)
 }
 
 // AfterVerdict returns the record after a final answer of Verdict for the same arguments. now must not precede the read

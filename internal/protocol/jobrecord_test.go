@@ -68,3 +68,22 @@ func TestJobRecord_StartOfGrace(t *testing.T) {
 		}
 	}
 }
+
+// The end of a hold spares a deleted Job a second grace period only if nothing suggests that it has run since.
+func TestJobRecord_AfterEarlierHold(t *testing.T) {
+	for name, c := range map[string]struct {
+		revokedToken int64
+		evidence     protocol.PodEvidence
+		want         protocol.Answer
+	}{
+		"resumed for the hold":           {want: protocol.Ended},
+		"requeued after an earlier hold": {revokedToken: 6, want: protocol.Ended},
+		"resumed after its revocation":   {revokedToken: 7, want: protocol.Recheck},
+		"with a pod":                     {evidence: protocol.PodsLeft, want: protocol.Recheck},
+	} {
+		r := protocol.JobRecord{Seen: protocol.JobState{Token: "7", RevokedToken: c.revokedToken}, Watched: true, Gone: true, Evidence: c.evidence}
+		if got := r.AfterEarlierHold().Verdict(protocol.DeletedJob(), nil, protocol.LivePods{Listed: true}, time.Time{}).Answer; got != c.want {
+			t.Errorf("%s: got the answer %d, want %d", name, got, c.want)
+		}
+	}
+}

@@ -83,6 +83,9 @@ func (s *queueScan) requestOfEndedJob(ctx context.Context, entry queue.Entry, st
 	if _, holds := s.lock.State.Hold(owner); holds || !isValidRef(entry.Ref(), s.lock.Key.Namespace) {
 		return nil, nil
 	}
+	if state.Deleted && s.tracker.HoldHasEnded(s.lock.Lock.UID, entry.UID, entry.Job.Seen.Token) {
+		s.index.UpdateJob(s.lock.Key, entry.Ref(), protocol.JobRecord.AfterEarlierHold)
+	}
 	pods, err := checkPods(ctx, s.in, s.index, entry.Ref(), state, nil)
 	s.Pods[entry.UID] = pods
 	if err != nil || pods.Ended {

@@ -33,6 +33,7 @@ type Tracker struct {
 	claimEnds      map[types.UID]time.Time
 	deleted        *lru.Cache // of UIDs
 	contradictions *lru.Cache // by UID
+	endedHolds     *lru.Cache // of endedHold
 }
 
 type lockState struct {
@@ -82,6 +83,7 @@ func New(c clock.PassiveClock) *Tracker {
 		claimEnds:      map[types.UID]time.Time{},
 		deleted:        lru.New(maxDeletions),
 		contradictions: lru.New(maxContradictions),
+		endedHolds:     lru.New(maxEndedHolds),
 	}
 }
 
@@ -116,6 +118,7 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended, left []types.UID) {
 	for owner, was := range before {
 		if was.object != "" && seen.holds[owner].Token != was.Token {
 			ended = append(ended, was.object)
+			t.recordEnd(l.UID, was)
 		}
 	}
 	var listed []types.UID
