@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
@@ -133,5 +135,16 @@ func TestHub_InvalidKubeconfigCountsAsUnreachable(t *testing.T) {
 	}
 	if got, want := hubs.Reachable(t.Context(), locks.Build()), map[string]bool{"invalid": false}; !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// A 404 from a proxy in front of the hub does not mean that a claim is gone, which would end the member's hold.
+func TestHub_RenewalThroughProxy(t *testing.T) {
+	proxy := interceptor.Funcs{Patch: func(_ context.Context, _ client.WithWatch, o client.Object, _ client.Patch, _ ...client.PatchOption) error {
+		return apierrors.NewGenericServerResponse(http.StatusNotFound, http.MethodPatch, schema.GroupResource{}, o.GetName(), "not found", 0, true)
+	}}
+	h := &Hub{Name: "main", Namespace: "east", client: fake.NewClientBuilder().WithInterceptorFuncs(proxy).Build()}
+	if claim, err := h.Renew(t.Context(), "first", time.Now()); err == nil {
+		t.Errorf("the renewal has returned %v without an error", claim)
 	}
 }

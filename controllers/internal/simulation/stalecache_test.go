@@ -1,0 +1,176 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// stallRequests stops a replica's watches on Jobs and claims.
+func (r *replica) stallRequests(d time.Duration) {
+	r.informers["Job"].busyUntil = r.world.now + d
+	r.informers["LockClaim"].busyUntil = r.world.now + d
+}
+
+// deleteUnseen deletes a request's Job or claim, and no replica gets the event.
+func (r *request) deleteUnseen() {
+	informers := r.cluster.informers
+	r.cluster.informers = nil
+	r.withdraw()
+	r.cluster.informers = informers
+}
+
+// withdraw deletes a request's Job or claim. The process of a claim ends.
+func (r *request) withdraw() {
+	if r.kind == job {
+		r.deleteJob(false)
+		return
+	}
+	r.cluster.world.crash(r.process)
+	for _, o := range r.cluster.list("LockClaim") {
+		if strings.HasPrefix(o.GetName(), r.name) {
+			must(r.cluster.delete("user", o))
+		}
+	}
+}
+
+// staysQuiet fails if anything is written in the next ten seconds.
+func (w *world) staysQuiet() {
+	before := w.writes
+	w.runFor(10 * time.Second)
+	if w.writes != before {
+		w.failf("write loop: %d writes in ten seconds", w.writes-before)
+	}
+}
+
+// expectFreeLock fails unless a try-lock succeeds, and no request has been granted a lock more often than the limit.
+func (w *world) expectFreeLock(grantLimit int) {
+	w.local.start(request{kind: claim, locks: "a", skip: true})
+	if grants, what := w.local.mostGrants(); grants > grantLimit {
+		w.failf("%d grants of %s, want at most %d", grants, what, grantLimit)
+	}
+}
+
+// forEachReplica runs a scenario for each kind of request, with the index of the leader and that of the follower.
+func forEachReplica(t *testing.T, script func(w *world, kind requestKind, replica int)) {
+	t.Helper()
+	for replica, name := range []string{"leader", "follower"} {
+		t.Run(name, func(t *testing.T) {
+			forKinds(t, allKinds, func(w *world, kind requestKind) { script(w, kind, replica) })
+		})
+	}
+}
+
+// A replica whose watch has missed the deletion of a waiter stops returning it to the queue, long before its turn.
+func TestStaleCache_DeletedWaiterLeavesQueue(t *testing.T) {
+	forEachReplica(t, func(w *world, kind requestKind, stale int) {
+		w.withLocks(spec{}, "a")
+		holder := w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
+		waiter := w.local.queue(request{kind: kind, locks: "a"})
+		w.local.replicas[stale].stallRequests(10 * time.Minute)
+		waiter.withdraw()
+		w.runFor(3 * time.Second)
+		w.staysQuiet()
+		w.within(time.Minute, "the holder ends", holder.ended)
+		w.runFor(3 * time.Second)
+		w.expectFreeLock(1)
+	})
+}
+
+// A waiter runs and ends, and one replica's watch shows none of it.
+func TestStaleCache_FinishedWaiterLeavesQueue(t *testing.T) {
+	forEachReplica(t, func(w *world, kind requestKind, stale int) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: 20 * time.Second})
+		waiter := w.local.queue(request{kind: kind, locks: "a"})
+		w.local.replicas[stale].stallRequests(10 * time.Minute)
+		w.within(time.Minute, "the waiter ends", waiter.ended)
+		w.runFor(3 * time.Second)
+		w.staysQuiet()
+		w.expectFreeLock(2)
+	})
+}
+
+// Every replica has lost the deletion of a waiter. Each of them grants it the lock at most once.
+func TestStaleCache_LostDeletionOfWaiter(t *testing.T) {
+	blocksFor := map[requestKind]time.Duration{claim: 0, program: 20 * time.Second, job: time.Minute}
+	for _, locks := range []string{"a", "a,b"} {
+		t.Run(locks, func(t *testing.T) {
+			forKinds(t, allKinds, func(w *world, kind requestKind) {
+				w.withLocks(spec{}, "a", "b")
+				holder := w.local.start(request{kind: claim, locks: "a", duration: 320 * time.Second})
+				waiter := w.local.submit(request{kind: kind, locks: locks})
+				w.runFor(315 * time.Second) // a multi-lock request has begun to collect its locks
+				waiter.deleteUnseen()
+				w.within(time.Minute, "the holder ends", holder.ended)
+				w.runFor(blocksFor[kind] + 5*time.Second)
+				w.staysQuiet()
+				w.expectFreeLock(2)
+			})
+		})
+	}
+}
+
+// Nothing contradicts the cache if every replica has lost the deletion of a holder. Each documented remedy ends the hold.
+func TestStaleCache_LostDeletionOfHolder(t *testing.T) {
+	for name, remedy := range map[string]func(*cluster){
+		"revoke": func(c *cluster) { c.revoke("a") },
+		"restart": func(c *cluster) {
+			c.crashControllers()
+			c.startControllers()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forKinds(t, boundKinds, func(w *world, kind requestKind) {
+				w.withLocks(spec{}, "a")
+				holder := w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
+				waiter := w.local.queue(request{kind: claim, locks: "a"})
+				w.end(holder.runs[0])
+				holder.deleteUnseen()
+				w.staysWaiting(2*time.Minute, waiter)
+				remedy(w.local)
+				w.within(stepTime, "the waiter starts", waiter.started)
+			})
+		})
+	}
+}
+
+// A cache that is less than a second late causes no read of the request that it still shows.
+func TestStaleCache_OrdinaryLagCostsNoRead(t *testing.T) {
+	forEachReplica(t, func(w *world, kind requestKind, stale int) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
+		waiter := w.local.queue(request{kind: kind, locks: "a"})
+		w.plan = &faultPlan{world: w} // it lists the requests
+		lagging := w.local.replicas[stale]
+		lagging.stallRequests(time.Second)
+		waiter.withdraw()
+		w.runFor(990 * time.Millisecond)
+		for _, read := range []string{"Job", "LockClaim"} {
+			what := fmt.Sprintf("%s asks cluster local to get %s", lagging.name, read)
+			if slices.ContainsFunc(w.plan.points, func(p point) bool { return strings.HasPrefix(p.what, what) }) {
+				w.failf("%s", what)
+			}
+		}
+		w.plan = nil
+	})
+}
+
+// A replica's watch shows the start and the deletion of a Job only after its hold has ended. The Job does not block the
+// lock again.
+func TestStaleCache_LateEventsOfDeletedHolder(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.replicas[1].informers["Job"].busyUntil = w.now + 2*time.Minute
+		holder := w.local.submit(request{kind: job, locks: "a"})
+		holder.controller.behindUntil = w.now + time.Minute
+		w.within(time.Second, "the Job is resumed", func() bool { return !*holder.storedJob().Spec.Suspend })
+		w.runFor(time.Second)
+		holder.deleteJob(false)
+		w.runFor(115 * time.Second)
+		w.staysQuiet()
+		w.expectFreeLock(1)
+	})
+}
