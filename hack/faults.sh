@@ -5,7 +5,7 @@
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 
-if (($# == 0)) && ! go test ./controllers/internal/simulation -count 1 -vet=off -timeout 0 -run 'TestSearch_(EveryFault|SingleReplica)' -faults 1; then
+if (($# == 0)) && ! go test ./controllers/internal/simulation -count 1 -vet=off -timeout 0 -run 'TestSearch_(EveryFault|SingleReplica)' -faults 1 -skip-weekly; then
   echo 'faults: FAIL: the search in the simulator has failed; the output above says how to replay a violation' >&2
   exit 1
 fi

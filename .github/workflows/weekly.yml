@@ -43,11 +43,13 @@ jobs:
 
   search:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with: {persist-credentials: false}
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
       with: {go-version: "1.26", check-latest: true}
-    - run: go test ./controllers/internal/simulation -v -timeout 0 -run TestSearch -faults 2 -shortest 3
+    - run: go test ./controllers/internal/simulation -v -timeout 0 -run TestSearch -faults 1
+    - run: go test ./controllers/internal/simulation -v -timeout 0 -run TestSearch -faults 2 -shortest 3 -skip-weekly
+    - run: go test ./controllers/internal/simulation -v -timeout 0 -run TestSearch_EveryFault/idle-key -faults 2
     - run: go test ./controllers/internal/simulation/safeguards -v -timeout 0 -disable found

@@ -29,6 +29,8 @@ type server struct {
 	mu             sync.Mutex
 	version        int
 	err            error
+	hidesEnd       bool          // a watch stays open after its timeout
+	timeout        time.Duration // of the last watch
 	lists, watches int
 	watchedFrom    string
 	current        *watch.RaceFreeFakeWatcher
@@ -53,7 +55,10 @@ func (s *server) watch(_ context.Context, o metav1.ListOptions) (watch.Interface
 	s.watches++
 	s.watchedFrom = o.ResourceVersion
 	s.current = watch.NewRaceFreeFake()
-	time.AfterFunc(time.Duration(*o.TimeoutSeconds)*time.Second, s.current.Stop)
+	s.timeout = time.Duration(*o.TimeoutSeconds) * time.Second
+	if !s.hidesEnd {
+		time.AfterFunc(s.timeout, s.current.Stop)
+	}
 	return s.current, nil
 }
 
@@ -137,6 +142,36 @@ func TestPromptly_SilentConnection(t *testing.T) {
 		s.after(t, 0, func() {
 			if s.watches != 2 || s.watchedFrom != "10" {
 				t.Errorf("watch number %d began at version %s, want number 2 at 10", s.watches, s.watchedFrom)
+			}
+		})
+		if !isBehind() {
+			t.Error("the cache counts as current before the replay")
+		}
+	})
+}
+
+// A watch whose end a proxy has hidden is resumed soon after its timeout, and the cache is behind until it has caught up.
+func TestPromptly_WatchOutlivesTimeout(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		s, isBehind := startInformer(t)
+		s.after(t, time.Second, func() {
+			s.hidesEnd = true
+			s.current.Stop()
+		})
+		var timeout time.Duration
+		s.after(t, 0, func() {
+			timeout = s.timeout
+			s.send(watch.Bookmark, 10)
+			s.version = 100
+		})
+		s.after(t, timeout+watchMargin-time.Second, func() {
+			if s.watches != 2 {
+				t.Errorf("%d watches were opened before the margin had passed, want 2", s.watches)
+			}
+		})
+		s.after(t, 2*time.Second, func() {
+			if s.watches != 3 || s.watchedFrom != "10" {
+				t.Errorf("watch number %d began at version %s, want number 3 at 10", s.watches, s.watchedFrom)
 			}
 		})
 		if !isBehind() {

@@ -4,13 +4,18 @@ import (
 	"container/heap"
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // fault is what can go wrong at a point. The value is its name in the flag -replay.
@@ -20,6 +25,7 @@ const (
 	noFault      fault = ""
 	lostRequest  fault = "lost"
 	lostResponse fault = "response-lost"
+	unknownPath  fault = "unknown-path"
 	storedLate   fault = "stored-late"
 	crashBefore  fault = "crash-before"
 	crashAfter   fault = "crash-after"
@@ -31,6 +37,7 @@ const (
 var faultDescriptions = map[fault]string{
 	lostRequest:  "the request is lost",
 	lostResponse: "the response is lost",
+	unknownPath:  "a proxy responds with status 404",
 	storedLate:   "the request is stored long after the replica has given up",
 	crashBefore:  "the replica crashes before it sends the request",
 	crashAfter:   "the replica crashes after it has sent the request",
@@ -45,6 +52,15 @@ var (
 	readFaults  = []fault{lostRequest, crashBefore, pauseBefore, pauseAfter}
 	eventFaults = []fault{cacheStops}
 )
+
+// singleReplicaFaults are those that a single replica gets. The others last until the script ends, and without a working
+// replica nothing is granted (docs/concepts/guarantees.md#behavior-during-outages).
+var singleReplicaFaults = []fault{lostRequest, lostResponse, unknownPath, crashBefore, crashAfter}
+
+// errUnknownPath is client-go's error for a 404 that is not from the API server. It names the requested object.
+func errUnknownPath(op operation) error {
+	return apierrors.NewGenericServerResponse(http.StatusNotFound, op.verb, schema.GroupResource{Resource: op.kind}, op.name, "not found", 0, true)
+}
 
 // point is a request of a replica, or an event for one of its caches.
 type point struct {
@@ -89,6 +105,8 @@ type faultPlan struct {
 	missedStep  string        // the first step of the script that did not happen in time
 	earliestEnd time.Duration // of the lasting faults
 	undo        []func()      // has an entry for each lasting fault
+	impaired    []*process    // the replicas that have crashed or paused, or whose cache has stopped
+	writes      int           // that were stored from the beginning of the script until the run had settled
 }
 
 // pass records a point, and returns its fault.
@@ -128,11 +146,17 @@ func (p *faultPlan) call(ctx context.Context, c *connection, op operation, execu
 	if op.written != nil {
 		faults = writeFaults
 	}
+	if w.singleReplica { // a second replica would add nothing to this fault
+		faults = slices.Concat(faults, []fault{unknownPath})
+	}
 	target := strings.TrimSpace(op.kind + " " + op.name)
 	switch p.pass(fmt.Sprintf("%s asks cluster %s to %s %s", c.process.name, c.cluster.name, op.verb, target), faults) {
 	case lostRequest:
 		w.sleep(w.latency())
 		return errConnection
+	case unknownPath:
+		w.sleep(w.latency())
+		return errUnknownPath(op)
 	case lostResponse:
 		_ = c.transmit(ctx, op.written, execute)
 		return errConnection
@@ -166,6 +190,7 @@ func (p *faultPlan) send(i *informer, c change) {
 	what := fmt.Sprintf("a cache of %s receives version %s of %s %s", i.process.name, c.object.GetResourceVersion(), i.kind, c.object.GetName())
 	if p.pass(what, eventFaults) == cacheStops {
 		i.busyUntil = afterFaults
+		p.impaired = append(p.impaired, i.process)
 		p.beginLasting(minStaleTime, func() { i.busyUntil = 0 })
 	}
 }
@@ -173,11 +198,13 @@ func (p *faultPlan) send(i *informer, c change) {
 func (p *faultPlan) crash(replica *process) {
 	w := p.world
 	w.crash(replica)
+	p.impaired = append(p.impaired, replica)
 	w.after(restartTime, nil, w.clusterOf(replica).startControllers)
 }
 
 func (p *faultPlan) pause(replica *process) {
 	replica.pausedUntil = afterFaults
+	p.impaired = append(p.impaired, replica)
 	p.beginLasting(minFaultTime, func() { replica.pausedUntil = 0 })
 }
 
@@ -185,6 +212,29 @@ func (p *faultPlan) beginLasting(atLeast time.Duration, undo func()) {
 	p.undo = append(p.undo, undo)
 	p.earliestEnd = max(p.earliestEnd, p.world.now+atLeast)
 	p.world.after(atLeast, nil, p.endFaultsIfDue)
+}
+
+// impairsTwoReplicas reports whether the faults may have left a cluster without a healthy replica.
+func (p *faultPlan) impairsTwoReplicas() bool {
+	return len(slices.Compact(slices.Clone(p.impaired))) > 1
+}
+
+// delaysCreationOfKey reports whether one fault delays the creation of a key after its parent was read, and another keeps
+// the second replica from creating it first. The key can then lack a raised token (docs/reference/controller.md#paused-replicas).
+// The plan may be nil.
+func (p *faultPlan) delaysCreationOfKey(key string) bool {
+	if p == nil || len(p.injections) < 2 {
+		return false
+	}
+	return slices.ContainsFunc(p.injections, func(planned injection) bool {
+		if planned.point >= len(p.points) {
+			return false
+		}
+		what := p.points[planned.point].what
+		readsParent := strings.HasSuffix(what, "get DistLock "+protocol.ParentOf(key))
+		creates := strings.HasSuffix(what, "create DistLock "+key)
+		return readsParent && planned.fault == pauseAfter || creates && (planned.fault == pauseBefore || planned.fault == storedLate)
+	})
 }
 
 func (p *faultPlan) isHealthy() bool { return len(p.undo) == 0 }

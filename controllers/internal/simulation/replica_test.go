@@ -66,6 +66,7 @@ func (c *cluster) startReplica() *replica {
 		Wake:   func(key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) },
 	}
 	r.options.Metrics.Hubs = func() map[string]bool { return r.options.Hubs.Reachable(w.ctx, clients.Client) }
+	r.options.Replica.Keys.Retention = w.keyRetention
 	r.options.Pods.Start = r.watchPod(c)
 	r.reconciler, r.watches = reconciler.New(r.options), &reconciler.Watches{Cluster: clients, Replica: r.options.Replica, Scope: r.options.Scope}
 	r.watch(c, "DistLock", r.watches.OnLocks())

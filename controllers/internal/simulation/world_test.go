@@ -64,6 +64,7 @@ type world struct {
 	plan       *faultPlan // nil outside the search
 	// singleReplica starts one replica in each cluster instead of two.
 	singleReplica bool
+	keyRetention  time.Duration // of each replica; zero selects the default
 }
 
 type cluster struct {

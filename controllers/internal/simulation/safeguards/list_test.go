@@ -142,8 +142,8 @@ var safeguards = []safeguard{
 	{
 		name:   "lock-after-cache-miss",
 		file:   reconcilerDir + "lock.go",
-		old:    "apierrors.IsNotFound(err) || stale",
-		new:    "apierrors.IsNotFound(err) && !OFF || stale",
+		old:    "notfound.IsObject(err) || stale",
+		new:    "notfound.IsObject(err) && !OFF || stale",
 		missed: coveredByAnother, // The lock is read again before a claim is marked as lost, and creating an existing key fails.
 	},
 	{
@@ -152,6 +152,20 @@ var safeguards = []safeguard{
 		old:     "found, err := findLive(ctx, in.live,",
 		new:     "if OFF {\nreturn false, nil\n}\nfound, err := findLive(ctx, in.live,",
 		foundIn: "claims",
+	},
+	{
+		name:    "request-after-doubt",
+		file:    reconcilerDir + "doubt.go",
+		old:     "!in.tracker.IsDoubted(ref.UID, version)",
+		new:     "!in.tracker.IsDoubted(ref.UID, version) || OFF",
+		foundIn: "idle-key",
+	},
+	{
+		name:    "session-before-its-end",
+		file:    reconcilerDir + "session.go",
+		old:     "== nil && found && len(session.Status.Holders) == 0 {",
+		new:     "== nil && found && len(session.Status.Holders) == 0 && !OFF {",
+		foundIn: "session",
 	},
 	{
 		name:   "object-after-cache-lag",
@@ -175,11 +189,11 @@ var safeguards = []safeguard{
 		missed: coveredByAnother, // The lock and the pods are read live, and the patch that suspends the Job has tests.
 	},
 	{
-		name:   "job-after-failed-patch",
-		file:   reconcilerDir + "job_patch.go",
-		old:    "liveJob(ctx, p.Cluster.Live,",
-		new:    "liveJob(ctx, readFrom(OFF, p.Cluster.Client, p.Cluster.Live),",
-		missed: outsideModel, // It tells a failed test from a rejection by admission.
+		name:    "job-after-failed-patch",
+		file:    reconcilerDir + "job_patch.go",
+		old:     "liveJob(ctx, p.Cluster.Live,",
+		new:     "liveJob(ctx, readFrom(OFF, p.Cluster.Client, p.Cluster.Live),",
+		foundIn: "reused-job-name",
 	},
 	{
 		name:   "job-before-yield",
@@ -282,11 +296,11 @@ var safeguards = []safeguard{
 		foundIn: "revoked-claim",
 	},
 	{
-		name:   "job-uid",
-		file:   "controllers/internal/objects/jobpatch.go",
-		old:    `Test("/metadata/uid", job.UID)`,
-		new:    `either(OFF, Test("/absent", nil), Test("/metadata/uid", job.UID))`,
-		missed: outsideScenarios, // No Job is created again under the same name.
+		name:    "job-uid",
+		file:    "controllers/internal/objects/jobpatch.go",
+		old:     `Test("/metadata/uid", job.UID)`,
+		new:     `either(OFF, Test("/absent", nil), Test("/metadata/uid", job.UID))`,
+		foundIn: "reused-job-name",
 	},
 	{
 		name:   "job-suspend",
@@ -342,7 +356,7 @@ var safeguards = []safeguard{
 		file:   reconcilerDir + "claim_delete.go",
 		old:    "{UID: &c.UID}",
 		new:    "{UID: either(OFF, nil, &c.UID)}",
-		missed: outsideScenarios, // No claim is created again under the same name.
+		missed: outsideScenarios, // The controller deletes no claim whose name is used again.
 	},
 	{
 		name:    "expired-claim-version",
@@ -423,6 +437,13 @@ var safeguards = []safeguard{
 		file:    "internal/protocol/verdict.go",
 		old:     "return PodCreationGrace",
 		new:     "return either(OFF, 0, PodCreationGrace)",
+		foundIn: "late-pod",
+	},
+	{
+		name:    "no-second-grace",
+		file:    reconcilerDir + "job_without_lock.go",
+		old:     "if state.Deleted && s.tracker",
+		new:     "if state.Deleted && !OFF && s.tracker",
 		foundIn: "late-pod",
 	},
 	{

@@ -132,7 +132,7 @@ func writeOverlay(t *testing.T) (tree, overlayFlag string) {
 // expression. The test fails if no scenario matches, or if the search fails without reporting a violation.
 func (s simulator) search(t *testing.T, disabled, scenario string, flags ...string) string {
 	t.Helper()
-	args := slices.Concat([]string{"-test.v", "-test.run", "TestSearch_EveryFault/^" + scenario + "$"}, flags)
+	args := slices.Concat([]string{"-test.v", "-test.run", "TestSearch_EveryFault/^" + scenario + "$", "-skip-weekly"}, flags)
 	search := exec.CommandContext(t.Context(), string(s), args...)
 	search.Env = append(os.Environ(), "DISABLED_SAFEGUARDS="+disabled)
 	output, err := search.CombinedOutput()
