@@ -15,7 +15,7 @@ MERMAID = "assets/mermaid.js"
 MERMAID_PACKAGE = ROOT / "bin/node-tools/node_modules/@mermaid-js/tiny/dist/mermaid.tiny.js"
 
 # The search prefers a page that solves a problem to one that lists every field or message.
-# It completes each word of a question, such as "a" to "Argo", so the page for an emergency needs a lead over such matches.
+# It completes each word of a question, such as "a" to "Argo". The page for an emergency must outrank such matches.
 SEARCH_BOOSTS = {"development/": 0.3, "reference/": 0.5, "operations.md": 0.5, "operations/stuck-lock.md": 2.5}
 
 

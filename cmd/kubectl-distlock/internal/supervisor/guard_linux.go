@@ -133,8 +133,9 @@ func (g *guard) followAdopted(sessions, groups []int) {
 }
 
 func (g *guard) send() {
+	message, _ := json.Marshal(g.targets) // it has only numbers
 	for _, input := range g.inputs {
-		_ = json.NewEncoder(input).Encode(g.targets) // isWatching reports a guard that has exited
+		_, _ = input.Write(message) // isWatching reports a guard that has exited
 	}
 }
 

@@ -9,11 +9,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
 // SIGTERMs within the window count as one, however late the supervisor reads them. Other signals are never dropped.
 func TestWithoutRepeats_OnlyPromptSIGTERMIsDropped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
 		signals, done := make(chan os.Signal), make(chan struct{})
 		defer close(done)
 		passed := withoutRepeats(signals, done)
