@@ -16,15 +16,15 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// firstBlock returns the first code block in a language from a task page.
+// firstBlock returns the first code block in a language from a task page. For an excerpt, it returns the whole file.
 func firstBlock(t *testing.T, name, language string) string {
 	t.Helper()
-	page, err := os.ReadFile("../docs/tasks/" + name)
-	fixture.Must(t, err)
-	return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(string(page))[1]
+	page := env.ExpandedPage(t, "docs/tasks/"+name)
+	return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(page)[1]
 }
 
 func TestLeader_PageShowsProgram(t *testing.T) {

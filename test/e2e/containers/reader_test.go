@@ -11,6 +11,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -46,9 +47,7 @@ func newReader(t *testing.T, page string) *reader {
 
 func (s *nodeFixture) readPage(name string) string {
 	s.Helper()
-	content, err := os.ReadFile(filepath.Join(root, "docs", "tasks", name))
-	fixture.Must(s, err)
-	return string(content)
+	return env.ExpandedPage(s.T, "docs/tasks/"+name)
 }
 
 // filesOf returns the YAML blocks of a page that begin with a file name, by that name.

@@ -75,7 +75,7 @@ func (p *project) admin(script string) string {
 // example returns a YAML block of the guide for the project's namespace. edits are pairs of old and new text.
 func (p *project) example(name string, edits ...string) string {
 	p.t.Helper()
-	page := readFile(p.t, filepath.Join(env.Root(p.t), guide))
+	page := env.ExpandedPage(p.t, guide)
 	found := regexp.MustCompile("(?s)<!-- " + name + ": run by [a-z/]+ -->\n```yaml\n(.*?)```").FindStringSubmatch(page)
 	if found == nil {
 		p.t.Fatalf("%s has no example %q", guide, name)

@@ -56,7 +56,7 @@ func TestEnvironments_PauseSparesLeader(t *testing.T) {
 	testEnv.RunController(t)
 	page := read(t, path(t, environmentsPage))
 	staging := strings.Replace(lock, "ledger", "staging", 1)
-	worker := firstManifest(t, read(t, path(t, leaderPage)))
+	worker := firstManifest(t, env.ExpandedPage(t, leaderPage))
 	ns := namespace(t, firstManifest(t, page), staging, worker)
 	pause := samples(t, section(t, page, "Pause a lock for maintenance"))[0]
 	shell(t, ns, withPlugin(t, pause.command))

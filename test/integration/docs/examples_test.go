@@ -93,7 +93,7 @@ func TestInitContainerExamples_NoWarnings(t *testing.T) {
 	for _, name := range []string{"startup", "migrations", "migration-job"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			page := read(t, path(t, "docs/tasks/"+name+".md"))
+			page := env.ExpandedPage(t, "docs/tasks/"+name+".md")
 			shell(t, namespace(t), "kubectl apply --dry-run=server --warnings-as-errors -f - <<'EOF'\n"+firstManifest(t, page)+"\nEOF")
 		})
 	}

@@ -28,7 +28,7 @@ func TestLeaderChart_Reinstall_Slow(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
 	chart := t.TempDir()
-	manifest := firstManifest(t, read(t, path(t, leaderPage)))
+	manifest := firstManifest(t, env.ExpandedPage(t, leaderPage))
 	fixture.Must(t, os.Mkdir(filepath.Join(chart, "templates"), 0o700))
 	fixture.Must(t, os.WriteFile(filepath.Join(chart, "templates", "worker.yaml"), []byte(manifest), 0o600))
 	fixture.Must(t, os.WriteFile(filepath.Join(chart, "Chart.yaml"), []byte("apiVersion: v2\nname: app\nversion: 1.0.0\n"), 0o600))

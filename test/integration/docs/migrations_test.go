@@ -19,7 +19,7 @@ func TestMigrations_AfterFirstRelease(t *testing.T) {
 	testEnv.RunController(t)
 	const install = "\nkubectl apply -f shop.yaml -f migrate.yaml\n"
 	const await = "kubectl wait -f migrate.yaml --for=condition=Complete --timeout=2m\nkubectl distlock wait migrations --done=schema-42 --timeout=1m"
-	page := read(t, path(t, migrationsPage))
+	page := env.ExpandedPage(t, migrationsPage)
 	release := matches(page, `^\$ (sed -i.*)`, "$1")[0]
 	uninstall := strings.Join(matches(section(t, page, "Clean up"), `^\$ (.*)`, "$1"), "\n")
 	restore := "kubectl distlock run migrations --once schema-41 -- true\n" + env.Commands(t, migrationsPage, "restore") +
@@ -55,7 +55,7 @@ func TestMigrations_DerivedName(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	dir := t.TempDir()
-	for _, block := range matches(read(t, path(t, migrationsPage)), "(?s)^```yaml\n# (.*?)^```", "$1") {
+	for _, block := range matches(env.ExpandedPage(t, migrationsPage), "(?s)^```yaml\n# (.*?)^```", "$1") {
 		file, manifest, _ := strings.Cut(block, "\n")
 		fixture.Must(t, os.WriteFile(filepath.Join(dir, file), []byte(manifest), 0o600))
 	}

@@ -3,6 +3,8 @@ package docs
 import (
 	"strings"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
 // Each complete manifest that runs the plugin meets the restricted Pod Security Standard, and requests resources.
@@ -12,7 +14,7 @@ func TestPluginManifests_RestrictedWithRequests(t *testing.T) {
 	shell(t, ns, "kubectl create serviceaccount reindex; kubectl label namespace "+ns+" pod-security.kubernetes.io/warn=restricted")
 	checked := 0
 	for _, page := range pages(t) {
-		for _, manifest := range matches(read(t, page), "(?s)^```yaml\n(.*?)^```", "$1") {
+		for _, manifest := range matches(env.ExpandedPage(t, strings.TrimPrefix(page, env.Root(t))), "(?s)^```yaml\n(.*?)^```", "$1") {
 			if !strings.Contains(manifest, "apiVersion:") || !strings.Contains(manifest, "kubectl-distlock") {
 				continue
 			}

@@ -74,7 +74,7 @@ func TestRunOnce_DocumentedJobs(t *testing.T) {
 // The documented command runs again after a failure and on the next day, but not after that day's success.
 func TestRunOnce_UntilOneSuccessADay(t *testing.T) {
 	t.Parallel()
-	manifest := firstManifest(t, section(t, read(t, path(t, onceADayPage)), "Run until one success a day"))
+	manifest := firstManifest(t, section(t, env.ExpandedPage(t, onceADayPage), "Run until one success a day"))
 	ns := namespace(t, strings.Replace(manifest, "0 3-23 * * *", "0"+yearly, 1))
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), ns, "report")
 	fixture.Must(t, err)
