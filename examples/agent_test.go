@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -223,18 +222,15 @@ func TestAgentExamples_SidecarJobCompletes(t *testing.T) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		suite.MissingTool(t, "python3", "add it to PATH")
 	}
-	page, err := os.ReadFile("../docs/tasks/agent.md")
+	manifest, err := os.ReadFile("sidecar/job.yaml")
 	fixture.Must(t, err)
-	manifest := regexp.MustCompile("(?s)```yaml\n(.*?)---\n(.*?)```").FindSubmatch(page)
-	if manifest == nil {
-		t.Fatal("the page has no manifest")
-	}
+	jobManifest, account, _ := bytes.Cut(manifest, []byte("---\n"))
 	job := &batchv1.Job{}
-	fixture.Must(t, yaml.UnmarshalStrict(manifest[1], job))
+	fixture.Must(t, yaml.UnmarshalStrict(jobManifest, job))
 	ns, s := testEnv.Namespace(t), newStore(t)
 	ledgerIn(t, ns, 3600)
 	file := filepath.Join(t.TempDir(), "account.yaml")
-	fixture.Must(t, os.WriteFile(file, manifest[2], 0o600))
+	fixture.Must(t, os.WriteFile(file, account, 0o600))
 	kubectlIn(t, ns, "apply", "-f", file)
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), ns, job.Spec.Template.Spec.ServiceAccountName)
 	fixture.Must(t, err)
@@ -246,9 +242,9 @@ func TestAgentExamples_SidecarJobCompletes(t *testing.T) {
 	sidecar.Command = append(sidecar.Command, "--port", port)
 	sidecar.Env = []corev1.EnvVar{{Name: "KUBECONFIG", Value: kubeconfig}, {Name: "KUBERNETES_SERVICE_HOST", Value: "127.0.0.1"}}
 	probe := strings.Join(append(sidecar.StartupProbe.Exec.Command, "--port", port), " ")
-	example, err := filepath.Abs("python/" + main.Command[1])
+	example, err := filepath.Abs("python/ledger.py")
 	fixture.Must(t, err)
-	main.Command[1] = example
+	main.Command = []string{"python3", example, "invoice-4711"}
 	main.Command = append([]string{"sh", "-c", "until " + probe + "; do sleep 0.1; done; exec \"$@\"", "sh"}, main.Command...)
 	main.Env = []corev1.EnvVar{{Name: "KUBECONFIG", Value: kubeconfig}, {Name: "DISTLOCK_AGENT", Value: "127.0.0.1:" + port}, {Name: "STORE", Value: s.url}}
 	apply(t, ns, job)

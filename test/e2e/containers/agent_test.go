@@ -1,9 +1,9 @@
 package containers
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
-	"regexp"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -12,19 +12,16 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// This is the Job from docs/tasks/agent.md. Its main container starts once the sidecar's probe has succeeded. It then
+// This is the Job from examples/sidecar. Its main container starts once the sidecar's probe has succeeded. It then
 // runs the same probe, because the image has no Python.
 func TestAgent_SidecarJobCompletes(t *testing.T) {
 	s := newNodeFixture(t)
 	s.account()
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "tasks", "agent.md"))
+	manifest, err := os.ReadFile(filepath.Join(root, "examples", "sidecar", "job.yaml"))
 	fixture.Must(s, err)
-	manifest := regexp.MustCompile("(?s)```yaml\n(.*?)---\n").FindSubmatch(page)
-	if manifest == nil {
-		t.Fatal("the page has no manifest")
-	}
+	jobManifest, _, _ := bytes.Cut(manifest, []byte("---\n"))
 	j := &batchv1.Job{}
-	fixture.Must(s, yaml.UnmarshalStrict(manifest[1], j))
+	fixture.Must(s, yaml.UnmarshalStrict(jobManifest, j))
 	sidecars := j.Spec.Template.Spec.InitContainers
 	sidecars[0].Image = s.controller().Spec.Template.Spec.Containers[0].Image
 	work := s.pod("kubectl-distlock", "agent", "--check")
