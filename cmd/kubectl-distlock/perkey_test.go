@@ -128,6 +128,7 @@ func TestPerKey_MissingParent(t *testing.T) {
 	distlock(t, ns, "run", "orders", "--key", "4711", "--", "true").expectExit(t, cli.ExitNoLock, advice)
 	distlock(t, ns, "run", "customers,orders", "--key", "user:42", "--", "true").expectExit(t, cli.ExitNoLock, advice)
 	distlock(t, ns, "acquire", "orders", "--key", "4711").expectExit(t, cli.ExitNoLock, advice)
+	distlock(t, ns, "run", "db.example.com", "--", "true").expectExit(t, cli.ExitNoLock, "kubectl distlock create db.example.com")
 	distlock(t, ns, "run", "customer", "--key", "4711", "--", "true").expectExit(t, cli.ExitNoLock, "Did you mean customers.4711?")
 
 	distlock(t, ns, strings.Fields(advice)[2:]...).expectSuccess(t)

@@ -177,7 +177,8 @@ func (c *Cluster) LockNotFound(ctx context.Context, name string) error {
 	parent := protocol.ParentOf(name)
 	if advisesCreation && parent != "" && apierrors.IsNotFound(c.Get(ctx, c.Key(parent), &v1alpha1.DistLock{})) {
 		missing.Remedy = fmt.Sprintf("A per-key lock needs its parent, DistLock %q, to be created with --per-key. "+
-			"Check the name and namespace, and if the parent is new, run: %s", parent, c.Suggest("create", parent, "--per-key"))
+			"Check the name and namespace, and if the parent is new, run: %s\nIf the dot is only part of a new lock's name, run: %s",
+			parent, c.Suggest("create", parent, "--per-key"), c.Suggest("create", name))
 	}
 	return ExitError{Code: ExitNoLock, Err: err}
 }
