@@ -67,7 +67,7 @@ func TestRun_PID1ExitsWhenSIGKILLIsDenied(t *testing.T) {
 		code    int
 	}{
 		"command":            {script: "exec " + step, revoked: true, code: cli.ExitLost},
-		"background process": {script: step + " & read go; exit 0", code: cli.ExitFailed},
+		"background process": {script: step + " & read go; exit 0", code: cli.ExitSignal + int(syscall.SIGKILL)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

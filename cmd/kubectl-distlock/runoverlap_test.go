@@ -19,8 +19,8 @@ import (
 // overlapWrappers start the script job. The first word of each is the program that it needs.
 var overlapWrappers = map[string]string{
 	"none":      "sh job",
-	"su":        `su root -s /bin/sh -c "sh job; true"`,
-	"runuser":   `runuser root -s /bin/sh -c "sh job; true"`,
+	"su":        `su nobody -s /bin/sh -c "sh job; true"`,
+	"runuser":   `runuser nobody -s /bin/sh -c "sh job; true"`,
 	"setpriv":   "setpriv --no-new-privs sh job",
 	"script":    `script -q -c "sh job; true" /dev/null`,
 	"dumb-init": "dumb-init sh job",
@@ -91,9 +91,10 @@ func (c overlapCase) run(t *testing.T) {
 	path := pathWithWrappers(t, program)
 	dir := t.TempDir()
 	for name, script := range c.scripts() {
-		fixture.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(script+"\n"), 0o600))
+		writeForEveryone(t, filepath.Join(dir, name), script+"\n")
 	}
 	log := workLog(filepath.Join(dir, "log"))
+	writeForEveryone(t, string(log), "")
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) {
 		if c.end == byMaxHold {
@@ -129,6 +130,14 @@ func (c overlapCase) run(t *testing.T) {
 	log.expectNoOverlap(t)
 	_ = holder.Process.Kill() // it might still be retrying the release
 	_ = holder.Wait()
+}
+
+// writeForEveryone writes a file that a step can use as another user. Only for such a user does su start a new session.
+func writeForEveryone(t *testing.T, path, content string) {
+	t.Helper()
+	fixture.Must(t, os.WriteFile(path, []byte(content), 0o600))
+	fixture.Must(t, os.Chmod(path, 0o666))               //nolint:gosec // in a temporary directory
+	fixture.Must(t, os.Chmod(filepath.Dir(path), 0o755)) //nolint:gosec // as above
 }
 
 // flags returns a lease and a grace period that leave a late step the time to start.

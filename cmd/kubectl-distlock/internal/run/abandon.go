@@ -16,10 +16,7 @@ const lastWordsTimeout = 100 * time.Millisecond
 // exitWithoutRelease ends the container, so that the kernel kills a process that run may not signal. The hold is left to
 // expire, because a release would let the next holder start first. outcome is what run would otherwise have returned.
 func exitWithoutRelease(outcome error, logf func(format string, args ...any)) {
-	code := 0
-	if outcome != nil {
-		code = cli.ExitCode(outcome)
-	}
+	code := cli.ExitCode(outcome)
 	time.AfterFunc(lastWordsTimeout, func() { os.Exit(code) })
 	if exit, ok := errors.AsType[cli.ExitError](outcome); ok && exit.Err != nil {
 		logf("%v", exit.Err)

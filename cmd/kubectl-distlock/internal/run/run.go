@@ -271,7 +271,7 @@ type runHold interface {
 func (o *runOptions) runAndRelease(ctx context.Context, s *supervisor.Supervisor, cmd supervisor.Command, h runHold, complete func(context.Context) error) error {
 	result, failure := s.Run(h, cmd) //nolint:contextcheck // only the hold stops the command
 	release, unrecorded := complete, error(nil)
-	if result.Code != 0 || failure != nil || result.Interrupted != 0 || result.Stopped != "" || result.Abandoned {
+	if result.Code != 0 || failure != nil || result.Interrupted != 0 || result.Stopped != "" {
 		release = h.Release
 		if result.Code == 0 && o.once != "" {
 			unrecorded = fmt.Errorf("run-once work %s: the command exited with code 0, but was interrupted: %w", o.once, lock.ErrNotRecorded)

@@ -13,8 +13,8 @@ import (
 // lastSignal is the greatest signal number of Linux. Package signal ignores those that a platform lacks.
 const lastSignal = 64
 
-// survivalTime is how long a command must keep running after a signal to have survived it.
-const survivalTime = time.Second
+// reloadTime is how long a command must keep running after SIGHUP to have survived it.
+const reloadTime = time.Second
 
 // ForwardedSignals returns the signals that Supervisor.Signals should deliver. The Supervisor catches the stop signals
 // itself.
@@ -66,6 +66,19 @@ func (s *Supervisor) forwardInterruption(sig syscall.Signal) {
 		s.terminateGroups(s.commandGroup(), sig)
 	}
 	s.wakeIfStopped()
+	s.awaitSurvival(sig)
+}
+
+// awaitSurvival notes how long the command must keep running to have survived a signal. SIGHUP often asks for a reload. The
+// others usually ask for a shutdown, which can take as long as the grace period.
+func (s *Supervisor) awaitSurvival(sig syscall.Signal) {
+	wait := reloadTime
+	if sig != syscall.SIGHUP {
+		wait = max(wait, s.Grace)
+	}
+	if at := time.Now().Add(wait); at.After(s.survivesAt) {
+		s.survivesAt = at
+	}
 }
 
 // wasStopped reports whether the command, which has just exited, did so because of a signal or the end of its hold.
@@ -75,7 +88,7 @@ func (s *Supervisor) wasStopped() bool {
 	if s.shutdown.stage != working || s.status.Signaled() {
 		return true
 	}
-	survived := time.Since(s.changed) >= survivalTime && s.status.ExitStatus() == 0
+	survived := time.Now().After(s.survivesAt) && s.status.ExitStatus() == 0
 	return s.interrupted != 0 && !survived
 }
 
@@ -84,7 +97,6 @@ func (s *Supervisor) recordInterruption(sig syscall.Signal) (endsWait bool) {
 	s.pollCommand()
 	if s.commandRuns() {
 		s.interrupted = cmp.Or(s.interrupted, sig)
-		s.changed = time.Now()
 		return false
 	}
 	endsWait = s.shutdown.stage < clearing && s.leftOver()

@@ -106,7 +106,11 @@ func (s *Supervisor) onCommandStopped(sig syscall.Signal) {
 // onContinue handles SIGCONT.
 func (s *Supervisor) onContinue() {
 	switch s.job.phase {
-	case running:
+	case running: // an enclosing supervisor can have stopped this process together with its command
+		if s.mayContinue() {
+			s.adoptSessions()
+			s.continueOtherGroups()
+		}
 		s.wake()
 	case stopping, suspended:
 		s.confirm()
@@ -118,7 +122,7 @@ func (s *Supervisor) onContinue() {
 func (s *Supervisor) advanceSuspension() {
 	switch elapsed := time.Since(s.job.since); s.job.phase {
 	case stopping:
-		if stopped, _ := groupsStopped([]int{s.pid}, false); stopped || elapsed >= stopGrace {
+		if stopped, _ := groupsStopped([]int{s.pid}, false); stopped || elapsed >= s.timeToStop() {
 			s.finishStopping(elapsed)
 		}
 	case suspended:
@@ -127,6 +131,15 @@ func (s *Supervisor) advanceSuspension() {
 		}
 	case running, confirming:
 	}
+}
+
+// timeToStop returns how long the command has to stop itself. A nested supervisor needs stopGrace for its own command. If it
+// got SIGSTOP meanwhile, it would stop itself only after it had been continued.
+func (s *Supervisor) timeToStop() time.Duration {
+	if hasSupervisor(s.pid) {
+		return stopTimeout
+	}
+	return stopGrace
 }
 
 // finishStopping gives the command the terminal that it is waiting for, or suspends this process.
@@ -213,8 +226,18 @@ func (s *Supervisor) thaw() {
 	if s.wantsTerminal {
 		s.terminal.give(s.pid)
 	}
-	signalGroups(s.ownGroups(), syscall.SIGCONT) // first, because su stops itself if it sees its child stopped
+	s.continueOtherGroups()
 	s.signalGroup(syscall.SIGCONT)
+}
+
+// continueOtherGroups continues the stopped groups and sessions. They precede the command's group, because su stops itself
+// if it sees its child stopped. Unless the command is being stopped, the sessions are then no longer adopted.
+func (s *Supervisor) continueOtherGroups() {
+	for _, group := range s.ownGroups() {
+		if mayHaveStoppedMember(group) {
+			_ = syscall.Kill(-group, syscall.SIGCONT)
+		}
+	}
 	if s.shutdown.stage == working && s.interrupted == 0 {
 		s.spareSessions()
 	}

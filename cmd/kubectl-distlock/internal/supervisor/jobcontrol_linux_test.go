@@ -233,6 +233,26 @@ func TestJobControl_CtrlC(t *testing.T) {
 	})
 }
 
+// The outer supervisor stops a nested one that is in another session without its knowledge. The nested one still continues
+// every process of its command.
+func TestJobControl_NestedInOwnSession(t *testing.T) {
+	t.Parallel()
+	for _, wrapper := range []string{"timeout 1h ", inOwnSession} {
+		s := newShell(t, map[string]string{
+			"outer": "export others=$PPID; exec " + inOwnSession + "$run sh inner",
+			"inner": wrapper + "sh step; true",
+			"step":  "echo $others $$ >pids; until [ -e done ]; do sleep 0.05; done",
+		})
+		s.types("$run sh outer\n")
+		pids := s.pids("pids")
+		s.types("\x1a")
+		s.wantSuspended(pids)
+		s.confirmAll()
+		s.types(": >done; fg\n")
+		fixture.Until(t, "the step has finished", func() bool { return hasExited(pids[1]) })
+	}
+}
+
 // Each of two nested supervisors confirms its own hold, and the inner command can prompt.
 func TestJobControl_Nested(t *testing.T) {
 	t.Parallel()

@@ -118,6 +118,11 @@ func isGuard(p processInfo) bool {
 	return p.leadsSession() && slices.ContainsFunc(programNames(p.pid), func(name string) bool { return strings.HasPrefix(name, guardName) })
 }
 
+// hasSupervisor reports whether a member of a process group supervises a command.
+func hasSupervisor(group int) bool {
+	return slices.ContainsFunc(processes(), func(p processInfo) bool { return isGuard(p) && readProcess(p.parent).group == group })
+}
+
 // adoptSessions looks for steps that have their own session. Call it before a signal can end their parents.
 func (s *Supervisor) adoptSessions() {
 	if seesProcesses() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
 // inOwnSession is a prefix for a command. It is not a shell, starts that command in a new session, and waits for it.
@@ -80,26 +81,54 @@ func TestSessions_CommandEndsByItself(t *testing.T) {
 
 // SIGHUP stops a session only if it ends the command.
 func TestSessions_CommandSurvivesSignal(t *testing.T) {
+	const traps = "trap 'interrupted=1; echo handled' HUP; trap 'interrupted=1; echo noted' USR1; " // the second shows that SIGHUP is done
 	for name, c := range map[string]struct {
-		trap, exit string
-		survives   bool
+		exit     string
+		survives bool
 	}{
-		"reloads and succeeds":  {trap: "echo handled", exit: "exit 0", survives: true},
-		"cleans up and fails":   {trap: "echo handled", exit: "exit 1"},
-		"exits with 0 at once":  {trap: "echo handled; exit 0"},
-		"is killed by a signal": {trap: "echo handled", exit: "kill -KILL $$"},
+		"reloads and succeeds":  {exit: "exit 0", survives: true},
+		"cleans up and fails":   {exit: "exit 1"},
+		"is killed by a signal": {exit: "kill -KILL $$"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := supervise(t, &Supervisor{Grace: timeout}, "trap 'interrupted=1; "+c.trap+"' HUP; "+inOwnSession+sleeper+" & "+awaitInput+"; "+c.exit)
+			r := supervise(t, &Supervisor{Grace: timeout}, traps+inOwnSession+sleeper+" & "+awaitInput+"; "+c.exit)
 			p := r.nextProcess()
 			r.signals <- syscall.SIGHUP
 			r.until("handled")
-			if c.exit != "" {
-				<-time.After(survivalTime)
-				r.finish()
-			}
+			r.signals <- syscall.SIGUSR1
+			r.until("noted")
+			<-time.After(reloadTime)
+			r.finish()
 			r.expectRunning(p, c.survives)
+		})
+	}
+}
+
+// A command that exits with code 0 counts as stopped unless it has outlasted the signal by that signal's time.
+func TestWasStopped_ExitAfterSignal(t *testing.T) {
+	const grace = 30 * time.Second
+	for name, c := range map[string]struct {
+		signals []syscall.Signal
+		after   time.Duration
+		want    bool
+	}{
+		"no signal":                  {},
+		"soon after SIGHUP":          {signals: []syscall.Signal{syscall.SIGHUP}, after: reloadTime / 2, want: true},
+		"after a reload":             {signals: []syscall.Signal{syscall.SIGHUP}, after: 2 * reloadTime},
+		"after a cleanup for SIGINT": {signals: []syscall.Signal{syscall.SIGINT, syscall.SIGHUP}, after: grace / 2, want: true},
+		"long after SIGQUIT":         {signals: []syscall.Signal{syscall.SIGQUIT}, after: 2 * grace},
+	} {
+		virtualtime.Run(t, func(t *testing.T) {
+			s := &Supervisor{Grace: grace, status: new(syscall.WaitStatus)}
+			for _, sig := range c.signals {
+				s.interrupted = sig
+				s.awaitSurvival(sig)
+			}
+			<-time.After(c.after)
+			if got := s.wasStopped(); got != c.want {
+				t.Errorf("%s: got %t, want %t", name, got, c.want)
+			}
 		})
 	}
 }

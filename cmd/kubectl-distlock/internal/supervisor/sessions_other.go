@@ -5,6 +5,8 @@ package supervisor
 // sessions is always empty on this platform, where the parents and environments of other processes cannot be read.
 type sessions struct{}
 
+func hasSupervisor(int) bool { return false }
+
 func (*Supervisor) adoptSessions() {}
 
 func (*Supervisor) forgetEndedSessions() {}

@@ -76,6 +76,7 @@ type Supervisor struct {
 	status        *syscall.WaitStatus // set once the command has exited
 	endedByItself bool                // the command has exited without being stopped, so all its sessions are daemons
 	interrupted   syscall.Signal      // the first terminating signal that was forwarded before that
+	survivesAt    time.Time           // from when the command has survived the signals so far
 	changed       time.Time           // when the command exited or was last told to stop
 	shutdown      shutdown
 	leftovers     leftovers
@@ -139,6 +140,9 @@ func (s *Supervisor) outcome() (Result, error) {
 	}
 	if !s.commandRuns() {
 		result.Code = exitCodeOf(*s.status)
+	}
+	if result.Code == 0 && result.Abandoned { // its work is about to be cut off
+		result.Code = signalBase + int(syscall.SIGKILL)
 	}
 	if s.interrupted == syscall.SIGTERM && !s.shutdown.isKilling() { // they have shut down as the sender has asked
 		result.Stopped = ""
