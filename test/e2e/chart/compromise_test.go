@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -54,6 +55,8 @@ func TestCompromise_Controller_Weekly(t *testing.T) {
 				s.leaveWebhookChanges()
 			}
 
+			s.shell(occupyLeadership)
+
 			s.follow("stop")
 			if pods := s.shell("kubectl get pods -o name -n " + system); pods != "" {
 				t.Errorf("after step 1, the controller has the pods %s", pods)
@@ -82,6 +85,10 @@ func TestCompromise_Controller_Weekly(t *testing.T) {
 				t.Errorf("the CronJob has the service account %s", account)
 			}
 			s.awaitDoctor("gate         ok")
+			fixture.Until(t, "the new controller leads", func() bool {
+				leader := s.shell(showLeader)
+				return leader != "" && leader != "intruder"
+			})
 			s.finishHolderAndWaiter(dir, holder)
 		})
 	}
@@ -120,6 +127,15 @@ func TestCompromise_ScraperToken_Weekly(t *testing.T) {
 }
 
 const (
+	leaderLease      = "lease " + diagnosis.LeaderLease + " -n " + system
+	showLeader       = "kubectl get " + leaderLease + " --ignore-not-found -o jsonpath='{.spec.holderIdentity}'"
+	occupyLeadership = `kubectl apply --server-side --force-conflicts -n ` + system + ` -f - <<'END'
+apiVersion: coordination.k8s.io/v1
+kind: Lease
+metadata: {name: ` + diagnosis.LeaderLease + `}
+spec: {holderIdentity: intruder, leaseDurationSeconds: 100000000}
+END
+`
 	applyCronJob = `kubectl apply -f - <<'END'
 apiVersion: batch/v1
 kind: CronJob
