@@ -133,7 +133,7 @@ func (g *guard) followAdopted(sessions, groups []int) {
 }
 
 func (g *guard) send() {
-	message, _ := json.Marshal(g.targets) // it has only numbers
+	message, _ := json.Marshal(g.targets) //nolint:errchkjson // it has only numbers
 	for _, input := range g.inputs {
 		_, _ = input.Write(message) // isWatching reports a guard that has exited
 	}
