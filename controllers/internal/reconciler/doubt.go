@@ -6,6 +6,7 @@ package reconciler
 import (
 	"context"
 	"reflect"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -14,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/notfound"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // noteStaleWrite records that a write has found a Job or claim changed or gone, and returns ErrStale with that cause.
@@ -32,6 +34,36 @@ func (s *ReplicaState) noteEndedRequest(lock types.NamespacedName, request types
 	if entry, _ := s.Index.Find(lock, request); entry.IsActive() {
 		s.Tracker.Contradict(request, entry.Version)
 	}
+}
+
+// noteMissingHubClaim records that a waiter has no claim at the hub. That is normal once. If it recurs, the other replica
+// may be deleting the claim of a request that has ended.
+func noteMissingHubClaim(seen *tracker.Tracker, d *decision, request types.UID) {
+	if job := d.Jobs[request]; job != nil {
+		seen.Contradict(request, objects.VersionOf(job))
+	} else if claim := d.Claims[request]; claim != nil {
+		seen.Contradict(request, objects.VersionOf(claim))
+	}
+}
+
+// longestStall is the time after which every watch has been reopened, and has delivered the events that it was holding up.
+const longestStall = 11 * time.Minute
+
+// awaitsSuccessOf reports whether a holder's deleted claim may have been marked as done before its deletion. Only the watch
+// can show that, so the hold must wait while the cache has the claim (rule: once).
+func (in *reader) awaitsSuccessOf(ctx context.Context, ref *v1alpha1.ObjectRef) bool {
+	if !in.tracker.IsDeleted(ref.UID) || in.tracker.SucceededWork(ref.UID) != "" {
+		return false
+	}
+	cached := &v1alpha1.LockClaim{}
+	key := types.NamespacedName{Namespace: protocol.NamespaceOf(ref, in.key.Namespace), Name: ref.Name}
+	if in.get(ctx, key, cached) != nil || cached.UID != ref.UID || cached.Spec.Once == "" {
+		return false
+	}
+	in.tracker.MarkEnded(ref.UID)
+	left := longestStall - in.tracker.SinceEnded(ref.UID)
+	in.recheckAfter(left)
+	return left > 0
 }
 
 // replaceIfDoubted replaces a cached object with its live version if it is doubted, and reports whether it exists.

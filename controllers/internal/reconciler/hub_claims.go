@@ -54,6 +54,7 @@ func (w *hubWriter) syncClaims(ctx context.Context, d *decision) []error {
 		}
 		mayJoin := !req.Running && (keepsOrder || !req.IsMoved())
 		if c == nil && mayJoin && d.Hub.BackoffReason(d.Key, w.cluster.Clock.Now()) == nil {
+			noteMissingHubClaim(w.tracker, d, req.Ref.UID)
 			errs = append(errs, w.createClaim(ctx, d, req))
 		}
 	}

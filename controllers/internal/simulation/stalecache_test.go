@@ -137,6 +137,65 @@ func TestStaleCache_LostDeletionOfHolder(t *testing.T) {
 	}
 }
 
+// A replica whose watch has missed the deletion of a waiter behind the stored queue stops recreating its claim at the hub.
+func TestStaleCache_DeletedWaiterAtHub(t *testing.T) {
+	for replica, name := range []string{"leader", "follower"} {
+		t.Run(name, func(t *testing.T) {
+			forKinds(t, boundKinds, func(w *world, kind requestKind) {
+				w.withHubLock(spec{})
+				w.local.start(request{kind: claim, locks: "a", duration: 2 * time.Minute})
+				for range 17 {
+					w.local.submit(request{kind: claim, locks: "a"})
+					w.runFor(time.Second)
+				}
+				waiter := w.local.submit(request{kind: kind, locks: "a"})
+				w.runFor(5 * time.Second)
+				w.local.replicas[replica].stallRequests(time.Minute)
+				waiter.withdraw()
+				w.runFor(15 * time.Second)
+				before := w.writes
+				w.runFor(30 * time.Second)
+				const countUpdates = 15 // the replicas still disagree about status.waiting
+				if writes := w.writes - before; writes > countUpdates {
+					w.failf("write loop: %d writes in 30 seconds", writes)
+				}
+			})
+		})
+	}
+}
+
+// A run-once claim is marked as done and deleted at once, while every watch is stalled. A live read shows only the
+// deletion, so the hold waits for the watch, and the work is not repeated.
+func TestStaleCache_SuccessOfDeletedClaim(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 5}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: 6 * time.Second})
+		first := w.local.queue(request{kind: claim, locks: "a", once: "x", deletesClaimEarly: true, duration: 12 * time.Second})
+		second := w.local.queue(request{kind: claim, locks: "a", once: "x"})
+		w.within(time.Minute, "the first is granted", func() bool { return w.local.holds(first) })
+		for _, r := range w.local.replicas {
+			r.stallRequests(100 * time.Second)
+		}
+		w.runFor(2 * time.Minute)
+		if second.started() {
+			w.failf("the work was repeated")
+		}
+		w.expectFreeLock(1)
+	})
+}
+
+// If the deletion of such a claim is lost for good, its hold still ends once every watch has been reopened.
+func TestStaleCache_LostDeletionOfRunOnceWaiter(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 5}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: 6 * time.Second})
+		w.local.queue(request{kind: claim, locks: "a", once: "x"}).deleteUnseen()
+		w.runFor(12 * time.Minute)
+		w.staysQuiet()
+		w.expectFreeLock(2)
+	})
+}
+
 // A cache that is less than a second late causes no read of the request that it still shows.
 func TestStaleCache_OrdinaryLagCostsNoRead(t *testing.T) {
 	forEachReplica(t, func(w *world, kind requestKind, stale int) {

@@ -33,7 +33,7 @@ func (t *Tracker) RenewalAge(c *v1alpha1.LockClaim) time.Duration {
 	return 0
 }
 
-// MarkEnded records that a leased claim's hold has ended. Only the first call counts.
+// MarkEnded records that a leased claim's hold has ended, or that a holder's claim is gone. Only the first call counts.
 func (t *Tracker) MarkEnded(claim types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -6,7 +6,7 @@ package tracker
 // A contradiction is a sign that a cached version is outdated: a write from it was rejected as stale, or the lock no
 // longer lists its request. One contradiction is normal, because every cache lags. If the same version is contradicted
 // again after ordinaryLag, it is doubted, and the object is read from the API server until the cache has a later version.
-// A doubt only causes that read. No decision depends on it.
+// A doubt only causes that read, so a wrong one ends no hold.
 
 import (
 	"time"
@@ -23,18 +23,21 @@ const maxContradictions = 4096
 type contradiction struct {
 	version int64 // the latest resourceVersion that was contradicted
 	first   time.Time
-	doubted bool
+	doubted int64 // the latest resourceVersion that is doubted, or 0
 }
 
-// Contradict records a contradiction of a version of a Job or claim.
+// Contradict records a contradiction of a version of a Job or claim. One of a later version applies to it too.
 func (t *Tracker) Contradict(object types.UID, version int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c, known := t.contradictionOf(object, version)
-	if !known {
-		c = contradiction{version: version, first: t.clock.Now()}
+	c := t.contradictionOf(object)
+	if c.version < version {
+		c.version = version
+		c.first = t.clock.Now()
 	}
-	c.doubted = c.doubted || t.clock.Since(c.first) >= ordinaryLag
+	if t.clock.Since(c.first) >= ordinaryLag {
+		c.doubted = c.version
+	}
 	t.contradictions.Add(object, c)
 }
 
@@ -42,15 +45,15 @@ func (t *Tracker) Contradict(object types.UID, version int64) {
 func (t *Tracker) Doubt(object types.UID, version int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.contradictions.Add(object, contradiction{version: version, doubted: true})
+	t.contradictions.Add(object, contradiction{version: version, doubted: version})
 }
 
 // IsDoubted reports whether a cached version of a Job or claim must be replaced by a live read.
 func (t *Tracker) IsDoubted(object types.UID, version int64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c, _ := t.contradictionOf(object, version)
-	return c.doubted
+	doubted := t.contradictionOf(object).doubted
+	return doubted != 0 && version <= doubted
 }
 
 // Trust records that a live read has confirmed the cached version of a Job or claim.
@@ -60,13 +63,11 @@ func (t *Tracker) Trust(object types.UID) {
 	t.contradictions.Remove(object)
 }
 
-// contradictionOf returns the contradiction that applies to a version. One of a later version does too.
-func (t *Tracker) contradictionOf(object types.UID, version int64) (c contradiction, known bool) {
-	stored, known := t.contradictions.Get(object)
-	if !known || stored.(contradiction).version < version {
-		return contradiction{}, false
-	}
-	return stored.(contradiction), true
+// contradictionOf returns the zero value if an object has none.
+func (t *Tracker) contradictionOf(object types.UID) contradiction {
+	stored, _ := t.contradictions.Get(object)
+	c, _ := stored.(contradiction)
+	return c
 }
 
 // maxDeletions bounds the deletions that are remembered. Forgetting one costs a read.
