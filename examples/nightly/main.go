@@ -4,7 +4,8 @@
 // Each server therefore waits for the lock, and skips the run only if the lock records it as done. The command
 // exits with code 0 only if the run has succeeded, here or elsewhere, so it is safe to retry.
 //
-// The command acquires the lock itself. If a Job runs it, do not annotate that Job with the same lock.
+// Create its lock with kubectl apply -f lock.yaml. The command acquires that lock itself.
+// If a Job runs it, do not annotate that Job with the same lock.
 package main
 
 import (
