@@ -136,8 +136,8 @@ func (c overlapCase) run(t *testing.T) {
 func writeForEveryone(t *testing.T, path, content string) {
 	t.Helper()
 	fixture.Must(t, os.WriteFile(path, []byte(content), 0o600))
-	fixture.Must(t, os.Chmod(path, 0o666))               //nolint:gosec // in a temporary directory
-	fixture.Must(t, os.Chmod(filepath.Dir(path), 0o755)) //nolint:gosec // as above
+	fixture.Must(t, os.Chmod(path, 0o666))
+	fixture.Must(t, os.Chmod(filepath.Dir(path), 0o755))
 }
 
 // flags returns a lease and a grace period that leave a late step the time to start.

@@ -120,7 +120,8 @@ func (s releaseState) after(e releaseEvent) (releaseState, releaseEffects) {
 			next.claim = claimStored
 		}
 	}
-	givesUpClaim := e == sessionAvailable || s.progress.needsClaim() && !next.progress.needsClaim()
+	isDoneWithClaim := s.progress.needsClaim() && !next.progress.needsClaim()
+	givesUpClaim := e == sessionAvailable || isDoneWithClaim
 	effects := releaseEffects{
 		deleteClaim: givesUpClaim && s.claim == claimStored,
 		retry:       e == callFailed && s.progress == firstCall,

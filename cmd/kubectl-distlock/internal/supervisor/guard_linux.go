@@ -124,7 +124,10 @@ func (g *guard) follow(group int) {
 // followAdopted names the adopted sessions and the noted groups. A guard cannot find them itself, because the command dies
 // with the supervisor.
 func (g *guard) followAdopted(sessions, groups []int) {
-	if g == nil || slices.Equal(sessions, g.targets.Sessions) && slices.Equal(groups, g.targets.OtherGroups) {
+	if g == nil {
+		return
+	}
+	if slices.Equal(sessions, g.targets.Sessions) && slices.Equal(groups, g.targets.OtherGroups) {
 		return
 	}
 	g.targets.Sessions = sessions

@@ -90,7 +90,8 @@ func (s *Supervisor) pausable(shells []processInfo) (safe []processInfo) {
 	}
 	commandStays := !s.commandRuns() || len(safe) > 0
 	for _, p := range shells {
-		isSafe := p.group == p.session || p.group == s.pid && commandStays
+		staysWithCommand := p.group == s.pid && commandStays
+		isSafe := p.group == p.session || staysWithCommand
 		if isSafe && !s.isCommand(p) {
 			safe = append(safe, p)
 		}
@@ -164,7 +165,8 @@ func (s *Supervisor) dueProcesses(tree processTree, round int) (due, shells []pr
 // as timeout(1) does in a script. The command stops such a group itself, unless it is in a step's own session.
 func (s *Supervisor) isExempt(p processInfo, round int) bool {
 	inOtherGroup := p.group != s.pid && !s.isCommand(p) && !s.sessions.has(p)
-	return s.shutdown.sigterms.processes[p.id()] >= round || s.commandRuns() && inOtherGroup
+	leftToCommand := s.commandRuns() && inOtherGroup
+	return s.shutdown.sigterms.processes[p.id()] >= round || leftToCommand
 }
 
 // belongsToShutdown reports whether the running command has started an orphan after its signal, as a trap can.
