@@ -69,7 +69,7 @@ var guards = []guard{
 	{
 		"a retried release recognizes its own write",
 		[]string{"answers lost", "connections reset"},
-		[]patch{{"lock/internal/lease/release.go", "l.unconfirmedReleases.Load() > 0 &&", "false &&"}},
+		[]patch{{"lock/internal/lease/release.go", "l.currentRelease().mayHaveRemovedHold() &&", "false &&"}},
 		safety,
 	},
 	{
