@@ -111,8 +111,8 @@ DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT.
 Signals are forwarded to the command. On Linux, the command stops its own children after SIGTERM,
 unless it is a shell. If the hold is lost or revoked, the command receives SIGTERM, and all its
 processes receive SIGKILL before the lease ends. Background processes that outlive the command get
---grace to finish, and are then stopped. run stops neither a daemon nor a process of another user,
-so put sudo before run.
+--grace to finish, and are then stopped. A daemon whose parent is a shell or has exited keeps running.
+run needs permission to signal the command, so put sudo before run.
 
 Ctrl-Z stops the command and the renewal of its lease. After fg or bg, the command continues only
 if the lock is still held. If this process is frozen or receives SIGSTOP, it cannot stop the
