@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -57,10 +59,17 @@ func untilQuiet(t *testing.T, l *v1alpha1.DistLock) (last *v1alpha1.DistLock, gr
 				tokens.Insert(h.FencingToken)
 			}
 		case <-time.After(quietTime):
-			t.Logf("the lock is quiet after %d writes", writes)
+			t.Logf("the lock is quiet after %d writes and %d grants", writes, tokens.Len())
 			return l, tokens.Len()
 		}
 	}
+}
+
+// freeLock removes the holders of a lock, and updates l with the stored version.
+func freeLock(t *testing.T, l *v1alpha1.DistLock) {
+	t.Helper()
+	patch := client.RawPatch("application/merge-patch+json", []byte(`{"status":{"holders":null}}`))
+	fixture.Must(t, admin.Status().Patch(t.Context(), l, patch))
 }
 
 // One of two replicas misses the deletion of a waiter, because its watch is stalled. It stops returning that waiter to
@@ -82,9 +91,52 @@ func TestDoubt_StalledWatchMissesDeletion_Slow(t *testing.T) {
 			fixture.Must(t, admin.Delete(t.Context(), gone, client.PropagationPolicy("Background")))
 			untilQueued(t, ns, "nightly", 0)
 			l, _ = untilQuiet(t, l)
-			fixture.Must(t, admin.Status().Patch(t.Context(), l, client.RawPatch("application/merge-patch+json", []byte(`{"status":{"holders":null}}`))))
+			freeLock(t, l)
 			if _, grants := untilQuiet(t, l); grants > 1 {
 				t.Errorf("the deleted request was granted the lock %d times", grants)
+			}
+		})
+	}
+}
+
+// A waiter runs and finishes while the follower's watch is stalled. The follower stops granting it the lock.
+func TestDoubt_StalledWatchMissesWholeRun_Slow(t *testing.T) {
+	t.Parallel()
+	for resource, request := range requesterByResource {
+		t.Run(resource, func(t *testing.T) {
+			t.Parallel()
+			ns := namespace(t)
+			follower, _ := newStandby(t, ns)
+			follower.start(t)
+			newHolder(t, ns, "nightly", 3600)
+			waiter := request(t, ns, "waiter")
+			l := untilQueued(t, ns, "nightly", 1)
+			startController(t, ns)
+			follower.watchMutex(resource).Lock()
+			t.Cleanup(follower.watchMutex(resource).Unlock)
+			// If the follower started the waiter itself, it would notice that its cache lacks that write.
+			_, unblock := follower.block(func(req *http.Request) bool {
+				return req.Method != http.MethodGet && strings.Contains(req.URL.Path, resource+"/waiter")
+			})
+			t.Cleanup(unblock)
+
+			freeLock(t, l)
+			switch waiter := waiter.(type) {
+			case *batchv1.Job:
+				setPhase(t, podOf(t, waiter), corev1.PodSucceeded)
+			case *v1alpha1.LockClaim:
+				fixture.Must(t, admin.Delete(t.Context(), untilClaim(t, waiter, v1alpha1.ReasonGranted)))
+			}
+			unblock()
+			untilFree(t, ns, "nightly")
+			last, grants := untilQuiet(t, l)
+			if len(last.Status.Holders) > 0 || len(last.Status.Queue) > 0 {
+				t.Errorf("the lock is not free: %+v", last.Status)
+			}
+			// The follower repeats the grant at most every 300 ms, until it has been contradicted for a second.
+			const maxGrants = 1 + 5
+			if grants > maxGrants {
+				t.Errorf("the waiter was granted the lock %d times", grants)
 			}
 		})
 	}
