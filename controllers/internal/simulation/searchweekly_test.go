@@ -194,7 +194,7 @@ var weeklyScenarios = []searchScenario{
 			w.local.stepStart(request{kind: claim, locks: "a", duration: briefWork})
 		},
 		outcomes:              []string{succeeded, succeeded},
-		unknownToHistoryCheck: true,
+		unknownToHistoryCheck: true, // it does not model requests from other namespaces
 	},
 	{
 		// The CRDs are deleted while one Job runs and one waits. They return after the first has finished.
@@ -226,7 +226,7 @@ var weeklyScenarios = []searchScenario{
 			w.hub.stepStart(request{kind: claim, locks: "a", duration: 40 * time.Second})
 		},
 		outcomes:              []string{succeeded, succeeded, succeeded},
-		unknownToHistoryCheck: true,
+		unknownToHistoryCheck: true, // it does not model hubs
 	},
 	{
 		// A member is cut off while its Job holds the lock, so it stops the Job and the hub grants the lock again.
@@ -241,6 +241,6 @@ var weeklyScenarios = []searchScenario{
 			w.stepWithin(stepTime+w.countedAgain(time.Minute), "the waiter starts", waiter.started)
 		},
 		outcomes:              []string{succeeded, succeeded},
-		unknownToHistoryCheck: true,
+		unknownToHistoryCheck: true, // it does not model hubs
 	},
 }
