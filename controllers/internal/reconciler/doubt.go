@@ -6,6 +6,7 @@ package reconciler
 import (
 	"context"
 	"reflect"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -49,15 +50,21 @@ func noteMissingHubClaim(seen *tracker.Tracker, d *decision, request types.UID) 
 // longestStall is the time after which every watch has been reopened, and has delivered the events that it was holding up.
 const longestStall = 11 * time.Minute
 
-// awaitsSuccessOf reports whether a holder's deleted claim may have been marked as done before its deletion. Only the watch
-// can show that, so the hold must wait while the cache has the claim (rule: once).
-func (in *reader) awaitsSuccessOf(ctx context.Context, ref *v1alpha1.ObjectRef) bool {
-	if !in.tracker.IsDeleted(ref.UID) || in.tracker.SucceededWork(ref.UID) != "" {
+// awaitsSuccessOf reports whether a holder's deleted Job or claim may have finished run-once work before its deletion. Only
+// the watch can show that, so the hold must wait while the cache has the object (rule: once).
+//
+// The watch records a success before it removes the object. So call this first, and read the recorded success afterwards.
+func (in *reader) awaitsSuccessOf(ctx context.Context, ref *v1alpha1.ObjectRef, spec v1alpha1.DistLockSpec) bool {
+	if in.tracker.SucceededWork(ref.UID) != "" {
 		return false
 	}
-	cached := &v1alpha1.LockClaim{}
+	requester, cached := objects.NewRequester(protocol.DecodeRef(ref).Kind)
 	key := types.NamespacedName{Namespace: protocol.NamespaceOf(ref, in.key.Namespace), Name: ref.Name}
-	if in.get(ctx, key, cached) != nil || cached.UID != ref.UID || cached.Spec.Once == "" {
+	err := in.cache.Get(ctx, key, cached, client.DisableReadYourWritesConsistency) // in.get could read it live
+	if err != nil || cached.GetUID() != ref.UID {
+		return false
+	}
+	if requester.Request(spec).Once == "" || !slices.Contains(requester.Locks(), in.key) {
 		return false
 	}
 	in.tracker.MarkEnded(ref.UID)

@@ -164,36 +164,72 @@ func TestStaleCache_DeletedWaiterAtHub(t *testing.T) {
 	}
 }
 
-// A run-once claim is marked as done and deleted at once, while every watch is stalled. A live read shows only the
-// deletion, so the hold waits for the watch, and the work is not repeated.
-func TestStaleCache_SuccessOfDeletedClaim(t *testing.T) {
-	scenario(t, func(w *world) {
-		w.withLocks(spec{Remember: 5}, "a")
-		w.local.start(request{kind: claim, locks: "a", duration: 6 * time.Second})
-		first := w.local.queue(request{kind: claim, locks: "a", once: "x", deletesClaimEarly: true, duration: 12 * time.Second})
-		second := w.local.queue(request{kind: claim, locks: "a", once: "x"})
-		w.within(time.Minute, "the first is granted", func() bool { return w.local.holds(first) })
-		for _, r := range w.local.replicas {
-			r.stallRequests(100 * time.Second)
-		}
-		w.runFor(2 * time.Minute)
-		if second.started() {
-			w.failf("the work was repeated")
-		}
-		w.expectFreeLock(1)
-	})
+// Run-once work succeeds and its request is deleted, while every watch is stalled. Whatever then causes a live read, that
+// read shows only the deletion. So the hold waits for the watch, and the work is not repeated.
+func TestStaleCache_SuccessOfDeletedHolder(t *testing.T) {
+	for name, disturb := range map[string]func(*cluster){
+		"nothing":       func(*cluster) {},
+		"write to lock": func(c *cluster) { c.raise("a", 100_000) },
+		"revocation":    func(c *cluster) { c.revoke("a") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			forKinds(t, boundKinds, func(w *world, kind requestKind) {
+				w.withLocks(spec{Remember: 5}, "a")
+				w.local.start(request{kind: claim, locks: "a", duration: 6 * time.Second})
+				first := w.local.queue(request{kind: kind, locks: "a", once: "x", deletesClaimEarly: true, duration: 12 * time.Second})
+				second := w.local.queue(request{kind: kind, locks: "a", once: "x"})
+				w.within(time.Minute, "the first is granted", func() bool { return w.local.holds(first) })
+				if kind == job {
+					w.within(time.Minute, "the Job starts", first.started)
+					w.runFor(2 * time.Second)
+				}
+				for _, r := range w.local.replicas {
+					r.stallRequests(200 * time.Second)
+				}
+				w.within(time.Minute, "the first ends", first.ended)
+				if kind == job {
+					first.deleteJob(false)
+					first.controller.collectGarbage(false)
+				}
+				w.runFor(20 * time.Second)
+				disturb(w.local)
+				w.runFor(5 * time.Minute)
+				if second.started() {
+					w.failf("the work was repeated")
+				}
+				w.expectFreeLock(1)
+			})
+		})
+	}
 }
 
-// If the deletion of such a claim is lost for good, its hold still ends once every watch has been reopened.
+// If the deletion of a run-once request is lost for good, its hold still ends once every watch has been reopened.
 func TestStaleCache_LostDeletionOfRunOnceWaiter(t *testing.T) {
-	scenario(t, func(w *world) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{Remember: 5}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: 6 * time.Second})
-		w.local.queue(request{kind: claim, locks: "a", once: "x"}).deleteUnseen()
+		w.local.queue(request{kind: kind, locks: "a", once: "x"}).deleteUnseen()
 		w.runFor(12 * time.Minute)
 		w.staysQuiet()
 		w.expectFreeLock(2)
 	})
+}
+
+// One healthy replica is enough to end the hold of a deleted run-once request in the usual time.
+func TestStaleCache_DeletedRunOnceHolder(t *testing.T) {
+	for stale, name := range []string{"leader", "follower"} {
+		t.Run(name, func(t *testing.T) {
+			forKinds(t, boundKinds, func(w *world, kind requestKind) {
+				w.withLocks(spec{Remember: 5}, "a")
+				holder := w.local.start(request{kind: kind, locks: "a", once: "x", duration: time.Hour})
+				waiter := w.local.queue(request{kind: claim, locks: "a"})
+				w.local.replicas[stale].stallRequests(10 * time.Minute)
+				w.end(holder.runs[0])
+				holder.withdraw()
+				w.within(90*time.Second, "the waiter starts", waiter.started)
+			})
+		})
+	}
 }
 
 // A cache that is less than a second late causes no read of the request that it still shows.

@@ -33,20 +33,20 @@ func (t *Tracker) RenewalAge(c *v1alpha1.LockClaim) time.Duration {
 	return 0
 }
 
-// MarkEnded records that a leased claim's hold has ended, or that a holder's claim is gone. Only the first call counts.
-func (t *Tracker) MarkEnded(claim types.UID) {
+// MarkEnded records that a leased claim's hold has ended, or that a holder's Job or claim is gone. Only the first call counts.
+func (t *Tracker) MarkEnded(object types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.claimEnds[claim].IsZero() {
-		t.claimEnds[claim] = t.clock.Now()
+	if t.requestEnds[object].IsZero() {
+		t.requestEnds[object] = t.clock.Now()
 	}
 }
 
 // SinceEnded returns the time since MarkEnded, or zero if it was not called.
-func (t *Tracker) SinceEnded(claim types.UID) time.Duration {
+func (t *Tracker) SinceEnded(object types.UID) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.since(t.claimEnds[claim])
+	return t.since(t.requestEnds[object])
 }
 
 // ObserveHubClaims records a lock's hub claims, and returns the time since each one's last observed renewal, by its

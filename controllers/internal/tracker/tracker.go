@@ -30,7 +30,7 @@ type Tracker struct {
 	retried        map[types.UID]time.Time
 	members        map[string]memberStatus // by namespace
 	holdCounts     map[types.UID]int       // of Jobs, claims and sessions
-	claimEnds      map[types.UID]time.Time
+	requestEnds    map[types.UID]time.Time
 	deleted        *lru.Cache // of UIDs
 	contradictions *lru.Cache // by UID
 	endedHolds     *lru.Cache // of endedHold
@@ -80,7 +80,7 @@ func New(c clock.PassiveClock) *Tracker {
 		retried:        map[types.UID]time.Time{},
 		members:        map[string]memberStatus{},
 		holdCounts:     map[types.UID]int{},
-		claimEnds:      map[types.UID]time.Time{},
+		requestEnds:    map[types.UID]time.Time{},
 		deleted:        lru.New(maxDeletions),
 		contradictions: lru.New(maxContradictions),
 		endedHolds:     lru.New(maxEndedHolds),
@@ -150,7 +150,7 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended, left []types.UID) {
 func (t *Tracker) replaceHolds(before, now map[string]holdState) {
 	for owner, was := range before {
 		if fair.Decrement(t.holdCounts, was.object) && now[owner].Token != was.Token {
-			delete(t.claimEnds, was.object)
+			delete(t.requestEnds, was.object)
 		}
 	}
 	for _, h := range now {
@@ -163,7 +163,7 @@ func (t *Tracker) Forget(object types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.expireWork(object)
-	delete(t.claimEnds, object)
+	delete(t.requestEnds, object)
 	delete(t.renewals, object)
 	t.forgetLeasedClaim(object)
 }
