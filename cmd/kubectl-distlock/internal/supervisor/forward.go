@@ -47,8 +47,17 @@ func (s *Supervisor) forward(sig syscall.Signal) {
 	case syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT:
 		s.forwardInterruption(sig)
 	default:
+		if s.canEndCommand(sig) {
+			s.adoptSessions()
+		}
 		s.signalCommand(sig)
 	}
+}
+
+// canEndCommand reports whether a signal would end the command without running any of its code.
+func (s *Supervisor) canEndCommand(sig syscall.Signal) bool {
+	isIgnoredByDefault := sig == syscall.SIGWINCH
+	return s.commandRuns() && !isIgnoredByDefault && !handlesSignal(s.pid, sig)
 }
 
 // forwardInterruption passes on SIGINT, SIGHUP or SIGQUIT, which the command can survive. They go to the whole process group,

@@ -105,6 +105,19 @@ func TestSessions_CommandSurvivesSignal(t *testing.T) {
 	}
 }
 
+// Any signal that ends the command also stops its step.
+func TestSessions_UnhandledSignalEndsCommand(t *testing.T) {
+	for _, sig := range []syscall.Signal{syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM} {
+		t.Run(sig.String(), func(t *testing.T) {
+			t.Parallel()
+			r := supervise(t, &Supervisor{Grace: timeout}, "exec "+inOwnSession+sleeper)
+			p := r.nextProcess()
+			r.signals <- sig
+			r.expectRunning(p, false)
+		})
+	}
+}
+
 // A command that exits with code 0 counts as stopped unless it has outlasted the signal by that signal's time.
 func TestWasStopped_ExitAfterSignal(t *testing.T) {
 	const grace = 30 * time.Second
