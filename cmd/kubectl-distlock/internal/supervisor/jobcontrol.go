@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -30,6 +31,8 @@ const (
 	stopGrace = 250 * time.Millisecond
 	// stopTimeout is how long a stop signal can take to have an effect.
 	stopTimeout = time.Second
+	// lateStopTime is how long after SIGCONT the parent of a step can still react to that step's stop.
+	lateStopTime = 5 * time.Second
 	// confirmInterval is the time between attempts to confirm the hold.
 	confirmInterval = 250 * time.Millisecond
 )
@@ -44,6 +47,9 @@ type suspension struct {
 	// byCommand is set if the terminal has stopped the command, and so has not signaled this process's group.
 	byCommand bool
 
+	parents   []processID // of the steps that were continued
+	continued time.Time   // when that happened
+
 	confirmed      <-chan struct{}
 	stopConfirming context.CancelFunc
 }
@@ -55,12 +61,21 @@ func (j *suspension) enter(next phase) {
 	}
 	j.phase = next
 	j.since = time.Now()
+	j.parents = nil
 	j.confirmed = nil
 	j.stopConfirming = nil
 }
 
 // frozen reports whether the command must stay stopped until the hold is confirmed.
 func (j *suspension) frozen() bool { return j.phase == suspended || j.phase == confirming }
+
+// expectedStops returns the processes that can still stop themselves because their step was stopped.
+func (j *suspension) expectedStops() []processID {
+	if time.Since(j.continued) >= lateStopTime {
+		return nil
+	}
+	return j.parents
+}
 
 func isTerminalAccess(sig syscall.Signal) bool {
 	return sig == syscall.SIGTTIN || sig == syscall.SIGTTOU
@@ -92,6 +107,10 @@ func (s *Supervisor) onCommandStopped(sig syscall.Signal) {
 		return
 	}
 	if !isTerminalAccess(sig) && !s.hasTerminal() {
+		return
+	}
+	isExpected := slices.ContainsFunc(s.job.expectedStops(), func(p processID) bool { return p.pid == s.pid })
+	if sig == syscall.SIGSTOP && isExpected { // see undoLateStops
 		return
 	}
 	if !isTerminalAccess(sig) {
@@ -129,7 +148,9 @@ func (s *Supervisor) advanceSuspension() {
 		if elapsed >= stopTimeout { // in case the kernel has discarded the signal
 			s.confirm()
 		}
-	case running, confirming:
+	case running:
+		s.undoLateStops()
+	case confirming:
 	}
 }
 
@@ -233,7 +254,10 @@ func (s *Supervisor) thaw() {
 // continueOtherGroups continues the stopped groups and sessions. They precede the command's group, because su stops itself
 // if it sees its child stopped. Unless the command is being stopped, the sessions are then no longer adopted.
 func (s *Supervisor) continueOtherGroups() {
-	for _, group := range s.ownGroups() {
+	groups := s.ownGroups()
+	s.job.parents = s.parentsOfSteps(append(s.commandGroup(), groups...))
+	s.job.continued = time.Now()
+	for _, group := range groups {
 		if mayHaveStoppedMember(group) {
 			_ = syscall.Kill(-group, syscall.SIGCONT)
 		}

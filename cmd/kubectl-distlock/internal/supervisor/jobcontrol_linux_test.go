@@ -269,3 +269,29 @@ func TestJobControl_Nested(t *testing.T) {
 	s.nextCheck()("held")
 	s.wantResumed(pids)
 }
+
+// script and su stop themselves when they learn that their step has stopped, which can be after they have been continued.
+// The command still finishes.
+func TestJobControl_ParentStopsAfterItsStep(t *testing.T) {
+	t.Parallel()
+	// The step stops its parent, so that this always happens after the parent has been continued.
+	const step = `trap 'sleep 0.1; kill -STOP $PPID' CONT; echo $others $$ >pids; until [ -e done ]; do sleep 0.05; done`
+	for name, command := range map[string]string{
+		"the command": "exec " + inOwnSession + "sh step",
+		"a child":     inOwnSession + "sh step; true",
+	} {
+		for _, input := range []string{"", " </dev/null"} {
+			t.Run(name+input, func(t *testing.T) {
+				t.Parallel()
+				s := newShell(t, map[string]string{"command": "export others=$PPID; " + command, "step": step})
+				s.types("$run sh command" + input + "\n")
+				pids := s.pids("pids")
+				s.types("\x1a")
+				s.wantSuspended(pids)
+				s.confirmAll()
+				s.types(": >done; fg\n")
+				s.shows("supervised <<nil>>")
+			})
+		}
+	}
+}

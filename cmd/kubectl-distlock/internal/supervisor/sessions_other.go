@@ -20,3 +20,7 @@ func (*Supervisor) ownGroups() []int { return nil }
 func (*Supervisor) ownSessionGroups() []int { return nil }
 
 func (*Supervisor) spareSessions() {}
+
+func (*Supervisor) parentsOfSteps([]int) []processID { return nil }
+
+func (*Supervisor) undoLateStops() {}

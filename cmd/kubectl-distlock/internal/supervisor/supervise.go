@@ -266,7 +266,7 @@ func (s *Supervisor) untilDue() time.Duration {
 	switch {
 	case s.shutdown.isKilling():
 		return pollSince(s.shutdown.killAt)
-	case s.job.phase != running:
+	case s.job.phase != running || len(s.job.expectedStops()) > 0:
 		poll = fastPoll
 	case !s.commandRuns() || s.shutdown.stage != working:
 		poll = pollSince(s.changed)

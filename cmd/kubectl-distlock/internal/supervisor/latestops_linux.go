@@ -1,0 +1,36 @@
+package supervisor
+
+import (
+	"slices"
+	"strconv"
+	"syscall"
+)
+
+// su and script stop themselves when they learn that their step has stopped, so that a shell can take over. If the
+// supervisor has stopped both, the parent can learn that only after it has been continued. It then stops again, and nobody
+// is left to continue it. This file undoes such a "late stop".
+
+// parentsOfSteps returns the members of the groups that have started one of the adopted sessions.
+func (s *Supervisor) parentsOfSteps(groups []int) (parents []processID) {
+	for _, leader := range s.sessions.leaders {
+		parent := readProcess(readProcess(strconv.Itoa(leader.pid)).parent)
+		if slices.Contains(groups, parent.group) {
+			parents = append(parents, parent.id())
+		}
+	}
+	return parents
+}
+
+// undoLateStops continues each expected parent that has stopped.
+func (s *Supervisor) undoLateStops() {
+	for _, id := range s.job.expectedStops() {
+		parent := readProcess(strconv.Itoa(id.pid))
+		if parent.id() != id || !parent.isStopped() {
+			continue
+		}
+		s.pollCommand() // another Ctrl-Z can have stopped it
+		if s.job.phase == running && s.mayContinue() {
+			parent.signal(syscall.SIGCONT)
+		}
+	}
+}
