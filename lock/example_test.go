@@ -27,22 +27,25 @@ func ExampleClient_Do() {
 	// <nil>
 }
 
+// Skip only work that the next run makes up for, such as a poll. A held lock does not mean that the work will be done.
 func ExampleClient_TryDo() {
-	cluster := locktest.NewServer("nightly")
+	cluster := locktest.NewServer("inbox")
 	defer cluster.Close()
-	cluster.Hold("nightly")
+	cluster.Hold("inbox")
 
-	err := cluster.Client().TryDo(context.Background(), "nightly", func(ctx context.Context, _ *lock.Hold) error {
-		fmt.Println("doing the work")
+	err := cluster.Client().TryDo(context.Background(), "inbox", func(ctx context.Context, _ *lock.Hold) error {
+		fmt.Println("polling the inbox")
 		return ctx.Err() // canceled if the hold is lost
 	})
 	switch {
+	case errors.Is(err, lock.ErrNested): // it also matches ErrHeld
+		fmt.Println("failed, because this process is already running under the lock:", err)
 	case errors.Is(err, lock.ErrHeld):
-		fmt.Println("another replica is doing the work")
+		fmt.Println("skipped until the next poll")
 	case err != nil:
-		fmt.Println("retry later:", err)
+		fmt.Println("failed:", err)
 	}
-	// Output: another replica is doing the work
+	// Output: skipped until the next poll
 }
 
 func ExampleClient_DoAll() {
