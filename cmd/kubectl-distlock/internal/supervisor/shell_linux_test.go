@@ -31,6 +31,9 @@ const timeout = time.Minute
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asSupervisorEnv) == "" {
+		if signal.Ignored(syscall.SIGHUP) { // as by nohup; the commands would inherit that, and could not trap it
+			signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+		}
 		os.Exit(m.Run())
 	}
 	signals := make(chan os.Signal, 64)
