@@ -31,6 +31,9 @@ plugin='/distlock/cmd/'
 tools='/distlock/(hack|internal/testing)(/|$)'
 own_target='/test/(e2e/containers|ecosystem.*|chaos/recovery|chaos/soak)$' # make e2e, test-ecosystem, recovery and soak
 waiting='/test/chaos/(restart|adoption)$' # they mostly wait for Kubernetes' timers
+# Each of these can occupy two cores, and has _Slow tests with leases of a few seconds. Together, they delay each other's
+# renewals until holds are lost.
+one_at_a_time='/distlock/(lock|controllers/integration|cmd/kubectl-distlock)$'
 
 # run MODULE [FLAG...] PACKAGE...: the caller's flags come last, so that they take precedence.
 run() {
@@ -107,7 +110,7 @@ tier_integration() {
 }
 
 tier_slow() {
-  local suites output background
+  local packages suites output background
   compile
   link_programs
   # gotestsum reports any other output as an error.
@@ -118,7 +121,9 @@ tier_slow() {
     exit $failed
   ) &
   background=$!
-  run . -run="$slow" $(with_slow_tests . ./controllers/integration ./lock ./cmd/... ./...)
+  packages=$(with_slow_tests . ./controllers/internal/simulation ./lock/locktest ./hack/site ./...)
+  run . -p=1 -run="$slow" $(grep -E "$one_at_a_time" <<<"$packages")
+  run . -run="$slow" $(grep -Ev "$one_at_a_time" <<<"$packages")
   run test -run="$slow" $(with_slow_tests test ./integration/tenants ./integration/jobs ./integration/...)
   run test -skip="$weekly|$fault_tests" $(grep -Ev "$waiting" <<<"$suites")
   run examples -skip="$weekly" ./...
