@@ -51,7 +51,10 @@ func (r *holdReader) readClaim(ctx context.Context, in *reader, lock lockSnapsho
 	}
 	facts := lock.State.EvaluateClaimHold(h, claim, lock.Key.Namespace)
 	if claim == nil {
-		facts.Ended = facts.Ended && !in.awaitsSuccessOf(ctx, h.Ref, lock.Lock.Spec)
+		if facts.Ended {
+			facts.Work = in.awaitedWork(ctx, h.Ref, lock.Lock.Spec) // a Shared hold alone would not exclude the same work
+			facts.Ended = facts.Work == ""
+		}
 		facts.Done = r.tracker.SucceededWork(h.Ref.UID)
 	} else {
 		facts.Work = objects.Claim{LockClaim: claim}.Request(lock.Lock.Spec).Once

@@ -50,27 +50,31 @@ func noteMissingHubClaim(seen *tracker.Tracker, d *decision, request types.UID) 
 // longestStall is the time after which every watch has been reopened, and has delivered the events that it was holding up.
 const longestStall = 11 * time.Minute
 
-// awaitsSuccessOf reports whether a holder's deleted Job or claim may have finished run-once work before its deletion. Only
-// the watch can show that, so the hold must wait while the cache has the object (rule: once).
+// awaitedWork returns the run-once work that a holder's deleted Job or claim may have finished before its deletion, or "".
+// Only the watch can show that, so the hold must wait while the cache has the object (rule: once).
 //
 // The watch records a success before it removes the object. So call this first, and read the recorded success afterwards.
-func (in *reader) awaitsSuccessOf(ctx context.Context, ref *v1alpha1.ObjectRef, spec v1alpha1.DistLockSpec) bool {
+func (in *reader) awaitedWork(ctx context.Context, ref *v1alpha1.ObjectRef, spec v1alpha1.DistLockSpec) string {
 	if in.tracker.SucceededWork(ref.UID) != "" {
-		return false
+		return ""
 	}
 	requester, cached := objects.NewRequester(protocol.DecodeRef(ref).Kind)
 	key := types.NamespacedName{Namespace: protocol.NamespaceOf(ref, in.key.Namespace), Name: ref.Name}
 	err := in.cache.Get(ctx, key, cached, client.DisableReadYourWritesConsistency) // in.get could read it live
 	if err != nil || cached.GetUID() != ref.UID {
-		return false
+		return ""
 	}
-	if requester.Request(spec).Once == "" || !slices.Contains(requester.Locks(), in.key) {
-		return false
+	work := requester.Request(spec).Once
+	if work == "" || !slices.Contains(requester.Locks(), in.key) {
+		return ""
 	}
 	in.tracker.MarkEnded(ref.UID)
 	left := longestStall - in.tracker.SinceEnded(ref.UID)
+	if left <= 0 {
+		return ""
+	}
 	in.recheckAfter(left)
-	return left > 0
+	return work
 }
 
 // replaceIfDoubted replaces a cached object with its live version if it is doubted, and reports whether it exists.

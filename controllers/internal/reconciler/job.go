@@ -52,7 +52,7 @@ func (r *holdReader) readJob(ctx context.Context, in *reader, lock lockSnapshot,
 	if !isValidRef(h.Ref, lock.Key.Namespace) || unrelated {
 		return holder{job: job, facts: protocol.HoldFacts{Ended: true, Idle: true}}, nil
 	}
-	awaitsSuccess := job == nil && in.awaitsSuccessOf(ctx, h.Ref, lock.Lock.Spec)
+	awaitsSuccess := job == nil && in.awaitedWork(ctx, h.Ref, lock.Lock.Spec) != ""
 	state, allowed := r.stateOfHolder(lock, h, job)
 	if !state.Deleted && !slices.Contains(objects.LocksOf(job), lock.Key) { // its changes no longer enqueue this lock
 		in.recheckAfter(PollInterval)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
 // stallRequests stops a replica's watches on Jobs and claims.
@@ -201,6 +203,22 @@ func TestStaleCache_SuccessOfDeletedHolder(t *testing.T) {
 			})
 		})
 	}
+}
+
+// While a Shared hold waits for the watch, it still defers a Shared claim for the same work.
+func TestStaleCache_SuccessOfDeletedSharedHolder(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 5}, "a")
+		shared := request{kind: claim, locks: "a", mode: v1alpha1.Shared, once: "x", deletesClaimEarly: true, duration: 12 * time.Second}
+		first := w.local.start(shared)
+		second := w.local.queue(shared)
+		for _, r := range w.local.replicas {
+			r.stallRequests(200 * time.Second)
+		}
+		w.within(time.Minute, "the first ends", first.ended)
+		w.local.revoke("a")
+		w.staysWaiting(5*time.Minute, second)
+	})
 }
 
 // If the deletion of a run-once request is lost for good, its hold still ends once every watch has been reopened.
