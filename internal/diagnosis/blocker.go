@@ -130,6 +130,8 @@ type Holder struct {
 	Pods []corev1.Pod
 	// LatePods is how much longer a deleted Job might get a pod, if that is known.
 	LatePods time.Duration
+	// AwaitedWork is the run-once work of a deleted holder whose success the controller's watch might still report.
+	AwaitedWork string
 
 	podsEnded time.Time // see WithPodsEnded
 }
@@ -142,6 +144,9 @@ func (h Holder) Blocker(now time.Time) Blocker {
 		b.Reason = ForPause
 	case h.awaitsOtherLocks():
 		b.Detail = "it keeps this lock and is waiting for its other locks"
+	case h.AwaitedWork != "" && len(h.Pods) == 0:
+		b.Detail = "it was deleted, but the controller's watch is behind and might still report that the work " + h.AwaitedWork +
+			" has succeeded; restarting the controller could repeat that work"
 	case protocol.IsJob(h.Ref):
 		b = h.jobBlocker(now)
 	case h.Claim != nil && h.Claim.DeletionTimestamp != nil && h.LeaseDurationSeconds == nil:

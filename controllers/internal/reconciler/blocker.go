@@ -118,6 +118,7 @@ func (t *blockerTracker) describeHolder(ctx context.Context, d *decision, h v1al
 	holder.Claim = d.Claims[uid]
 	holder.Pods = d.Pods[uid].Left
 	holder.LatePods = d.Pods[uid].LatePods
+	holder.AwaitedWork = d.AwaitedWork[uid]
 	if holder.Job == nil || len(holder.Pods) > 0 {
 		return holder
 	}

@@ -50,16 +50,16 @@ func (r *holdReader) readClaim(ctx context.Context, in *reader, lock lockSnapsho
 		return holder{}, err
 	}
 	facts := lock.State.EvaluateClaimHold(h, claim, lock.Key.Namespace)
-	if claim == nil {
-		if facts.Ended {
-			facts.Work = in.awaitedWork(ctx, h.Ref, lock.Lock.Spec) // a Shared hold alone would not exclude the same work
-			facts.Ended = facts.Work == ""
-		}
-		facts.Done = r.tracker.SucceededWork(h.Ref.UID)
-	} else {
+	if claim != nil {
 		facts.Work = objects.Claim{LockClaim: claim}.Request(lock.Lock.Spec).Once
+		return holder{claim: claim, facts: facts}, nil
 	}
-	return holder{claim: claim, facts: facts}, nil
+	if facts.Ended {
+		facts.Work = in.awaitedWork(ctx, h.Ref, lock.Lock.Spec) // a Shared hold alone would not exclude the same work
+		facts.Ended = facts.Work == ""
+	}
+	facts.Done = r.tracker.SucceededWork(h.Ref.UID)
+	return holder{facts: facts, awaitedWork: facts.Work}, nil
 }
 
 // loadClaim is like loadJob for a claim.

@@ -47,7 +47,8 @@ func noteMissingHubClaim(seen *tracker.Tracker, d *decision, request types.UID) 
 	}
 }
 
-// longestStall is the time after which every watch has been reopened, and has delivered the events that it was holding up.
+// longestStall is the time after which every watch has been reopened. It has then delivered the events that it was holding
+// up, unless the API server no longer has them.
 const longestStall = 11 * time.Minute
 
 // awaitedWork returns the run-once work that a holder's deleted Job or claim may have finished before its deletion, or "".

@@ -16,6 +16,7 @@ import (
 type holdsSnapshot struct {
 	Facts       map[string]protocol.HoldFacts     // by owner
 	SessionPods map[types.UID]*v1alpha1.ObjectRef // by session: the pod that owns the claim of its heartbeat
+	AwaitedWork map[types.UID]string              // by deleted holder: the work whose success the watch might still report
 	requesters                                    // of the holders
 }
 
@@ -26,6 +27,8 @@ type holder struct {
 	pods       *podCheck
 	claim      *v1alpha1.LockClaim
 	sessionPod *v1alpha1.ObjectRef
+	// awaitedWork is the result of reader.awaitedWork.
+	awaitedWork string
 }
 
 func (s holdsSnapshot) add(h v1alpha1.Hold, found holder) {
@@ -42,6 +45,9 @@ func (s holdsSnapshot) add(h v1alpha1.Hold, found holder) {
 	if found.sessionPod != nil {
 		s.SessionPods[h.Ref.UID] = found.sessionPod
 	}
+	if found.awaitedWork != "" {
+		s.AwaitedWork[h.Ref.UID] = found.awaitedWork
+	}
 }
 
 // holdReader is the stage that reads the Job, claim or session behind each hold.
@@ -54,7 +60,12 @@ type holdReader struct {
 // read returns the facts about each hold. In the replica's memory, it records the verdicts on Jobs, and backdates the
 // holds that began before the replica started.
 func (r *holdReader) read(ctx context.Context, in *reader, lock lockSnapshot, tokenTimes []v1alpha1.TokenTime) (holdsSnapshot, error) {
-	holds := holdsSnapshot{Facts: map[string]protocol.HoldFacts{}, SessionPods: map[types.UID]*v1alpha1.ObjectRef{}, requesters: newRequesters()}
+	holds := holdsSnapshot{
+		Facts:       map[string]protocol.HoldFacts{},
+		SessionPods: map[types.UID]*v1alpha1.ObjectRef{},
+		AwaitedWork: map[types.UID]string{},
+		requesters:  newRequesters(),
+	}
 	for _, h := range lock.Lock.Status.Holders {
 		found, err := r.readHolder(ctx, in, lock, h)
 		if err != nil {

@@ -52,7 +52,10 @@ func (r *holdReader) readJob(ctx context.Context, in *reader, lock lockSnapshot,
 	if !isValidRef(h.Ref, lock.Key.Namespace) || unrelated {
 		return holder{job: job, facts: protocol.HoldFacts{Ended: true, Idle: true}}, nil
 	}
-	awaitsSuccess := job == nil && in.awaitedWork(ctx, h.Ref, lock.Lock.Spec) != ""
+	var awaitedWork string
+	if job == nil {
+		awaitedWork = in.awaitedWork(ctx, h.Ref, lock.Lock.Spec)
+	}
 	state, allowed := r.stateOfHolder(lock, h, job)
 	if !state.Deleted && !slices.Contains(objects.LocksOf(job), lock.Key) { // its changes no longer enqueue this lock
 		in.recheckAfter(PollInterval)
@@ -68,8 +71,8 @@ func (r *holdReader) readJob(ctx context.Context, in *reader, lock lockSnapshot,
 		return holder{job: job, facts: facts}, nil
 	}
 	pods, err := checkPods(ctx, in, r.index, h.Ref, state, &h)
-	facts.Ended = pods.Ended && !awaitsSuccess
-	return holder{job: job, facts: facts, pods: &pods}, err
+	facts.Ended = pods.Ended && awaitedWork == ""
+	return holder{job: job, facts: facts, pods: &pods, awaitedWork: awaitedWork}, err
 }
 
 // requestsLock reports whether a Job requests a lock. It also checks the pod template, in case the Job's annotation was

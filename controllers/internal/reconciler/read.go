@@ -76,6 +76,7 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 		Hub:            atHub,
 		RecheckAfter:   protocol.Soonest(in.recheck, atHub.recheck),
 		SessionPods:    holds.SessionPods,
+		AwaitedWork:    holds.AwaitedWork,
 		Starts:         starts,
 		HasUnread:      waiters.HasUnread,
 		BadRequests:    waiters.BadRequests,
@@ -100,6 +101,7 @@ type snapshot struct {
 	RecheckAfter time.Duration
 
 	SessionPods map[types.UID]*v1alpha1.ObjectRef // see holdsSnapshot
+	AwaitedWork map[types.UID]string              // see holdsSnapshot
 	Starts      startsSnapshot
 
 	HasUnread   bool // some waiters may be missing from Observed.Requests

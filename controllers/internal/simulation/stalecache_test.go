@@ -233,6 +233,22 @@ func TestStaleCache_LostDeletionOfRunOnceWaiter(t *testing.T) {
 	})
 }
 
+// While a hold waits for the watch, the events say so. Otherwise an operator might restart the controller and lose the success.
+func TestStaleCache_WaitForSuccessIsReported(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{Remember: 5}, "a")
+		user := w.local.observe()
+		w.local.start(request{kind: claim, locks: "a", duration: 6 * time.Second})
+		deleted := w.local.queue(request{kind: kind, locks: "a", once: "x"})
+		next := w.local.queue(request{kind: job, locks: "a"})
+		deleted.deleteUnseen()
+		w.runFor(3 * time.Minute)
+		if said := user.saidAbout(next); !strings.Contains(said, "might still report that the work x has succeeded") {
+			w.failf("DistLock says: %s", said)
+		}
+	})
+}
+
 // One healthy replica is enough to end the hold of a deleted run-once request in the usual time.
 func TestStaleCache_DeletedRunOnceHolder(t *testing.T) {
 	for stale, name := range []string{"leader", "follower"} {
