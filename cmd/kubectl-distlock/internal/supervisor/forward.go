@@ -48,6 +48,7 @@ func (s *Supervisor) forward(sig syscall.Signal) {
 		s.forwardInterruption(sig)
 	default:
 		if s.canEndCommand(sig) {
+			s.mayBeDying = true
 			s.adoptSessions()
 		}
 		s.signalCommand(sig)

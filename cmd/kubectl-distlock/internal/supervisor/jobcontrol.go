@@ -262,7 +262,7 @@ func (s *Supervisor) continueOtherGroups() {
 			_ = syscall.Kill(-group, syscall.SIGCONT)
 		}
 	}
-	if s.shutdown.stage == working && s.interrupted == 0 {
+	if s.shutdown.stage == working && s.interrupted == 0 && !s.mayBeDying {
 		s.spareSessions()
 	}
 }

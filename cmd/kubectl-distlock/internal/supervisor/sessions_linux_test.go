@@ -118,6 +118,20 @@ func TestSessions_UnhandledSignalEndsCommand(t *testing.T) {
 	}
 }
 
+// timeout(1) and systemd send SIGCONT after their signal. That must not make the step a daemon again.
+func TestSessions_UnhandledSignalBeforeSIGCONT(t *testing.T) {
+	t.Parallel()
+	r := supervise(t, &Supervisor{Grace: timeout}, "echo $$; exec "+inOwnSession+sleeper)
+	r.output.Scan()
+	command := readProcess(r.output.Text())
+	p := r.nextProcess()
+	command.signal(syscall.SIGSTOP) // so that it always exits after SIGCONT
+	fixture.Until(t, "the command is stopped", func() bool { return isStopped(command.pid) })
+	r.signals <- syscall.SIGALRM
+	r.signals <- syscall.SIGCONT
+	r.expectRunning(p, false)
+}
+
 // A command that exits with code 0 counts as stopped unless it has outlasted the signal by that signal's time.
 func TestWasStopped_ExitAfterSignal(t *testing.T) {
 	const grace = 30 * time.Second

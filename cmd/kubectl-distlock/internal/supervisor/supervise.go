@@ -76,6 +76,7 @@ type Supervisor struct {
 	status        *syscall.WaitStatus // set once the command has exited
 	endedByItself bool                // the command has exited without being stopped, so all its sessions are daemons
 	interrupted   syscall.Signal      // the first terminating signal that was forwarded before that
+	mayBeDying    bool                // another signal was forwarded that the command does not handle
 	survivesAt    time.Time           // from when the command has survived the signals so far
 	changed       time.Time           // when the command exited or was last told to stop
 	shutdown      shutdown
