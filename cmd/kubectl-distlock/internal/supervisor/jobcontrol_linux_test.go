@@ -274,16 +274,17 @@ func TestJobControl_Nested(t *testing.T) {
 // The command still finishes.
 func TestJobControl_ParentStopsAfterItsStep(t *testing.T) {
 	t.Parallel()
+	const asScript = "./script --fork --wait " // inOwnSession under another name
 	// The step stops its parent, so that this always happens after the parent has been continued.
 	const step = `trap 'sleep 0.1; kill -STOP $PPID' CONT; echo $others $$ >pids; until [ -e done ]; do sleep 0.05; done`
 	for name, command := range map[string]string{
-		"the command": "exec " + inOwnSession + "sh step",
-		"a child":     inOwnSession + "sh step; true",
+		"the command": "exec " + asScript + "sh step",
+		"a child":     asScript + "sh step; true",
 	} {
 		for _, input := range []string{"", " </dev/null"} {
 			t.Run(name+input, func(t *testing.T) {
 				t.Parallel()
-				s := newShell(t, map[string]string{"command": "export others=$PPID; " + command, "step": step})
+				s := newShell(t, map[string]string{"command": `export others=$PPID; ln -s "$(command -v setsid)" script; ` + command, "step": step})
 				s.types("$run sh command" + input + "\n")
 				pids := s.pids("pids")
 				s.types("\x1a")
@@ -294,4 +295,21 @@ func TestJobControl_ParentStopsAfterItsStep(t *testing.T) {
 			})
 		}
 	}
+}
+
+// dumb-init and other programs react to Ctrl-Z with SIGSTOP. That suspends the job even right after fg.
+func TestJobControl_ParentStopsOnPurpose(t *testing.T) {
+	t.Parallel()
+	s := newShell(t, map[string]string{
+		"command": `export others="$PPID $$"; exec ` + inOwnSession + "sh step",
+		"step":    "echo $others $$ >pids; exec sleep 1000",
+	})
+	s.types("$run sh command\n")
+	pids := s.pids("pids")
+	s.types("\x1a")
+	s.wantSuspended(pids)
+	s.types("fg\n")
+	s.wantResumed(pids)
+	readProcess(pids[1]).signal(syscall.SIGSTOP)
+	s.wantSuspended(pids)
 }

@@ -10,11 +10,15 @@ import (
 // supervisor has stopped both, the parent can learn that only after it has been continued. It then stops again, and nobody
 // is left to continue it. This file undoes such a "late stop".
 
-// parentsOfSteps returns the members of the groups that have started one of the adopted sessions.
+// stopsWithStep reports whether a program is known to do that. Any other one stops because its user wants it to, as dumb-init
+// does at Ctrl-Z.
+func stopsWithStep(name string) bool { return name == "su" || name == "runuser" || name == "script" }
+
+// parentsOfSteps returns the members of the groups that have started one of the adopted sessions, and stop with it.
 func (s *Supervisor) parentsOfSteps(groups []int) (parents []processID) {
 	for _, leader := range s.sessions.leaders {
 		parent := readProcess(readProcess(strconv.Itoa(leader.pid)).parent)
-		if slices.Contains(groups, parent.group) {
+		if slices.Contains(groups, parent.group) && slices.ContainsFunc(programNames(parent.pid), stopsWithStep) {
 			parents = append(parents, parent.id())
 		}
 	}
