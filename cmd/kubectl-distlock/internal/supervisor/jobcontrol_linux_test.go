@@ -276,7 +276,7 @@ func TestJobControl_ParentStopsAfterItsStep(t *testing.T) {
 	t.Parallel()
 	const asScript = "./script --fork --wait " // inOwnSession under another name
 	// The step stops its parent, so that this always happens after the parent has been continued.
-	const step = `trap 'sleep 0.1; kill -STOP $PPID' CONT; echo $others $$ >pids; until [ -e done ]; do sleep 0.05; done`
+	const step = `sleep 1000 & trap 'sleep 0.1; kill -STOP $PPID; kill $!; exit 0' CONT; echo $others $$ >pids; wait`
 	for name, command := range map[string]string{
 		"the command": "exec " + asScript + "sh step",
 		"a child":     asScript + "sh step; true",
@@ -290,7 +290,7 @@ func TestJobControl_ParentStopsAfterItsStep(t *testing.T) {
 				s.types("\x1a")
 				s.wantSuspended(pids)
 				s.confirmAll()
-				s.types(": >done; fg\n")
+				s.types("fg\n")
 				s.shows("supervised <<nil>>")
 			})
 		}
