@@ -276,10 +276,11 @@ func TestJobControl_ParentStopsAfterItsStep(t *testing.T) {
 	t.Parallel()
 	const asScript = "./script --fork --wait " // inOwnSession under another name
 	// The step stops its parent, so that this always happens after the parent has been continued.
-	const step = `sleep 1000 & trap 'sleep 0.1; kill -STOP $PPID; kill $!; exit 0' CONT; echo $others $$ >pids; wait`
+	const step = `sleep 1000 & trap 'sleep 0.1; kill -STOP $PPID $outer; kill $!; exit 0' CONT; echo $others $$ >pids; wait`
 	for name, command := range map[string]string{
 		"the command": "exec " + asScript + "sh step",
 		"a child":     asScript + "sh step; true",
+		"two parents": `ln -s "$(command -v timeout)" runuser; export outer=$$; exec ./runuser --foreground 1h ` + asScript + "sh step",
 	} {
 		for _, input := range []string{"", " </dev/null"} {
 			t.Run(name+input, func(t *testing.T) {

@@ -14,12 +14,14 @@ import (
 // does at Ctrl-Z.
 func stopsWithStep(name string) bool { return name == "su" || name == "runuser" || name == "script" }
 
-// parentsOfSteps returns the members of the groups that have started one of the adopted sessions, and stop with it.
+// parentsOfSteps returns the members of the groups that have started one of the adopted sessions, and stop with it. In
+// runuser -u app script, the stop passes on to the next parent.
 func (s *Supervisor) parentsOfSteps(groups []int) (parents []processID) {
 	for _, leader := range s.sessions.leaders {
 		parent := readProcess(readProcess(strconv.Itoa(leader.pid)).parent)
-		if slices.Contains(groups, parent.group) && slices.ContainsFunc(programNames(parent.pid), stopsWithStep) {
+		for slices.Contains(groups, parent.group) && slices.ContainsFunc(programNames(parent.pid), stopsWithStep) {
 			parents = append(parents, parent.id())
+			parent = readProcess(parent.parent)
 		}
 	}
 	return parents
