@@ -241,14 +241,14 @@ func TestJobControl_NestedInOwnSession(t *testing.T) {
 		s := newShell(t, map[string]string{
 			"outer": "export others=$PPID; exec " + inOwnSession + "$run sh inner",
 			"inner": wrapper + "sh step; true",
-			"step":  "echo $others $$ >pids; until [ -e done ]; do sleep 0.05; done",
+			"step":  "mkfifo done; exec 3<>done; echo $others $$ >pids; read line <&3", // during a vfork, it would not show as stopped
 		})
 		s.types("$run sh outer\n")
 		pids := s.pids("pids")
 		s.types("\x1a")
 		s.wantSuspended(pids)
 		s.confirmAll()
-		s.types(": >done; fg\n")
+		s.types("echo >done; fg\n")
 		fixture.Until(t, "the step has finished", func() bool { return hasExited(pids[1]) })
 	}
 }
