@@ -105,7 +105,7 @@ func TestSessions_CommandSurvivesSignal(t *testing.T) {
 	}
 }
 
-// Any signal that ends the command also stops its step.
+// An unhandled signal that ends the command also stops its step.
 func TestSessions_UnhandledSignalEndsCommand(t *testing.T) {
 	for _, sig := range []syscall.Signal{syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM} {
 		t.Run(sig.String(), func(t *testing.T) {
