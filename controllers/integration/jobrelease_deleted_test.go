@@ -164,6 +164,7 @@ func TestGrant_LockBeingDeleted(t *testing.T) {
 	fixture.Must(t, admin.Create(t.Context(), l))
 	fixture.Must(t, admin.Delete(t.Context(), l))
 	jobOn(t, ns, "a", "nightly")
+	untilQueued(t, ns, "nightly", 1)
 	claim := untilClaim(t, claimOn(t, ns, "claim", "nightly", nil), v1alpha1.ReasonWaiting)
 	if held := untilQueued(t, ns, "nightly", 2); len(held.Status.Holders) > 0 {
 		t.Errorf("held by %+v", held.Status.Holders)

@@ -97,6 +97,7 @@ func TestMetrics_WaitersAndWaitTime(t *testing.T) {
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	j := jobOn(t, ns, "next", "nightly")
+	untilQueued(t, ns, "nightly", 1)
 	untilClaim(t, claimOn(t, ns, "last", "nightly", nil), v1alpha1.ReasonWaiting)
 	c.awaitMetric(t, "distlock_waiting", 2, lock)
 	c.awaitMetric(t, "distlock_waiting_since_timestamp_seconds", float64(j.CreationTimestamp.Unix()), lock)

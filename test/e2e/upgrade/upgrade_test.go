@@ -98,6 +98,8 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *releasedCluster) {
 	s.jobOn(t, "first")
 	held := s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	s.jobOn(t, "second")
+	// Jobs and claims have separate watches, so a claim of the same second could be queued first.
+	s.AwaitLock("jobs", "waited for by the Job", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	s.Create(&v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Name: "claim"}, Spec: v1alpha1.LockClaimSpec{LockName: "jobs"}})
 	before := s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 2 })
 	oldHolder := s.oldProgram(t, "old-holder")
