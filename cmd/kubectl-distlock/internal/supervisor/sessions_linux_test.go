@@ -118,7 +118,7 @@ func TestSessions_UnhandledSignalEndsCommand(t *testing.T) {
 	}
 }
 
-// timeout(1) and systemd send SIGCONT after their signal. That must not make the step a daemon again.
+// timeout(1) sends SIGCONT after its signal. That must not make the step a daemon again.
 func TestSessions_UnhandledSignalBeforeSIGCONT(t *testing.T) {
 	t.Parallel()
 	r := supervise(t, &Supervisor{Grace: timeout}, "echo $$; exec "+inOwnSession+sleeper)
