@@ -125,7 +125,7 @@ func TestOperator_LeaderTaskInManager(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	workspace := fixture.In(t, testEnv.Client(), ns)
-	workspace.CreateLock("exporter", fixture.Spec(v1alpha1.DistLockSpec{LeaseDurationSeconds: 9}))
+	workspace.CreateLock("exporter", fixture.Spec(v1alpha1.DistLockSpec{LeaseDurationSeconds: fixture.SteadyLeaseSeconds}))
 	terms := make(chan term, 10)
 	var latest term
 	expectTerm := func(replica string) {

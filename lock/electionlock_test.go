@@ -31,7 +31,7 @@ func newCandidate(t *testing.T, p *program, ns, identity string) candidate {
 	fixture.Must(t, err)
 	m, err := ctrl.NewManager(controlPlane.Config(), ctrl.Options{
 		LeaderElection: true, LeaderElectionNamespace: ns, LeaderElectionResourceLockInterface: l, LeaderElectionReleaseOnCancel: true,
-		LeaseDuration: new(10 * time.Second), RenewDeadline: new(6 * time.Second), RetryPeriod: new(300 * time.Millisecond),
+		LeaseDuration: new(fixture.SteadyLease), RenewDeadline: new(10 * time.Second), RetryPeriod: new(300 * time.Millisecond),
 		Metrics: server.Options{BindAddress: "0"},
 	})
 	fixture.Must(t, err)
@@ -64,7 +64,7 @@ func TestElectionLock_ManagerElectsLeader_Slow(t *testing.T) {
 	first.awaitElected(t)
 	second := newCandidate(t, q, ns, "second")
 	held := fixture.Await(t, admin, l, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
-	if h := held.Status.Holders[0]; h.Owner != first.Identity() || !strings.HasPrefix(h.Owner, "first_") || h.FencingToken != first.Token() || *h.LeaseDurationSeconds != 10 {
+	if h := held.Status.Holders[0]; h.Owner != first.Identity() || !strings.HasPrefix(h.Owner, "first_") || h.FencingToken != first.Token() || *h.LeaseDurationSeconds != fixture.SteadyLeaseSeconds {
 		t.Errorf("held by %+v, want first with token %d", h, first.Token())
 	}
 	fixture.Await(t, admin, l, "renewed", func(l *v1alpha1.DistLock) bool {

@@ -3,12 +3,10 @@ package lock_test
 import (
 	"context"
 	"net/http"
-	"sync"
 	"testing"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -200,26 +198,6 @@ func renews(t *testing.T, h *lock.Hold, clock *lock.Clock) {
 	t.Helper()
 	clock.Jump(5*time.Second, 5*time.Second)
 	fixture.Until(t, "renewed", func() bool { return h.Context().Err() != nil || h.Left() > 10*time.Second })
-}
-
-// stallTimer returns a function that reports how long a busy machine has stalled this process. Add that time to any
-// deadline.
-func stallTimer(t *testing.T) (soFar func() time.Duration) {
-	t.Helper()
-	var mu sync.Mutex
-	last, stood := time.Now(), time.Duration(0)
-	soFar = func() time.Duration {
-		mu.Lock()
-		defer mu.Unlock()
-		now := time.Now()
-		if passed := now.Sub(last); passed > 50*time.Millisecond {
-			stood += passed
-		}
-		last = now
-		return stood
-	}
-	go wait.UntilWithContext(t.Context(), func(context.Context) { soFar() }, 10*time.Millisecond)
-	return soFar
 }
 
 // stored is an Exclusive hold with token 1 as another wrote it, whose clock is an hour

@@ -3,9 +3,7 @@ package lock_test
 import (
 	"context"
 	"testing"
-	"time"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -14,14 +12,14 @@ import (
 func TestLocalTurns_NoTurnAfterLoss_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+	l := lockIn(t, ns, "ledger", steady)
 	startController(t, ns)
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 	fixture.Must(t, err)
 	all := queueLocalWaiters(t, p, 2, longTimeSlice)
 	p.behave(unreachable)
-	next := acquire(t, q, "ledger", lock.Lease(6*time.Second)).hold(t)
+	next := acquire(t, q, "ledger").hold(t)
 	<-h.Lost()
 	wantIs(t, context.Cause(h.Context()), lock.ErrLost)
 	all[0].stillWaits(t)

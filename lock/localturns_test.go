@@ -136,7 +136,6 @@ func busy(t *testing.T, slice time.Duration, programs ...*program) (turns *atomi
 	var all sync.WaitGroup
 	var stopped atomic.Bool
 	var inside atomic.Int32
-	stood := stallTimer(t)
 	for i := range 10 * len(programs) {
 		all.Go(func() {
 			for !stopped.Load() {
@@ -148,7 +147,7 @@ func busy(t *testing.T, slice time.Duration, programs ...*program) (turns *atomi
 					inside.Add(-1)
 					return nil
 				}, lock.LocalTurns(slice))
-				if err != nil && (!errors.Is(err, lock.ErrLost) || stood() < time.Second) { // a lease may end while the machine stands still
+				if err != nil {
 					t.Error(err)
 					return
 				}
@@ -188,7 +187,7 @@ func TestLocalTurns_BusyClientsAlternate_Slow(t *testing.T) {
 func TestLocalTurns_YieldsWithoutController_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+	lockIn(t, ns, "ledger", steady)
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	turns, stop := busy(t, 10*time.Millisecond, p)
 	defer stop()

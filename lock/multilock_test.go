@@ -31,7 +31,7 @@ func TestMultiLock_MutualExclusion(t *testing.T) {
 		p := newProgram(t, ns)
 		programs.Go(func() {
 			for range 4 {
-				h, err := p.AcquireAll(t.Context(), strings.Split(wants, ","), lock.Lease(10*time.Second))
+				h, err := p.AcquireAll(t.Context(), strings.Split(wants, ","), lock.Lease(fixture.SteadyLease))
 				if err != nil {
 					t.Errorf("%s: %v", wants, err)
 					return
@@ -69,7 +69,7 @@ func TestMultiLock_LosingOneStopsHolder_Slow(t *testing.T) {
 	startController(t, ns)
 	lockIn(t, ns, "a", v1alpha1.DistLockSpec{})
 	b := lockIn(t, ns, "b", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(1))})
-	h, err := newProgram(t, ns).AcquireAll(t.Context(), []string{"a", "b"}, lock.Lease(6*time.Second))
+	h, err := newProgram(t, ns).AcquireAll(t.Context(), []string{"a", "b"}, lock.Lease(fixture.SteadyLease))
 	fixture.Must(t, err)
 	<-h.Lost()
 	if cause := context.Cause(h.Context()); !errors.Is(cause, lock.ErrRevoked) {

@@ -107,7 +107,7 @@ func TestPerKey_RecreatedForWaiter_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
-	l := lockIn(t, ns, "orders.4711", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+	l := lockIn(t, ns, "orders.4711", steady)
 	holder, waiter := newProgram(t, ns), newProgram(t, ns)
 	h, err := holder.Acquire(t.Context(), l.Name)
 	fixture.Must(t, err)

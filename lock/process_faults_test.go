@@ -53,7 +53,7 @@ func TestLease_HolderStoppedPastExpiry_Slow(t *testing.T) {
 	a.says("200")
 	a.signal(syscall.SIGSTOP)
 	q := newProgram(t, ns)
-	next, err := q.Acquire(t.Context(), "ledger", lock.Lease(6*time.Second))
+	next, err := q.Acquire(t.Context(), "ledger", lock.Lease(fixture.SteadyLease))
 	fixture.Must(t, err)
 	fixture.Must(t, resource.write(next.Token()))
 	a.tell("write") // the step that it was about to take
@@ -76,7 +76,7 @@ func TestLease_HolderStoppedPastExpiry_Slow(t *testing.T) {
 func TestLostResponse_RenewalKeepsHold_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 6})
+	l := lockIn(t, ns, "ledger", steady)
 	proxy := startProxy(t)
 	var resource register
 	a := startProgram(t, ns, proxy.kubeconfig(t), &resource)

@@ -231,7 +231,7 @@ func TestClaim_OrphanIsGrantedOnlyOnce_Slow(t *testing.T) {
 			fixture.Await(t, admin, l, "granted to it", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted == "claim/"+string(claims.Items[0].UID) })
 			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			defer cancel()
-			next, err := q.Acquire(ctx, "ledger")
+			next, err := q.Acquire(ctx, "ledger", lock.Lease(fixture.SteadyLease))
 			fixture.Must(t, err)
 			var left v1alpha1.LockClaimList
 			fixture.Must(t, admin.List(t.Context(), &left, client.InNamespace(ns)))

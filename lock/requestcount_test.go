@@ -65,7 +65,7 @@ func TestRequestCount_WaitersShareWatchAndRead_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
+	l := lockIn(t, ns, "ledger", steady)
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
@@ -84,8 +84,8 @@ func TestRequestCount_WaitersShareWatchAndRead_Slow(t *testing.T) {
 	asked := q.taken()
 	reads := count(asked, "GET distlocks")
 	watches += count(asked, "WATCH distlocks")
-	t.Logf("%d reads for %d waiters in %s, with a lease of 8s", reads, n, took)
-	if most := 3 + int(took/(2*time.Second)); reads > most { // in a quarter of a lease one at most, and they began at different times
+	t.Logf("%d reads for %d waiters in %s, with a lease of %s", reads, n, took, fixture.SteadyLease)
+	if most := 3 + int(took/(fixture.SteadyLease/4)); reads > most { // in a quarter of a lease one at most, and they began at different times
 		t.Errorf("%d reads in %s", reads, took)
 	}
 	var left []*acquiring

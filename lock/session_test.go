@@ -22,16 +22,12 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// short is a lock with a short lease, which a holder still renews in time if the machine stands still
-// for three seconds.
-var short = v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}
-
 // withSessions creates a namespace with a session parent and a controller.
 func withSessions(t *testing.T) (ns string) {
 	t.Helper()
 	ns = namespace(t)
 	startController(t, ns)
-	spec := short
+	spec := steady
 	spec.PerKey = true
 	lockIn(t, ns, "sessions", spec)
 	return ns
@@ -55,7 +51,7 @@ func bound(t *testing.T, l *v1alpha1.DistLock) *v1alpha1.DistLock {
 func TestSession_ReleaseRetriedAfterRejection_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
-	l := lockIn(t, ns, "ledger", short)
+	l := lockIn(t, ns, "ledger", steady)
 	p := newProgramOf(t, ns, []lock.ClientOption{lock.Sessions("sessions")})
 	h, err := p.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
@@ -94,12 +90,12 @@ func TestSession_RenewsOnlySessionLock_Slow(t *testing.T) {
 	var locks []*v1alpha1.DistLock
 	var holds []*lock.Hold
 	for i := range 20 {
-		locks = append(locks, lockIn(t, ns, fmt.Sprint("ledger-", i), short))
+		locks = append(locks, lockIn(t, ns, fmt.Sprint("ledger-", i), steady))
 		h, err := p.Acquire(t.Context(), locks[i].Name)
 		fixture.Must(t, err)
 		holds = append(holds, h)
 	}
-	shared, err := p.Acquire(t.Context(), lockIn(t, ns, "shared", short).Name, lock.Shared())
+	shared, err := p.Acquire(t.Context(), lockIn(t, ns, "shared", steady).Name, lock.Shared())
 	fixture.Must(t, err)
 	var session *v1alpha1.DistLock
 	for _, l := range locks {
@@ -114,7 +110,7 @@ func TestSession_RenewsOnlySessionLock_Slow(t *testing.T) {
 		if now := read(t, l).ResourceVersion; now != before[l.Name] {
 			t.Errorf("%s was written", l.Name)
 		}
-		if left := holds[i].Left(); holds[i].Context().Err() != nil || left <= 0 || left > 6*time.Second {
+		if left := holds[i].Left(); holds[i].Context().Err() != nil || left <= 0 || left > fixture.SteadyLease {
 			t.Errorf("%s: %s left, %v", l.Name, left, context.Cause(holds[i].Context()))
 		}
 	}
@@ -139,7 +135,7 @@ func TestSession_HoldsEndWithDeadProcess_Slow(t *testing.T) {
 	p, other := newSessionProgram(t, ns), newProgram(t, ns)
 	var holds []*lock.Hold
 	for _, name := range []string{"waited-for", "ledger"} {
-		l := lockIn(t, ns, name, short)
+		l := lockIn(t, ns, name, steady)
 		h, err := other.Acquire(t.Context(), name) // so that p has to wait, and has a LockClaim
 		fixture.Must(t, err)
 		acquired := make(chan *lock.Hold)
@@ -184,7 +180,7 @@ func TestSession_RevokeReachesHolder_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	p := newSessionProgram(t, ns)
-	l, other := lockIn(t, ns, "ledger", short), lockIn(t, ns, "other", short)
+	l, other := lockIn(t, ns, "ledger", steady), lockIn(t, ns, "other", steady)
 	h, err := p.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	kept, err := p.Acquire(t.Context(), "other")
@@ -216,7 +212,7 @@ func TestSession_StalledWatchStopsHolder_Slow(t *testing.T) {
 		}
 		return answer, err
 	})
-	l := lockIn(t, ns, "ledger", short)
+	l := lockIn(t, ns, "ledger", steady)
 	h, err := p.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	session := bound(t, l)
@@ -257,7 +253,7 @@ func (b stallingBody) Read(to []byte) (int, error) {
 func TestSession_LocalTurnsStayInSession_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
-	l, clock := lockIn(t, ns, "ledger", short), &lock.Clock{}
+	l, clock := lockIn(t, ns, "ledger", steady), &lock.Clock{}
 	p := newProgramOf(t, ns, []lock.ClientOption{lock.Sessions("sessions"), lock.WithClock(clock)})
 	h, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 	fixture.Must(t, err)
@@ -265,13 +261,14 @@ func TestSession_LocalTurnsStayInSession_Slow(t *testing.T) {
 	waiting := queueLocalWaiters(t, p, 1, longTimeSlice)[0]
 	beats(t, session, 1) // so that the session outlasts the jump
 	fixture.Must(t, context.Cause(h.Context()))
-	clock.Jump(2500*time.Millisecond, 2500*time.Millisecond)
+	const jump = fixture.SteadyLease * 5 / 12
+	clock.Jump(jump, jump)
 	fixture.Must(t, h.Release(t.Context()))
 	next := waiting.hold(t)
 	if next.Token() != h.Token() {
 		t.Errorf("token %d after %d: it was not passed on", next.Token(), h.Token())
 	}
-	if left := next.Left(); left > 6*time.Second {
+	if left := next.Left(); left > fixture.SteadyLease {
 		t.Errorf("the hold would last for %s without its session", left)
 	}
 	fixture.Must(t, next.Release(t.Context()))
@@ -295,7 +292,7 @@ func TestSession_IneligibleHoldRenewsItself_Slow(t *testing.T) {
 		req.Body = io.NopCloser(bytes.NewReader(body))
 		return next.RoundTrip(req)
 	}))
-	l := lockIn(t, ns, "ledger", short)
+	l := lockIn(t, ns, "ledger", steady)
 	h, err := p.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	select {
@@ -304,7 +301,7 @@ func TestSession_IneligibleHoldRenewsItself_Slow(t *testing.T) {
 		t.Fatal("the hold was lost before it tried to join a session")
 	}
 	fixture.Await(t, admin, l, "renewed for longer than a lease, or lost", func(l *v1alpha1.DistLock) bool {
-		return free(l) || l.Status.Holders[0].RenewTime.Sub(l.Status.Holders[0].AcquireTime.Time) > 7*time.Second
+		return free(l) || l.Status.Holders[0].RenewTime.Sub(l.Status.Holders[0].AcquireTime.Time) > fixture.SteadyLease+time.Second
 	})
 	fixture.Must(t, errors.Join(h.Check(t.Context()), h.Release(t.Context())))
 }

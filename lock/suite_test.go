@@ -35,6 +35,9 @@ var (
 	admin        client.WithWatch
 )
 
+// steady is the spec of a lock whose holders must survive on real time.
+var steady = v1alpha1.DistLockSpec{LeaseDurationSeconds: fixture.SteadyLeaseSeconds}
+
 func TestMain(m *testing.M) {
 	if ns := os.Getenv(programVariable); ns != "" {
 		if err := runProgram(ns); err != nil {

@@ -60,7 +60,7 @@ func TestLease_IgnoresControllerClockJump_Slow(t *testing.T) {
 			c.stop()
 			startController(t, ns, func(s *settings) { s.clock = c })
 			lock := lockIn(t, ns, "service", v1alpha1.DistLockSpec{LockDelaySeconds: 3})
-			holder := &holder{ns: ns, lock: "service", lease: 4}
+			holder := &holder{ns: ns, lock: "service", lease: fixture.SteadyLeaseSeconds}
 			holder.removeHold(t)
 			next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
 
@@ -73,7 +73,7 @@ func TestLease_IgnoresControllerClockJump_Slow(t *testing.T) {
 			firstLockVersion(t, lock, inCooldown) // after the expiry
 			c.seconds.Add(hour)
 			untilClaim(t, next, v1alpha1.ReasonGranted)
-			expectExpiredInTime(t, time.Since(begun), expiresAfter(4)+3*time.Second)
+			expectExpiredInTime(t, time.Since(begun), expiresAfter(fixture.SteadyLeaseSeconds)+3*time.Second)
 		})
 	}
 }
@@ -87,7 +87,7 @@ func TestLease_IgnoresHolderClockJump_Slow(t *testing.T) {
 			ns := namespace(t)
 			clk := stoppedClock()
 			startController(t, ns, withClock(clk))
-			holder := newHolder(t, ns, "service", 4)
+			holder := newHolder(t, ns, "service", fixture.SteadyLeaseSeconds)
 			next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
 			clk.unfreeze()
 			holder.ahead = time.Duration(hour) * time.Second
@@ -95,7 +95,7 @@ func TestLease_IgnoresHolderClockJump_Slow(t *testing.T) {
 			begun := time.Now()
 			fixture.Must(t, holder.renew(t.Context())) // its last renewal
 			untilClaim(t, next, v1alpha1.ReasonGranted)
-			expectExpiredInTime(t, time.Since(begun), expiresAfter(4))
+			expectExpiredInTime(t, time.Since(begun), expiresAfter(fixture.SteadyLeaseSeconds))
 		})
 	}
 }

@@ -30,7 +30,7 @@ func TestFailover_ControllerRestarts(t *testing.T) {
 	pod := podOf(t, a)
 	b := jobOn(t, ns, "b", "nightly")
 	before := untilQueued(t, ns, "nightly", 1)
-	leased := newHolder(t, ns, "service", 4)
+	leased := newHolder(t, ns, "service", fixture.SteadyLeaseSeconds)
 
 	first.kill()
 	leased.renewTimes(t, 2)

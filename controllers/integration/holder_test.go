@@ -72,7 +72,7 @@ func (h *holder) write(ctx context.Context, step func(protocol.State) (protocol.
 	})
 }
 
-// renewTimes renews n times, an eighth of the lease apart, so that a four-second lease survives a three-second stall.
+// renewTimes renews n times, an eighth of the lease apart. Ten renewals outlast the lease and its margin.
 func (h *holder) renewTimes(t *testing.T, n int) {
 	t.Helper()
 	tick := time.NewTicker(time.Duration(h.lease) * time.Second / 8)

@@ -90,16 +90,13 @@ func TestLease_HolderKilled_Slow(t *testing.T) {
 		return heldByClaim(next)(l)
 	})
 	h := after.Status.Holders[0]
-	expectExpiredInTime(t, h.AcquireTime.Sub(last.Time), expiresAfter(killedHolderLease)) // both times are from the same clock
+	expectExpiredInTime(t, h.AcquireTime.Sub(last.Time), expiresAfter(fixture.SteadyLeaseSeconds)) // both times are from the same clock
 	if h.FencingToken <= token {
 		t.Errorf("token %d after token %d", h.FencingToken, token)
 	}
 }
 
-const (
-	holderEnv         = "DISTLOCK_TEST_HOLDER" // its value is the namespace
-	killedHolderLease = 4
-)
+const holderEnv = "DISTLOCK_TEST_HOLDER" // its value is the namespace
 
 // startHolder starts this test binary as a program that holds and renews the lock "service".
 func startHolder(t *testing.T, ns string) *process.Process {
@@ -125,7 +122,7 @@ func holdUntilKilled(ns string) int {
 		if admin, err = client.NewWithWatch(config, client.Options{Scheme: env.Scheme()}); err != nil {
 			return err
 		}
-		h := &holder{ns: ns, lock: "service", lease: killedHolderLease}
+		h := &holder{ns: ns, lock: "service", lease: fixture.SteadyLeaseSeconds}
 		if err := h.acquire(ctx); err != nil {
 			return err
 		}

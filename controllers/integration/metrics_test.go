@@ -27,7 +27,7 @@ func TestMetrics_CountsClientGrantsAndReleases(t *testing.T) {
 	const lock = `lock="nightly"`
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	c.awaitMetric(t, "distlock_holds", 0, lock) // the watch has begun
-	h := &holder{ns: ns, lock: "nightly", lease: 4}
+	h := &holder{ns: ns, lock: "nightly", lease: fixture.SteadyLeaseSeconds}
 	h.removeHold(t)
 	c.awaitMetric(t, "distlock_grants_total", 1, lock)
 	c.awaitMetric(t, "distlock_holds", 1, lock)
@@ -40,6 +40,7 @@ func TestMetrics_CountsClientGrantsAndReleases(t *testing.T) {
 	c.expectNoMetric(t, "distlock_held_since_timestamp_seconds", lock)
 	c.awaitMetric(t, "distlock_expiries_total", 0, lock)
 
+	h.lease = 3 // this hold is left to expire
 	h.removeHold(t)
 	c.awaitMetric(t, "distlock_grants_total", 2, lock)
 	c.awaitMetric(t, "distlock_expiries_total", 1, lock)

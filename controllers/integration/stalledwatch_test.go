@@ -79,12 +79,12 @@ func TestStalledWatch_LiveClaimIsKept_Slow(t *testing.T) {
 	ns, clk := namespace(t), stoppedClock()
 	c := startController(t, ns, withClock(clk))
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	claim := claimOn(t, ns, "holder", "nightly", new(int32(4)))
+	claim := claimOn(t, ns, "holder", "nightly", new(int32(fixture.SteadyLeaseSeconds)))
 	l := untilLock(t, ns, "nightly", "held", heldByClaim(claim))
 	c.awaitMetric(t, "distlock_holds", 1)
 	c.watchMutex("distlocks").Lock()
 	t.Cleanup(c.watchMutex("distlocks").Unlock)
-	h := &holder{ns: ns, lock: "nightly", owner: "claim/" + string(claim.UID), lease: 4, token: l.Status.FencingToken}
+	h := &holder{ns: ns, lock: "nightly", owner: "claim/" + string(claim.UID), lease: fixture.SteadyLeaseSeconds, token: l.Status.FencingToken}
 	clk.unfreeze()
 	h.renewTimes(t, 10) // for longer than the lease and its margin
 	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(claim), claim))

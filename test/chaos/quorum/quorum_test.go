@@ -68,7 +68,7 @@ func TestQuorum_MinorityLostAndReacquired(t *testing.T) {
 			name, s := newLock(t), newSite(t)
 			q := s.quorum(t)
 			s.links[away].Cut(true)
-			h := acquire(t, q, name, lock.Lease(6*time.Second))
+			h := acquire(t, q, name, lock.Lease(fixture.SteadyLease))
 			if n := holders(t, name); n != 2 {
 				t.Errorf("held in %d clusters", n)
 			}
@@ -109,7 +109,7 @@ func heldInOneCluster(t *testing.T, h *lock.QuorumHold, name string, takenBack i
 		t.Fatal("lost where it was taken back")
 	}
 	held := l.Status.Holders[0]
-	return held.RenewTime.Sub(held.AcquireTime.Time) > 7*time.Second && time.Until(h.ValidUntil()) > 0
+	return held.RenewTime.Sub(held.AcquireTime.Time) > fixture.SteadyLease+time.Second && time.Until(h.ValidUntil()) > 0
 }
 
 // A hold is lost with its majority.
@@ -120,7 +120,7 @@ func TestQuorum_MajorityLost(t *testing.T) {
 	h := acquire(t, s.quorum(t), name, lock.Lease(5*time.Second))
 	s.links[0].Cut(true)
 	s.links[2].Cut(true)
-	next := acquire(t, other, name, lock.Lease(6*time.Second))
+	next := acquire(t, other, name, lock.Lease(fixture.SteadyLease))
 	if h.Context().Err() == nil || time.Now().Before(h.ValidUntil()) {
 		t.Errorf("valid until %s, and another one holds the lock", h.ValidUntil())
 	}
@@ -147,7 +147,7 @@ func TestQuorum_RevokeInOneCluster(t *testing.T) {
 			held <- h
 			<-ctx.Done()
 			return nil
-		}, lock.Lease(6*time.Second))
+		}, lock.Lease(fixture.SteadyLease))
 	}()
 	h := <-held
 	fixture.Until(t, "revoked", func() bool { // the holder has the lock there soon, if it had the majority without it, and renews it meanwhile
@@ -179,7 +179,7 @@ func TestQuorum_MinorityHolderDoesNotBlock(t *testing.T) {
 	fixture.Must(t, err)
 	first := acquire(t, q, name)
 	got := make(chan *lock.QuorumHold)
-	go func() { got <- acquire(t, other, name, lock.Lease(5*time.Second)) }()
+	go func() { got <- acquire(t, other, name, lock.Lease(fixture.SteadyLease)) }()
 	fixture.Until(t, "queued", func() bool { return members[0].hasWaiter(t, name) })
 	fixture.Must(t, first.Release(t.Context()))
 	fixture.Must(t, (<-got).Release(t.Context()))

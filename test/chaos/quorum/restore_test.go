@@ -58,7 +58,7 @@ func TestQuorum_RestoreWithoutProcedure_Weekly(t *testing.T) {
 // With the documented procedure, a restored cluster admits no second holder.
 func TestQuorum_RestoreWithProcedure(t *testing.T) {
 	// not parallel: it restores a cluster
-	const lease = 6 * time.Second // the first holder has to last while a busy machine stands still
+	const lease = fixture.SteadyLease
 	name, here, there := newLock(t), newSite(t), newSite(t)
 	backup := members[1].backUp(t)
 	here.links[2].Cut(true)

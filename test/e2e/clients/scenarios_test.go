@@ -26,10 +26,8 @@ import (
 )
 
 const (
-	// shortLease is in seconds. It is the default, because a shorter one can expire on a busy machine. pastLease
-	// outlasts every deadline under it.
-	shortLease = 15
-	pastLease  = 14
+	// pastLease is in seconds, and outlasts every deadline under fixture.SteadyLease.
+	pastLease = fixture.SteadyLeaseSeconds - 1
 	// endlessLease rules out that an expiry is what frees a lock.
 	endlessLease = 3600
 
@@ -39,7 +37,7 @@ const (
 )
 
 var (
-	expiring     = v1alpha1.DistLockSpec{LeaseDurationSeconds: shortLease, Remember: 10}
+	expiring     = v1alpha1.DistLockSpec{LeaseDurationSeconds: fixture.SteadyLeaseSeconds, Remember: 10}
 	endless      = v1alpha1.DistLockSpec{LeaseDurationSeconds: endlessLease, Remember: 10}
 	blockAWhile  = "block " + strconv.Itoa(pastLease)
 	asynchronous = []string{asyncio, callAsync}
@@ -118,7 +116,7 @@ var scenarios = []scenario{
 		holder.do("await-loss", "notified")
 		holder.do("end", "Lost the lock was lost: the agent is shutting down")
 	}},
-	{name: "Revoked", also: asynchronous, spec: v1alpha1.DistLockSpec{LeaseDurationSeconds: 2 * shortLease}, holds: 2, play: func(s *scene) {
+	{name: "Revoked", also: asynchronous, spec: v1alpha1.DistLockSpec{LeaseDurationSeconds: 2 * fixture.SteadyLeaseSeconds}, holds: 2, play: func(s *scene) {
 		holder := s.holder()
 		next := s.client()
 		next.do("hold ledger waitSeconds=0", "Busy") // so that its start does not use up the revoked lease

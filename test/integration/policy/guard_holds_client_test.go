@@ -81,7 +81,7 @@ func TestGuardHolds_ApplicationsInPods_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
 	startController(t, ns)
 	a, b := newCaller(t, ns, "a", holder).program(t), newCaller(t, ns, "b", holder).program(t)
-	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 6, Remember: 3}, nil, nil)
+	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: fixture.SteadyLeaseSeconds, Remember: 3}, nil, nil)
 	first, err := a.Acquire(t.Context(), l.Name, locks.Once("first"))
 	fixture.Must(t, err)
 	second := acquireAsync(t, b, l.Name)
@@ -143,7 +143,7 @@ func TestGuardHolds_ControllerExpiresDeadHolders_Slow(t *testing.T) {
 	if _, err := p.TryAcquire(t.Context(), room.Name, locks.Permits(2)); !errors.Is(err, locks.ErrHeld) {
 		t.Errorf("a lock without room: %v", err)
 	}
-	waiting := acquireAsync(t, p, alone.Name)
+	waiting := acquireAsync(t, p, alone.Name, locks.Lease(fixture.SteadyLease))
 	<-refused // it has seen that the holder is dead
 	if _, err := p.TryAcquire(t.Context(), room.Name, locks.Permits(2)); !errors.Is(err, locks.ErrHeld) {
 		t.Errorf("a lock without room, whose holder is dead: %v", err)
@@ -162,7 +162,7 @@ func TestGuardHolds_UnqueuedClientWaitsForController_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
 	refused, p := me.deniedWrites(), me.program(t)
-	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 3}, []v1alpha1.Waiter{other.request(v1alpha1.Exclusive)}, nil)
+	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: fixture.SteadyLeaseSeconds}, []v1alpha1.Waiter{other.request(v1alpha1.Exclusive)}, nil)
 	waiting := acquireAsync(t, p, l.Name)
 	fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error {
 		var claims v1alpha1.LockClaimList
@@ -182,7 +182,7 @@ func TestGuardHolds_UnqueuedClientWaitsForController_Slow(t *testing.T) {
 func TestGuardHolds_OverseerRevokes_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
 	p, overseer := newCaller(t, ns, "me", holder).program(t), newCaller(t, ns, "", holder, overseerRole)
-	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}, nil, nil)
+	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: fixture.SteadyLeaseSeconds}, nil, nil)
 	h, err := p.Acquire(t.Context(), l.Name)
 	fixture.Must(t, err)
 	fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error { // a renewal may intervene

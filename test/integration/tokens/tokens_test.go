@@ -144,7 +144,7 @@ func TestLargeToken_OlderCRDs_Slow(t *testing.T) {
 	other2 := ledger(ns)
 	other2.Name = "reports"
 	fixture.Must(t, admin.Create(t.Context(), other2))
-	h, err := holder.Acquire(t.Context(), "ledger", lock.Lease(6*time.Second))
+	h, err := holder.Acquire(t.Context(), "ledger", lock.Lease(fixture.SteadyLease))
 	fixture.Must(t, err)
 
 	before := greatestToken(t, "9007199254740991")
