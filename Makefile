@@ -57,7 +57,7 @@ run_deploy = $(DEPLOY) -image '$(call argument,IMAGE)' -version '$(VERSION)' -ar
 .DEFAULT_GOAL := help
 
 # Trade memory for CPU time in the compiler and the control planes.
-demo deploy assets node-assets compile test-unit test test-integration test-slow test-all test-weekly compat simulate lint apidiff: export GOGC ?= 300
+demo deploy assets node-assets compile test-unit test test-integration test-slow test-virtual test-all test-weekly compat simulate lint apidiff: export GOGC ?= 300
 
 .PHONY: help
 help: ## List the targets.
@@ -158,6 +158,14 @@ test: $(GOTESTSUM) ## Test the controller and the Go packages on a real API serv
 test-integration: $(GOTESTSUM) ## Test the plugin, the CRDs, the policies, the monitoring and the documented commands.
 	@$(call run_tests,integration)
 
+# With REGROUP=1, it also runs _Slow tests. See hack/test.sh.
+test-integration: $(if $(filter 1,$(REGROUP)),$(DEPLOY) test-tools)
+
+.PHONY: test-virtual
+test-virtual: $(GOTESTSUM) ## Run what needs no real clock: the simulator, its search, locktest and the check of the oldest client-go.
+	@$(call run_tier,virtual)
+	@hack/search.sh
+
 test-slow test-all test-weekly: KUBERNETES ?= newest
 
 .PHONY: test-slow
@@ -255,8 +263,8 @@ verify: generate manifests install-yaml reference ## Check that generated files 
 	@echo "verify: generated files are up to date"
 
 .PHONY: apidiff
-apidiff: $(APIDIFF) ## Check that the Go API is compatible with the earlier versions.
-	@hack/apidiff.sh
+apidiff: $(APIDIFF) ## Check that the Go API is compatible with the earlier versions. RELEASES=1 checks only the previous one.
+	@hack/apidiff.sh $(RELEASES)
 
 .PHONY: test-tools
 test-tools: $(HELM) $(HELM4) ## Install the programs that test-slow needs into bin/.

@@ -5,9 +5,8 @@
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 
-if (($# == 0)) && ! go test ./controllers/internal/simulation -count 1 -vet=off -timeout 0 -run 'TestSearch_(EveryFault|SingleReplica)' -faults 1 -skip-weekly; then
-  echo 'faults: FAIL: the search in the simulator has failed; the output above says how to replay a violation' >&2
-  exit 1
+if (($# == 0)) && [[ ${REGROUP:-0} != 1 ]]; then # see hack/test.sh
+  hack/search.sh || exit
 fi
 
 export GOGC=${GOGC:-300} # trades memory for CPU time

@@ -2,6 +2,10 @@
 # test.sh TIER [FLAG...]: runs go test -json on the packages of a tier, across modules.
 # test.sh compile: fills the build cache for every tier.
 # The Makefile provides the control plane and formats the output with gotestsum.
+#
+# REGROUP=1 is for running every tier on one machine. It moves tests between the tiers, and omits none:
+# - The tiers fast and integration also run the _Slow tests of their packages, which then start one control plane, not two.
+# - The tests without a real clock move to the tier virtual, which can run in the background at the lowest priority.
 # shellcheck disable=SC2046 # one argument per package
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -17,6 +21,8 @@ if [[ $race != [01] ]]; then
   exit 2
 fi
 
+regrouped() { [[ ${REGROUP:-0} == 1 ]]; }
+
 # Patterns of test names.
 slow='_Slow$'
 weekly='_Weekly$'
@@ -24,20 +30,27 @@ fault_tests='TestLinearizability_UnderAllFaults|TestBusySemaphore_' # make fault
 # make test-unit leaves these to make test: random schedules and workloads, and scenarios that measure cost.
 long_simulations='^Test(RandomSchedules_|OptionPairs_Random|SteadyWorkload_|Diagnosis_Random|LargeSemaphore_|RequestCount_(Jobs|Clients)|Startup_RequestCount)'
 same_with_both_gates='^TestUpgrade_BusySemaphore'
+real_clock='^Example|^TestCredentials_ExecPluginBlocks$' # the only such tests of locktest
+left_to_other_tiers="$slow|$weekly"
+if regrouped; then left_to_other_tiers=$weekly; fi
 
 # Patterns of import paths.
 simulator='/controllers/internal/simulation$'
+virtual="$simulator|/lock/locktest$"
 plugin='/distlock/cmd/'
 tools='/distlock/(hack|internal/testing)(/|$)'
 own_target='/test/(e2e/containers|ecosystem.*|chaos/recovery|chaos/soak)$' # make e2e, test-ecosystem, recovery and soak
 waiting='/test/chaos/(restart|adoption)$' # they mostly wait for Kubernetes' timers
-# Each of these can occupy two cores, and has _Slow tests with leases of a few seconds. Together, they delay each other's
-# renewals until holds are lost.
-one_at_a_time='/distlock/(lock|controllers/integration|cmd/kubectl-distlock)$'
 
 # run MODULE [FLAG...] PACKAGE...: the caller's flags come last, so that they take precedence.
 run() {
   go test -C "$1" -json -count=1 -vet=off -timeout=30m -p=3 "${@:2}" ${user_flags[@]+"${user_flags[@]}"} || failed=1
+}
+
+# together FUNCTION FUNCTION: runs both at once, so that one can use the CPU while the other's last test is waiting.
+# It uses a pipeline, because a background job would ignore Ctrl-C.
+together() {
+  { ("$1" >&3; exit $failed) | ("$2"; exit $failed); } 3>&1 || failed=1
 }
 
 # run_with_race is run for the main module, with the race detector if RACE is 1.
@@ -91,44 +104,71 @@ tier_unit() {
 tier_fast() {
   local packages
   packages=$(tested . ./controllers/internal/simulation ./controllers/integration ./lock ./... | grep -Ev "$plugin|$tools")
-  if ((!race)); then
-    run . -skip="$slow|$weekly" $packages
-    return
+  if regrouped; then
+    compile_with_race
+    run_with_race -skip="$left_to_other_tiers" $(grep -Ev "$virtual" <<<"$packages")
+  elif ((race)); then
+    compile_with_race
+    run_with_race -skip="$left_to_other_tiers" $(grep -Ev "$simulator" <<<"$packages")
+    # The simulator runs one goroutine at a time, so the race detector would only slow it down.
+    run . -skip="$left_to_other_tiers" $(grep -E "$simulator" <<<"$packages")
+  else
+    run . -skip="$left_to_other_tiers" $packages
   fi
-  compile_with_race
-  run_with_race -skip="$slow|$weekly" $(grep -Ev "$simulator" <<<"$packages")
-  # The simulator runs one goroutine at a time, so the race detector would only slow it down.
-  run . -skip="$slow|$weekly" $(grep -E "$simulator" <<<"$packages")
 }
 
 tier_integration() {
   compile_with_race
   link_programs
-  run_with_race -skip="$slow|$weekly" $(tested . ./cmd/...)
-  run . -skip="$slow|$weekly" $(tested . ./... | grep -E "$tools")
-  run test -skip="$slow|$weekly" ./integration/...
+  together integration_of_plugin integration_of_rest
+}
+
+integration_of_plugin() {
+  run_with_race -p=1 -skip="$left_to_other_tiers" $(tested . ./cmd/...)
+}
+
+integration_of_rest() {
+  run test -p=2 -skip="$left_to_other_tiers" $(tested test ./integration/{policy,jobs,docs,tenants,...})
+  run . -p=2 -skip="$left_to_other_tiers" $(tested . ./... | grep -E "$tools")
 }
 
 tier_slow() {
-  local packages suites output background
   compile
   link_programs
-  # gotestsum reports any other output as an error.
-  output=$(hack/oldest-client-go.sh 2>&1) || { echo "$output" >&2; failed=1; }
-  suites=$(tested test ./e2e/upgrade ./chaos/fleet ./... | grep -Ev "$own_target|/test/integration/")
-  (
-    run test -skip="$weekly" $(grep -E "$waiting" <<<"$suites")
-    exit $failed
-  ) &
-  background=$!
-  packages=$(with_slow_tests . ./controllers/internal/simulation ./lock/locktest ./hack/site ./...)
-  run . -p=1 -run="$slow" $(grep -E "$one_at_a_time" <<<"$packages")
-  run . -run="$slow" $(grep -Ev "$one_at_a_time" <<<"$packages")
-  run test -run="$slow" $(with_slow_tests test ./integration/tenants ./integration/jobs ./integration/...)
-  run test -skip="$weekly|$fault_tests" $(grep -Ev "$waiting" <<<"$suites")
-  run examples -skip="$weekly" ./...
+  if regrouped; then
+    run . -run="$real_clock" ./lock/locktest
+  else
+    check_oldest_client_go
+    run . -p=2 -run="$slow" $(with_slow_tests . ./controllers/integration ./lock/locktest ./... | grep -Ev "$simulator")
+    run test -run="$slow" $(with_slow_tests test ./integration/{tenants,jobs,...})
+  fi
+  together slow_suites slow_rest
+}
+
+suites() { tested test ./e2e/upgrade ./chaos/fleet ./e2e/clients ./... | grep -Ev "$own_target|/test/integration/"; }
+
+slow_suites() {
+  run test -skip="$weekly|$fault_tests" $(suites | grep -Ev "$waiting")
+}
+
+slow_rest() {
+  run test -skip="$weekly" $(suites | grep -E "$waiting")
+  run . -run="$slow" ./controllers/internal/simulation
+  run examples -p=1 -skip="$weekly" ./...
   run hack/deploy ./...
-  wait $background || failed=1
+}
+
+# These have no timeout, because they may get little CPU time.
+tier_virtual() {
+  run . -timeout=0 -skip="$slow|$weekly" ./controllers/internal/simulation
+  run . -timeout=0 -skip="$weekly|$real_clock" ./lock/locktest
+  check_oldest_client_go
+}
+
+# gotestsum reports any other output as an error.
+check_oldest_client_go() {
+  local output
+  output=$(hack/oldest-client-go.sh 2>&1) || { echo "$output" >&2; failed=1; }
 }
 
 tier_all() {
@@ -141,10 +181,17 @@ tier_all() {
 tier_compat() {
   compile
   link_programs
-  run . -skip="$slow|$weekly" ./controllers/integration ./cmd/kubectl-distlock/internal/doctor
-  run . -run='^TestWaiting_|_Conformance_' ./cmd/kubectl-distlock ./controllers/internal/simulation
-  run test -skip="$weekly|$same_with_both_gates" ./integration/jobs ./integration/policy ./e2e/upgrade
-  run test -run='^Test(Scope_|Undeploy_WaitingJobs|Deploy_RolloutTimeout)' ./integration/tenants ./e2e/deploy
+  together compat_of_main_module compat_of_suites
+}
+
+compat_of_suites() {
+  run test -p=2 -skip="$weekly|$same_with_both_gates" ./integration/jobs ./integration/policy ./e2e/upgrade
+  run test -p=2 -run='^Test(Scope_|Undeploy_WaitingJobs|Deploy_RolloutTimeout)' ./integration/tenants ./e2e/deploy
+}
+
+compat_of_main_module() {
+  run . -p=1 -skip="$slow|$weekly" ./controllers/integration ./cmd/kubectl-distlock/internal/doctor
+  run . -p=1 -run='^TestWaiting_|_Conformance_' ./cmd/kubectl-distlock ./controllers/internal/simulation
 }
 
 tier_weekly() {
@@ -162,7 +209,7 @@ tier_compile() {
 }
 
 if ! declare -F "tier_$tier" >/dev/null; then
-  echo "test.sh: unknown tier \"$tier\": use unit, fast, integration, slow, all, compat, weekly or compile" >&2
+  echo "test.sh: unknown tier \"$tier\": use unit, fast, integration, slow, virtual, all, compat, weekly or compile" >&2
   exit 2
 fi
 for runtime in "$PWD"/bin/runtimes/*/bin; do PATH=$PATH:$runtime; done
