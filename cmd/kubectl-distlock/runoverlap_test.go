@@ -4,6 +4,7 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -45,7 +46,11 @@ const (
 	byOutage     = "lease not renewed"
 	byMaxHold    = "maxHoldSeconds"
 	bySIGKILL    = "SIGTERM and SIGKILL"
+
+	bySecondSIGTERM = "two SIGTERMs" // only for daemons
 )
+
+var holdEnds = []string{bySIGTERM, byRevocation, byOutage, byMaxHold, bySIGKILL}
 
 // overlapCase is a step that logs continuously behind a wrapper, and the end of its hold.
 type overlapCase struct{ wrapper, step, end string }
@@ -66,7 +71,7 @@ func TestRun_EveryStepEndsBeforeNextHolder_Weekly(t *testing.T) {
 	for wrapper := range overlapWrappers {
 		for _, step := range []string{plainStep, ignoringStep, emptyEnvStep, lateStep} {
 			var cases []overlapCase
-			for _, end := range []string{bySIGTERM, byRevocation, byOutage, byMaxHold, bySIGKILL} {
+			for _, end := range holdEnds {
 				cases = append(cases, overlapCase{wrapper: wrapper, step: step, end: end})
 			}
 			expectNoOverlap(t, cases)
@@ -89,47 +94,77 @@ func (c overlapCase) run(t *testing.T) {
 		t.Skipf("only root can run %s without a password", program)
 	}
 	path := pathWithWrappers(t, program)
+	h := newHandover(t, c.end, c.flags(), c.scripts())
+	h.command.Env = append(h.command.Env, path, "SHELL=/bin/sh")
+	h.beforeSecondSignal = "step"
+	h.run(t)
+	h.log.expectNoOverlap(t)
+}
+
+// handover is a holder whose hold ends while the next holder is waiting. The holder runs the script command, which logs
+// "ready" when the hold may end.
+type handover struct {
+	ns, end string
+	command *exec.Cmd
+	proxy   *proxy
+	log     workLog
+	// beforeSecondSignal is the line of the log that must precede a second signal.
+	beforeSecondSignal string
+}
+
+func newHandover(t *testing.T, end string, flags []string, scripts map[string]string) *handover {
+	t.Helper()
 	dir := t.TempDir()
-	for name, script := range c.scripts() {
+	for name, script := range scripts {
 		writeForEveryone(t, filepath.Join(dir, name), script+"\n")
 	}
-	log := workLog(filepath.Join(dir, "log"))
-	writeForEveryone(t, string(log), "")
-	ns := testEnv.Namespace(t)
-	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) {
-		if c.end == byMaxHold {
+	h := &handover{ns: testEnv.Namespace(t), end: end, proxy: newProxy(t, testEnv.Config().Host), log: workLog(filepath.Join(dir, "log"))}
+	writeForEveryone(t, string(h.log), "")
+	lockIn(t, h.ns, "ledger", func(l *v1alpha1.DistLock) {
+		if end == byMaxHold {
 			l.Spec.MaxHoldSeconds = new(int32(8))
 		}
 	})
-	p := newProxy(t, testEnv.Config().Host)
-	cmd := process(t, ns, slices.Concat([]string{"run", "ledger", "--server", p.url}, c.flags(), []string{"--", "sh", "command"})...)
-	cmd.Dir = dir
-	cmd.Env = append(cmd.Env, path, "SHELL=/bin/sh")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	holder := start(t, cmd)
-	log.await(t, "ready")
-	next := log.startNextHolder(t, ns)
-	if c.end != byMaxHold {
-		untilLock(t, ns, "ledger", "waited for", waiting(1))
+	h.command = process(t, h.ns, slices.Concat([]string{"run", "ledger", "--server", h.proxy.url}, flags, []string{"--", "sh", "command"})...)
+	h.command.Dir = dir
+	h.command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	return h
+}
+
+// run starts both holders, ends the first hold, and waits until the next holder has exited.
+func (h *handover) run(t *testing.T) {
+	t.Helper()
+	holder := start(t, h.command)
+	h.log.await(t, "ready")
+	next := h.log.startNextHolder(t, h.ns)
+	if h.end != byMaxHold {
+		untilLock(t, h.ns, "ledger", "waited for", waiting(1))
 	}
 
-	switch c.end {
+	switch h.end {
 	case bySIGTERM:
 		fixture.Must(t, holder.Process.Signal(syscall.SIGTERM))
 	case byRevocation:
-		distlock(t, ns, "revoke", "ledger").expectSuccess(t)
+		distlock(t, h.ns, "revoke", "ledger").expectSuccess(t)
 	case byOutage:
-		p.disconnect()
+		h.proxy.disconnect()
 	case bySIGKILL:
-		fixture.Must(t, holder.Process.Signal(syscall.SIGTERM))
-		log.await(t, "step")
-		<-time.After(2 * time.Second) // a CI runner's grace period
-		fixture.Must(t, holder.Process.Kill())
+		h.signalTwice(t, syscall.SIGKILL)
+	case bySecondSIGTERM:
+		h.signalTwice(t, syscall.SIGTERM)
 	}
+	h.log.await(t, "next holder")
 	next.awaitExit(t, 0)
-	log.expectNoOverlap(t)
 	_ = holder.Process.Kill() // it might still be retrying the release
 	_ = holder.Wait()
+}
+
+func (h *handover) signalTwice(t *testing.T, second syscall.Signal) {
+	t.Helper()
+	fixture.Must(t, h.command.Process.Signal(syscall.SIGTERM))
+	h.log.await(t, h.beforeSecondSignal)
+	<-time.After(2 * time.Second) // a CI runner's grace period
+	fixture.Must(t, h.command.Process.Signal(second))
 }
 
 // writeForEveryone writes a file that a step can use as another user. Only for such a user does su start a new session.
@@ -182,6 +217,18 @@ func (l workLog) lines() []string {
 func (l workLog) await(t *testing.T, line string) {
 	t.Helper()
 	fixture.Until(t, "the log has the line "+line, func() bool { return slices.Contains(l.lines(), line) })
+}
+
+// valueOf returns the rest of the first line that begins with a word.
+func (l workLog) valueOf(t *testing.T, word string) string {
+	t.Helper()
+	for _, line := range l.lines() {
+		if value, found := strings.CutPrefix(line, word+" "); found {
+			return value
+		}
+	}
+	t.Fatalf("no line of the log begins with %q", word)
+	return ""
 }
 
 // startNextHolder queues a command that logs its start, and then gives a surviving step the time to log too.

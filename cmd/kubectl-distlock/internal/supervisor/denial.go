@@ -35,6 +35,9 @@ func (s *Supervisor) terminateProcess(pid int, sig syscall.Signal) {
 // terminateGroups sends a terminating signal to process groups, and reports a denial. It checks each member, because the
 // kernel reports success if any of them has received the signal.
 func (s *Supervisor) terminateGroups(groups []int, sig syscall.Signal) {
+	if len(groups) > 0 {
+		s.sessions.exposeAll(sig)
+	}
 	signalGroups(groups, sig)
 	if s.commandRuns() && isDenied(s.pid) { // even if /proc does not show it
 		s.reportDenial(s.pid, sig)

@@ -71,6 +71,7 @@ func (s *Supervisor) forwardInterruption(sig syscall.Signal) {
 	s.adoptSessions()
 	mayBeStopSignal := underInit && s.terminal == nil && s.commandRuns()
 	if mayBeStopSignal && !s.commandMayBeShell() {
+		s.sessions.exposeAll(sig)
 		s.terminateProcess(s.pid, sig)
 	} else {
 		s.terminateGroups(s.commandGroup(), sig)

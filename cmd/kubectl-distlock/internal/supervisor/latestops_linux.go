@@ -17,8 +17,8 @@ func stopsWithStep(name string) bool { return name == "su" || name == "runuser" 
 // parentsOfSteps returns the members of the groups that have started one of the adopted sessions, and stop with it. In
 // runuser -u app script, the stop passes on to the next parent.
 func (s *Supervisor) parentsOfSteps(groups []int) (parents []processID) {
-	for _, leader := range s.sessions.leaders {
-		parent := readProcess(readProcess(strconv.Itoa(leader.pid)).parent)
+	for _, step := range s.sessions.adopted {
+		parent := readProcess(readProcess(strconv.Itoa(step.leader.pid)).parent)
 		for slices.Contains(groups, parent.group) && slices.ContainsFunc(programNames(parent.pid), stopsWithStep) {
 			parents = append(parents, parent.id())
 			parent = readProcess(parent.parent)

@@ -20,14 +20,17 @@ import (
 //
 // A signal can end that parent. So the supervisor looks for steps before each signal, and "adopts" their sessions: it
 // remembers them until they are empty, and treats their process groups like the others that the command has created.
+// launchers_linux.go has the exception, which is for a daemon that a cleanup trap starts.
 //
 // It also notes the process group of each descendant that it passes. A group is otherwise recognized by the mark in the
 // environment of its members, and the last of those can exit before a step that has cleared its environment.
 
 // sessions has the adopted sessions.
 type sessions struct {
-	leaders []processID // parents first; a leader can have exited
-	noted   map[int]notedGroup
+	adopted  []session // parents first
+	noted    map[int]notedGroup
+	lastScan []processInfo
+	exposed  map[processID]bool // nil until the first SIGTERM
 }
 
 // notedGroup describes a process group, other than the command's, in which a descendant was found.
@@ -37,22 +40,25 @@ type notedGroup struct {
 
 // ids returns the IDs of the sessions.
 func (a *sessions) ids() (ids []int) {
-	for _, leader := range a.leaders {
-		ids = append(ids, leader.pid)
+	for _, s := range a.adopted {
+		ids = append(ids, s.leader.pid)
 	}
 	return ids
 }
 
 // has reports whether a process is in one of the sessions.
 func (a *sessions) has(p processInfo) bool {
-	return slices.ContainsFunc(a.leaders, func(leader processID) bool { return leader.pid == p.session })
+	return slices.ContainsFunc(a.adopted, func(s session) bool { return s.leader.pid == p.session })
 }
 
-// forgetEnded drops the sessions and groups that are empty, because their IDs can be reused.
-func (a *sessions) forgetEnded(all []processInfo) {
-	a.leaders = slices.DeleteFunc(a.leaders, func(leader processID) bool {
-		isReused := slices.ContainsFunc(all, func(p processInfo) bool { return p.id().pid == leader.pid && p.id() != leader })
-		return isReused || len(groupsInSessions(all, leader.pid)) == 0
+// update records a scan. It drops the daemons, and also the sessions and groups that are empty, because their IDs can be
+// reused.
+func (a *sessions) update(all []processInfo) {
+	a.lastScan = all
+	a.forgetDaemons()
+	a.adopted = slices.DeleteFunc(a.adopted, func(s session) bool {
+		isReused := slices.ContainsFunc(all, func(p processInfo) bool { return p.id().pid == s.leader.pid && p.id() != s.leader })
+		return isReused || len(groupsInSessions(all, s.leader.pid)) == 0
 	})
 	maps.DeleteFunc(a.noted, func(group int, _ notedGroup) bool {
 		return !slices.ContainsFunc(all, func(p processInfo) bool { return p.group == group && p.mayRun() })
@@ -61,8 +67,8 @@ func (a *sessions) forgetEnded(all []processInfo) {
 
 // groups returns the running process groups of the sessions, children first.
 func (a *sessions) groups(all []processInfo) (groups []int) {
-	for _, leader := range slices.Backward(a.leaders) {
-		groups = append(groups, groupsInSessions(all, leader.pid)...)
+	for _, s := range slices.Backward(a.adopted) {
+		groups = append(groups, groupsInSessions(all, s.leader.pid)...)
 	}
 	return groups
 }
@@ -93,7 +99,7 @@ func (s *Supervisor) adoptBelow(parent processInfo, children map[string][]proces
 			if isDaemon || isGuard(p) {
 				continue
 			}
-			a.leaders = append(a.leaders, p.id())
+			a.adopt(p, parent)
 		}
 		isNestedCommand := isSupervisor && p.group != parent.group
 		s.noteGroup(p.group, isNestedCommand || a.noted[parent.group].isNested)
@@ -136,20 +142,26 @@ func (s *Supervisor) adoptSessionsAmong(all []processInfo) {
 	if s.endedByItself {
 		return
 	}
-	s.sessions.forgetEnded(all)
+	s.sessions.update(all)
 	tree := s.treeOf(all, append(s.createdAmong(all, s.mark), s.sessions.groups(all)...))
-	children := map[string][]processInfo{}
-	for _, p := range all {
-		if p.mayRun() {
-			children[p.parent] = append(children[p.parent], p)
-		}
-	}
+	children := childrenByParent(all)
 	for _, p := range tree {
 		if _, hasParent := tree[p.parent]; !hasParent {
 			s.adoptBelow(p, children)
 		}
 	}
 	s.informGuard(all)
+}
+
+// childrenByParent returns the running processes by the PID of their parent.
+func childrenByParent(all []processInfo) map[string][]processInfo {
+	children := map[string][]processInfo{}
+	for _, p := range all {
+		if p.mayRun() {
+			children[p.parent] = append(children[p.parent], p)
+		}
+	}
+	return children
 }
 
 func (s *Supervisor) informGuard(all []processInfo) {
@@ -171,14 +183,14 @@ func (s *Supervisor) ownGroupsAmong(all []processInfo) []int {
 // rescan returns all processes, after it has forgotten the sessions and groups that have ended.
 func (s *Supervisor) rescan() []processInfo {
 	all := processes()
-	s.sessions.forgetEnded(all)
+	s.sessions.update(all)
 	s.informGuard(all)
 	return all
 }
 
 // forgetEndedSessions must be called regularly, so that no signal goes to an unrelated process that has reused an ID.
 func (s *Supervisor) forgetEndedSessions() {
-	if len(s.sessions.leaders) > 0 || len(s.sessions.noted) > 0 {
+	if len(s.sessions.adopted) > 0 || len(s.sessions.noted) > 0 {
 		s.rescan()
 	}
 }

@@ -18,15 +18,25 @@ const inOwnSession = "setsid --fork --wait "
 // sleeper is a shell command that prints its PID, closes its output, and keeps running.
 const sleeper = `sh -c 'echo $$; exec sleep 600 >&-'`
 
-// nextProcess reads the PID that a sleeper prints. The process is killed when the test ends.
+// nextProcess is nextPID for the leader of a session.
 func (r *supervised) nextProcess() processInfo {
+	r.t.Helper()
+	p := r.nextPID()
+	if !p.leadsSession() {
+		r.t.Fatalf("%q does not lead a session", p.pid)
+	}
+	return p
+}
+
+// nextPID reads the PID that a sleeper prints. The process is killed when the test ends.
+func (r *supervised) nextPID() processInfo {
 	r.t.Helper()
 	if !r.output.Scan() {
 		r.t.Fatalf("no PID was printed: %v", r.output.Err())
 	}
 	p := readProcess(r.output.Text())
-	if !p.leadsSession() {
-		r.t.Fatalf("%q does not lead a session", r.output.Text())
+	if !p.canExecute() {
+		r.t.Fatalf("%q is not a running process", r.output.Text())
 	}
 	r.t.Cleanup(func() {
 		if p.id().exists() {
@@ -229,10 +239,10 @@ func TestSessions_ReusedIDIsForgotten(t *testing.T) {
 		"empty":                 {},
 		"leader is another one": {all: []processInfo{member(id, "2")}},
 	} {
-		adopted := sessions{leaders: []processID{{pid: id, started: "1"}}}
-		adopted.forgetEnded(c.all)
-		if len(adopted.leaders) != c.kept {
-			t.Errorf("%s: kept %d sessions, want %d", name, len(adopted.leaders), c.kept)
+		a := sessions{adopted: []session{{leader: processID{pid: id, started: "1"}}}}
+		a.update(c.all)
+		if len(a.adopted) != c.kept {
+			t.Errorf("%s: kept %d sessions, want %d", name, len(a.adopted), c.kept)
 		}
 	}
 }

@@ -2,8 +2,12 @@
 
 package supervisor
 
+import "syscall"
+
 // sessions is always empty on this platform, where the parents and environments of other processes cannot be read.
 type sessions struct{}
+
+func (*sessions) exposeAll(syscall.Signal) {}
 
 func hasSupervisor(int) bool { return false }
 

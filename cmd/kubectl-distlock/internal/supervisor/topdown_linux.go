@@ -51,10 +51,16 @@ func (s *Supervisor) terminateFromTop(round int) bool {
 	}
 
 	due, paused := s.pauseShells(tree, round, deadline)
+	isNewRound := sigterms.scanned < round
+	if isNewRound {
+		s.sessions.exposeAll(syscall.SIGTERM)
+	} else {
+		s.sessions.exposeBelow(due)
+	}
 	for _, p := range due {
 		s.terminateProcess(p.id().pid, syscall.SIGTERM)
 	}
-	if sigterms.scanned < round {
+	if isNewRound {
 		sigterms.beginRound(round, s.scanTree()) // with the children that were forked meanwhile
 	}
 	sigterms.recordSignals(due, round)
@@ -169,10 +175,12 @@ func (s *Supervisor) isExempt(p processInfo, round int) bool {
 	return s.shutdown.sigterms.processes[p.id()] >= round || leftToCommand
 }
 
-// belongsToShutdown reports whether the running command has started an orphan after its signal, as a trap can.
+// belongsToShutdown reports whether the running command has started an orphan after its signal, as a trap can. For an
+// orphan in an undecided session, it is enough that the launcher is running.
 func (s *Supervisor) belongsToShutdown(p processInfo, round int) bool {
 	sigterms := &s.shutdown.sigterms
-	return s.commandRuns() && sigterms.scanned >= round && !sigterms.owed[p.id()]
+	starterRuns := s.commandRuns() || s.sessions.isUndecided(p)
+	return starterRuns && sigterms.scanned >= round && !sigterms.owed[p.id()]
 }
 
 // beginRound notes that every existing process is owed a signal.
