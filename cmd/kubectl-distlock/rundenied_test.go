@@ -3,6 +3,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -54,6 +56,32 @@ func TestRun_DeniedSignalIsReported(t *testing.T) {
 			r.awaitExit(t, cli.ExitLost)
 			awaitFree(t, ns)
 		})
+	}
+}
+
+// SIGTERM arrives while a launcher is starting another user's daemon. run says that it keeps the lock, and the remedy in
+// its warning leaves the daemon running.
+func TestRun_DeniedDaemonCanStay(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	script := `exec setsid --fork --wait ` + asNobody + `sh -c 'echo "daemon $$"; exec sleep 600 >&- 2>&-'`
+	r, messages := startWithMessages(t, withoutKillCapability(t, process(t, ns, "run", "ledger", "--lease", "1h", "--", "sh", "-c", script)))
+	daemon := groupOf(t, strings.TrimPrefix(r.until(t, "daemon "), "daemon "))
+	t.Cleanup(func() { _ = syscall.Kill(-daemon, syscall.SIGKILL) })
+	guard, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", childNamed(t, r.Process.Pid, "distlock-guard")))
+	fixture.Must(t, err)
+	fixture.Must(t, r.Process.Signal(syscall.SIGTERM))
+	warning := messages.until(t, "no permission to send SIGTERM")
+	for _, want := range []string{"keeps the lock", "daemon that should stay", fmt.Sprintf(`"kill -KILL %d"`, r.Process.Pid)} {
+		if !strings.Contains(warning, want) {
+			t.Errorf("the warning lacks %s: %s", want, warning)
+		}
+	}
+	untilHeld(t, ns)
+	fixture.Must(t, r.Process.Kill())
+	fixture.Until(t, "the guards are gone", func() bool { return countProcesses(guard) == 0 })
+	if !supervisor.GroupRuns(daemon) {
+		t.Error("the daemon was stopped")
 	}
 }
 

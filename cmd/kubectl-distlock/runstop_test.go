@@ -47,11 +47,26 @@ func TestRunOnce_InterruptedCommandExitsWithZero(t *testing.T) {
 			fixture.Must(t, r.Process.Signal(sig))
 		}
 		r.awaitExit(t, code)
-		if !strings.Contains(r.errs.String(), "was not recorded") {
+		if !strings.Contains(r.errs.String(), "was interrupted: the success was not recorded") {
 			t.Errorf("%v: reported %q", sig, r.errs)
 		}
 		wantNotRecorded(t, ns)
 	}
+}
+
+// A background process that outlasts --grace is no interruption. run names it when it stops it, and again in the error.
+func TestRunOnce_BackgroundProcessOutlastsGrace(t *testing.T) {
+	t.Parallel()
+	ns := ledgerWithRemember(t)
+	r := startRun(t, ns, `sleep 600 & until grep -q sleep /proc/$!/comm; do :; done`, "--once", "schema-42", "--grace", "100ms")
+	r.awaitExit(t, cli.ExitFailed)
+	said := r.errs.String()
+	for _, want := range []string{"stopping its remaining processes: sleep", "background processes (sleep) outlasted --grace 100ms: the success was not recorded"} {
+		if !strings.Contains(said, want) || strings.Contains(said, "interrupted") {
+			t.Errorf("reported %q, want %q and no interruption", said, want)
+		}
+	}
+	wantNotRecorded(t, ns)
 }
 
 // Ctrl-C counts as an interruption, although the terminal sends it.

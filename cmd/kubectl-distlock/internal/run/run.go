@@ -274,7 +274,7 @@ func (o *runOptions) runAndRelease(ctx context.Context, s *supervisor.Supervisor
 	if result.Code != 0 || failure != nil || result.Interrupted != 0 || result.Stopped != "" {
 		release = h.Release
 		if result.Code == 0 && o.once != "" {
-			unrecorded = fmt.Errorf("run-once work %s: the command exited with code 0, but was interrupted: %w", o.once, lock.ErrNotRecorded)
+			unrecorded = o.whyUnrecorded(result, failure)
 		}
 	}
 	if result.Abandoned {
@@ -293,6 +293,15 @@ func (o *runOptions) runAndRelease(ctx context.Context, s *supervisor.Supervisor
 		s.Logf("%v; the hold ends when its lease expires", released)
 	}
 	return outcomeOf(result, failure, unrecorded, released)
+}
+
+// whyUnrecorded returns the error for run-once work that does not count, although its command has exited with code 0.
+func (o *runOptions) whyUnrecorded(result supervisor.Result, failure error) error {
+	if failure != nil || result.Interrupted != 0 {
+		return fmt.Errorf("run-once work %s: the command exited with code 0, but was interrupted: %w", o.once, lock.ErrNotRecorded)
+	}
+	return fmt.Errorf("run-once work %s: the command exited with code 0, but its background processes (%s) outlasted --grace %s: %w\n"+
+		"Let the command wait for those processes or end them, or raise --grace", o.once, result.Stopped, o.grace, lock.ErrNotRecorded)
 }
 
 // outcomeOf returns the error of run, with its exit code. failure is the error of the supervisor, unrecorded says why

@@ -5,6 +5,7 @@ package supervisor
 import (
 	"errors"
 	"fmt"
+	"os"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -64,12 +65,21 @@ func (s *Supervisor) reportDenial(pid int, sig syscall.Signal) {
 	if stops && d.unstopped == "" {
 		d.unstopped = process
 	}
-	remedy := "Stop it yourself, because it can outlive the lock. Next time, put sudo before run, or give the container the capability KILL"
-	if underInit {
-		remedy = "Add KILL to the container's securityContext.capabilities, or start the container as that user"
-	}
-	go s.Logf("warning: no permission to send %s to %s, which belongs to another user. %s", unix.SignalName(sig), process, remedy)
+	go s.Logf("warning: no permission to send %s to %s, which belongs to another user. %s", unix.SignalName(sig), process, remedyForDenial())
 	if underInit && sig == syscall.SIGKILL {
 		d.abandoned = true
 	}
+}
+
+// remedyForDenial says what follows from a denial, and what the user can do. The guards lack the same permission, so a
+// daemon survives if this process is killed.
+func remedyForDenial() string {
+	if underInit {
+		return "Add KILL to the container's securityContext.capabilities, or start the container as that user"
+	}
+	return fmt.Sprintf("run waits for it and its children, and keeps the lock for as long as it can. "+
+		"If it is part of the work, stop it yourself, because it can outlive the lock. "+
+		"Next time, put sudo before run, or give the container the capability KILL. "+
+		"If it is or starts a daemon that should stay, wait for the rest of the command, end run with \"kill -KILL %d\", and let the lease expire. "+
+		"Next time, start that daemon with \"setsid -f\"", os.Getpid())
 }

@@ -74,7 +74,7 @@ func (s *Supervisor) forwardSIGTERM() {
 // clearLeftovers stops the processes that have outlived the command.
 func (s *Supervisor) clearLeftovers() {
 	s.leftovers.stopped = s.leftoverNames()
-	go s.Logf("the command has exited: stopping its remaining processes") // standard error can block
+	go s.Logf("the command has exited: stopping its remaining processes: %s", s.leftovers.stopped) // standard error can block
 	kubeletKills := underInit && s.shutdown.forwarded > 0
 	if !kubeletKills {
 		s.shutdown.killAfter(s.Grace)
