@@ -166,10 +166,14 @@ func lastStatusWrite(job *batchv1.Job) (last time.Time) {
 }
 
 // WithForecast begins the remedy of a holder's blocker with a forecast. If DistLock is going to act, the remedy ends with
-// the command that does so now.
+// the command that does so now. A scheduled run that no start timeout covers gets a command too, because it can block the
+// lock indefinitely.
 func (h Holder) WithForecast(b Blocker, f Forecast) Blocker {
 	holder := attribution.NameOf(h.Owner, h.Ref)
+	hasIdlePod := b.Reason == ForHolder && len(h.Pods) > 0 && !h.IsWorking() // an init container counts as work
 	switch {
+	case f.Answer == protocol.GoOn && hasIdlePod && request.IsScheduledRun(h.Job):
+		b.Remedy = remedy.DeleteUnstartedRuns.Text(h.Pods[0].Name, h.Lock.Namespace, h.Lock.Name, holder)
 	case f.Answer == protocol.GoOn:
 	case request.IsScheduledRun(h.Job):
 		b.Remedy = h.StartRemedy()

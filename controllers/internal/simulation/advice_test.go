@@ -234,6 +234,54 @@ func TestAdvice_CommandSparesStartingRun(t *testing.T) {
 	}
 }
 
+// A run whose volume cannot be mounted keeps a lock without a start timeout. describe and doctor give the command that
+// frees the lock, which spares the runs from after the deploy.
+func TestAdvice_RunThatNoTimeoutEnds(t *testing.T) {
+	for _, s := range []spec{{}, withStartTimeout(0)} {
+		withScene(t, func(sc *scene) {
+			sc.lock(s, "a")
+			cron := sc.local.createCronJob("cron", "a")
+			broken := sc.local.submitRuns(2, request{locks: "a", cronJob: cron, obstacle: slowPull})
+			deployed := sc.local.submit(request{kind: job, locks: "a", cronJob: sc.local.editCronJob(cron, changeImage)})
+			sc.runFor(30 * time.Minute)
+			sc.within(0, "describe gives the command", func() bool {
+				return strings.Contains(fmt.Sprint(sc.user.describe(deployed).Problems), "--same-spec")
+			})
+			sc.follow(remedy.DeleteUnstartedRuns, func(args []string) { sc.deleteBrokenRuns(args[1:]) })
+			sc.expectUnharmed(deployed)
+			sc.within(0, "the broken runs are deleted", func() bool { return broken[0].deleted && broken[1].deleted })
+		})
+	}
+}
+
+// No such command is given for a run that is working in an init container, that blocks nobody, or that is manual.
+func TestAdvice_NoCommandForSlowRun(t *testing.T) {
+	for name, c := range map[string]struct {
+		run       request
+		hasWaiter bool
+	}{
+		"init container": {run: request{obstacle: slowInit}, hasWaiter: true},
+		"no waiter":      {run: request{obstacle: slowPull}},
+		"manual run":     {run: request{obstacle: slowPull, manual: true}, hasWaiter: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withScene(t, func(s *scene) {
+				s.lock(spec{}, "a")
+				c.run.locks = "a"
+				c.run.cronJob = s.local.createCronJob("cron", "a")
+				run := s.local.submitRuns(1, c.run)[0]
+				if c.hasWaiter {
+					s.block(request{locks: "a"})
+				}
+				s.runFor(30 * time.Minute)
+				s.within(0, "no command deletes the run", func() bool { return !destructiveCommand.MatchString(s.user.saidAbout(run)) })
+				s.removeObstacles()
+				s.expectUnharmed(run)
+			})
+		})
+	}
+}
+
 // The commands for the runs that request an earlier lock spare the current runs, even if those request that lock too.
 func TestAdvice_CommandsSpareRunsWithNewLock(t *testing.T) {
 	for _, locks := range []string{"b", "a,b"} {
