@@ -65,6 +65,9 @@ func Ahead(d time.Duration) Option {
 // returns [ErrAlreadyDone]. Do records success if its function returns nil before the function's context
 // is canceled. After Acquire, or to record work that finishes later, call [Hold.Complete]. Both return
 // [ErrNotRecorded] for a success that is not recorded.
+//
+// A lock keeps only its last spec.remember records, at most 100, and forgotten work runs again. For work on
+// many items, such as each recipient of a mailing, use a unique key in your database instead.
 func Once(work string) Option {
 	return func(o *options) error {
 		if !protocol.IsWorkName(work) {

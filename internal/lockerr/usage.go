@@ -43,7 +43,7 @@ func Invalid(format string, args ...any) error { return &usageError{format, args
 // Nested returns an error that matches ErrNested, held and the causes. token is that of the enclosing hold.
 func Nested(held *HeldError, token int64, causes ...error) error {
 	return &usageError{
-		"%v: the caller already holds DistLock %s with fencing token %d; to share that hold, add %s, which works if the hold covers all requested locks, the mode and the permits",
+		"%v: the caller already holds DistLock %s with fencing token %d; to share that hold, add %s, which works if the hold covers all requested locks, the mode and the permits" + followUpAdvice(causes),
 		[]any{ErrNested, LockName(held.Lock), token, Reentrant},
 		append([]error{ErrNested, held}, causes...),
 	}
@@ -52,10 +52,18 @@ func Nested(held *HeldError, token int64, causes ...error) error {
 // NestedOnce is Nested for run-once work, which cannot be reentrant.
 func NestedOnce(held *HeldError, token int64, causes ...error) error {
 	return &usageError{
-		"%v: the caller already holds DistLock %s with fencing token %d; a request with %s cannot share that hold, so remove the lock from the enclosing Job, run or code",
+		"%v: the caller already holds DistLock %s with fencing token %d; a request with %s cannot share that hold, so remove the lock from the enclosing Job, run or code" + followUpAdvice(causes),
 		[]any{ErrNested, LockName(held.Lock), token, Once},
 		append([]error{ErrNested, held}, causes...),
 	}
+}
+
+// followUpAdvice returns the end of a nested request's error, unless the whole process runs under the enclosing hold.
+func followUpAdvice(causes []error) string {
+	if slices.Contains(causes, ErrInherited) {
+		return ""
+	}
+	return "; a goroutine that outlives its callback must not share the hold, so start it after Do has returned"
 }
 
 // Message returns the message of err with other names for the options that it mentions.

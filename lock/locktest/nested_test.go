@@ -2,6 +2,7 @@ package locktest_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,6 +53,35 @@ func TestNested_WaitsUnlessBlockedByOwnHold(t *testing.T) {
 		synctest.Wait()
 		wantIs(t, c.Do(ctx, "a", nothing, lock.Shared(), lock.Wait(time.Hour)), lock.ErrNested)
 		fixture.Must(t, c.Do(ctx, "a", nothing, lock.Shared(), lock.Reentrant()))
+	})
+}
+
+// A follow-up from a callback's context is refused while the hold lasts, and its error says when to start it. Started
+// then, it gets its own hold. A process under a Job has no callback, so it gets no such advice.
+func TestNested_FollowUpGoroutine(t *testing.T) {
+	const advice = "start it after Do has returned"
+	t.Setenv(v1alpha1.LockNameEnv, "job")
+	t.Setenv(v1alpha1.TokenEnv, "1")
+	virtualtime.Run(t, func(t *testing.T) {
+		s := locktest.New(t, "job", "a")
+		s.Hold("job")
+		c := s.Client()
+		var followUp func() error
+		fixture.Must(t, c.Do(t.Context(), "a", func(ctx context.Context, _ *lock.Hold) error {
+			followUp = func() error { return c.Do(context.WithoutCancel(ctx), "a", nothing, lock.Wait(time.Hour)) }
+			err := followUp()
+			wantIs(t, err, lock.ErrNested, lock.ErrHeld)
+			if !strings.Contains(err.Error(), advice) {
+				t.Errorf("the follow-up got %q", err)
+			}
+			return nil
+		}))
+		fixture.Must(t, followUp())
+		err := c.Do(t.Context(), "job", nothing, lock.Wait(time.Hour))
+		wantIs(t, err, lock.ErrNested)
+		if strings.Contains(err.Error(), advice) {
+			t.Errorf("a process under a Job got %q", err)
+		}
 	})
 }
 
