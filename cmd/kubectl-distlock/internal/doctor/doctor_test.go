@@ -181,11 +181,22 @@ func (p brokenCluster) breakController() {
 	}}
 	d := &appsv1.Deployment{ObjectMeta: p.named("controller"), Spec: appsv1.DeploymentSpec{Replicas: new(int32(2)), Selector: &metav1.LabelSelector{MatchLabels: ControllerLabels}}}
 	d.Labels, d.Spec.Template.Labels, d.Spec.Template.Spec.Containers = ControllerLabels, ControllerLabels, []corev1.Container{{Name: "manager", Image: "example.com/distlock:v1.1.0"}}
+	d.Spec.Template.Spec.Containers[0].Args = []string{"--leader-elect"}
 	p.follow(remedy.ElectLeader, func() error { return p.Create(ctx, d) })
 	p.shows("ControllerDown", "0 of 2 replicas", "VersionSkew")
 	d.Status = appsv1.DeploymentStatus{Replicas: 2, ReadyReplicas: 1, UpdatedReplicas: 1}
 	fixture.Must(p, errors.Join(p.Status().Update(ctx, d), p.Create(ctx, lease)))
 	p.shows("ControllerDown: No replica is renewing", "RolloutIncomplete")
+	for _, c := range []struct{ args, want string }{
+		{args: "--leader-elect --leader-elect=false", want: "ControllerDegraded"},
+		{args: "", want: "ControllerDegraded"},
+		{args: "--leader-elect=$(ELECT)", want: "ControllerDown"},
+		{args: "--leader-elect=false --leader-elect", want: "ControllerDown"},
+	} {
+		d.Spec.Template.Spec.Containers[0].Args = strings.Fields(c.args)
+		fixture.Must(p, p.Update(ctx, d))
+		p.shows(c.want) // only one of the two is ever reported
+	}
 	lease.Spec.RenewTime.Time = time.Now()
 	fixture.Must(p, p.Update(ctx, lease))
 	p.shows("ControllerForbidden", "update distlocks/status", "Problems: 1.")

@@ -5,7 +5,9 @@ import (
 	"context"
 	"path"
 	"reflect"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -82,7 +84,7 @@ func (d *doctor) checkController(ctx context.Context, c *Check) {
 	switch {
 	case !leads && d.deployment != nil && ready == 0:
 		c.problemf("ControllerDown", remedy.CheckController.Text(), "Deployment %s has 0 of %d replicas ready", client.ObjectKeyFromObject(d.deployment), wanted)
-	case !leads && len(leases.Items) > 0:
+	case !leads && len(leases.Items) > 0 && mayElectLeader(d.deployment): // otherwise the Lease is left over
 		c.problemf("ControllerDown", remedy.CheckController.Text(), "No replica is renewing the leader election Lease; the last renewal was %s", inspect.Relative(renewal(&leases.Items[0])))
 	case !leads && d.deployment == nil && knowsDeployments && knowsLeases:
 		c.problemf("ControllerMissing", remedy.ElectLeader.Text()+" "+remedy.Reinstall.Text(), "The controller has neither a Deployment nor a leader election Lease")
@@ -96,6 +98,26 @@ func (d *doctor) checkController(ctx context.Context, c *Check) {
 		d.checkPermissions(ctx, c, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	}
 	d.checkPriorityLevel(ctx, c)
+}
+
+// leaderElectFlag matches the controller's flag --leader-elect, and its value if it has one.
+var leaderElectFlag = regexp.MustCompile(`-leader-elect(?:=(\S+))?`)
+
+// mayElectLeader reports false if the controller's Deployment, which can be nil, has leader election off.
+func mayElectLeader(d *appsv1.Deployment) bool {
+	if d == nil {
+		return true
+	}
+	var words []string
+	for _, c := range d.Spec.Template.Spec.Containers {
+		words = slices.Concat(words, c.Command, c.Args)
+	}
+	flags := leaderElectFlag.FindAllStringSubmatch(strings.Join(words, " "), -1)
+	if len(flags) == 0 {
+		return false
+	}
+	elects, err := strconv.ParseBool(flags[len(flags)-1][1])
+	return elects || err != nil // the flag has no value, or one from a variable
 }
 
 // checkPermissions checks the writes without which the controller's service account grants nothing.
