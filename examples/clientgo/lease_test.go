@@ -53,3 +53,36 @@ func TestWithLease_LeaseLost(t *testing.T) {
 		}
 	})
 }
+
+// OnStoppedLeading usually exits. It is called before a lost Lease expires, even if the work is slow to stop. It is not
+// called if the work ends by itself or at a shutdown.
+func TestWithLease_OnStoppedLeading(t *testing.T) {
+	for name, c := range map[string]struct {
+		work, shutdown time.Duration
+		wantCall       bool
+	}{
+		"Lease lost": {work: time.Minute, shutdown: time.Hour, wantCall: true},
+		"work ends":  {work: time.Second, shutdown: time.Hour},
+		"shutdown":   {work: 2 * time.Second, shutdown: time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				config := leaderelection.LeaderElectionConfig{
+					Lock: &unrenewableLease{}, LeaseDuration: 15 * time.Second, RenewDeadline: 10 * time.Second, RetryPeriod: 2 * time.Second,
+				}
+				began := time.Now()
+				var calls []time.Duration
+				config.Callbacks.OnStoppedLeading = func() { calls = append(calls, time.Since(began)) }
+				ctx, cancel := context.WithTimeout(t.Context(), c.shutdown)
+				defer cancel()
+				_ = locktest.New(t, "worker").Client().Lead(ctx, "worker", WithLease(config, func(context.Context, *lock.Hold) error {
+					<-time.After(c.work)
+					return errors.New("the work has ended")
+				}))
+				if c.wantCall != (len(calls) == 1) || (c.wantCall && calls[0] >= config.LeaseDuration) {
+					t.Errorf("OnStoppedLeading was called after %v", calls)
+				}
+			})
+		})
+	}
+}
