@@ -14,6 +14,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -33,9 +34,12 @@ type scheduledTask struct {
 	output          *os.File
 }
 
+// nightlyTime schedules the Go example, which has the real clock, for the start of the tests.
+var nightlyTime = time.Since(time.Now().Truncate(24 * time.Hour)).Truncate(time.Second)
+
 // scheduledScripts has the script of each task, by the name of its lock and its language.
 var scheduledScripts = map[string]func(*testing.T) string{
-	"nightly/go":      func(*testing.T) string { return "nightly" },
+	"nightly/go":      func(*testing.T) string { return fmt.Sprint("nightly -at ", nightlyTime) },
 	"invoices/python": func(t *testing.T) string { return pythonTask(t, "2027-03-01T23:00:00") },
 	"invoices/shell": func(t *testing.T) string {
 		command := regexp.MustCompile(`kubectl distlock (run invoices .*)`).FindStringSubmatch(readFile(t, "../docs/tasks/scheduler.md"))
@@ -118,17 +122,13 @@ func (s *scheduledTask) setLease(seconds int) {
 	kubectlIn(s.T, s.namespace, "patch", "distlock", s.lock, "--type=merge", "-p", fmt.Sprintf(`{"spec":{"leaseDurationSeconds":%d}}`, seconds))
 }
 
-// expectDoneOnce checks that the work was done, and once for each record. The Go example has the real clock, so a test
-// that spans its scheduled time has two records.
+// expectDoneOnce checks that the work was done and recorded once.
 func (s *scheduledTask) expectDoneOnce() {
 	s.Helper()
 	work := readFile(s.T, s.output.Name())
 	records := strings.Fields(kubectlIn(s.T, s.namespace, "get", "distlock", s.lock, "-o", "jsonpath={.status.done[*]}"))
-	if work == "" || strings.Count(work, "\n") != len(records) {
+	if strings.Count(work, "\n") != 1 || len(records) != 1 {
 		s.Errorf("the work printed %q, and the lock records %q", work, records)
-	}
-	if len(records) > 1 && records[0][:len("2027-03-01")] == records[1][:len("2027-03-01")] {
-		s.Errorf("one day has the records %q", records)
 	}
 }
 

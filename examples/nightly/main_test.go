@@ -10,6 +10,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/schedulertest"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -86,4 +87,28 @@ func TestNightly_TimeoutIsError(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
+}
+
+// A scheduler starts the batch at 23:00 local time for a year.
+func TestNightly_YearInEachZone(t *testing.T) {
+	for _, zone := range schedulertest.Zones {
+		synctest.Test(t, func(t *testing.T) {
+			starts := schedulertest.Starts(t, zone)
+			time.Sleep(time.Until(starts[0].Add(-2 * 24 * time.Hour)))
+			cluster := newCluster(t)
+			var outcomes []schedulertest.Outcome
+			for _, start := range starts {
+				time.Sleep(time.Until(start))
+				locks := cluster.Client()
+				outcome := schedulertest.Outcome{Start: start}
+				outcome.Err = doOnce(t.Context(), locks, func(context.Context, *lock.Hold) error {
+					outcome.Worked = true
+					return nil
+				})
+				outcomes = append(outcomes, outcome)
+				fixture.Must(t, locks.Close(t.Context()))
+			}
+			schedulertest.Check(t, zone, outcomes)
+		})
+	}
 }
