@@ -60,6 +60,15 @@ spec:
           matchLabels:
             app: worker
         matchLabelKeys: [pod-template-hash]
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532   # omit on OpenShift
+        seccompProfile:
+          type: RuntimeDefault
       containers:
       - name: main
         image: example.com/worker:1
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop: [ALL]

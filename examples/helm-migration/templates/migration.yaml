@@ -14,7 +14,16 @@ spec:
   template:
     spec:
       restartPolicy: Never
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532   # omit on OpenShift
+        seccompProfile:
+          type: RuntimeDefault
       containers:
       - name: migration
         image: {{ .Values.migration.image | quote }}
         command: {{ toJson .Values.migration.command }}
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop: [ALL]
