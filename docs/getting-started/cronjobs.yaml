@@ -3,6 +3,8 @@ apiVersion: distlock.dev/v1alpha1
 kind: DistLock
 metadata:
   name: ledger
+spec:
+  startTimeoutSeconds: 600   # others pass a Job that cannot start
 ---
 apiVersion: batch/v1
 kind: CronJob

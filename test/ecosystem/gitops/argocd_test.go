@@ -111,6 +111,7 @@ func TestArgoCD(t *testing.T) {
 				return a
 			})
 		},
+		"a waiting run keeps its configuration": func(t *testing.T) { keepsConfiguration(t, s, argo) },
 		"mistakes delete nothing": func(t *testing.T) {
 			mistakesDeleteNothing(s.newApp(t, argo, "spec: {syncPolicy: {syncOptions: [Force=true]}}"))
 		},

@@ -65,6 +65,7 @@ func TestKustomizeController(t *testing.T) {
 			a.follow(remedy.SetFluxAccount, source(t, "config/flux/health.yaml"), "spec: {timeout: 30s}")
 			a.await(failed)
 		},
+		"a waiting run keeps its configuration": func(t *testing.T) { keepsConfiguration(t, s, flux) },
 		"mistakes delete nothing": func(t *testing.T) {
 			mistakesDeleteNothing(s.newApp(t, flux, "spec: {force: true}"))
 		},

@@ -194,6 +194,33 @@ func mistakesDeleteNothing(a *app) {
 	a.await(synced)
 }
 
+// keepsConfiguration changes a generated ConfigMap while a run is waiting, with and without each setting of the guide. Pods
+// run without their volumes here, so it reads the ConfigMap that the started run names.
+func keepsConfiguration(t *testing.T, s *site, tool tool) {
+	t.Helper()
+	for setting, want := range map[string]string{"": "", example(t, "stable"): "new", example(t, "keep"): "old"} {
+		a := s.newApp(t, tool)
+		cron := cronJob(t, "invoices", "@lock: ledger")
+		merge(cron.Object, fields(t, "spec: {jobTemplate: {spec: {template: {spec: {volumes: [{name: settings, configMap: {name: settings}}]}}}}}"))
+		deploy := func(level string) {
+			kustomization := "resources: [all.yaml]\nconfigMapGenerator: [{name: settings, literals: [level=" + level + "]}]\n" + setting
+			writeFile(t, filepath.Join(a.dir, "templates", "kustomization.yaml"), kustomization)
+			a.commit(lock(t, "ledger", ""), cron)
+			a.await(synced)
+		}
+		deploy("old")
+		release := a.hold("ledger")
+		a.shell(t, a.dir, a.namespace, "kubectl create job run --from=cronjob/invoices")
+		deploy("new")
+		release()
+		name := a.AwaitJob("run", "running", fixture.Running).Spec.Template.Spec.Volumes[0].ConfigMap.Name
+		got := a.shell(t, a.dir, a.namespace, "kubectl get configmap "+name+" --ignore-not-found -o jsonpath={.data.level}")
+		if got != want {
+			t.Errorf("with the setting %q, the run's ConfigMap has %q, want %q", setting, got, want)
+		}
+	}
+}
+
 // parallel runs scenarios concurrently, and returns when all have ended.
 func parallel(t *testing.T, scenarios map[string]func(*testing.T)) {
 	t.Run("scenario", func(t *testing.T) {
