@@ -155,7 +155,7 @@ func (s State) permitsHeld() int64 {
 //
 // After a restore or a move to another cluster, resourceVersions can be lower, so run kubectl distlock raise before
 // any lock is acquired. Point 1 does not hold for a raised token, so a raised lock must be raised again if it is
-// recreated. For per-key locks, minFencingToken does that.
+// recreated. For per-key locks, minFencingToken and InheritToken do that.
 func (s State) nextToken() (int64, error) {
 	if s.issuedToken != 0 {
 		return s.issuedToken, nil

@@ -18,8 +18,8 @@ func ParentOf(name string) string {
 // LockForKey returns the per-key lock to create for a name, or nil unless the parent has spec.perKey. A misspelled name
 // therefore never creates a lock.
 //
-// parent must have been read after any earlier lock with this name was deleted, because it stores that lock's raised
-// token (see TokenToKeep).
+// The parent stores the raised token of an earlier lock with this name (see TokenToKeep). A creation cannot be conditional,
+// and can be stored after that token has changed. The key's first grant therefore needs InheritToken.
 func LockForKey(parent *v1alpha1.DistLock, name string) *v1alpha1.DistLock {
 	before, err := StateOf(parent)
 	isParent := parent.Spec.PerKey && ParentOf(name) == parent.Name
@@ -50,6 +50,25 @@ func ParentRef(l *v1alpha1.DistLock) *metav1.OwnerReference {
 		return nil
 	}
 	return owner
+}
+
+// IsUnusedKey reports whether a lock is a per-key lock that has yet to issue its first token. A writer must apply
+// InheritToken before it stores a grant or a queue in such a lock (rule: fencing).
+func IsUnusedKey(l *v1alpha1.DistLock) bool {
+	return l.Status.FencingToken == 0 && l.Spec.Hub == nil && ParentRef(l) != nil
+}
+
+// InheritToken returns the state of an unused key, raised to its parent's token unless its first token exceeds that anyway.
+// A state that has a token is returned unchanged.
+//
+// parentToken must come from a live read that was sent after the key was observed. It is zero if the parent is gone. An
+// earlier lock with the key's name saved its token before it was deleted, and so before this key was stored.
+func (s State) InheritToken(parentToken int64) State {
+	firstToken := max(s.Version, s.Spec.MinFencingToken)
+	if s.Status.FencingToken != 0 || firstToken > parentToken {
+		return s
+	}
+	return s.Raise(parentToken)
 }
 
 // IsIdle reports whether the lock can be deleted and recreated without loss: it has no holders,

@@ -144,3 +144,41 @@ func TestPerKey_LeavesHubAboveRaisedToken(t *testing.T) {
 		t.Errorf("got %+v", key.Spec)
 	}
 }
+
+// The first token of a key exceeds its parent's, and a key is raised only if it would not.
+func TestInheritToken_FirstToken(t *testing.T) {
+	for name, c := range map[string]struct{ minToken, ownToken, parentToken, wantRaised, wantNext int64 }{
+		"a parent that is gone":           {wantNext: 100},
+		"a parent below the version":      {parentToken: 99, wantNext: 100},
+		"a parent at the version":         {parentToken: 100, wantRaised: 100, wantNext: 101},
+		"a parent below minFencingToken":  {minToken: 501, parentToken: 500, wantNext: 501},
+		"a parent at minFencingToken":     {minToken: 501, parentToken: 501, wantRaised: 501, wantNext: 502},
+		"a key that has issued its token": {ownToken: 7, parentToken: 500, wantRaised: 7, wantNext: 100},
+	} {
+		key := State{Version: 100, Spec: v1alpha1.DistLockSpec{MinFencingToken: c.minToken}, Status: v1alpha1.DistLockStatus{FencingToken: c.ownToken}}
+		inherited := key.InheritToken(c.parentToken)
+		next, err := inherited.nextToken()
+		if err != nil || inherited.Status.FencingToken != c.wantRaised || next != c.wantNext {
+			t.Errorf("%s: the token is %d and the next is %d (%v), want %d and %d", name, inherited.Status.FencingToken, next, err, c.wantRaised, c.wantNext)
+		}
+	}
+}
+
+// Only a local key without a token needs its parent's.
+func TestIsUnusedKey_Kinds(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*v1alpha1.DistLock)
+		want   bool
+	}{
+		"a new key":            {change: func(*v1alpha1.DistLock) {}, want: true},
+		"a key with a token":   {change: func(l *v1alpha1.DistLock) { l.Status.FencingToken = 1 }},
+		"a key at a hub":       {change: func(l *v1alpha1.DistLock) { l.Spec.Hub = &v1alpha1.Hub{Name: "hub"} }},
+		"a lock with no owner": {change: func(l *v1alpha1.DistLock) { l.OwnerReferences = nil }},
+	} {
+		key := LockForKey(perKeyLock(), "orders.1")
+		c.change(key)
+		if got := IsUnusedKey(key); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}

@@ -4,11 +4,13 @@ package locktest_test
 
 import (
 	"context"
+	"net/http"
 	"testing"
 	"time"
 
 	"github.com/go-logr/logr"
 	"k8s.io/client-go/tools/leaderelection"
+	"k8s.io/client-go/tools/leaderelection/resourcelock"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
@@ -48,6 +50,30 @@ func TestElectionLock_SlowCandidate(t *testing.T) {
 			<-successor
 			if term.Err() == nil {
 				t.Error("there are two leaders")
+			}
+		})
+	}
+}
+
+// The first campaign for an unused key succeeds with a token above the parent's, even if the candidate may not read the parent.
+func TestElectionLock_UnusedKey(t *testing.T) {
+	for name, connect := range map[string]func(*testing.T, *locktest.Server) *lock.Client{
+		"without the controller": func(_ *testing.T, s *locktest.Server) *lock.Client {
+			s.StopController()
+			return s.Client()
+		},
+		"without the parent": func(t *testing.T, s *locktest.Server) *lock.Client {
+			return clientWithoutParent(t, s, respond(http.StatusForbidden, 0))
+		},
+	} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			createLateKey(t, s)
+			candidate, err := connect(t, s).ElectionLock("a.1", "candidate") //nolint:staticcheck // the deprecated type must keep working
+			fixture.Must(t, err)
+			fixture.Must(t, candidate.Update(t.Context(), resourcelock.LeaderElectionRecord{HolderIdentity: candidate.Identity(), LeaseDurationSeconds: 15}))
+			holders := s.Status("a.1").Holders
+			if len(holders) != 1 || holders[0].Owner != candidate.Identity() || candidate.Token() <= savedToken {
+				t.Errorf("the candidate has the token %d, and the holders are %v", candidate.Token(), holders)
 			}
 		})
 	}

@@ -53,7 +53,7 @@ func (r *lockReader) explainMissing(ctx context.Context, in *reader) (lockSnapsh
 	if !r.replica.Index.AnyFrom(in.key, func(string) bool { return true }) {
 		return lock, nil
 	}
-	parent, err := liveParent(ctx, in.live, in.key)
+	parent, err := readParent(ctx, in.live, in.key) // a key keeps most of the settings that it is created with
 	if err != nil {
 		return lock, err
 	}

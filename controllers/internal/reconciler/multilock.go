@@ -106,6 +106,9 @@ func (r *multiLockReader) readCandidate(ctx context.Context, in *reader, ref *v1
 	if err != nil {
 		return nil, none, err
 	}
+	if err := set.inheritTokens(ctx, in.live); err != nil {
+		return nil, none, err
+	}
 	facts := r.factsOf(entry, live, set, now)
 	if !facts.CanAdvance() {
 		return nil, none, nil

@@ -25,22 +25,38 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// liveParent returns the lock that would be the parent of a key, or nil if there is none. It uses a live read, as
-// protocol.LockForKey requires.
-func liveParent(ctx context.Context, live client.Reader, key types.NamespacedName) (*v1alpha1.DistLock, error) {
-	name := protocol.ParentOf(key.Name)
-	if name == "" {
+// readParent returns the lock that would be the parent of a key, or nil if there is none.
+func readParent(ctx context.Context, from client.Reader, key types.NamespacedName) (*v1alpha1.DistLock, error) {
+	name := types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}
+	if name.Name == "" {
 		return nil, nil
 	}
 	parent := &v1alpha1.DistLock{}
-	err := live.Get(ctx, types.NamespacedName{Namespace: key.Namespace, Name: name}, parent)
+	err := from.Get(ctx, name, parent, client.DisableReadYourWritesConsistency)
 	if notfound.IsObject(err) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading DistLock %s/%s: %w", key.Namespace, name, err)
+		return nil, fmt.Errorf("reading DistLock %s: %w", name, err)
 	}
 	return parent, nil
+}
+
+// inheritTokens raises the unused keys of a multi-lock request to the tokens of their parents (rule: fencing).
+func (set lockSet) inheritTokens(ctx context.Context, live client.Reader) error {
+	for i, lock := range set.Objects {
+		if !protocol.IsUnusedKey(lock) {
+			continue
+		}
+		parent, err := readParent(ctx, live, client.ObjectKeyFromObject(lock))
+		if err != nil {
+			return err
+		}
+		if parent != nil {
+			set.States[i] = set.States[i].InheritToken(parent.Status.FencingToken)
+		}
+	}
+	return nil
 }
 
 // keyWriter creates, updates and deletes per-key locks.
@@ -134,19 +150,29 @@ func (w *keyWriter) rejectLeasedClaims(ctx context.Context, s snapshot) error {
 }
 
 // followParent copies a parent's changes to its per-key lock, and returns ErrStale if it did. If the lock can't be
-// updated yet, the returned snapshot is marked as behind its parent.
-func (w *keyWriter) followParent(ctx context.Context, s snapshot, planned protocol.Effects) (snapshot, error) {
+// updated yet, the returned snapshot is marked as behind its parent. If the decided state is the first of an unused key, the
+// snapshot inherits the parent's token (rule: fencing).
+func (w *keyWriter) followParent(ctx context.Context, s snapshot, decided protocol.State, granted []v1alpha1.Hold) (snapshot, error) {
 	if protocol.ParentRef(s.Lock) == nil {
 		return s, nil
 	}
-	next, err := inherit(ctx, w.cluster.Client, s.Lock)
-	// Editing the parent does not make a write to the key conflict, so read the parent live before a grant to a Job or
-	// bound claim, and before updating the key.
-	if err != nil || next != nil || slices.ContainsFunc(planned.Granted, func(h v1alpha1.Hold) bool { return h.LeaseDurationSeconds == nil }) {
-		next, err = inherit(ctx, w.cluster.Live, s.Lock)
+	parent, err := readParent(ctx, w.cluster.Client, s.Key)
+	mayDiffer := err != nil || parent != nil && protocol.FollowParent(s.Lock, parent) != nil
+	grantsBoundHold := slices.ContainsFunc(granted, func(h v1alpha1.Hold) bool { return h.LeaseDurationSeconds == nil })
+	isFirstWrite := protocol.IsUnusedKey(s.Lock) && decided.Differs(s.State)
+	// A change to the parent does not make a write to the key conflict, and a watch can stall or lose that change.
+	if mayDiffer || grantsBoundHold || isFirstWrite {
+		parent, err = readParent(ctx, w.cluster.Live, s.Key)
 	}
-	if err != nil || next == nil {
+	if err != nil || parent == nil {
 		return s, err
+	}
+	if isFirstWrite {
+		s.State = s.State.InheritToken(parent.Status.FencingToken)
+	}
+	next := protocol.FollowParent(s.Lock, parent)
+	if next == nil {
+		return s, nil
 	}
 	if len(s.Lock.Status.Holders) > 0 && !equality.Semantic.DeepEqual(next.Spec.Hub, s.Lock.Spec.Hub) {
 		s.State.BehindParent = true
@@ -177,15 +203,6 @@ func (w *keyWriter) update(ctx context.Context, next *v1alpha1.DistLock) error {
 		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, v1alpha1.InheritedHubAnnotation, hub)
 	}
 	return w.cluster.Client.Update(ctx, stored)
-}
-
-// inherit reads the parent of a per-key lock, and returns the result of protocol.FollowParent.
-func inherit(ctx context.Context, from client.Reader, key *v1alpha1.DistLock) (*v1alpha1.DistLock, error) {
-	parent, name := &v1alpha1.DistLock{}, types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}
-	if err := from.Get(ctx, name, parent, client.DisableReadYourWritesConsistency); notfound.IgnoreObject(err) != nil {
-		return nil, fmt.Errorf("reading DistLock %s: %w", name, err)
-	}
-	return protocol.FollowParent(key, parent), nil
 }
 
 // deleteIfIdle deletes an idle per-key lock when it is due, and otherwise returns the time until then. A
@@ -223,7 +240,7 @@ func (w *keyWriter) deleteIfIdle(ctx context.Context, d *decision) (time.Duratio
 }
 
 // saveTokenInParent saves a raised token in the parent before a key is deleted, so that the next lock with that
-// name starts above it (see protocol.LockForKey).
+// name starts above it (see protocol.State.InheritToken).
 func (w *keyWriter) saveTokenInParent(ctx context.Context, parent types.NamespacedName, token int64) error {
 	if token == 0 {
 		return nil

@@ -201,11 +201,12 @@ func (r *Reconciler) advance(ctx context.Context, key types.NamespacedName, sour
 
 	next, effects := r.decide(s)
 	// Whether a key's parent must be read live depends on the planned grants, so this follows the decision.
-	s, err = r.keys.followParent(ctx, s, effects)
+	s, err = r.keys.followParent(ctx, s, next, effects.Granted)
 	if err != nil {
 		return nil, err
 	}
-	if s.State.BehindParent { // the first decision did not know that
+	inheritedToken := s.State.Status.FencingToken != s.Lock.Status.FencingToken
+	if s.State.BehindParent || inheritedToken { // the first decision did not know that
 		next, effects = r.decide(s)
 	}
 	r.metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)

@@ -14,8 +14,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-
-	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // fault is what can go wrong at a point. The value is its name in the flag -replay.
@@ -53,9 +51,9 @@ var (
 	eventFaults = []fault{cacheStops}
 )
 
-// singleReplicaFaults are those that a single replica gets. The others last until the script ends, and without a working
+// singleReplicaFaults are those that a single replica gets. The others impair it until the script ends, and without a working
 // replica nothing is granted (docs/concepts/guarantees.md#behavior-during-outages).
-var singleReplicaFaults = []fault{lostRequest, lostResponse, unknownPath, crashBefore, crashAfter}
+var singleReplicaFaults = []fault{lostRequest, lostResponse, unknownPath, storedLate, crashBefore, crashAfter}
 
 // errUnknownPath is client-go's error for a 404 that is not from the API server. It names the requested object.
 func errUnknownPath(op operation) error {
@@ -217,24 +215,6 @@ func (p *faultPlan) beginLasting(atLeast time.Duration, undo func()) {
 // impairsTwoReplicas reports whether the faults may have left a cluster without a healthy replica.
 func (p *faultPlan) impairsTwoReplicas() bool {
 	return len(slices.Compact(slices.Clone(p.impaired))) > 1
-}
-
-// delaysCreationOfKey reports whether one fault delays the creation of a key after its parent was read, and another keeps
-// the second replica from creating it first. The key can then lack a raised token (docs/reference/controller.md#paused-replicas).
-// The plan may be nil.
-func (p *faultPlan) delaysCreationOfKey(key string) bool {
-	if p == nil || len(p.injections) < 2 {
-		return false
-	}
-	return slices.ContainsFunc(p.injections, func(planned injection) bool {
-		if planned.point >= len(p.points) {
-			return false
-		}
-		what := p.points[planned.point].what
-		readsParent := strings.HasSuffix(what, "get DistLock "+protocol.ParentOf(key))
-		creates := strings.HasSuffix(what, "create DistLock "+key)
-		return readsParent && planned.fault == pauseAfter || creates && (planned.fault == pauseBefore || planned.fault == storedLate)
-	})
 }
 
 func (p *faultPlan) isHealthy() bool { return len(p.undo) == 0 }

@@ -1,8 +1,13 @@
 package simulation
 
 import (
+	"fmt"
 	"testing"
 	"time"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
 // Existing keys follow their parent to a hub.
@@ -47,5 +52,60 @@ func TestPerKey_NamespaceRemoved(t *testing.T) {
 		if len(w.runs) != 2 || holder.outcome != succeeded {
 			w.failf("%d runs, holder %s; want the holder to finish and no new run", len(w.runs), holder.outcome)
 		}
+	})
+}
+
+// createKeyLate delays one creation of the key a.1. Meanwhile the other replica creates that key, and evicts it after its
+// use. The late key therefore lacks the token that its parent has saved. stall is how long the watches on locks stop before it
+// is stored.
+func (w *world) createKeyLate(stall time.Duration) {
+	w.withLocks(spec{PerKey: true, Remember: 1}, "a", "b")
+	w.local.raise("a", 1_000_000) // as after a restore
+	for _, r := range w.local.replicas {
+		r.options.Replica.Keys.Max = 8 // half of that number causes evictions
+	}
+	for i := range 4 {
+		w.local.complete(request{kind: claim, locks: fmt.Sprint("a.done", i), once: "work"})
+	}
+	w.extraDelay = func(_ *connection, written client.Object) time.Duration {
+		if _, isLock := written.(*v1alpha1.DistLock); !isLock {
+			return 0
+		}
+		w.extraDelay = nil
+		return 8 * time.Second
+	}
+	w.local.start(request{kind: claim, locks: "a.1"})
+	w.within(5*time.Second, "the key is evicted", func() bool { return w.local.lock("a.1") == nil })
+	for _, r := range w.local.replicas {
+		r.informers["DistLock"].busyUntil = w.now + stall
+	}
+	w.within(8*time.Second, "the late creation is stored", func() bool { return w.local.lock("a.1") != nil })
+}
+
+// The first token of a key that was created late exceeds those of its predecessor, which the invariants check.
+func TestPerKey_LateCreation(t *testing.T) {
+	for _, locks := range []string{"a.1", "a.1,b", "b,a.1"} {
+		for _, stall := range []time.Duration{0, 30 * time.Second} {
+			t.Run(fmt.Sprintf("%s,stall=%s", locks, stall), func(t *testing.T) {
+				forKinds(t, allKinds, func(w *world, kind requestKind) {
+					w.createKeyLate(stall)
+					next := w.local.submit(request{kind: kind, locks: locks})
+					w.within(2*time.Minute, "the next holder starts", next.started)
+				})
+			})
+		}
+	}
+}
+
+// A new key is granted without delay while the watches on locks have stalled. The caches lack the parent's token, and the key.
+func TestPerKey_FirstGrantDoesNotWaitForCache(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{PerKey: true}, "a")
+		for _, r := range w.local.replicas {
+			r.informers["DistLock"].busyUntil = w.now + 30*time.Second
+		}
+		w.local.raise("a", 1_000_000)
+		first := w.local.submit(request{kind: kind, locks: "a.1"})
+		w.within(2*time.Second, "the holder starts", first.started)
 	})
 }

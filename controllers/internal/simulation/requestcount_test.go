@@ -76,3 +76,12 @@ func TestRequestCount_ScheduledRun(t *testing.T) {
 		w.expectRequests("idle", 0, 0)
 	})
 }
+
+// Before its first grant, a new key costs a read that finds it missing and two reads of its parent. The second checks the token.
+func TestRequestCount_NewKey(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{PerKey: true}, "a")
+		w.local.submit(request{kind: kind, locks: "a.1", duration: 200 * time.Second})
+		w.expectRequests("start", 3, 3)
+	})
+}

@@ -33,6 +33,9 @@ func (t *target) decideOn(lock *v1alpha1.DistLock, before protocol.State) decisi
 	if err := t.checkOptions(before); err != nil {
 		return decision{denied: err}
 	}
+	if lock.UID == t.unusedKey.uid {
+		before = before.InheritToken(t.unusedKey.inherited)
+	}
 	var expired *v1alpha1.Hold
 	state, now, w := before, t.now().Wall, t.request.waiter(lock.Spec)
 	if !t.guarded {

@@ -27,6 +27,7 @@ type target struct {
 	seen       *v1alpha1.DistLock // the last version without the hold
 	granted    *v1alpha1.Hold
 	slot       string
+	unusedKey  checkedKey
 
 	outcomeUnknown bool // a write based on seen might have been stored, or still be
 	guarded        bool // a policy lets only the controller expire holds and end cooldowns
@@ -89,6 +90,10 @@ func (t *target) tryFrom(ctx context.Context, lock *v1alpha1.DistLock) (outcome,
 	d := t.decide(lock)
 	if !t.mustWrite(ctx, lock, d) {
 		return t.report(ctx, lock, d.denied), leftAlone
+	}
+	if err := t.checkUnusedKey(ctx, lock); err != nil {
+		t.request.progress.BlockedBy(err)
+		return outcome{state: pending}, leftAlone
 	}
 	t.request.backend.Requests.DeleteClaimOf(ctx, d.expired)
 	result, err := t.write(ctx, view.Grant, d)

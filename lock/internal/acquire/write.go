@@ -102,6 +102,8 @@ func (t *target) mayWrite(lock *v1alpha1.DistLock, s protocol.State, d, intended
 	switch {
 	case d.next == nil, (d.denied == nil) != (intended.denied == nil):
 		return false
+	case !t.mayIssueToken(lock): // rule: fencing
+		return false
 	case view.HoldOf(lock, t.request.owner) != nil: // its lease began before this write (rule: the holder stops first)
 		return false
 	case d.expired != nil: // the claim of that hold must have been deleted

@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/acquire"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/view"
@@ -22,6 +23,9 @@ import (
 
 // errLate rejects a slow renewal: the elector measures from the response, but others from the write.
 var errLate = errors.New("the response arrived too late to extend the lease")
+
+// errUnusedKey means that the lock is a per-key lock whose first token must be checked against its parent.
+var errUnusedKey = errors.New("the per-key lock has issued no token yet")
 
 // Candidate is one participant in an election. It is safe for concurrent use.
 type Candidate struct {
@@ -70,6 +74,9 @@ func (c *Candidate) Read(ctx context.Context) (*v1alpha1.DistLock, error) {
 func (c *Candidate) Campaign(ctx context.Context, leaseSeconds int) error {
 	began, lease := c.backend.Now(), time.Duration(min(max(leaseSeconds, 3), 3600))*time.Second
 	err := c.write(ctx, c.acquireOrRenew(lease))
+	if errors.Is(err, errUnusedKey) {
+		return c.campaignOnUnusedKey(ctx, leaseSeconds)
+	}
 	late := c.recordCampaign(err, lease, c.backend.Now().Elapsed(began))
 	if !late {
 		return err
@@ -78,6 +85,19 @@ func (c *Candidate) Campaign(ctx context.Context, leaseSeconds int) error {
 		_ = c.write(ctx, c.release) // after a failure, the next campaign finds the hold again
 	}
 	return errLate
+}
+
+// campaignOnUnusedKey first lets an ordinary request issue the key's first token (rule: fencing). Unlike a candidate, that
+// request can leave its grant to the controller.
+func (c *Candidate) campaignOnUnusedKey(ctx context.Context, leaseSeconds int) error {
+	first, err := acquire.One(ctx, c.backend, c.view.Name, acquire.Options{NoWait: true}, &acquire.Progress{})
+	if err != nil {
+		return err
+	}
+	if err := first.Hold.Release(ctx); err != nil {
+		return err
+	}
+	return c.Campaign(ctx, leaseSeconds)
 }
 
 // recordCampaign records the result of a campaign, and reports whether a successful response was too
@@ -103,6 +123,9 @@ func (c *Candidate) acquireOrRenew(lease time.Duration) transition {
 		}
 		if c.Leading.Load() {
 			return s, lockerr.ErrLost
+		}
+		if protocol.IsUnusedKey(lock) {
+			return s, errUnusedKey
 		}
 		b := c.backend
 		s, expired := c.view.ExpireOrOpen(s)

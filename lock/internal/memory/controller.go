@@ -64,9 +64,22 @@ type decision struct {
 	effects protocol.Effects
 }
 
+// stateForGrant returns the state of a lock. That of a requested key which is unused has the token of its parent.
+func (c *Cluster) stateForGrant(name string) protocol.State {
+	s, e := c.state(name), c.locks[name]
+	if e == nil || !protocol.IsUnusedKey(e.lock) || !c.isRequested(name) {
+		return s
+	}
+	return s.InheritToken(c.state(protocol.ParentOf(name)).Status.FencingToken)
+}
+
+func (c *Cluster) isRequested(name string) bool {
+	return len(c.waiting[line{name, false}])+len(c.waiting[line{name, true}]) > 0
+}
+
 // decide takes time independent of the number of waiters, unless a hold expires.
 func (c *Cluster) decide(e *entry) decision {
-	s, waiting := c.state(e.lock.Name), c.waiting[line{lock: e.lock.Name}]
+	s, waiting := c.stateForGrant(e.lock.Name), c.waiting[line{lock: e.lock.Name}]
 	first := firstWaiters(s, waiting)
 	o := c.gather(e, first)
 	o.MoreWaiting = len(waiting) - len(first)
@@ -80,7 +93,7 @@ func (c *Cluster) decide(e *entry) decision {
 func (c *Cluster) reconcile(name string) {
 	e := c.locks[name]
 	if e == nil {
-		if parent := c.locks[protocol.ParentOf(name)]; parent != nil && len(c.waiting[line{name, false}])+len(c.waiting[line{name, true}]) > 0 {
+		if parent := c.locks[protocol.ParentOf(name)]; parent != nil && c.isRequested(name) {
 			if key := protocol.LockForKey(parent.lock, name); key != nil {
 				c.commit(key)
 			}
@@ -175,7 +188,7 @@ func (c *Cluster) grantAll(claim *claim) (granted bool) {
 	names := protocol.LockNames(claim.Spec.LockName)
 	states := make([]protocol.State, len(names))
 	for i, name := range names {
-		states[i] = c.state(name)
+		states[i] = c.stateForGrant(name)
 	}
 	next, err := protocol.GrantAll(states, func(spec v1alpha1.DistLockSpec) v1alpha1.Waiter { return protocol.ClaimWaiter(spec, claim.LockClaim) }, 0, time.Now())
 	if err != nil {

@@ -252,17 +252,31 @@ var safeguards = []safeguard{
 		missed: takesTwoFaults, // A start must be interrupted after the last grant, and the cache of locks must miss a revocation.
 	},
 	{
-		name:    "parent-before-creating-key",
-		file:    reconcilerDir + "missing.go",
-		old:     "liveParent(ctx, in.live,",
-		new:     "liveParent(ctx, readFrom(OFF, in.cache, in.live),",
-		foundIn: "idle-key",
+		name:   "parent-before-creating-key",
+		file:   reconcilerDir + "missing.go",
+		old:    "readParent(ctx, in.live,",
+		new:    "readParent(ctx, readFrom(OFF, in.cache, in.live),",
+		missed: coveredByAnother, // The first grant reads the parent again. No scenario changes a setting that a key only copies.
+	},
+	{
+		name:   "parent-before-first-token",
+		file:   reconcilerDir + "perkey.go",
+		old:    "protocol.IsUnusedKey(s.Lock) &&",
+		new:    "protocol.IsUnusedKey(s.Lock) && !OFF &&",
+		missed: takesTwoFaults, // A creation must be late, and the other replica must not create the key before it.
+	},
+	{
+		name:   "parent-before-first-multi-lock-token",
+		file:   reconcilerDir + "perkey.go",
+		old:    "!protocol.IsUnusedKey(lock)",
+		new:    "!protocol.IsUnusedKey(lock) || OFF",
+		missed: outsideScenarios, // No multi-lock request names a raised key.
 	},
 	{
 		name:    "parent-before-grant",
 		file:    reconcilerDir + "perkey.go",
-		old:     "inherit(ctx, w.cluster.Live,",
-		new:     "inherit(ctx, readFrom(OFF, w.cluster.Client, w.cluster.Live),",
+		old:     "readParent(ctx, w.cluster.Live,",
+		new:     "readParent(ctx, readFrom(OFF, w.cluster.Client, w.cluster.Live),",
 		foundIn: "removed-namespace",
 	},
 	{
