@@ -20,12 +20,13 @@ spec:
       && ('distlock.dev/lock' in object.metadata.annotations || 'distlock.dev/gated' in object.metadata.?labels.orValue({}))
   # A virtual cluster's Service owns the host's copies of its pods.
   - name: not-of-a-virtual-cluster
-    expression: "!object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Service' && o.?controller.orValue(false))"
+    expression: >
+      ![object.metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'Service' && o.?controller.orValue(false)))
   validations:
   # The field manager identifies a controller manager that runs under another username.
   - expression: >
       request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager']
-      || object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) == ['kube-controller-manager']
+      || object.metadata.?managedFields.orValue([]).size() == 1 && object.metadata.managedFields[0].?manager.orValue('') == 'kube-controller-manager'
     message: >-
       metadata.annotations[distlock.dev/fencing-token]: this is a copy of a gated Job's pod and would run without the lock;
       restore or recreate the Job instead, which creates new pods when it acquires the lock. With kubectl debug --copy-to, pass

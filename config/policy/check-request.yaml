@@ -26,12 +26,12 @@ spec:
       oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? []
       : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
         !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
-          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || dyn(oldObject).?status.?startTime.hasValue() || [dyn(oldObject).?status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c, c.type != 'Suspended'))
           || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
         : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']].map(known,
           known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
           + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]) > 0
-  # A loop in CEL takes quadratic time, so a large map is searched only for the lock itself.
+  # A large map is searched only for the lock itself.
   - name: marked
     expression: >
       [object.metadata.?annotations, object.metadata.?labels,
@@ -56,7 +56,7 @@ spec:
       oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? []
       : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
         !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
-          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || dyn(oldObject).?status.?startTime.hasValue() || [dyn(oldObject).?status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c, c.type != 'Suspended'))
           || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
         : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']].map(known,
           known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
@@ -86,6 +86,9 @@ spec:
     expression: variables.job.spec.template
   - name: containers
     expression: variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])
+  # In a longer env, distlock-gate-pods overrides the container's own DISTLOCK_ variables.
+  - name: searchedContainers
+    expression: "variables.containers.size() > 1024 ? [] : variables.containers.filter(c, c.?env.orValue([]).size() <= 1024)"
   - name: known
     expression: > # generated: request-annotations
       ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']
@@ -100,6 +103,31 @@ spec:
       'must be 1 to 100 letters, digits, -, _, + and dots, and begin and end with a letter or digit'
   - name: pods
     expression: variables.template.?metadata.?annotations.orValue({})
+  - name: ownLabels
+    expression: "variables.isCronJob ? object.metadata.?labels.orValue({}) : {}"
+  - name: podLabels
+    expression: variables.template.?metadata.?labels.orValue({})
+  - name: knownKeys
+    expression: > # generated: known-keys
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+  - name: ownKeys
+    expression: > # generated: keys-of-own
+      variables.own.size() <= 256 ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+  - name: jobKeys
+    expression: > # generated: keys-of-jobs
+      variables.jobs.size() <= 256 ? dyn(variables.jobs) : dyn(variables.knownKeys.filter(k, k in variables.jobs))
+  - name: podKeys
+    expression: > # generated: keys-of-pods
+      variables.pods.size() <= 256 ? dyn(variables.pods) : dyn(variables.knownKeys.filter(k, k in variables.pods))
+  - name: ownLabelKeys
+    expression: > # generated: keys-of-ownLabels
+      variables.ownLabels.size() <= 256 ? dyn(variables.ownLabels) : dyn(variables.knownKeys.filter(k, k in variables.ownLabels))
+  - name: labelKeys
+    expression: > # generated: keys-of-labels
+      variables.labels.size() <= 256 ? dyn(variables.labels) : dyn(variables.knownKeys.filter(k, k in variables.labels))
+  - name: podLabelKeys
+    expression: > # generated: keys-of-podLabels
+      variables.podLabels.size() <= 256 ? dyn(variables.podLabels) : dyn(variables.knownKeys.filter(k, k in variables.podLabels))
   # The request, followed by the values that the pod template repeats.
   - name: typed
     expression: >
@@ -109,7 +137,7 @@ spec:
   - name: canonical
     expression: > # generated: canonical
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        t.key == 'distlock.dev/lock' ? v.split(',', 9).map(name, name.trim()).join(',')
         : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
           ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
         : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
@@ -125,32 +153,33 @@ spec:
     expression: variables.typed.map(t, t.key.split('/')[1])
   - name: unknownAnnotations
     expression: >
-      variables.own.filter(k, variables.isCronJob && k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']')
-      + variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
+      variables.ownKeys.filter(k, variables.isCronJob && k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']')
+      + variables.jobKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
         .filter(k, variables.corrections.size() == 0 || !k.matches('/(queued-at|queue-order|revoked-token|sequence|rejected)$'))
         .map(k, variables.at + 'metadata.annotations[' + k + ']')
-      + variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
+      + variables.podKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
         .map(k, variables.at + 'spec.template.metadata.annotations[' + k + ']')
   # The pod template can repeat the request. The gate replaces a different lock there, with a warning. It never promotes
   # once, or an option that the Job has set itself.
   - name: misplaced
     expression: >
-      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && (variables.promoted
+      variables.podKeys.filter(k, k in variables.known && k != 'distlock.dev/lock' && (variables.promoted
         && (k == 'distlock.dev/once' || k in variables.jobs && oldObject != null && !(k in dyn(oldObject).spec.template.metadata.annotations))
         ? variables.pods[?k] != variables.jobs[?k] : [variables.canonical.filter(c, c.key == k)].all(c, c.size() < 2 || c[0].value != c[1].value)))
   - name: unknownLabels
     expression: >
-      (variables.isCronJob ? object.metadata.?labels.orValue({})
+      variables.ownLabelKeys
         .filter(k, k.startsWith('distlock.dev/'))
-        .map(k, 'metadata.labels[' + k + ']') : [])
-      + variables.labels
+        .map(k, 'metadata.labels[' + k + ']')
+      + variables.labelKeys
         .filter(k, k.startsWith('distlock.dev/') && k != 'distlock.dev/gated')
         .map(k, variables.at + 'metadata.labels[' + k + ']')
-      + variables.template.?metadata.?labels.orValue({})
+      + variables.podLabelKeys
         .filter(k, k.startsWith('distlock.dev/') && k != 'distlock.dev/gated')
         .map(k, variables.at + 'spec.template.metadata.labels[' + k + ']')
+  # The ninth entry is the rest of a list that is too long.
   - name: locks
-    expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock')[?0].?value.orValue('').split(',')
+    expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock')[?0].?value.orValue('').split(',', 9)
   - name: mode
     expression: variables.canonical.filter(c, c.key == 'distlock.dev/mode')[?0].?value.orValue('Shared')
   - name: ifHeld
@@ -175,13 +204,13 @@ spec:
       : [oldObject.metadata.?annotations.orValue({}), dyn(oldObject).spec.?jobTemplate.?metadata.?annotations.orValue({})]
   - name: fromTemplate
     expression: >
-      object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false))
+      [object.metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.?controller.orValue(false)))
       || !variables.isCronJob && 'cronjob.distlock.dev/lock' in variables.pods
   - name: cutOff
     expression: >
       variables.fromTemplate || variables.locks.size() > 1 ? []
       : [dyn(variables.jobs), dyn(variables.promoted ? variables.pods : variables.own)]
-        .filter(m, 'distlock.dev/lock' in m)
+        .filter(m, 'distlock.dev/lock' in m && m.size() <= 256)
         .map(m, m.filter(k, m[k] == '' && !k.contains('/') && k != 'description'
           && !variables.stored.exists(s, s[?k].orValue('x') == '')))
         .filter(keys, keys.size() > 0).map(keys, keys[0])
@@ -209,7 +238,7 @@ spec:
         + ' is only in the pod template, where it locks nothing; move the DistLock annotations to metadata.annotations'
     reason: Forbidden
   - expression: >
-      !('distlock.dev/lock' in variables.annotations)
+      !('distlock.dev/lock' in variables.annotations) || variables.locks.size() > 8
       || variables.locks.all(l, l.split('/').size() <= 2 && l.split('/').all(part, !format.dns1123Subdomain().validate(part).hasValue())
         && !(l.contains('/') && format.dns1123Label().validate(l.split('/')[0]).hasValue()))
     messageExpression: >
@@ -346,14 +375,19 @@ spec:
       variables.at + 'metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock, because two'
       + ' controllers would manage spec.suspend; remove the label or the annotation'
     reason: Forbidden
+  - expression: variables.containers.size() <= 1024
+    messageExpression: >
+      variables.at + 'spec.template.spec.containers: has ' + string(variables.containers.size()) + ' containers and init containers,'
+      + ' but distlock.dev/lock supports at most 1024; remove some'
+    reason: Forbidden
   - expression: >
-      variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
+      variables.searchedContainers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
         || e.?value.orValue('') == variables.annotations[?'distlock.dev/lock'].orValue('')))
     messageExpression: >
       variables.at + 'spec.template.spec.containers[].env[DISTLOCK_NAME]: set by DistLock in every container; remove it'
     reason: Forbidden
   - expression: >
-      variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_FENCING_TOKEN'
+      variables.searchedContainers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_FENCING_TOKEN'
         || e.?valueFrom.?fieldRef.?fieldPath.orValue('') == "metadata.annotations['distlock.dev/fencing-token']"))
     messageExpression: >
       variables.at + 'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock in every container; remove it'

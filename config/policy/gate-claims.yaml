@@ -49,7 +49,7 @@ spec:
   - name: canonical
     expression: > # generated: canonical
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        t.key == 'distlock.dev/lock' ? v.split(',', 9).map(name, name.trim()).join(',')
         : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
           ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
         : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)

@@ -28,7 +28,7 @@ spec:
   - name: resumed
     expression: >
       !oldObject.?status.?startTime.hasValue()
-      && object.?status.?conditions.orValue([]).exists(c, c.type == 'Suspended' && c.status == 'False')
+      && [object.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && all.exists(c, c.type == 'Suspended' && c.status == 'False'))
   mutations:
   - patchType: JSONPatch
     jsonPatch:

@@ -31,10 +31,19 @@ spec:
     expression: object.metadata.?annotations.orValue({})
   - name: pods
     expression: object.spec.template.?metadata.?annotations.orValue({})
+  - name: knownKeys
+    expression: >
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+  - name: ownKeys
+    expression: >
+      variables.own.size() <= 256 ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+  - name: podKeys
+    expression: >
+      variables.pods.size() <= 256 ? dyn(variables.pods) : dyn(variables.knownKeys.filter(k, k in variables.pods))
   - name: scheduled
     expression: >
       'batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own
-      && object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')
+      && [object.metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'CronJob'))
   - name: otherLock
     expression: >
       'distlock.dev/lock' in variables.own && 'cronjob.distlock.dev/lock' in variables.pods
@@ -43,7 +52,7 @@ spec:
   - name: inherited
     expression: >
       variables.otherLock && !variables.scheduled ? []
-      : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+      : variables.podKeys.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
         .filter(k, !(k in variables.own) || k == 'distlock.dev/lock' && variables.otherLock
           || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == variables.own[?k])
   - name: manual
@@ -53,14 +62,14 @@ spec:
   - name: promoted
     expression: >
       'distlock.dev/lock' in variables.own || 'cronjob.distlock.dev/lock' in variables.pods ? []
-      : variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !k.matches('/(once|fencing-token|slot)$'))
+      : variables.podKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !k.matches('/(once|fencing-token|slot)$'))
   - name: written
     expression: >
-      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k, [string(k), string(variables.own[k])])
+      variables.ownKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k, [string(k), string(variables.own[k])])
       + (variables.inherited + variables.promoted).map(k, [string(k), string(variables.pods[k in variables.promoted ? k : 'cronjob.' + k])])
   - name: stored
     expression: >
-      variables.written.map(w, [w[0], w[0] == 'distlock.dev/lock' ? w[1].split(',').map(name, name.trim()).join(',')
+      variables.written.map(w, [w[0], w[0] == 'distlock.dev/lock' ? w[1].split(',', 9).map(name, name.trim()).join(',')
         : w[0] == 'distlock.dev/mode' && w[1].trim().lowerAscii() == 'exclusive' ? 'Exclusive' : w[1]])
   - name: lock
     expression: variables.stored.filter(s, s[0] == 'distlock.dev/lock')[0][1]
@@ -89,7 +98,7 @@ spec:
        ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
       + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]])
       + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : [])
-      + (variables.pods.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : [])
+      + (variables.podKeys.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : [])
       + (variables.otherLock && !variables.scheduled
         ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
       + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]])

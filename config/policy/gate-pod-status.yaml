@@ -34,10 +34,11 @@ spec:
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded'
       && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
         retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
-        || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
-          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet')).orValue(false)
+        || retry != 'BestEffort' && [object.status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c,
+          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))).orValue(false)
       || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp)
       && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort']
+      && object.status.?containerStatuses.orValue([]).size() <= 1024
       && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size()
       && !object.spec.containers.exists(c, has(c.restartPolicy))
   mutations:

@@ -26,10 +26,11 @@ spec:
   - name: lacks-the-token
     expression: >
       'distlock.dev/lock' in object.metadata.?annotations.orValue({})
-      && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
-        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
+      && [object.spec.containers + object.spec.?initContainers.orValue([])].exists(all, all.size() <= 1024 && all.exists(c,
+        c.?env.orValue([]).size() > 1024
+        || !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
         || 'distlock.dev/slot' in object.metadata.annotations && c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_SLOT'
-          && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']"))
+          && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']")))
   variables:
   - name: environments
     expression: >
@@ -37,6 +38,13 @@ spec:
         'path': dyn('/spec/containers/' + string(i) + '/env'), 'env': dyn(object.spec.containers[i].?env.orValue([]))})
       + lists.range(object.spec.?initContainers.orValue([]).size()).map(i, {
         'path': dyn('/spec/initContainers/' + string(i) + '/env'), 'env': dyn(object.spec.initContainers[i].?env.orValue([]))})
+  - name: searched
+    expression: variables.environments.filter(c, c.env.size() <= 1024)
+  # A longer list can have any of the variables already. The last definition wins, so they are also appended, unless that has happened.
+  - name: unsearched
+    expression: >
+      variables.environments.filter(c, c.env.size() > 1024
+        && (c.env[c.env.size() - 2].name != 'DISTLOCK_FENCING_TOKEN' || c.env[c.env.size() - 1].name != 'DISTLOCK_NAME'))
   - name: lock
     expression: object.metadata.annotations['distlock.dev/lock']
   - name: environment
@@ -52,11 +60,14 @@ spec:
     jsonPatch:
       expression: >
         variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []})
-        + variables.environments.filter(c, 'distlock.dev/slot' in object.metadata.annotations).map(c,
+        + variables.searched.filter(c, 'distlock.dev/slot' in object.metadata.annotations).map(c,
           lists.range(c.env.size()).filter(i, c.env[i].name == 'DISTLOCK_SLOT').map(i,
             JSONPatch{op: 'replace', path: c.path + '/' + string(i), value: variables.environment.filter(v, v.name == 'DISTLOCK_SLOT')[0]})).flatten()
-        + variables.environments.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
+        + variables.searched.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
           JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
+        + variables.unsearched.map(c, variables.environment.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})
+          + variables.environment.filter(v, v.name != 'DISTLOCK_SLOT' || 'distlock.dev/slot' in object.metadata.annotations).map(v,
+            JSONPatch{op: 'add', path: c.path + '/-', value: v})).flatten()
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

@@ -15,10 +15,10 @@ spec:
       operations: [UPDATE]
       resources: [jobs]
   matchConditions:
-  # A loop in CEL takes quadratic time, so a large map is searched only for the lock itself.
+  # A large map is searched only for the lock itself.
   - name: marked-and-unfinished
     expression: >
-      !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
+      ![oldObject.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && all.exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True'))
       && [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
        object.spec.template.?metadata.?annotations, object.spec.template.?metadata.?labels,
        oldObject.spec.template.?metadata.?annotations, oldObject.spec.template.?metadata.?labels]
@@ -49,14 +49,17 @@ spec:
       oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? []
       : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
         !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
-          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || dyn(oldObject).?status.?startTime.hasValue() || [dyn(oldObject).?status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c, c.type != 'Suspended'))
           || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
         : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']].map(known,
           known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
           + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]
+  - name: knownKeys
+    expression: > # generated: known-keys
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
   - name: changed
     expression: >
-      variables.maps.map(m, (m.old.map(k, k) + m.new.filter(k, !(k in m.old)))
+      variables.maps.map(m, (m.old.size() > 256 || m.new.size() > 256 ? dyn(variables.knownKeys) : dyn(m.old.map(k, k) + m.new.filter(k, !(k in m.old))))
         .filter(k, k.startsWith('distlock.dev/') && m.old[?k] != m.new[?k])
         .filter(k, !(variables.gated && k == 'distlock.dev/ahead' && m.at == 'metadata.annotations'))
         .map(k, m.at + '[' + k + ']').filter(path, !(path in variables.corrections)))
@@ -70,7 +73,7 @@ spec:
   - name: canonical
     expression: > # generated: canonical
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        t.key == 'distlock.dev/lock' ? v.split(',', 9).map(name, name.trim()).join(',')
         : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
           ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
         : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)

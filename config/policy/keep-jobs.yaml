@@ -28,8 +28,8 @@ spec:
       'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({})
       && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
       && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
-        || object.metadata.?managedFields.orValue([]).exists(m,
-          dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
+        || [object.metadata.?managedFields.orValue([])].exists(all, all.size() <= 1024 && all.exists(m,
+          ['f:suspend', 'f:podReplacementPolicy'].exists(f, f in dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({}))))))
   variables:
   # What is not as it was, by others than the controller.
   - name: changed
@@ -54,6 +54,12 @@ spec:
     expression: oldObject.spec.template.?metadata.?annotations.orValue({})
   - name: pods
     expression: object.spec.template.?metadata.?annotations.orValue({})
+  - name: knownKeys
+    expression: > # generated: known-keys
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+  - name: podKeys
+    expression: > # generated: keys-of-pods
+      variables.pods.size() <= 256 ? dyn(variables.pods) : dyn(variables.knownKeys.filter(k, k in variables.pods))
   - name: started
     expression: "!oldObject.spec.?suspend.orValue(false) || oldObject.?status.?startTime.hasValue() || 'distlock.dev/fencing-token' in variables.podsBefore"
   # A request in the pod template of a waiting Job can be corrected by removing an option.
@@ -66,7 +72,8 @@ spec:
       : ['/metadata/', '/spec/template/metadata/'].map(at, ['labels', 'annotations'].map(field, [at == '/metadata/'
           ? [dyn(oldObject.metadata), dyn(object.metadata)] : [dyn(oldObject.spec.template.metadata), dyn(object.spec.template).?metadata.orValue({})]]
         .map(m, [m[0][?field].orValue({}), m[1][?field].orValue({})]).map(m, {
-          'path': dyn(at + field), 'old': dyn(m[0]), 'absent': dyn(m[1].size() == 0), 'keys': dyn(m[0].filter(k, !(k in m[1]) && (
+          'path': dyn(at + field), 'old': dyn(m[0]), 'absent': dyn(m[1].size() == 0),
+          'keys': dyn((m[0].size() <= 256 ? dyn(m[0]) : dyn(variables.knownKeys)).filter(k, k in m[0] && !(k in m[1]) && (
             at + field == '/metadata/annotations' && k in variables.known ? ('cronjob.' + k) in variables.podsBefore
               || k in variables.podsBefore && 'gate.distlock.dev/promoted' in variables.podsBefore
             : k.matches('^(gate[.]|cronjob[.])?distlock[.]dev/') && !(k in variables.removable)
@@ -90,10 +97,10 @@ spec:
     expression: >
       oldObject == null ? [] : ['containers', 'initContainers'].map(field,
         [[dyn(oldObject.spec.template.spec)[?field].orValue([]), dyn(object.spec.template.spec)[?field].orValue([])]].map(c,
-          lists.range(c[1].size()).map(i, {
+          lists.range(c[1].size() <= 1024 ? c[1].size() : 0).map(i, {
             'path': dyn('/spec/template/spec/' + field + '/' + string(i) + '/env'), 'absent': dyn(c[1][i].?env.orValue([]).size() == 0),
-            'lacks': dyn(variables.environment.filter(v,
-              c[0][?i].?env.orValue([]).exists(e, e.name == v.name) && !c[1][i].?env.orValue([]).exists(e, e.name == v.name)))}))
+            'lacks': dyn(variables.environment.filter(v, c[0][?i].?env.orValue([]).size() <= 1024 && c[1][i].?env.orValue([]).size() <= 1024
+              && c[0][?i].?env.orValue([]).exists(e, e.name == v.name) && !c[1][i].?env.orValue([]).exists(e, e.name == v.name)))}))
         .flatten()).flatten().filter(c, c.lacks.size() > 0)
   # With manageJobsWithoutQueueName, Kueue tries to suspend a Job that runs without quota. The controller reports the mark.
   - name: bypassesKueue
@@ -105,7 +112,7 @@ spec:
   # What each field manager owns of the spec, and where that stands.
   - name: managers
     expression: >
-      lists.range(object.metadata.?managedFields.orValue([]).size()).map(i, {
+      object.metadata.?managedFields.orValue([]).size() > 1024 ? [] : lists.range(object.metadata.?managedFields.orValue([]).size()).map(i, {
         'path': dyn('/metadata/managedFields/' + string(i) + '/fieldsV1/f:spec'),
         'owns': dyn(dyn(object.metadata.managedFields[i]).?fieldsV1[?'f:spec'].orValue(dyn({})))})
   - name: fields
@@ -113,7 +120,8 @@ spec:
   # The manifest of a new Job sets these fields. distlock-warn-workloads can't see that once their owner is removed.
   - name: applied
     expression: >
-      oldObject != null ? [] : variables.fields.filter(f, object.metadata.?managedFields.orValue([]).exists(m,
+      oldObject != null || object.metadata.?managedFields.orValue([]).size() > 1024 ? []
+      : variables.fields.filter(f, object.metadata.?managedFields.orValue([]).exists(m,
         m.?operation.orValue('') == 'Apply' && dyn(m).?fieldsV1[?'f:spec'][?f].hasValue()))
   # The old and the new value of each changed annotation, in turn.
   - name: typed
@@ -126,7 +134,7 @@ spec:
   - name: canonical
     expression: > # generated: canonical
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        t.key == 'distlock.dev/lock' ? v.split(',', 9).map(name, name.trim()).join(',')
         : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
           ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
         : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
@@ -142,8 +150,8 @@ spec:
   - name: moved
     expression: >
       oldObject == null || !variables.started || request.userInfo.username.endsWith(':distlock-controller-manager')
-      || oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True') ? []
-      : variables.pods.filter(k, k.startsWith('distlock.dev/') && !k.matches('/(fencing-token|slot)$') && variables.pods[?k] != variables.podsBefore[?k]
+      || [oldObject.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && all.exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')) ? []
+      : variables.podKeys.filter(k, k.startsWith('distlock.dev/') && !k.matches('/(fencing-token|slot)$') && variables.pods[?k] != variables.podsBefore[?k]
         && !variables.respelled.exists(t, t.key == k && t.path.startsWith('/spec/')))
   mutations:
   - patchType: JSONPatch
@@ -165,7 +173,7 @@ spec:
           k in variables.podsBefore ? JSONPatch{op: 'add', path: '/spec/template/metadata/annotations/' + jsonpatch.escapeKey(k), value: variables.podsBefore[k]}
           : JSONPatch{op: 'remove', path: '/spec/template/metadata/annotations/' + jsonpatch.escapeKey(k)}]).flatten()
         + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
-          m.owns.all(f, f in variables.fields)
+          m.owns.size() == variables.fields.filter(f, f in m.owns).size()
           ? [JSONPatch{op: 'remove', path: m.path}]
           : variables.fields.filter(f, f in m.owns).map(f, JSONPatch{op: 'remove', path: m.path + '/' + f})).flatten()
 ---

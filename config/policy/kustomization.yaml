@@ -8,6 +8,10 @@
 # - The selector for gated objects is on the binding, where it is parsed only for the policy's resources. The policy repeats it
 #   as a match condition, because an upgrade or rollback replaces the two objects one at a time.
 #
+# A loop in CEL takes quadratic time, and a mutating policy sees an object before it is validated. So no expression iterates over
+# a map of more than 256 entries, or over a list of more than 1024. In a larger map, look up knownKeys instead. For a longer list,
+# assume what is safe. TestCost_LargeObjects in internal/gate checks every expression.
+#
 # No namePrefix and no namespace here or above: the policies are cluster-wide, the controller looks for them by
 # name, and they know the controller by its service account's full name.
 apiVersion: kustomize.config.k8s.io/v1beta1

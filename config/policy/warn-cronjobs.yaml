@@ -22,18 +22,27 @@ spec:
     expression: object.metadata.?annotations.orValue({})
   - name: jobs
     expression: object.spec.jobTemplate.?metadata.?annotations.orValue({})
+  - name: knownKeys
+    expression: > # generated: known-keys
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+  - name: ownKeys
+    expression: > # generated: keys-of-own
+      variables.own.size() <= 256 ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+  - name: jobKeys
+    expression: > # generated: keys-of-jobs
+      variables.jobs.size() <= 256 ? dyn(variables.jobs) : dyn(variables.knownKeys.filter(k, k in variables.jobs))
   - name: lock
     expression: variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']).orValue('')
   - name: locksBefore
     expression: >
       oldObject.metadata.?annotations[?'distlock.dev/lock'].or(oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'])
-        .orValue('').split(',').map(l, l.trim())
+        .orValue('').split(',', 9).map(l, l.trim())
   - name: conflicts
-    expression: variables.own.filter(k, k.startsWith('distlock.dev/') && k in variables.jobs && variables.jobs[k] != variables.own[k])
+    expression: variables.ownKeys.filter(k, k.startsWith('distlock.dev/') && k in variables.jobs && variables.jobs[k] != variables.own[k])
   # These can be copies that an older version made.
   - name: leftBehind
     expression: >
-      oldObject == null ? [] : variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own)
+      oldObject == null ? [] : variables.jobKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own)
         && oldObject.metadata.?annotations[?k].hasValue() && oldObject.spec.jobTemplate.?metadata.?annotations[?k] == variables.jobs[?k])
   validations:
   # kubectl replace drops an annotation that the manifest lacks. The listed commands are deliberate.
@@ -52,7 +61,7 @@ spec:
       + ' applies to later runs; if it should not, remove it there too'
   - expression: >
       variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0
-      || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
+      || variables.lock.split(',', 9).all(l, l.trim() in variables.locksBefore)
     messageExpression: >
       'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock '
       + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them with --cascade=foreground, which waits for their pods'

@@ -21,7 +21,7 @@ spec:
   - name: unfinished
     expression: >
       'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({})
-      && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
+      && ![oldObject.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && all.exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True'))
   - name: not-the-controller
     expression: > # generated: not-the-controller
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'

@@ -39,8 +39,8 @@ spec:
       resources: [lockclaims]
   matchConditions:
   # A cheap superset of lookalikePattern. Warnings about a controller's pods would reach only that controller's log. A Job
-  # that only names a lock needs no warning, unless it has a podFailurePolicy or a manifest that can drift. A loop in CEL takes quadratic
-  # time, so large maps are left to kubectl distlock doctor. A client annotates its own claims, and can create dozens per second.
+  # that only names a lock needs no warning, unless it has a podFailurePolicy or a manifest that can drift. Large maps are left to
+  # kubectl distlock doctor. A client annotates its own claims, and can create dozens per second.
   - name: may-refer-to-distlock
     expression: >
       (request.kind.kind == 'LockClaim' ? has(object.metadata.annotations) && !has(dyn(object).spec.client)
@@ -48,7 +48,8 @@ spec:
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
         dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.hasValue() && m.value().size() <= 256 && m.value().exists(k, k.matches('(?i)^d[ist]{2}')
           && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy)
-            || 'kubectl.kubernetes.io/last-applied-configuration' in m.value() || dyn(object).metadata.?managedFields.orValue([]).exists(f, f.?operation.orValue('') == 'Apply'))
+            || 'kubectl.kubernetes.io/last-applied-configuration' in m.value()
+            || [dyn(object).metadata.?managedFields.orValue([])].exists(all, all.size() <= 1024 && all.exists(f, f.?operation.orValue('') == 'Apply')))
           || k in ['gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled']))
       || request.kind.kind in ['Deployment', 'StatefulSet', 'DaemonSet'] && [dyn(object).spec.template.spec.?initContainers.orValue([])]
         .exists(all, all.size() <= 64 && all.exists(c, '--until-ready' in c.?command.orValue([]) || '--until-ready' in c.?args.orValue([])))
@@ -82,8 +83,20 @@ spec:
        ?'distlock.dev/if-outdated': variables.own[?'distlock.dev/if-outdated'].or(variables.jobs[?'distlock.dev/if-outdated'])}
   - name: pods
     expression: variables.workload.?spec.?template.?metadata.?annotations.orValue({})
+  - name: knownKeys
+    expression: > # generated: known-keys
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+  - name: ownKeys
+    expression: > # generated: keys-of-own
+      variables.own.size() <= 256 ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+  - name: jobKeys
+    expression: > # generated: keys-of-jobs
+      variables.jobs.size() <= 256 ? dyn(variables.jobs) : dyn(variables.knownKeys.filter(k, k in variables.jobs))
+  - name: podKeys
+    expression: > # generated: keys-of-pods
+      variables.pods.size() <= 256 ? dyn(variables.pods) : dyn(variables.knownKeys.filter(k, k in variables.pods))
   - name: keys
-    expression: variables.own.map(k, k) + variables.jobs.map(k, k) + variables.pods.map(k, k)
+    expression: variables.ownKeys.map(k, k) + variables.jobKeys.map(k, k) + variables.podKeys.map(k, k)
   - name: lookalikes
     expression: variables.keys.filter(k, k in variables.known || k.matches(variables.lookalikePattern))
   - name: misspelled
@@ -96,7 +109,7 @@ spec:
     expression: variables.jobs[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
   - name: otherLock
     expression: >
-      [[string(variables.podsLock), string(variables.annotations[?'distlock.dev/lock'].orValue(''))].map(l, l.split(',').map(name, name.trim()).join(','))]
+      [[string(variables.podsLock), string(variables.annotations[?'distlock.dev/lock'].orValue(''))].map(l, l.split(',', 9).map(name, name.trim()).join(','))]
         .all(l, !('' in l) && l[0] != l[1])
   - name: gatedJob
     expression: request.kind.kind == 'Job' && 'distlock.dev/lock' in variables.own
@@ -111,22 +124,24 @@ spec:
   # As in distlock-check-request, which can't reject these keys because a client-side apply omits them from a template.
   - name: cutOff
     expression: >
-      !variables.requestInTemplate ? [] : variables.lastApplied.findAll(r'"annotations":[{](?:"(?:[^"\\]|\\.)*"|[^"}])*')
+      !variables.requestInTemplate ? [] : variables.lastApplied.findAll(r'"annotations":[{](?:"(?:[^"\\]|\\.)*"|[^"}])*', 64)
         .filter(m, m.matches('"distlock[.]dev/lock":"[^",]*"'))
         .map(m, m.replace('"description":null', '').find('[{,]"[-a-zA-Z0-9_.]{1,253}":null'))
         .filter(entry, entry != '').map(entry, entry.split('"')[1])
   - name: applied
     expression: >
       ['f:suspend', 'f:podReplacementPolicy', 'f:kueue.x-k8s.io/queue-name'].filter(f, f in variables.own[?'gate.distlock.dev/applied'].orValue('').split(',')
-        || dyn(object).metadata.?managedFields.orValue([]).exists(m, m.?operation.orValue('') == 'Apply'
-          && (m.?fieldsV1[?'f:spec'][?f].hasValue() || m.?fieldsV1[?'f:metadata'][?'f:labels'][?f].hasValue())))
+        || [dyn(object).metadata.?managedFields.orValue([])].exists(all, all.size() <= 1024 && all.exists(m, m.?operation.orValue('') == 'Apply'
+          && (m.?fieldsV1[?'f:spec'][?f].hasValue() || m.?fieldsV1[?'f:metadata'][?'f:labels'][?f].hasValue()))))
   - name: drift
     expression: "', so Argo CD reports the Job as changed, and can rerun it; '"
   # The variables in a startup lock's --key that its container lacks. With envFrom, only the init container can tell.
   - name: undefinedInKey
     expression: >
-      request.kind.group != 'apps' ? [] : dyn(object).spec.template.spec.?initContainers.orValue([])
-        .filter(c, !has(c.envFrom) && c.?env.orValue([]).size() <= 256 && '--until-ready' in c.?command.orValue([]) + c.?args.orValue([]))
+      request.kind.group != 'apps' || dyn(object).spec.template.spec.?initContainers.orValue([]).size() > 64 ? []
+      : dyn(object).spec.template.spec.?initContainers.orValue([])
+        .filter(c, !has(c.envFrom) && c.?env.orValue([]).size() <= 256
+          && [c.?command.orValue([]) + c.?args.orValue([])].exists(words, words.size() <= 1024 && '--until-ready' in words))
         .map(c, (c.?command.orValue([]).join(' ') + ' ' + c.?args.orValue([]).join(' ')).find('--key[= ][^ ]*').findAll('[$][(][A-Za-z0-9_]{1,253}[)]', 8)
           .filter(reference, !c.?env.orValue([]).exists(e, '$(' + e.name + ')' == reference)))
         .filter(references, references.size() > 0)

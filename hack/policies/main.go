@@ -29,6 +29,8 @@ var (
 	finished string
 	//go:embed environment.cel
 	environment string
+	//go:embed stale.cel
+	stale string
 )
 
 // commentLine matches a comment in a .cel file.
@@ -55,10 +57,22 @@ func withoutComments(source string) string {
 	return strings.TrimSpace(commentLine.ReplaceAllString(source, ""))
 }
 
+func quote(text string) string { return "'" + text + "'" }
+
+func listOf(texts []string) string { return "[" + quote(strings.Join(texts, "', '")) + "]" }
+
+// expressionNamed returns a shared expression. The name keys-of-VARIABLE stands for the keys of that variable.
+func expressionNamed(name string) (expression string, known bool) {
+	if variable, isKeys := strings.CutPrefix(name, "keys-of-"); isKeys {
+		return keysOf(variable), true
+	}
+	expression, known = expressions()[name]
+	return expression, known
+}
+
 // expressions returns the shared expressions by name.
 func expressions() map[string]string {
-	quote := func(text string) string { return "'" + text + "'" }
-	known := "[" + quote(strings.Join(v1alpha1.RequestAnnotations, "', '")) + "]"
+	known := listOf(v1alpha1.RequestAnnotations)
 	corrected := strings.ReplaceAll(withoutComments(corrections), "KNOWN", known)
 	return map[string]string{
 		"corrections": corrected,
@@ -69,12 +83,14 @@ func expressions() map[string]string {
 		"the-controller":          "request.userInfo.username == " + quote(controller),
 		"not-the-controller":      "request.userInfo.username != " + quote(controller),
 		"request-annotations":     known,
+		"known-keys":              listOf(knownKeys()),
+		"copies-are-stale":        strings.ReplaceAll(withoutComments(stale), "KEYS", listOf(knownKeys())),
 		"canonical":               strings.ReplaceAll(withoutComments(canonical), "DURATION", quote(grammar.DurationPattern)),
 		"interrupted":             withoutComments(interrupted),
 		"interrupted-or-finished": withoutComments(interrupted) + "\n|| " + withoutComments(finished),
 		"environment":             withoutComments(environment),
 		"merged-request":          mergedRequest(),
-		"booleans":                "[" + quote(strings.Join(grammar.Booleans, "', '")) + "]",
+		"booleans":                listOf(grammar.Booleans),
 		"duration-pattern":        quote(grammar.DurationPattern),
 		"work-name-pattern":       quote(grammar.WorkNamePattern),
 		"work-name-rule":          quote(grammar.WorkNameRule),
@@ -106,7 +122,7 @@ func rewrite() error {
 		}
 		next := marked.ReplaceAllStringFunc(controllerInExpression.ReplaceAllString(string(text), controller), func(block string) string {
 			parts := marked.FindStringSubmatch(block)
-			expression, known := expressions()[parts[2]]
+			expression, known := expressionNamed(parts[2])
 			if !known {
 				err = fmt.Errorf("%s: unknown generated expression %q", file, parts[2])
 			}

@@ -3,8 +3,10 @@ package gate
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -30,6 +32,8 @@ const separator = "----\n"
 // the request's object. Each change is a line with a field that is removed (-) or added (+).
 type example struct {
 	file, request, want string
+	// crowded means that each map of annotations or labels also gets more unrelated entries than a policy searches.
+	crowded bool
 }
 
 // Each policy makes exactly the changes that its examples show.
@@ -51,11 +55,47 @@ func TestExamples_Changes(t *testing.T) {
 	}
 }
 
+// In a large map, a policy looks up the keys that it knows. The changes are the same.
+func TestExamples_SameChangesInLargeMaps(t *testing.T) {
+	for _, name := range policiesWithExamples {
+		gate, err := compile(mutatingPolicy(t, name))
+		fixture.Must(t, err)
+		for _, e := range crowded(examplesOf(t, name)) {
+			if got, err := e.changes(t.Context(), gate); err != nil || got != e.want {
+				t.Errorf("%s: got error %v and\n%swant\n%s", e.file, err, got, e.want)
+			}
+		}
+	}
+}
+
+func crowded(examples []example) []example {
+	examples = slices.Clone(examples)
+	for i := range examples {
+		examples[i].crowded = true
+	}
+	return examples
+}
+
+// crowd adds unrelated entries to the annotations and labels of an object in JSON, which may be empty.
+func crowd(raw []byte) ([]byte, error) {
+	var object any
+	if err := yaml.Unmarshal(raw, &object); err != nil {
+		return nil, err
+	}
+	return json.Marshal(replaceValues(nil, object, func(path []string, value any) any {
+		if len(path) > 0 && slices.Contains([]string{"annotations", "labels"}, path[len(path)-1]) {
+			return enlarge(path, value, unrelatedEntries, 300)
+		}
+		return value
+	}))
+}
+
 // For each variable of a policy, an example fails if that variable is always empty or false.
 func TestExamples_CoverEachVariable(t *testing.T) {
 	for _, name := range policiesWithExamples {
 		original := mutatingPolicy(t, name)
 		examples := examplesOf(t, name)
+		examples = append(examples, crowded(examples)...)
 		for i, v := range original.Spec.Variables {
 			if name == "gate-late-jobs" && v.Name != "annotated" { // the others are generated from gate-jobs
 				continue
@@ -121,6 +161,14 @@ func (e example) changes(ctx context.Context, gate *evaluator) (string, error) {
 	if err := yaml.UnmarshalStrict([]byte(e.request), &request); err != nil {
 		return "", err
 	}
+	if e.crowded {
+		var errNew, errOld error
+		request.Object.Raw, errNew = crowd(request.Object.Raw)
+		request.OldObject.Raw, errOld = crowd(request.OldObject.Raw)
+		if err := errors.Join(errNew, errOld); err != nil {
+			return "", err
+		}
+	}
 	admitted, err := gate.admit(ctx, &request)
 	if err != nil {
 		return "", err
@@ -158,7 +206,7 @@ func fieldsOf(path string, value any) sets.Set[string] {
 			fields.Insert(path)
 		}
 		for key, item := range value {
-			fields = fields.Union(fieldsOf(path+"."+key, item))
+			maps.Copy(fields, fieldsOf(path+"."+key, item))
 		}
 	case []any:
 		for i, item := range value {

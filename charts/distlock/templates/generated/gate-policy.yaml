@@ -66,7 +66,7 @@ spec:
   - expression: |
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
 
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        t.key == 'distlock.dev/lock' ? v.split(',', 9).map(name, name.trim()).join(',')
         : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
           ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
         : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
@@ -92,14 +92,15 @@ spec:
 
         [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
           (own.size() + jobs.size() + pods.size() <= 256 || 'distlock.dev/lock' in own || 'distlock.dev/lock' in jobs || 'cronjob.distlock.dev/lock' in pods)
-          && ([own, jobs].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
-            || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
-              ? optional.of(jobs[?k].orValue('')) : optional.none()))))
-          || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
-          || oldObject != null && has(object.metadata.managedFields) && jobs.exists(k, k.startsWith('distlock.dev/')
-            && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
-            && !object.metadata.managedFields.exists(m,
-              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
+          && [[own, jobs, pods].map(m, m.size() <= 256 ? dyn(m) : dyn(['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name'].filter(k, k in m)))].exists(keys,
+            [keys[0], keys[1]].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
+              || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
+                ? optional.of(jobs[?k].orValue('')) : optional.none()))))
+            || keys[2].exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
+            || oldObject != null && has(object.metadata.managedFields) && object.metadata.managedFields.size() <= 1024
+              && keys[1].exists(k, k.startsWith('distlock.dev/') && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
+                && !object.metadata.managedFields.exists(m,
+                  dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
     name: copies-are-stale
   matchConstraints:
     matchPolicy: Exact
@@ -119,7 +120,7 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        variables.missingMaps.map(path, JSONPatch{op: 'add', path: '/spec/jobTemplate/spec/template/' + path, value: {{ `{}}` }}) + variables.oldCopies.map(k, JSONPatch{op: 'remove', path: '/spec/jobTemplate/metadata/annotations/' + jsonpatch.escapeKey(k)}) + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/')).map(k,
+        variables.missingMaps.map(path, JSONPatch{op: 'add', path: '/spec/jobTemplate/spec/template/' + path, value: {{ `{}}` }}) + variables.oldCopies.map(k, JSONPatch{op: 'remove', path: '/spec/jobTemplate/metadata/annotations/' + jsonpatch.escapeKey(k)}) + variables.podKeys.filter(k, k.startsWith('cronjob.distlock.dev/')).map(k,
 
           JSONPatch{op: 'remove', path: '/spec/jobTemplate/spec/template/metadata/annotations/' + jsonpatch.escapeKey(k)})
         + variables.copies.map(c,
@@ -135,16 +136,29 @@ spec:
   - expression: object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})
     name: pods
   - expression: |
-      oldObject == null || !has(object.metadata.managedFields) ? [] : variables.jobs.filter(k, k.startsWith('distlock.dev/')
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
+      variables.own.size() <= 256 ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+    name: ownKeys
+  - expression: |
+      variables.jobs.size() <= 256 ? dyn(variables.jobs) : dyn(variables.knownKeys.filter(k, k in variables.jobs))
+    name: jobKeys
+  - expression: |
+      variables.pods.size() <= 256 ? dyn(variables.pods) : dyn(variables.knownKeys.filter(k, k in variables.pods))
+    name: podKeys
+  - expression: |
+      oldObject == null || !has(object.metadata.managedFields) || object.metadata.managedFields.size() > 1024 ? [] : variables.jobKeys.filter(k, k.startsWith('distlock.dev/')
 
         && (k in variables.own || 'distlock.dev/lock' in variables.own) && oldObject.metadata.?annotations[?k] == variables.jobs[?k]
         && !object.metadata.managedFields.exists(m,
           dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))
     name: oldCopies
-  - expression: variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.oldCopies))
+  - expression: variables.jobKeys.filter(k, k.startsWith('distlock.dev/') && !(k in
+      variables.oldCopies))
     name: authored
   - expression: |
-      variables.authored.filter(k, !(k in variables.own)).map(k, [string(k), string(variables.jobs[k])]) + variables.own.filter(k, k.startsWith('distlock.dev/')).map(k, [[string(k), string(variables.own[k])]] + (
+      variables.authored.filter(k, !(k in variables.own)).map(k, [string(k), string(variables.jobs[k])]) + variables.ownKeys.filter(k, k.startsWith('distlock.dev/')).map(k, [[string(k), string(variables.own[k])]] + (
 
         k in variables.authored ? (variables.jobs[k] == variables.own[k] ? [] : [[string(k).replace('/', '/overrides.'), string(variables.jobs[k])]])
         : 'distlock.dev/lock' in variables.authored ? [[string(k).replace('/', '/overrides.'), '']] : [])).flatten()
@@ -166,7 +180,7 @@ spec:
       [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
     name: gated
   - expression: |
-      !oldObject.?status.?startTime.hasValue() && object.?status.?conditions.orValue([]).exists(c, c.type == 'Suspended' && c.status == 'False')
+      !oldObject.?status.?startTime.hasValue() && [object.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && all.exists(c, c.type == 'Suspended' && c.status == 'False'))
     name: resumed
   matchConstraints:
     matchPolicy: Exact
@@ -230,13 +244,22 @@ spec:
   - expression: object.spec.template.?metadata.?annotations.orValue({})
     name: pods
   - expression: |
-      'batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own && object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
+      variables.own.size() <= 256 ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+    name: ownKeys
+  - expression: |
+      variables.pods.size() <= 256 ? dyn(variables.pods) : dyn(variables.knownKeys.filter(k, k in variables.pods))
+    name: podKeys
+  - expression: |
+      'batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own && [object.metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'CronJob'))
     name: scheduled
   - expression: |
       'distlock.dev/lock' in variables.own && 'cronjob.distlock.dev/lock' in variables.pods && variables.own['distlock.dev/lock'].replace(' ', '') != variables.pods['cronjob.distlock.dev/lock'].replace(' ', '') && variables.own[?'distlock.dev/lock'] != variables.pods[?'cronjob.distlock.dev/overrides.lock']
     name: otherLock
   - expression: |
-      variables.otherLock && !variables.scheduled ? [] : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+      variables.otherLock && !variables.scheduled ? [] : variables.podKeys.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
 
         .filter(k, !(k in variables.own) || k == 'distlock.dev/lock' && variables.otherLock
           || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == variables.own[?k])
@@ -247,13 +270,13 @@ spec:
         || 'distlock.dev/once' in variables.own && variables.own[?'distlock.dev/once'] == variables.pods[?'cronjob.distlock.dev/once'])
     name: manual
   - expression: |
-      'distlock.dev/lock' in variables.own || 'cronjob.distlock.dev/lock' in variables.pods ? [] : variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !k.matches('/(once|fencing-token|slot)$'))
+      'distlock.dev/lock' in variables.own || 'cronjob.distlock.dev/lock' in variables.pods ? [] : variables.podKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !k.matches('/(once|fencing-token|slot)$'))
     name: promoted
   - expression: |
-      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k, [string(k), string(variables.own[k])]) + (variables.inherited + variables.promoted).map(k, [string(k), string(variables.pods[k in variables.promoted ? k : 'cronjob.' + k])])
+      variables.ownKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k, [string(k), string(variables.own[k])]) + (variables.inherited + variables.promoted).map(k, [string(k), string(variables.pods[k in variables.promoted ? k : 'cronjob.' + k])])
     name: written
   - expression: |
-      variables.written.map(w, [w[0], w[0] == 'distlock.dev/lock' ? w[1].split(',').map(name, name.trim()).join(',')
+      variables.written.map(w, [w[0], w[0] == 'distlock.dev/lock' ? w[1].split(',', 9).map(name, name.trim()).join(',')
 
         : w[0] == 'distlock.dev/mode' && w[1].trim().lowerAscii() == 'exclusive' ? 'Exclusive' : w[1]])
     name: stored
@@ -277,7 +300,7 @@ spec:
 
        ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
        ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
-      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + (variables.pods.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : []) + (variables.otherLock && !variables.scheduled
+      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + (variables.podKeys.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : []) + (variables.otherLock && !variables.scheduled
 
         ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
       + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + [variables.pods[?'distlock.dev/lock'].orValue(variables.lock)].filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)]) + (variables.promoted.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1promoted', 'true']]) + (variables.stored == variables.written || variables.scheduled ? [] : [['/metadata/annotations/gate.distlock.dev~1respelled', 'true']])
@@ -328,13 +351,22 @@ spec:
   - expression: object.spec.template.?metadata.?annotations.orValue({})
     name: pods
   - expression: |
-      'batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own && object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
+      variables.own.size() <= 256 ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+    name: ownKeys
+  - expression: |
+      variables.pods.size() <= 256 ? dyn(variables.pods) : dyn(variables.knownKeys.filter(k, k in variables.pods))
+    name: podKeys
+  - expression: |
+      'batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own && [object.metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'CronJob'))
     name: scheduled
   - expression: |
       'distlock.dev/lock' in variables.own && 'cronjob.distlock.dev/lock' in variables.pods && variables.own['distlock.dev/lock'].replace(' ', '') != variables.pods['cronjob.distlock.dev/lock'].replace(' ', '') && variables.own[?'distlock.dev/lock'] != variables.pods[?'cronjob.distlock.dev/overrides.lock']
     name: otherLock
   - expression: |
-      variables.otherLock && !variables.scheduled ? [] : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+      variables.otherLock && !variables.scheduled ? [] : variables.podKeys.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
 
         .filter(k, !(k in variables.own) || k == 'distlock.dev/lock' && variables.otherLock
           || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == variables.own[?k])
@@ -345,13 +377,13 @@ spec:
         || 'distlock.dev/once' in variables.own && variables.own[?'distlock.dev/once'] == variables.pods[?'cronjob.distlock.dev/once'])
     name: manual
   - expression: |
-      'distlock.dev/lock' in variables.own || 'cronjob.distlock.dev/lock' in variables.pods ? [] : variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !k.matches('/(once|fencing-token|slot)$'))
+      'distlock.dev/lock' in variables.own || 'cronjob.distlock.dev/lock' in variables.pods ? [] : variables.podKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !k.matches('/(once|fencing-token|slot)$'))
     name: promoted
   - expression: |
-      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k, [string(k), string(variables.own[k])]) + (variables.inherited + variables.promoted).map(k, [string(k), string(variables.pods[k in variables.promoted ? k : 'cronjob.' + k])])
+      variables.ownKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k, [string(k), string(variables.own[k])]) + (variables.inherited + variables.promoted).map(k, [string(k), string(variables.pods[k in variables.promoted ? k : 'cronjob.' + k])])
     name: written
   - expression: |
-      variables.written.map(w, [w[0], w[0] == 'distlock.dev/lock' ? w[1].split(',').map(name, name.trim()).join(',')
+      variables.written.map(w, [w[0], w[0] == 'distlock.dev/lock' ? w[1].split(',', 9).map(name, name.trim()).join(',')
 
         : w[0] == 'distlock.dev/mode' && w[1].trim().lowerAscii() == 'exclusive' ? 'Exclusive' : w[1]])
     name: stored
@@ -375,7 +407,7 @@ spec:
 
        ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
        ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
-      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + (variables.pods.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : []) + (variables.otherLock && !variables.scheduled
+      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + (variables.podKeys.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : []) + (variables.otherLock && !variables.scheduled
 
         ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
       + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + [variables.pods[?'distlock.dev/lock'].orValue(variables.lock)].filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)]) + (variables.promoted.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1promoted', 'true']]) + (variables.stored == variables.written || variables.scheduled ? [] : [['/metadata/annotations/gate.distlock.dev~1respelled', 'true']])
@@ -400,9 +432,9 @@ spec:
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
 
         retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
-        || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
-          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet')).orValue(false)
-      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
+        || retry != 'BestEffort' && [object.status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c,
+          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))).orValue(false)
+      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).size() <= 1024 && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
     name: interrupted-or-finished
   matchConstraints:
     matchPolicy: Exact
@@ -445,11 +477,12 @@ spec:
       [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
     name: gated
   - expression: |
-      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && [object.spec.containers + object.spec.?initContainers.orValue([])].exists(all, all.size() <= 1024 && all.exists(c,
 
-        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
+        c.?env.orValue([]).size() > 1024
+        || !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
         || 'distlock.dev/slot' in object.metadata.annotations && c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_SLOT'
-          && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']"))
+          && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']")))
     name: lacks-the-token
   matchConstraints:
     matchPolicy: Exact
@@ -468,13 +501,17 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []}) + variables.environments.filter(c, 'distlock.dev/slot' in object.metadata.annotations).map(c,
+        variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []}) + variables.searched.filter(c, 'distlock.dev/slot' in object.metadata.annotations).map(c,
 
           lists.range(c.env.size()).filter(i, c.env[i].name == 'DISTLOCK_SLOT').map(i,
             JSONPatch{op: 'replace', path: c.path + '/' + string(i), value: variables.environment.filter(v, v.name == 'DISTLOCK_SLOT')[0]})).flatten()
-        + variables.environments.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
+        + variables.searched.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
 
           JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
+        + variables.unsearched.map(c, variables.environment.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})
+
+          + variables.environment.filter(v, v.name != 'DISTLOCK_SLOT' || 'distlock.dev/slot' in object.metadata.annotations).map(v,
+            JSONPatch{op: 'add', path: c.path + '/-', value: v})).flatten()
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
   variables:
@@ -486,6 +523,13 @@ spec:
 
         'path': dyn('/spec/initContainers/' + string(i) + '/env'), 'env': dyn(object.spec.initContainers[i].?env.orValue([]))})
     name: environments
+  - expression: variables.environments.filter(c, c.env.size() <= 1024)
+    name: searched
+  - expression: |
+      variables.environments.filter(c, c.env.size() > 1024
+
+        && (c.env[c.env.size() - 2].name != 'DISTLOCK_FENCING_TOKEN' || c.env[c.env.size() - 1].name != 'DISTLOCK_NAME'))
+    name: unsearched
   - expression: object.metadata.annotations['distlock.dev/lock']
     name: lock
   - expression: |
@@ -509,8 +553,8 @@ spec:
   - expression: |
       'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({}) && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate']) && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
 
-        || object.metadata.?managedFields.orValue([]).exists(m,
-          dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
+        || [object.metadata.?managedFields.orValue([])].exists(all, all.size() <= 1024 && all.exists(m,
+          ['f:suspend', 'f:podReplacementPolicy'].exists(f, f in dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({}))))))
     name: may-need-a-patch
   matchConstraints:
     matchPolicy: Exact
@@ -542,7 +586,7 @@ spec:
           : JSONPatch{op: 'remove', path: '/spec/template/metadata/annotations/' + jsonpatch.escapeKey(k)}]).flatten()
         + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
 
-          m.owns.all(f, f in variables.fields)
+          m.owns.size() == variables.fields.filter(f, f in m.owns).size()
           ? [JSONPatch{op: 'remove', path: m.path}]
           : variables.fields.filter(f, f in m.owns).map(f, JSONPatch{op: 'remove', path: m.path + '/' + f})).flatten()
     patchType: JSONPatch
@@ -571,6 +615,12 @@ spec:
     name: podsBefore
   - expression: object.spec.template.?metadata.?annotations.orValue({})
     name: pods
+  - expression: |
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
+      variables.pods.size() <= 256 ? dyn(variables.pods) : dyn(variables.knownKeys.filter(k, k in variables.pods))
+    name: podKeys
   - expression: '!oldObject.spec.?suspend.orValue(false) || oldObject.?status.?startTime.hasValue()
       || ''distlock.dev/fencing-token'' in variables.podsBefore'
     name: started
@@ -582,7 +632,8 @@ spec:
 
           ? [dyn(oldObject.metadata), dyn(object.metadata)] : [dyn(oldObject.spec.template.metadata), dyn(object.spec.template).?metadata.orValue({})]]
         .map(m, [m[0][?field].orValue({}), m[1][?field].orValue({})]).map(m, {
-          'path': dyn(at + field), 'old': dyn(m[0]), 'absent': dyn(m[1].size() == 0), 'keys': dyn(m[0].filter(k, !(k in m[1]) && (
+          'path': dyn(at + field), 'old': dyn(m[0]), 'absent': dyn(m[1].size() == 0),
+          'keys': dyn((m[0].size() <= 256 ? dyn(m[0]) : dyn(variables.knownKeys)).filter(k, k in m[0] && !(k in m[1]) && (
             at + field == '/metadata/annotations' && k in variables.known ? ('cronjob.' + k) in variables.podsBefore
               || k in variables.podsBefore && 'gate.distlock.dev/promoted' in variables.podsBefore
             : k.matches('^(gate[.]|cronjob[.])?distlock[.]dev/') && !(k in variables.removable)
@@ -605,10 +656,10 @@ spec:
       oldObject == null ? [] : ['containers', 'initContainers'].map(field,
 
         [[dyn(oldObject.spec.template.spec)[?field].orValue([]), dyn(object.spec.template.spec)[?field].orValue([])]].map(c,
-          lists.range(c[1].size()).map(i, {
+          lists.range(c[1].size() <= 1024 ? c[1].size() : 0).map(i, {
             'path': dyn('/spec/template/spec/' + field + '/' + string(i) + '/env'), 'absent': dyn(c[1][i].?env.orValue([]).size() == 0),
-            'lacks': dyn(variables.environment.filter(v,
-              c[0][?i].?env.orValue([]).exists(e, e.name == v.name) && !c[1][i].?env.orValue([]).exists(e, e.name == v.name)))}))
+            'lacks': dyn(variables.environment.filter(v, c[0][?i].?env.orValue([]).size() <= 1024 && c[1][i].?env.orValue([]).size() <= 1024
+              && c[0][?i].?env.orValue([]).exists(e, e.name == v.name) && !c[1][i].?env.orValue([]).exists(e, e.name == v.name)))}))
         .flatten()).flatten().filter(c, c.lacks.size() > 0)
     name: environments
   - expression: request.userInfo.username.contains('kueue') && variables.changed.exists(f,
@@ -618,7 +669,7 @@ spec:
       ''/spec/suspend'' && f.new == true)'
     name: ignoresSuspension
   - expression: |
-      lists.range(object.metadata.?managedFields.orValue([]).size()).map(i, {
+      object.metadata.?managedFields.orValue([]).size() > 1024 ? [] : lists.range(object.metadata.?managedFields.orValue([]).size()).map(i, {
 
         'path': dyn('/metadata/managedFields/' + string(i) + '/fieldsV1/f:spec'),
         'owns': dyn(dyn(object.metadata.managedFields[i]).?fieldsV1[?'f:spec'].orValue(dyn({})))})
@@ -626,7 +677,7 @@ spec:
   - expression: '[''f:suspend'', ''f:podReplacementPolicy'']'
     name: fields
   - expression: |
-      oldObject != null ? [] : variables.fields.filter(f, object.metadata.?managedFields.orValue([]).exists(m,
+      oldObject != null || object.metadata.?managedFields.orValue([]).size() > 1024 ? [] : variables.fields.filter(f, object.metadata.?managedFields.orValue([]).exists(m,
 
         m.?operation.orValue('') == 'Apply' && dyn(m).?fieldsV1[?'f:spec'][?f].hasValue()))
     name: applied
@@ -640,7 +691,7 @@ spec:
   - expression: |
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
 
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        t.key == 'distlock.dev/lock' ? v.split(',', 9).map(name, name.trim()).join(',')
         : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
           ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
         : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
@@ -653,7 +704,7 @@ spec:
       lists.range(variables.typed.size() / 2).filter(i, variables.canonical[2 * i] == variables.canonical[2 * i + 1]).map(i, variables.typed[2 * i])
     name: respelled
   - expression: |
-      oldObject == null || !variables.started || request.userInfo.username.endsWith(':distlock-controller-manager') || oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True') ? [] : variables.pods.filter(k, k.startsWith('distlock.dev/') && !k.matches('/(fencing-token|slot)$') && variables.pods[?k] != variables.podsBefore[?k]
+      oldObject == null || !variables.started || request.userInfo.username.endsWith(':distlock-controller-manager') || [oldObject.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && all.exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')) ? [] : variables.podKeys.filter(k, k.startsWith('distlock.dev/') && !k.matches('/(fencing-token|slot)$') && variables.pods[?k] != variables.podsBefore[?k]
 
         && !variables.respelled.exists(t, t.key == k && t.path.startsWith('/spec/')))
     name: moved

@@ -150,14 +150,15 @@ webhooks:
       [object.metadata.?annotations.orValue({})].exists(own, [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(jobs,
         [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
           (own.size() + jobs.size() + pods.size() <= 256 || 'distlock.dev/lock' in own || 'distlock.dev/lock' in jobs || 'cronjob.distlock.dev/lock' in pods)
-          && ([own, jobs].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
-            || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
-              ? optional.of(jobs[?k].orValue('')) : optional.none()))))
-          || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
-          || oldObject != null && has(object.metadata.managedFields) && jobs.exists(k, k.startsWith('distlock.dev/')
-            && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
-            && !object.metadata.managedFields.exists(m,
-              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
+          && [[own, jobs, pods].map(m, m.size() <= 256 ? dyn(m) : dyn(['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name'].filter(k, k in m)))].exists(keys,
+            [keys[0], keys[1]].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
+              || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
+                ? optional.of(jobs[?k].orValue('')) : optional.none()))))
+            || keys[2].exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
+            || oldObject != null && has(object.metadata.managedFields) && object.metadata.managedFields.size() <= 1024
+              && keys[1].exists(k, k.startsWith('distlock.dev/') && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
+                && !object.metadata.managedFields.exists(m,
+                  dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
     name: copies-are-stale
   name: gate-cronjobs.distlock.dev
   {{- with .Values.namespaceSelector }}
@@ -190,7 +191,7 @@ webhooks:
       [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
     name: gated
   - expression: |
-      !oldObject.?status.?startTime.hasValue() && object.?status.?conditions.orValue([]).exists(c, c.type == 'Suspended' && c.status == 'False')
+      !oldObject.?status.?startTime.hasValue() && [object.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && all.exists(c, c.type == 'Suspended' && c.status == 'False'))
     name: resumed
   name: gate-job-status.distlock.dev
   objectSelector:
@@ -279,9 +280,9 @@ webhooks:
   - expression: |
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
         retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
-        || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
-          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet')).orValue(false)
-      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
+        || retry != 'BestEffort' && [object.status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c,
+          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))).orValue(false)
+      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).size() <= 1024 && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
     name: interrupted-or-finished
   name: gate-pod-status.distlock.dev
   objectSelector:
@@ -314,10 +315,11 @@ webhooks:
       [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
     name: gated
   - expression: |
-      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
-        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && [object.spec.containers + object.spec.?initContainers.orValue([])].exists(all, all.size() <= 1024 && all.exists(c,
+        c.?env.orValue([]).size() > 1024
+        || !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
         || 'distlock.dev/slot' in object.metadata.annotations && c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_SLOT'
-          && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']"))
+          && e.?valueFrom.?fieldRef.?fieldPath.orValue('') != "metadata.annotations['distlock.dev/slot']")))
     name: lacks-the-token
   name: gate-pods.distlock.dev
   objectSelector:
@@ -348,8 +350,8 @@ webhooks:
   matchConditions:
   - expression: |
       'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({}) && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate']) && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
-        || object.metadata.?managedFields.orValue([]).exists(m,
-          dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
+        || [object.metadata.?managedFields.orValue([])].exists(all, all.size() <= 1024 && all.exists(m,
+          ['f:suspend', 'f:podReplacementPolicy'].exists(f, f in dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({}))))))
     name: may-need-a-patch
   name: keep-jobs.distlock.dev
   {{- with .Values.namespaceSelector }}

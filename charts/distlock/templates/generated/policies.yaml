@@ -123,7 +123,15 @@ spec:
       the copy. If DistLock was just installed, retry'
     reason: Forbidden
   variables:
-  - expression: object.metadata.?annotations.orValue({}).filter(k, k.startsWith('distlock.dev/'))
+  - expression: object.metadata.?annotations.orValue({})
+    name: own
+  - expression: |
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
+      variables.own.size() <= 256 ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+    name: ownKeys
+  - expression: variables.ownKeys.filter(k, k.startsWith('distlock.dev/'))
     name: copied
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -197,8 +205,8 @@ spec:
   - expression: |
       'distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}) && ('distlock.dev/lock' in object.metadata.annotations || 'distlock.dev/gated' in object.metadata.?labels.orValue({}))
     name: has-a-token
-  - expression: '!object.metadata.?ownerReferences.orValue([]).exists(o, o.kind ==
-      ''Service'' && o.?controller.orValue(false))'
+  - expression: |
+      ![object.metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'Service' && o.?controller.orValue(false)))
     name: not-of-a-virtual-cluster
   matchConstraints:
     matchPolicy: Exact
@@ -213,7 +221,7 @@ spec:
       - pods
   validations:
   - expression: |
-      request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager'] || object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) == ['kube-controller-manager']
+      request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager'] || object.metadata.?managedFields.orValue([]).size() == 1 && object.metadata.managedFields[0].?manager.orValue('') == 'kube-controller-manager'
     message: 'metadata.annotations[distlock.dev/fencing-token]: this is a copy of
       a gated Job''s pod and would run without the lock; restore or recreate the Job
       instead, which creates new pods when it acquires the lock. With kubectl debug
@@ -240,7 +248,7 @@ spec:
       oldObject == null || request.kind.kind == 'CronJob' || size( oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? [] : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
 
         !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
-          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || dyn(oldObject).?status.?startTime.hasValue() || [dyn(oldObject).?status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c, c.type != 'Suspended'))
           || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
         : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']].map(known,
           known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
@@ -289,7 +297,7 @@ spec:
         + ' is only in the pod template, where it locks nothing; move the DistLock annotations to metadata.annotations'
     reason: Forbidden
   - expression: |
-      !('distlock.dev/lock' in variables.annotations) || variables.locks.all(l, l.split('/').size() <= 2 && l.split('/').all(part, !format.dns1123Subdomain().validate(part).hasValue())
+      !('distlock.dev/lock' in variables.annotations) || variables.locks.size() > 8 || variables.locks.all(l, l.split('/').size() <= 2 && l.split('/').all(part, !format.dns1123Subdomain().validate(part).hasValue())
 
         && !(l.contains('/') && format.dns1123Label().validate(l.split('/')[0]).hasValue()))
     messageExpression: |
@@ -415,15 +423,19 @@ spec:
     messageExpression: |
       variables.at + 'metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock, because two' + ' controllers would manage spec.suspend; remove the label or the annotation'
     reason: Forbidden
+  - expression: variables.containers.size() <= 1024
+    messageExpression: |
+      variables.at + 'spec.template.spec.containers: has ' + string(variables.containers.size()) + ' containers and init containers,' + ' but distlock.dev/lock supports at most 1024; remove some'
+    reason: Forbidden
   - expression: |
-      variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
+      variables.searchedContainers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
 
         || e.?value.orValue('') == variables.annotations[?'distlock.dev/lock'].orValue('')))
     messageExpression: |
       variables.at + 'spec.template.spec.containers[].env[DISTLOCK_NAME]: set by DistLock in every container; remove it'
     reason: Forbidden
   - expression: |
-      variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_FENCING_TOKEN'
+      variables.searchedContainers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_FENCING_TOKEN'
 
         || e.?valueFrom.?fieldRef.?fieldPath.orValue('') == "metadata.annotations['distlock.dev/fencing-token']"))
     messageExpression: |
@@ -463,7 +475,7 @@ spec:
       oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? [] : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
 
         !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
-          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || dyn(oldObject).?status.?startTime.hasValue() || [dyn(oldObject).?status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c, c.type != 'Suspended'))
           || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
         : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']].map(known,
           known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
@@ -493,6 +505,9 @@ spec:
     name: template
   - expression: variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])
     name: containers
+  - expression: 'variables.containers.size() > 1024 ? [] : variables.containers.filter(c,
+      c.?env.orValue([]).size() <= 1024)'
+    name: searchedContainers
   - expression: |
       ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']
     name: known
@@ -507,6 +522,31 @@ spec:
     name: workNameRule
   - expression: variables.template.?metadata.?annotations.orValue({})
     name: pods
+  - expression: 'variables.isCronJob ? object.metadata.?labels.orValue({}) : {}'
+    name: ownLabels
+  - expression: variables.template.?metadata.?labels.orValue({})
+    name: podLabels
+  - expression: |
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
+      variables.own.size() <= 256 ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+    name: ownKeys
+  - expression: |
+      variables.jobs.size() <= 256 ? dyn(variables.jobs) : dyn(variables.knownKeys.filter(k, k in variables.jobs))
+    name: jobKeys
+  - expression: |
+      variables.pods.size() <= 256 ? dyn(variables.pods) : dyn(variables.knownKeys.filter(k, k in variables.pods))
+    name: podKeys
+  - expression: |
+      variables.ownLabels.size() <= 256 ? dyn(variables.ownLabels) : dyn(variables.knownKeys.filter(k, k in variables.ownLabels))
+    name: ownLabelKeys
+  - expression: |
+      variables.labels.size() <= 256 ? dyn(variables.labels) : dyn(variables.knownKeys.filter(k, k in variables.labels))
+    name: labelKeys
+  - expression: |
+      variables.podLabels.size() <= 256 ? dyn(variables.podLabels) : dyn(variables.knownKeys.filter(k, k in variables.podLabels))
+    name: podLabelKeys
   - expression: |
       variables.known.filter(k, k in variables.annotations).map(k, {'key': string(k), 'value': string(variables.annotations[k]),
 
@@ -516,7 +556,7 @@ spec:
   - expression: |
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
 
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        t.key == 'distlock.dev/lock' ? v.split(',', 9).map(name, name.trim()).join(',')
         : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
           ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
         : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
@@ -531,35 +571,36 @@ spec:
   - expression: variables.typed.map(t, t.key.split('/')[1])
     name: keys
   - expression: |
-      variables.own.filter(k, variables.isCronJob && k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']') + variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
+      variables.ownKeys.filter(k, variables.isCronJob && k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']') + variables.jobKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
 
         .filter(k, variables.corrections.size() == 0 || !k.matches('/(queued-at|queue-order|revoked-token|sequence|rejected)$'))
         .map(k, variables.at + 'metadata.annotations[' + k + ']')
-      + variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
+      + variables.podKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
 
         .map(k, variables.at + 'spec.template.metadata.annotations[' + k + ']')
     name: unknownAnnotations
   - expression: |
-      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && (variables.promoted
+      variables.podKeys.filter(k, k in variables.known && k != 'distlock.dev/lock' && (variables.promoted
 
         && (k == 'distlock.dev/once' || k in variables.jobs && oldObject != null && !(k in dyn(oldObject).spec.template.metadata.annotations))
         ? variables.pods[?k] != variables.jobs[?k] : [variables.canonical.filter(c, c.key == k)].all(c, c.size() < 2 || c[0].value != c[1].value)))
     name: misplaced
   - expression: |
-      (variables.isCronJob ? object.metadata.?labels.orValue({})
+      variables.ownLabelKeys
 
         .filter(k, k.startsWith('distlock.dev/'))
-        .map(k, 'metadata.labels[' + k + ']') : [])
-      + variables.labels
+        .map(k, 'metadata.labels[' + k + ']')
+      + variables.labelKeys
 
         .filter(k, k.startsWith('distlock.dev/') && k != 'distlock.dev/gated')
         .map(k, variables.at + 'metadata.labels[' + k + ']')
-      + variables.template.?metadata.?labels.orValue({})
+      + variables.podLabelKeys
 
         .filter(k, k.startsWith('distlock.dev/') && k != 'distlock.dev/gated')
         .map(k, variables.at + 'spec.template.metadata.labels[' + k + ']')
     name: unknownLabels
-  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock')[?0].?value.orValue('').split(',')
+  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock')[?0].?value.orValue('').split(',',
+      9)
     name: locks
   - expression: variables.canonical.filter(c, c.key == 'distlock.dev/mode')[?0].?value.orValue('Shared')
     name: mode
@@ -580,12 +621,12 @@ spec:
       oldObject == null || !variables.isCronJob ? [] : [oldObject.metadata.?annotations.orValue({}), dyn(oldObject).spec.?jobTemplate.?metadata.?annotations.orValue({})]
     name: stored
   - expression: |
-      object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false)) || !variables.isCronJob && 'cronjob.distlock.dev/lock' in variables.pods
+      [object.metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.?controller.orValue(false))) || !variables.isCronJob && 'cronjob.distlock.dev/lock' in variables.pods
     name: fromTemplate
   - expression: |
       variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.jobs), dyn(variables.promoted ? variables.pods : variables.own)]
 
-        .filter(m, 'distlock.dev/lock' in m)
+        .filter(m, 'distlock.dev/lock' in m && m.size() <= 256)
         .map(m, m.filter(k, m[k] == '' && !k.contains('/') && k != 'description'
           && !variables.stored.exists(s, s[?k].orValue('x') == '')))
         .filter(keys, keys.size() > 0).map(keys, keys[0])
@@ -634,7 +675,10 @@ spec:
       - jobs
   validations:
   - expression: |
-      request.kind.kind != 'Pod' || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})) || dyn(object).spec.containers.exists(c, c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_FENCING_TOKEN'))
+      request.kind.kind != 'Pod' || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})) || dyn(object).spec.containers.size() <= 1024 && dyn(object).spec.containers.exists(c, c.?env.orValue([]).size() <= 1024
+
+        ? c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_FENCING_TOKEN')
+        : [c.env[0], c.env[c.env.size() - 1]].exists(e, e.name.startsWith('DISTLOCK_')))
     message: 'spec.containers[].env[DISTLOCK_FENCING_TOKEN]: was not set by the DistLock
       gate. Check that the gate covers this namespace. After a rollback of DistLock,
       recreate the Job. After an uninstall, delete the ValidatingAdmissionPolicy distlock-check-skew'
@@ -644,8 +688,15 @@ spec:
       'metadata.annotations[distlock.dev/' + variables.overridden[0].split('overrides.')[1] + ']: the gate did not apply the value in the' + ' metadata of the CronJob; retry when the upgrade or rollback of DistLock has finished'
     reason: Forbidden
   variables:
+  - expression: dyn(object).spec.?template.?metadata.?annotations.orValue({})
+    name: pods
   - expression: |
-      dyn(object).spec.?template.?metadata.?annotations.orValue({}).filter(k, k.startsWith('cronjob.distlock.dev/overrides.'))
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
+      variables.pods.size() <= 256 ? dyn(variables.pods) : dyn(variables.knownKeys.filter(k, k in variables.pods))
+    name: podKeys
+  - expression: variables.podKeys.filter(k, k.startsWith('cronjob.distlock.dev/overrides.'))
     name: overridden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -756,7 +807,7 @@ spec:
   - expression: |
       [variables.annotations, variables.annotationsBefore].all(m,
 
-        m.all(k, !k.startsWith('distlock.dev/') || variables.annotations[?k] == variables.annotationsBefore[?k]))
+        (m.size() <= 256 ? dyn(m) : dyn(variables.knownKeys)).all(k, !k.startsWith('distlock.dev/') || variables.annotations[?k] == variables.annotationsBefore[?k]))
     message: 'metadata.annotations: the distlock.dev/ annotations cannot be changed
       through cronjobs/status, which would not reach spec.jobTemplate; change them
       on the CronJob itself'
@@ -766,6 +817,9 @@ spec:
     name: annotations
   - expression: oldObject.metadata.?annotations.orValue({})
     name: annotationsBefore
+  - expression: |
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -1075,7 +1129,7 @@ spec:
       [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
     name: gated
   - expression: |
-      (object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
+      (object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels) && ![oldObject.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && all.exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True'))
     name: unfinished-and-metadata-changes
   matchConstraints:
     matchPolicy: Exact
@@ -1095,10 +1149,13 @@ spec:
     reason: Forbidden
   variables:
   - expression: |
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
       [{'at': dyn('metadata.annotations'), 'old': dyn(oldObject.metadata.?annotations.orValue({})), 'new': dyn(object.metadata.?annotations.orValue({}))},
 
        {'at': dyn('metadata.labels'), 'old': dyn(oldObject.metadata.?labels.orValue({})), 'new': dyn(object.metadata.?labels.orValue({}))}]
-      .map(m, (m.old.map(k, k) + m.new.filter(k, !(k in m.old)))
+      .map(m, (m.old.size() > 256 || m.new.size() > 256 ? dyn(variables.knownKeys) : dyn(m.old.map(k, k) + m.new.filter(k, !(k in m.old))))
 
         .filter(k, (k.startsWith('distlock.dev/') || k in ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name']) && m.old[?k] != m.new[?k])
         .map(k, m.at + '[' + k + ']')).filter(c, c.size() > 0)
@@ -1114,7 +1171,7 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True') && [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
+      ![oldObject.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && all.exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')) && [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
 
        object.spec.template.?metadata.?annotations, object.spec.template.?metadata.?labels,
        oldObject.spec.template.?metadata.?annotations, oldObject.spec.template.?metadata.?labels]
@@ -1194,14 +1251,17 @@ spec:
       oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(':distlock-controller-manager') ? [] : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
 
         !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
-          || dyn(oldObject).?status.?startTime.hasValue() || dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type != 'Suspended')
+          || dyn(oldObject).?status.?startTime.hasValue() || [dyn(oldObject).?status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c, c.type != 'Suspended'))
           || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
         : [['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']].map(known,
           known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
           + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]
     name: corrections
   - expression: |
-      variables.maps.map(m, (m.old.map(k, k) + m.new.filter(k, !(k in m.old)))
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
+      variables.maps.map(m, (m.old.size() > 256 || m.new.size() > 256 ? dyn(variables.knownKeys) : dyn(m.old.map(k, k) + m.new.filter(k, !(k in m.old))))
 
         .filter(k, k.startsWith('distlock.dev/') && m.old[?k] != m.new[?k])
         .filter(k, !(variables.gated && k == 'distlock.dev/ahead' && m.at == 'metadata.annotations'))
@@ -1217,7 +1277,7 @@ spec:
   - expression: |
       variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
 
-        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        t.key == 'distlock.dev/lock' ? v.split(',', 9).map(name, name.trim()).join(',')
         : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
           ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
         : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
@@ -1343,7 +1403,10 @@ spec:
         'old': dyn(oldObject.metadata.?labels.orValue({})), 'new': dyn(object.metadata.?labels.orValue({}))}]
     name: maps
   - expression: |
-      variables.maps.map(m, (m.old.map(k, k) + m.new.filter(k, !(k in m.old)))
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
+      variables.maps.map(m, (m.old.size() > 256 || m.new.size() > 256 ? dyn(variables.knownKeys) : dyn(m.old.map(k, k) + m.new.filter(k, !(k in m.old))))
 
         .filter(k, k.startsWith('distlock.dev/') || k in ['batch.kubernetes.io/controller-uid', 'controller-uid'])
         .filter(k, m.old[?k] != m.new[?k])
@@ -1353,8 +1416,8 @@ spec:
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
 
         retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
-        || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
-          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet')).orValue(false)
+        || retry != 'BestEffort' && [object.status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c,
+          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))).orValue(false)
     name: interrupted
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1395,7 +1458,7 @@ spec:
     messageExpression: |
       'metadata.annotations[' + variables.leftBehind[0] + '] was removed, but spec.jobTemplate.metadata.annotations still has it, so it' + ' applies to later runs; if it should not, remove it there too'
   - expression: |
-      variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
+      variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || variables.lock.split(',', 9).all(l, l.trim() in variables.locksBefore)
     messageExpression: |
       'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock ' + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them with --cascade=foreground, which waits for their pods' + '; a run whose lock does not exist fails by itself'
   - expression: |
@@ -1417,18 +1480,27 @@ spec:
     name: own
   - expression: object.spec.jobTemplate.?metadata.?annotations.orValue({})
     name: jobs
+  - expression: |
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
+      variables.own.size() <= 256 ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+    name: ownKeys
+  - expression: |
+      variables.jobs.size() <= 256 ? dyn(variables.jobs) : dyn(variables.knownKeys.filter(k, k in variables.jobs))
+    name: jobKeys
   - expression: variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']).orValue('')
     name: lock
   - expression: |
       oldObject.metadata.?annotations[?'distlock.dev/lock'].or(oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'])
 
-        .orValue('').split(',').map(l, l.trim())
+        .orValue('').split(',', 9).map(l, l.trim())
     name: locksBefore
-  - expression: variables.own.filter(k, k.startsWith('distlock.dev/') && k in variables.jobs
-      && variables.jobs[k] != variables.own[k])
+  - expression: variables.ownKeys.filter(k, k.startsWith('distlock.dev/') && k in
+      variables.jobs && variables.jobs[k] != variables.own[k])
     name: conflicts
   - expression: |
-      oldObject == null ? [] : variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own)
+      oldObject == null ? [] : variables.jobKeys.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own)
 
         && oldObject.metadata.?annotations[?k].hasValue() && oldObject.spec.jobTemplate.?metadata.?annotations[?k] == variables.jobs[?k])
     name: leftBehind
@@ -1446,7 +1518,7 @@ spec:
       [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
     name: gated
   - expression: |
-      'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({}) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
+      'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({}) && ![oldObject.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && all.exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True'))
     name: unfinished
   - expression: |
       request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
@@ -1647,7 +1719,8 @@ spec:
 
         dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.hasValue() && m.value().size() <= 256 && m.value().exists(k, k.matches('(?i)^d[ist]{2}')
           && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy)
-            || 'kubectl.kubernetes.io/last-applied-configuration' in m.value() || dyn(object).metadata.?managedFields.orValue([]).exists(f, f.?operation.orValue('') == 'Apply'))
+            || 'kubectl.kubernetes.io/last-applied-configuration' in m.value()
+            || [dyn(object).metadata.?managedFields.orValue([])].exists(all, all.size() <= 1024 && all.exists(f, f.?operation.orValue('') == 'Apply')))
           || k in ['gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled']))
       || request.kind.kind in ['Deployment', 'StatefulSet', 'DaemonSet'] && [dyn(object).spec.template.spec.?initContainers.orValue([])]
 
@@ -1807,7 +1880,19 @@ spec:
     name: annotations
   - expression: variables.workload.?spec.?template.?metadata.?annotations.orValue({})
     name: pods
-  - expression: variables.own.map(k, k) + variables.jobs.map(k, k) + variables.pods.map(k,
+  - expression: |
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    name: knownKeys
+  - expression: |
+      variables.own.size() <= 256 ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+    name: ownKeys
+  - expression: |
+      variables.jobs.size() <= 256 ? dyn(variables.jobs) : dyn(variables.knownKeys.filter(k, k in variables.jobs))
+    name: jobKeys
+  - expression: |
+      variables.pods.size() <= 256 ? dyn(variables.pods) : dyn(variables.knownKeys.filter(k, k in variables.pods))
+    name: podKeys
+  - expression: variables.ownKeys.map(k, k) + variables.jobKeys.map(k, k) + variables.podKeys.map(k,
       k)
     name: keys
   - expression: variables.keys.filter(k, k in variables.known || k.matches(variables.lookalikePattern))
@@ -1822,7 +1907,7 @@ spec:
   - expression: variables.jobs[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
     name: podsLock
   - expression: |
-      [[string(variables.podsLock), string(variables.annotations[?'distlock.dev/lock'].orValue(''))].map(l, l.split(',').map(name, name.trim()).join(','))]
+      [[string(variables.podsLock), string(variables.annotations[?'distlock.dev/lock'].orValue(''))].map(l, l.split(',', 9).map(name, name.trim()).join(','))]
 
         .all(l, !('' in l) && l[0] != l[1])
     name: otherLock
@@ -1834,7 +1919,7 @@ spec:
       request.kind.kind == 'CronJob' ? !('distlock.dev/lock' in variables.own) && 'distlock.dev/lock' in variables.jobs && !variables.jobs['distlock.dev/lock'].contains(',') : request.kind.kind == 'Job' && 'gate.distlock.dev/promoted' in variables.pods
     name: requestInTemplate
   - expression: |
-      !variables.requestInTemplate ? [] : variables.lastApplied.findAll(r'"annotations":[{](?:"(?:[^"\\]|\\.)*"|[^"}])*')
+      !variables.requestInTemplate ? [] : variables.lastApplied.findAll(r'"annotations":[{](?:"(?:[^"\\]|\\.)*"|[^"}])*', 64)
 
         .filter(m, m.matches('"distlock[.]dev/lock":"[^",]*"'))
         .map(m, m.replace('"description":null', '').find('[{,]"[-a-zA-Z0-9_.]{1,253}":null'))
@@ -1843,15 +1928,16 @@ spec:
   - expression: |
       ['f:suspend', 'f:podReplacementPolicy', 'f:kueue.x-k8s.io/queue-name'].filter(f, f in variables.own[?'gate.distlock.dev/applied'].orValue('').split(',')
 
-        || dyn(object).metadata.?managedFields.orValue([]).exists(m, m.?operation.orValue('') == 'Apply'
-          && (m.?fieldsV1[?'f:spec'][?f].hasValue() || m.?fieldsV1[?'f:metadata'][?'f:labels'][?f].hasValue())))
+        || [dyn(object).metadata.?managedFields.orValue([])].exists(all, all.size() <= 1024 && all.exists(m, m.?operation.orValue('') == 'Apply'
+          && (m.?fieldsV1[?'f:spec'][?f].hasValue() || m.?fieldsV1[?'f:metadata'][?'f:labels'][?f].hasValue()))))
     name: applied
   - expression: ''', so Argo CD reports the Job as changed, and can rerun it; '''
     name: drift
   - expression: |
-      request.kind.group != 'apps' ? [] : dyn(object).spec.template.spec.?initContainers.orValue([])
+      request.kind.group != 'apps' || dyn(object).spec.template.spec.?initContainers.orValue([]).size() > 64 ? [] : dyn(object).spec.template.spec.?initContainers.orValue([])
 
-        .filter(c, !has(c.envFrom) && c.?env.orValue([]).size() <= 256 && '--until-ready' in c.?command.orValue([]) + c.?args.orValue([]))
+        .filter(c, !has(c.envFrom) && c.?env.orValue([]).size() <= 256
+          && [c.?command.orValue([]) + c.?args.orValue([])].exists(words, words.size() <= 1024 && '--until-ready' in words))
         .map(c, (c.?command.orValue([]).join(' ') + ' ' + c.?args.orValue([]).join(' ')).find('--key[= ][^ ]*').findAll('[$][(][A-Za-z0-9_]{1,253}[)]', 8)
           .filter(reference, !c.?env.orValue([]).exists(e, '$(' + e.name + ')' == reference)))
         .filter(references, references.size() > 0)
