@@ -1,0 +1,122 @@
+package protocol
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// The time is taken in the coarsest unit that exceeds the known tokens.
+func TestTimeToken_Unit(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	for greatest, want := range map[int64]int64{
+		0:                   now.UnixMilli(),
+		now.UnixMilli() - 1: now.UnixMilli(),
+		now.UnixMilli():     now.UnixMicro(),
+		MaxTokenBefore:      now.UnixMicro(),
+		MaxTokenBefore + 1:  now.UnixNano(),
+	} {
+		if got := TimeToken(now, greatest); got != want {
+			t.Errorf("after %d, got %d, want %d", greatest, got, want)
+		}
+	}
+}
+
+// Imported records are the older ones, and never displace the lock's own. A second merge changes nothing.
+func TestMergeRecords_Table(t *testing.T) {
+	hub := &v1alpha1.Hub{Name: "main"}
+	var hundred []string
+	for i := range maxDone {
+		hundred = append(hundred, fmt.Sprint("work-", i))
+	}
+	full := strings.Join(hundred, " ")
+	for name, c := range map[string]struct {
+		spec                         v1alpha1.DistLockSpec
+		own, imported, want, dropped string
+	}{
+		"all fit":               {spec: v1alpha1.DistLockSpec{Remember: 4}, own: "c d", imported: "a b", want: "a b c d"},
+		"the oldest is dropped": {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "c d", imported: "a b", want: "b c d", dropped: "a"},
+		"repeated records":      {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "c a", imported: "a b b", want: "b c a"},
+		"each kind has a limit": {spec: v1alpha1.DistLockSpec{Remember: 2}, own: "c d x@3", imported: "x@1 a x@2", want: "x@2 c d x@3", dropped: "x@1 a"},
+		"remember was lowered":  {spec: v1alpha1.DistLockSpec{Remember: 1}, own: "b c", imported: "a x@1", want: "x@1 b c", dropped: "a"},
+		"a member":              {spec: v1alpha1.DistLockSpec{Hub: hub}, own: "b", imported: "a", want: "a b"},
+		"a full member":         {spec: v1alpha1.DistLockSpec{Hub: hub}, own: full, imported: "a", want: full, dropped: "a"},
+		"no remember":           {imported: "a " + full, want: full, dropped: "a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			before := State{Spec: c.spec, Status: v1alpha1.DistLockStatus{Done: strings.Fields(c.own)}}
+			got, dropped := before.MergeRecords(strings.Fields(c.imported))
+			if !slices.Equal(got.Status.Done, strings.Fields(c.want)) || !slices.Equal(dropped, strings.Fields(c.dropped)) {
+				t.Errorf("got %q, and dropped %q", got.Status.Done, dropped)
+			}
+			if got.Differs(before) && got.Status.Rules == 0 {
+				t.Error("the records are stored without status.rules")
+			}
+			if again, _ := got.MergeRecords(strings.Fields(c.imported)); again.Differs(got) {
+				t.Errorf("a second merge gives %q", again.Status.Done)
+			}
+		})
+	}
+}
+
+// A key is created only for its records or settings. It takes the new parent's settings unless it has its own, and the
+// controller finds nothing to change in it.
+func TestKeyToImport_Table(t *testing.T) {
+	type spec = v1alpha1.DistLockSpec
+	hub := &v1alpha1.Hub{Name: "main"}
+	parentWith := func(uid types.UID, s spec) *v1alpha1.DistLock {
+		s.PerKey = true
+		return &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "orders", UID: uid, ResourceVersion: "5"}, Spec: s}
+	}
+	withRecord := func(l *v1alpha1.DistLock) { l.Status.Done = []string{"refund"} }
+	for name, c := range map[string]struct {
+		former, parent spec
+		edit           func(*v1alpha1.DistLock)
+		want           func(spec) bool // nil if the key is not created
+		hasNoOwner     bool
+	}{
+		"only a token": {parent: spec{Remember: 9}, edit: func(l *v1alpha1.DistLock) { l.Spec.MinFencingToken = 7 }},
+		"records":      {former: spec{Remember: 5}, parent: spec{Remember: 9}, edit: withRecord, want: func(s spec) bool { return s.Remember == 9 }},
+		"to a hub":     {former: spec{Hub: hub}, parent: spec{Remember: 9}, edit: withRecord, want: func(s spec) bool { return s.Hub == nil }},
+		"to a member":  {former: spec{Remember: 5}, parent: spec{Hub: hub}, edit: withRecord, want: func(s spec) bool { return s.Hub != nil && s.Remember == 0 }},
+		"own capacity": {
+			parent: spec{AllowedNamespaces: []string{"east"}},
+			edit:   func(l *v1alpha1.DistLock) { l.Spec.Capacity = new(int32(3)) },
+			want:   func(s spec) bool { return s.Capacity != nil && len(s.AllowedNamespaces) == 1 },
+		},
+		"own alert": {
+			edit: func(l *v1alpha1.DistLock) { l.Annotations = map[string]string{v1alpha1.AlertAfterAnnotation: "never"} },
+			want: func(spec) bool { return true },
+		},
+		"own hub": {edit: func(l *v1alpha1.DistLock) { l.Spec.Hub = hub }, want: func(s spec) bool { return s.Hub != nil }, hasNoOwner: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			former, parent := parentWith("old", c.former), parentWith("new", c.parent)
+			exported := LockForKey(former, "orders.1")
+			exported.Generation = 2
+			c.edit(exported)
+			key := KeyToImport(exported, former, parent)
+			if (key == nil) != (c.want == nil) {
+				t.Fatalf("got %+v", key)
+			}
+			if key == nil {
+				return
+			}
+			owner := ParentRef(key)
+			if !c.want(key.Spec) || (owner == nil) != c.hasNoOwner || owner != nil && owner.UID != parent.UID {
+				t.Errorf("got %+v", key)
+			}
+			key.Generation = 1
+			if changed := FollowParent(key, parent); changed != nil {
+				t.Errorf("the controller would change the spec to %+v", changed.Spec)
+			}
+		})
+	}
+}
