@@ -36,6 +36,8 @@ correct. If existing tokens are larger, microseconds or nanoseconds are used. If
 nanosecond resourceVersions and all locks were recreated, pass --nanoseconds. First, check
 `+remedy.Source+`OLDER-VERSIONS.md#010
 
+--all skips the locks that have a hub, because they grant nothing while their token exceeds the hub's.
+
 Current holders keep their tokens. The maximum token is %d.
 
 Exit codes: 1 token already at or above the target, %d lock not found.`, int64(v1alpha1.MaxToken), cli.ExitNoLock),
@@ -53,7 +55,7 @@ Exit codes: 1 token already at or above the target, %d lock not found.`, int64(v
 	cli.Restrict(cmd, "to", fmt.Sprintf("must be from 1 to %d", int64(v1alpha1.MaxToken)), func() bool { return o.to >= 0 && o.to <= v1alpha1.MaxToken })
 	cmd.Flags().BoolVar(&o.nanoseconds, "nanoseconds", false, "Use the time in nanoseconds.")
 	cmd.MarkFlagsMutuallyExclusive("to", "nanoseconds")
-	cmd.Flags().BoolVar(&o.all, "all", false, "Raise all locks in the namespace.")
+	cmd.Flags().BoolVar(&o.all, "all", false, "Raise all locks in the namespace, except those that have a hub.")
 	cmd.Flags().BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "With --all, raise the locks in all namespaces.")
 	p.AddDryRun(cmd)
 	return cmd
@@ -81,6 +83,10 @@ func (o *raiseOptions) run(ctx context.Context, c *cli.Cluster, names []string) 
 		return err
 	}
 	return cmp.Or(failed, cli.ForEach(c.Plugin, locks.Items, func(l v1alpha1.DistLock) error {
+		if hub := l.Spec.Hub; hub != nil && o.all {
+			c.Infof("skipped DistLock %s/%s, because hub %s issues its tokens", l.Namespace, l.Name, hub.Name)
+			return nil
+		}
 		c.Namespace = l.Namespace
 		err := raise(ctx, c, l.Name, token)
 		if o.all && cli.ExitCode(err) == cli.ExitNoLock {
@@ -102,6 +108,7 @@ func (o *raiseOptions) check(names []string) error {
 
 func raise(ctx context.Context, c *cli.Cluster, name string, token int64) error {
 	var before int64
+	var hub *v1alpha1.Hub
 	err := c.ChangeLock(ctx, name, func(l *v1alpha1.DistLock) (bool, error) {
 		before = l.Status.FencingToken
 		if before >= token {
@@ -109,24 +116,26 @@ func raise(ctx context.Context, c *cli.Cluster, name string, token int64) error 
 				name, before, token)
 		}
 		l.Status.FencingToken = token
+		hub = l.Spec.Hub
 		return true, nil
 	})
 	if err != nil {
 		return err
 	}
+	if hub != nil {
+		c.Infof("warning: DistLock %s/%s has the hub %s, and grants nothing while its token exceeds the hub's: raise the lock there too, with --to %d",
+			c.Namespace, name, hub.Name, token)
+	}
 	return c.Printf("distlock.distlock.dev/%s (namespace %s): fencing token raised from %d to %d%s", name, c.Namespace, before, token, c.DryRunNote())
 }
 
-// newToken returns the token to raise locks to: the value of --to, or else the current time. The time exceeds all
-// tokens issued since the backup, because it increases faster than they do. The coarsest sufficient unit is used,
-// because older versions can't exceed protocol.MaxTokenBefore.
+// newToken returns the token to raise locks to: the value of --to, or else the current time.
 func (o *raiseOptions) newToken(ctx context.Context, c *cli.Cluster) (int64, error) {
-	now := time.Now()
 	switch {
 	case o.to > 0:
 		return o.to, nil
 	case o.nanoseconds:
-		return now.UnixNano(), nil
+		return time.Now().UnixNano(), nil
 	}
 	locks := &v1alpha1.DistLockList{}
 	err := c.List(ctx, locks)
@@ -137,11 +146,5 @@ func (o *raiseOptions) newToken(ctx context.Context, c *cli.Cluster) (int64, err
 	for i := range locks.Items {
 		greatest = max(greatest, locks.Items[i].Status.FencingToken)
 	}
-	switch {
-	case greatest > protocol.MaxTokenBefore:
-		return now.UnixNano(), err
-	case greatest >= now.UnixMilli():
-		return now.UnixMicro(), err
-	}
-	return now.UnixMilli(), err
+	return protocol.TimeToken(time.Now(), greatest), err
 }

@@ -91,6 +91,24 @@ func TestRaise_AllToCurrentTime(t *testing.T) {
 	}
 }
 
+// With --all, a lock with a hub keeps its token, even if it is the only lock. Naming it raises it, with a warning.
+func TestRaise_LockWithHub(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "shared", fixture.Spec(v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "main"}}))
+	skipped := "skipped DistLock " + ns + "/shared, because hub main"
+	distlock(t, ns, "raise", "--all").expectExit(t, 0, skipped)
+	lockIn(t, ns, "local")
+	distlock(t, ns, "raise", "--all", "--to", "5000").expectExit(t, 0, skipped)
+	if shared, local := tokenOf(t, ns, "shared"), tokenOf(t, ns, "local"); shared != 0 || local != 5000 {
+		t.Errorf("the lock with a hub has the token %d, and the other %d", shared, local)
+	}
+	distlock(t, ns, "raise", "shared", "--to", "6000").expectExit(t, 0, "warning: DistLock "+ns+"/shared has the hub main", "from 0 to 6000")
+	if got := tokenOf(t, ns, "shared"); got != 6000 {
+		t.Errorf("the named lock has the token %d", got)
+	}
+}
+
 // Having no lock to raise is an error.
 func TestRaise_NoLocks(t *testing.T) {
 	t.Parallel()
