@@ -49,6 +49,13 @@ func execute(ctx context.Context, args []string, streams genericiooptions.IOStre
 	return cli.ExitCode(err)
 }
 
+// fitOnScreen shortens the help of the root command. It omits kubectl's flags, which every subcommand lists, and puts the
+// usage on one line.
+var fitOnScreen = strings.NewReplacer(
+	"{{if .HasAvailableLocalFlags}}", "{{if and .HasParent .HasAvailableLocalFlags}}",
+	"\n  {{.CommandPath}} [command]", "{{if .HasParent}}\n {{end}} {{.CommandPath}} [command]",
+)
+
 // rootCommand returns kubectl distlock with all its subcommands.
 func rootCommand(p *cli.Plugin) *cobra.Command {
 	root := &cobra.Command{
@@ -69,14 +76,13 @@ func rootCommand(p *cli.Plugin) *cobra.Command {
 	root.SetOut(p.Out)
 	root.SetErr(p.ErrOut)
 	p.KubectlFlags.AddFlags(root.PersistentFlags())
-	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), // every subcommand lists kubectl's flags, so omit them here
-		"{{if .HasAvailableLocalFlags}}", "{{if and .HasParent .HasAvailableLocalFlags}}", 1))
+	root.SetUsageTemplate(fitOnScreen.Replace(root.UsageTemplate()))
 	p.CompleteKubectlFlags(root)
 	addGroup(root, "Use a lock:", acquireCommand(p), run.Command(p), extendCommand(p), releaseCommand(p))
 	addGroup(root, "See who holds it:", listCommand(p), describeCommand(p), timelineCommand(p), waitingCommand(p), uiCommand(p))
 	addGroup(root, "Manage locks:", createCommand(p), pauseCommand(p), resumeCommand(p), revokeCommand(p), forgetCommand(p), deleteHint(p))
 	const other = "Integrate and operate:"
-	addGroup(root, other, waitCommand(p), agentCommand(p), testAgentCommand(p), copyCommand(p), keyCommand(p), doctorCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p))
+	addGroup(root, other, waitCommand(p), agentCommand(p), testAgentCommand(p), copyCommand(p), keyCommand(p), doctorCommand(p), importCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p))
 	root.SetHelpCommandGroupID(other)
 	root.SetCompletionCommandGroupID(other)
 	return root

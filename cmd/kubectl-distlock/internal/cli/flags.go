@@ -69,6 +69,9 @@ func (p *Plugin) AddDryRun(cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("dry-run", cobra.FixedCompletions(values, NoFiles))
 }
 
+// IsDryRun reports whether changes must not be stored.
+func (p *Plugin) IsDryRun() bool { return p.DryRun == DryRunClient || p.DryRun == dryRunServer }
+
 // DryRunNote returns the dry-run suffix for a message about a change.
 func (p *Plugin) DryRunNote() string {
 	switch p.DryRun {

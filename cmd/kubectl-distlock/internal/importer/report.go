@@ -1,0 +1,88 @@
+package importer
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/printable"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// report prints what a step has done, and its warnings.
+func (s *session) report(st step, o outcome) error {
+	err := s.plugin.Printf("distlock.distlock.dev/%s (namespace %s): %s%s", st.name.Name, st.name.Namespace, describe(o), s.plugin.DryRunNote())
+	for _, warning := range slices.Concat(exportWarnings(st), destinationWarnings(st, o)) {
+		s.plugin.Infof("warning: DistLock %s %s", st.name, warning)
+	}
+	return err
+}
+
+func describe(o outcome) string {
+	if o.after == nil {
+		return "not created, because this key has no records or settings of its own"
+	}
+	var changes []string
+	if o.created {
+		changes = append(changes, "created")
+	}
+	if before, after := o.before.Status.FencingToken, o.after.Status.FencingToken; after > before {
+		changes = append(changes, fmt.Sprintf("fencing token raised from %d to %d", before, after))
+	}
+	switch added := len(o.after.Status.Done) - len(o.before.Status.Done); {
+	case added == 1:
+		changes = append(changes, "1 record added")
+	case added > 1:
+		changes = append(changes, fmt.Sprintf("%d records added", added))
+	}
+	if len(changes) == 0 {
+		return "unchanged"
+	}
+	return strings.Join(changes, ", ")
+}
+
+// exportWarnings describes what an import cannot carry over.
+func exportWarnings(st step) (warnings []string) {
+	if st.exported == nil {
+		return nil
+	}
+	status := st.exported.Status
+	if slices.ContainsFunc(status.Holders, func(h v1alpha1.Hold) bool { return !protocol.IsPauseHold(h) }) {
+		warnings = append(warnings, "was held at the export, and holds are not imported: make sure that the holder has stopped. If its run-once work has succeeded since, that work can run again")
+	}
+	isPause := func(w v1alpha1.Waiter) bool { return protocol.IsPauseHold(v1alpha1.Hold{Ref: w.Ref}) }
+	if slices.ContainsFunc(status.Holders, protocol.IsPauseHold) || slices.ContainsFunc(status.Queue, isPause) {
+		warnings = append(warnings, "was paused at the export, and pauses are not imported: if it must stay paused, run kubectl distlock pause before you deploy its workloads")
+	}
+	if st.isAhead {
+		warnings = append(warnings, fmt.Sprintf("has the token %d in the file, which is ahead of this machine's clock: if it has issued tokens since the export, "+
+			"pass the greatest to kubectl distlock raise --to", st.token))
+	}
+	return warnings
+}
+
+// destinationWarnings describes what keeps the imported state from taking effect.
+func destinationWarnings(st step, o outcome) (warnings []string) {
+	if o.after == nil {
+		return nil
+	}
+	state := protocol.State{Spec: o.after.Spec, Status: o.after.Status}
+	if len(state.Status.Holders) > 0 {
+		warnings = append(warnings, "is held in this cluster: its holders keep their tokens, and may be repeating work that the file records")
+	}
+	if st.exported == nil {
+		return warnings
+	}
+	if hub := state.Spec.Hub; hub != nil && st.exported.Spec.Hub == nil && !st.isKey {
+		warnings = append(warnings, fmt.Sprintf("has the hub %s, and grants nothing while its token exceeds the hub's: remove spec.hub, or import the file there too", hub.Name))
+	}
+	if len(st.exported.Status.Done) > 0 && !state.KeepsRecords() {
+		warnings = append(warnings, "has run-once records, but no spec.remember: set it before you deploy run-once work")
+	}
+	if len(o.dropped) > 0 {
+		remedy := "raise spec.remember if it is below 100, or remove obsolete records with kubectl distlock forget, and import again"
+		warnings = append(warnings, fmt.Sprintf("has no room for these records, so their work can run again: %s; %s", printable.Line(strings.Join(o.dropped, ", ")), remedy))
+	}
+	return warnings
+}
