@@ -25,7 +25,7 @@ import (
 // shared creates a namespace in each cluster, with the hub lock ledger. It returns the namespace's name.
 func shared(t *testing.T, atHub, here v1alpha1.DistLockSpec) string {
 	t.Helper()
-	ns := strings.ToLower(strings.NewReplacer("/", "-", "_", "-").Replace(t.Name()))
+	ns := namespaceOf(t)
 	atHub.AllowedNamespaces = []string{east.Name, west.Name}
 	here.Hub = &v1alpha1.Hub{Name: fleet.HubName}
 	for c, spec := range map[*fleet.Cluster]v1alpha1.DistLockSpec{all.Hub: atHub, east: here, west: here} {
@@ -33,6 +33,11 @@ func shared(t *testing.T, atHub, here v1alpha1.DistLockSpec) string {
 		fixture.Must(t, c.Client.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: spec}))
 	}
 	return ns
+}
+
+// namespaceOf returns the name of a test's namespace.
+func namespaceOf(t *testing.T) string {
+	return strings.ToLower(strings.NewReplacer("/", "-", "_", "-").Replace(t.Name()))
 }
 
 // work returns a command that fails if it overlaps another in the same directory. It ends when a file with its name
@@ -62,8 +67,8 @@ func newJob(ns, name string, command []string) *batchv1.Job {
 	return j
 }
 
-// shell runs commands with a kubeconfig that has a context for each cluster: main is the hub.
-func shell(t *testing.T, script string) {
+// shell runs commands with a kubeconfig that has a context for each cluster: main is the hub. It returns their output.
+func shell(t *testing.T, script string) string {
 	t.Helper()
 	config := clientcmdapi.NewConfig()
 	for name, c := range map[string]*fleet.Cluster{fleet.HubName: all.Hub, east.Name: east, west.Name: west} {
@@ -79,9 +84,11 @@ func shell(t *testing.T, script string) {
 	fixture.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), "sh", "-euc", script)
 	cmd.Env = append(os.Environ(), "PATH="+programs+string(os.PathListSeparator)+os.Getenv("PATH"), "KUBECONFIG="+kubeconfig)
-	if out, err := cmd.CombinedOutput(); err != nil {
+	out, err := cmd.CombinedOutput()
+	if err != nil {
 		t.Fatalf("%s\n%v\n%s", script, err, out)
 	}
+	return string(out)
 }
 
 // awaitCleanup waits until no cluster has a hold of the lock or a claim for it.

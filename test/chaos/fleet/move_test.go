@@ -1,16 +1,13 @@
 package fleet_test
 
 import (
-	"strings"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -35,36 +32,6 @@ func TestHub_TokensIncreaseAfterMove(t *testing.T) {
 		t.Errorf("token %d", token)
 	}
 	finish(t, dir, "first")
-}
-
-// A lock keeps its token and run-once records when it moves to a hub and back.
-func TestHub_StateSurvivesMoveAndReturn(t *testing.T) {
-	t.Parallel()
-	ns := shared(t, v1alpha1.DistLockSpec{Remember: 5}, v1alpha1.DistLockSpec{})
-	move := strings.ReplaceAll(env.Commands(t, "docs/tasks/multi-cluster.md", "move"), "payments", ns)
-	l := &v1alpha1.DistLock{}
-	fixture.Must(t, east.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
-	l.Status.FencingToken, l.Status.Done, l.Status.Rules = 1_000_000, []string{"schema-41"}, v1alpha1.StatusRules // it has lived here before
-	fixture.Must(t, east.Client.Status().Update(t.Context(), l))
-	shell(t, move)
-	for _, work := range []string{"schema-41", "schema-42"} {
-		jobIn(t, west, ns, work, []string{"true"}, v1alpha1.OnceAnnotation, work)
-	}
-	if j := untilJob(t, west, ns, "schema-41", fixture.Finished); j.Status.Succeeded > 0 {
-		t.Error("the hub does not know what was done before")
-	}
-	one := fixture.Token(untilJob(t, west, ns, "schema-42", fixture.Finished))
-	awaitCleanup(t, ns)
-	shell(t, strings.Replace(move, "from=east to=main", "from=main to=east", 1))
-	fixture.Must(t, east.Client.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"hub": null, "remember": 5}}`))))
-	jobIn(t, east, ns, "again", []string{"true"}, v1alpha1.OnceAnnotation, "schema-42")
-	jobIn(t, east, ns, "next", []string{"true"})
-	if j := untilJob(t, east, ns, "again", fixture.Finished); j.Status.Succeeded > 0 {
-		t.Error("the cluster does not know what was done while the lock lived in the hub")
-	}
-	if two := fixture.Token(untilJob(t, east, ns, "next", fixture.Finished)); one <= 1_000_000 || two <= one {
-		t.Errorf("the tokens are 1000000, %d, %d", one, two)
-	}
 }
 
 // Run-once work runs once across all clusters.

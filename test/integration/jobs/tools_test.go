@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,7 +16,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
-	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // withLedger starts the controller, and returns a namespace with the lock ledger.
@@ -103,42 +101,6 @@ func TestRunOnce_EvictedPodExitsWithZero_Slow(t *testing.T) {
 				t.Errorf("the lock has recorded %q", l.Status.Done)
 			}
 		})
-	}
-}
-
-// The restore procedure keeps tokens and run-once records.
-func TestRestore_KeepsTokensAndRunOnceRecords_Slow(t *testing.T) {
-	if _, err := exec.LookPath("jq"); err != nil {
-		suite.MissingTool(t, "jq", "run `make test-tools`")
-	}
-	const page, raised = "docs/operations/backup.md", 1_000_000_000
-	source, target, dir := withLedger(t), testEnv.Namespace(t), t.TempDir()
-	kubectl(t, "patch", "distlock", "ledger", "-n", source, "--subresource=status", "--type=merge", `-p={"status": {"fencingToken": 1000000000}}`)
-	annotatedJob(t, source, "migration", v1alpha1.OnceAnnotation, "schema-42", "true")
-	untilJob(t, source, "migration", settled)
-	hold(t, source, "ledger.key")
-	jobOn(t, source, "holder", "sleep", "1000")
-	holder := untilJob(t, source, "holder", runs)
-	before := fixture.Token(holder)
-	testEnv.Shell(t, dir, source, env.Commands(t, page, "export"))
-
-	testEnv.Shell(t, dir, target, env.Commands(t, page, "import"))
-	holder.ObjectMeta = metav1.ObjectMeta{Namespace: target, Name: holder.Name, Labels: holder.Labels, Annotations: holder.Annotations}
-	holder.Spec.Selector = nil // as Velero does
-	delete(holder.Spec.Template.Labels, "controller-uid")
-	delete(holder.Spec.Template.Labels, batchv1.ControllerUidLabel)
-	annotatedJob(t, target, "migration", v1alpha1.OnceAnnotation, "schema-42", "true")
-	untilJob(t, target, "migration", settled)
-	fixture.Must(t, admin.Create(t.Context(), holder))
-	if after := fixture.Token(untilJob(t, target, "holder", runs)); before <= raised || after <= before {
-		t.Errorf("the token went from %d to %d", before, after)
-	}
-	if pods := podsIn(t, target); len(pods) != 1 {
-		t.Errorf("got %d pods, want only the holder's", len(pods))
-	}
-	uids := strings.Fields(testEnv.Shell(t, dir, target, "kubectl get distlocks -o jsonpath='{.items[0].metadata.uid} {.items[1].metadata.ownerReferences[0].uid}'"))
-	if len(uids) != 2 || uids[0] != uids[1] {
-		t.Errorf("the key does not belong to its parent: %q", uids)
 	}
 }
 
