@@ -108,8 +108,9 @@ func assignNamespaces(c *cli.Cluster, locks []*v1alpha1.DistLock) {
 	if hasFlag && hasSeveral {
 		c.Infof("warning: the file has %d namespaces, so its locks keep theirs in spite of -n", namespaces.Len())
 	}
+	overrides := hasFlag && !hasSeveral
 	for _, l := range locks {
-		if l.Namespace == "" || hasFlag && !hasSeveral {
+		if l.Namespace == "" || overrides {
 			l.Namespace = c.Namespace
 		}
 	}

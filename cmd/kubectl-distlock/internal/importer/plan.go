@@ -118,7 +118,8 @@ func (p plan) tokenOfOtherKey(name types.NamespacedName, l, parent *v1alpha1.Dis
 	isKey := parent.Spec.PerKey || protocol.ParentRef(l) != nil
 	formerParent := cmp.Or(p.exported[parentOf(name)], parent)
 	leavesHub := parent.Spec.Hub != nil && formerParent.Spec.Hub == nil
-	if !isKey || l.Spec.Hub != nil && !leavesHub {
+	staysAtHub := l.Spec.Hub != nil && !leavesHub
+	if !isKey || staysAtHub {
 		return 0
 	}
 	return protocol.TokenToImport(formerParent, p.timeToken)

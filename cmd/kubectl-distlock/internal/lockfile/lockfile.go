@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"golang.org/x/text/encoding/unicode"
@@ -150,6 +151,10 @@ func (f *File) addDocument(document json.RawMessage) error {
 }
 
 func (f *File) addObject(kind metav1.TypeMeta, object json.RawMessage) error {
+	isOurs := kind.APIVersion == v1alpha1.GroupVersion.String()
+	if isOurs && !slices.Contains([]string{"DistLock", "LockClaim", "LockHistory"}, kind.Kind) {
+		return fmt.Errorf("kind: %.80q is not a kind of %s: write DistLock", kind.Kind, kind.APIVersion)
+	}
 	if kind.Kind != "DistLock" {
 		f.Skipped[kind.Kind]++
 		return nil

@@ -82,6 +82,7 @@ func TestRead_Invalid(t *testing.T) {
 		`key "items" already set`:                                strings.Repeat(asYAML(t, list(ledger)), 2),
 		`items[1]: DistLock "Ledger": metadata.name`:             with("ledger", "Ledger"),
 		`metadata.namespace: "a/b"`:                              with("payments", "a/b"),
+		`kind: "Distlock"`:                                       with("DistLock", "Distlock"),
 		`apiVersion: "distlock.dev/v2"`:                          with("v1alpha1", "v2"),
 		`spec: json: unknown field "remembr"`:                    with("remember", "remembr"),
 		"status.fencingToken: -1 must be":                        with("1766000000000000001", "-1"),
