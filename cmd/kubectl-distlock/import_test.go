@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -394,7 +395,7 @@ func TestImport_Permissions(t *testing.T) {
 // control plane, because the keys would slow down the others.
 func TestImport_TenThousandKeys_Weekly(t *testing.T) {
 	const keys = 10_000
-	e := env.New(t)
+	e := env.New(t, env.WithoutJobs)
 	ctx, stopController := context.WithCancel(t.Context())
 	defer stopController()
 	fixture.Must(t, runController(ctx, e))
@@ -404,7 +405,10 @@ func TestImport_TenThousandKeys_Weekly(t *testing.T) {
 		exported = append(exported, exportedKey(orders, fmt.Sprint(i), "refund"))
 	}
 	ns, file, began := e.Namespace(t), exportFile(t, exported...), time.Now()
-	executeWith(t, "", "import", file, "-n", ns, "--kubeconfig", e.Kubeconfig()).expectExit(t, 0, "processed 1000 of 10000 keys", "processed 10000 of 10000 keys")
+	var progress bytes.Buffer
+	streams := genericiooptions.IOStreams{Out: io.Discard, ErrOut: io.MultiWriter(&progress, t.Output())}
+	code := execute(t.Context(), []string{"import", file, "-n", ns, "--kubeconfig", e.Kubeconfig()}, streams)
+	result{err: progress.String(), code: code}.expectExit(t, 0, "processed 1000 of 10000 keys", "processed 10000 of 10000 keys")
 	t.Logf("the import took %s", time.Since(began))
 	locks := storedLocks(t, e.Client(), ns)
 	for _, key := range exported[1:] {
