@@ -2,7 +2,7 @@
 # Source this in the repository's root. It installs the missing language runtimes into bin/runtimes, and adds them to the PATH.
 # They come from conda-forge, because their Debian packages work only when installed system-wide.
 conda=$(command -v micromamba || command -v mamba || command -v conda || echo false)
-for runtime in python3:python npm:nodejs javac:openjdk jq:jq; do
+for runtime in python3:python npm:nodejs javac:openjdk; do
   program=${runtime%:*}
   prefix=$PWD/bin/runtimes/${runtime#*:}
   PATH=$PATH:$prefix/bin
