@@ -52,13 +52,13 @@ func (g *grantResult) grant(r Request, now time.Time) (State, error) {
 	next, err := s.Grant(r.Waiter, now)
 	sameMember := func(h v1alpha1.Hold) bool { return DecodeRef(h.Ref) == DecodeRef(r.Ref) }
 	if err == nil && r.FromMember && slices.ContainsFunc(g.granted, sameMember) {
-		return g.state, errNextWrite // a member learns of its grants one by one, and can use each token only once
+		return g.state, errNeedsOwnToken // a member learns of its grants one by one, and can use each token only once
 	}
 	return next, err
 }
 
-// errNextWrite means that a request fits, but needs its own token. It is granted by the next reconcile.
-var errNextWrite = fmt.Errorf("%w", ErrQueued)
+// errNeedsOwnToken means that a request fits, but needs its own token. It is granted by the next reconcile.
+var errNeedsOwnToken = fmt.Errorf("%w", ErrQueued)
 
 // grantFromHub grants the lock to a request that holds it at the hub. The hold has exactly the
 // hub's token (rule: fencing). A write can store only one token, so the lowest goes first.
@@ -71,7 +71,7 @@ func (g *grantResult) grantFromHub(r Request, now time.Time) (State, error) {
 	case r.AtHub.Token == 0:
 		return s, ErrAtHub
 	case r.AtHub.Token != g.hubToken:
-		return s, cmp.Or(s.CheckHubToken(r.AtHub.Token), errNextWrite)
+		return s, cmp.Or(s.CheckHubToken(r.AtHub.Token), errNeedsOwnToken)
 	}
 	s.hubToken = g.hubToken
 	if r.AtHub.HasSlots && r.modeDependsOnHub() {

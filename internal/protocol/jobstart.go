@@ -286,9 +286,9 @@ func (f StartFacts) verdictFromPods(wait StartVerdict) StartVerdict {
 	verdict := f.Forecast()
 	verdict.Overdue = wait.Overdue
 	wasReadBefore := -untilStuck < h.PodsAge+replicaLag
-	isNews := isStuck && (verdict.Answer != GoOn || wasReadBefore)
+	mustConfirmStuck := isStuck && (verdict.Answer != GoOn || wasReadBefore)
 	switch {
-	case !h.PodsAreFresh && (h.PodsAge >= podPollInterval || isNews || h.isAtMaxHold() || h.Revoked):
+	case !h.PodsAreFresh && (h.PodsAge >= podPollInterval || mustConfirmStuck || h.isAtMaxHold() || h.Revoked):
 		return StartVerdict{Answer: ReadPods, Overdue: wait.Overdue}
 	case h.PodsAreFresh && isStuck && f.Scheduled && f.CronJob == nil:
 		return StartVerdict{Answer: ReadCronJob, Overdue: wait.Overdue}

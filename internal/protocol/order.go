@@ -58,7 +58,7 @@ func grantInOrder(s State, ordered []Request, now time.Time) grantResult {
 func (g *grantResult) serve(r Request, now time.Time) {
 	next, err := g.grant(r, now)
 	switch {
-	case err != nil && r.TimedOut && !errors.Is(err, errNextWrite):
+	case err != nil && r.TimedOut && !errors.Is(err, errNeedsOwnToken):
 		g.gaveUp = append(g.gaveUp, r)
 	case err != nil:
 		g.blockedBy = cmp.Or(g.blockedBy, err)

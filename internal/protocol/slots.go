@@ -14,8 +14,8 @@ func (s State) freeSlots() []string {
 		taken[held.Name] = true
 	}
 	next := slices.Index(s.Spec.Slots, s.Status.LastSlot) + 1
-	inTurn := slices.Concat(s.Spec.Slots[next:], s.Spec.Slots[:next])
-	return slices.DeleteFunc(inTurn, func(name string) bool { return taken[name] })
+	roundRobin := slices.Concat(s.Spec.Slots[next:], s.Spec.Slots[:next])
+	return slices.DeleteFunc(roundRobin, func(name string) bool { return taken[name] })
 }
 
 // assignSlots assigns one slot per permit to a new hold, or all slots if it is Exclusive. checkRoom has verified that

@@ -168,10 +168,10 @@ func (s *Index) MarkHoldEnded(lock types.NamespacedName, uid types.UID) {
 		s.Remove(lock, uid)
 	}
 	s.change(lock, uid, func(e *Entry) {
-		statusIsSilent := e.Leased && e.Locks == ""
+		statusOmitsGrant := e.Leased && e.Locks == ""
 		if e.Kind == protocol.KindJob {
 			e.Job = e.Job.AfterHold()
-		} else if statusIsSilent || !e.requestsLock() {
+		} else if statusOmitsGrant || !e.requestsLock() {
 			e.Released = true
 		}
 	})

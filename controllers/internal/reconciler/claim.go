@@ -82,9 +82,9 @@ func (s *queueScan) requestOfClaim(ctx context.Context, entry queue.Entry) (*pro
 	req := objects.Claim{LockClaim: claim}.Request(s.lock.Lock.Spec)
 	_, holds := s.lock.State.Hold(req.Owner)
 	// A multi-lock claim can lose a partial hold and keep waiting. Its status shows whether it was granted.
-	statusIsSilent := claim.Spec.LeaseDurationSeconds != nil && !req.MultiLock
+	statusOmitsGrant := claim.Spec.LeaseDurationSeconds != nil && !req.MultiLock
 	wasGranted := entry.Released || s.lock.Lock.Status.LastGranted == req.Owner
-	holdHasEnded := statusIsSilent && wasGranted && !holds
+	holdHasEnded := statusOmitsGrant && wasGranted && !holds
 	if holdHasEnded || lockclaim.ReleasedToken(claim) != 0 {
 		s.noteFinishedClaim(claim)
 		return nil, nil
@@ -250,8 +250,8 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 // is updated only for a multi-lock request, because its client watches the lock. The write conflicts if the claim has
 // changed.
 func (w *claimWriter) setGrantedCondition(ctx context.Context, before, next *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) error {
-	watchesItself := before.Spec.LeaseDurationSeconds != nil && (status != metav1.ConditionTrue || !protocol.IsMultiLock(before.Spec.LockName))
-	if watchesItself || before.DeletionTimestamp != nil {
+	clientWatchesLock := before.Spec.LeaseDurationSeconds != nil && (status != metav1.ConditionTrue || !protocol.IsMultiLock(before.Spec.LockName))
+	if clientWatchesLock || before.DeletionTimestamp != nil {
 		return nil
 	}
 	now := lockclaim.Condition(before)

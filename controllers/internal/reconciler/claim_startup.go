@@ -24,9 +24,9 @@ type endedStartup struct {
 	unprobed string // see workload.UnprobedApplication
 }
 
-// startupKey identifies the watch on the pod of a startup claim. Each run of the init container gets a new one.
-func startupKey(c *v1alpha1.LockClaim) holdKey {
-	return holdKey{owner: protocol.ClaimOwner(c.UID), startup: c.Annotations[v1alpha1.UntilReadyAnnotation]}
+// watchIDOfStartup identifies the watch on the pod of a startup claim. Each run of the init container gets a new one.
+func watchIDOfStartup(c *v1alpha1.LockClaim) podWatchID {
+	return podWatchID{owner: protocol.ClaimOwner(c.UID), startup: c.Annotations[v1alpha1.UntilReadyAnnotation]}
 }
 
 // startupReader has the stages that judge startup claims by their pods.
@@ -38,7 +38,7 @@ type startupReader struct {
 // findEnded returns the startup claims whose pods no longer need them, and those that yield.
 func (r *startupReader) findEnded(in *reader, claims map[types.UID]*v1alpha1.LockClaim, yielding map[types.UID]bool) (ended []endedStartup) {
 	for _, c := range queue.ByUID(claims) {
-		pod := r.pods.state(in.key, startupKey(c))
+		pod := r.pods.state(in.key, watchIDOfStartup(c))
 		why, left := protocol.EndOfStartup(c, pod.StartupPod)
 		in.recheckAfter(left)
 		if why == "" && yielding[c.UID] {
@@ -54,8 +54,8 @@ func (r *startupReader) findEnded(in *reader, claims map[types.UID]*v1alpha1.Loc
 // startupPods returns the pods of the startup claims that hold the lock or are in the stored queue, and of a limited
 // number of interrupted ones. So the number of watches does not grow with the queue. Only the holders, the next
 // waiter and one interrupted claim are essential: each of the others becomes one of those in its turn.
-func (d *decision) startupPods() map[holdKey]*watchedPod {
-	pods := map[holdKey]*watchedPod{}
+func (d *decision) startupPods() map[podWatchID]*watchedPod {
+	pods := map[podWatchID]*watchedPod{}
 	stored := protocol.RefsIn(d.Stored.Status)
 	status := d.Stored.Status
 	interrupted := 0
@@ -76,7 +76,7 @@ func (d *decision) startupPods() map[holdKey]*watchedPod {
 		_, holds := protocol.State{Status: status}.Hold(owner)
 		isNext := len(status.Queue) > 0 && status.Queue[0].Owner == owner
 		isFirstInterrupted := isInterrupted && interrupted == 1
-		pods[startupKey(c)] = &watchedPod{
+		pods[watchIDOfStartup(c)] = &watchedPod{
 			key: types.NamespacedName{Namespace: c.Namespace, Name: startup.Pod}, uid: startup.UID, run: startup.Run,
 			yieldsOnFailure: lockclaim.YieldsOnFailure(c), optional: !holds && !isNext && !isFirstInterrupted,
 		}

@@ -43,7 +43,7 @@ type HolderPodWatcher struct {
 
 	mu      sync.Mutex
 	open    int // the number of watches
-	watches map[types.NamespacedName]map[holdKey]*podWatch
+	watches map[types.NamespacedName]map[podWatchID]*podWatch
 }
 
 // optionalWatchLimit is the number of open watches from which a replica starts no optional ones.
@@ -97,20 +97,22 @@ func (s podState) mayYield() (may bool, left time.Duration) {
 	return protocol.HasFailedToStart(s.StartupPod)
 }
 
-// holdKey identifies a hold, or a startup claim. An owner can hold a lock more than once, so the key includes the token.
-type holdKey struct {
+// podWatchID identifies a hold, or a startup claim. An owner can hold a lock more than once, so the key includes the token.
+type podWatchID struct {
 	owner   string
 	token   int64
-	startup string // see startupKey
+	startup string // see watchIDOfStartup
 }
 
-func keyOf(h v1alpha1.Hold) holdKey { return holdKey{owner: h.Owner, token: h.FencingToken} }
+func watchIDOfHold(h v1alpha1.Hold) podWatchID {
+	return podWatchID{owner: h.Owner, token: h.FencingToken}
+}
 
 // NewHolderPodWatcher returns a HolderPodWatcher. Its watches end with ctx.
 func NewHolderPodWatcher(ctx context.Context, c kubernetes.Interface, clk clock.PassiveClock) *HolderPodWatcher {
 	p := &HolderPodWatcher{
 		ctx: ctx, client: c, clock: clk, Events: make(chan event.GenericEvent),
-		watches: map[types.NamespacedName]map[holdKey]*podWatch{},
+		watches: map[types.NamespacedName]map[podWatchID]*podWatch{},
 	}
 	p.Start = func(ctx context.Context, lock, pod types.NamespacedName, observe func(*corev1.Pod) bool) {
 		go p.watch(ctx, lock, pod, observe)
@@ -120,7 +122,7 @@ func NewHolderPodWatcher(ctx context.Context, c kubernetes.Interface, clk clock.
 
 // Follow watches the pods of the given holds, and stops the lock's other watches. A nil pod means unknown, and keeps
 // any existing watch. A nil map forgets the lock.
-func (p *HolderPodWatcher) Follow(lock types.NamespacedName, holds map[holdKey]*watchedPod) {
+func (p *HolderPodWatcher) Follow(lock types.NamespacedName, holds map[podWatchID]*watchedPod) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if holds == nil {
@@ -142,7 +144,7 @@ func (p *HolderPodWatcher) Follow(lock types.NamespacedName, holds map[holdKey]*
 			continue
 		}
 		if p.watches[lock] == nil {
-			p.watches[lock] = map[holdKey]*podWatch{}
+			p.watches[lock] = map[podWatchID]*podWatch{}
 		}
 		ctx, stop := context.WithCancel(p.ctx)
 		w := &podWatch{watchedPod: *pod, stop: stop}
@@ -155,7 +157,7 @@ func (p *HolderPodWatcher) Follow(lock types.NamespacedName, holds map[holdKey]*
 	}
 }
 
-func compareOwners(a, b holdKey) int { return strings.Compare(a.owner, b.owner) }
+func compareOwners(a, b podWatchID) int { return strings.Compare(a.owner, b.owner) }
 
 // watch implements Start. It uses no informer, which needs several times the memory.
 func (p *HolderPodWatcher) watch(ctx context.Context, lock, key types.NamespacedName, observe func(*corev1.Pod) bool) {
@@ -260,7 +262,7 @@ func (p *HolderPodWatcher) markFailedRevisions(lock types.NamespacedName) (next 
 }
 
 // state returns what is known of a pod, which is the zero value if it is not watched.
-func (p *HolderPodWatcher) state(lock types.NamespacedName, hold holdKey) podState {
+func (p *HolderPodWatcher) state(lock types.NamespacedName, hold podWatchID) podState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if w := p.watches[lock][hold]; w != nil {
@@ -306,15 +308,15 @@ func (d *decision) podOfHold(h v1alpha1.Hold) *v1alpha1.ObjectRef {
 }
 
 // podsToWatch returns the startupPods, and the pod of each leased hold if the lock has waiters.
-func (d *decision) podsToWatch() map[holdKey]*watchedPod {
+func (d *decision) podsToWatch() map[podWatchID]*watchedPod {
 	holds := d.startupPods()
 	for _, h := range d.Stored.Status.Holders {
 		if h.LeaseDurationSeconds == nil || len(d.Effects.Waiting) == 0 {
 			continue
 		}
-		holds[keyOf(h)] = nil
+		holds[watchIDOfHold(h)] = nil
 		if pod := d.podOfHold(h); pod != nil {
-			holds[keyOf(h)] = &watchedPod{key: types.NamespacedName{Namespace: d.Key.Namespace, Name: pod.Name}, uid: pod.UID}
+			holds[watchIDOfHold(h)] = &watchedPod{key: types.NamespacedName{Namespace: d.Key.Namespace, Name: pod.Name}, uid: pod.UID}
 		}
 	}
 	return holds

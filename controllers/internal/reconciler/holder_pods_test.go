@@ -37,8 +37,8 @@ func TestHolderPodWatcher_RecoversFromOutage(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	p := NewHolderPodWatcher(ctx, kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL}), clock.RealClock{})
-	key, hold := types.NamespacedName{Namespace: "shop", Name: "web"}, holdKey{owner: "web"}
-	p.Follow(key, map[holdKey]*watchedPod{hold: {key: key, uid: "1"}})
+	key, hold := types.NamespacedName{Namespace: "shop", Name: "web"}, podWatchID{owner: "web"}
+	p.Follow(key, map[podWatchID]*watchedPod{hold: {key: key, uid: "1"}})
 	select {
 	case <-p.Events:
 	case <-ctx.Done():

@@ -71,7 +71,7 @@ func (r *holdReader) read(ctx context.Context, in *reader, lock lockSnapshot, to
 		if err != nil {
 			return holdsSnapshot{}, err
 		}
-		found.facts.Ended = found.facts.Ended || r.pods.state(lock.Key, keyOf(h)).ended
+		found.facts.Ended = found.facts.Ended || r.pods.state(lock.Key, watchIDOfHold(h)).ended
 		if lock.State.LimitsHolds() {
 			found.facts.StartTime = startTimeOf(h, found.job)
 			granted := protocol.TimeOfToken(tokenTimes, h.FencingToken)

@@ -48,7 +48,7 @@ func readStartLimits(ctx context.Context, in *reader, lock lockSnapshot, job *ba
 
 // judgeStart performs the live reads that the verdict on a holder asks for, and records what it learns in the tracker.
 // If it fails, only Overdue is valid.
-func (r *startReader) judgeStart(ctx context.Context, in *reader, lock types.UID, s startingJob) (jobYield, error) {
+func (r *jobStartReader) judgeStart(ctx context.Context, in *reader, lock types.UID, s startingJob) (jobYield, error) {
 	stuckPods, err := cachedStuckPods(ctx, in.cache, s.job)
 	if err != nil {
 		return jobYield{}, err

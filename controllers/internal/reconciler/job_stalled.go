@@ -16,9 +16,9 @@ import (
 // touchInterval exceeds the five minutes after which the Job controller stops expecting a pod whose creation it has missed.
 const touchInterval = 330 * time.Second
 
-// touchPodless changes each holder that has had no pod for touchInterval, because a stalled Job controller syncs a Job
+// resyncStalledJobs changes each holder that has had no pod for touchInterval, because a stalled Job controller syncs a Job
 // only after a change. Every replica keeps the time, and the leader writes. It returns when to call it again.
-func (w *jobWriter) touchPodless(ctx context.Context, d *decision) (recheck time.Duration) {
+func (w *jobWriter) resyncStalledJobs(ctx context.Context, d *decision) (recheck time.Duration) {
 	now := w.cluster.Clock.Now()
 	for _, h := range d.Stored.Status.Holders {
 		if h.Ref == nil || d.Jobs[h.Ref.UID] == nil {

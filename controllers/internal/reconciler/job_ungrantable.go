@@ -38,7 +38,7 @@ func (s *queueScan) addUngrantableRuns(ctx context.Context) error {
 
 // markOutdated returns the requests, with Outdated set for the waiting runs that must fail (rule: repair). It records in
 // the queue index since when each run can't be granted.
-func (r *startReader) markOutdated(ctx context.Context, in *reader, lock lockSnapshot, waiters waitersSnapshot, atHub hubSnapshot) []protocol.Request {
+func (r *jobStartReader) markOutdated(ctx context.Context, in *reader, lock lockSnapshot, waiters waitersSnapshot, atHub hubSnapshot) []protocol.Request {
 	requests := slices.Clone(waiters.Requests)
 	cronJobs := liveCronJobs{}
 	for i, req := range requests {

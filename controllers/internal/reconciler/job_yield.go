@@ -63,15 +63,15 @@ func (s startsSnapshot) reasons() map[string]string {
 	return reasons
 }
 
-// startReader is the stage that judges the Jobs that have not started, with protocol.StartFacts.
-type startReader struct {
+// jobStartReader is the stage that judges the Jobs that have not started, with protocol.StartFacts.
+type jobStartReader struct {
 	index   *queue.Index
 	tracker *tracker.Tracker
 }
 
 // judge returns the holds that must end, or are ending, because their Jobs have not started (rule: yield). It records
 // each Job's progress in the tracker. After a failed read, the holder keeps the lock for now.
-func (r *startReader) judge(
+func (r *jobStartReader) judge(
 	ctx context.Context, in *reader, lock lockSnapshot, holds map[string]protocol.HoldFacts, waiters waitersSnapshot, atHub hubSnapshot,
 ) startsSnapshot {
 	blocksWaiter := sync.OnceValue(func() bool {
@@ -112,7 +112,7 @@ func (r *startReader) judge(
 
 // judgeHolder returns the yield that the lock or the Job already records, and otherwise judges the Job's start. The lock
 // does not store the cause of a revocation, so a revoked hold is judged again until its Job records the yield.
-func (r *startReader) judgeHolder(ctx context.Context, in *reader, lock lockSnapshot, s startingJob) (yield jobYield, err error) {
+func (r *jobStartReader) judgeHolder(ctx context.Context, in *reader, lock lockSnapshot, s startingJob) (yield jobYield, err error) {
 	if s.limits, err = readStartLimits(ctx, in, lock, s.job); err != nil {
 		return jobYield{}, err
 	}

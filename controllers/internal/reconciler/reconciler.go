@@ -55,16 +55,16 @@ type Options struct {
 
 // Reconciler reconciles locks for one replica. It is safe for concurrent use for different locks.
 type Reconciler struct {
-	cluster    *Cluster
-	replica    *ReplicaState
-	metrics    *metrics.Collector
-	server     *serverclock.Clock
-	scope      Scope
-	pods       *HolderPodWatcher
-	sleep      func(time.Duration)
-	wake       func(types.NamespacedName)
-	hubWorkers *hubWorkers
-	lulls      *lulls
+	cluster     *Cluster
+	replica     *ReplicaState
+	metrics     *metrics.Collector
+	server      *serverclock.Clock
+	scope       Scope
+	pods        *HolderPodWatcher
+	sleep       func(time.Duration)
+	wake        func(types.NamespacedName)
+	hubWorkers  *hubWorkers
+	writeDelays *writeDelays
 
 	// The stages of read.
 	locks      *lockReader
@@ -73,7 +73,7 @@ type Reconciler struct {
 	multiLocks *multiLockReader
 	queue      *queueReader
 	renewals   *renewalReader
-	starts     *startReader
+	starts     *jobStartReader
 
 	// The writers, and the reports.
 	jobs           *jobWriter
@@ -98,7 +98,7 @@ func New(o Options) *Reconciler {
 	requests := &requestWriter{live: c.Live, index: replica.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip, onGiveUp: o.OnGiveUp}
 	return &Reconciler{
 		cluster: c, replica: replica, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
-		hubWorkers: newHubWorkers(), lulls: newLulls(c, replica.Tracker),
+		hubWorkers: newHubWorkers(), writeDelays: newWriteDelays(c, replica.Tracker),
 
 		locks:      &lockReader{replica: replica},
 		holds:      &holdReader{index: replica.Index, tracker: replica.Tracker, pods: o.Pods},
@@ -106,7 +106,7 @@ func New(o Options) *Reconciler {
 		multiLocks: multiLocks,
 		queue:      &queueReader{index: replica.Index, tracker: replica.Tracker, scope: o.Scope, multiLocks: multiLocks},
 		renewals:   &renewalReader{tracker: replica.Tracker},
-		starts:     &startReader{index: replica.Index, tracker: replica.Tracker},
+		starts:     &jobStartReader{index: replica.Index, tracker: replica.Tracker},
 
 		jobs: jobs, claims: claims, requests: requests, reporter: reporter,
 		groups:         &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
@@ -117,27 +117,27 @@ func New(o Options) *Reconciler {
 	}
 }
 
-// enteringPollInterval is how often a lock is checked while it waits for a namespace to enter the scope.
-const enteringPollInterval = 500 * time.Millisecond
+// namespaceSyncPollInterval is how often a lock is checked while it waits for a namespace to enter the scope.
+const namespaceSyncPollInterval = 500 * time.Millisecond
 
 // Reconcile serves one lock. It returns the time until the next deadline, or zero if there is none.
 func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
 	inScope := r.scope.Contains(key.Namespace)
-	entering := inScope && r.scope.IsEntering(key.Namespace)
-	needsHub := inScope && !entering && r.hubs.isNeeded(ctx, key)
+	namespaceIsSyncing := inScope && r.scope.IsEntering(key.Namespace)
+	needsHub := inScope && !namespaceIsSyncing && r.hubs.isNeeded(ctx, key)
 	if needsHub && !r.hubWorkers.tryAcquire(key) {
 		return 0, nil
 	}
 	defer r.hubWorkers.release(key, r.wake)
-	if entering {
-		return enteringPollInterval, nil
+	if namespaceIsSyncing {
+		return namespaceSyncPollInterval, nil
 	}
 	r.recordRequesters(key)
 	if !inScope {
 		r.pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
 		return r.reconcileOutOfScope(ctx, key)
 	}
-	if left := r.lulls.take(key); left > 0 {
+	if left := r.writeDelays.remaining(key); left > 0 {
 		return left, nil
 	}
 	after, err := r.reconcile(ctx, key)
@@ -151,7 +151,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
 	d, err := r.advance(ctx, key, fromCache)
 	for retries := conflictBackoff; isStale(err) && retries.Steps > 0; {
-		if left := r.lulls.take(key); left > 0 {
+		if left := r.writeDelays.remaining(key); left > 0 {
 			return left, nil
 		}
 		r.sleep(retries.Step())
@@ -165,17 +165,17 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 		return 0, nil
 	}
 	r.recordProblems(d)
-	afterMove := r.hubs.cleanUpFormerHubs(ctx, d)
+	afterHubCleanup := r.hubs.cleanUpFormerHubs(ctx, d)
 	if d.Stored == nil {
 		r.pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
-		return afterMove, nil
+		return afterHubCleanup, nil
 	}
 	afterApply, err := r.applyAndReport(ctx, d)
 	if err != nil {
 		return 0, err
 	}
 	untilIdle, err := r.keys.deleteIfIdle(ctx, d)
-	return protocol.Soonest(d.Effects.RequeueAfter, d.RecheckAfter, afterMove, afterApply, untilIdle), err
+	return protocol.Soonest(d.Effects.RequeueAfter, d.RecheckAfter, afterHubCleanup, afterApply, untilIdle), err
 }
 
 // recordProblems updates the metrics for the problems that a decision shows, also about a missing lock.
@@ -232,7 +232,7 @@ func (r *Reconciler) store(ctx context.Context, s snapshot, next protocol.State,
 		answered := r.cluster.Clock.Now()
 		holds := stored.Status.Holders
 		interval := protocol.BatchInterval(s.State.Spec, holds, s.Observed.Requests)
-		r.lulls.begin(stored,
+		r.writeDelays.begin(stored,
 			protocol.Lull{Began: answered, Took: answered.Sub(began), Holds: holds, Conflicted: isStale(err)},
 			protocol.Batch{Began: answered, Interval: interval, Conflicted: isStale(err)})
 	}
@@ -245,9 +245,9 @@ func (r *Reconciler) applyAndReport(ctx context.Context, d *decision) (time.Dura
 	afterLockReport := r.reportLock(ctx, d)
 	r.pods.Follow(d.Key, d.podsToWatch()) //nolint:contextcheck // the watches outlive this reconcile
 	afterApply, applyErr := r.apply(ctx, d)
-	afterTouch := r.jobs.touchPodless(ctx, d)
+	afterResync := r.jobs.resyncStalledJobs(ctx, d)
 	afterWaiterReport := r.reportWaiters(ctx, d)
-	next := protocol.Soonest(afterMultiLocks, afterLockReport, afterApply, afterTouch, afterWaiterReport)
+	next := protocol.Soonest(afterMultiLocks, afterLockReport, afterApply, afterResync, afterWaiterReport)
 	return next, errors.Join(applyErr, multiLockErr)
 }
 

@@ -269,7 +269,7 @@ func (s *queueScan) loadRequest(ctx context.Context, entry queue.Entry) (*protoc
 		req = nil // it leaves the stored queue
 	case s.scope.IsEntering(namespace):
 		req = nil
-		s.in.recheckAfter(enteringPollInterval)
+		s.in.recheckAfter(namespaceSyncPollInterval)
 	}
 	if req != nil {
 		req.FirstVersion = entry.FirstVersion

@@ -61,7 +61,7 @@ func (r *startupReader) planYields(ctx context.Context, in *reader, lock lockSna
 func (r *startupReader) failedHolders(lock lockSnapshot, claims map[types.UID]*v1alpha1.LockClaim) (holders []protocol.RevisionClaim) {
 	for uid, c := range queue.ByUID(claims) {
 		_, holds := lock.State.Hold(protocol.ClaimOwner(uid))
-		pod := r.pods.state(lock.Key, startupKey(c))
+		pod := r.pods.state(lock.Key, watchIDOfStartup(c))
 		mayYield, _ := pod.mayYield()
 		if holds && mayYield {
 			holders = append(holders, protocol.RevisionClaim{UID: uid, Revision: pod.revision})

@@ -30,7 +30,7 @@ const (
 
 // reasonState is how far the write of one Job's due reason has come in a reconcile. storeWaitReasons calls, in this order:
 //
-//  1. decision.waitReason and isDue, which decide whether the Job needs a write.
+//  1. decision.waitReason and isWaitReasonDue, which decide whether the Job needs a write.
 //  2. reserveWaitReason, which returns the first state.
 //  3. storeWaitReason, only in reasonReserved. It returns one of the other two states.
 //  4. sweepWaiters, once after all Jobs.
@@ -68,7 +68,7 @@ func (r *Reconciler) storeWaitReasons(ctx context.Context, d *decision) (recheck
 			continue
 		}
 		reason := d.waitReason(job, req)
-		if !isDue(reason, job, req, now) {
+		if !isWaitReasonDue(reason, job, req, now) {
 			continue
 		}
 		state := r.reserveWaitReason(job, written, now)
@@ -163,8 +163,8 @@ func (d *decision) waitReason(job *batchv1.Job, req protocol.Request) diagnosis.
 	return diagnosis.WaitReason{Cause: diagnosis.CauseWaiting, Lock: request.LockOf(job), Message: queued + ". " + remedy.DescribeJob.Text(job.Namespace, job.Name)}
 }
 
-// isDue reports whether a reason must replace the one in a Job.
-func isDue(reason diagnosis.WaitReason, job *batchv1.Job, req protocol.Request, now time.Time) bool {
+// isWaitReasonDue reports whether a reason must replace the one in a Job.
+func isWaitReasonDue(reason diagnosis.WaitReason, job *batchv1.Job, req protocol.Request, now time.Time) bool {
 	stored := diagnosis.WaitReasonOf(job)
 	waited := now.Sub(req.Since)
 	atHub := reason.Cause.IsHubProblem()

@@ -87,10 +87,10 @@ func (t *Tracker) observeRenewal(renewals map[types.UID]renewal, c *v1alpha1.Loc
 func (t *Tracker) TakeRetry(object types.UID, interval time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.retried, func(_ types.UID, at time.Time) bool { return t.clock.Since(at) >= interval })
-	_, recently := t.retried[object]
+	maps.DeleteFunc(t.hubClaimRetries, func(_ types.UID, at time.Time) bool { return t.clock.Since(at) >= interval })
+	_, recently := t.hubClaimRetries[object]
 	if !recently {
-		t.retried[object] = t.clock.Now()
+		t.hubClaimRetries[object] = t.clock.Now()
 	}
 	return !recently
 }

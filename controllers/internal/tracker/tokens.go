@@ -17,7 +17,7 @@ func (t *Tracker) TokenTimes(lock types.UID) []v1alpha1.TokenTime { return t.loc
 // MissedStart reports whether a hold or cooldown began before this process first saw its lock, and has not been
 // backdated.
 func (t *Tracker) MissedStart(lock types.UID, token int64) bool {
-	return slices.Contains(t.lock(lock).missed, token)
+	return slices.Contains(t.lock(lock).toBackdate, token)
 }
 
 // Backdate makes the holds or the cooldown with this token at least age old. It does not affect leases.
@@ -39,6 +39,6 @@ func (t *Tracker) Backdate(lock types.UID, token int64, age time.Duration) {
 	if seen.cooldown.Token == token && start.Before(seen.cooldown.First) {
 		seen.cooldown.First = start
 	}
-	seen.missed = slices.DeleteFunc(slices.Clone(seen.missed), func(missed int64) bool { return missed == token })
+	seen.toBackdate = slices.DeleteFunc(slices.Clone(seen.toBackdate), func(missed int64) bool { return missed == token })
 	t.locks[lock] = seen
 }

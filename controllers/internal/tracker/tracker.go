@@ -21,19 +21,19 @@ import (
 type Tracker struct {
 	clock clock.PassiveClock
 
-	mu             sync.Mutex
-	locks          map[types.UID]lockState
-	renewals       map[types.UID]renewal // of claims
-	leasedClaims   map[types.UID]leasedClaim
-	clients        map[types.NamespacedName]clientState
-	finished       finishedWork
-	retried        map[types.UID]time.Time
-	members        map[string]memberStatus // by namespace
-	holdCounts     map[types.UID]int       // of Jobs, claims and sessions
-	requestEnds    map[types.UID]time.Time
-	deleted        *lru.Cache // of UIDs
-	contradictions *lru.Cache // by UID
-	endedHolds     *lru.Cache // of endedHold
+	mu              sync.Mutex
+	locks           map[types.UID]lockState
+	renewals        map[types.UID]renewal // of claims
+	leasedClaims    map[types.UID]leasedClaim
+	clients         map[types.NamespacedName]clientState
+	finished        finishedWork
+	hubClaimRetries map[types.UID]time.Time
+	members         map[string]memberStatus // by namespace
+	holdCounts      map[types.UID]int       // of Jobs, claims and sessions
+	requestEnds     map[types.UID]time.Time
+	deleted         *lru.Cache // of UIDs
+	contradictions  *lru.Cache // by UID
+	endedHolds      *lru.Cache // of endedHold
 }
 
 type lockState struct {
@@ -47,7 +47,7 @@ type lockState struct {
 	usedAt     time.Time // the last request or change
 	blocker    blockerState
 	tokenTimes []v1alpha1.TokenTime // kept if an older version drops them from the lock
-	missed     []int64              // see MissedStart
+	toBackdate []int64              // see MissedStart
 
 	hubRenewals map[types.UID]renewal // of its claims at a hub
 }
@@ -71,19 +71,19 @@ type blockerState struct {
 // New returns an empty Tracker.
 func New(c clock.PassiveClock) *Tracker {
 	return &Tracker{
-		clock:          c,
-		locks:          map[types.UID]lockState{},
-		renewals:       map[types.UID]renewal{},
-		leasedClaims:   map[types.UID]leasedClaim{},
-		clients:        map[types.NamespacedName]clientState{},
-		finished:       finishedWork{work: map[types.UID]string{}},
-		retried:        map[types.UID]time.Time{},
-		members:        map[string]memberStatus{},
-		holdCounts:     map[types.UID]int{},
-		requestEnds:    map[types.UID]time.Time{},
-		deleted:        lru.New(maxDeletions),
-		contradictions: lru.New(maxContradictions),
-		endedHolds:     lru.New(maxEndedHolds),
+		clock:           c,
+		locks:           map[types.UID]lockState{},
+		renewals:        map[types.UID]renewal{},
+		leasedClaims:    map[types.UID]leasedClaim{},
+		clients:         map[types.NamespacedName]clientState{},
+		finished:        finishedWork{work: map[types.UID]string{}},
+		hubClaimRetries: map[types.UID]time.Time{},
+		members:         map[string]memberStatus{},
+		holdCounts:      map[types.UID]int{},
+		requestEnds:     map[types.UID]time.Time{},
+		deleted:         lru.New(maxDeletions),
+		contradictions:  lru.New(maxContradictions),
+		endedHolds:      lru.New(maxEndedHolds),
 	}
 }
 
@@ -132,7 +132,7 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended, left []types.UID) {
 		seen.usedAt = now
 	}
 	if !known {
-		seen.missed = protocol.CurrentTokens(l.Status)
+		seen.toBackdate = protocol.CurrentTokens(l.Status)
 	}
 	seen.tokenTimes = protocol.CurrentTimes(l.Status, seen.tokenTimes, l.Status.TokenTimes)
 	seen.cooldown = seen.cooldown.Observe(l.Status, now)

@@ -13,30 +13,30 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// lulls has the locks that this replica does not write for a moment, either to let renewals through (see protocol.Lull)
+// writeDelays has the locks that this replica does not write for a moment, either to let renewals through (see protocol.Lull)
 // or to collect handovers (see protocol.Batch). It is safe for concurrent use.
-type lulls struct {
+type writeDelays struct {
 	clock   clock.PassiveClock
 	tracker *tracker.Tracker
 	leads   func() bool
 
 	mu     sync.Mutex
-	byLock map[types.NamespacedName]lull
+	byLock map[types.NamespacedName]writeDelay
 }
 
-type lull struct {
+type writeDelay struct {
 	renewals protocol.Lull
 	batch    protocol.Batch
 	lock     types.UID
 }
 
-func newLulls(c *Cluster, seen *tracker.Tracker) *lulls {
-	return &lulls{clock: c.Clock, tracker: seen, leads: c.Leads, byLock: map[types.NamespacedName]lull{}}
+func newWriteDelays(c *Cluster, seen *tracker.Tracker) *writeDelays {
+	return &writeDelays{clock: c.Clock, tracker: seen, leads: c.Leads, byLock: map[types.NamespacedName]writeDelay{}}
 }
 
-// begin starts the lull after a write or a conflict, whose watch event makes a reconcile call take.
-func (l *lulls) begin(lock *v1alpha1.DistLock, renewals protocol.Lull, batch protocol.Batch) {
-	begun := lull{renewals: renewals, batch: batch, lock: lock.UID}
+// begin starts the lull after a write or a conflict, whose watch event makes a reconcile call remaining.
+func (l *writeDelays) begin(lock *v1alpha1.DistLock, renewals protocol.Lull, batch protocol.Batch) {
+	begun := writeDelay{renewals: renewals, batch: batch, lock: lock.UID}
 	if l.left(begun) == 0 {
 		return
 	}
@@ -45,8 +45,8 @@ func (l *lulls) begin(lock *v1alpha1.DistLock, renewals protocol.Lull, batch pro
 	l.byLock[client.ObjectKeyFromObject(lock)] = begun
 }
 
-// take returns the rest of a lock's lull, or zero, and forgets a lull that has ended.
-func (l *lulls) take(lock types.NamespacedName) time.Duration {
+// remaining returns the rest of a lock's lull, or zero, and forgets a lull that has ended.
+func (l *writeDelays) remaining(lock types.NamespacedName) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	left := l.left(l.byLock[lock])
@@ -56,7 +56,7 @@ func (l *lulls) take(lock types.NamespacedName) time.Duration {
 	return left
 }
 
-func (l *lulls) left(of lull) time.Duration {
+func (l *writeDelays) left(of writeDelay) time.Duration {
 	now := l.clock.Now()
 	forRenewals := of.renewals.Left(now, func(owner string) time.Duration {
 		unchanged, _ := l.tracker.HoldAge(of.lock, owner)
