@@ -12,8 +12,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// A multi-lock request first waits without blocking others. After that, it collects its locks: it joins the queue of one
-// after another, at the position of its arrival. Each lock that it keeps meanwhile is a partial hold.
+// A multi-lock request first waits without blocking others, for a moment at which all its locks are free. On busy
+// locks, that moment may never come. So after its CollectionDelay, the request collects its locks: it joins the queue
+// of one after another, at the position of its arrival. Each lock that it keeps meanwhile is a partial hold.
+//
+// Requests that keep locks while they wait could deadlock. This file decides which of them may collect, which lock
+// comes next, and which partial holds must end. The controller applies it in each reconcile of one of the locks.
+
 const (
 	// maxCollectionDelay is how long a request without a timeout lets others pass.
 	maxCollectionDelay = 5 * time.Minute

@@ -1,5 +1,16 @@
 package protocol
 
+// Decide is the controller's whole decision about one lock. Each reconcile calls it with the stored State, and with
+// what the replica has Observed beyond that. It returns the state to store, and the Effects to carry out once that
+// write has succeeded. Clients do not call it. They apply single transitions, such as Acquire and Release.
+//
+// The order of its steps matters. Holds end first, so the write that releases the lock also grants it to the next
+// waiter (rule: progress). Superseded requests leave before the grants, so none of them is granted the lock. The stored
+// queue is then rebuilt from the requests that are still waiting.
+//
+// A leased hold lasts while its holder renews it, and is stale once its lease has passed without a renewal. A bound
+// hold has no lease, and ends with its Job or LockClaim. A revoked hold still blocks the lock until it ends.
+
 import (
 	"math"
 	"slices"

@@ -1,5 +1,12 @@
 package protocol
 
+// Every hold begins in this file, whether the controller or a client grants it. checkRoom decides whether a request
+// fits beside the current holds (rule: exclusion), and nextToken issues its fencing token (rule: fencing). Both judge
+// one version of the lock, so a grant counts only after it has been stored over exactly that version. Otherwise two
+// writers could each grant the last permit.
+//
+// A direct request is one that a client grants to itself, without waiting in the queue.
+
 import (
 	"errors"
 	"time"

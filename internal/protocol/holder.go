@@ -1,5 +1,12 @@
 package protocol
 
+// This file turns the Job or LockClaim behind a hold into HoldFacts, from which Decide ends or revokes the hold. The
+// reconciler calls it for each such hold before every decision.
+//
+// A hold is stored before its holder is told to start, so another replica can be starting the holder at any moment. To
+// withdraw a token is to record in the Job or claim that it must not start with that token, which makes such a start
+// conflict.
+
 import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockclaim"

@@ -12,9 +12,12 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// A lock with spec.hub is hosted by another cluster, the hub. Each local Job and LockClaim that requests it has a
-// LockClaim there (see ClaimAtHub). The hub decides the order and issues the tokens. The local lock only records this
-// cluster's holders.
+// A lock with spec.hub is hosted by another cluster, the hub, and this cluster is one of its members. The local Jobs
+// and LockClaims that request it wait with a LockClaim there (see ClaimAtHub). The hub decides the order and issues the
+// tokens. The local lock only records this cluster's holders.
+//
+// Decide therefore grants such a lock only to a request that holds it at the hub. Otherwise two members could hold it
+// at the same time. If the hub may give the lock away during a partition, HubLease makes the local holder stop first.
 
 // Reasons why a hub lock is not granted locally.
 var (

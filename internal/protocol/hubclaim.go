@@ -1,5 +1,16 @@
 package protocol
 
+// A hub is the cluster that hosts a lock for several member clusters. A member waits there with a hub claim: a
+// LockClaim that represents one local Job or LockClaim, its requester. This file builds that claim. In each reconcile
+// of the lock, it also judges whether an existing claim still backs a hold, can still serve a waiter, or can be
+// deleted.
+//
+// Deleting a granted hub claim releases the lock to the other members. That must not happen while the requester can
+// still start or run under the claim (rule: exclusion).
+//
+// A claim's position can change in two ways. A change of priority is an annotation on the claim (see MoveAtHub). A
+// yield, which sends the runs of a CronJob to the end of the queue, replaces their claims (see PredatesMove).
+
 import (
 	"strconv"
 	"strings"

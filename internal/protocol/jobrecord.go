@@ -1,5 +1,15 @@
 package protocol
 
+// One version of a Job does not show whether the Job can still have pods. A deleted Job shows nothing at all, although
+// its pods may be running, or about to be created. A replica therefore keeps a JobRecord in the Job's entry in each
+// lock's queue index, and Verdict judges the Job with it (rule: pods before the next).
+//
+// The Observe methods apply what the watches on Jobs and pods show, and the After methods what the replica has
+// concluded from the lock or from live reads. Each watch can lag on its own, so they are called in any order. The grace
+// period is the time after a Job's end in which a pod creation can still be in flight.
+//
+// The record is only in memory. A new replica has none, and gives a deleted holder the full PodCreationGrace.
+
 import (
 	"strconv"
 	"time"

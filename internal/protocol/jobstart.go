@@ -11,6 +11,15 @@ import (
 
 // This file decides what happens to a Job that has not started: whether it goes on, yields or fails (rules: yield,
 // repair). A holder is only ever revoked, so a wrong judgment causes no overlap.
+//
+// Without it, a Job with a wrong image would keep its lock indefinitely, and the corrected runs of its CronJob would
+// wait behind it. A holder is stuck once a Fault has kept it from running a container for the start timeout. To yield
+// is to lose the hold, so that the waiters can pass. A scheduled run is outdated if its CronJob has changed since
+// creating it.
+//
+// The reconciler asks for the Verdict on each holder, on each waiting run that it reads, and before it resumes a Job.
+// The verdict on a holder is its Forecast at the moment when that is due. The plugin's describe and doctor put the same
+// Forecast into words. TestStartVerdict_Holder has every case of a holder.
 
 const (
 	// DefaultStartTimeout applies to scheduled runs if a lock has no spec.startTimeoutSeconds.
@@ -132,7 +141,9 @@ const (
 	ReadCronJob
 	// Requeue means that the holder yields, and rejoins the queue.
 	Requeue
-	// FailAtLimit means that the holder yields, and fails with the reason MaxHoldExceeded.
+	// FailAtLimit means that the holder yields, and fails with the reason MaxHoldExceeded. It has no reason of its own,
+	// because an older replica would attribute an unknown one to the Job controller, and shorten the grace period for
+	// late pods.
 	FailAtLimit
 	// FailAsOutdated means that the Job fails with the reason Outdated. A holder yields first, and fails as a waiter,
 	// because that reason tells JobRecord.Verdict that no pod can appear.
@@ -232,7 +243,7 @@ func (f StartFacts) stuckAt() (at time.Time, getsStuck bool) {
 	at = since.Add(f.timeout())
 	left, isLimited := h.holdLeft()
 	if end := h.Now.Add(left); isLimited && end.Before(at) {
-		// No run would ever reach the start timeout, and each one in a backlog would block the lock in turn.
+		// No run would ever reach the start timeout, and each one in a backlog would block the lock again.
 		return end, f.Scheduled && !h.Pods.MayHaveWorked && since.Before(end.Add(replicaLag))
 	}
 	return at, true
@@ -285,6 +296,7 @@ func (f StartFacts) verdictFromPods(wait StartVerdict) StartVerdict {
 	isStuck := getsStuck && untilStuck <= 0
 	verdict := f.Forecast()
 	verdict.Overdue = wait.Overdue
+	// A pod may have started since the last read. So read again before acting, or if that read predates the timeout.
 	wasReadBefore := -untilStuck < h.PodsAge+replicaLag
 	mustConfirmStuck := isStuck && (verdict.Answer != GoOn || wasReadBefore)
 	switch {

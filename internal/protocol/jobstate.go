@@ -102,6 +102,9 @@ const countingGrace = 3 * time.Second
 
 // DefersStop reports whether to delay suspending or failing a Job, because that could discard a pod's success. The
 // delay is limited to countingGrace if the Job has more work, and to StopsWithin if a pod does not terminate.
+//
+// A success that would complete the Job is otherwise awaited until it is counted. A pod that is still stopping its
+// sidecars gets no more than its grace period, because its node may be lost.
 func (j JobState) DefersStop(revokedFor time.Duration) bool {
 	inTime := j.StopsWithin == 0 || revokedFor < j.StopsWithin+countingGrace
 	aboutToComplete := j.Completing && inTime

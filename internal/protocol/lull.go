@@ -1,5 +1,13 @@
 package protocol
 
+// A renewal is a conditional write, so it fails if anyone else writes the lock between its read and its write. The
+// controller would write a busy semaphore continuously, and healthy holders would lose their leases. A lull is a short
+// time after each of the controller's writes in which it leaves the lock to them.
+//
+// This file calculates the length of a lull, and the order in which the holders renew. It decides only when a write is
+// sent, and never who holds the lock. A renewal is due after RenewalInterval, and late after half an interval more. A
+// follower is a replica that is not the leader.
+
 import (
 	"slices"
 	"time"
@@ -55,8 +63,7 @@ func LongestLull(took time.Duration) time.Duration { return max(MaxLull, maxLull
 
 // Lull is the time without writes that follows one of the controller's writes to a Shared lock. The zero value has ended.
 //
-// It protects the renewals of leases. The controller would write a busy semaphore continuously, and a writer that must
-// read first would always lose against that. A lock without leases has no lull, but can have a Batch.
+// A lock without leases has no lull, but can have a Batch.
 type Lull struct {
 	// Began is when the write was answered, and Took is its duration.
 	Began time.Time

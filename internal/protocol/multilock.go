@@ -1,5 +1,14 @@
 package protocol
 
+// A multi-lock request names several locks, and works only while it holds all of them with one token (rule: all or
+// none). The API server cannot write several objects atomically. The locks are therefore written one after another, and
+// any write can conflict, or be the last before a crash.
+//
+// So GrantAll accepts locks that the request holds already, and returns the writes that complete the acquisition. If
+// that is impossible, RollBack ends those holds, which would otherwise block other waiters or cause a deadlock.
+// MultiLockFacts.plan chooses between the two for the controller. A request that has waited for long may keep some
+// holds: see collection.go.
+
 import (
 	"fmt"
 	"strings"

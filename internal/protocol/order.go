@@ -1,5 +1,8 @@
 package protocol
 
+// This file is the step of Decide that grants the lock. It goes through the sorted requests once, and each that has no
+// hold yet is granted the lock, keeps waiting, gives up, or is set aside so that it blocks no one.
+
 import (
 	"cmp"
 	"errors"
@@ -8,6 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
+// grantResult is the state after the grants so far, and the requests by their outcome. Effects explains the outcomes.
 type grantResult struct {
 	state          State
 	hubToken       int64 // the only token that this write can grant on a hub lock
@@ -34,6 +38,8 @@ func grantInOrder(s State, ordered []Request, now time.Time) grantResult {
 		case r.Ineligible:
 			g.ineligible = append(g.ineligible, r)
 		case r.Running:
+			// Its pods may be running, so it must keep blocking later requests: first as a waiter, and then with a hold
+			// that serve revokes at once.
 			r.TimedOut = false
 			if s.ExceedsCapacity(r.Waiter) {
 				r.Permits = *s.Spec.Permits() // nothing may run concurrently with it

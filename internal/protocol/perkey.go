@@ -1,5 +1,21 @@
 package protocol
 
+// A lock with spec.perKey is a parent. A request for the name PARENT.KEY causes a lock with that name to be created
+// from the parent's spec. That is a per-key lock, or key for short. The controller deletes a key that has been idle for
+// a while, and the next request creates it again. This file has the rules of that cycle.
+//
+// Tokens must keep increasing across a deletion (rule: fencing). An ordinary token does so by itself (see nextToken),
+// but a raised token, which exceeds the lock's resourceVersion, does not. The controller therefore saves a raised token
+// in the parent before it deletes the key, and LockForKey makes the next key start above it. A creation cannot be
+// conditional, so one race remains:
+//
+//  1. One writer reads the parent, and its creation of the key is delayed.
+//  2. Another writer creates the key, which gets a raised token. The controller saves that token, and deletes the key.
+//  3. The delayed creation is stored, without the saved token.
+//
+// The writer of a key's first grant therefore reads the parent live, and applies InheritToken in the same write. A
+// client that cannot read the parent, or may not raise the key, leaves that grant to the controller.
+
 import (
 	"slices"
 	"strings"

@@ -1,5 +1,13 @@
 package protocol
 
+// This file ends holds, and decides what follows: a handover or a cooldown. Clients call Release and Expire. Decide
+// ends holds with the same parts, but then grants from all the requests that it knows.
+//
+// A handover grants the lock to the head of the stored queue in the write that ends a hold. Without it, each waiter
+// would need another write by the controller, and none would advance during its outage (rule: progress). A cooldown is
+// a time after a hold in which nothing is granted. status.closedSeconds stores only its length, and each observer times
+// it on its own clock.
+
 import (
 	"errors"
 	"slices"

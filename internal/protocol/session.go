@@ -6,8 +6,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// A program with many locks binds its holds to a session, and renews only the session. A session is a hold on a
-// private per-key lock. A bound hold refers to that lock, and ends with the session.
+// A program with many locks binds its holds to a session, and renews only the session. A session is a hold on a private
+// per-key lock. Each hold in the session refers to that lock, and ends with the session.
 
 // BoundLease is the nominal lease of a hold in a session. It matters only to versions without sessions, which then
 // expire the hold late but never early.

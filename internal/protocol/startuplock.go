@@ -1,5 +1,9 @@
 package protocol
 
+// A startup lock limits how many pods start at a time. A pod's init container acquires it with a startup claim, and
+// exits. Nothing in the pod can release the lock after that, so the controller deletes the claim when the pod is Ready,
+// has terminated or is gone. This file decides when.
+
 import (
 	"time"
 

@@ -1,5 +1,12 @@
 package protocol
 
+// A pod holds a startup lock until it is Ready, so a pod that cannot start would block the rollout that fixes it. With
+// --yield-on-failure, such a pod yields: its hold ends if a pod of another revision of its workload is waiting. The
+// other waiting pods of the failed revision would probably fail too, so they are passed over: they keep their claims,
+// but are not granted the lock while the other revision is waiting.
+//
+// The reconciler calls PlanStartupYields before each decision, for as long as it remembers a failed revision.
+
 import (
 	"errors"
 	"slices"

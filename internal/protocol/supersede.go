@@ -16,6 +16,11 @@ import (
 // The newest Job of a group supersedes the waiting ones (rule: newest wins). Replicas must agree on which Job is
 // newest, or two Jobs could supersede each other. Creation times have only whole seconds, so a sequence number breaks
 // ties. It is stored in each tied Job before any Job is ended, and never changes.
+//
+// A group is the Jobs of one namespace that name the same lock and the same supersede group, because only the latest of
+// them needs to run. The newest is the successor, and the others are its predecessors. The successor inherits their
+// earliest queue position, or a stream of new Jobs could keep the group from ever reaching the head of the queue.
+// Decide applies this after it has ended holds, and before it grants any.
 
 // JobGroup returns the group in which a Job competes with the other requests for its lock, or "".
 func JobGroup(job metav1.Object) string {

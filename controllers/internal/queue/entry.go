@@ -1,5 +1,11 @@
 package queue
 
+// This file defines what the Index stores for one Job or claim under one lock: enough to sort it, and to tell whether a
+// reconcile must read it. An entry combines the last version from the watch with what the replica has learned in other
+// ways. A holder keeps its entry, so being in the index's queue does not always mean waiting.
+//
+// A run is a Job of a CronJob. runs.go explains how a yield moves its entry.
+
 import (
 	"cmp"
 	"math"

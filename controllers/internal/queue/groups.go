@@ -1,5 +1,9 @@
 package queue
 
+// This file indexes the Jobs of each supersede group, so that a decision finds a group's newest Job however far back it
+// is in the queue (rule: newest wins). A finished Job stays in its group, because it still supersedes older waiters. A
+// group is contested if it has several candidates, and one of them still requests the lock.
+
 import (
 	"cmp"
 	"slices"

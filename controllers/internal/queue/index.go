@@ -1,4 +1,10 @@
 // Package queue indexes the Jobs and claims that request each lock, in queue order.
+//
+// A lock's status lists only its first waiters. Without the index, each reconcile would have to list and sort all the
+// Jobs and claims of the lock to find the next ones. Each replica has its own index, which it builds from its watches.
+//
+// A watch can lag, so reconciles also record here what they have learned first, such as the end of a hold. The index
+// only selects the objects that a reconcile reads. A request is granted from its object, and never from its Entry.
 package queue
 
 import (
@@ -168,6 +174,8 @@ func (s *Index) MarkHoldEnded(lock types.NamespacedName, uid types.UID) {
 		s.Remove(lock, uid)
 	}
 	s.change(lock, uid, func(e *Entry) {
+		// A leased claim for one lock looks like a waiter even after its hold. Any other claim that looks like one may
+		// still be waiting: it can lose a hold that it never used, such as a partial hold, and keep its request.
 		statusOmitsGrant := e.Leased && e.Locks == ""
 		if e.Kind == protocol.KindJob {
 			e.Job = e.Job.AfterHold()

@@ -1,5 +1,16 @@
 package queue
 
+// This file handles the waiting runs of a CronJob together. It covers only the Jobs that the CronJob has created on
+// schedule, and no manual runs.
+//
+// When a run holds the lock but cannot start in time, it yields, and goes to the end of the queue. The CronJob's other
+// waiting runs would each block the lock in the same way, so they go back with it. That is a move (rule: yield). The
+// new position is stored only in the holder and in the newest waiting run, as Entry.YieldedAt. Each replica's index
+// derives the position of the other runs from those two, so the number of writes does not depend on the backlog.
+//
+// A run is ungrantable if its lock never grants its request, for example because the lock is missing. The index
+// remembers since when, so that the reconciler can fail the run once its CronJob has been corrected (rule: repair).
+
 import (
 	"cmp"
 	"slices"
@@ -25,6 +36,7 @@ func (l *lockEntries) updateMove(changed *Entry) {
 	}
 }
 
+// moveRuns sets the move of all entries of a CronJob, and sorts the queues again. Zero undoes the move.
 func (l *lockEntries) moveRuns(cronJob string, to int64) {
 	if l.movedTo == nil {
 		l.movedTo = map[string]int64{}

@@ -1,5 +1,11 @@
 package reconciler
 
+// This file finds out what a lock's next waiter is waiting for, such as a holder that cannot start, terminating pods or
+// a cooldown. That is the lock's blocker. The leader diagnoses it after each decision, for events and for the metric
+// distlock_waiting_for. No decision depends on it. Without it, a stuck lock would look like a busy one.
+//
+// Most blockers go away by themselves, so one is reported as persistent only after it has lasted longer than is normal.
+
 import (
 	"context"
 	"time"

@@ -1,5 +1,13 @@
 package reconciler
 
+// This file reads LockClaims as holders and as waiters before a decision, and writes the result to their status
+// afterwards.
+//
+// A bound claim has no lease, and normally holds the lock until it is deleted. Its creator, such as a script, learns of
+// a grant or a revocation from the claim's Granted condition, so that must never show a hold that the lock did not
+// store. A leased claim belongs to a client that watches the lock itself. Its status does not show the grant, which
+// saves a write for each handover, unless it requests several locks.
+
 import (
 	"context"
 	"errors"
@@ -84,6 +92,8 @@ func (s *queueScan) requestOfClaim(ctx context.Context, entry queue.Entry) (*pro
 	// A multi-lock claim can lose a partial hold and keep waiting. Its status shows whether it was granted.
 	statusOmitsGrant := claim.Spec.LeaseDurationSeconds != nil && !req.MultiLock
 	wasGranted := entry.Released || s.lock.Lock.Status.LastGranted == req.Owner
+	// A client is granted the lock, works and releases it, and only then deletes its claim. In between, the claim looks
+	// like a waiter, and would be granted the lock again.
 	holdHasEnded := statusOmitsGrant && wasGranted && !holds
 	if holdHasEnded || lockclaim.ReleasedToken(claim) != 0 {
 		s.noteFinishedClaim(claim)

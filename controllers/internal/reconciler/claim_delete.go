@@ -1,5 +1,15 @@
 package reconciler
 
+// This file finds and deletes the LockClaims that their creators have left behind (rule: no orphans). Without it, the
+// claim of a crashed script or client would keep its hold, or be granted the lock with no one to use it.
+//
+//   - An expired claim was not renewed in time, has reached its end time, or is the unused grant of a lost member.
+//   - A dead waiter is a waiting leased claim whose client has stopped renewing.
+//   - A leftover is a leased claim whose hold has ended, and which its client has not deleted.
+//
+// The stages find them before a decision, and deleteEnded deletes them afterwards. A creator can renew in between, so
+// the deletion of an expired claim or a dead waiter is conditional on the version that was judged.
+
 import (
 	"context"
 	"errors"

@@ -1,5 +1,8 @@
 package reconciler
 
+// A reservation is a claim's hold with a time limit. This file stores when the limit begins, and finds the claims that
+// have reached it, which deleteEnded then deletes.
+
 import (
 	"context"
 	"errors"

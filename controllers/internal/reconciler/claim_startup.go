@@ -1,5 +1,12 @@
 package reconciler
 
+// A startup claim is created by a pod's init container, and holds its lock until the pod is Ready. The init container
+// has exited by then, so the controller watches the pod, and deletes the claim. A claim is interrupted if its init
+// container has exited on a signal without the lock.
+//
+// Each replica watches the pods of the holders and of the next waiter. It watches the rest of the stored queue only
+// while it has fewer than optionalWatchLimit pod watches.
+
 import (
 	"context"
 	"slices"
@@ -53,7 +60,7 @@ func (r *startupReader) findEnded(in *reader, claims map[types.UID]*v1alpha1.Loc
 
 // startupPods returns the pods of the startup claims that hold the lock or are in the stored queue, and of a limited
 // number of interrupted ones. So the number of watches does not grow with the queue. Only the holders, the next
-// waiter and one interrupted claim are essential: each of the others becomes one of those in its turn.
+// waiter and one interrupted claim are essential: each of the others becomes one of those eventually.
 func (d *decision) startupPods() map[podWatchID]*watchedPod {
 	pods := map[podWatchID]*watchedPod{}
 	stored := protocol.RefsIn(d.Stored.Status)

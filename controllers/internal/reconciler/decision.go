@@ -1,5 +1,9 @@
 package reconciler
 
+// This file stores a decision in the lock, and lets the writers confirm it before they act on a Job or claim. A
+// decision can come from a cached lock that is outdated. If it changes the status, the conditional write detects that.
+// If it changes nothing, there is no write, so only a live read can.
+
 import (
 	"context"
 	"fmt"
@@ -65,6 +69,10 @@ func storeStatus(ctx context.Context, c client.StatusClient, read *v1alpha1.Dist
 
 // confirmHold verifies that a hold was still active after its Job or claim was read. It uses a live read, unless this
 // reconcile wrote the lock. It returns the hold's slots, separated by commas.
+//
+// Without it, this could happen: the hold is revoked and ends, this replica's cache still shows it, and the replica
+// reads the Job or claim and starts it without the lock. A revocation after this check changes the Job or claim before
+// the hold ends, so a delayed start conflicts.
 func confirmHold(ctx context.Context, live client.Reader, server *serverclock.Clock, d *decision, h v1alpha1.Hold) (slots string, err error) {
 	lock := d.Stored
 	if !d.Written {

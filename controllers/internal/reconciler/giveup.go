@@ -1,5 +1,13 @@
 package reconciler
 
+// A request gives up when it leaves the queue without the lock: its wait has timed out, it is a try-lock and the lock
+// is held, its run-once work is already done, or it is an outdated run. protocol.Decide only lists such requests. Their
+// Jobs and claims would still request the lock in the next reconcile, so this file ends them after the decision: a
+// claim without a lease gets a final condition, and a Job is failed, completed or deleted.
+//
+// Before the decision, it finds the waiters that have timed out, because a reconcile otherwise reads little more than
+// the head of the queue.
+
 import (
 	"context"
 	"errors"
@@ -100,6 +108,7 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 	if job == nil && claim == nil {
 		return nil
 	}
+	// A client or another replica may have granted the request since the cached version. Giving up would end a holder.
 	if !d.OutOfScope { // such a lock is never granted, whatever it contains
 		if err := confirmUnchanged(ctx, w.live, d); err != nil {
 			return err

@@ -1,5 +1,12 @@
 package reconciler
 
+// The controller's cache has only the pods of gated Jobs. This file watches other pods one by one, where a hold depends
+// on them. The pod of a startup claim shows when that claim ends. The pod of an application shows that its holder has
+// died, so the waiters need not wait for the lease to expire.
+//
+// After each decision, Follow starts and stops the lock's watches. A watch records the state of its pod and enqueues
+// the lock, and the next reconcile reads that state. A pod that is not watched has the zero state, which ends no hold.
+
 import (
 	"context"
 	"maps"
@@ -97,7 +104,7 @@ func (s podState) mayYield() (may bool, left time.Duration) {
 	return protocol.HasFailedToStart(s.StartupPod)
 }
 
-// podWatchID identifies a hold, or a startup claim. An owner can hold a lock more than once, so the key includes the token.
+// podWatchID identifies a hold, or a startup claim. An owner can hold a lock more than once, so the ID includes the token.
 type podWatchID struct {
 	owner   string
 	token   int64

@@ -1,5 +1,14 @@
 package reconciler
 
+// A lock with spec.hub is hosted by another cluster, the hub, and this cluster is one of its members. Each local holder
+// and leading waiter has a hub claim: a LockClaim at the hub that represents it. This file runs before each decision
+// about such a lock, and adds the hub's responses to the holds and requests. hub_claims.go creates and deletes the
+// claims afterwards.
+//
+// The cache of the hub's claims can show a grant that has ended, and acting on it would overlap another cluster's
+// holder. So the member confirms a grant by renewing the claim, and checks the claim in the response, before it grants
+// the lock or starts a holder. That also lets the hub safely delete a lost member's claim that was never renewed.
+
 import (
 	"context"
 	"errors"

@@ -1,5 +1,13 @@
 package reconciler
 
+// This file runs after each decision, and makes this member cluster's claims at a hub match it (see hub.go). A waiter
+// without a hub claim would never be granted the lock, and a claim that is left behind would block every other member.
+// Deleting a granted claim releases the lock at the hub, so that happens only after the member has confirmed that no
+// local holder uses it.
+//
+// A local hold has exactly the hub's token. That token is too low if the member has already used it or a greater one.
+// The member then withdraws the token, which keeps the Job or claim from starting with it, and creates a new hub claim.
+
 import (
 	"cmp"
 	"context"
@@ -139,6 +147,7 @@ func (w *hubWriter) release(ctx context.Context, d *decision, uid types.UID, c *
 		}
 	case protocol.DeleteClaim:
 	}
+	// Another replica may have stored a local hold under this claim since the cached version of the lock.
 	if err := confirmUnchanged(ctx, w.cluster.Live, d); err != nil {
 		return err
 	}

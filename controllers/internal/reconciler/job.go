@@ -1,5 +1,15 @@
 package reconciler
 
+// This file has a Job's ordinary path. Before a decision, it reads the Job as a holder or as a waiter. Afterwards, it
+// resumes the Job of a new hold with its token. The gate has kept the Job suspended until then. The other job_ files
+// have the checks of its pods, and the exceptions.
+//
+// Every replica does this, from caches that can lag. So the hold is confirmed before a Job is resumed, and each patch
+// tests the fields that its decision depended on.
+//
+// A pinned request is the part of a Job's request that the lock stores with the hold, because a user can edit or delete
+// the Job.
+
 import (
 	"context"
 	"errors"

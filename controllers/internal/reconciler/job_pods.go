@@ -1,5 +1,12 @@
 package reconciler
 
+// This file makes the live reads that protocol.JobRecord.Verdict asks for, to decide whether a Job can still have pods.
+// It runs before a decision, for each Job whose hold may have ended, and for each Job that may have pods without a
+// hold.
+//
+// The cache of pods can lack a pod that was just created, and the next holder would overlap it. Only a list from the
+// API server therefore proves that no pod is left (rule: pods before the next).
+
 import (
 	"context"
 	"fmt"

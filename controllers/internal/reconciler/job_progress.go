@@ -1,5 +1,16 @@
 package reconciler
 
+// This file gathers the facts from which protocol.StartFacts decides whether a holder is stuck, and must yield (rule:
+// yield). It runs before each decision, for each holder whose Job can still get pods. A healthy start is judged from
+// the caches, and the pods are read live only when the verdict asks for them.
+//
+// workload.JobPods.Start calculates how long the Job has been unable to start, from the timestamps of its pods where it
+// can. Some events restart that clock without leaving a timestamp, such as the loss of a pod. The replica therefore
+// keeps notes of when it saw them. A new replica cannot know whether it has missed such an event. It assumes that one
+// happened as late as the pods allow, so that no Job yields early.
+//
+// The cache keeps only some fields of a Job. The whole Job is the one from a live read.
+
 import (
 	"cmp"
 	"context"

@@ -1,5 +1,15 @@
 package reconciler
 
+// A revocation only marks a hold. This file then stops the hold's Job, after each decision until that has succeeded. It
+// either requeues the Job, which suspends it and moves it to the end of the queue, or fails it. The hold ends in a
+// later decision, when the pods have terminated (rule: pods before the next).
+//
+// The patch that requeues a Job also records the revoked token. If another replica has decided to resume the Job before
+// the revocation, and its patch arrives after this one, that patch fails its tests.
+//
+// Stopping a Job can discard the success of a pod that the Job controller has not yet counted in the Job's status, and
+// the work would run again. So both ways first wait for that count.
+
 import (
 	"cmp"
 	"context"
@@ -71,7 +81,8 @@ func (w *jobWriter) noteRejection(d *decision, h v1alpha1.Hold, err error) (last
 	return lasted
 }
 
-// awaitCounting returns ErrStale if stopping a revoked Job now could discard work that has already succeeded.
+// awaitCounting returns ErrStale if stopping a revoked Job now could discard work that has already succeeded. See
+// protocol.JobState.DefersStop for the limits of that delay.
 func (w *jobWriter) awaitCounting(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold) error {
 	if workload.StateOf(job).Token == "" && workload.StateOf(job).Stopped {
 		return nil // it has never had a pod

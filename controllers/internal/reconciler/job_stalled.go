@@ -1,5 +1,10 @@
 package reconciler
 
+// The Job controller can miss the event of a pod that it has created. It then keeps expecting that pod, and does
+// nothing for the Job, which holds its lock without a pod. The expectation expires, but only a change to the Job
+// triggers the next sync. So after each decision, this file touches such holders: it sets an annotation that has no
+// other effect.
+
 import (
 	"context"
 	"time"

@@ -1,5 +1,13 @@
 package reconciler
 
+// A scheduled run is ungrantable if its lock never grants its request, for example because the lock's name is
+// misspelled. Correcting the CronJob does not change a run that exists. The run could wait indefinitely, and with
+// concurrencyPolicy Forbid, no corrected run would be created (rule: repair).
+//
+// Before each decision, this file finds the annotations at fault in each such run. After protocol.RepairDelay, it polls
+// the run's CronJob. Once that has changed one of those annotations, the request is marked as outdated, so the decision
+// lets it give up, and the run fails.
+
 import (
 	"context"
 	"slices"

@@ -1,5 +1,13 @@
 package reconciler
 
+// A Job can have pods without a hold: the gate has missed it, someone has resumed it, or its hold was lost with a
+// deleted or edited lock. The lock then looks free, and its next holder would overlap those pods.
+//
+// Before each decision, this file gives such a Job a request with Running set, which precedes all waiters and so blocks
+// them until the pods have ended. That also applies to a Job that has finished or was deleted. After the decision, it
+// suspends the Job. A lagging cache can make a rightful holder look the same, so live reads of the Job and the lock
+// come first.
+
 import (
 	"context"
 	"errors"
@@ -63,8 +71,9 @@ func (s *queueScan) requestOfJobWithoutHold(ctx context.Context, entry queue.Ent
 	return s.annotatedRequest(live, !pods.Ended), nil
 }
 
-// confirmHasNoHold returns ErrStale if the lock has changed since the snapshot, because a running Job may now hold it.
-// A grant precedes the Job's start, so the Job must have been read first.
+// confirmHasNoHold returns ErrStale if the lock has changed since the snapshot, because a running Job may now hold it:
+// this replica reads the lock, another replica grants it and resumes the Job, and this replica then finds the Job
+// running. A grant precedes the Job's start, so the Job must have been read first.
 func confirmHasNoHold(ctx context.Context, live client.Reader, read lockSnapshot, job *batchv1.Job) error {
 	lock := &v1alpha1.DistLock{}
 	if err := live.Get(ctx, read.Key, lock); notfound.IgnoreObject(err) != nil {

@@ -1,5 +1,16 @@
 package reconciler
 
+// A holder yields when its Job is stuck before its start, so that the waiters can pass (rule: yield). A yield is an
+// ordinary revocation, so a wrong judgment cannot cause an overlap.
+//
+// Before each decision, judge collects the verdict on each holder, and applyTo adds the yields to the holds' facts.
+// When the revoked Job is stopped, markYield records the yield in a Job that is requeued, and moveRunsBack sends its
+// CronJob's waiting runs to the end of the queue. Otherwise each of them would get the lock next, and be stuck for as
+// long.
+//
+// An outdated holder is revoked and marked, and fails later, as a waiter. On a suspended Job, the reason Outdated means
+// that no pod can appear, which is true only after the hold has ended.
+
 import (
 	"cmp"
 	"context"

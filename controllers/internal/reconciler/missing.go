@@ -1,5 +1,12 @@
 package reconciler
 
+// Jobs and claims can request a lock that does not exist: its name is misspelled, it has not been created yet, it was
+// deleted, or it is a per-key lock that is created on demand. When a live read does not find the lock, this file builds
+// a snapshot with a Missing state, in which nothing is granted or stored. The reconcile then continues as usual, so the
+// waiters are told why they wait and can time out, and a running Job is suspended.
+//
+// An uninstall deletes every lock too. It must not stop running Jobs, so there is then nothing to decide.
+
 import (
 	"context"
 	"fmt"

@@ -1,5 +1,12 @@
 package reconciler
 
+// This file builds the snapshot from which one decision is made. It does so in stages, which are in the files of their
+// subjects. Only the hub's stages write to an API server. Several stages update the replica's memory, such as the queue
+// index, and their comments say so. ReplicaState has the rule for those updates.
+//
+// A snapshot is not atomic: its objects are read one after another, mostly from caches. The write of the lock is
+// therefore conditional on the version that was read, and the writers confirm what that does not cover.
+
 import (
 	"context"
 	"slices"

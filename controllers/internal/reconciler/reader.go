@@ -1,5 +1,12 @@
 package reconciler
 
+// The stages of Reconciler.read get this cluster's objects through one reader. A cached read costs no request, but can
+// be outdated. A live read goes to the API server.
+//
+// The difference matters most when an object is absent. A hold without a lease ends with its Job or claim, and another
+// replica can grant the lock to a new one before this replica's cache has it. Taking that cache miss for a deletion
+// would end a hold that is in use (rule: no orphans).
+
 import (
 	"context"
 	"errors"

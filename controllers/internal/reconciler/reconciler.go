@@ -4,6 +4,10 @@
 // Each subject has a file with its reads and its writes. The reads belong to stages, such as holdReader, which take
 // what they need and return what they found. Reconciler.read shows how they fit together. The writes are methods of the
 // subject's writer, such as jobWriter. The package needs no manager, so the simulator can run it too.
+//
+// Start at Reconciler.Reconcile, which runs when a watch event or a deadline enqueues a lock. Every replica reconciles
+// every lock, so each write must be safe against the same write by another replica, and against a lagging cache. A
+// write that finds its object changed returns ErrStale or a conflict, and the lock is read and decided again.
 package reconciler
 
 import (
@@ -129,6 +133,8 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 		return 0, nil
 	}
 	defer r.hubWorkers.release(key, r.wake)
+	// The namespace has just entered the scope, and its objects are not all cached and scanned yet. A grant could
+	// overtake a waiter, or overlap a running Job.
 	if namespaceIsSyncing {
 		return namespaceSyncPollInterval, nil
 	}
@@ -219,7 +225,7 @@ func (r *Reconciler) decide(s snapshot) (protocol.State, protocol.Effects) {
 	return protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
 }
 
-// store writes a decided state with its token times and attributions, and starts the lull that must follow.
+// store writes a decided state with its token times and attributions, and starts the write delay that must follow.
 func (r *Reconciler) store(ctx context.Context, s snapshot, next protocol.State, effects protocol.Effects) (*decision, error) {
 	next, untilTimesAreDue := addTokenTimes(ctx, r.server, s.State, next, s.Observed)
 	s.recheckAfter(untilTimesAreDue)

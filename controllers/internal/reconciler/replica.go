@@ -1,5 +1,12 @@
 package reconciler
 
+// This file connects the watches to a replica's memory: the queue index, the pods that may be running, and the tracker.
+// Transform runs for each version of an object before the cache stores it, so the index knows every request that the
+// cache has. observeLock runs for the versions of a lock that the watch or a read returns, and tells the index which
+// holds have ended. Without that, a leased claim whose hold has ended could be queued and granted the lock again.
+//
+// None of this memory is stored. A new replica rebuilds what it can from its first lists.
+
 import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"

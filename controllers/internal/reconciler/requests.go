@@ -1,5 +1,13 @@
 package reconciler
 
+// This file selects and reads the requests for one decision. A lock can have thousands of waiters, and reading them all
+// would make each handover slower as the queue grows. So it reads those that the lock's status lists, those at the head
+// of the queue, and those that need attention wherever they are, such as a waiter that has timed out. It only counts
+// the rest.
+//
+// The selection must never omit a waiter that precedes one that is granted the lock (rule: order). The queue index
+// selects the requests, but a waiter's request is built from its Job or claim, because an entry can be outdated.
+
 import (
 	"cmp"
 	"context"
@@ -267,7 +275,7 @@ func (s *queueScan) loadRequest(ctx context.Context, entry queue.Entry) (*protoc
 	case req == nil || req.Running:
 	case !s.scope.Contains(namespace):
 		req = nil // it leaves the stored queue
-	case s.scope.IsEntering(namespace):
+	case s.scope.IsEntering(namespace): // not all of its objects are cached and scanned yet
 		req = nil
 		s.in.recheckAfter(namespaceSyncPollInterval)
 	}

@@ -1,5 +1,9 @@
 package reconciler
 
+// A client with many locks can bind their holds to a session, and renew only the session's own hold, its heartbeat.
+// This file ends those holds with their session: it reads the session for each of them before a decision, and enqueues
+// their locks when it ends. Without it, a dead client would keep them for all of protocol.BoundLease.
+
 import (
 	"context"
 	"time"

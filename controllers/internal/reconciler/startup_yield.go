@@ -1,5 +1,14 @@
 package reconciler
 
+// A pod holds a startup lock until it is Ready, so a pod that cannot start would block the rollout that fixes it. With
+// --yield-on-failure, it yields to a waiting pod of another revision, and the waiting pods of its own revision are
+// passed over. protocol.PlanStartupYields decides that before each decision, and this file gathers its input. A claim
+// does not name a revision, so after a start has failed, each waiting pod is read once.
+//
+// The failed revision is kept only in memory, because losing it costs one more failed start, and never ends a hold.
+// Replicas can therefore disagree: one removes the passed-over waiters from the stored queue, and the other restores
+// them. That is a dispute. To avoid most of them, no waiter is passed over while the lock is certain to stay full.
+
 import (
 	"cmp"
 	"context"
@@ -29,7 +38,7 @@ const (
 
 // maxDisputes is how often a replica removes passed-over waiters from the stored queue between two grants. A replica that
 // has missed the failure keeps restoring them, so this replica then forgets all of the lock's failed revisions. One
-// more pod of each can get a turn.
+// more pod of each can then try to start.
 const maxDisputes = 20
 
 // planYields returns the failed starts that yield the lock, and the waiters that are passed over with them. It updates

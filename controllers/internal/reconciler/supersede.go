@@ -1,5 +1,9 @@
 package reconciler
 
+// In a supersede group, only the newest Job needs to run, so the older waiters are ended (rule: newest wins). This file
+// reads the groups before a decision, and carries out its plans afterwards. A Job is withheld if it must not be resumed
+// in this reconcile, although it may hold the lock.
+
 import (
 	"context"
 	"maps"

@@ -1,5 +1,12 @@
 package reconciler
 
+// By default, Kubernetes deletes an event after an hour, so a Job that waits for longer would show no reason for being
+// suspended. After each decision, the leader therefore stores the reason in an annotation of the waiting Job: early if
+// the Job needs an intervention, and otherwise before the event expires. No decision about the lock depends on it.
+//
+// Each reason costs a write, and a lock can have thousands of waiters, so most of this file limits those writes. A
+// reconcile reads only some of the waiters. A sweep makes it read them all.
+
 import (
 	"context"
 	"fmt"

@@ -1,5 +1,12 @@
 package reconciler
 
+// This file decides which locks to reconcile after a change to a lock, claim, Job or pod. The informers call its
+// handlers on every replica. Most locks are not polled, so a relevant change that enqueued nothing could leave waiters
+// in front of a free lock (rule: progress).
+//
+// The handlers also record what a later reconcile could no longer read, such as the final state of a deleted Job, and
+// when a renewal arrived.
+
 import (
 	"cmp"
 	"context"

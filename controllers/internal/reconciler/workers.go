@@ -1,5 +1,9 @@
 package reconciler
 
+// All locks share a fixed number of workers. This file keeps one busy namespace, or a hub cluster that does not
+// respond, from occupying them all. A reconcile that may send requests to a hub needs a permit. These permits are
+// unrelated to those of a semaphore lock.
+
 import (
 	"context"
 	"sync"

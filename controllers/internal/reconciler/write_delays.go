@@ -34,7 +34,7 @@ func newWriteDelays(c *Cluster, seen *tracker.Tracker) *writeDelays {
 	return &writeDelays{clock: c.Clock, tracker: seen, leads: c.Leads, byLock: map[types.NamespacedName]writeDelay{}}
 }
 
-// begin starts the lull after a write or a conflict, whose watch event makes a reconcile call remaining.
+// begin starts the delay after a write or a conflict, whose watch event makes a reconcile call remaining.
 func (l *writeDelays) begin(lock *v1alpha1.DistLock, renewals protocol.Lull, batch protocol.Batch) {
 	begun := writeDelay{renewals: renewals, batch: batch, lock: lock.UID}
 	if l.left(begun) == 0 {
@@ -45,7 +45,7 @@ func (l *writeDelays) begin(lock *v1alpha1.DistLock, renewals protocol.Lull, bat
 	l.byLock[client.ObjectKeyFromObject(lock)] = begun
 }
 
-// remaining returns the rest of a lock's lull, or zero, and forgets a lull that has ended.
+// remaining returns the rest of a lock's delay, or zero, and forgets a delay that has ended.
 func (l *writeDelays) remaining(lock types.NamespacedName) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

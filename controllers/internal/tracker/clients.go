@@ -1,5 +1,10 @@
 package tracker
 
+// A waiting claim of a dead client would be granted the lock, and block it for a whole lease. So a client promises to
+// renew while it waits, by marking a claim as unconfirmed. This file tracks when each client last created or renewed
+// any of its leased claims. One renewal thus covers them all, and a backlog costs no more renewals than one waiter. The
+// time since then is the client's silence.
+
 import (
 	"cmp"
 	"time"

@@ -1,5 +1,8 @@
 package tracker
 
+// A replica that starts during a hold or a cooldown has missed its beginning, and would apply the whole limit again. To
+// backdate is to move that beginning to a stored time. The reconciler does so once for each such token.
+
 import (
 	"maps"
 	"slices"

@@ -1,4 +1,12 @@
 // Package tracker records when this process observed changes to locks and claims.
+//
+// A stored timestamp comes from another machine's clock, so it cannot show that a lease has run out. A replica instead
+// measures how long it has seen the same value. The watch handlers and the reconciles pass what they see to the Observe
+// methods, and a reconcile asks for the resulting ages before each decision.
+//
+// The tracker also keeps other facts between reconciles, such as the success of a Job that has since been deleted. All
+// of it is lost in a restart. A new replica times every lease from its first observation, so it expires a hold late,
+// but never early.
 package tracker
 
 import (
