@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -38,30 +37,6 @@ type AtHub struct {
 	// Done means that the hub has recorded the request's work as successful.
 	Done bool
 }
-
-// grant grants a request, or returns why it can't. It never overtakes a waiter, except for a hub lock, whose order the
-// hub decides.
-func (g *grantResult) grant(r Request, now time.Time) (State, error) {
-	switch {
-	case g.state.Spec.Hub != nil:
-		return g.grantFromHub(r, now)
-	case g.blockedBy != nil:
-		return g.state, g.blockedBy
-	case r.awaitsPredecessor:
-		return g.state, ErrHeld
-	}
-	s := g.state
-	s.minToken = min(r.RevokedToken+1, v1alpha1.MaxToken) // matters only if the lock was recreated with lower tokens
-	next, err := s.Grant(r.Waiter, now)
-	sameMember := func(h v1alpha1.Hold) bool { return DecodeRef(h.Ref) == DecodeRef(r.Ref) }
-	if err == nil && r.FromMember && slices.ContainsFunc(g.granted, sameMember) {
-		return g.state, errNeedsOwnToken // a member learns of its grants one by one, and can use each token only once
-	}
-	return next, err
-}
-
-// errNeedsOwnToken means that a request fits, but needs its own token. It is granted by the next reconcile.
-var errNeedsOwnToken = fmt.Errorf("%w", ErrQueued)
 
 // grantFromHub grants the lock to a request that holds it at the hub. The hold has exactly the
 // hub's token (rule: fencing). A write can store only one token, so the lowest goes first.

@@ -30,18 +30,6 @@ func AllowsMode(spec v1alpha1.DistLockSpec, lock, from string, mode v1alpha1.Mod
 	return mode == v1alpha1.Shared && slices.Contains(spec.AllowedNamespaces, v1alpha1.AnyNamespace)
 }
 
-// RefsIn returns the references of a lock's holds and stored waiters. They point into status.
-func RefsIn(status v1alpha1.DistLockStatus) []*v1alpha1.ObjectRef {
-	refs := make([]*v1alpha1.ObjectRef, 0, len(status.Holders)+len(status.Queue))
-	for _, h := range status.Holders {
-		refs = append(refs, h.Ref)
-	}
-	for _, w := range status.Queue {
-		refs = append(refs, w.Ref)
-	}
-	return slices.DeleteFunc(refs, func(ref *v1alpha1.ObjectRef) bool { return ref == nil })
-}
-
 // LockKeys returns the locks in a comma-separated list that a request in the namespace from names. It ignores white
 // space and empty names.
 func LockKeys(locks, from string) (keys []types.NamespacedName) {

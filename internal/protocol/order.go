@@ -6,6 +6,8 @@ package protocol
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -95,3 +97,27 @@ func (g grantResult) splitMultiLock() grantResult {
 	}
 	return g
 }
+
+// grant grants a request, or returns why it can't. It never overtakes a waiter, except for a hub lock, whose order the
+// hub decides.
+func (g *grantResult) grant(r Request, now time.Time) (State, error) {
+	switch {
+	case g.state.Spec.Hub != nil:
+		return g.grantFromHub(r, now)
+	case g.blockedBy != nil:
+		return g.state, g.blockedBy
+	case r.awaitsPredecessor:
+		return g.state, ErrHeld
+	}
+	s := g.state
+	s.minToken = min(r.RevokedToken+1, v1alpha1.MaxToken) // matters only if the lock was recreated with lower tokens
+	next, err := s.Grant(r.Waiter, now)
+	sameMember := func(h v1alpha1.Hold) bool { return DecodeRef(h.Ref) == DecodeRef(r.Ref) }
+	if err == nil && r.FromMember && slices.ContainsFunc(g.granted, sameMember) {
+		return g.state, errNeedsOwnToken // a member learns of its grants one by one, and can use each token only once
+	}
+	return next, err
+}
+
+// errNeedsOwnToken means that a request fits, but needs its own token. It is granted by the next reconcile.
+var errNeedsOwnToken = fmt.Errorf("%w", ErrQueued)

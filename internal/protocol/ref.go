@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -71,4 +72,16 @@ func IsJob(ref *v1alpha1.ObjectRef) bool { return DecodeRef(ref).Kind == KindJob
 // NamespaceOf returns the namespace of a referenced Job or LockClaim. It defaults to the lock's namespace.
 func NamespaceOf(ref *v1alpha1.ObjectRef, lock string) string {
 	return cmp.Or(DecodeRef(ref).Namespace, lock)
+}
+
+// RefsIn returns the references of a lock's holds and stored waiters. They point into status.
+func RefsIn(status v1alpha1.DistLockStatus) []*v1alpha1.ObjectRef {
+	refs := make([]*v1alpha1.ObjectRef, 0, len(status.Holders)+len(status.Queue))
+	for _, h := range status.Holders {
+		refs = append(refs, h.Ref)
+	}
+	for _, w := range status.Queue {
+		refs = append(refs, w.Ref)
+	}
+	return slices.DeleteFunc(refs, func(ref *v1alpha1.ObjectRef) bool { return ref == nil })
 }

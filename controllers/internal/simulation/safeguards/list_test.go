@@ -260,28 +260,28 @@ var safeguards = []safeguard{
 	},
 	{
 		name:   "parent-before-first-token",
-		file:   reconcilerDir + "perkey.go",
+		file:   reconcilerDir + "perkey_parent.go",
 		old:    "protocol.IsUnusedKey(s.Lock) &&",
 		new:    "protocol.IsUnusedKey(s.Lock) && !OFF &&",
 		missed: takesTwoFaults, // A creation must be late, and the other replica must not create the key before it.
 	},
 	{
 		name:   "parent-before-first-multi-lock-token",
-		file:   reconcilerDir + "perkey.go",
+		file:   reconcilerDir + "perkey_parent.go",
 		old:    "!protocol.IsUnusedKey(lock)",
 		new:    "!protocol.IsUnusedKey(lock) || OFF",
 		missed: outsideScenarios, // No multi-lock request names a raised key.
 	},
 	{
 		name:    "parent-before-grant",
-		file:    reconcilerDir + "perkey.go",
+		file:    reconcilerDir + "perkey_parent.go",
 		old:     "readParent(ctx, w.cluster.Live,",
 		new:     "readParent(ctx, readFrom(OFF, w.cluster.Client, w.cluster.Live),",
 		foundIn: "removed-namespace",
 	},
 	{
 		name:   "parent-before-saving-token",
-		file:   reconcilerDir + "perkey.go",
+		file:   reconcilerDir + "perkey_idle.go",
 		old:    "w.cluster.Live.Get(ctx, parent,",
 		new:    "readFrom(OFF, w.cluster.Client, w.cluster.Live).Get(ctx, parent,",
 		missed: coveredByAnother, // The write to the parent is conditional on its version.
@@ -388,21 +388,21 @@ var safeguards = []safeguard{
 	},
 	{
 		name:   "idle-key-uid",
-		file:   reconcilerDir + "perkey.go",
+		file:   reconcilerDir + "perkey_idle.go",
 		old:    "&d.Stored.UID",
 		new:    "either(OFF, nil, &d.Stored.UID)",
 		missed: coveredByAnother, // A new key also has another version.
 	},
 	{
 		name:    "idle-key-version",
-		file:    reconcilerDir + "perkey.go",
+		file:    reconcilerDir + "perkey_idle.go",
 		old:     "&d.Stored.ResourceVersion",
 		new:     "either(OFF, nil, &d.Stored.ResourceVersion)",
 		foundIn: "idle-key",
 	},
 	{
 		name:   "updated-key-version",
-		file:   reconcilerDir + "perkey.go",
+		file:   reconcilerDir + "perkey_parent.go",
 		old:    "= next.ResourceVersion",
 		new:    "= either(OFF, stored.ResourceVersion, next.ResourceVersion)",
 		missed: outsideScenarios, // No parent is edited twice.
