@@ -1,5 +1,9 @@
 package reconciler
 
+// The controller's scope is the set of namespaces that it serves. A Job or claim in the scope can request a lock in a
+// namespace outside it. That lock is never granted, and without this file, its waiters would neither learn why nor time
+// out. A guest is a waiter from a namespace other than the lock's.
+
 import (
 	"context"
 	"fmt"

@@ -1,5 +1,13 @@
 package reconciler
 
+// A per-key lock, or key for short, is named PARENT.KEY, and is created on demand. When a reconcile finds that a
+// requested lock is missing, and that its parent has spec.perKey, this file creates the key from the parent. The same
+// reconcile then decides about the new lock.
+//
+// The controller's limit on keys, a quota or a policy can reject the creation. The lock then stays missing, its waiters
+// are told why, and the creation is retried. perkey_parent.go keeps a key in step with its parent, and perkey_idle.go
+// deletes it.
+
 import (
 	"context"
 	"errors"

@@ -1,5 +1,9 @@
 package reconciler
 
+// Per-key locks are created on demand, and would accumulate without limit. At the end of each reconcile, this file
+// deletes a per-key lock that has been idle and unrequested for its retention time. Idle means that its status has
+// nothing to lose but its token (see protocol.State.IsIdle).
+
 import (
 	"context"
 	"fmt"
