@@ -1,5 +1,13 @@
 package protocol
 
+// On a lock with many holders, the controller waits after each write, so that the next one stores several handovers.
+// Each decision then changes the lock, which would starve a multi-lock request: only a decision that changes nothing
+// else can grant one. BatchInterval therefore allows a batch only for the kinds of request that are tested to tolerate
+// it, and any other request turns batching off.
+//
+// A follower, a replica that is not the leader, would cut the leader's batches short. Once it has written such a lock,
+// it leaves the lock to the leader while the grants continue, for up to maxFollowerBatch.
+
 import (
 	"reflect"
 	"slices"

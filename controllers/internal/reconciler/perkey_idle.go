@@ -1,8 +1,8 @@
 package reconciler
 
-// Per-key locks are created on demand, and would accumulate without limit. At the end of each reconcile, this file
-// deletes a per-key lock that has been idle and unrequested for its retention time. Idle means that its status has
-// nothing to lose but its token (see protocol.State.IsIdle).
+// Per-key locks are created on demand, and would accumulate until no new one could be created. At the end of each
+// reconcile, this file deletes a per-key lock that has been idle and unrequested for its retention time. Idle means
+// that its status has nothing to lose but its token (see protocol.State.IsIdle).
 
 import (
 	"context"

@@ -1,14 +1,14 @@
 package reconciler
 
 // A per-key lock, or key for short, is created as a copy of its parent. This file applies what the key must still take
-// from the parent afterwards. It runs between the decision about a key and its write.
+// from the parent afterwards. It runs in each reconcile of the key, before the status is written.
 //
 // A key follows some of its parent's settings (see protocol.FollowParent). Otherwise a namespace that was removed from
 // the parent could keep acquiring the existing keys. If the key cannot be updated yet, it is behind its parent, and
 // grants nothing.
 //
 // An unused key, which has issued no token, also inherits the token that an earlier key with its name has saved in the
-// parent. Otherwise its tokens could start lower (rule: fencing).
+// parent. Otherwise its tokens could start lower (rule: fencing). The same applies to the keys of a multi-lock request.
 
 import (
 	"context"
