@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -12,9 +11,12 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// A lock with spec.hub is hosted by another cluster, the hub. Each local Job and LockClaim that requests it has a
-// LockClaim there (see ClaimAtHub). The hub decides the order and issues the tokens. The local lock only records this
-// cluster's holders.
+// A lock with spec.hub is hosted by another cluster, the hub, and this cluster is one of its members. The local Jobs
+// and LockClaims that request it wait with a LockClaim there (see ClaimAtHub). The hub decides the order and issues the
+// tokens. The local lock only records this cluster's holders.
+//
+// Decide therefore grants such a lock only to a request that holds it at the hub. Otherwise two members could hold it
+// at the same time. If the hub may give the lock away during a partition, HubLease makes the local holder stop first.
 
 // Reasons why a hub lock is not granted locally.
 var (
@@ -36,30 +38,6 @@ type AtHub struct {
 	Done bool
 }
 
-// grant grants a request, or returns why it can't. It never overtakes a waiter, except for a hub lock, whose order the
-// hub decides.
-func (g *grantResult) grant(r Request, now time.Time) (State, error) {
-	switch {
-	case g.state.Spec.Hub != nil:
-		return g.grantFromHub(r, now)
-	case g.blockedBy != nil:
-		return g.state, g.blockedBy
-	case r.awaitsPredecessor:
-		return g.state, ErrHeld
-	}
-	s := g.state
-	s.minToken = min(r.RevokedToken+1, v1alpha1.MaxToken) // matters only if the lock was recreated with lower tokens
-	next, err := s.Grant(r.Waiter, now)
-	sameMember := func(h v1alpha1.Hold) bool { return DecodeRef(h.Ref) == DecodeRef(r.Ref) }
-	if err == nil && r.FromMember && slices.ContainsFunc(g.granted, sameMember) {
-		return g.state, errNextWrite // a member learns of its grants one by one, and can use each token only once
-	}
-	return next, err
-}
-
-// errNextWrite means that a request fits, but needs its own token. It is granted by the next reconcile.
-var errNextWrite = fmt.Errorf("%w", ErrQueued)
-
 // grantFromHub grants the lock to a request that holds it at the hub. The hold has exactly the
 // hub's token (rule: fencing). A write can store only one token, so the lowest goes first.
 func (g *grantResult) grantFromHub(r Request, now time.Time) (State, error) {
@@ -71,7 +49,7 @@ func (g *grantResult) grantFromHub(r Request, now time.Time) (State, error) {
 	case r.AtHub.Token == 0:
 		return s, ErrAtHub
 	case r.AtHub.Token != g.hubToken:
-		return s, cmp.Or(s.CheckHubToken(r.AtHub.Token), errNextWrite)
+		return s, cmp.Or(s.CheckHubToken(r.AtHub.Token), errNeedsOwnToken)
 	}
 	s.hubToken = g.hubToken
 	if r.AtHub.HasSlots && r.modeDependsOnHub() {

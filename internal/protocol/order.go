@@ -1,13 +1,19 @@
 package protocol
 
+// This file is the step of Decide that grants the lock. It goes through the sorted requests once, and each that has no
+// hold yet is granted the lock, keeps waiting, gives up, or is set aside so that it blocks no one.
+
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
+// grantResult is the state after the grants so far, and the requests by their outcome. Effects explains the outcomes.
 type grantResult struct {
 	state          State
 	hubToken       int64 // the only token that this write can grant on a hub lock
@@ -34,6 +40,8 @@ func grantInOrder(s State, ordered []Request, now time.Time) grantResult {
 		case r.Ineligible:
 			g.ineligible = append(g.ineligible, r)
 		case r.Running:
+			// Its pods may be running, so it must keep blocking later requests: first as a waiter, and then with a hold
+			// that serve revokes at once.
 			r.TimedOut = false
 			if s.ExceedsCapacity(r.Waiter) {
 				r.Permits = *s.Spec.Permits() // nothing may run concurrently with it
@@ -58,7 +66,7 @@ func grantInOrder(s State, ordered []Request, now time.Time) grantResult {
 func (g *grantResult) serve(r Request, now time.Time) {
 	next, err := g.grant(r, now)
 	switch {
-	case err != nil && r.TimedOut && !errors.Is(err, errNextWrite):
+	case err != nil && r.TimedOut && !errors.Is(err, errNeedsOwnToken):
 		g.gaveUp = append(g.gaveUp, r)
 	case err != nil:
 		g.blockedBy = cmp.Or(g.blockedBy, err)
@@ -89,3 +97,27 @@ func (g grantResult) splitMultiLock() grantResult {
 	}
 	return g
 }
+
+// grant grants a request, or returns why it can't. It never overtakes a waiter, except for a hub lock, whose order the
+// hub decides.
+func (g *grantResult) grant(r Request, now time.Time) (State, error) {
+	switch {
+	case g.state.Spec.Hub != nil:
+		return g.grantFromHub(r, now)
+	case g.blockedBy != nil:
+		return g.state, g.blockedBy
+	case r.awaitsPredecessor:
+		return g.state, ErrHeld
+	}
+	s := g.state
+	s.minToken = min(r.RevokedToken+1, v1alpha1.MaxToken) // matters only if the lock was recreated with lower tokens
+	next, err := s.Grant(r.Waiter, now)
+	sameMember := func(h v1alpha1.Hold) bool { return DecodeRef(h.Ref) == DecodeRef(r.Ref) }
+	if err == nil && r.FromMember && slices.ContainsFunc(g.granted, sameMember) {
+		return g.state, errNeedsOwnToken // a member learns of its grants one by one, and can use each token only once
+	}
+	return next, err
+}
+
+// errNeedsOwnToken means that a request fits, but needs its own token. It is granted by the next reconcile.
+var errNeedsOwnToken = fmt.Errorf("%w", ErrQueued)

@@ -1,5 +1,13 @@
 package reconciler
 
+// This file reads LockClaims as holders and as waiters before a decision, and writes the result to their status
+// afterwards.
+//
+// A bound claim has no lease, and normally holds the lock until it is deleted. Its creator, such as a script, learns of
+// a grant or a revocation from the claim's Granted condition, so that must never show a hold that the lock did not
+// store. A leased claim belongs to a client that watches the lock itself. Its status does not show the grant, which
+// saves a write for each handover, unless it requests several locks.
+
 import (
 	"context"
 	"errors"
@@ -82,9 +90,11 @@ func (s *queueScan) requestOfClaim(ctx context.Context, entry queue.Entry) (*pro
 	req := objects.Claim{LockClaim: claim}.Request(s.lock.Lock.Spec)
 	_, holds := s.lock.State.Hold(req.Owner)
 	// A multi-lock claim can lose a partial hold and keep waiting. Its status shows whether it was granted.
-	statusIsSilent := claim.Spec.LeaseDurationSeconds != nil && !req.MultiLock
+	statusOmitsGrant := claim.Spec.LeaseDurationSeconds != nil && !req.MultiLock
 	wasGranted := entry.Released || s.lock.Lock.Status.LastGranted == req.Owner
-	holdHasEnded := statusIsSilent && wasGranted && !holds
+	// A client is granted the lock, works and releases it, and only then deletes its claim. In between, the claim looks
+	// like a waiter, and would be granted the lock again.
+	holdHasEnded := statusOmitsGrant && wasGranted && !holds
 	if holdHasEnded || lockclaim.ReleasedToken(claim) != 0 {
 		s.noteFinishedClaim(claim)
 		return nil, nil
@@ -250,8 +260,8 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 // is updated only for a multi-lock request, because its client watches the lock. The write conflicts if the claim has
 // changed.
 func (w *claimWriter) setGrantedCondition(ctx context.Context, before, next *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) error {
-	watchesItself := before.Spec.LeaseDurationSeconds != nil && (status != metav1.ConditionTrue || !protocol.IsMultiLock(before.Spec.LockName))
-	if watchesItself || before.DeletionTimestamp != nil {
+	clientWatchesLock := before.Spec.LeaseDurationSeconds != nil && (status != metav1.ConditionTrue || !protocol.IsMultiLock(before.Spec.LockName))
+	if clientWatchesLock || before.DeletionTimestamp != nil {
 		return nil
 	}
 	now := lockclaim.Condition(before)

@@ -1,5 +1,10 @@
 package reconciler
 
+// The Job controller can miss the event of a pod that it has created. It then keeps expecting that pod, and does
+// nothing for the Job, which holds its lock without a pod. The expectation expires, but only a change to the Job
+// triggers the next sync. So after each decision, this file touches such holders: it sets an annotation that has no
+// other effect.
+
 import (
 	"context"
 	"time"
@@ -16,9 +21,9 @@ import (
 // touchInterval exceeds the five minutes after which the Job controller stops expecting a pod whose creation it has missed.
 const touchInterval = 330 * time.Second
 
-// touchPodless changes each holder that has had no pod for touchInterval, because a stalled Job controller syncs a Job
+// resyncStalledJobs changes each holder that has had no pod for touchInterval, because a stalled Job controller syncs a Job
 // only after a change. Every replica keeps the time, and the leader writes. It returns when to call it again.
-func (w *jobWriter) touchPodless(ctx context.Context, d *decision) (recheck time.Duration) {
+func (w *jobWriter) resyncStalledJobs(ctx context.Context, d *decision) (recheck time.Duration) {
 	now := w.cluster.Clock.Now()
 	for _, h := range d.Stored.Status.Holders {
 		if h.Ref == nil || d.Jobs[h.Ref.UID] == nil {

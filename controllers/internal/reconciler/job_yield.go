@@ -1,5 +1,16 @@
 package reconciler
 
+// A holder yields when its Job is stuck before its start, so that the waiters can pass (rule: yield). A yield is an
+// ordinary revocation, so a wrong judgment cannot cause an overlap.
+//
+// Before each decision, judge collects the verdict on each holder, and applyTo adds the yields to the holds' facts.
+// When the revoked Job is stopped, markYield records the yield in a Job that is requeued, and moveRunsBack sends its
+// CronJob's waiting runs to the end of the queue. Otherwise each of them would get the lock next, and be stuck for as
+// long.
+//
+// An outdated holder is revoked and marked, and fails later, as a waiter. On a suspended Job, the reason Outdated means
+// that no pod can appear, which is true only after the hold has ended.
+
 import (
 	"cmp"
 	"context"
@@ -63,15 +74,15 @@ func (s startsSnapshot) reasons() map[string]string {
 	return reasons
 }
 
-// startReader is the stage that judges the Jobs that have not started, with protocol.StartFacts.
-type startReader struct {
+// jobStartReader is the stage that judges the Jobs that have not started, with protocol.StartFacts.
+type jobStartReader struct {
 	index   *queue.Index
 	tracker *tracker.Tracker
 }
 
 // judge returns the holds that must end, or are ending, because their Jobs have not started (rule: yield). It records
 // each Job's progress in the tracker. After a failed read, the holder keeps the lock for now.
-func (r *startReader) judge(
+func (r *jobStartReader) judge(
 	ctx context.Context, in *reader, lock lockSnapshot, holds map[string]protocol.HoldFacts, waiters waitersSnapshot, atHub hubSnapshot,
 ) startsSnapshot {
 	blocksWaiter := sync.OnceValue(func() bool {
@@ -112,7 +123,7 @@ func (r *startReader) judge(
 
 // judgeHolder returns the yield that the lock or the Job already records, and otherwise judges the Job's start. The lock
 // does not store the cause of a revocation, so a revoked hold is judged again until its Job records the yield.
-func (r *startReader) judgeHolder(ctx context.Context, in *reader, lock lockSnapshot, s startingJob) (yield jobYield, err error) {
+func (r *jobStartReader) judgeHolder(ctx context.Context, in *reader, lock lockSnapshot, s startingJob) (yield jobYield, err error) {
 	if s.limits, err = readStartLimits(ctx, in, lock, s.job); err != nil {
 		return jobYield{}, err
 	}

@@ -1,4 +1,12 @@
 // Package tracker records when this process observed changes to locks and claims.
+//
+// A stored timestamp comes from another machine's clock, so it cannot show that a lease has run out. A replica instead
+// measures how long it has seen the same value. The watch handlers and the reconciles pass what they see to the Observe
+// methods, and a reconcile asks for the resulting ages before each decision.
+//
+// The tracker also keeps other facts between reconciles, such as the success of a Job that has since been deleted. All
+// of it is lost in a restart. A new replica times every lease from its first observation, so it expires a hold late,
+// but never early.
 package tracker
 
 import (
@@ -21,19 +29,19 @@ import (
 type Tracker struct {
 	clock clock.PassiveClock
 
-	mu             sync.Mutex
-	locks          map[types.UID]lockState
-	renewals       map[types.UID]renewal // of claims
-	leasedClaims   map[types.UID]leasedClaim
-	clients        map[types.NamespacedName]clientState
-	finished       finishedWork
-	retried        map[types.UID]time.Time
-	members        map[string]memberStatus // by namespace
-	holdCounts     map[types.UID]int       // of Jobs, claims and sessions
-	requestEnds    map[types.UID]time.Time
-	deleted        *lru.Cache // of UIDs
-	contradictions *lru.Cache // by UID
-	endedHolds     *lru.Cache // of endedHold
+	mu              sync.Mutex
+	locks           map[types.UID]lockState
+	renewals        map[types.UID]renewal // of claims
+	leasedClaims    map[types.UID]leasedClaim
+	clients         map[types.NamespacedName]clientState
+	finished        finishedWork
+	hubClaimRetries map[types.UID]time.Time
+	members         map[string]memberStatus // by namespace
+	holdCounts      map[types.UID]int       // of Jobs, claims and sessions
+	requestEnds     map[types.UID]time.Time
+	deleted         *lru.Cache // of UIDs
+	contradictions  *lru.Cache // by UID
+	endedHolds      *lru.Cache // of endedHold
 }
 
 type lockState struct {
@@ -47,7 +55,7 @@ type lockState struct {
 	usedAt     time.Time // the last request or change
 	blocker    blockerState
 	tokenTimes []v1alpha1.TokenTime // kept if an older version drops them from the lock
-	missed     []int64              // see MissedStart
+	toBackdate []int64              // see MissedStart
 
 	hubRenewals map[types.UID]renewal // of its claims at a hub
 }
@@ -60,30 +68,22 @@ type holdState struct {
 	notes   *HolderNotes
 }
 
-// blockerState describes what blocks the head of the queue.
-type blockerState struct {
-	name        string
-	first       time.Time
-	why         string
-	explainedAt time.Time // when why was computed
-}
-
 // New returns an empty Tracker.
 func New(c clock.PassiveClock) *Tracker {
 	return &Tracker{
-		clock:          c,
-		locks:          map[types.UID]lockState{},
-		renewals:       map[types.UID]renewal{},
-		leasedClaims:   map[types.UID]leasedClaim{},
-		clients:        map[types.NamespacedName]clientState{},
-		finished:       finishedWork{work: map[types.UID]string{}},
-		retried:        map[types.UID]time.Time{},
-		members:        map[string]memberStatus{},
-		holdCounts:     map[types.UID]int{},
-		requestEnds:    map[types.UID]time.Time{},
-		deleted:        lru.New(maxDeletions),
-		contradictions: lru.New(maxContradictions),
-		endedHolds:     lru.New(maxEndedHolds),
+		clock:           c,
+		locks:           map[types.UID]lockState{},
+		renewals:        map[types.UID]renewal{},
+		leasedClaims:    map[types.UID]leasedClaim{},
+		clients:         map[types.NamespacedName]clientState{},
+		finished:        finishedWork{work: map[types.UID]string{}},
+		hubClaimRetries: map[types.UID]time.Time{},
+		members:         map[string]memberStatus{},
+		holdCounts:      map[types.UID]int{},
+		requestEnds:     map[types.UID]time.Time{},
+		deleted:         lru.New(maxDeletions),
+		contradictions:  lru.New(maxContradictions),
+		endedHolds:      lru.New(maxEndedHolds),
 	}
 }
 
@@ -132,7 +132,7 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended, left []types.UID) {
 		seen.usedAt = now
 	}
 	if !known {
-		seen.missed = protocol.CurrentTokens(l.Status)
+		seen.toBackdate = protocol.CurrentTokens(l.Status)
 	}
 	seen.tokenTimes = protocol.CurrentTimes(l.Status, seen.tokenTimes, l.Status.TokenTimes)
 	seen.cooldown = seen.cooldown.Observe(l.Status, now)
@@ -239,30 +239,4 @@ func (t *Tracker) since(first time.Time) time.Duration {
 		return 0
 	}
 	return t.clock.Since(first)
-}
-
-// ObserveBlocker returns the age of a blocker, its cached explanation, and the age of the explanation. An empty name
-// means no blocker.
-func (t *Tracker) ObserveBlocker(lock types.UID, name string) (lasted time.Duration, why string, known time.Duration) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	seen := t.locks[lock]
-	if seen.blocker.name != name {
-		seen.blocker = blockerState{name: name, first: t.clock.Now()}
-		t.locks[lock] = seen
-	}
-	if name == "" {
-		return 0, "", 0
-	}
-	return t.clock.Since(seen.blocker.first), seen.blocker.why, t.clock.Since(seen.blocker.explainedAt)
-}
-
-// ExplainBlocker caches the explanation of the current blocker.
-func (t *Tracker) ExplainBlocker(lock types.UID, why string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	seen := t.locks[lock]
-	seen.blocker.why = why
-	seen.blocker.explainedAt = t.clock.Now()
-	t.locks[lock] = seen
 }
