@@ -157,7 +157,7 @@ func (w *keyWriter) followParent(ctx context.Context, s snapshot, decided protoc
 		return s, nil
 	}
 	parent, err := readParent(ctx, w.cluster.Client, s.Key)
-	mayDiffer := err != nil || parent != nil && protocol.FollowParent(s.Lock, parent) != nil
+	mayDiffer := err != nil || (parent != nil && protocol.FollowParent(s.Lock, parent) != nil)
 	grantsBoundHold := slices.ContainsFunc(granted, func(h v1alpha1.Hold) bool { return h.LeaseDurationSeconds == nil })
 	isFirstWrite := protocol.IsUnusedKey(s.Lock) && decided.Differs(s.State)
 	// A change to the parent does not make a write to the key conflict, and a watch can stall or lose that change.
