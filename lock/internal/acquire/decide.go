@@ -38,7 +38,7 @@ func (t *target) decideOn(lock *v1alpha1.DistLock, before protocol.State) decisi
 	}
 	var expired *v1alpha1.Hold
 	state, now, w := before, t.now().Wall, t.request.waiter(lock.Spec)
-	if !t.guarded {
+	if !t.restrictedByPolicy {
 		state, expired = t.view.ExpireOrOpen(before)
 	}
 	next, denied := state.Acquire(w, now)

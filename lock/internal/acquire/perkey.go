@@ -16,9 +16,9 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/overload"
 )
 
-// patientMisses is how many reads must find no lock before a request also reads its claim and the parent, in case
+// missesBeforeCheck is how many reads must find no lock before a request also reads its claim and the parent, in case
 // the controller has rejected the key. Those reads would slow a controller that is merely busy.
-const patientMisses = 3
+const missesBeforeCheck = 3
 
 // creation is the wait for the controller to create a per-key lock and grant it. The watch delivers
 // a grant to this client. Polling detects a grant to another client, and a rejection.
@@ -52,7 +52,7 @@ func (s *single) trackCreation(ctx context.Context, o outcome) outcome {
 		s.creation = &creation{delays: wait.Backoff{Duration: 100 * time.Millisecond, Factor: 2, Jitter: 0.3, Steps: 5}}
 	}
 	s.creation.misses++
-	overdue := s.creation.misses > patientMisses
+	overdue := s.creation.misses > missesBeforeCheck
 	o = s.expectKey(ctx, o.err, !overdue)
 	if overdue && s.request.claim != nil && o.canWait() {
 		err := s.request.refreshClaim(ctx)
@@ -66,8 +66,8 @@ func (s *single) trackCreation(ctx context.Context, o outcome) outcome {
 	return o
 }
 
-// awaitTurnToCreate waits until the client may have another key created. It returns at once for an existing lock.
-func (s *single) awaitTurnToCreate(ctx context.Context) error {
+// awaitCreationPass waits until the client may have another key created. It returns at once for an existing lock.
+func (s *single) awaitCreationPass(ctx context.Context) error {
 	if s.creation == nil {
 		return nil
 	}

@@ -1,7 +1,7 @@
 // Package acquire obtains grants: directly if a lock is free, and otherwise through a LockClaim.
 //
 // A request has one target per lock, and single.obtain and multi.obtain list its steps. It can wait in the client
-// (waitOutside, standBy and awaitTurnToCreate), for a batch (View.Commit), and with a claim (await). Each step returns an
+// (waitOutside, standBy and awaitCreationPass), for a batch (View.Commit), and with a claim (await). Each step returns an
 // outcome. request.withdraw is the only cleanup.
 package acquire
 

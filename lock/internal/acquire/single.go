@@ -123,13 +123,13 @@ func (s *single) pollOutside(ctx context.Context, after clock.Instant) outcome {
 func (s *single) waitInQueue(ctx context.Context, began time.Time) outcome {
 	r := s.request
 	defer s.explainCreation(ctx, began)
-	if err := s.awaitTurnToCreate(ctx); err != nil {
+	if err := s.awaitCreationPass(ctx); err != nil {
 		return outcomeOf(err)
 	}
 	r.beginWait(began)
 	s.skipResync = s.skipResync && time.Since(began) < maxContentionAge
 	s.disruptions = r.backend.Watches.Disruptions()
-	if s.creation == nil && !s.leftToController.IsZero() {
+	if s.creation == nil && !s.controllerDeadline.IsZero() {
 		return s.claimFreePermits(ctx)
 	}
 	if err := r.enqueue(ctx, s.seen.Spec); err != nil {
@@ -150,7 +150,7 @@ func (s *single) claimFreePermits(ctx context.Context) outcome {
 	err := r.enqueue(creating, s.seen.Spec)
 	if err == nil {
 		took := s.now().Observed(s.leaseStart)
-		s.leftToController = time.Now().Add(s.view.ControllerWait(ctx, r.options.leaseOn(s.seen.Spec), took))
+		s.controllerDeadline = time.Now().Add(s.view.ControllerWait(ctx, r.options.leaseOn(s.seen.Spec), took))
 		o := await(ctx, r, s)
 		if !retry.Rejected(o.err) {
 			return o
@@ -234,7 +234,7 @@ func (s *single) poll(ctx context.Context) outcome {
 		return o
 	}
 	firstReport := s.request.options.OnWait != nil && s.polls == 0
-	if s.creation == nil && !firstReport && s.leftToController.IsZero() {
+	if s.creation == nil && !firstReport && s.controllerDeadline.IsZero() {
 		after.Mono -= interval
 	}
 	o := s.trackCreation(ctx, s.tryLive(ctx, after))
@@ -254,14 +254,14 @@ func (s *single) poll(ctx context.Context) outcome {
 // Otherwise each request of a burst would read the lock at its own deadline.
 func (s *single) checkRoomAtDeadline(ctx context.Context) (_ outcome, waits bool) {
 	lock := s.view.Latest()
-	if s.leftToController.IsZero() || lock == nil {
+	if s.controllerDeadline.IsZero() || lock == nil {
 		return outcome{}, false
 	}
 	d := s.decide(lock)
 	if d.next != nil {
 		return outcome{}, false
 	}
-	s.leftToController = time.Time{}
+	s.controllerDeadline = time.Time{}
 	o := s.report(ctx, lock, d.denied)
 	return o, o.canWait()
 }
@@ -293,7 +293,7 @@ func (s *single) schedule(delay time.Duration) {
 	if s.creation != nil {
 		delay = s.creation.delays.Step()
 	}
-	s.pollAt = s.now().Mono + protocol.Soonest(delay, time.Until(s.leftToController))
+	s.pollAt = s.now().Mono + protocol.Soonest(delay, time.Until(s.controllerDeadline))
 }
 
 func (s *single) nextPoll() time.Duration { return s.pollAt }

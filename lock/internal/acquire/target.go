@@ -29,11 +29,11 @@ type target struct {
 	slot       string
 	unusedKey  checkedKey
 
-	outcomeUnknown bool // a write based on seen might have been stored, or still be
-	guarded        bool // a policy lets only the controller expire holds and end cooldowns
+	outcomeUnknown     bool // a write based on seen might have been stored, or still be
+	restrictedByPolicy bool // a policy lets only the controller expire holds and end cooldowns
 
-	// leftToController is when the request stops waiting for the controller to grant a lock that has room, or zero.
-	leftToController time.Time
+	// controllerDeadline is when the request stops waiting for the controller to grant a lock that has room, or zero.
+	controllerDeadline time.Time
 }
 
 func (t *target) now() clock.Instant { return t.request.backend.Now() }
@@ -48,7 +48,7 @@ func (t *target) try(ctx context.Context) outcome {
 				return outcome{state: granted}
 			case rejected:
 				return outcomeOf(err)
-			case superseded: // the batch can have read the lock
+			case notApplied: // the batch can have read the lock
 				return t.tryLive(ctx, t.leaseStart)
 			case unsuccessful, leftAlone:
 			}
@@ -77,7 +77,7 @@ func (t *target) tryLive(ctx context.Context, after clock.Instant) outcome {
 		if result.isSettled() && !unsettled {
 			return o
 		}
-		if result != superseded || !view.IsOlder(read.Lock, cmp.Or(t.view.Latest(), read.Lock)) {
+		if result != notApplied || !view.IsOlder(read.Lock, cmp.Or(t.view.Latest(), read.Lock)) {
 			after = t.now()
 			retry.Sleep(ctx, delays.Step()/4)
 		}
@@ -137,7 +137,7 @@ func (t *target) isShared(lock *v1alpha1.DistLock) bool {
 // will do that.
 func (t *target) mustWrite(ctx context.Context, lock *v1alpha1.DistLock, d decision) bool {
 	if d.denied != nil {
-		t.leftToController = time.Time{}
+		t.controllerDeadline = time.Time{}
 	}
 	if d.isPlainGrant() {
 		return !t.leaveToController(ctx, lock)
@@ -153,11 +153,11 @@ func (t *target) leaveToController(ctx context.Context, lock *v1alpha1.DistLock)
 		return false
 	}
 	r.progress.BlockedBy(fmt.Errorf("acquiring DistLock %s: %w", lockerr.LockName(lock.Name), lockerr.ErrBusy))
-	if r.claim == nil || t.leftToController.IsZero() {
-		t.leftToController = time.Now().Add(t.view.ControllerWait(ctx, r.options.leaseOn(lock.Spec), 0))
+	if r.claim == nil || t.controllerDeadline.IsZero() {
+		t.controllerDeadline = time.Now().Add(t.view.ControllerWait(ctx, r.options.leaseOn(lock.Spec), 0))
 		return true
 	}
-	return time.Now().Before(t.leftToController)
+	return time.Now().Before(t.controllerDeadline)
 }
 
 // report turns the reason why a version was not granted, which may be nil, into the request's outcome and progress.

@@ -53,7 +53,7 @@ func (t *target) mayIssueToken(lock *v1alpha1.DistLock) bool {
 	if !protocol.IsUnusedKey(lock) {
 		return true
 	}
-	raiseIsDenied := t.guarded && t.unusedKey.inherited != 0
+	raiseIsDenied := t.restrictedByPolicy && t.unusedKey.inherited != 0
 	return lock.UID == t.unusedKey.uid && !raiseIsDenied
 }
 

@@ -29,14 +29,14 @@ const (
 	leftAlone
 	// rejected means that the request must fail.
 	rejected
-	// superseded means that the view shows why the request must decide again.
-	superseded
+	// notApplied means that the view shows why the request must decide again.
+	notApplied
 	// unsuccessful means that the request must read the lock and decide again.
 	unsuccessful
 )
 
 // isSettled reports whether the request need not decide again.
-func (r writeResult) isSettled() bool { return r != superseded && r != unsuccessful }
+func (r writeResult) isSettled() bool { return r != notApplied && r != unsuccessful }
 
 // proposal is the part of a write that a request is responsible for.
 type proposal struct {
@@ -71,7 +71,7 @@ func (t *target) write(ctx context.Context, kind view.Kind, intended decision) (
 		t.findGrant(result.Stored)
 		return stored, nil
 	case errors.Is(err, view.ErrNotWritten):
-		return superseded, nil
+		return notApplied, nil
 	case apierrors.IsConflict(err), transport.NotSent(err): // an earlier write of this request might still be stored
 	case ctx.Err() != nil:
 		if result.Uncertain {
@@ -124,8 +124,8 @@ func (t *target) handleRejection(err error, p proposal, known int64) (writeResul
 		t.outcomeUnknown = false
 		t.view.ObserveMissing(known)
 		return rejected, lockerr.NoLock(r.backend.Namespace, t.view.Name)
-	case retry.DeniedByPolicy(err) && !t.guarded: // it can still acquire a free lock
-		t.guarded = true
+	case retry.DeniedByPolicy(err) && !t.restrictedByPolicy: // it can still acquire a free lock
+		t.restrictedByPolicy = true
 		return unsuccessful, nil
 	case retry.DeniedByPolicy(err) && r.claim != nil: // the controller grants the lock
 		return leftAlone, nil

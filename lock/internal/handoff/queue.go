@@ -17,11 +17,11 @@ import (
 // queue serves goroutines in FIFO order, with one stored hold or one request for it at a time.
 type queue struct {
 	*Queues
-	key      key
-	options  acquire.Options
-	progress acquire.Progress
-	since    clock.Instant // when the queue was created or last waited in the lock's queue
-	joined   chan struct{} // always closed: every waiter but the first is blocked
+	key            key
+	options        acquire.Options
+	progress       acquire.Progress
+	since          clock.Instant // when the queue was created or last waited in the lock's queue
+	alreadyBlocked chan struct{} // always closed: every waiter but the first is blocked
 
 	// Guarded by mu.
 	waiters []*waiter
@@ -80,17 +80,17 @@ func (q *queue) pop() *waiter {
 // run acquires the lock and serves turns until no waiter is left.
 func (q *queue) run() {
 	var last *turn // if set, the next request must go through the lock's queue
-	for free := true; ; {
-		ctx, end := q.beginRequest(free)
+	for holdsNothing := true; ; {
+		ctx, end := q.beginRequest(holdsNothing)
 		switch {
 		case ctx != nil:
 			l, first := q.request(ctx, last)
 			end()
-			last, free = nil, l == nil
+			last, holdsNothing = nil, l == nil
 			if l != nil {
 				last = q.serve(l, first)
 			}
-		case free:
+		case holdsNothing:
 			return
 		default: // new waiters wait until the release has finished
 			active := last.lease.Hold.Active()
@@ -98,7 +98,7 @@ func (q *queue) run() {
 			if active {
 				<-last.released
 			}
-			free = true
+			holdsNothing = true
 			if !q.mustLetOthersIn(last.lease) {
 				last = nil
 			}
@@ -114,11 +114,11 @@ func (q *queue) mustLetOthersIn(l *lease.Lease) bool {
 
 // beginRequest returns a context that ends when the last waiter leaves. If there are no waiters, it
 // returns nil, and removes the queue if it holds nothing.
-func (q *queue) beginRequest(free bool) (ctx context.Context, end func()) {
+func (q *queue) beginRequest(holdsNothing bool) (ctx context.Context, end func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.waiters) == 0 {
-		if free {
+		if holdsNothing {
 			delete(q.queues, q.key)
 		}
 		return nil, nil

@@ -91,12 +91,12 @@ func (qs *Queues) join(name string, o acquire.Options, w *waiter) (_ *queue, con
 	q := qs.queues[k]
 	if q != nil {
 		q.waiters = append(q.waiters, w)
-		return q, q.joined
+		return q, q.alreadyBlocked
 	}
 	o.Wait = 0
-	q = &queue{Queues: qs, key: k, options: o, since: qs.backend.Now(), waiters: []*waiter{w}, joined: make(chan struct{})}
+	q = &queue{Queues: qs, key: k, options: o, since: qs.backend.Now(), waiters: []*waiter{w}, alreadyBlocked: make(chan struct{})}
 	q.options.Deadline = new(q.deadline)
-	close(q.joined)
+	close(q.alreadyBlocked)
 	queued := make(chan struct{})
 	q.progress.OnQueued = func() { close(queued) }
 	qs.queues[k] = q

@@ -25,7 +25,7 @@ import (
 // releasesThroughClaim reports whether to leave the release to the controller. Run-once work is always Exclusive, so
 // its record is always written directly. A multi-lock claim can't name one of its holds.
 func (l *Lease) releasesThroughClaim() bool {
-	if !l.currentRelease().mayState() || protocol.IsMultiLock(l.claim.Spec.LockName) {
+	if !l.currentRelease().maySendStatement() || protocol.IsMultiLock(l.claim.Spec.LockName) {
 		return false
 	}
 	return l.granted.Mode == v1alpha1.Shared && l.View.PrefersClaims()
@@ -47,7 +47,7 @@ func (l *Lease) releaseThroughClaim(ctx context.Context) (released bool) {
 		return false
 	}
 	began := time.Now()
-	claim := l.stateRelease(ctx)
+	claim := l.sendStatement(ctx)
 	if claim == nil {
 		return false
 	}
@@ -113,8 +113,8 @@ func (l *Lease) isGoneIn(lock *v1alpha1.DistLock) bool {
 	return errors.Is(l.LossIn(lock), lockerr.ErrLost)
 }
 
-// stateRelease names the hold's token in the claim. It returns the stored claim, or nil after a failure.
-func (l *Lease) stateRelease(ctx context.Context) *v1alpha1.LockClaim {
+// sendStatement names the hold's token in the claim. It returns the stored claim, or nil after a failure.
+func (l *Lease) sendStatement(ctx context.Context) *v1alpha1.LockClaim {
 	conn, done := l.backend.Renewals.Reserve()
 	defer done()
 	claim, err := conn.AnnotateClaim(ctx, l.claim.Name, lockclaim.Release(l.Hold.Token), l.HedgeDelay())

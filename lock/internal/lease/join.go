@@ -35,7 +35,7 @@ func (l *Lease) joinSession() Session {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.session = s
-	l.advanceLocked(bindingSent)
+	l.advanceMembershipLocked(bindingSent)
 	return s
 }
 
@@ -45,11 +45,11 @@ func (l *Lease) hasClaim() bool { return l.currentRelease().hasClaim() }
 func (l *Lease) stopJoining() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.advanceLocked(renewalRejected)
+	l.advanceMembershipLocked(renewalRejected)
 }
 
-// advanceLocked applies an event to the hold's membership, and leaves a session that the hold no longer ends with.
-func (l *Lease) advanceLocked(e membershipEvent) {
+// advanceMembershipLocked applies an event to the hold's membership, and leaves a session that the hold no longer ends with.
+func (l *Lease) advanceMembershipLocked(e membershipEvent) {
 	before := l.membership
 	l.membership = before.after(e)
 	if before.endsWithSession() && !l.membership.endsWithSession() {

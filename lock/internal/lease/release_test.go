@@ -281,15 +281,15 @@ func TestRelease_Rejected(t *testing.T) {
 // While releases are waiting for their turns and others are being answered, a late one is blamed on the client's load.
 func TestRelease_BehindOtherReleases(t *testing.T) {
 	eachCase(t, map[string]error{"released": nil, "gone": lockerr.ErrNotHeld}, func(r *rig, want error) {
-		turns := r.backend.Renewals.Releases
-		for !turns.Full() {
-			r.must(turns.Enter(r.t.Context(), time.Second))
+		releases := r.backend.Renewals.Releases
+		for !releases.Full() {
+			r.must(releases.Enter(r.t.Context(), time.Second))
 		}
 		answered := r.hold()
 		if want != nil {
 			r.changeHolds(remove)
 		}
-		time.AfterFunc(time.Second, func() { turns.Leave(false) })
+		time.AfterFunc(time.Second, func() { releases.Leave(false) })
 		r.wantError(answered.Hold.Release(r.t.Context()), want)
 		late := r.hold()
 		r.use(silent)

@@ -137,8 +137,8 @@ func (p progress) needsClaim() bool { return p == firstCall || p == retryingWith
 // hasClaim reports whether the claim might still exist.
 func (s releaseState) hasClaim() bool { return s.claim != noClaim }
 
-// mayState reports whether the release can still be stated in the claim.
-func (s releaseState) mayState() bool { return s.hasClaim() && s.statement == untried }
+// maySendStatement reports whether the release can still be stated in the claim.
+func (s releaseState) maySendStatement() bool { return s.hasClaim() && s.statement == untried }
 
 // mayHaveRemovedHold reports whether a hold that is gone counts as released.
 func (s releaseState) mayHaveRemovedHold() bool { return s.unconfirmed > 0 }

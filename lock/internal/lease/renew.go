@@ -129,10 +129,10 @@ func (l *Lease) Confirm(ctx context.Context) error {
 // renew renews the hold, and binds it to the session unless that is nil. Errors other than ErrLost and
 // ErrRevoked can be retried.
 func (l *Lease) renew(ctx context.Context, join Session) error {
-	delays, turn := retry.Backoff(), &turn{lease: l}
+	delays, order := retry.Backoff(), &renewalOrder{lease: l}
 	nextDelay := delays.Step
 	if l.granted.Mode == v1alpha1.Shared {
-		nextDelay = turn.delay
+		nextDelay = order.delay
 	}
 	err := l.hedge(ctx, nextDelay, func(ctx context.Context, conn *transport.Conn) error {
 		sent := l.backend.Now()
@@ -141,7 +141,7 @@ func (l *Lease) renew(ctx context.Context, join Session) error {
 				return s.BindToSession(l.Hold.Owner, l.Hold.Token, join.Ref(), sent.Wall)
 			}
 			next, err := s.Renew(l.Hold.Owner, l.Hold.Token, sent.Wall)
-			if err == nil && turn.mustWait(s) {
+			if err == nil && order.mustWait(s) {
 				return s, errRenewalAhead
 			}
 			return next, err
@@ -191,8 +191,8 @@ func (l *Lease) recordRenewal(sent clock.Instant, hasBound bool) {
 	l.start = sent
 	switch lock := l.View.Latest(); {
 	case hasBound:
-		l.advanceLocked(bindingStored)
+		l.advanceMembershipLocked(bindingStored)
 	case lock != nil && !slices.ContainsFunc(lock.Status.Holders, protocol.InSession):
-		l.advanceLocked(renewedUnbound)
+		l.advanceMembershipLocked(renewedUnbound)
 	}
 }

@@ -217,7 +217,7 @@ func TestRenewal_SharedWaitsForItsTurn(t *testing.T) {
 		r.start(r.grant("owner", v1alpha1.Shared))
 		due := time.Second + renewalEvery
 		r.runUntil(due + time.Second)
-		r.wantBetween("the renewal", r.writes()[0], due+turnTime, due+turnTime+leaseTime/500)
+		r.wantBetween("the renewal", r.writes()[0], due+renewalSpacing, due+renewalSpacing+leaseTime/500)
 		if len(r.reports()) > 0 {
 			r.t.Errorf("reported %v", r.reports())
 		}

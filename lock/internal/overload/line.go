@@ -17,11 +17,11 @@ const readSpacing = 25 * time.Millisecond
 type Line struct {
 	load func() Load
 
-	mu           sync.Mutex
-	model        *model
-	all, outside []*Ticket // in FIFO order
-	judged       judgment
-	patience     patience
+	mu            sync.Mutex
+	model         *model
+	all, outside  []*Ticket // in FIFO order
+	judged        judgment
+	cancellations cancelEstimate
 	// limited means that the client queues only its share of the Shared requests.
 	limited bool
 }
@@ -62,23 +62,23 @@ func (t *Ticket) open() {
 }
 
 // Leave ends a request's wait, whether or not it was granted.
-func (t *Ticket) Leave() { t.end(patience.afterWait) }
+func (t *Ticket) Leave() { t.end(cancelEstimate.afterWait) }
 
 // Cancel is Leave for a request that its caller has canceled.
-func (t *Ticket) Cancel() { t.end(patience.afterCancellation) }
+func (t *Ticket) Cancel() { t.end(cancelEstimate.afterCancellation) }
 
-func (t *Ticket) end(learn func(patience, time.Duration, time.Time) patience) {
+func (t *Ticket) end(learn func(cancelEstimate, time.Duration, time.Time) cancelEstimate) {
 	l, now := t.line, time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.model.multiLock {
-		l.patience = learn(l.patience, now.Sub(t.joinedAt), now)
+		l.cancellations = learn(l.cancellations, now.Sub(t.joinedAt), now)
 	}
 	load := l.load()
-	req := l.patience.expect(t.request, l.cancelLimit(load, now), now)
-	l.all = withoutOldest(l.all, t)
+	req := l.cancellations.expect(t.request, l.cancelLimit(load, now), now)
+	l.all = removeNearHead(l.all, t)
 	if t.queuedAt.IsZero() {
-		l.outside = withoutOldest(l.outside, t)
+		l.outside = removeNearHead(l.outside, t)
 		l.model.endOutside(req, now)
 		return
 	}
@@ -87,8 +87,8 @@ func (t *Ticket) end(learn func(patience, time.Duration, time.Time) patience) {
 	l.dispatch()
 }
 
-// withoutOldest removes an element, in a time that grows with its distance from the head.
-func withoutOldest[T comparable](all []T, element T) []T {
+// removeNearHead removes an element, in a time that grows with its distance from the head.
+func removeNearHead[T comparable](all []T, element T) []T {
 	i := slices.Index(all, element)
 	if i < 0 {
 		return all
@@ -126,10 +126,10 @@ func (l *Line) Review(idle bool) {
 // the canceled ones. Cancellations during a pause say nothing about much shorter waits.
 func (l *Line) cancelLimit(load Load, now time.Time) time.Duration {
 	expectedWait := now.Sub(l.all[0].joinedAt) + time.Duration(load.Others)*load.boundedPace()
-	if expectedWait < l.patience.mean/2 {
+	if expectedWait < l.cancellations.mean/2 {
 		return 0
 	}
-	return l.patience.limit(now)
+	return l.cancellations.limit(now)
 }
 
 // dispatch lets the oldest requests queue that would be served in time, within the client's share.
@@ -144,13 +144,13 @@ func (l *Line) dispatch() {
 	share := load.share(delay)
 	cancelLimit := l.cancelLimit(load, now)
 	newest := l.outside[len(l.outside)-1]
-	round := l.model.beginRound(l.patience.expect(newest.request, cancelLimit, now), load, now)
+	round := l.model.beginRound(l.cancellations.expect(newest.request, cancelLimit, now), load, now)
 	skipped := l.skipJudged(round.load, now)
 	remaining := slices.DeleteFunc(l.outside[skipped:], func(t *Ticket) bool {
 		if l.limited && t.needsShare && float64(l.model.queued) >= share {
 			return false
 		}
-		queues := round.tryQueue(l.patience.expect(t.request, cancelLimit, now), t == newest)
+		queues := round.tryQueue(l.cancellations.expect(t.request, cancelLimit, now), t == newest)
 		if queues {
 			t.open()
 		}

@@ -121,7 +121,7 @@ func TestLine_LearnedDeadline(t *testing.T) {
 
 // The client forgets cancellations after a while, or once as many requests have waited longer without one.
 func TestPatience_Ends(t *testing.T) {
-	var p patience
+	var p cancelEstimate
 	for _, ago := range []time.Duration{200 * ms, 100 * ms, 0} {
 		p = p.afterCancellation(time.Second, noon.Add(-ago))
 	}

@@ -25,7 +25,7 @@
 // then rests for a random time that grows with the request's wait.
 //
 // Two rules cover the requests whose deadline does not protect the lock. Cancellation is a timeout that the client learns
-// (patience.expect), and on a busy Shared lock, a client queues only its share of the claims (Load.share).
+// (cancelEstimate.expect), and on a busy Shared lock, a client queues only its share of the claims (Load.share).
 //
 // Keeping holders comes first, then serving steady workloads, and then throughput under overload. These rules are frozen:
 // if one fails a steady workload (TestSteadyWorkload_NoTimeouts in locktest), narrow or remove it, and add no threshold.
@@ -163,8 +163,8 @@ type round struct {
 	newest request
 	// exhausted means that no further request of an overloaded class may queue in this round.
 	exhausted bool
-	// passed is the number of requests that stay outside the queue so far.
-	passed int
+	// keptOutside is the number of requests that stay outside the queue so far.
+	keptOutside int
 }
 
 // beginRound records what an observation shows about the class of the newest request.
@@ -218,14 +218,14 @@ func (r *round) tryQueue(req request, isNewest bool) (queues bool) {
 	if queues {
 		r.queued++
 	} else {
-		r.passed++
+		r.keptOutside++
 	}
 	return queues
 }
 
 // mayQueueCautiously reports whether the client may queue a request of an overloaded class in this round.
 func (r *round) mayQueueCautiously(isNewest bool) bool {
-	subsided := isNewest && r.passed == 0 && r.load.Waiting < minQueue
+	subsided := isNewest && r.keptOutside == 0 && r.load.Waiting < minQueue
 	rests := !r.multiLock && r.now.Before(r.restUntil) && !subsided
 	return !r.exhausted && !rests
 }

@@ -56,16 +56,16 @@ func (l creationLimit) after(took time.Duration, created bool) creationLimit {
 //  4. Pass.Reject, only if the controller rejects the key.
 //  5. Pass.Leave. A request that gives up can skip to Leave(false) from any step.
 type NewKeys struct {
-	mu         sync.Mutex
-	limit      creationLimit
-	creating   int                // the number of keys in keyCreating
-	lastAnswer time.Time          // when the controller last created or rejected a key
-	rejection  error              // if it did the latter
-	keys       map[string]*newKey // until a key is in keyEnded and has no unqueued request
-	patient    list.List          // of *newKey, oldest first
-	hurried    list.List          // of the other waiting *newKey, by deadline, earliest first
-	recent     list.List          // of the keys in hurried, by their last request, newest first
-	overloaded bool               // recent decides the order instead of hurried
+	mu              sync.Mutex
+	limit           creationLimit
+	creating        int                // the number of keys in keyCreating
+	lastAnswer      time.Time          // when the controller last created or rejected a key
+	rejection       error              // if it did the latter
+	keys            map[string]*newKey // until a key is in keyEnded and has no unqueued request
+	withoutDeadline list.List          // of *newKey, oldest first
+	byDeadline      list.List          // of the other waiting *newKey, by deadline, earliest first
+	byRecency       list.List          // of the keys in byDeadline, by their last request, newest first
+	overloaded      bool               // byRecency decides the order instead of byDeadline
 }
 
 // keyState is the progress of a newKey. It only advances: NewKeys.begin sets keyCreating, and NewKeys.end sets keyEnded.
@@ -73,7 +73,7 @@ type NewKeys struct {
 type keyState int
 
 const (
-	// keyWaiting means that the key is in NewKeys.patient or NewKeys.hurried. None of its requests may create a claim.
+	// keyWaiting means that the key is in NewKeys.withoutDeadline or NewKeys.byDeadline. None of its requests may create a claim.
 	keyWaiting keyState = iota
 	// keyCreating means that the key counts toward the limit. Its requests create their claims one at a time.
 	keyCreating
@@ -87,16 +87,16 @@ type newKey struct {
 	name     string
 	state    keyState
 	unqueued []*Pass // the requests that have no claim yet, in FIFO order
-	// Its elements in the lists of NewKeys, or nil. It is patient once one of its requests has had no deadline.
-	patient, hurried, recent *list.Element
-	deadline                 time.Time   // the earliest of its requests, while it is in NewKeys.hurried
-	began                    time.Time   // when it entered keyCreating
-	timer                    *time.Timer // ends keyCreating after stuckCreation
+	// Its elements in the lists of NewKeys, or nil. It is in withoutDeadline once one of its requests has had no deadline.
+	withoutDeadline, byDeadline, byRecency *list.Element
+	deadline                               time.Time   // the earliest of its requests, while it is in NewKeys.byDeadline
+	began                                  time.Time   // when it entered keyCreating
+	timer                                  *time.Timer // ends keyCreating after stuckCreation
 }
 
 // Pass is a request's place in NewKeys.
 type Pass struct {
-	gate     *NewKeys
+	newKeys  *NewKeys
 	key      *newKey
 	mayQueue chan struct{}
 	open     func()      // idempotent
@@ -133,10 +133,10 @@ func (g *NewKeys) Join(name string, deadline time.Time) *Pass {
 		k = &newKey{name: name}
 		g.keys[name] = k
 	}
-	if k.state == keyWaiting && k.patient == nil {
+	if k.state == keyWaiting && k.withoutDeadline == nil {
 		g.enlist(k, deadline)
 	}
-	p := &Pass{gate: g, key: k, mayQueue: make(chan struct{})}
+	p := &Pass{newKeys: g, key: k, mayQueue: make(chan struct{})}
 	p.open = sync.OnceFunc(func() { close(p.mayQueue) })
 	if !deadline.IsZero() {
 		p.late = time.AfterFunc(time.Until(deadline)/3*2, g.recordLateRequest)
@@ -146,47 +146,47 @@ func (g *NewKeys) Join(name string, deadline time.Time) *Pass {
 	return p
 }
 
-// enlist updates the positions of a waiting key that is not patient, after a request for it.
+// enlist updates the positions of a waiting key that is not in withoutDeadline, after a request for it.
 func (g *NewKeys) enlist(k *newKey, deadline time.Time) {
 	switch {
 	case deadline.IsZero():
 		g.unlist(k)
-		k.patient = g.patient.PushBack(k)
-	case k.hurried == nil:
-		k.hurried = g.hurried.PushBack(k)
-		k.recent = g.recent.PushFront(k)
+		k.withoutDeadline = g.withoutDeadline.PushBack(k)
+	case k.byDeadline == nil:
+		k.byDeadline = g.byDeadline.PushBack(k)
+		k.byRecency = g.byRecency.PushFront(k)
 		g.advance(k, deadline)
 	default:
-		g.recent.MoveToFront(k.recent)
+		g.byRecency.MoveToFront(k.byRecency)
 		if deadline.Before(k.deadline) {
 			g.advance(k, deadline)
 		}
 	}
 }
 
-// advance sets the deadline of a hurried key, and moves it before the keys whose deadline is later.
+// advance sets the deadline of a key in byDeadline, and moves it before the keys whose deadline is later.
 func (g *NewKeys) advance(k *newKey, deadline time.Time) {
 	k.deadline = deadline
-	place := k.hurried
+	place := k.byDeadline
 	for ahead := place.Prev(); ahead != nil && ahead.Value.(*newKey).deadline.After(deadline); ahead = ahead.Prev() {
 		place = ahead
 	}
-	g.hurried.MoveBefore(k.hurried, place)
+	g.byDeadline.MoveBefore(k.byDeadline, place)
 }
 
-// unlist removes a key from the lists of waiting keys. It is idempotent. An overload ends with the last hurried key.
+// unlist removes a key from the lists of waiting keys. It is idempotent. An overload ends with the last key in byDeadline.
 func (g *NewKeys) unlist(k *newKey) {
-	if k.patient != nil {
-		g.patient.Remove(k.patient)
+	if k.withoutDeadline != nil {
+		g.withoutDeadline.Remove(k.withoutDeadline)
 	}
-	if k.hurried != nil {
-		g.hurried.Remove(k.hurried)
-		g.recent.Remove(k.recent)
+	if k.byDeadline != nil {
+		g.byDeadline.Remove(k.byDeadline)
+		g.byRecency.Remove(k.byRecency)
 	}
-	k.patient = nil
-	k.hurried = nil
-	k.recent = nil
-	if g.hurried.Len() == 0 {
+	k.withoutDeadline = nil
+	k.byDeadline = nil
+	k.byRecency = nil
+	if g.byDeadline.Len() == 0 {
 		g.overloaded = false
 	}
 }
@@ -198,14 +198,14 @@ func (g *NewKeys) recordLateRequest() {
 }
 
 // beginOverload makes the newest key go first. Without a backlog, it does nothing.
-func (g *NewKeys) beginOverload() { g.overloaded = g.hurried.Len() > 0 }
+func (g *NewKeys) beginOverload() { g.overloaded = g.byDeadline.Len() > 0 }
 
 // MayQueue is closed when the request may create its claim.
 func (p *Pass) MayQueue() <-chan struct{} { return p.mayQueue }
 
 // Queued lets the next request for the same key create its claim. Call it once the claim exists.
 func (p *Pass) Queued() {
-	g := p.gate
+	g := p.newKeys
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.limit.fastestWrite = protocol.Soonest(g.limit.fastestWrite, time.Since(p.key.began))
@@ -215,7 +215,7 @@ func (p *Pass) Queued() {
 
 // Leave ends a request's wait for its key. created means that the key now exists. It is idempotent.
 func (p *Pass) Leave(created bool) {
-	g, k := p.gate, p.key
+	g, k := p.newKeys, p.key
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p.dequeue()
@@ -233,7 +233,7 @@ func (p *Pass) Leave(created bool) {
 
 // Reject records why the controller has not created the key. That takes a while to notice, but is no sign of a backlog.
 func (p *Pass) Reject(rejection error) {
-	g := p.gate
+	g := p.newKeys
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	limit := g.limit
@@ -245,7 +245,7 @@ func (p *Pass) Reject(rejection error) {
 }
 
 func (p *Pass) dequeue() {
-	p.key.unqueued = withoutOldest(p.key.unqueued, p)
+	p.key.unqueued = removeNearHead(p.key.unqueued, p)
 }
 
 // end moves a key to keyEnded, and frees its share of the limit. It is idempotent. Call dispatch afterwards.
@@ -273,18 +273,18 @@ func (g *NewKeys) dispatch(changed *newKey) {
 	case !hasRequests && changed.state == keyEnded && g.keys[changed.name] == changed:
 		delete(g.keys, changed.name)
 	}
-	for g.creating < int(g.limit.keys) && g.patient.Len()+g.hurried.Len() > 0 {
+	for g.creating < int(g.limit.keys) && g.withoutDeadline.Len()+g.byDeadline.Len() > 0 {
 		g.begin(g.next())
 	}
 }
 
 // next returns the waiting key that goes first. There must be one.
 func (g *NewKeys) next() *newKey {
-	withDeadline := g.hurried.Front()
+	withDeadline := g.byDeadline.Front()
 	if g.overloaded {
-		withDeadline = g.recent.Front()
+		withDeadline = g.byRecency.Front()
 	}
-	return cmp.Or(g.patient.Front(), withDeadline).Value.(*newKey)
+	return cmp.Or(g.withoutDeadline.Front(), withDeadline).Value.(*newKey)
 }
 
 // begin moves a key from keyWaiting to keyCreating, and lets its first request create a claim.

@@ -72,8 +72,8 @@ type Result struct {
 	Delayed time.Time
 }
 
-// member is a change during Commit. batcher.mu guards its result.
-type member struct {
+// submission is a change during Commit. batcher.mu guards its result.
+type submission struct {
 	Change
 	ctx    context.Context
 	result Result
@@ -82,10 +82,10 @@ type member struct {
 	alone  bool // the API server has rejected a batch with it
 }
 
-func (m *member) hasEnded() bool    { return m.ended }
-func (m *member) causesWrite() bool { return m.Kind != Standby }
+func (m *submission) hasEnded() bool    { return m.ended }
+func (m *submission) causesWrite() bool { return m.Kind != Standby }
 
-func (m *member) end(err error) {
+func (m *submission) end(err error) {
 	if !m.ended {
 		m.ended = true
 		m.result.Err = err
@@ -96,7 +96,7 @@ func (m *member) end(err error) {
 // batcher has the changes to one lock that wait for the write in flight.
 type batcher struct {
 	mu          sync.Mutex
-	pending     []*member
+	pending     []*submission
 	busy        bool
 	rhythm      rhythm
 	pausedUntil time.Time
@@ -109,7 +109,7 @@ func (v *View) Commit(ctx context.Context, c Change) Result {
 	if err := ctx.Err(); err != nil {
 		return Result{Err: err}
 	}
-	b, m := &v.batcher, &member{Change: c, ctx: ctx, done: make(chan struct{})}
+	b, m := &v.batcher, &submission{Change: c, ctx: ctx, done: make(chan struct{})}
 	b.mu.Lock()
 	b.pending = append(b.pending, m)
 	if b.busy {
@@ -131,7 +131,7 @@ func (v *View) Commit(ctx context.Context, c Change) Result {
 }
 
 // dismiss ends a change unless it is being written.
-func (b *batcher) dismiss(m *member) {
+func (b *batcher) dismiss(m *submission) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !m.result.Uncertain {
@@ -145,8 +145,8 @@ func (v *View) startBatchLocked() {
 	if b.busy {
 		return
 	}
-	b.pending = slices.DeleteFunc(b.pending, (*member).hasEnded)
-	if !slices.ContainsFunc(b.pending, (*member).causesWrite) {
+	b.pending = slices.DeleteFunc(b.pending, (*submission).hasEnded)
+	if !slices.ContainsFunc(b.pending, (*submission).causesWrite) {
 		return
 	}
 	b.busy = true
@@ -259,23 +259,23 @@ func (v *View) runRound(last bool) (again bool) {
 }
 
 // take returns the changes for the next write: those that it has returned before, and the pending ones.
-func (b *batcher) take(taken []*member) []*member {
+func (b *batcher) take(taken []*submission) []*submission {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all := slices.DeleteFunc(slices.Concat(taken, b.pending), (*member).hasEnded)
-	slices.SortStableFunc(all, func(x, y *member) int { return cmp.Compare(x.Kind, y.Kind) })
-	n := slices.IndexFunc(all, func(m *member) bool { return m.alone })
+	all := slices.DeleteFunc(slices.Concat(taken, b.pending), (*submission).hasEnded)
+	slices.SortStableFunc(all, func(x, y *submission) int { return cmp.Compare(x.Kind, y.Kind) })
+	n := slices.IndexFunc(all, func(m *submission) bool { return m.alone })
 	if n < 0 {
 		b.pending = nil
 		return all
 	}
 	b.pending = slices.Concat(all[:n], all[n+1:])
-	return []*member{all[n]}
+	return []*submission{all[n]}
 }
 
 // send makes a request for a batch. The request is canceled once all of its callers have left.
-func send[T any](batch []*member, request func(context.Context, *transport.Conn, time.Duration) (T, error)) (T, error) {
-	first := batch[max(slices.IndexFunc(batch, func(m *member) bool { return m.Kind == Release }), 0)]
+func send[T any](batch []*submission, request func(context.Context, *transport.Conn, time.Duration) (T, error)) (T, error) {
+	first := batch[max(slices.IndexFunc(batch, func(m *submission) bool { return m.Kind == Release }), 0)]
 	ctx, cancel := context.WithCancel(context.WithoutCancel(first.ctx))
 	defer cancel()
 	go func() {
@@ -287,7 +287,7 @@ func send[T any](batch []*member, request func(context.Context, *transport.Conn,
 	return request(ctx, first.Conn, first.Timeout)
 }
 
-func (b *batcher) fail(batch []*member, err error) {
+func (b *batcher) fail(batch []*submission, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, m := range batch {
@@ -296,7 +296,7 @@ func (b *batcher) fail(batch []*member, err error) {
 }
 
 // apply returns the state after the changes, and those that are part of it.
-func (b *batcher) apply(batch []*member, lock *v1alpha1.DistLock) (state protocol.State, written []*member) {
+func (b *batcher) apply(batch []*submission, lock *v1alpha1.DistLock) (state protocol.State, written []*submission) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	state, err := protocol.StateOf(lock)
@@ -323,7 +323,7 @@ func (b *batcher) apply(batch []*member, lock *v1alpha1.DistLock) (state protoco
 }
 
 // recordResponse records that a write has succeeded or lost against another.
-func (b *batcher) recordResponse(batch []*member) {
+func (b *batcher) recordResponse(batch []*submission) {
 	for _, m := range slices.Concat(batch, b.pending) {
 		m.result.Delayed = time.Now()
 	}
@@ -331,7 +331,7 @@ func (b *batcher) recordResponse(batch []*member) {
 
 // settle handles the result of a write that included the change. A policy can reject a combination of
 // changes that it allows separately, so each change of a rejected batch gets its own write.
-func (m *member) settle(stored *v1alpha1.DistLock, err error, again, combined bool) {
+func (m *submission) settle(stored *v1alpha1.DistLock, err error, again, combined bool) {
 	if m.ended {
 		return
 	}
@@ -353,7 +353,7 @@ func (m *member) settle(stored *v1alpha1.DistLock, err error, again, combined bo
 
 // endUnwritten ends the changes that a batch has left out. Standby changes keep waiting for the client's
 // next release. If it has no hold left, the first of them leaves to obtain one.
-func (v *View) endUnwritten(batch []*member) {
+func (v *View) endUnwritten(batch []*submission) {
 	needsHold := !v.isHeldByClient()
 	for _, m := range batch {
 		switch {
@@ -370,5 +370,5 @@ func (v *View) endUnwritten(batch []*member) {
 func (b *batcher) hasStandby() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.ContainsFunc(b.pending, func(m *member) bool { return m.Kind == Standby && !m.ended })
+	return slices.ContainsFunc(b.pending, func(m *submission) bool { return m.Kind == Standby && !m.ended })
 }
