@@ -231,36 +231,6 @@ func (v *View) IsStale(lock *v1alpha1.DistLock) bool {
 	return lock == nil || failed
 }
 
-// ExpireOrOpen applies a transition that is due because the lock was observed unchanged for long
-// enough: it either expires one hold, which it returns, or ends a cooldown. On a busy lock, it gives the controller
-// time to expire the hold, because every waiter would try at once.
-func (v *View) ExpireOrOpen(s protocol.State) (protocol.State, *v1alpha1.Hold) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	now := v.now()
-	var leftToController time.Duration
-	if v.route.isThroughClaims(time.Now()) {
-		leftToController = expiryWait
-	}
-	for _, h := range s.Status.Holders {
-		seen := v.holds[h.Owner]
-		if seen.Token != h.FencingToken || seen.RenewTime != h.RenewTime.UnixMicro() {
-			continue // the observation is of another version
-		}
-		if !protocol.HoldIsStale(h, now.Observed(seen.Changed)-leftToController) {
-			continue
-		}
-		if next, err := s.Expire(h.Owner, h.FencingToken, now.Observed(seen.First), now.Wall); err == nil {
-			return next, &h
-		}
-	}
-	seconds := s.Status.ClosedSeconds
-	if seconds > 0 && v.cooldown.Token == s.Status.FencingToken && v.cooldown.Seconds == seconds && s.CooldownRemaining(now.Observed(v.cooldown.First)) == 0 {
-		return s.EndCooldown(), nil
-	}
-	return s, nil
-}
-
 // IsOlder reports whether version a precedes b. It is false if either has no integer resourceVersion.
 func IsOlder(a, b metav1.Object) bool {
 	first, errA := strconv.ParseInt(a.GetResourceVersion(), 10, 64)
