@@ -14,6 +14,11 @@ import (
 	requests "github.com/distlock-dev/distlock/internal/request"
 )
 
+// This file keeps a request's queue position although its claim is created late. The controller orders claims by their
+// creation time, but a request can first wait in the client, or lose its claim and create another. Later requests of other
+// clients would then overtake it. So the client remembers the "arrival", when the request began to wait, and adds the time
+// since then to the claim's aheadSeconds.
+
 // beginWait records the request's arrival, unless it continues the wait of an earlier request.
 func (r *request) beginWait(now time.Time) { r.options.arrived = cmp.Or(r.options.arrived, now) }
 

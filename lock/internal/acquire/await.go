@@ -9,6 +9,11 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/watches"
 )
 
+// This file has the loop in which a request waits once its claim exists. Someone else usually stores the grant: the
+// controller, or the holder that releases the lock. The loop passes watch events and poll timers to the request, and keeps
+// the claim from expiring. After each subscription it calls resync, because a grant that was stored before the watch began
+// might never be delivered.
+
 // waiter adapts the wait in the queue to a single-lock or multi-lock request.
 type waiter interface {
 	// subscribe returns nil if the request polls for now.

@@ -9,6 +9,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/retry"
 )
 
+// This file has the first attempt of a single-lock request, with two precautions for a lock that many callers want. A request
+// skips its first read if the client has just seen that it would have to wait, because a burst of callers would otherwise
+// keep the API server busy with reads. A cached version that replaces the read only makes a request wait, and never fails it.
+//
+// A request also waits briefly for a "refill". The lock's status lists only the first waiters, which are the "stored queue".
+// Fast handovers can empty that list, so that the lock looks free until the controller has refilled it with the next waiters.
+
 const (
 	// maxContentionAge is how long an observation of a contended lock can replace a read.
 	maxContentionAge = 100 * time.Millisecond

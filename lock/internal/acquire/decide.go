@@ -10,6 +10,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
+// This file computes what a request would write to one version of a lock. It sends no request, so it can run on a cached
+// version, and again inside a batch. The decision uses the same functions of package protocol as the controller's. It
+// includes an expiry, the end of a cooldown or a handover that is due, even if the request itself must still wait, so that a
+// lock makes progress while the controller is down.
+
 // decision is what a request would write in place of one version of a lock.
 type decision struct {
 	next    *protocol.State // nil if there is nothing to write

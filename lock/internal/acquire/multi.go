@@ -19,6 +19,14 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/watches"
 )
 
+// This file acquires several locks together, for AcquireAll. No write can change more than one lock, so clients that
+// collected the locks themselves could deadlock. The client instead creates one claim that names them all, and the controller
+// collects them (rule: all or none).
+//
+// A hold in some of the locks proves nothing, because the controller can still take it back. The request is granted only once
+// the claim's status has a token. It then reads each lock to find its hold. Until then it "surveys" the locks: it reads them
+// to explain the wait and to notice a request that can never be granted.
+
 // controllerDelay is how long free, unchanged locks must stay ungranted before the controller is blamed.
 const controllerDelay = 2 * time.Second
 

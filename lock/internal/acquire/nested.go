@@ -19,6 +19,13 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file detects a request that would wait for its own caller, such as a Do inside a Do on the same mutex. That request
+// could never be granted, so it fails with ErrNested instead of waiting. The check runs whenever a request finds a lock
+// contended, and sends no request of its own.
+//
+// A hold "encloses" a request if the request's context derives from the hold's, or if the hold is "inherited": it belongs to
+// the Job or command that has started this process, and the environment names its token.
+
 // CheckNested returns ErrNested if the holds that enclose the caller, through ctx or the environment,
 // block the request or a waiter ahead of it. Waiting would then deadlock.
 func CheckNested(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLock, owner string, o Options) error {

@@ -15,6 +15,10 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 )
 
+// This file has the options of an acquisition, and the checks that need no API server. Package lock runs those checks before
+// it starts a request, so that a mistake fails at once and leaves nothing behind. The checks that depend on a lock's spec are
+// in decide.go.
+
 // Options are the settings of one acquisition. The type must stay comparable for API compatibility.
 type Options struct {
 	Wait       time.Duration // zero waits until the context ends

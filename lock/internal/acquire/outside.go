@@ -15,6 +15,11 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/overload"
 )
 
+// This file has the wait "outside" the queue: in the client, without a claim. A request comes here before it creates its
+// claim, and usually passes at once. Only a try-lock and Requeue skip this step. Under overload, overload.Line holds it back,
+// because claims that time out in the queue cost writes that delay the handovers. The request polls meanwhile, which gives
+// the Line new observations, and lets a single-lock request acquire a lock that has become free.
+
 // maxOutsideInterval bounds the time between the polls of a request outside the queue.
 const maxOutsideInterval = time.Second
 

@@ -14,6 +14,13 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 )
 
+// This file explains a timeout. A caller must be able to tell a lock that is held from an API server that is down or a
+// controller that is missing, but an expired context says none of that. So the steps of a request record what they have last
+// observed, and Explain turns that into the error when the request fails. No grant depends on it.
+//
+// The "blocker" is what the request is known to be waiting for. "Contention" is a delay by other requests or writes that may
+// have no single holder to blame.
+
 // MaxResponseTime is how long after contention a timeout is blamed on that, and not on the API server. It
 // exceeds the backoff after a conflict.
 const MaxResponseTime = 1500 * time.Millisecond

@@ -13,6 +13,11 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file implements the option Reentrant. It runs before an ordinary request, which would fail with ErrNested if the
+// caller's own hold blocks it. If a hold that encloses the caller (see nested.go) is at least as strong as the request, the
+// caller gets a second hold with the same token. Nothing is written: the second hold ends with the enclosing one, and
+// releasing it frees nothing.
+
 // Reenter returns a hold that shares an enclosing hold's token, or nil if no enclosing hold covers
 // the request for all the locks.
 func Reenter(ctx context.Context, b *backend.Backend, names []string, o Options) (*hold.Hold, error) {

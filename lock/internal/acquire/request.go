@@ -29,6 +29,13 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/watches"
 )
 
+// This file has what single-lock and multi-lock requests share: the frame around their steps, and their claim. Every request
+// for a new hold goes through request.run, which ends in one of two ways. Either each lock has a lease that is being renewed,
+// or the request is withdrawn. Otherwise a failed request could leave a claim or a hold that blocks others.
+//
+// The "owner" is the name by which a request recognizes its hold in a lock. It is a random name at first, and changes to one
+// that is derived from the claim's UID once a claim exists, because the controller grants the lock under that name.
+
 // request is one acquisition under one owner name. It is not safe for concurrent use.
 type request struct {
 	backend     *backend.Backend
@@ -147,10 +154,11 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 	}
 	for loop := retry.NewLoop(); ; loop.Sleep(ctx) {
 		created, err := b.Requests.CreateClaim(ctx, claim)
+		// Even without a response, the claim can be stored, so a withdrawal must look for it.
 		if !transport.NotSent(err) && !retry.Rejected(err) {
 			r.claimName = claim.Name
 		}
-		if apierrors.IsAlreadyExists(err) {
+		if apierrors.IsAlreadyExists(err) { // an earlier pass has stored it
 			created, err = b.Requests.GetClaim(ctx, claim.Name)
 			if apierrors.IsNotFound(err) { // it has just expired
 				continue
@@ -186,6 +194,7 @@ func (r *request) failsInOutage() bool {
 	return r.targets[0].view.Confirmed(time.Since(r.skippedRead)) == nil
 }
 
+// adopt records the stored claim, and makes the request use the claim's owner name.
 func (r *request) adopt(claim *v1alpha1.LockClaim) {
 	r.claim = claim
 	r.owner = protocol.ClaimOwner(claim.UID)

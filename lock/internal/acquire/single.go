@@ -19,6 +19,14 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/watches"
 )
 
+// This file acquires one lock. single.obtain has the steps: try a direct write, wait in the client if that is cheaper, and
+// otherwise create a claim and wait in the lock's queue. The rest of the file is what await calls during that last step.
+//
+// A queued request both watches and polls. The watch normally delivers the grant. A poll finds a grant that the watch has
+// missed, and stores an expiry or a handover if the controller does not (rule: progress). It also proves that the hold did
+// not exist yet. The lease is counted from the last such proof, so without polls, a grant after a long wait would need a
+// renewal before the caller could use it.
+
 const (
 	// positionDelay is how long the controller needs to add a claim to the stored queue.
 	positionDelay = 300 * time.Millisecond
@@ -185,7 +193,7 @@ func (s *single) resync(ctx context.Context) outcome {
 	seesEveryVersion := s.isBusy(s.seen)
 	viewIsCurrent := (s.skipResync || seesEveryVersion) && s.request.sub.Complete()
 	skip := viewIsCurrent || s.creation != nil // a key that was just requested does not exist yet
-	if !skip || s.pollAt != 0 {
+	if !skip || s.pollAt != 0 {                // only the first resync can skip the read
 		o = s.trackCreation(ctx, s.tryLive(ctx, s.now()))
 	}
 	s.schedule(wait.Jitter(s.interval(), 0.3))
@@ -209,6 +217,10 @@ func (s *single) observe(ctx context.Context, lock *v1alpha1.DistLock) outcome {
 }
 
 // checkGrant fails with ErrLost if a lagging watch delivers a hold that a live read has shown to be gone.
+//
+// In that race, the lock is granted to the request, and the hold ends before the watch has delivered it. A poll then finds no
+// hold, and moves leaseStart forward. If the request accepted the late event, it would count a fresh lease for a hold that no
+// longer exists (rule: the holder stops first).
 func (s *single) checkGrant(lock *v1alpha1.DistLock) outcome {
 	read := s.view.LastRead() // possibly by another request
 	if read != nil && read.Sent.Mono > s.leaseStart.Mono && view.HoldOf(read.Lock, s.request.owner) == nil {

@@ -9,6 +9,11 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file saves a request its claim while the lock is passing quickly between the client's own callers. Instead of queuing,
+// the request "stands by": it leaves its grant with View.Commit for at most maxStandby, and the client's next release stores
+// that grant in the same write if there is room. A claim would cost a creation, a write by the controller and a deletion for
+// each short hold. If no release makes room in time, the request queues as usual.
+
 // maxStandby is how long a request delays its claim. That is within the resolution of the order.
 const maxStandby = 500 * time.Millisecond
 

@@ -17,6 +17,15 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file has the attempt on one lock: read it, decide, write if there is something to store, and repeat after a conflict.
+// It runs for the first attempt of a single-lock request, and again for its polls. A grant that the client writes itself is
+// "direct". On a "busy" lock, where the Shared holders of several clients keep conflicting, a request instead creates a claim
+// although there is room, and gives the controller until controllerDeadline to grant it.
+//
+// Two facts must survive each attempt. leaseStart never passes the write that has created the hold, so the holder counts its
+// lease from no later than anyone else does (rule: the holder stops first). outcomeUnknown stays set while a write without a
+// response might have created a hold, so the request either finds that hold or withdraws it (rule: lost replies).
+
 // target is a request's state for one lock.
 type target struct {
 	request *request
@@ -69,14 +78,18 @@ func (t *target) tryLive(ctx context.Context, after clock.Instant) outcome {
 			return outcome{state: granted}
 		}
 		t.leaseStart = read.Sent // the hold did not exist yet
+		// A delayed write is conditional on the version in t.seen, so it can only conflict once the lock has changed.
 		t.outcomeUnknown = t.outcomeUnknown && t.seen.ResourceVersion == read.Lock.ResourceVersion
 		t.seen = read.Lock
 		o, result := t.tryFrom(ctx, read.Lock)
-		// A delayed batch can still grant a version that is held, and a claim would change the owner.
+		// An earlier write has had no response, and can still be stored. It can grant even a version that is held, because
+		// its batch can include the release. If the request created a claim now, it would get another owner name, and never
+		// find that hold. So it keeps trying until the outcome is known.
 		unsettled := t.outcomeUnknown && t.request.claim == nil && o.canWait()
 		if result.isSettled() && !unsettled {
 			return o
 		}
+		// If the batch has seen a later version, the next pass uses that at once. Otherwise it needs a new read.
 		if result != notApplied || !view.IsOlder(read.Lock, cmp.Or(t.view.Latest(), read.Lock)) {
 			after = t.now()
 			retry.Sleep(ctx, delays.Step()/4)

@@ -19,6 +19,14 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file stores a decision that the client has made itself: a direct grant, or an expiry or handover that is due. The
+// write goes through View.Commit, which combines it with the client's other changes to the lock in a "batch". A batch can use
+// a later version than the request has seen, and applies the client's releases first. So a request decides twice. It prepares
+// for an "intended" decision, and the batch stores the one that it makes on the batch's state, if mayWrite accepts that.
+//
+// A write without a response might have been stored, or still be. The request then remembers the version that the write
+// replaces, and sets outcomeUnknown, so that a later read finds the hold (rule: lost replies).
+
 // writeResult is what has become of a request's write.
 type writeResult int
 
@@ -29,7 +37,7 @@ const (
 	leftAlone
 	// rejected means that the request must fail.
 	rejected
-	// notApplied means that the view shows why the request must decide again.
+	// notApplied means that the batch has left the change out. The view shows why the request must decide again.
 	notApplied
 	// unsuccessful means that the request must read the lock and decide again.
 	unsuccessful
@@ -101,16 +109,30 @@ func (t *target) hasChangedSince(base *v1alpha1.DistLock, known int64) bool {
 func (t *target) mayWrite(lock *v1alpha1.DistLock, s protocol.State, d, intended decision) bool {
 	switch {
 	case d.next == nil, (d.denied == nil) != (intended.denied == nil):
+		// Another change has come first, and has left nothing to write, or turned a grant into a denial or the reverse. The
+		// caller interprets the result by the decision that it intended.
 		return false
-	case !t.mayIssueToken(lock): // rule: fencing
+	case !t.mayIssueToken(lock):
+		// The version is a key that has issued no token, and the request has not checked its parent or may not raise it. For
+		// example, the key was deleted and created again after the request's read. Its first token could then be less than a
+		// token of the deleted key (rule: fencing).
 		return false
-	case view.HoldOf(lock, t.request.owner) != nil: // its lease began before this write (rule: the holder stops first)
+	case view.HoldOf(lock, t.request.owner) != nil:
+		// Since the request's read, the controller, a releasing holder or its own delayed write has granted it the lock.
+		// Others time the lease from that grant, but write would count it from now (rule: the holder stops first).
 		return false
-	case d.expired != nil: // the claim of that hold must have been deleted
+	case d.expired != nil:
+		// Before the write, tryFrom deletes the claim of the hold that it intends to expire. If another hold has become due
+		// since, that one still has its claim, which would rejoin the queue.
 		return intended.expired != nil && intended.expired.Owner == d.expired.Owner
-	case d.denied == nil && t.prefersClaim(lock): // an earlier round has lost a race
+	case d.denied == nil && t.prefersClaim(lock):
+		// The request chose a direct write, and then the lock turned out to be busy, for example because an earlier round of
+		// this batch has lost against another client. A further direct write would only add to the conflicts.
 		return false
-	case d.denied == nil && int(s.Status.Waiting) > len(s.Status.Queue): // a release makes room for those waiters (rule: order)
+	case d.denied == nil && int(s.Status.Waiting) > len(s.Status.Queue):
+		// There are waiters beyond the stored queue, which only the controller can grant. If a release earlier in this batch
+		// has made the room, it is theirs. So the version must have had room by itself, and a standby request, which intends
+		// no write, never passes them (rule: order).
 		return intended.next != nil && t.decide(lock).denied == nil
 	}
 	return true

@@ -22,6 +22,11 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/watches"
 )
 
+// Each lock.Client has one Backend. It has the connections, the watches and the cached views, so that concurrent requests
+// share them. It also knows everything that Close must stop, release or wait for: acquisitions (Begin), stored holds (Track)
+// and running callbacks (Protect). Those three register under the mutex and fail once Close has been called, so that nothing
+// can slip in after Close has looked, and keep a lock that nobody releases.
+
 // cachedViews is how many locks a client remembers. Evicting one costs a read on its next use.
 const cachedViews = 4096
 

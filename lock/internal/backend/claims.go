@@ -17,6 +17,14 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 )
 
+// This file shows the controller that a client with waiting requests is still alive. The claims of a killed process could
+// otherwise stay in the queue, and each could block the lock for a lease when it is granted. A claim that is marked as
+// "unconfirmed" expires once its client has created or renewed no leased claim for lockclaim.UnconfirmedPeriod.
+//
+// A client might lack the permission to renew. So it marks its first waiting claim with a patch, which proves that it may,
+// and later claims at their creation. A "lapse" is a whole period without a renewal, for example during an outage. After one,
+// each request checks that its claim still exists.
+
 const (
 	// firstClaimRenewal lets a short wait end without any renewal.
 	firstClaimRenewal = 250 * time.Millisecond

@@ -14,6 +14,12 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 )
 
+// This file shuts a client down. Releasing its holds spares the waiters a whole lease, but a hold must not be released while
+// a callback might still be working under it (rule: the holder stops first). So Close first interrupts the callbacks, and
+// waits for them while their leases are still renewed. A hold whose callback has not returned in time is "abandoned": it is
+// no longer renewed, and is left to expire. The session's heartbeat is then abandoned too, because its release would free
+// that hold.
+
 var errReleasedByClose = fmt.Errorf("%w: %w", lockerr.ErrNotHeld, lockerr.ErrClosed)
 
 // Close cancels acquisitions, waits for callbacks, releases the holds and closes the connections. A

@@ -10,6 +10,10 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/overload"
 )
 
+// This file connects package overload, which knows nothing of locks or views, to what the client has observed. A Line calls
+// loadOf whenever it decides which requests may queue. That uses only cached versions, because the Line holds its mutex
+// meanwhile.
+
 // Line returns the client's waiting requests for a lock, or for several locks separated by commas.
 func (b *Backend) Line(requested string) *overload.Line {
 	return cached(b, b.lines, requested, func() *overload.Line {

@@ -21,6 +21,14 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file is behind lock.ElectionLock. client-go's elector keeps its own timers: it reads the lock, asks to write it, and
+// leads until its writes have failed for too long. So a candidate has no Lease and does not queue. A "campaign" is one such
+// write, which acquires the lock or renews the hold.
+//
+// The elector knows nothing of the hold's lease, so the special cases in this file keep it from leading beyond that lease
+// (rule: the holder stops first), within the limit that ElectionLock documents. A late response counts as a failure, a leader
+// that has lost the lock does not reacquire it, and a leader whose renewal has failed leaves its hold to expire.
+
 // errLate rejects a slow renewal: the elector measures from the response, but others from the write.
 var errLate = errors.New("the response arrived too late to extend the lease")
 

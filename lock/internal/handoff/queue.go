@@ -14,6 +14,15 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 )
 
+// This file has the goroutine behind a local queue, which runs while the queue has waiters or a hold. It acquires the lock on
+// behalf of all waiters, and gives them one turn after another (see turn.go). Under one lease, a turn starts only after the
+// previous one has finished (rule: exclusion).
+//
+// A client with a steady supply of callers would never release the lock, so its use is divided into "time slices", whose
+// length is the value of LocalTurns. When a slice ends while other clients are waiting, the queue creates a claim for its
+// remaining waiters, and only then lets the last turn release the lock. The client thereby takes its place behind the other
+// waiters (rule: order).
+
 // queue serves goroutines in FIFO order, with one stored hold or one request for it at a time.
 type queue struct {
 	*Queues
@@ -93,6 +102,7 @@ func (q *queue) run() {
 		case holdsNothing:
 			return
 		default: // new waiters wait until the release has finished
+			// If the lease has ended, serve may not have waited for the last turn, which might never call Release.
 			active := last.lease.Hold.Active()
 			last.decide()
 			if active {

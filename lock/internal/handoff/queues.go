@@ -16,6 +16,11 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file is the entry point for the option LocalTurns. A short hold costs far more in API writes than in work, so callers
+// that want the same lock with the same time slice, lease and priority wait in a local queue, and share one stored hold. A
+// "turn" is one caller's use of that hold. All turns under it have the same token, and the API server sees only one holder,
+// so it is this package that keeps two of them from overlapping (rule: exclusion).
+
 // Queues has a client's local queues. It is safe for concurrent use.
 type Queues struct {
 	backend *backend.Backend

@@ -12,6 +12,16 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 )
 
+// This file has the handshake at the end of a turn. The caller's goroutine calls Release, but only the queue's goroutine
+// knows whether another turn follows under the same lease. Without the handshake, the caller could release a lease that the
+// next turn is using, or nobody would release it. Each of the three steps closes a channel:
+//
+//   - finished: the caller has called Release. The queue waits for this before it starts the next turn under the lease.
+//   - decided: the queue has either set handedOff, or wants the lease released. Release waits for this. If waiters remain,
+//     the queue first creates its next claim, unless that takes longer than HedgeDelay.
+//   - released: the turn's release of the lease has returned, with or without success. If no waiter remains, the queue waits
+//     for this, so that a new request does not compete with the release. It stays open after a handoff.
+
 // turn is the hold.Backing of one goroutine's use of a shared lease.
 type turn struct {
 	hold.Borrowed

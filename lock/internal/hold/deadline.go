@@ -10,6 +10,10 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 )
 
+// This file tells a holder how long it can still rely on its lock. While the hold is active, the backing knows that. End
+// "freezes" the deadline, so that a renewal that was in flight cannot extend it. After a revocation, or if Close abandons the
+// hold, the rest of the lease remains for stopping. After any other end, nothing remains.
+
 // ErrAbandoned ends a hold that is left to expire because its holder might still be working.
 var ErrAbandoned = fmt.Errorf("%w: %w, so the lease is no longer renewed", lockerr.ErrLost, lockerr.ErrClosed)
 

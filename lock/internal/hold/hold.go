@@ -21,6 +21,13 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 )
 
+// A Hold is how the client tells a holder to stop: its contexts end, and Err returns why. Ending a hold is local and
+// immediate, whereas releasing it needs the API server and can fail. They are separate steps, so a holder is always told to
+// stop before the client frees its lock (rule: the holder stops first).
+//
+// An "interruption" only asks the holder to stop, and the hold continues. A "dependent" is a function that OnEnd has
+// registered, for example to end another hold that rests on this one.
+
 // Backing is what a Hold rests on. Its methods must be safe for concurrent use.
 type Backing interface {
 	// Remaining returns how long the holder may keep working if no renewal succeeds.
@@ -65,7 +72,7 @@ type Hold struct {
 	now     func() clock.Instant
 	outer   *Hold // the hold whose context acquired this one, or nil
 
-	lifetime, work context.Context
+	lifetime, work context.Context // see Lifetime and Context
 	end, interrupt context.CancelCauseFunc
 	lost           chan struct{}
 	releasing      chan struct{} // held during a release

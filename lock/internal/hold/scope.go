@@ -10,6 +10,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockerr"
 )
 
+// This file records in a context which holds its code runs under. A hold "encloses" whatever uses a context that derives from
+// the hold's. The client needs that to detect a request that would wait for its own caller, to reenter a hold, and to keep
+// Close from releasing a hold that a running callback has acquired.
+
 type scopeKey struct{}
 
 func (h *Hold) enclose(ctx context.Context) context.Context {

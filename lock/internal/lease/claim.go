@@ -62,7 +62,9 @@ func (l *Lease) releaseThroughClaim(ctx context.Context) (released bool) {
 			if view.IsOlder(lock, held) || !l.isGoneIn(lock) {
 				continue
 			}
-			if view.IsOlder(lock, claim) { // the hold was removed before the holder released it
+			// This is the first version without the hold. If its resourceVersion precedes that of the statement, the hold had
+			// expired or was removed before the holder released it, and the caller must report that loss.
+			if view.IsOlder(lock, claim) {
 				l.advanceRelease(attemptVoid)
 				return false
 			}

@@ -6,6 +6,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
+// This file moves an Exclusive hold into the client's session, where one heartbeat stands in for the frequent renewals of
+// many holds. Every hold starts with its own lease, so one that ends before its first renewal never joins. A "binding" is a
+// renewal that also makes the stored hold refer to the session. membership.go has the states.
+
 // prepareToJoin deletes the claim of a hold that can join a session, because the claim would rejoin the
 // queue once the hold no longer refers to it. The deletion runs ahead of a renewal, which never waits for it.
 func (l *Lease) prepareToJoin() {

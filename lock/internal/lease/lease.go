@@ -19,6 +19,13 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/watches"
 )
 
+// A Lease begins when a request has found its hold in the lock. Others may expire that hold once they have seen it unchanged
+// for a whole lease, so the holder must stop before then. This file has the clock for that: Lease.Remaining counts from an
+// instant before the grant, or from when the last successful renewal was sent. It never counts from a response, which can
+// arrive long after the write (rule: the holder stops first).
+//
+// renew.go keeps the hold alive, release.go removes it, and join.go moves it into a session.
+
 // Session renews many leases with one heartbeat.
 type Session interface {
 	// Ref identifies the session in a stored hold.

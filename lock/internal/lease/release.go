@@ -24,7 +24,8 @@ func (l *Lease) Release(ctx context.Context) error {
 	if b.Renewals.Closed() {
 		return fmt.Errorf("releasing DistLock %s: %w", lockerr.LockName(l.View.Name), lockerr.ErrClosed)
 	}
-	l.renewing <- struct{}{} // the end of the hold has canceled the renewal
+	// The end of the hold has canceled any renewal. Wait for that to return, so that the release does not compete with it.
+	l.renewing <- struct{}{}
 	<-l.renewing
 	err := l.release(ctx)
 	ended := err == nil || errors.Is(err, lockerr.ErrNotHeld)
@@ -81,7 +82,7 @@ func (l *Lease) releaseInBackground() {
 	}
 }
 
-// release waits for its turn among the client's releases, and then sends it.
+// release waits for a slot in the client's queue of releases, and then sends the release.
 func (l *Lease) release(ctx context.Context) error {
 	renewals := l.backend.Renewals
 	err := renewals.Releases.Enter(ctx, backend.CleanupTimeout)

@@ -18,6 +18,13 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 )
 
+// This file keeps a hold from expiring. Each Lease has one goroutine, keepAlive, from Start until the hold ends. It starts a
+// renewal after each third of the lease, or much less often in a session, and retries one that has failed. If the lease runs
+// out first, it ends the hold, which tells the holder to stop (rule: the holder stops first).
+//
+// A "renewal" is a conditional write of the hold's renewTime, which can take several "attempts" (see write.go). It is decided
+// from the stored lock, so it also shows the holder that its hold was revoked or removed.
+
 var errKeptConflicting = fmt.Errorf("%w, because its renewals kept conflicting with other writes to the lock: "+
 	"use a longer lease, or a reservation if the API server is distant", lockerr.ErrLost)
 

@@ -209,7 +209,7 @@ func TestRenewal_AbortedByRelease(t *testing.T) {
 	})
 }
 
-// A Shared renewal leaves the lock to one that has been due longer, for one turn.
+// A Shared renewal leaves the lock to one that has been due longer, for one renewalSpacing.
 func TestRenewal_SharedWaitsForItsTurn(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.grant("earlier", v1alpha1.Shared)

@@ -11,6 +11,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
+// This file keeps the holders of a Shared lock from renewing at the same time. They all write to one object, so holders that
+// were granted together would keep conflicting, and could lose their leases. Each holder works out from the stored holds
+// which renewals are due before its own, and leaves time for those. This only delays a write, and never extends a lease.
+
 const (
 	// renewalSpacing is the time that a renewal leaves to each earlier one. It covers a read and a write of a large lock, and
 	// a write of the controller.

@@ -17,6 +17,11 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file sends a holder's writes, which must get through before the lease runs out. A connection can die without an error,
+// and waiting for a request to time out would use up much of a short lease. So a write is "hedged": if one attempt has had no
+// response for HedgeDelay, another starts on a new connection, and the first success counts. The attempts are conditional
+// writes, so one that arrives late cannot overwrite a later change (rule: one way to write).
+
 // HedgeDelay is how long a write waits for a response before it starts another attempt.
 func (l *Lease) HedgeDelay() time.Duration { return min(l.Duration/5, retry.RequestTimeout/2) }
 

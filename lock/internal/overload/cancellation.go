@@ -5,6 +5,11 @@ import (
 	"time"
 )
 
+// This file covers callers that give up by canceling their context, such as the handlers of an HTTP server whose clients hang
+// up. Their requests have no deadline, or a much later one, so the model would queue them all, and they would leave the queue
+// at the same cost as a timeout. Each Line for a single lock therefore learns after how long its callers cancel, and gives
+// the model a deadline that is derived from that. The learned deadline never ends a request.
+
 // oneCancellation is the time within which cancellations count as one, such as those of an errgroup.
 const oneCancellation = 25 * time.Millisecond
 

@@ -9,6 +9,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
+// This file applies the model of the package comment to a client's actual requests. A request that must wait for a lock joins
+// its Line, and gets a Ticket. It stays "outside", in the client and without a claim, until its Ticket opens. A "dispatch"
+// goes through the requests outside, oldest first, and opens the Tickets of those that the model admits. It runs when a
+// request joins, when a queued one ends, and after each poll of one that is outside. Without a Line, every request would
+// create a claim, however hopeless.
+
 // readSpacing is the time between the reads of all clients together. It protects the API server from the polls of the
 // requests outside the queue.
 const readSpacing = 25 * time.Millisecond

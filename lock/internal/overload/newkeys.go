@@ -9,6 +9,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
+// This file limits how many per-key locks a client asks the controller to create at a time. A "key" is such a lock, and the
+// controller creates it from its parent when it sees a claim for it. A flood of claims for new keys would build a backlog in
+// the controller, in which requests time out before their keys exist. So a request that has found its key missing waits here
+// for a Pass, without a claim. The limit grows while creations are fast, and shrinks while they are slow.
+
 const (
 	// A client has between one and maxCreations keys of a parent created at a time, and starts with initialCreations.
 	// The maximum leaves room for its other requests and watches.

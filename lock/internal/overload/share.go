@@ -6,6 +6,10 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
+// This file limits a client's claims on a busy Shared lock, whose grants the controller stores in batches. A deadline does
+// not protect such a lock: a flood of claims makes each write slower, until the holders cannot renew. So a client queues only
+// its "share" of the claims that keep the lock full, and its further requests wait in the Line.
+
 const (
 	// smallLock is the number of holders up to which a small API server can keep rewriting a lock, and still renew them.
 	smallLock = 64

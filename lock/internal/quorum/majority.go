@@ -16,6 +16,11 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 )
 
+// This file keeps a quorum hold from its grant to its release. Its "parts" are the ordinary holds in the individual clusters,
+// each with its own lease. The holder may work only while a majority of the parts is valid (rule: the holder stops first).
+// One goroutine per cluster tries to reacquire a part that is missing or lost, because successive outages of different
+// clusters would otherwise wear the majority down. A revocation in any cluster ends the whole hold.
+
 var errLostMajority = fmt.Errorf("%w in a majority of the clusters", lockerr.ErrLost)
 
 // majority is the hold.Backing of a quorum hold. It reacquires clusters that it has lost.

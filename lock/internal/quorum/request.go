@@ -26,6 +26,14 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file acquires a quorum lock, which stays available while a minority of its clusters is down. Each cluster, or
+// "member", has an ordinary lock of the same name. Any two majorities intersect, so only one client can have an Exclusive
+// hold in a majority (rule: exclusion).
+//
+// Clients that queued in every cluster could each be granted a minority, and wait for each other forever. So a request waits
+// in the queue of only one cluster, and then tries all others without waiting, in a "round" (see round.go). If that yields no
+// majority, it releases what it has, and waits again. majority.go keeps the hold afterwards.
+
 // memberTimeout is how long an unresponsive cluster can delay the others.
 const memberTimeout = retry.RequestTimeout / 2
 

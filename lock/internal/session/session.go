@@ -26,6 +26,14 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 )
 
+// This file runs a session, which the option Sessions uses to keep many holds alive with one renewal. The "heartbeat" is an
+// ordinary hold on a per-key lock of its own. A "member" is a hold that refers to the heartbeat, or is about to, and the
+// controller ends it once the heartbeat has ended. So every member must stop before the heartbeat can expire (rule: the
+// holder stops first).
+//
+// Two goroutines run until the heartbeat ends. watch follows the client's locks, and ends a member that was revoked or
+// removed. monitor reads the clocks, and ends all members when the session runs out.
+
 // session renews one hold, the heartbeat, on behalf of its members.
 //
 // A holder must learn of a revocation before its lease ends, and renewing another lock does not reveal
@@ -98,6 +106,8 @@ func (s *session) Remaining() time.Duration {
 	sent := s.heartbeat.RenewedAt() // first, so that it belongs to the version below or an earlier one
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// The renewal counts only if the watch has reached it. Otherwise an administrator could revoke a member while the watch
+	// is stalled, and further heartbeats would keep that member working.
 	if s.delivered >= s.heartbeat.View.Version() {
 		s.leaseStart = sent
 	}
@@ -183,6 +193,8 @@ func (s *session) list(ctx context.Context) (string, error) {
 	}
 	for _, m := range s.snapshot() {
 		if !listed.Has(m.View.Name) && m.joinedAt < version {
+			// The list is later than the member's grant, so its lock was deleted or granted to another client. A member that
+			// was granted the lock after the list is missing too, but has a greater joinedAt.
 			_ = m.Hold.End(lockerr.ErrLost)
 		}
 	}

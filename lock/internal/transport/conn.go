@@ -20,6 +20,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/retry"
 )
 
+// A lease is lost if its renewal waits behind other requests, or on a connection that has died without an error. client-go
+// shares connections and hides them, so the client manages its own. Every request for a lock or a claim passes through
+// Conn.enter, which makes it wait for a slot and for the dial, and Conn.finish, which learns from its result whether the
+// connection still works. A connection that seems dead is passed to onTimeout, which resets or replaces it.
+
 // An API server accepts 100 concurrent streams per HTTP/2 connection. Beyond that, client-go would
 // open another connection for each request.
 const (

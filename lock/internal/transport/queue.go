@@ -9,6 +9,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/retry"
 )
 
+// This file makes requests wait in the client instead of exceeding the streams of a connection. A long wait in a burst is no
+// outage, so the timeout of a waiting request starts over with each response to another. The queue also remembers such waits,
+// so that a caller's timeout can be blamed on the client's own load (ErrBusy) instead of on the API server.
+
 type urgentKey struct{}
 
 // Urgent returns a context whose requests overtake the others in a Queue.

@@ -26,6 +26,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/retry"
 )
 
+// This file has the client's requests for locks and claims, and classifies their failures. A failed write is either
+// "refused", which means that it is certain never to be stored, or its outcome is unknown. Callers must find out the outcome
+// of the second kind, because it can have created or removed a hold (rule: lost replies). So nothing here repeats a write
+// that might have been stored.
+
 const (
 	locks  = "distlocks"
 	claims = "lockclaims"

@@ -13,6 +13,11 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
+// This file keeps an older client from erasing what a newer version has stored. Each write replaces a lock's whole status,
+// and decoding into this version's Go types drops the fields that they lack. So every decoded lock also carries its status as
+// raw JSON, and each status update copies the "unknown" fields from there into the new status. An entry of a list, such as a
+// hold, keeps its unknown fields for as long as it survives.
+
 // storedStatusKey is the annotation in which a decoded lock carries its status as JSON, including the
 // fields of later versions. It exists only in memory: it is not a valid key, and writes omit annotations.
 const storedStatusKey = "stored status"

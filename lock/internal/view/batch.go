@@ -17,6 +17,16 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 )
 
+// This file combines a client's direct grants, releases and withdrawals on one lock. Only one write can replace a version, so
+// the client's goroutines would otherwise conflict with each other. Instead, each passes a Change to Commit. A "batch"
+// applies all pending changes to one version, in the order of their Kind, and stores them in one write. Changes that arrive
+// meanwhile wait for the next write.
+//
+// A "round" is one attempt of a batch, and a conflict starts another. If the API server rejects a batch, each change is
+// retried alone. If the response is lost, each caller gets Result.Uncertain, and handles that as it would for its own write
+// (rule: lost replies). Renewals bypass the batches, and the client pauses between batches so that renewals and the
+// controller can write too (see rhythm.go).
+
 const (
 	// maxBatchWait is how long a batch holds up the next one. Its connection might be dead.
 	maxBatchWait = 500 * time.Millisecond
@@ -224,7 +234,9 @@ func (v *View) runRound(last bool) (again bool) {
 			b.fail(batch, err)
 			return false
 		}
-		batch = b.take(batch) // first, so that the version has every hold that the batch releases
+		// Changes that have arrived during the read join the batch. One of them can release a hold that was granted after the
+		// read, and would find it missing in that version. So the batch is fixed first, and the version is chosen afterwards.
+		batch = b.take(batch)
 		lock = cmp.Or(v.Latest(), read.Lock)
 	}
 	wasCurrent := mustRead || time.Since(v.lastResponse()) < justObserved
@@ -315,6 +327,7 @@ func (b *batcher) apply(batch []*submission, lock *v1alpha1.DistLock) (state pro
 			blocked = m.Kind == Standby
 			continue
 		}
+		// From here on, the write can be stored. A caller whose context ends before the response must learn that.
 		m.result.Uncertain = true
 		state = next
 		written = append(written, m)

@@ -7,6 +7,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
+// This file lets a waiter expire the hold of a dead holder, or end a cooldown, without the controller. It runs when a client
+// decides on a version. No timestamps of different machines are compared: the client measures on its own monotonic clock for
+// how long it has seen a hold without a renewal. It can only have seen a renewal after the holder sent it, so it never counts
+// the lease from earlier than the holder does (rule: the holder stops first).
+
 // ExpireOrOpen applies a transition that is due because the lock was observed unchanged for long
 // enough: it either expires one hold, which it returns, or ends a cooldown. On a busy lock, it gives the controller
 // time to expire the hold, because every waiter would try at once.

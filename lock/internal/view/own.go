@@ -8,6 +8,10 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
+// This file tracks which of a lock's holds belong to this client. That tells a batch whether more changes are likely to
+// follow and whether to read first, a request whether it can stand by for one of the client's own releases, and package
+// overload what part of the grants the client gets. A wrong answer costs only time.
+
 // justObserved is the age up to which a read would return no newer version.
 const justObserved = 2 * time.Millisecond
 

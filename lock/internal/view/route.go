@@ -9,6 +9,14 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
+// This file chooses between the two "routes" for a Shared grant or release: a direct write to the lock, or a claim on which
+// the controller acts. Requests and releases ask PrefersClaims before they write. A lock is "busy" for a while after the
+// client has seen many Shared holders come and go or fill it, or has lost a race against another client on a lock with many
+// holders. Direct writes to such a lock would mostly conflict, and crowd out the renewals.
+//
+// The controller can be down or too old, so a client waits for it only for ControllerWait. It then writes the change itself,
+// which is a "fallback", and usually avoids claims for some time.
+
 const (
 	// busyHolds is the number of holds from which a lock can be busy. With fewer, conflicts are few and cheap, and
 	// cost less time than a claim.

@@ -21,6 +21,14 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 )
 
+// A client receives a lock from reads, writes and watches, and each response has one "version" of it. Responses arrive out of
+// order, so the View keeps the version with the greatest resourceVersion. Requests decide from that version instead of each
+// reading the lock. An outdated version cannot cause a wrong grant, because a write that is based on it conflicts (rule: one
+// way to write).
+//
+// The View also records when it first saw each hold and each renewal. expiry.go depends on those times for safety. batch.go
+// combines the client's writes, and the remaining files only decide when and by which route a write is sent.
+
 // View is shared by all requests for one lock, so one read serves them all. It is safe for
 // concurrent use.
 type View struct {
@@ -185,6 +193,7 @@ func (v *View) Read(ctx context.Context, after clock.Instant) (*Snapshot, error)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	// Another request may have read the lock while this one was waiting.
 	if last, newest := v.LastRead(), v.Latest(); newest != nil && last != nil && last.Sent.Mono > after.Mono {
 		return &Snapshot{Lock: newest, Sent: last.Sent}, nil
 	}

@@ -22,6 +22,13 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file hands out subscriptions. A request subscribes after it has created its claim, and learns of its grant without
+// waiting for its next poll (rule: progress). A "topic" is what one watch selects: a lock, or all locks, and a mode. A
+// "stream" is the watch for a topic, which starts with its first subscriber and stops with its last.
+//
+// A subscription does not skip a version for a slow subscriber. Its channel is closed instead, and the subscriber reads the
+// lock and subscribes again.
+
 // Pool has the watches of one client. It is safe for concurrent use.
 type Pool struct {
 	conn          *transport.Conn

@@ -12,6 +12,11 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file has the goroutine that reads one watch and passes each version to the subscribers that it concerns. It never
+// blocks on a subscriber, because that would delay the grants of all others. It reopens the watch only after Pool.Pause. If
+// the watch ends for any other reason, events might have been lost, so the stream closes all its subscriptions, and their
+// requests read the lock.
+
 // stream is a watch that lasts while it has subscribers.
 type stream struct {
 	pool    *Pool
