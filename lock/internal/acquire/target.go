@@ -78,7 +78,7 @@ func (t *target) tryLive(ctx context.Context, after clock.Instant) outcome {
 			return outcome{state: granted}
 		}
 		t.leaseStart = read.Sent // the hold did not exist yet
-		// A delayed write is conditional on the version in t.seen, so it can only conflict once the lock has changed.
+		// A delayed write is conditional on the version in t.seen, so it cannot be stored once the lock has changed.
 		t.outcomeUnknown = t.outcomeUnknown && t.seen.ResourceVersion == read.Lock.ResourceVersion
 		t.seen = read.Lock
 		o, result := t.tryFrom(ctx, read.Lock)

@@ -22,7 +22,7 @@ import (
 // This file stores a decision that the client has made itself: a direct grant, or an expiry or handover that is due. The
 // write goes through View.Commit, which combines it with the client's other changes to the lock in a "batch". A batch can use
 // a later version than the request has seen, and applies the client's releases first. So a request decides twice. It prepares
-// for an "intended" decision, and the batch stores the one that it makes on the batch's state, if mayWrite accepts that.
+// for an "intended" decision, and decides again on the batch's state. The second decision is stored if mayWrite accepts it.
 //
 // A write without a response might have been stored, or still be. The request then remembers the version that the write
 // replaces, and sets outcomeUnknown, so that a later read finds the hold (rule: lost replies).
@@ -130,7 +130,7 @@ func (t *target) mayWrite(lock *v1alpha1.DistLock, s protocol.State, d, intended
 		// this batch has lost against another client. A further direct write would only add to the conflicts.
 		return false
 	case d.denied == nil && int(s.Status.Waiting) > len(s.Status.Queue):
-		// There are waiters beyond the stored queue, which only the controller can grant. If a release earlier in this batch
+		// There are waiters beyond the stored queue, which this write cannot grant. If a release earlier in this batch
 		// has made the room, it is theirs. So the version must have had room by itself, and a standby request, which intends
 		// no write, never passes them (rule: order).
 		return intended.next != nil && t.decide(lock).denied == nil
