@@ -17,6 +17,15 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file has the attempt on one lock: read it, decide, write if there is something to store, and repeat after a conflict.
+// It runs for the first attempt of a single-lock request, and again for its polls. A grant that the client writes itself is
+// "direct". On a "busy" lock, where the Shared holders of several clients keep conflicting, a request instead creates a claim
+// although there is room, and gives the controller until controllerDeadline to grant it.
+//
+// Two facts must survive each attempt. leaseStart never passes the write that has created the hold, so the holder counts its
+// lease from no later than anyone else does (rule: the holder stops first). outcomeUnknown stays set while a write without a
+// response might have created a hold, so the request either finds that hold or withdraws it (rule: lost replies).
+
 // target is a request's state for one lock.
 type target struct {
 	request *request
@@ -29,11 +38,11 @@ type target struct {
 	slot       string
 	unusedKey  checkedKey
 
-	outcomeUnknown bool // a write based on seen might have been stored, or still be
-	guarded        bool // a policy lets only the controller expire holds and end cooldowns
+	outcomeUnknown     bool // a write based on seen might have been stored, or still be
+	restrictedByPolicy bool // a policy lets only the controller expire holds and end cooldowns
 
-	// leftToController is when the request stops waiting for the controller to grant a lock that has room, or zero.
-	leftToController time.Time
+	// controllerDeadline is when the request stops waiting for the controller to grant a lock that has room, or zero.
+	controllerDeadline time.Time
 }
 
 func (t *target) now() clock.Instant { return t.request.backend.Now() }
@@ -48,7 +57,7 @@ func (t *target) try(ctx context.Context) outcome {
 				return outcome{state: granted}
 			case rejected:
 				return outcomeOf(err)
-			case superseded: // the batch can have read the lock
+			case notApplied: // the batch can have read the lock
 				return t.tryLive(ctx, t.leaseStart)
 			case unsuccessful, leftAlone:
 			}
@@ -69,15 +78,19 @@ func (t *target) tryLive(ctx context.Context, after clock.Instant) outcome {
 			return outcome{state: granted}
 		}
 		t.leaseStart = read.Sent // the hold did not exist yet
+		// A delayed write is conditional on the version in t.seen, so it cannot be stored once the lock has changed.
 		t.outcomeUnknown = t.outcomeUnknown && t.seen.ResourceVersion == read.Lock.ResourceVersion
 		t.seen = read.Lock
 		o, result := t.tryFrom(ctx, read.Lock)
-		// A delayed batch can still grant a version that is held, and a claim would change the owner.
+		// An earlier write has had no response, and can still be stored. It can grant even a version that is held, because
+		// its batch can include the release. If the request created a claim now, it would get another owner name, and never
+		// find that hold. So it keeps trying until the outcome is known.
 		unsettled := t.outcomeUnknown && t.request.claim == nil && o.canWait()
 		if result.isSettled() && !unsettled {
 			return o
 		}
-		if result != superseded || !view.IsOlder(read.Lock, cmp.Or(t.view.Latest(), read.Lock)) {
+		// If the batch has seen a later version, the next pass uses that at once. Otherwise it needs a new read.
+		if result != notApplied || !view.IsOlder(read.Lock, cmp.Or(t.view.Latest(), read.Lock)) {
 			after = t.now()
 			retry.Sleep(ctx, delays.Step()/4)
 		}
@@ -137,7 +150,7 @@ func (t *target) isShared(lock *v1alpha1.DistLock) bool {
 // will do that.
 func (t *target) mustWrite(ctx context.Context, lock *v1alpha1.DistLock, d decision) bool {
 	if d.denied != nil {
-		t.leftToController = time.Time{}
+		t.controllerDeadline = time.Time{}
 	}
 	if d.isPlainGrant() {
 		return !t.leaveToController(ctx, lock)
@@ -153,11 +166,11 @@ func (t *target) leaveToController(ctx context.Context, lock *v1alpha1.DistLock)
 		return false
 	}
 	r.progress.BlockedBy(fmt.Errorf("acquiring DistLock %s: %w", lockerr.LockName(lock.Name), lockerr.ErrBusy))
-	if r.claim == nil || t.leftToController.IsZero() {
-		t.leftToController = time.Now().Add(t.view.ControllerWait(ctx, r.options.leaseOn(lock.Spec), 0))
+	if r.claim == nil || t.controllerDeadline.IsZero() {
+		t.controllerDeadline = time.Now().Add(t.view.ControllerWait(ctx, r.options.leaseOn(lock.Spec), 0))
 		return true
 	}
-	return time.Now().Before(t.leftToController)
+	return time.Now().Before(t.controllerDeadline)
 }
 
 // report turns the reason why a version was not granted, which may be nil, into the request's outcome and progress.

@@ -16,6 +16,11 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
+// This file is the entry point for the option LocalTurns. A short hold costs far more in API writes than in work, so callers
+// that want the same lock with the same time slice, lease and priority wait in a local queue, and share one stored hold. A
+// "turn" is one caller's use of that hold. All turns under it have the same token, and the API server sees only one holder,
+// so it is this package that keeps two of them from overlapping (rule: exclusion).
+
 // Queues has a client's local queues. It is safe for concurrent use.
 type Queues struct {
 	backend *backend.Backend
@@ -91,12 +96,12 @@ func (qs *Queues) join(name string, o acquire.Options, w *waiter) (_ *queue, con
 	q := qs.queues[k]
 	if q != nil {
 		q.waiters = append(q.waiters, w)
-		return q, q.joined
+		return q, q.alreadyBlocked
 	}
 	o.Wait = 0
-	q = &queue{Queues: qs, key: k, options: o, since: qs.backend.Now(), waiters: []*waiter{w}, joined: make(chan struct{})}
+	q = &queue{Queues: qs, key: k, options: o, since: qs.backend.Now(), waiters: []*waiter{w}, alreadyBlocked: make(chan struct{})}
 	q.options.Deadline = new(q.deadline)
-	close(q.joined)
+	close(q.alreadyBlocked)
 	queued := make(chan struct{})
 	q.progress.OnQueued = func() { close(queued) }
 	qs.queues[k] = q

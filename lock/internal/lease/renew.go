@@ -18,6 +18,13 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 )
 
+// This file keeps a hold from expiring. Each Lease has one goroutine, keepAlive, from Start until the hold ends. It starts a
+// renewal after each third of the lease, or much less often in a session, and retries one that has failed. If the lease runs
+// out first, it ends the hold, which tells the holder to stop (rule: the holder stops first).
+//
+// A "renewal" is a conditional write of the hold's renewTime, which can take several "attempts" (see write.go). It is decided
+// from the stored lock, so it also shows the holder that its hold was revoked or removed.
+
 var errKeptConflicting = fmt.Errorf("%w, because its renewals kept conflicting with other writes to the lock: "+
 	"use a longer lease, or a reservation if the API server is distant", lockerr.ErrLost)
 
@@ -129,10 +136,10 @@ func (l *Lease) Confirm(ctx context.Context) error {
 // renew renews the hold, and binds it to the session unless that is nil. Errors other than ErrLost and
 // ErrRevoked can be retried.
 func (l *Lease) renew(ctx context.Context, join Session) error {
-	delays, turn := retry.Backoff(), &turn{lease: l}
+	delays, order := retry.Backoff(), &renewalOrder{lease: l}
 	nextDelay := delays.Step
 	if l.granted.Mode == v1alpha1.Shared {
-		nextDelay = turn.delay
+		nextDelay = order.delay
 	}
 	err := l.hedge(ctx, nextDelay, func(ctx context.Context, conn *transport.Conn) error {
 		sent := l.backend.Now()
@@ -141,7 +148,7 @@ func (l *Lease) renew(ctx context.Context, join Session) error {
 				return s.BindToSession(l.Hold.Owner, l.Hold.Token, join.Ref(), sent.Wall)
 			}
 			next, err := s.Renew(l.Hold.Owner, l.Hold.Token, sent.Wall)
-			if err == nil && turn.mustWait(s) {
+			if err == nil && order.mustWait(s) {
 				return s, errRenewalAhead
 			}
 			return next, err
@@ -191,8 +198,8 @@ func (l *Lease) recordRenewal(sent clock.Instant, hasBound bool) {
 	l.start = sent
 	switch lock := l.View.Latest(); {
 	case hasBound:
-		l.advanceLocked(bindingStored)
+		l.advanceMembershipLocked(bindingStored)
 	case lock != nil && !slices.ContainsFunc(lock.Status.Holders, protocol.InSession):
-		l.advanceLocked(renewedUnbound)
+		l.advanceMembershipLocked(renewedUnbound)
 	}
 }

@@ -209,7 +209,7 @@ func TestRenewal_AbortedByRelease(t *testing.T) {
 	})
 }
 
-// A Shared renewal leaves the lock to one that has been due longer, for one turn.
+// A Shared renewal leaves the lock to one that has been due longer, for one renewalSpacing.
 func TestRenewal_SharedWaitsForItsTurn(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.grant("earlier", v1alpha1.Shared)
@@ -217,7 +217,7 @@ func TestRenewal_SharedWaitsForItsTurn(t *testing.T) {
 		r.start(r.grant("owner", v1alpha1.Shared))
 		due := time.Second + renewalEvery
 		r.runUntil(due + time.Second)
-		r.wantBetween("the renewal", r.writes()[0], due+turnTime, due+turnTime+leaseTime/500)
+		r.wantBetween("the renewal", r.writes()[0], due+renewalSpacing, due+renewalSpacing+leaseTime/500)
 		if len(r.reports()) > 0 {
 			r.t.Errorf("reported %v", r.reports())
 		}

@@ -21,6 +21,14 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 )
 
+// A client receives a lock from reads, writes and watches, and each response has one "version" of it. Responses arrive out of
+// order, so the View keeps the version with the greatest resourceVersion. Requests decide from that version instead of each
+// reading the lock. An outdated version cannot cause a wrong grant, because a write that is based on it conflicts (rule: one
+// way to write).
+//
+// The View also records when it first saw each hold and each renewal. expiry.go depends on those times for safety. batch.go
+// combines the client's writes, and the remaining files only decide when and by which route a write is sent.
+
 // View is shared by all requests for one lock, so one read serves them all. It is safe for
 // concurrent use.
 type View struct {
@@ -185,6 +193,7 @@ func (v *View) Read(ctx context.Context, after clock.Instant) (*Snapshot, error)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	// Another request may have read the lock while this one was waiting.
 	if last, newest := v.LastRead(), v.Latest(); newest != nil && last != nil && last.Sent.Mono > after.Mono {
 		return &Snapshot{Lock: newest, Sent: last.Sent}, nil
 	}
@@ -229,36 +238,6 @@ func (v *View) IsStale(lock *v1alpha1.DistLock) bool {
 	stale := v.stale.Load()
 	failed := lock != nil && stale != nil && lock.ResourceVersion == stale.ResourceVersion
 	return lock == nil || failed
-}
-
-// ExpireOrOpen applies a transition that is due because the lock was observed unchanged for long
-// enough: it either expires one hold, which it returns, or ends a cooldown. On a busy lock, it gives the controller
-// time to expire the hold, because every waiter would try at once.
-func (v *View) ExpireOrOpen(s protocol.State) (protocol.State, *v1alpha1.Hold) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	now := v.now()
-	var leftToController time.Duration
-	if v.route.isThroughClaims(time.Now()) {
-		leftToController = expiryWait
-	}
-	for _, h := range s.Status.Holders {
-		seen := v.holds[h.Owner]
-		if seen.Token != h.FencingToken || seen.RenewTime != h.RenewTime.UnixMicro() {
-			continue // the observation is of another version
-		}
-		if !protocol.HoldIsStale(h, now.Observed(seen.Changed)-leftToController) {
-			continue
-		}
-		if next, err := s.Expire(h.Owner, h.FencingToken, now.Observed(seen.First), now.Wall); err == nil {
-			return next, &h
-		}
-	}
-	seconds := s.Status.ClosedSeconds
-	if seconds > 0 && v.cooldown.Token == s.Status.FencingToken && v.cooldown.Seconds == seconds && s.CooldownRemaining(now.Observed(v.cooldown.First)) == 0 {
-		return s.EndCooldown(), nil
-	}
-	return s, nil
 }
 
 // IsOlder reports whether version a precedes b. It is false if either has no integer resourceVersion.
