@@ -3,7 +3,9 @@ package lock_test
 import (
 	"context"
 	"testing"
+	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
