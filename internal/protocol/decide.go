@@ -9,7 +9,8 @@ package protocol
 // queue is then rebuilt from the requests that are still waiting.
 //
 // A leased hold lasts while its holder renews it, and is stale once its lease has passed without a renewal. A bound
-// hold has no lease, and ends with its Job or LockClaim. A revoked hold still blocks the lock until it ends.
+// hold has no lease, and ends with its Job or LockClaim. A hold that is bound to a session is different: it keeps a
+// nominal lease (see session.go). A revoked hold still blocks the lock until it ends.
 
 import (
 	"math"

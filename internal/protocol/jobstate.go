@@ -1,5 +1,12 @@
 package protocol
 
+// The rules of this package do not read Kubernetes Jobs. They judge a JobState, which is derived from one version of a
+// Job whenever a watch delivers it or a reconcile reads it. Its methods answer whether the Job may be resumed, may
+// still run, or has succeeded, so that all callers agree on that.
+//
+// A withdrawn token is one that the Job must not start with (see holder.go). An adopted Job is one that the gate missed
+// at its creation, and that the controller has gated later.
+
 import (
 	"strconv"
 	"time"

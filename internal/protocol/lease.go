@@ -1,5 +1,10 @@
 package protocol
 
+// A lease ends the hold of a client that has died. The holder keeps changing the hold's renewTime with Renew, and the
+// controller or a waiter may expire a hold that it has seen unchanged for longer than the lease. Both sides use Margin
+// from this file, so that the holder has stopped by then (rule: the holder stops first). Claims that must be renewed
+// expire in the same way.
+
 import (
 	"time"
 

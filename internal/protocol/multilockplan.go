@@ -1,5 +1,10 @@
 package protocol
 
+// A multi-lock request needs all its locks with one token (see multilock.go), but Decide changes only one lock. So at
+// the end of each decision, this file plans the writes to all locks of such a request, and the reconciler stores them
+// one after another. A plan either completes the acquisition, or rolls it back: it ends the holds that the request may
+// not keep, which would otherwise block other waiters (rule: all or none).
+
 import (
 	"errors"
 	"slices"
@@ -23,6 +28,7 @@ type MultiLockPlan struct {
 	// Ref is the Job or claim.
 	Ref *v1alpha1.ObjectRef
 	// Withdraw is a token to record in the Job or claim before any lock is written, or zero.
+	// It keeps another replica from starting the request with a hold that this plan ends.
 	Withdraw int64
 	// Next has the state to store for each lock, in order.
 	Next []State

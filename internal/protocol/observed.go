@@ -1,8 +1,8 @@
 package protocol
 
-// Machines' clocks can differ, so no observer compares a hold's renewTime with its own clock (rule: the holder stops
-// first). It records when it saw the value change, and measures the lease from then. That is never before the holder
-// sent its renewal. A cooldown is timed in the same way.
+// Machines' clocks can differ, so no observer expires a hold by comparing its renewTime with the local clock (rule: the
+// holder stops first). It records when it saw the value change, and measures the lease from then. That is never before
+// the holder sent its renewal. A cooldown is timed in the same way.
 
 import "github.com/distlock-dev/distlock/api/v1alpha1"
 

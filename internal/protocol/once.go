@@ -1,5 +1,9 @@
 package protocol
 
+// Run-once work is named work that must not be repeated after it has succeeded (rule: once). The lock records the names
+// in status.done, and a request for recorded work gives up. Shared holders could do the same work concurrently, before
+// either has recorded it, so Decide also defers such duplicates.
+
 import (
 	"slices"
 	"strings"

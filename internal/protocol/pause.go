@@ -12,8 +12,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// A pause is an Exclusive claim that precedes every waiter. Clients and controllers that don't know
-// about pauses see an ordinary claim, and respect it.
+// An administrator pauses a lock with kubectl distlock pause, so that the current holders finish and no new one starts.
+// A pause is an Exclusive claim that precedes every waiter. Clients and controllers that don't know about pauses see an
+// ordinary claim, and respect it.
 
 // pausePriority exceeds any wait.
 const pausePriority = 10 * 365 * 24 * time.Hour

@@ -1,5 +1,9 @@
 package protocol
 
+// A quorum lock is held in a majority of several clusters, each of which issues its own tokens. After the grants, and
+// before its holder starts, the client stores the greatest of those tokens in a majority with Mark. Otherwise the next
+// holder could get a smaller token from another majority (rule: fencing).
+
 // Majority returns how many of n clusters must grant a quorum lock. Any two majorities intersect.
 func Majority(n int) int { return n/2 + 1 }
 

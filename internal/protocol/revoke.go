@@ -1,5 +1,9 @@
 package protocol
 
+// A revocation takes a lock from its holder, for example on an administrator's request or at spec.maxHoldSeconds. It
+// only marks the hold, which keeps blocking the lock. Removing the hold at once would let the next holder overlap one
+// that is still running.
+
 import (
 	"fmt"
 	"time"

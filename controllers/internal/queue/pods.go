@@ -1,5 +1,9 @@
 package queue
 
+// A Job can be deleted while its pods are still running, and a new replica then never sees that Job. The watch on pods
+// therefore records them here by lock. A reconcile looks here for Jobs that may have pods without a hold, which the
+// next holder would otherwise overlap.
+
 import (
 	"sync"
 

@@ -119,7 +119,8 @@ func (s *Index) UngrantableRuns(lock types.NamespacedName, now time.Time) (due [
 	return due, next
 }
 
-// LongestBacklog returns the greatest number of entries with InBacklog that one CronJob has.
+// LongestBacklog returns the greatest number of runs of one CronJob that are waiting without a timeout
+// (Entry.InBacklog).
 func (s *Index) LongestBacklog(lock types.NamespacedName) (longest int) {
 	runs := map[string]int{}
 	s.eachWaitingRun(lock, func(e *Entry) {

@@ -1,5 +1,9 @@
 package reconciler
 
+// Storing a decision changes only the lock. This file runs afterwards, and has the order in which the Jobs and claims
+// are updated to match it. It works from the stored status, even if the decision has changed nothing. Otherwise a Job
+// would stay suspended if a client had granted it the lock, or a replica had crashed after the grant.
+
 import (
 	"context"
 	"errors"

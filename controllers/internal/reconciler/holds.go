@@ -1,5 +1,9 @@
 package reconciler
 
+// A lock's status does not show whether the Job, claim or session behind a hold has ended. Before each decision, this
+// file reads those objects, and adds the age of each hold. Without these facts, protocol.Decide could not end a hold
+// whose holder is gone (rule: no orphans). It is one stage of Reconciler.read (see read.go).
+
 import (
 	"context"
 

@@ -4,12 +4,13 @@ package reconciler
 // ordinary revocation, so a wrong judgment cannot cause an overlap.
 //
 // Before each decision, judge collects the verdict on each holder, and applyTo adds the yields to the holds' facts.
-// When the revoked Job is stopped, markYield records the yield in a Job that is requeued, and moveRunsBack sends its
-// CronJob's waiting runs to the end of the queue. Otherwise each of them would get the lock next, and be stuck for as
-// long.
+// Before the revoked Job is stopped, moveRunsBack sends its CronJob's waiting runs to the end of the queue. Otherwise
+// each of them would get the lock next, and be stuck for as long. markYield then records the yield in a Job that is
+// requeued.
 //
 // An outdated holder is revoked and marked, and fails later, as a waiter. On a suspended Job, the reason Outdated means
-// that no pod can appear, which is true only after the hold has ended.
+// that no pod can appear, which is true only after the hold has ended. The waiting runs with its pod spec fail before
+// it is marked, so none of them is granted the lock in between.
 
 import (
 	"cmp"

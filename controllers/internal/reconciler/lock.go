@@ -1,5 +1,9 @@
 package reconciler
 
+// Each attempt to decide begins here, by reading the lock: from the cache at first, and from the API server after a
+// conflict. The later stages of Reconciler.read (see read.go) start from that version, and the write is conditional on
+// it (rule: one way to write).
+
 import (
 	"context"
 	"fmt"

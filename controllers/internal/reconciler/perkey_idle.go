@@ -1,8 +1,8 @@
 package reconciler
 
-// Per-key locks are created on demand, and would accumulate until no new one could be created. At the end of each
-// reconcile, this file deletes a per-key lock that has been idle and unrequested for its retention time. Idle means
-// that its status has nothing to lose but its token (see protocol.State.IsIdle).
+// Per-key locks are created on demand, and would accumulate without a cleanup. At the end of each successful reconcile,
+// this file deletes a per-key lock that has been idle and unrequested for its retention time. Idle means that its
+// status has nothing to lose but its token (see protocol.State.IsIdle).
 
 import (
 	"context"
@@ -53,8 +53,8 @@ func (w *keyWriter) deleteIfIdle(ctx context.Context, d *decision) (time.Duratio
 	return 0, nil
 }
 
-// saveTokenInParent saves a raised token in the parent before a key is deleted, so that the next lock with that
-// name starts above it (see protocol.State.InheritToken).
+// saveTokenInParent saves a raised token, which exceeds the lock's resourceVersion, in the parent before a key is
+// deleted, so that the next lock with that name starts above it (see protocol.State.InheritToken).
 func (w *keyWriter) saveTokenInParent(ctx context.Context, parent types.NamespacedName, token int64) error {
 	if token == 0 {
 		return nil

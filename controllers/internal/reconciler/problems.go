@@ -1,5 +1,8 @@
 package reconciler
 
+// This file sets the metrics for requests that wait until someone intervenes. It runs in each reconcile, and only
+// alerts depend on it. A guest is a waiter from a namespace other than the lock's.
+
 import (
 	"slices"
 

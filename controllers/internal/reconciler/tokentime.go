@@ -1,5 +1,9 @@
 package reconciler
 
+// A new replica has missed the beginning of each hold and cooldown, so a restart would begin maxHoldSeconds and the
+// cooldown again. This file adds the times at which tokens were issued to a decision before it is stored. Before a
+// decision, it backdates: it moves the beginning that the tracker has observed to such a stored time.
+
 import (
 	"context"
 	"slices"

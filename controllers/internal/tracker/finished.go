@@ -1,5 +1,9 @@
 package tracker
 
+// Run-once work is named work that must not be repeated after it has succeeded (rule: once). The watches record each
+// success here, and the reconcile that ends the hold stores it in the lock. Without this file, a Job or claim that is
+// deleted in between would take its success with it, and the work could run again.
+
 import (
 	"time"
 

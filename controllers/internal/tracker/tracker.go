@@ -202,7 +202,8 @@ func (t *Tracker) RevokedFor(lock types.UID, owner string) time.Duration {
 	return t.since(t.lock(lock).holds[owner].revoked)
 }
 
-// Pinned returns the pinned request that was last seen for a hold, or the zero value.
+// Pinned returns the pinned request that was last seen for a hold, or the zero value. That is the part of a Job's
+// request that the lock stores with the hold.
 func (t *Tracker) Pinned(lock types.UID, owner string) v1alpha1.PinnedRequest {
 	return t.lock(lock).holds[owner].pinned
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
-// This file computes what a request would write to one version of a lock. It sends no request, so it can run on a cached
-// version, and again inside a batch. The decision uses the same functions of package protocol as the controller's. It
-// includes an expiry, the end of a cooldown or a handover that is due, even if the request itself must still wait, so that a
-// lock makes progress while the controller is down.
+// This file computes what a request would write to one version of a lock. A request runs it on the versions that it reads,
+// before it writes or waits. It calls no API server, so it can run on a cached version, and again inside a batch of the
+// client's writes (see write.go). The decision uses the same functions of package protocol as the controller's. It includes
+// an expiry, the end of a cooldown or a handover that is due, even if the request itself must still wait, so that a lock
+// makes progress while the controller is down.
 
 // decision is what a request would write in place of one version of a lock.
 type decision struct {

@@ -23,10 +23,11 @@ import (
 // controller or a releasing holder can grant the claim while the client is deleting it, and a write that the client has
 // aborted can still be stored. Nobody would use or release such a hold, so it could block the lock until its lease expires.
 //
-// A "withdrawal" therefore deletes the claim first, so that the request cannot rejoin the queue. It then reads each lock, and
-// removes the request's hold or queue entry. On a busy Shared lock, it gives the controller a chance to do that beforehand.
-// If a claim might have existed, it repeats the removal in the background to catch "late arrivals": a grant by a writer that
-// has not seen the deletion yet, or a claim whose aborted creation is stored after all.
+// The "withdrawal" of a request is unrelated to the controller's withdrawal of a token. It deletes the claim first, so that
+// the request cannot rejoin the queue. It then reads each lock, and removes the request's hold or queue entry. On a busy
+// Shared lock, it gives the controller a chance to do that beforehand. If a claim might have existed, it repeats the removal
+// in the background to catch "late arrivals": a grant by a writer that has not seen the deletion yet, or a claim whose
+// aborted creation is stored after all.
 
 const (
 	// lateGrantWindow is how long a writer that has not yet seen a claim's deletion can still grant it.

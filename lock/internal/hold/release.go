@@ -15,8 +15,8 @@ import (
 // run one at a time, and once one has succeeded or found the hold gone, later ones do nothing. Each ends the hold first,
 // because the next holder can start as soon as the write is stored.
 //
-// Complete also marks the hold's run-once work as succeeded. The backing stores that record in the write that removes the
-// hold, so that no other holder can repeat the work in between (rule: once).
+// Complete also marks the hold's run-once work as succeeded. The Backing, which keeps the hold in the lock, stores that
+// record in the write that removes the hold, so that no other holder can repeat the work in between (rule: once).
 
 // ErrReleased ends a hold that its holder releases.
 var ErrReleased = fmt.Errorf("%w: it was released", lockerr.ErrNotHeld)

@@ -17,6 +17,10 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 )
 
+// With the option Sessions, a lease that can join a session asks the Manager for one when it renews. The first such call
+// opens the session in the background, by acquiring its "heartbeat": the one hold that is renewed for all others (see
+// session.go). No renewal waits for that. Until the session is open, or if it cannot be opened, each hold renews itself.
+
 // retryInterval is how long a client waits after it has failed to open a session.
 const retryInterval = time.Minute
 

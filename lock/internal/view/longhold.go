@@ -7,6 +7,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
+// One unusually long hold stalls the queue, which looks like an overload. Package overload would then keep requests out of a
+// queue that is about to move quickly again. So this file compares each observed version with the client's own recent holds,
+// and remembers when it last saw such a hold. That decides only when a request is sent.
+
 const (
 	// minLongHold is the shortest hold that can count as unusually long. Shorter delays are ordinary latency.
 	minLongHold = 250 * time.Millisecond
