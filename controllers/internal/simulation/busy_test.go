@@ -47,7 +47,7 @@ func (c *cluster) claimWaits(period, interval time.Duration, tick func()) (waits
 			run()
 		}
 		waits = append(waits, (w.now - began).Round(10*time.Millisecond))
-		h.stateRelease(lockclaim.AnyToken)
+		h.sendStatement(lockclaim.AnyToken)
 		for range 30 {
 			run()
 		}
@@ -140,7 +140,7 @@ func (c *cluster) churn(prefix string, period time.Duration) (longestPause time.
 func (c *cluster) releaseNewest(status v1alpha1.DistLockStatus) {
 	for _, h := range status.Holders {
 		if h.FencingToken == status.FencingToken {
-			leasedHolder{cluster: c, claim: leasedClaim(h.Ref.Name)}.stateRelease(h.FencingToken)
+			leasedHolder{cluster: c, claim: leasedClaim(h.Ref.Name)}.sendStatement(h.FencingToken)
 		}
 	}
 }

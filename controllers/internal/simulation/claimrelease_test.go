@@ -41,7 +41,7 @@ func (h leasedHolder) holds() bool {
 	return false
 }
 
-func (h leasedHolder) stateRelease(token int64) {
+func (h leasedHolder) sendStatement(token int64) {
 	claim := latest(h.cluster, h.claim).DeepCopy()
 	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, v1alpha1.ReleasedTokenAnnotation, fmt.Sprint(token))
 	must(h.cluster.update(claim.Name, claim, false))
@@ -57,7 +57,7 @@ func TestClaimRelease_EndsHold(t *testing.T) {
 		w.withLocks(spec{Capacity: new(int32(2))}, "a")
 		first := w.local.holdThroughClaim("first")
 		second := w.local.holdThroughClaim("second")
-		first.stateRelease(first.token)
+		first.sendStatement(first.token)
 		w.within(time.Second, "the hold ends", func() bool { return !first.holds() })
 		w.local.crashControllers()
 		w.startControllers()
@@ -74,7 +74,7 @@ func TestClaimRelease_NeedsToken(t *testing.T) {
 		deleted := w.local.holdThroughClaim("deleted")
 		mistaken := w.local.holdThroughClaim("mistaken")
 		deleted.deleteClaim()
-		mistaken.stateRelease(deleted.token)
+		mistaken.sendStatement(deleted.token)
 		if w.runUntil(50*time.Second, func() bool { return !deleted.holds() || !mistaken.holds() }) {
 			w.failf("a hold has ended before its lease")
 		}
@@ -86,7 +86,7 @@ func TestClaimRelease_KeepsExclusiveHold(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		h := w.local.holdThroughClaim("working")
-		h.stateRelease(h.token)
+		h.sendStatement(h.token)
 		if w.runUntil(50*time.Second, func() bool { return !h.holds() }) {
 			w.failf("the hold has ended before its lease")
 		}

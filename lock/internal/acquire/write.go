@@ -126,7 +126,7 @@ func (t *target) mayWrite(lock *v1alpha1.DistLock, s protocol.State, d, intended
 		// since, that one still has its claim, which would rejoin the queue.
 		return intended.expired != nil && intended.expired.Owner == d.expired.Owner
 	case d.denied == nil && t.prefersClaim(lock):
-		// The request chose a direct write, and then the lock turned out to be busy, for example because an earlier round of
+		// The request chose a direct write, and then the lock turned out to be busy, for example because an earlier attempt of
 		// this batch has lost against another client. A further direct write would only add to the conflicts.
 		return false
 	case d.denied == nil && int(s.Status.Waiting) > len(s.Status.Queue):

@@ -150,13 +150,13 @@ func (l *Line) dispatch() {
 	share := load.share(delay)
 	cancelLimit := l.cancelLimit(load, now)
 	newest := l.outside[len(l.outside)-1]
-	round := l.model.beginRound(l.cancellations.expect(newest.request, cancelLimit, now), load, now)
-	skipped := l.skipJudged(round.load, now)
+	state := l.model.beginDispatch(l.cancellations.expect(newest.request, cancelLimit, now), load, now)
+	skipped := l.skipJudged(state.load, now)
 	remaining := slices.DeleteFunc(l.outside[skipped:], func(t *Ticket) bool {
 		if l.limited && t.needsShare && float64(l.model.queued) >= share {
 			return false
 		}
-		queues := round.tryQueue(l.cancellations.expect(t.request, cancelLimit, now), t == newest)
+		queues := state.tryQueue(l.cancellations.expect(t.request, cancelLimit, now), t == newest)
 		if queues {
 			t.open()
 		}

@@ -155,20 +155,20 @@ func newModel(multiLock bool, random func() float64) *model {
 	return &model{multiLock: multiLock, random: random, evidence: map[class]evidence{}}
 }
 
-// round is one pass over the requests outside the queue, oldest first.
-type round struct {
+// dispatchState is the state of one dispatch, which goes over the requests outside the queue, oldest first.
+type dispatchState struct {
 	*model
 	load   Load
 	now    time.Time
 	newest request
-	// exhausted means that no further request of an overloaded class may queue in this round.
+	// exhausted means that no further request of an overloaded class may queue in this dispatch.
 	exhausted bool
 	// keptOutside is the number of requests that stay outside the queue so far.
 	keptOutside int
 }
 
-// beginRound records what an observation shows about the class of the newest request.
-func (m *model) beginRound(newest request, load Load, now time.Time) *round {
+// beginDispatch records what an observation shows about the class of the newest request.
+func (m *model) beginDispatch(newest request, load Load, now time.Time) *dispatchState {
 	if m.isDelayedByLongHold(newest, load, now) {
 		load.Pace = protocol.Soonest(load.Pace, max(load.UsualPace, minUsualPace))
 	}
@@ -181,60 +181,60 @@ func (m *model) beginRound(newest request, load Load, now time.Time) *round {
 	if hopeless || fitsWithCaution {
 		m.recordConfirmed(newest, now)
 	}
-	return &round{model: m, load: load, now: now, newest: newest, exhausted: load.Unconfirmed || m.isResting(load, now)}
+	return &dispatchState{model: m, load: load, now: now, newest: newest, exhausted: load.Unconfirmed || m.isResting(load, now)}
 }
 
 // tryQueue decides whether a request joins the queue now, and counts it if so.
-func (r *round) tryQueue(req request, isNewest bool) (queues bool) {
-	left := req.deadline.Sub(r.now)
-	inBatches := r.load.Batch > 0 && req.timeout < maxCautiousTimeout
-	overloaded := r.isOverloaded(req, r.now)
-	if overloaded && r.load.Batch > 0 {
-		left -= min(r.newest.joinedAt.Sub(req.joinedAt), maxBatchDelay)
+func (d *dispatchState) tryQueue(req request, isNewest bool) (queues bool) {
+	left := req.deadline.Sub(d.now)
+	inBatches := d.load.Batch > 0 && req.timeout < maxCautiousTimeout
+	overloaded := d.isOverloaded(req, d.now)
+	if overloaded && d.load.Batch > 0 {
+		left -= min(d.newest.joinedAt.Sub(req.joinedAt), maxBatchDelay)
 	}
 	fits := func(ahead int, pace time.Duration) bool {
 		keepsLockBusy := isNewest && ahead < minQueue
 		return keepsLockBusy || time.Duration(ahead+1)*pace <= left
 	}
-	paceIsUnknown := r.multiLock || r.load.Pace == 0
+	paceIsUnknown := d.multiLock || d.load.Pace == 0
 	switch {
 	case req.deadline.IsZero():
 		queues = true
 	case overloaded:
-		ahead := max(r.waitersAheadWithCaution(r.load)-r.load.Batch, 0)
-		queues = r.mayQueueCautiously(isNewest) && fits(ahead, SlowPace)
+		ahead := max(d.waitersAheadWithCaution(d.load)-d.load.Batch, 0)
+		queues = d.mayQueueCautiously(isNewest) && fits(ahead, SlowPace)
 		if queues {
-			r.recordCautious(req)
+			d.recordCautious(req)
 		}
 	case req.aheadSeconds > 0: // its position is unknown
 		queues = true
 	case inBatches:
-		queues = fits(r.waitersAhead(r.load), max(r.load.paceWithMargin(), minBatchedPace))
-	case paceIsUnknown && r.load.Rivals > 1 && req.timeout < maxCautiousTimeout:
-		queues = fits(r.waitersAheadWithCaution(r.load), r.load.paceWithMargin())
+		queues = fits(d.waitersAhead(d.load), max(d.load.paceWithMargin(), minBatchedPace))
+	case paceIsUnknown && d.load.Rivals > 1 && req.timeout < maxCautiousTimeout:
+		queues = fits(d.waitersAheadWithCaution(d.load), d.load.paceWithMargin())
 	default:
-		queues = fits(r.waitersAhead(r.load), r.load.paceWithMargin())
+		queues = fits(d.waitersAhead(d.load), d.load.paceWithMargin())
 	}
 	if queues {
-		r.queued++
+		d.queued++
 	} else {
-		r.keptOutside++
+		d.keptOutside++
 	}
 	return queues
 }
 
-// mayQueueCautiously reports whether the client may queue a request of an overloaded class in this round.
-func (r *round) mayQueueCautiously(isNewest bool) bool {
-	subsided := isNewest && r.keptOutside == 0 && r.load.Waiting < minQueue
-	rests := !r.multiLock && r.now.Before(r.restUntil) && !subsided
-	return !r.exhausted && !rests
+// mayQueueCautiously reports whether the client may queue a request of an overloaded class in this dispatch.
+func (d *dispatchState) mayQueueCautiously(isNewest bool) bool {
+	subsided := isNewest && d.keptOutside == 0 && d.load.Waiting < minQueue
+	rests := !d.multiLock && d.now.Before(d.restUntil) && !subsided
+	return !d.exhausted && !rests
 }
 
 // recordCautious records that a request of an overloaded class has joined the queue.
-func (r *round) recordCautious(req request) {
-	r.exhausted = true
-	if !r.multiLock {
-		r.restUntil = r.now.Add(r.restAmongRivals(r.load, req.timeout))
+func (d *dispatchState) recordCautious(req request) {
+	d.exhausted = true
+	if !d.multiLock {
+		d.restUntil = d.now.Add(d.restAmongRivals(d.load, req.timeout))
 	}
 }
 

@@ -27,7 +27,7 @@ func queuedAfterTimeout(rivals int) func(*model) {
 	return func(m *model) {
 		req, load := withTimeout(2*time.Second), Load{Pace: 100 * ms, Rivals: rivals}
 		timeOut(0, Load{})(m)
-		m.beginRound(req, load, noon).tryQueue(req, true)
+		m.beginDispatch(req, load, noon).tryQueue(req, true)
 		m.endInQueue(req, 0, load, noon)
 	}
 }
@@ -91,9 +91,9 @@ func TestModel_Table(t *testing.T) {
 			c.history(m)
 		}
 		const requests = 100
-		round := m.beginRound(cmp.Or(c.newest, c.request), c.load, noon)
+		state := m.beginDispatch(cmp.Or(c.newest, c.request), c.load, noon)
 		for i := range requests {
-			round.tryQueue(c.request, i == requests-1)
+			state.tryQueue(c.request, i == requests-1)
 		}
 		if m.queued != c.want {
 			t.Errorf("%s: %d requests have joined the queue, want %d", name, m.queued, c.want)

@@ -27,14 +27,14 @@ import (
 )
 
 // This file runs a session, which the option Sessions uses to keep many holds alive with one renewal. The "heartbeat" is an
-// ordinary hold on a per-key lock of its own. A "member" is a hold that refers to the heartbeat, or is about to, and the
-// controller ends it once the heartbeat has ended. So every member must stop before the heartbeat can expire (rule: the
+// ordinary hold on a per-key lock of its own. A "joined" hold is one that refers to the heartbeat, or is about to, and the
+// controller ends it once the heartbeat has ended. So every joined hold must stop before the heartbeat can expire (rule: the
 // holder stops first).
 //
-// Two goroutines run until the heartbeat ends. watch follows the client's locks, and ends a member that was revoked or
-// removed. monitor reads the clocks, and ends all members when the session runs out.
+// Two goroutines run until the heartbeat ends. watch follows the client's locks, and ends a joined hold that was revoked or
+// removed. monitor reads the clocks, and ends all joined holds when the session runs out.
 
-// session renews one hold, the heartbeat, on behalf of its members.
+// session renews one hold, the heartbeat, on behalf of its joined holds.
 //
 // A holder must learn of a revocation before its lease ends, and renewing another lock does not reveal
 // one. A heartbeat therefore counts only once the watch has delivered it. The watch delivers changes to
@@ -48,10 +48,10 @@ type session struct {
 	mu         sync.Mutex
 	delivered  int64         // the resourceVersion that the watch has reached
 	leaseStart clock.Instant // when the last delivered heartbeat was sent
-	members    map[string]member
+	joined     map[string]joinedLease
 }
 
-type member struct {
+type joinedLease struct {
 	*lease.Lease
 	joinedAt int64 // versions up to this one can predate the hold
 }
@@ -68,7 +68,7 @@ func start(ctx context.Context, b *backend.Backend, heartbeat *lease.Lease) (*se
 	if err != nil {
 		return nil, err
 	}
-	s := &session{backend: b, heartbeat: heartbeat, ref: protocol.SessionRef(lock), conn: conn, leaseStart: heartbeat.RenewedAt(), members: map[string]member{}}
+	s := &session{backend: b, heartbeat: heartbeat, ref: protocol.SessionRef(lock), conn: conn, leaseStart: heartbeat.RenewedAt(), joined: map[string]joinedLease{}}
 	if _, err = s.list(ctx); err != nil { // for example, RBAC forbids it
 		conn.Close()
 		return nil, err
@@ -84,11 +84,11 @@ func (s *session) Ref() v1alpha1.ObjectRef { return s.ref }
 // Add implements lease.Session.
 func (s *session) Add(l *lease.Lease) {
 	s.mu.Lock()
-	s.members[l.View.Name] = member{l, l.View.Version()}
+	s.joined[l.View.Name] = joinedLease{l, l.View.Version()}
 	s.mu.Unlock()
 	l.Hold.OnEnd(func(error) { s.Remove(l) })
-	if !s.heartbeat.Hold.Active() { // monitor might have missed this member
-		s.endMembers()
+	if !s.heartbeat.Hold.Active() { // monitor might have missed this joined hold
+		s.endJoined()
 	}
 }
 
@@ -96,8 +96,8 @@ func (s *session) Add(l *lease.Lease) {
 func (s *session) Remove(l *lease.Lease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.members[l.View.Name].Lease == l { // the client might have reacquired the lock
-		delete(s.members, l.View.Name)
+	if s.joined[l.View.Name].Lease == l { // the client might have reacquired the lock
+		delete(s.joined, l.View.Name)
 	}
 }
 
@@ -106,15 +106,15 @@ func (s *session) Remaining() time.Duration {
 	sent := s.heartbeat.RenewedAt() // first, so that it belongs to the version below or an earlier one
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// The renewal counts only if the watch has reached it. Otherwise an administrator could revoke a member while the watch
-	// is stalled, and further heartbeats would keep that member working.
+	// The renewal counts only if the watch has reached it. Otherwise an administrator could revoke a joined hold while the watch
+	// is stalled, and further heartbeats would keep that joined hold working.
 	if s.delivered >= s.heartbeat.View.Version() {
 		s.leaseStart = sent
 	}
 	return clock.Remaining(s.heartbeat.Duration, s.leaseStart, s.backend.Now())
 }
 
-// monitor ends all members when the session ends. It reconnects a watch that has fallen silent.
+// monitor ends all joined holds when the session ends. It reconnects a watch that has fallen silent.
 func (s *session) monitor() {
 	heartbeat, duration := s.heartbeat.Hold, s.heartbeat.Duration
 	for lastReset := (clock.Instant{}); heartbeat.Active(); {
@@ -128,7 +128,7 @@ func (s *session) monitor() {
 		}
 		retry.Sleep(heartbeat.Lifetime(), min(remaining, clock.PollInterval(duration)))
 	}
-	s.endMembers()
+	s.endJoined()
 	s.conn.Close()
 	s.backend.Untrack(heartbeat) // releasing a lost heartbeat would free the locks before their holders stop
 }
@@ -139,7 +139,7 @@ func (s *session) hasDelivered(heartbeat clock.Instant) bool {
 	return s.leaseStart.Mono >= heartbeat.Mono
 }
 
-func (s *session) endMembers() {
+func (s *session) endJoined() {
 	for _, m := range s.snapshot() {
 		_ = m.Hold.End(fmt.Errorf("%w: session %s has ended", lockerr.ErrLost, s.ref.Name))
 	}
@@ -193,7 +193,7 @@ func (s *session) list(ctx context.Context) (string, error) {
 	}
 	for _, m := range s.snapshot() {
 		if !listed.Has(m.View.Name) && m.joinedAt < version {
-			// The list is later than the member's grant, so its lock was deleted or granted to another client. A member that
+			// The list is later than the joined hold's grant, so its lock was deleted or granted to another client. A joined hold that
 			// was granted the lock after the list is missing too, but has a greater joinedAt.
 			_ = m.Hold.End(lockerr.ErrLost)
 		}
@@ -202,7 +202,7 @@ func (s *session) list(ctx context.Context) (string, error) {
 	return locks.ResourceVersion, nil
 }
 
-// observe ends a member if this version of its lock requires it, and returns the resourceVersion. gone
+// observe ends a joined hold if this version of its lock requires it, and returns the resourceVersion. gone
 // means that the lock was deleted or granted to another client; its content is then stale.
 func (s *session) observe(lock *v1alpha1.DistLock, gone bool) int64 {
 	version, err := strconv.ParseInt(lock.ResourceVersion, 10, 64)
@@ -210,7 +210,7 @@ func (s *session) observe(lock *v1alpha1.DistLock, gone bool) int64 {
 		return 0 // protocol.StateOf reports it
 	}
 	s.mu.Lock()
-	m := s.members[lock.Name]
+	m := s.joined[lock.Name]
 	s.mu.Unlock()
 	if m.Lease != nil && version > m.joinedAt {
 		loss := lockerr.ErrLost
@@ -232,8 +232,8 @@ func (s *session) advance(version int64) {
 	s.delivered = max(s.delivered, version)
 }
 
-func (s *session) snapshot() []member {
+func (s *session) snapshot() []joinedLease {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Values(s.members))
+	return slices.Collect(maps.Values(s.joined))
 }

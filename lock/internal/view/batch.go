@@ -22,7 +22,7 @@ import (
 // applies all pending changes to one version, in the order of their Kind, and stores them in one write. Changes that arrive
 // meanwhile wait for the next write.
 //
-// A "round" is one attempt of a batch, and a conflict starts another. If the API server rejects a batch, each change is
+// A batch that conflicts makes another attempt, up to maxAttempts. If the API server rejects a batch, each change is
 // retried alone. If the response is lost, each caller gets Result.Uncertain, and handles that as it would for its own write
 // (rule: lost replies). Renewals bypass the batches, and the client pauses between batches so that renewals and the
 // controller can write too (see rhythm.go).
@@ -33,8 +33,8 @@ const (
 	// gatherTime is how long a batch waits for the client's other holds. Those that were granted together tend to
 	// end together, and each further write can conflict with another client's.
 	gatherTime = 2 * time.Millisecond
-	// maxRounds is how often a batch is tried before its callers get the conflict, and back off.
-	maxRounds = 4
+	// maxAttempts is how often a batch is tried before its callers get the conflict, and back off.
+	maxAttempts = 4
 )
 
 // ErrNotWritten means that a change has not become part of a write, because it did not apply to the lock's state.
@@ -171,12 +171,12 @@ func (v *View) startBatchLocked() {
 	if v.hasSeveralHolds() {
 		gather = gatherTime
 	}
-	v.startRoundLocked(1, gather, startNext)
+	v.startAttemptLocked(1, gather, startNext)
 }
 
-// startRoundLocked starts a batch's round after a delay, or later if the rhythm requires it. After its last round, the
+// startAttemptLocked starts a batch's attempt after a delay, or later if the rhythm requires it. After its last attempt, the
 // batch calls startNext. No goroutine waits meanwhile, because the callers can leave and the client can be closed.
-func (v *View) startRoundLocked(round int, delay time.Duration, startNext func()) {
+func (v *View) startAttemptLocked(attempt int, delay time.Duration, startNext func()) {
 	b := &v.batcher
 	run := func() {
 		began := time.Now()
@@ -184,7 +184,7 @@ func (v *View) startRoundLocked(round int, delay time.Duration, startNext func()
 			v.backOffIfCrowded(began)
 			startNext()
 		})
-		again := v.runRound(round == maxRounds)
+		again := v.runAttempt(attempt == maxAttempts)
 		stuck.Stop()
 		if !again {
 			startNext()
@@ -192,7 +192,7 @@ func (v *View) startRoundLocked(round int, delay time.Duration, startNext func()
 		}
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		v.startRoundLocked(round+1, 0, startNext)
+		v.startAttemptLocked(attempt+1, 0, startNext)
 	}
 	r := b.rhythm
 	if v.PrefersClaims() { // the rival is then the controller, which leaves lulls
@@ -207,7 +207,7 @@ func (v *View) startRoundLocked(round int, delay time.Duration, startNext func()
 	time.AfterFunc(delay, run)
 }
 
-// backOffIfCrowded treats a slow round as a lost race if the lock has many holders. Each write then costs the API
+// backOffIfCrowded treats a slow attempt as a lost race if the lock has many holders. Each write then costs the API
 // server much time, so more concurrent ones would slow it further.
 func (v *View) backOffIfCrowded(began time.Time) {
 	if lock := v.Latest(); lock == nil || !v.isCrowded(lock) {
@@ -219,8 +219,8 @@ func (v *View) backOffIfCrowded(began time.Time) {
 	v.batcher.rhythm = v.batcher.rhythm.after(began, time.Now(), true)
 }
 
-// runRound makes one attempt to store the pending changes. It reports whether they need another.
-func (v *View) runRound(last bool) (again bool) {
+// runAttempt makes one attempt to store the pending changes. It reports whether they need another.
+func (v *View) runAttempt(last bool) (again bool) {
 	b := &v.batcher
 	batch := b.take(nil)
 	if len(batch) == 0 {
