@@ -31,7 +31,7 @@ input. Run this before any workload uses the locks. It is safe to repeat. See
 ` + remedy.Manual + `operations/move.md
 
 Missing locks are created. Existing locks keep their spec, holders and waiters. Run-once records are
-merged, and the imported ones count as the older.
+merged, and the imported ones count as the older, unless they are known to be newer.
 
 Each token is raised to the current time, as by raise, so this machine's clock must be correct. If the
 exported lock has a hub, its token is only copied. A per-key lock is created only if it has records or

@@ -40,40 +40,59 @@ func TokenToImport(exported *v1alpha1.DistLock, timeToken int64) int64 {
 // KeepsRecords reports whether the lock records run-once work.
 func (s State) KeepsRecords() bool { return s.Spec.Remember > 0 || s.Spec.Hub != nil }
 
-// MergeRecords adds imported run-once records, oldest first, as older than the lock's own. It returns those that do not
-// fit, and never removes one of the lock's own. A lock that records no work yet stores as many as any lock can.
-func (s State) MergeRecords(imported []string) (next State, dropped []string) {
-	var missing []string
-	for _, work := range imported {
-		if !s.HasDone(work) && !slices.Contains(missing, work) {
-			missing = append(missing, work)
-		}
-	}
-	if len(missing) == 0 {
-		return s, nil
-	}
-	replay := State{Spec: s.Spec}
+// MergeRecords adds the run-once records of an exported lock. They count as older than the lock's own, unless they are
+// known to be newer. It returns the records of either lock that do not fit. A lock that records no work yet stores as many
+// as any lock can.
+func (s State) MergeRecords(exported *v1alpha1.DistLock) (next State, dropped []string) {
+	next = s.clone()
 	if !s.KeepsRecords() {
-		replay.Spec.Remember = maxDone
+		next.Spec.Remember = maxDone
 	}
-	for _, work := range slices.Concat(missing, s.Status.Done) {
-		replay = replay.Remember(work)
+	for _, work := range s.newerRecords(exported) {
+		next = next.Forget(work).Remember(work)
 	}
-	var added []string
-	for _, work := range missing {
-		if replay.HasDone(work) {
-			added = append(added, work)
-		} else {
+	next.Status.Done = slices.Concat(next.olderRecordsThatFit(exported.Status.Done), next.Status.Done)
+	for _, work := range slices.Concat(exported.Status.Done, s.Status.Done) {
+		if !next.HasDone(work) && !slices.Contains(dropped, work) {
 			dropped = append(dropped, work)
 		}
 	}
-	if len(added) == 0 {
+	if slices.Equal(next.Status.Done, s.Status.Done) {
 		return s, dropped
 	}
-	next = s.clone()
-	next.Status.Done = slices.Concat(added, s.Status.Done)
+	next.Spec = s.Spec
 	next.Status.Rules = v1alpha1.StatusRules // the schema expects it with every record, also before spec.remember is set
 	return next, dropped
+}
+
+// newerRecords returns the exported records that must outlast the lock's own, oldest first. In a move back from a hub,
+// that is all of them, because the hub has the recent work of every cluster. Otherwise it is those that follow the lock's
+// newest record of their kind, as after the import of an earlier export.
+func (s State) newerRecords(exported *v1alpha1.DistLock) (newer []string) {
+	imported := exported.Status.Done
+	if s.Spec.Hub != nil && exported.Spec.Hub == nil {
+		return imported
+	}
+	newest := map[bool]string{}
+	for _, work := range s.Status.Done {
+		newest[isScheduledWork(work)] = work
+	}
+	for i, work := range imported {
+		if !s.HasDone(work) && slices.Contains(imported[:i], newest[isScheduledWork(work)]) {
+			newer = append(newer, work)
+		}
+	}
+	return newer
+}
+
+// olderRecordsThatFit returns the records that the lock lacks, and has room for before its own.
+func (s State) olderRecordsThatFit(imported []string) (fitting []string) {
+	replay := State{Spec: s.Spec}
+	missing := slices.DeleteFunc(slices.Clone(imported), s.HasDone)
+	for _, work := range slices.Concat(missing, s.Status.Done) {
+		replay = replay.Remember(work)
+	}
+	return slices.DeleteFunc(replay.Status.Done, s.HasDone)
 }
 
 // KeyToImport returns the lock to create for an exported key, or nil if its parent's token is all that it needs. formerParent

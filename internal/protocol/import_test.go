@@ -29,7 +29,7 @@ func TestTimeToken_Unit(t *testing.T) {
 	}
 }
 
-// Imported records are the older ones, and never displace the lock's own. A second merge changes nothing.
+// Imported records displace the lock's own only if they are known to be newer. A second merge changes nothing.
 func TestMergeRecords_Table(t *testing.T) {
 	hub := &v1alpha1.Hub{Name: "main"}
 	var hundred []string
@@ -39,27 +39,34 @@ func TestMergeRecords_Table(t *testing.T) {
 	full := strings.Join(hundred, " ")
 	for name, c := range map[string]struct {
 		spec                         v1alpha1.DistLockSpec
+		exportedHub                  *v1alpha1.Hub
 		own, imported, want, dropped string
 	}{
-		"all fit":               {spec: v1alpha1.DistLockSpec{Remember: 4}, own: "c d", imported: "a b", want: "a b c d"},
-		"the oldest is dropped": {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "c d", imported: "a b", want: "b c d", dropped: "a"},
-		"repeated records":      {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "c a", imported: "a b b", want: "b c a"},
-		"each kind has a limit": {spec: v1alpha1.DistLockSpec{Remember: 2}, own: "c d x@3", imported: "x@1 a x@2", want: "x@2 c d x@3", dropped: "x@1 a"},
-		"remember was lowered":  {spec: v1alpha1.DistLockSpec{Remember: 1}, own: "b c", imported: "a x@1", want: "x@1 b c", dropped: "a"},
-		"a member":              {spec: v1alpha1.DistLockSpec{Hub: hub}, own: "b", imported: "a", want: "a b"},
-		"a full member":         {spec: v1alpha1.DistLockSpec{Hub: hub}, own: full, imported: "a", want: full, dropped: "a"},
-		"no remember":           {imported: "a " + full, want: full, dropped: "a"},
+		"all fit":                {spec: v1alpha1.DistLockSpec{Remember: 4}, own: "c d", imported: "a b", want: "a b c d"},
+		"the oldest is dropped":  {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "c d", imported: "a b", want: "b c d", dropped: "a"},
+		"repeated records":       {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "c a", imported: "b b a", want: "b c a"},
+		"a later export":         {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "a b c", imported: "b c d", want: "b c d", dropped: "a"},
+		"only one kind is later": {spec: v1alpha1.DistLockSpec{Remember: 2}, own: "c d x@1", imported: "x@1 a x@2", want: "c d x@1 x@2", dropped: "a"},
+		"an earlier export":      {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "b c d", imported: "a b c", want: "b c d", dropped: "a"},
+		"back from a hub":        {spec: v1alpha1.DistLockSpec{Hub: hub}, own: "a c", imported: "b c d", want: "a b c d"},
+		"between members":        {spec: v1alpha1.DistLockSpec{Hub: hub}, exportedHub: hub, own: "b", imported: "a", want: "a b"},
+		"back to a full member":  {spec: v1alpha1.DistLockSpec{Hub: hub}, own: full, imported: "a", want: strings.Join(hundred[1:], " ") + " a", dropped: "work-0"},
+		"each kind has a limit":  {spec: v1alpha1.DistLockSpec{Remember: 2}, own: "c d x@3", imported: "x@1 a x@2", want: "x@2 c d x@3", dropped: "x@1 a"},
+		"remember was lowered":   {spec: v1alpha1.DistLockSpec{Remember: 1}, own: "b c", imported: "a x@1", want: "x@1 b c", dropped: "a"},
+		"a full member":          {spec: v1alpha1.DistLockSpec{Hub: hub}, exportedHub: hub, own: full, imported: "a", want: full, dropped: "a"},
+		"no remember":            {imported: "a " + full, want: full, dropped: "a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before := State{Spec: c.spec, Status: v1alpha1.DistLockStatus{Done: strings.Fields(c.own)}}
-			got, dropped := before.MergeRecords(strings.Fields(c.imported))
+			exported := &v1alpha1.DistLock{Spec: v1alpha1.DistLockSpec{Hub: c.exportedHub}, Status: v1alpha1.DistLockStatus{Done: strings.Fields(c.imported)}}
+			got, dropped := before.MergeRecords(exported)
 			if !slices.Equal(got.Status.Done, strings.Fields(c.want)) || !slices.Equal(dropped, strings.Fields(c.dropped)) {
 				t.Errorf("got %q, and dropped %q", got.Status.Done, dropped)
 			}
 			if got.Differs(before) && got.Status.Rules == 0 {
 				t.Error("the records are stored without status.rules")
 			}
-			if again, _ := got.MergeRecords(strings.Fields(c.imported)); again.Differs(got) {
+			if again, _ := got.MergeRecords(exported); again.Differs(got) {
 				t.Errorf("a second merge gives %q", again.Status.Done)
 			}
 		})

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -30,7 +32,8 @@ func describe(o outcome) string {
 	if before, after := o.before.Status.FencingToken, o.after.Status.FencingToken; after > before {
 		changes = append(changes, fmt.Sprintf("fencing token raised from %d to %d", before, after))
 	}
-	switch added := len(o.after.Status.Done) - len(o.before.Status.Done); {
+	newRecords := sets.New(o.after.Status.Done...).Delete(o.before.Status.Done...)
+	switch added := newRecords.Len(); {
 	case added == 1:
 		changes = append(changes, "1 record added")
 	case added > 1:
@@ -82,6 +85,9 @@ func destinationWarnings(st step, o outcome) (warnings []string) {
 	}
 	if len(o.dropped) > 0 {
 		remedy := "raise spec.remember if it is below 100, or remove obsolete records with kubectl distlock forget, and import again"
+		if state.Spec.Hub != nil { // it cannot have spec.remember
+			remedy = "remove obsolete records with kubectl distlock forget, and import again"
+		}
 		warnings = append(warnings, fmt.Sprintf("has no room for these records, so their work can run again: %s; %s", printable.Line(strings.Join(o.dropped, ", ")), remedy))
 	}
 	return warnings

@@ -100,7 +100,7 @@ func (s *session) merge(ctx context.Context, st step, stored *v1alpha1.DistLock,
 	next := before.Raise(st.token)
 	var dropped []string
 	if st.exported != nil {
-		next, dropped = next.MergeRecords(st.exported.Status.Done)
+		next, dropped = next.MergeRecords(st.exported)
 	}
 	l := stored.DeepCopy()
 	l.Status = next.Status
