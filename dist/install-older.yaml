@@ -2349,9 +2349,9 @@ spec:
     messageExpression: |
       variables.at + 'metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock, because two' + ' controllers would manage spec.suspend; remove the label or the annotation'
     reason: Forbidden
-  - expression: variables.containers.size() <= 1024
+  - expression: variables.containers.size() <= 4096
     messageExpression: |
-      variables.at + 'spec.template.spec.containers: has ' + string(variables.containers.size()) + ' containers and init containers,' + ' but distlock.dev/lock supports at most 1024; remove some'
+      variables.at + 'spec.template.spec.containers: has ' + string(variables.containers.size()) + ' containers and init containers,' + ' but distlock.dev/lock supports at most 4096; remove some'
     reason: Forbidden
   - expression: |
       variables.searchedContainers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
@@ -2431,7 +2431,7 @@ spec:
     name: template
   - expression: variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])
     name: containers
-  - expression: 'variables.containers.size() > 1024 ? [] : variables.containers.filter(c,
+  - expression: 'variables.containers.size() > 4096 ? [] : variables.containers.filter(c,
       c.?env.orValue([]).size() <= 1024)'
     name: searchedContainers
   - expression: |
@@ -2601,7 +2601,7 @@ spec:
       - jobs
   validations:
   - expression: |
-      request.kind.kind != 'Pod' || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})) || dyn(object).spec.containers.size() <= 1024 && dyn(object).spec.containers.exists(c, c.?env.orValue([]).size() <= 1024
+      request.kind.kind != 'Pod' || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})) || dyn(object).spec.containers.size() <= 4096 && dyn(object).spec.containers.exists(c, c.?env.orValue([]).size() <= 1024
 
         ? c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_FENCING_TOKEN')
         : [c.env[0], c.env[c.env.size() - 1]].exists(e, e.name.startsWith('DISTLOCK_')))
@@ -4320,7 +4320,7 @@ webhooks:
         retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
         || retry != 'BestEffort' && [object.status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c,
           c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))).orValue(false)
-      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).size() <= 1024 && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
+      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).size() <= 4096 && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
     name: interrupted-or-finished
   name: gate-pod-status.distlock.dev
   objectSelector:
@@ -4353,7 +4353,7 @@ webhooks:
       [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
     name: gated
   - expression: |
-      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && [object.spec.containers + object.spec.?initContainers.orValue([])].exists(all, all.size() <= 1024 && all.exists(c,
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && [object.spec.containers + object.spec.?initContainers.orValue([])].exists(all, all.size() <= 4096 && all.exists(c,
         c.?env.orValue([]).size() > 1024
         || !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
         || 'distlock.dev/slot' in object.metadata.annotations && c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_SLOT'

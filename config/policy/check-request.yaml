@@ -88,7 +88,7 @@ spec:
     expression: variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])
   # In a longer env, distlock-gate-pods overrides the container's own DISTLOCK_ variables.
   - name: searchedContainers
-    expression: "variables.containers.size() > 1024 ? [] : variables.containers.filter(c, c.?env.orValue([]).size() <= 1024)"
+    expression: "variables.containers.size() > 4096 ? [] : variables.containers.filter(c, c.?env.orValue([]).size() <= 1024)"
   - name: known
     expression: > # generated: request-annotations
       ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated']
@@ -375,10 +375,10 @@ spec:
       variables.at + 'metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock, because two'
       + ' controllers would manage spec.suspend; remove the label or the annotation'
     reason: Forbidden
-  - expression: variables.containers.size() <= 1024
+  - expression: variables.containers.size() <= 4096
     messageExpression: >
       variables.at + 'spec.template.spec.containers: has ' + string(variables.containers.size()) + ' containers and init containers,'
-      + ' but distlock.dev/lock supports at most 1024; remove some'
+      + ' but distlock.dev/lock supports at most 4096; remove some'
     reason: Forbidden
   - expression: >
       variables.searchedContainers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'

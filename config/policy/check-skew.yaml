@@ -41,7 +41,7 @@ spec:
   # at its ends, where the gate puts its variables.
   - expression: >
       request.kind.kind != 'Pod' || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}))
-      || dyn(object).spec.containers.size() <= 1024 && dyn(object).spec.containers.exists(c, c.?env.orValue([]).size() <= 1024
+      || dyn(object).spec.containers.size() <= 4096 && dyn(object).spec.containers.exists(c, c.?env.orValue([]).size() <= 1024
         ? c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_FENCING_TOKEN')
         : [c.env[0], c.env[c.env.size() - 1]].exists(e, e.name.startsWith('DISTLOCK_')))
     message: >-

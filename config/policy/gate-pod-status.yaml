@@ -38,7 +38,7 @@ spec:
           c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))).orValue(false)
       || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp)
       && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort']
-      && object.status.?containerStatuses.orValue([]).size() <= 1024
+      && object.status.?containerStatuses.orValue([]).size() <= 4096
       && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size()
       && !object.spec.containers.exists(c, has(c.restartPolicy))
   mutations:

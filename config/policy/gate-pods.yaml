@@ -26,7 +26,7 @@ spec:
   - name: lacks-the-token
     expression: >
       'distlock.dev/lock' in object.metadata.?annotations.orValue({})
-      && [object.spec.containers + object.spec.?initContainers.orValue([])].exists(all, all.size() <= 1024 && all.exists(c,
+      && [object.spec.containers + object.spec.?initContainers.orValue([])].exists(all, all.size() <= 4096 && all.exists(c,
         c.?env.orValue([]).size() > 1024
         || !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
         || 'distlock.dev/slot' in object.metadata.annotations && c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_SLOT'

@@ -97,7 +97,7 @@ spec:
     expression: >
       oldObject == null ? [] : ['containers', 'initContainers'].map(field,
         [[dyn(oldObject.spec.template.spec)[?field].orValue([]), dyn(object.spec.template.spec)[?field].orValue([])]].map(c,
-          lists.range(c[1].size() <= 1024 ? c[1].size() : 0).map(i, {
+          lists.range(c[1].size() <= 4096 ? c[1].size() : 0).map(i, {
             'path': dyn('/spec/template/spec/' + field + '/' + string(i) + '/env'), 'absent': dyn(c[1][i].?env.orValue([]).size() == 0),
             'lacks': dyn(variables.environment.filter(v, c[0][?i].?env.orValue([]).size() <= 1024 && c[1][i].?env.orValue([]).size() <= 1024
               && c[0][?i].?env.orValue([]).exists(e, e.name == v.name) && !c[1][i].?env.orValue([]).exists(e, e.name == v.name)))}))

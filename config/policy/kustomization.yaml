@@ -10,7 +10,8 @@
 #
 # A loop in CEL takes quadratic time, and a mutating policy sees an object before it is validated. So no expression iterates over
 # a map of more than 256 entries, or over a list of more than 1024. In a larger map, look up knownKeys instead. For a longer list,
-# assume what is safe. TestCost_LargeObjects in internal/gate checks every expression.
+# assume what is safe. TestCost_LargeObjects in internal/gate checks every expression. No container can be skipped, so
+# their bound is 4096, which is more than gate-pods can change within CEL's cost limit.
 #
 # No namePrefix and no namespace here or above: the policies are cluster-wide, the controller looks for them by
 # name, and they know the controller by its service account's full name.

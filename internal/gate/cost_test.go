@@ -32,6 +32,8 @@ import (
 const (
 	largeSize = 1100
 	hugeSize  = 10 * largeSize
+	// manyContainers replaces largeSize for a list of containers, which has a greater bound.
+	manyContainers = 4100
 	// loopCost is the least cost of one iteration. A native operation, such as "in" or a comparison, costs less for each entry.
 	loopCost = 4
 )
@@ -42,7 +44,8 @@ func TestCost_LargeObjects(t *testing.T) {
 	for name, request := range costRequests(t) {
 		for _, path := range enlargeablePaths(t, request) {
 			for _, filler := range []fillerKind{unrelatedEntries, copiedEntries} {
-				large, changed := enlarged(t, request, path, filler, largeSize)
+				size := sizeAboveBound(path)
+				large, changed := enlarged(t, request, path, filler, size)
 				if !changed {
 					continue
 				}
@@ -53,8 +56,8 @@ func TestCost_LargeObjects(t *testing.T) {
 					}
 					before, matches := p.cost(t, large)
 					after, _ := p.cost(t, huge)
-					if after-before >= loopCost*(hugeSize-largeSize) {
-						t.Errorf("%s, %s: %s costs %d with %d entries, and %d with %d", name, strings.Join(path, "."), p.name, before, largeSize, after, hugeSize)
+					if after-before >= int64(loopCost*(hugeSize-size)) {
+						t.Errorf("%s, %s: %s costs %d with %d entries, and %d with %d", name, strings.Join(path, "."), p.name, before, size, after, hugeSize)
 					}
 					if matches {
 						matched.Insert(p.name)
@@ -68,6 +71,13 @@ func TestCost_LargeObjects(t *testing.T) {
 			t.Errorf("testdata/cost.yaml needs a request that matches %s", p.name)
 		}
 	}
+}
+
+func sizeAboveBound(path []string) int {
+	if slices.Contains([]string{"containers", "initContainers", "containerStatuses"}, path[len(path)-1]) {
+		return manyContainers
+	}
+	return largeSize
 }
 
 // unmeteredPolicies see only DistLocks, only the controller's writes, or nothing.

@@ -158,12 +158,12 @@ func TestLargeObjects_ManyContainers(t *testing.T) {
 			}
 		}))
 	}
-	expect(t, author.Create(t.Context(), withContainers(1025), client.DryRunAll), "has 1025 containers and init containers, but distlock.dev/lock supports at most 1024")
-	job := withContainers(1024)
+	expect(t, author.Create(t.Context(), withContainers(4097), client.DryRunAll), "has 4097 containers and init containers, but distlock.dev/lock supports at most 4096")
+	job := withContainers(1025)
 	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	pod := podOf(job)
 	fixture.Must(t, createAsJobController(t, pod))
-	if got := strings.Count(environments(pod.Spec), gatedEnv); got != 1024 {
+	if got := strings.Count(environments(pod.Spec), gatedEnv); got != 1025 {
 		t.Errorf("%d containers have the variables", got)
 	}
 }

@@ -434,7 +434,7 @@ spec:
         retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
         || retry != 'BestEffort' && [object.status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c,
           c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))).orValue(false)
-      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).size() <= 1024 && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
+      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).size() <= 4096 && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
     name: interrupted-or-finished
   matchConstraints:
     matchPolicy: Exact
@@ -477,7 +477,7 @@ spec:
       [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
     name: gated
   - expression: |
-      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && [object.spec.containers + object.spec.?initContainers.orValue([])].exists(all, all.size() <= 1024 && all.exists(c,
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && [object.spec.containers + object.spec.?initContainers.orValue([])].exists(all, all.size() <= 4096 && all.exists(c,
 
         c.?env.orValue([]).size() > 1024
         || !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name))
@@ -656,7 +656,7 @@ spec:
       oldObject == null ? [] : ['containers', 'initContainers'].map(field,
 
         [[dyn(oldObject.spec.template.spec)[?field].orValue([]), dyn(object.spec.template.spec)[?field].orValue([])]].map(c,
-          lists.range(c[1].size() <= 1024 ? c[1].size() : 0).map(i, {
+          lists.range(c[1].size() <= 4096 ? c[1].size() : 0).map(i, {
             'path': dyn('/spec/template/spec/' + field + '/' + string(i) + '/env'), 'absent': dyn(c[1][i].?env.orValue([]).size() == 0),
             'lacks': dyn(variables.environment.filter(v, c[0][?i].?env.orValue([]).size() <= 1024 && c[1][i].?env.orValue([]).size() <= 1024
               && c[0][?i].?env.orValue([]).exists(e, e.name == v.name) && !c[1][i].?env.orValue([]).exists(e, e.name == v.name)))}))

@@ -423,9 +423,9 @@ spec:
     messageExpression: |
       variables.at + 'metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock, because two' + ' controllers would manage spec.suspend; remove the label or the annotation'
     reason: Forbidden
-  - expression: variables.containers.size() <= 1024
+  - expression: variables.containers.size() <= 4096
     messageExpression: |
-      variables.at + 'spec.template.spec.containers: has ' + string(variables.containers.size()) + ' containers and init containers,' + ' but distlock.dev/lock supports at most 1024; remove some'
+      variables.at + 'spec.template.spec.containers: has ' + string(variables.containers.size()) + ' containers and init containers,' + ' but distlock.dev/lock supports at most 4096; remove some'
     reason: Forbidden
   - expression: |
       variables.searchedContainers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
@@ -505,7 +505,7 @@ spec:
     name: template
   - expression: variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])
     name: containers
-  - expression: 'variables.containers.size() > 1024 ? [] : variables.containers.filter(c,
+  - expression: 'variables.containers.size() > 4096 ? [] : variables.containers.filter(c,
       c.?env.orValue([]).size() <= 1024)'
     name: searchedContainers
   - expression: |
@@ -675,7 +675,7 @@ spec:
       - jobs
   validations:
   - expression: |
-      request.kind.kind != 'Pod' || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})) || dyn(object).spec.containers.size() <= 1024 && dyn(object).spec.containers.exists(c, c.?env.orValue([]).size() <= 1024
+      request.kind.kind != 'Pod' || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})) || dyn(object).spec.containers.size() <= 4096 && dyn(object).spec.containers.exists(c, c.?env.orValue([]).size() <= 1024
 
         ? c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_FENCING_TOKEN')
         : [c.env[0], c.env[c.env.size() - 1]].exists(e, e.name.startsWith('DISTLOCK_')))
