@@ -52,7 +52,7 @@ const (
 	FailJob              Remedy = "Fix the cause, or fail the Job now: kubectl distlock revoke -n %s %s %s --fail"
 	DeleteStalledJob     Remedy = "See " + Manual + "operations/troubleshooting.md#stalled-job-controller to keep the Job. To free the lock in about a minute: kubectl delete -n %s job %s"
 	DeleteBrokenRuns     Remedy = "Fix the cause first, or the next run blocks the lock again. Then wait a minute for the Job controller to retry. If this run still cannot start, delete it and the waiting scheduled runs with its pod spec: kubectl distlock revoke -n %s %s %s --same-spec"
-	DeleteUnstartedRuns  Remedy = "Check the events of its pod %s, because a large image can take this long. If it cannot start, as when a ConfigMap that it mounts is gone, delete it and the waiting scheduled runs with its pod spec: kubectl distlock revoke -n %s %s %s --same-spec"
+	DeleteUnstartedRuns  Remedy = "Check the events of its pod %s, because a large image can take this long. If it cannot start, fix the cause first, for example by restoring a ConfigMap that it mounts, and wait three minutes for the kubelet to retry. If only a change to the CronJob helps, make that change, and then delete this run and the waiting scheduled runs with its pod spec: kubectl distlock revoke -n %s %s %s --same-spec"
 	ScaleUpJob           Remedy = "It keeps the lock while it is paused. To continue with one pod: kubectl patch -n %s job %s -p '{\"spec\":{\"parallelism\":1}}'"
 	AllowJobUpdate       Remedy = "Either a policy rejects its update, or the controller is down. To see which: kubectl describe -n %s job %s"
 	CheckJobController   Remedy = "Check that kube-controller-manager is running and is keeping up: see " + Manual + "operations/troubleshooting.md#stalled-job-controller"

@@ -254,6 +254,23 @@ func TestAdvice_RunThatNoTimeoutEnds(t *testing.T) {
 	}
 }
 
+// The command deletes a whole backlog, so the advice first offers the repair that saves it.
+func TestAdvice_RepairSavesUnstartedRuns(t *testing.T) {
+	withScene(t, func(s *scene) {
+		s.lock(spec{}, "a")
+		runs := s.local.submitRuns(3, request{locks: "a", cronJob: s.local.createCronJob("cron", "a"), obstacle: slowPull})
+		s.runFor(30 * time.Minute)
+		s.within(0, "the repair precedes the command", func() bool {
+			advice, _, hasCommand := strings.Cut(fmt.Sprint(s.user.describe(runs[1]).Problems), "--same-spec")
+			return hasCommand && strings.Contains(advice, "fix the cause first")
+		})
+		s.removeObstacles()
+		for _, run := range runs {
+			s.expectUnharmed(run)
+		}
+	})
+}
+
 // No such command is given for a run that is working in an init container, that blocks nobody, or that is manual.
 func TestAdvice_NoCommandForSlowRun(t *testing.T) {
 	for name, c := range map[string]struct {
