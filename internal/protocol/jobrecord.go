@@ -8,7 +8,8 @@ package protocol
 // concluded from the lock or from live reads. Each watch can lag on its own, so they are called in any order. The grace
 // period is the time after a Job's end in which a pod creation can still be in flight.
 //
-// The record is only in memory. A new replica has none, and gives a deleted holder the full PodCreationGrace.
+// The record is only in memory. A new replica has none, and gives a holder whose Job is already gone the full
+// PodCreationGrace.
 
 import (
 	"strconv"

@@ -14,9 +14,10 @@ import (
 // stored time, or each restart would begin maxHoldSeconds and the cooldown again. acquireTime can't serve, because a
 // client with a slow clock would get its hold revoked early.
 //
-// So the controller stores when each token was issued, on the API server's clock, in status.tokenTimes. It stores the
-// time with a cooldown that it starts, and otherwise after storeTimeAfter. That costs one GET /version, and at most one
-// write to the lock. A started Job needs no entry, because its status has a start time.
+// So the controller stores when a token was issued, on the API server's clock, in status.tokenTimes. It does so only
+// for maxHoldSeconds, or for a cooldown or minHoldSeconds that exceeds storeTimeAfter. It stores the time with a
+// cooldown that it starts, and otherwise after storeTimeAfter. That costs one GET /version, and at most one write to
+// the lock. A started Job needs no entry, because its status has a start time.
 
 // storeTimeAfter is how long a token can lack its time. Shorter holds therefore cost no write.
 const storeTimeAfter = 5 * time.Second

@@ -21,8 +21,8 @@ import (
 // the key, and decides on a prediction of the future lock. It then creates a claim, even if it is a try-lock. Without this,
 // the first request for each key would fail with ErrNoLock.
 //
-// overload.NewKeys limits how many keys a client has created at a time. A request needs a "pass" from it before it creates
-// its claim.
+// overload.NewKeys limits how many keys a client has created at a time. A single-lock request needs a "pass" from it
+// before it creates its claim.
 
 // missesBeforeCheck is how many reads must find no lock before a request also reads its claim and the parent, in case
 // the controller has rejected the key. Those reads would slow a controller that is merely busy.

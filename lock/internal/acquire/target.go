@@ -17,10 +17,11 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
-// This file has the attempt on one lock: read it, decide, write if there is something to store, and repeat after a conflict.
-// It runs for the first attempt of a single-lock request, and again for its polls. A grant that the client writes itself is
-// "direct". On a "busy" lock, where the Shared holders of several clients keep conflicting, a request instead creates a claim
-// although there is room, and gives the controller until controllerDeadline to grant it.
+// This file has the attempt on one lock: read it, decide, write if there is something to store, and repeat after a
+// conflict. It runs for the first attempt of a single-lock request, and again for its polls. A grant that the client
+// writes itself is "direct". On a "busy" lock, where the Shared holders of several clients keep conflicting, a Shared
+// request that may wait instead creates a claim although there is room, and gives the controller until
+// controllerDeadline to grant it.
 //
 // Two facts must survive each attempt. leaseStart never passes the write that has created the hold, so the holder counts its
 // lease from no later than anyone else does (rule: the holder stops first). outcomeUnknown stays set while a write without a

@@ -18,10 +18,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockerr"
 )
 
-// A client detects its identity once, when it is created, and derives from it the names of its holds and claims. The names
-// show users who holds a lock. In a pod, they also have the pod's UID, by which the hold ownership policies recognize the
-// pod's own holds. The reference to the pod lets the controller end a deleted pod's hold before its lease has expired (rule:
-// no orphans).
+// A client detects its identity once, when it is created, and derives from it the names of its holds and claims. The
+// names show users who holds a lock. In a pod, they also have the pod's UID, by which the hold ownership policies
+// recognize the pod's own holds. The reference to the pod lets the controller end a hold that has waiters once the
+// kubelet reports that the pod has terminated, instead of when its lease expires (rule: no orphans).
 
 // serviceAccountDir has a pod's namespace and token.
 const serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"

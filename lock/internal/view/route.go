@@ -23,7 +23,7 @@ const (
 	busyHolds = 4
 	// A lock is busy if that many holds were granted within busyWindow. At that rate, many direct writes would overlap.
 	busyWindow = time.Second
-	// busyMemory is how long a lock counts as busy after the last sign of that. It bridges the lulls between requests.
+	// busyMemory is how long a lock counts as busy after the last sign of that. It bridges the gaps between requests.
 	busyMemory = 5 * time.Second
 	// After a claim has not worked, a client writes directly for a time between these. The first is short, because the
 	// controller may only have been slow, and direct writes slow it further. It then doubles, because each retry can
