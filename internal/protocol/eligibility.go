@@ -1,5 +1,9 @@
 package protocol
 
+// A request is ineligible if it is invalid, or if the lock's spec rules it out. The reconciler checks each request that
+// it reads before a decision. An ineligible one is never granted, and is set aside so that it does not block the
+// waiters behind it.
+
 import (
 	"errors"
 	"fmt"

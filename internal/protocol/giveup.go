@@ -1,5 +1,10 @@
 package protocol
 
+// A request gives up when it leaves the queue without the lock, for example after its timeout. A try-lock is a request
+// that does not wait for a held lock. Before a decision, the reconciler asks here whether a request whose time is up
+// counts as timed out. Otherwise a try-lock would be skipped although its lock's name is misspelled, or before its hub
+// has responded. Decide then lists the requests that give up, and GiveUpReason says why each one did.
+
 import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockclaim"

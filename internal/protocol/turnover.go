@@ -1,5 +1,9 @@
 package protocol
 
+// The controller appends new waiters to the stored queue in a lock's status, and those writes compete with the holders'
+// releases. Each replica passes the versions that it sees to Turnover.Observe, so that Decide can postpone an append
+// while the lock is changing hands quickly. Lull and Batch use the same record. It decides only when a write is sent.
+
 import (
 	"time"
 

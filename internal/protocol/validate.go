@@ -26,8 +26,9 @@ var (
 // MaxTokenBefore is the greatest fencing token that the CRDs of version 0.1.0 accept.
 const MaxTokenBefore = 1<<53 - 1
 
-// Validate checks a status transition for exclusion, fencing, and the renewal of a revoked hold. It is for tests, and
-// mirrors the API server's validation.
+// Validate checks a status transition for exclusion, fencing, and the renewal of a revoked hold. It mirrors the API
+// server's validation for the servers that tests use in its place, including that of package locktest. They would
+// otherwise accept writes that a cluster rejects.
 func Validate(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus) error {
 	if after.FencingToken < before.FencingToken {
 		return ErrTokenDecreased

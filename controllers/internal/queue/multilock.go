@@ -1,5 +1,10 @@
 package queue
 
+// A multi-lock request names several locks, and at first blocks no other waiter. The index therefore keeps such
+// requests in a separate queue, and a reconcile finds them here. It also looks up the single-lock waiters that came
+// earlier, which a multi-lock request would otherwise overtake while the lock's status does not list them yet (rule:
+// order).
+
 import (
 	"cmp"
 	"iter"

@@ -1,5 +1,9 @@
 package reconciler
 
+// A pause is a claim with which an administrator keeps a lock from being granted to others. Before each decision, this
+// file finds it, so that the waiters can be told why they wait. It also finds the pauses whose time is up, which would
+// keep blocking the lock unless deleteEnded deleted their claims.
+
 import (
 	"context"
 

@@ -1,5 +1,8 @@
 package reconciler
 
+// Without a delay, the controller would rewrite a busy Shared lock continuously, which crowds out the holders' renewals
+// and loads the API server. So each write can begin a delay, and Reconcile skips the lock until that has ended.
+
 import (
 	"sync"
 	"time"

@@ -1,5 +1,8 @@
 package tracker
 
+// The leader diagnoses after each decision what a lock is waiting for, its blocker. This file remembers how long that
+// has been the same, so that a stuck lock can be told from a busy one. Only reports depend on it.
+
 import (
 	"time"
 

@@ -1,8 +1,9 @@
 package tracker
 
 // This file times what happens to single claims. A renewable claim expires unless its creator keeps changing an
-// annotation, so the tracker records when it saw each new value. A member cluster times its own claims at a hub in the
-// same way, to know when to renew them.
+// annotation, so the watch records here when it saw each new value, and each reconcile asks for its age. Otherwise the
+// claim of a crashed script would never expire (rule: no orphans). A member cluster times its own claims at a hub in
+// the same way, to know when to renew them.
 
 import (
 	"maps"

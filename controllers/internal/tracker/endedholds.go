@@ -1,5 +1,9 @@
 package tracker
 
+// The watch on locks can show the end of a hold before the watch on Jobs has shown the Job's start. If that Job is
+// deleted, it then looks as if it might still get pods without a hold, and would block the lock for another grace
+// period. So ObserveLock records each ended hold here, and a reconcile checks that before it judges a deleted Job.
+
 import (
 	"strconv"
 

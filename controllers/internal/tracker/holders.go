@@ -1,5 +1,10 @@
 package tracker
 
+// One version of a Job does not show what has happened to it during its hold, such as the loss of a pod, or for how
+// long admission has rejected its updates. Each reconcile of the lock keeps such observations here for the next.
+// Without them, the reconciler could misjudge for how long a holder has been stuck, or mistake one that has worked for
+// one that has never started (rule: yield). The notes end with the hold.
+
 import (
 	"maps"
 	"time"

@@ -1,5 +1,9 @@
 package tracker
 
+// A hub is the cluster that hosts a lock for member clusters, and a member is lost once its Lease there has expired.
+// This file caches that result. Otherwise each reconcile at the hub would read the Lease for each of the member's
+// claims.
+
 import (
 	"maps"
 	"time"

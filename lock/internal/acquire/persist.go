@@ -11,6 +11,10 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 )
 
+// Package lock runs each acquisition through this file. A queued request waits through an outage by itself, but a new
+// one fails if it cannot read the lock. Without these retries, a restart of the API server would fail a caller that is
+// willing to wait.
+
 // maxAttempts is how often a request without Wait is tried while the API server responds with errors.
 const maxAttempts = 3
 

@@ -9,6 +9,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockerr"
 )
 
+// This file runs the callback of Do. It cancels the callback's context when the hold ends or is interrupted, and
+// releases the hold afterwards. A callback that was told to stop can return nil without having finished, so that alone
+// must not record its run-once work as done (rule: once).
+
 // Outcome is how a callback under a hold has ended.
 type Outcome struct {
 	// Err is the callback's error. The client never acts on what it wraps.

@@ -10,6 +10,10 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 )
 
+// A round runs each time a request has finished waiting in one cluster (see request.go), and tries the other clusters
+// without waiting. If it gets no majority, it releases what it has. Otherwise several clients could each keep a
+// minority, and wait for each other forever.
+
 // round is one concurrent attempt in all clusters.
 type round struct {
 	leases  []*lease.Lease // by cluster; nil where the lock is not held

@@ -13,6 +13,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/retry"
 )
 
+// This file runs after a claim has disappeared. It tells backend.PodOwner whether the client's pod is in this cluster.
+// If it is not, the garbage collector would delete every claim that names the pod as its owner.
+
 // podUIDKey is where the API server reports the pod of a service account token that it has issued.
 const podUIDKey = "authentication.kubernetes.io/pod-uid"
 
