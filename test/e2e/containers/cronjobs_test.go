@@ -54,10 +54,13 @@ func TestCronJobs_MutualExclusion(t *testing.T) {
 // repair.
 func TestCronJobs_BadImageYields(t *testing.T) {
 	s := newNodeFixture(t)
-	kubectl := func(args string) { shell(t, "kubectl --namespace="+s.ns+" "+args) }
-	const manifest = "docs/getting-started/cronjobs.yaml"
-	shell(t, `awk '!done && sub(/busybox:1.37/, "busybox:1.37-typo") { done = 1 } 1' `+manifest+" | kubectl apply -f - --namespace="+s.ns)
-	kubectl(`patch distlock ledger --type=merge -p '{"spec":{"startTimeoutSeconds":20}}'`)
+	// Each deploy shortens the manifest's start timeout, because applying the file would undo a patch.
+	deploy := func(invoicesImage string) {
+		shell(t, `sed 's/startTimeoutSeconds: 600/startTimeoutSeconds: 20/' docs/getting-started/cronjobs.yaml |
+			awk '!done && sub(/busybox:1.37/, "`+invoicesImage+`") { done = 1 } 1' |
+			kubectl apply -f - --namespace=`+s.ns)
+	}
+	deploy("busybox:1.37-typo")
 	awaitRun := func(cronJob, what string, wanted func(*batchv1.Job) bool) (found *batchv1.Job) {
 		fixture.Until(t, "a run of "+cronJob+" "+what, func() bool {
 			var jobs batchv1.JobList
@@ -79,7 +82,7 @@ func TestCronJobs_BadImageYields(t *testing.T) {
 	passed := awaitRun("payments", "has passed it", completedAfter(broken))
 	fixture.AwaitEvent(t, c, s.ns, "LockRevoked", "Image")
 
-	kubectl("apply -f " + manifest)
+	deploy("busybox:1.37")
 	awaitRun(broken.Name, "has failed", func(j *batchv1.Job) bool { return fixture.Finished(j) && !fixture.Complete(j) })
 	awaitRun("invoices", "has completed", completedAfter(passed))
 	awaitRun("payments", "has completed again", completedAfter(passed))
