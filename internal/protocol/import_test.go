@@ -44,7 +44,7 @@ func TestMergeRecords_Table(t *testing.T) {
 	}{
 		"all fit":                {spec: v1alpha1.DistLockSpec{Remember: 4}, own: "c d", imported: "a b", want: "a b c d"},
 		"the oldest is dropped":  {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "c d", imported: "a b", want: "b c d", dropped: "a"},
-		"repeated records":       {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "c a", imported: "b b a", want: "b c a"},
+		"repeated records":       {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "c a", imported: "b b a", want: "b c a"}, //nolint:dupword // the repetition is the case
 		"a later export":         {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "a b c", imported: "b c d", want: "b c d", dropped: "a"},
 		"only one kind is later": {spec: v1alpha1.DistLockSpec{Remember: 2}, own: "c d x@1", imported: "x@1 a x@2", want: "c d x@1 x@2", dropped: "a"},
 		"an earlier export":      {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "b c d", imported: "a b c", want: "b c d", dropped: "a"},
