@@ -16,7 +16,14 @@ MERMAID_PACKAGE = ROOT / "bin/node-tools/node_modules/@mermaid-js/tiny/dist/merm
 
 # The search prefers a page that solves a problem to one that lists every field or message.
 # It completes each word of a question, such as "a" to "Argo". The page for an emergency must outrank such matches.
-SEARCH_BOOSTS = {"development/": 0.3, "reference/": 0.5, "operations.md": 0.5, "operations/stuck-lock.md": 2.5}
+# "kubectl" and "lock" are on most pages, so they count for little even in the title of the page about both.
+SEARCH_BOOSTS = {
+    "development/": 0.3,
+    "reference/": 0.5,
+    "operations.md": 0.5,
+    "operations/stuck-lock.md": 2.5,
+    "tasks/applications.md": 1.5,
+}
 
 
 def repository_url(page: str, link: str) -> str | None:
