@@ -300,6 +300,32 @@ func TestImport_KeyDisappears(t *testing.T) {
 	}
 }
 
+// The destination can use a key during an import, and evict it again. The imported key continues above the token that its
+// parent has saved.
+func TestImport_KeyIsEvictedMeanwhile(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	spec := v1alpha1.DistLockSpec{Remember: 5, PerKey: true}
+	parent := lockIn(t, ns, "orders", fixture.Spec(spec))
+	saveTokenOfKey := func(ctx context.Context) error {
+		if err := admin.Get(ctx, client.ObjectKeyFromObject(parent), parent); err != nil {
+			return err
+		}
+		parent.Status.FencingToken += 5
+		return admin.Status().Update(ctx, parent)
+	}
+	orders := exportedLock("orders", spec)
+	relayedImport(t, ns, exportFile(t, orders, exportedKey(orders, "1", "refund")), func(r *http.Request) bool {
+		createsKey := r.Method == http.MethodPost
+		return !createsKey || saveTokenOfKey(r.Context()) == nil
+	}).expectSuccess(t)
+	saved := tokenOf(t, ns, "orders")
+	claimOn(t, ns, "next", "orders.1")
+	if token := untilClaim(t, ns, "next", v1alpha1.ReasonGranted).Status.FencingToken; token <= saved {
+		t.Errorf("the key issues the token %d after %d", token, saved)
+	}
+}
+
 // An import that an outage has interrupted at any write is completed by the next.
 func TestImport_Interrupted(t *testing.T) {
 	t.Parallel()

@@ -6,6 +6,8 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
@@ -29,7 +31,7 @@ func (s *session) run(ctx context.Context, st step) outcome {
 	stored, isCurrent := st.stored, true
 	o.err = inspect.RetryConflicts(ctx, func() (err error) {
 		if !isCurrent {
-			if stored, err = s.read(ctx, st); err != nil {
+			if stored, err = s.read(ctx, st.name); err != nil {
 				return err
 			}
 		}
@@ -54,10 +56,10 @@ func (s *session) run(ctx context.Context, st step) outcome {
 	return o
 }
 
-// read returns the lock of a step, or nil if it is missing.
-func (s *session) read(ctx context.Context, st step) (*v1alpha1.DistLock, error) {
+// read returns a lock, or nil if it is missing.
+func (s *session) read(ctx context.Context, name types.NamespacedName) (*v1alpha1.DistLock, error) {
 	l := &v1alpha1.DistLock{}
-	if err := s.client.Get(ctx, st.name, l); err != nil {
+	if err := s.client.Get(ctx, name, l); err != nil {
 		return nil, notfound.IgnoreObject(err)
 	}
 	return l, nil
@@ -97,7 +99,11 @@ func (s *session) merge(ctx context.Context, st step, stored *v1alpha1.DistLock,
 	if before.Deleted {
 		return nil, nil, cli.ExitError{Code: cli.ExitFailed, Err: errors.New("it is being deleted: wait until it is gone")}
 	}
-	next := before.Raise(st.token)
+	parentToken, err := s.tokenToInherit(ctx, stored)
+	if err != nil {
+		return nil, nil, err
+	}
+	next := before.InheritToken(parentToken).Raise(st.token)
 	var dropped []string
 	if st.exported != nil {
 		next, dropped = next.MergeRecords(st.exported)
@@ -116,6 +122,20 @@ func (s *session) merge(ctx context.Context, st step, stored *v1alpha1.DistLock,
 		err = remedy.ExplainInvalid(next.Status, err)
 	}
 	return l, dropped, err
+}
+
+// tokenToInherit returns the current token of the parent of an unused key, or zero for any other lock. Since the parent was
+// imported, the destination may have used and evicted a key with this name. Once the import has given the key a token, no
+// other writer checks the parent (rule: fencing).
+func (s *session) tokenToInherit(ctx context.Context, l *v1alpha1.DistLock) (int64, error) {
+	if !protocol.IsUnusedKey(l) {
+		return 0, nil
+	}
+	parent, err := s.read(ctx, parentOf(client.ObjectKeyFromObject(l)))
+	if parent == nil {
+		return 0, err
+	}
+	return parent.Status.FencingToken, nil
 }
 
 // asConflict returns an error after which a step starts again.
