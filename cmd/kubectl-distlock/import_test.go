@@ -121,6 +121,22 @@ func TestImport_CreatesMissingLocks(t *testing.T) {
 	}
 }
 
+// After a move, a tool that uses server-side apply, such as Helm 4, can change and remove the settings of a lock.
+func TestImport_ServerSideApplyAfterwards(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	file := exportFile(t, exportedLock("pool", v1alpha1.DistLockSpec{Capacity: new(int32(3)), Remember: 5}))
+	distlock(t, ns, "import", file).expectSuccess(t)
+	l := &v1alpha1.DistLock{ObjectMeta: metaName(ns, "pool")}
+	for _, spec := range []string{"{capacity: 3, remember: 5}", "{capacity: 3, remember: 9}", "{remember: 9}"} {
+		manifest := "apiVersion: distlock.dev/v1alpha1\nkind: DistLock\nmetadata: {name: pool}\nspec: " + spec
+		fixture.Must(t, admin.Patch(t.Context(), l, client.RawPatch(types.ApplyPatchType, []byte(manifest)), client.FieldOwner("helm")))
+	}
+	if spec := storedLocks(t, admin, ns)["pool"].Spec; spec.Capacity != nil || spec.Remember != 9 {
+		t.Errorf("got %+v", spec)
+	}
+}
+
 // An existing lock keeps its spec, its holder, its waiter and its own records.
 func TestImport_ExistingLocks(t *testing.T) {
 	t.Parallel()
@@ -331,7 +347,7 @@ func TestImport_Interrupted(t *testing.T) {
 	t.Parallel()
 	orders := exportedLock("orders", v1alpha1.DistLockSpec{Remember: 5, PerKey: true}, "audit")
 	file := exportFile(t, orders, exportedKey(orders, "1", "refund"))
-	for admitted := range int32(4) {
+	for admitted := range int32(5) {
 		ns, began := testEnv.Namespace(t), time.Now()
 		var writes atomic.Int32
 		relayedImport(t, ns, file, func(r *http.Request) bool { return r.Method == http.MethodGet || writes.Add(1) <= admitted }).

@@ -4,8 +4,8 @@
 // A key that is created from then on starts above its parent's new token. The second stage therefore lists the
 // destination again, and handles the keys that exist there or in the file.
 //
-// Each lock gets at most a creation and one conditional write of its status, which only raises the token and adds
-// records. An import can therefore be interrupted at any point, and repeated.
+// Each lock is created if it is missing, and gets at most one conditional write of its status, which only raises the token
+// and adds records. An import can therefore be interrupted at any point, and repeated.
 package importer
 
 import (

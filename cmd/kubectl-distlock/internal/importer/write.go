@@ -85,8 +85,21 @@ func (s *session) create(ctx context.Context, from *v1alpha1.DistLock) (*v1alpha
 		return nil, cli.ExitWith(cli.ExitFailed, "%w: create the namespace first", err)
 	case s.plugin.IsDryRun():
 		l.ResourceVersion = "0" // it has no stored version
+	case err == nil && protocol.ParentRef(l) == nil:
+		err = s.disownFields(ctx, l)
 	}
 	return l, err
+}
+
+// disownFields leaves the settings of a new lock to the tool that deploys its manifest. If the import managed them, a
+// server-side apply could neither change nor remove one. The manager's entry stays, because the API server would otherwise
+// assign every field to a placeholder.
+func (s *session) disownFields(ctx context.Context, l *v1alpha1.DistLock) error {
+	patch := client.MergeFrom(l.DeepCopy())
+	for i := range l.ManagedFields {
+		l.ManagedFields[i].FieldsV1 = metav1.NewFieldsV1(`{"f:spec":{}}`)
+	}
+	return s.client.Patch(ctx, l, patch)
 }
 
 // merge raises the token of a stored lock and adds the exported records. It returns the result, and the records that did
