@@ -194,6 +194,21 @@ func TestImport_Hub(t *testing.T) {
 	distlock(t, ns, "import", file).expectExit(t, 0, "/shared (namespace "+ns+"): unchanged")
 }
 
+// A move back raises the keys that leave the hub with their parent. A key at another hub stays there, so a greater token
+// would block it.
+func TestImport_MoveBackKeepsOtherHub(t *testing.T) {
+	t.Parallel()
+	ns, began := testEnv.Namespace(t), time.Now()
+	parent := lockIn(t, ns, "orders", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, Hub: &v1alpha1.Hub{Name: "main"}}))
+	fixture.Must(t, admin.Create(t.Context(), protocol.LockForKey(parent, "orders.1")))
+	lockIn(t, ns, "orders.eu", fixture.Spec(v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "europe"}}))
+	distlock(t, ns, "import", exportFile(t, exportedLock("orders", v1alpha1.DistLockSpec{PerKey: true}))).expectSuccess(t)
+	expectImported(t, storedLocks(t, admin, ns)["orders.1"], began)
+	if token := tokenOf(t, ns, "orders.eu"); token != 0 {
+		t.Errorf("the key at another hub was raised to %d", token)
+	}
+}
+
 // The unit follows the greatest token or resourceVersion, and no token ends below the exported or the stored one. This
 // test's tokens would change the unit of other tests, so it must not run in parallel.
 func TestImport_LargeTokens(t *testing.T) {

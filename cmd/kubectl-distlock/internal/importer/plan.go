@@ -117,7 +117,8 @@ func (p plan) tokenOfOtherKey(name types.NamespacedName, l, parent *v1alpha1.Dis
 	}
 	isKey := parent.Spec.PerKey || protocol.ParentRef(l) != nil
 	formerParent := cmp.Or(p.exported[parentOf(name)], parent)
-	leavesHub := parent.Spec.Hub != nil && formerParent.Spec.Hub == nil
+	hasParentsHub := l.Spec.Hub != nil && parent.Spec.Hub != nil && l.Spec.Hub.Name == parent.Spec.Hub.Name
+	leavesHub := hasParentsHub && formerParent.Spec.Hub == nil
 	staysAtHub := l.Spec.Hub != nil && !leavesHub
 	if !isKey || staysAtHub {
 		return 0
