@@ -37,15 +37,12 @@ func TokenToImport(exported *v1alpha1.DistLock, timeToken int64) int64 {
 	return max(timeToken, exported.Status.FencingToken, exported.Spec.MinFencingToken)
 }
 
-// KeepsRecords reports whether the lock records run-once work.
-func (s State) KeepsRecords() bool { return s.Spec.Remember > 0 || s.Spec.Hub != nil }
-
 // MergeRecords adds the run-once records of an exported lock. They count as older than the lock's own, unless they are
 // known to be newer. It returns the records of either lock that do not fit. A lock that records no work yet stores as many
 // as any lock can.
 func (s State) MergeRecords(exported *v1alpha1.DistLock) (next State, dropped []string) {
 	next = s.clone()
-	if !s.KeepsRecords() {
+	if !RecordsWork(s.Spec) {
 		next.Spec.Remember = maxDone
 	}
 	for _, work := range s.newerRecords(exported) {

@@ -70,22 +70,22 @@ func destinationWarnings(st step, o outcome) (warnings []string) {
 	if o.after == nil {
 		return nil
 	}
-	state := protocol.State{Spec: o.after.Spec, Status: o.after.Status}
-	if len(state.Status.Holders) > 0 {
+	spec := o.after.Spec
+	if len(o.after.Status.Holders) > 0 {
 		warnings = append(warnings, "is held in this cluster: its holders keep their tokens, and may be repeating work that the file records")
 	}
 	if st.exported == nil {
 		return warnings
 	}
-	if hub := state.Spec.Hub; hub != nil && st.exported.Spec.Hub == nil && !st.isKey {
+	if hub := spec.Hub; hub != nil && st.exported.Spec.Hub == nil && !st.isKey {
 		warnings = append(warnings, fmt.Sprintf("has the hub %s, and grants nothing while its token exceeds the hub's: remove spec.hub, or import the file there too", hub.Name))
 	}
-	if len(st.exported.Status.Done) > 0 && !state.KeepsRecords() {
+	if len(st.exported.Status.Done) > 0 && !protocol.RecordsWork(spec) {
 		warnings = append(warnings, "has run-once records, but no spec.remember: set it before you deploy run-once work")
 	}
 	if len(o.dropped) > 0 {
 		remedy := "raise spec.remember if it is below 100, or remove obsolete records with kubectl distlock forget, and import again"
-		if state.Spec.Hub != nil { // it cannot have spec.remember
+		if spec.Hub != nil { // it cannot have spec.remember
 			remedy = "remove obsolete records with kubectl distlock forget, and import again"
 		}
 		warnings = append(warnings, fmt.Sprintf("has no room for these records, so their work can run again: %s; %s", printable.Line(strings.Join(o.dropped, ", ")), remedy))
