@@ -27,7 +27,7 @@ func importCommand(p *cli.Plugin) *cobra.Command {
 		SuggestFor: []string{"restore", "move", "export"},
 		Short:      "Restore or move locks, with their tokens and run-once records",
 		Long: `Import the locks that kubectl get distlocks has printed with -o json or -o yaml. Use - for standard
-input. Run this before any workload uses the locks. It is safe to repeat. See
+input. Run this before any workload uses the locks. Until then, it is safe to repeat. See
 ` + remedy.Manual + `operations/move.md
 
 Missing locks are created. Existing locks keep their spec, holders and waiters. Run-once records are
@@ -44,7 +44,7 @@ file can have up to 256 MiB. It is checked before the first change, and other ki
 			kubectl get distlocks -A -o json --context old > locks.json
 			kubectl distlock import locks.json --context new
 			# Show what would change
-			kubectl distlock import locks.json --dry-run
+			kubectl distlock import locks.json --dry-run=server
 			# Copy one lock to another namespace
 			kubectl get distlock ledger -n payments -o json | kubectl distlock import - -n billing`),
 		Args: cli.CheckArguments,

@@ -101,10 +101,11 @@ func TestImport_CreatesMissingLocks(t *testing.T) {
 	pause := &v1alpha1.ObjectRef{APIVersion: v1alpha1.GroupVersion.String(), Kind: "LockClaim", Name: protocol.PausePrefix + "x", UID: "1"}
 	ledger.Status.Queue = []v1alpha1.Waiter{{Owner: "claim/1", Mode: v1alpha1.Exclusive, Permits: 1, Ref: pause}}
 	orders := exportedLock("orders", v1alpha1.DistLockSpec{Remember: 5, PerKey: true})
+	orders.Status.ClosedSeconds = 3600
 	file := exportFile[any](t, ledger, orders, exportedKey(orders, "1", "refund"), metav1.TypeMeta{APIVersion: "batch/v1", Kind: "Job"})
 	said := []string{
 		"/ledger (namespace " + ns + "): created, fencing token raised from 0 to ", "2 records added", "/orders.1 (namespace " + ns + "): created",
-		"was held at the export", "was paused at the export", "skipped 1 of the kind Job",
+		"was held at the export", "was paused at the export", "orders was in a cooldown at the export", "skipped 1 of the kind Job",
 	}
 	for _, dryRun := range []string{"--dry-run", "--dry-run=server"} {
 		distlock(t, ns, "import", file, dryRun).expectExit(t, 0, append(said, "dry run)")...)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -57,6 +58,10 @@ func exportWarnings(st step) (warnings []string) {
 	isPause := func(w v1alpha1.Waiter) bool { return protocol.IsPauseHold(v1alpha1.Hold{Ref: w.Ref}) }
 	if slices.ContainsFunc(status.Holders, protocol.IsPauseHold) || slices.ContainsFunc(status.Queue, isPause) {
 		warnings = append(warnings, "was paused at the export, and pauses are not imported: if it must stay paused, run kubectl distlock pause before you deploy its workloads")
+	}
+	if status.ClosedSeconds > 0 {
+		warnings = append(warnings, fmt.Sprintf("was in a cooldown at the export, and cooldowns are not imported: if its work must not run again early, "+
+			"deploy its workloads no sooner than %s after the export", time.Duration(status.ClosedSeconds)*time.Second))
 	}
 	if st.isAhead {
 		warnings = append(warnings, fmt.Sprintf("has the token %d in the file, which is ahead of this machine's clock: if it has issued tokens since the export, "+
