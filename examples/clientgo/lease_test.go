@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/go-logr/logr"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 
@@ -85,4 +86,28 @@ func TestWithLease_OnStoppedLeading(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The elector ends its term before it calls OnStoppedLeading. Work that stops in between does not suppress that call.
+// The test repeats, because the order depends on the scheduler.
+func TestWithLease_OnStoppedLeadingAfterPromptStop(t *testing.T) {
+	const losses = 20000
+	synctest.Test(t, func(t *testing.T) {
+		quiet := logr.NewContext(t.Context(), logr.Discard())
+		calls := 0
+		for range losses {
+			config := leaderelection.LeaderElectionConfig{
+				Lock: &unrenewableLease{}, LeaseDuration: 15 * time.Second, RenewDeadline: 10 * time.Second, RetryPeriod: 8 * time.Second,
+			}
+			config.Callbacks.OnStoppedLeading = func() { calls++ }
+			lead := WithLease(config, func(ctx context.Context, _ *lock.Hold) error {
+				<-ctx.Done()
+				return nil
+			})
+			_ = lead(quiet, nil)
+		}
+		if calls != losses {
+			t.Errorf("OnStoppedLeading was called after %d of %d losses", calls, losses)
+		}
+	})
 }
