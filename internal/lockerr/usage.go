@@ -26,6 +26,9 @@ const (
 	Key        Option = "lock.Key"
 )
 
+// adviceForGo is a part of a message that only a Go caller can act on.
+type adviceForGo string
+
 // usageError keeps its arguments, so that the agent and the CLI can substitute their option names.
 type usageError struct {
 	format string
@@ -43,8 +46,8 @@ func Invalid(format string, args ...any) error { return &usageError{format, args
 // Nested returns an error that matches ErrNested, held and the causes. token is that of the enclosing hold.
 func Nested(held *HeldError, token int64, causes ...error) error {
 	return &usageError{
-		"%v: the caller already holds DistLock %s with fencing token %d; to share that hold, add %s, which works if the hold covers all requested locks, the mode and the permits" + followUpAdvice(causes),
-		[]any{ErrNested, LockName(held.Lock), token, Reentrant},
+		"%v: the caller already holds DistLock %s with fencing token %d; to share that hold, add %s, which works if the hold covers all requested locks, the mode and the permits%s",
+		[]any{ErrNested, LockName(held.Lock), token, Reentrant, followUpAdvice(causes)},
 		append([]error{ErrNested, held}, causes...),
 	}
 }
@@ -52,21 +55,21 @@ func Nested(held *HeldError, token int64, causes ...error) error {
 // NestedOnce is Nested for run-once work, which cannot be reentrant.
 func NestedOnce(held *HeldError, token int64, causes ...error) error {
 	return &usageError{
-		"%v: the caller already holds DistLock %s with fencing token %d; a request with %s cannot share that hold, so remove the lock from the enclosing Job, run or code" + followUpAdvice(causes),
-		[]any{ErrNested, LockName(held.Lock), token, Once},
+		"%v: the caller already holds DistLock %s with fencing token %d; a request with %s cannot share that hold, so remove the lock from the enclosing Job, run or code%s",
+		[]any{ErrNested, LockName(held.Lock), token, Once, followUpAdvice(causes)},
 		append([]error{ErrNested, held}, causes...),
 	}
 }
 
 // followUpAdvice returns the end of a nested request's error, unless the whole process runs under the enclosing hold.
-func followUpAdvice(causes []error) string {
+func followUpAdvice(causes []error) adviceForGo {
 	if slices.Contains(causes, ErrInherited) {
 		return ""
 	}
 	return "; a goroutine that outlives its callback must not share the hold, so start it after Do has returned"
 }
 
-// Message returns the message of err with other names for the options that it mentions.
+// Message returns the message of err with other names for the options that it mentions, and without advice for Go callers.
 func Message(err error, names map[Option]string) string {
 	usage, ok := errors.AsType[*usageError](err)
 	if !ok {
@@ -74,8 +77,11 @@ func Message(err error, names map[Option]string) string {
 	}
 	args := slices.Clone(usage.args)
 	for i, arg := range args {
-		if option, ok := arg.(Option); ok {
-			args[i] = cmp.Or(names[option], string(option))
+		switch arg := arg.(type) {
+		case Option:
+			args[i] = cmp.Or(names[arg], string(arg))
+		case adviceForGo:
+			args[i] = ""
 		}
 	}
 	return fmt.Sprintf(usage.format, args...)
