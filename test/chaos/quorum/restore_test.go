@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -20,6 +21,9 @@ func (c *member) backUp(t *testing.T) string {
 	c.Etcd.Stop()
 	fixture.Must(t, os.CopyFS(backup, os.DirFS(c.data())))
 	fixture.Must(t, c.Etcd.Start(t.Context()))
+	fixture.Until(t, "the API server has reconnected to etcd", func() bool {
+		return c.client.List(t.Context(), &v1alpha1.DistLockList{}) == nil
+	})
 	return backup
 }
 
