@@ -7,6 +7,7 @@ import (
 	"time"
 	"unsafe"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -97,6 +98,31 @@ func TestLease_IgnoresHolderClockJump_Slow(t *testing.T) {
 			untilClaim(t, next, v1alpha1.ReasonGranted)
 			expectExpiredInTime(t, time.Since(begun), expiresAfter(fixture.SteadyLeaseSeconds))
 		})
+	}
+}
+
+// The controller estimates the API server's time from its own clock. A jump of that clock must not end a reservation, or
+// date a Job's start in the future, which would keep the Job from finishing.
+func TestServerTime_IgnoresControllerClockJump(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := &jumpingClock{}
+	startController(t, ns, func(s *settings) { s.clock = c })
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	reserved := untilClaim(t, claimWith(t, ns, "reserved", v1alpha1.LockClaimSpec{}), v1alpha1.ReasonGranted)
+	annotate(t, reserved, v1alpha1.HoldForAnnotation, "30m")
+	fixture.Await(t, admin, reserved, "given a grant time", func(c *v1alpha1.LockClaim) bool { return c.Status.GrantTime != nil })
+
+	c.seconds.Add(3600)
+	skipped := fixture.Job(ns, "skipped", "ledger")
+	skipped.Annotations[v1alpha1.IfHeldAnnotation] = v1alpha1.SkipIfHeld
+	fixture.Must(t, admin.Create(t.Context(), skipped))
+	skipped = fixture.Await(t, admin, skipped, "ended or resumed", func(j *batchv1.Job) bool { return j.Status.StartTime != nil || !fixture.Suspended(j) })
+	if !fixture.Suspended(skipped) {
+		t.Fatal("the Job got the lock during the reservation")
+	}
+	if start := skipped.Status.StartTime.Time; start.After(time.Now()) {
+		t.Errorf("the Job's start time is %s, which is in the future", start)
 	}
 }
 

@@ -24,8 +24,12 @@ type Clock struct {
 	queriedAt time.Time     // local time of the last query; zero if none
 }
 
-// offsetLifetime is how long a measured clock offset is trusted, because either clock can be reset.
-const offsetLifetime = 10 * time.Second
+const (
+	// offsetLifetime is how long a measured clock offset is trusted, because the server's clock can be reset.
+	offsetLifetime = 10 * time.Second
+	// maxDrift is how far the local wall clock may depart from the monotonic clock before it counts as reset.
+	maxDrift = 100 * time.Millisecond
+)
 
 // New returns a clock that queries the API server.
 func New(local clock.PassiveClock, config *rest.Config, client *http.Client) (*Clock, error) {
@@ -36,11 +40,17 @@ func New(local clock.PassiveClock, config *rest.Config, client *http.Client) (*C
 	return &Clock{local: local, client: client, url: base.JoinPath("/version").String()}, nil
 }
 
-// Now returns the API server's estimated time, and whether the estimate is fresh.
+// Now returns the API server's estimated time, and whether the estimate is fresh. It is not fresh after a jump of the local
+// clock or a suspension of the machine, because the two look alike, and only a jump changes the offset.
 func (c *Clock) Now() (now time.Time, fresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.local.Now().Add(c.ahead), !c.queriedAt.IsZero() && c.local.Since(c.queriedAt) < offsetLifetime
+	local := c.local.Now()
+	age := c.local.Since(c.queriedAt)
+	wallAge := local.Round(0).Sub(c.queriedAt.Round(0)) // Round removes the monotonic reading
+	isRecent := !c.queriedAt.IsZero() && age < offsetLifetime
+	hasJumped := (wallAge - age).Abs() > maxDrift
+	return local.Add(c.ahead), isRecent && !hasJumped
 }
 
 // Time returns the API server's time, and queries the server if the estimate is stale.
