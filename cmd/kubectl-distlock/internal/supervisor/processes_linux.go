@@ -28,6 +28,14 @@ func (p processInfo) id() processID {
 
 func (p processInfo) is(other processInfo) bool { return p.id() == other.id() }
 
+// reread returns the present state of a process, or p if the process no longer exists.
+func (p processInfo) reread() processInfo {
+	if now := readProcess(p.pid); now.is(p) {
+		return now
+	}
+	return p
+}
+
 func (id processID) exists() bool { return readProcess(strconv.Itoa(id.pid)).id() == id }
 
 func (p processInfo) signal(sig syscall.Signal) { _ = syscall.Kill(p.id().pid, sig) }

@@ -93,7 +93,9 @@ func (s *Supervisor) adoptBelow(parent processInfo, children map[string][]proces
 	below := children[parent.pid]
 	delete(children, parent.pid)
 	isSupervisor := slices.ContainsFunc(below, isGuard)
-	for _, p := range below {
+	for _, scanned := range below {
+		// A scan can read a daemon before it has started its session, and its worker afterwards. The worker would look like a step.
+		p := scanned.reread()
 		if p.leadsSession() && !a.has(p) {
 			isDaemon := mayBeShell(programNames(parent.pid))
 			if isDaemon || isGuard(p) {

@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"os"
+	"slices"
 	"strconv"
 	"syscall"
 	"testing"
@@ -220,6 +221,40 @@ func TestSessions_NestedSupervisor(t *testing.T) {
 			r.until("got TERM")
 			r.finish()
 			r.expect(nil, "ready", "got TERM")
+		})
+	}
+}
+
+// A scan can read a process before it starts its session, and that process's worker after it has started a further one.
+func TestSessions_ScanPrecedesSession(t *testing.T) {
+	t.Setenv("server", "timeout 1h setsid "+sleeper)
+	for name, c := range map[string]struct {
+		script string
+		isStep bool
+	}{
+		"daemon": {script: `setsid sh -c "exec $server" & read go`},
+		"step":   {script: inOwnSession + `sh -c "exec $server" & read go`, isStep: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := supervise(t, &Supervisor{Grace: timeout}, c.script)
+			worker := r.nextProcess()
+			server := readProcess(worker.parent)
+			launcher := readProcess(server.parent)
+			scannedEarly := server
+			scannedEarly.group = launcher.group
+			scannedEarly.session = launcher.session
+
+			s := &Supervisor{child: &child{}}
+			s.adoptBelow(launcher, childrenByParent([]processInfo{scannedEarly, worker}))
+
+			var want []int
+			if c.isStep {
+				want = []int{server.session, worker.session}
+			}
+			if got := s.sessions.ids(); !slices.Equal(got, want) {
+				t.Errorf("adopted the sessions %v, want %v", got, want)
+			}
 		})
 	}
 }
