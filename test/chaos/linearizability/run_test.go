@@ -207,9 +207,7 @@ func (s *testbed) awaitController(ctx context.Context, timeout time.Duration) er
 
 // awaitCleanup waits until no hold, waiter, claim or unfinished Job is left, and a replica leads.
 func (s *testbed) awaitCleanup(ctx context.Context, timeout time.Duration) error {
-	waiting, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	return fixture.Retry(waiting, func(context.Context) error { return s.findLeftovers(ctx) })
+	return fixture.RetryWithin(ctx, timeout, func(context.Context) error { return s.findLeftovers(ctx) })
 }
 
 // touchTime is how long the controller can take to end a stall of the Job controller, which a fault can cause
