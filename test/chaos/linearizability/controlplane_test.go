@@ -1,14 +1,13 @@
 package linearizability
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"sync"
 	"testing"
 
-	"github.com/Shopify/toxiproxy/v2"
-	"github.com/rs/zerolog"
 	"k8s.io/client-go/rest"
 
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
@@ -73,7 +72,7 @@ func (s *testbed) killEtcdMembers() {
 
 // addProxies puts two layers in front of each API server: a proxy that fails requests, and a link that delays or drops
 // traffic.
-func (s *testbed) addProxies() error {
+func (s *testbed) addProxies(ctx context.Context) error {
 	for i, server := range s.servers {
 		p, err := faults.NewProxy(server, faults.NewRand(s.seed, uint64(100+i)))
 		if err != nil {
@@ -81,7 +80,7 @@ func (s *testbed) addProxies() error {
 		}
 		p.SetFaultsDisabled(true)
 		s.proxies = append(s.proxies, p)
-		link, err := newLink(p.Address())
+		link, err := faults.NewLink(ctx, p.Address(), faults.NewRand(s.seed, uint64(200+i)))
 		if err != nil {
 			return err
 		}
@@ -97,12 +96,4 @@ func (s *testbed) disconnect() {
 	for _, p := range s.proxies {
 		p.Stop()
 	}
-}
-
-// newLink returns a separate link from some clients to an address.
-func newLink(upstream string) (*toxiproxy.Proxy, error) {
-	server := toxiproxy.NewServer(toxiproxy.NewMetricsContainer(nil), zerolog.Nop())
-	link := toxiproxy.NewProxy(server, "link", "127.0.0.1:0", upstream)
-	err := link.Start()
-	return link, err
 }

@@ -3,18 +3,14 @@ package linearizability
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
-
-	"github.com/Shopify/toxiproxy/v2"
 
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
@@ -46,14 +42,10 @@ func (s *testbed) faultGroups() []*faultGroup {
 		}},
 		{meanInterval: 4 * time.Second, faults: servers},
 		{meanInterval: 3 * time.Second, faults: []fault{
-			linkFault("network slow", s.links,
-				`{"type": "latency", "stream": "upstream", "attributes": {"latency": 2000, "jitter": 1500}}`,
-				`{"type": "latency", "stream": "downstream", "attributes": {"latency": 2000, "jitter": 1500}}`),
-			linkFault("network silent", s.links,
-				`{"type": "timeout", "stream": "upstream", "attributes": {"timeout": 0}}`,
-				`{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`),
-			linkFault("answers lost", s.links, `{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`),
-			linkFault("connections reset", s.links, `{"type": "reset_peer", "attributes": {"timeout": 100}}`),
+			linkFault("network slow", s.links, faults.LinkFault{Latency: 500 * time.Millisecond, MaxJitter: 3 * time.Second}),
+			linkFault("network silent", s.links, faults.LinkFault{LosesRequests: true, LosesResponses: true}),
+			linkFault("answers lost", s.links, faults.LinkFault{LosesResponses: true}),
+			linkFault("connections reset", s.links, faults.LinkFault{Resets: true}),
 		}},
 		{meanInterval: 2 * time.Second, faults: []fault{requestFault("requests fail", s.proxies)}},
 		{meanInterval: 3 * time.Second, faults: []fault{adminFault("hold revoked", s.admin.Revoke), adminFault("pod deleted", s.admin.DeletePod)}},
@@ -204,16 +196,12 @@ func (s *testbed) upgradeFault(class string, controllers []*faults.Program) faul
 }
 
 // linkFault disrupts all traffic on one of the links.
-func linkFault(class string, links []*toxiproxy.Proxy, toxics ...string) fault {
+func linkFault(class string, links []*faults.Link, disruption faults.LinkFault) fault {
 	return fault{class, 4 * lease, func(ctx context.Context, lasts time.Duration, victim int) error {
-		link := links[victim%len(links)]
-		for _, toxic := range toxics {
-			if _, err := link.Toxics.AddToxicJson(strings.NewReader(toxic)); err != nil {
-				return fmt.Errorf("%s: %w", toxic, err)
-			}
-		}
-		faults.Pause(ctx, lasts)
-		link.Toxics.ResetToxics(context.WithoutCancel(ctx))
+		ctx, cancel := context.WithTimeout(ctx, lasts)
+		defer cancel()
+		links[victim%len(links)].Inject(ctx, disruption)
+		<-ctx.Done()
 		return nil
 	}}
 }

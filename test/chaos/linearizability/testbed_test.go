@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/Shopify/toxiproxy/v2"
 	_ "github.com/jackc/pgx/v5/stdlib" // the driver
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
@@ -69,7 +68,7 @@ type testbed struct {
 	secondAPIServer *cluster.Component   // the API server on the last of them
 	servers         []*rest.Config       // of both API servers
 	proxies         []*faults.Proxy
-	links           []*toxiproxy.Proxy // each has some of the workers
+	links           []*faults.Link // each has some of the workers
 	replicas        []*faults.Replica
 	secondLeader    *faults.Replica // a controller that leads without asking
 	workers         []*faults.Program
@@ -108,7 +107,7 @@ func newTestbed(t *testing.T, sc scenario) *testbed {
 	s.startControlPlane(t)
 	s.admin = &faults.Admin{Client: s.Client(), Namespace: s.namespace, Rand: faults.NewRand(s.seed, 1000)}
 	fixture.Must(t, s.createObjects(t.Context()))
-	fixture.Must(t, s.addProxies())
+	fixture.Must(t, s.addProxies(t.Context()))
 	fixture.Must(t, s.addReplicas(t.Context()))
 	fixture.Must(t, s.addWorkers(t.Context()))
 	t.Cleanup(s.disconnect)
@@ -225,7 +224,7 @@ func (s *testbed) addWorkers(ctx context.Context) error {
 // kubeconfig writes a kubeconfig for the next API server's link, round-robin.
 func (s *testbed) kubeconfig(direct, copied string, i int) error {
 	i %= len(s.links)
-	return s.proxies[i].Kubeconfig(direct, copied, s.links[i].Listen)
+	return s.proxies[i].Kubeconfig(direct, copied, s.links[i].Address())
 }
 
 // worker returns the command of a worker.
