@@ -30,10 +30,11 @@ func (p processInfo) is(other processInfo) bool { return p.id() == other.id() }
 
 // reread returns the present state of a process, or p if the process no longer exists.
 func (p processInfo) reread() processInfo {
-	if now := readProcess(p.pid); now.is(p) {
-		return now
+	now := readProcess(p.pid)
+	if !now.is(p) || now.group <= 0 { // the group is -1 while the process is being reaped
+		return p
 	}
-	return p
+	return now
 }
 
 func (id processID) exists() bool { return readProcess(strconv.Itoa(id.pid)).id() == id }

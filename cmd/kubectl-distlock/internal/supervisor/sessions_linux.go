@@ -148,7 +148,11 @@ func (s *Supervisor) adoptSessionsAmong(all []processInfo) {
 	tree := s.treeOf(all, append(s.createdAmong(all, s.mark), s.sessions.groups(all)...))
 	children := childrenByParent(all)
 	for _, p := range tree {
-		if _, hasParent := tree[p.parent]; !hasParent {
+		if _, hasParent := tree[p.parent]; hasParent {
+			continue
+		}
+		hasBecomeDaemon := p.reread().session != p.session // since the scan; see adoptBelow
+		if !hasBecomeDaemon {
 			s.adoptBelow(p, children)
 		}
 	}

@@ -229,24 +229,30 @@ func TestSessions_NestedSupervisor(t *testing.T) {
 func TestSessions_ScanPrecedesSession(t *testing.T) {
 	t.Setenv("server", "timeout 1h setsid "+sleeper)
 	for name, c := range map[string]struct {
-		script string
-		isStep bool
+		script           string
+		isOrphan, isStep bool
 	}{
 		"daemon": {script: `setsid sh -c "exec $server" & read go`},
+		"orphan": {script: `setsid -f sh -c "exec $server"; read go`, isOrphan: true},
 		"step":   {script: inOwnSession + `sh -c "exec $server" & read go`, isStep: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := supervise(t, &Supervisor{Grace: timeout}, c.script)
+			r := supervise(t, &Supervisor{Grace: timeout}, "echo $$; "+c.script)
+			r.output.Scan()
+			command := readProcess(r.output.Text())
 			worker := r.nextProcess()
 			server := readProcess(worker.parent)
-			launcher := readProcess(server.parent)
-			scannedEarly := server
-			scannedEarly.group = launcher.group
-			scannedEarly.session = launcher.session
+			all := processes()
+			scannedEarly := &all[slices.IndexFunc(all, server.is)]
+			scannedEarly.group = command.group
+			scannedEarly.session = command.session
+			if c.isOrphan { // setsid can still be exiting
+				scannedEarly.parent = "1"
+			}
 
-			s := &Supervisor{child: &child{}}
-			s.adoptBelow(launcher, childrenByParent([]processInfo{scannedEarly, worker}))
+			s := &Supervisor{child: &child{pid: command.group, mark: newMark()}}
+			s.adoptSessionsAmong(all)
 
 			var want []int
 			if c.isStep {
