@@ -155,9 +155,7 @@ func (s stream) deliver(ctx context.Context, inFlight <-chan message) {
 		case time.Now().Before(m.due):
 			m.fault.await(ctx, time.After(time.Until(m.due)))
 		}
-		if _, err := s.to.Write(m.data); err != nil {
-			return
-		}
+		_, _ = s.to.Write(m.data) // if the receiver has gone, the other direction closes the connection after its last message
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -117,11 +118,28 @@ func TestLink_LatencyEndsWithFault(t *testing.T) {
 	l.expect(client, "new")
 }
 
+// The request of a client that has died still arrives, even if the link cannot deliver earlier responses to that client.
+func TestLink_RequestOutlivesClient(t *testing.T) {
+	l := newLinked(t)
+	client, server := l.dial()
+	end := l.inject(LinkFault{Latency: time.Hour})
+	l.send(client, "request")
+	l.expectSilence(server)
+	fixture.Must(t, client.Close())
+	defer l.inject(LinkFault{})() // it leaves the request delayed
+	for range 10 {
+		_, _ = io.WriteString(server, "event") // it fails if the link has read the request late, and so has delivered it
+		Pause(t.Context(), time.Millisecond)
+	}
+	end()
+	l.expect(server, "request")
+}
+
 func TestLink_LosesOnlyResponses(t *testing.T) {
 	l := newLinked(t)
 	client, server := l.dial()
 	end := l.inject(LinkFault{LosesResponses: true})
-	l.send(server, "response")
+	l.send(server, strings.Repeat("x", 16<<20)) // more than the sockets can buffer, so the link has read some during the fault
 	l.send(client, "request")
 	l.expect(server, "request")
 	l.expectSilence(client)
