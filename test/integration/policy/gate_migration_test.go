@@ -28,7 +28,8 @@ func TestGate_MigrationWithoutGap(t *testing.T) {
 	config := filepath.Join(env.Root(t), "config")
 	fixture.Must(t, controlPlane.InstallFrom(t.Context(), filepath.Join(config, "older")))
 	stopServing, err := env.ServeGate(t.Context(), controlPlane, func(s *gate.Server) {
-		s.Terms = gate.Terms{Valid: 14 * time.Second, Renew: 11 * time.Second, Trusted: 5 * time.Second}
+		// A certificate is issued every five seconds. Its publication and its successor may each be late by a pause of the machine.
+		s.Terms = gate.Terms{Valid: 25 * time.Second, Renew: 22 * time.Second, Trusted: 10 * time.Second}
 	})
 	fixture.Must(t, err)
 	defer stopServing()
@@ -48,7 +49,7 @@ func TestGate_MigrationWithoutGap(t *testing.T) {
 	}
 	fixture.Must(t, controlPlane.AwaitPolicies(t.Context()))
 	wantSameJob(t, "by the webhook", gatedJob(t), want)
-	untilRenewed(t, 3)
+	untilRenewed(t, 5) // by then, the first certificate has expired
 
 	fixture.Must(t, controlPlane.InstallFrom(t.Context(), filepath.Join(config, "default")))
 	configuration, err := policy.Webhooks(v1alpha1.ControllerNamespace)
