@@ -2,7 +2,8 @@ package protocol
 
 // Machines' clocks can differ, so no observer expires a hold by comparing its renewTime with the local clock (rule: the
 // holder stops first). It records when it saw the value change, and measures the lease from then. That is never before
-// the holder sent its renewal. A cooldown is timed in the same way.
+// the holder sent its renewal. A cooldown is timed in the same way, except that a new controller replica can backdate
+// its start to a stored time.
 
 import "github.com/distlock-dev/distlock/api/v1alpha1"
 

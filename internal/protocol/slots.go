@@ -1,5 +1,8 @@
 package protocol
 
+// A "slot" is a named resource in spec.slots, such as a test device. The write that grants a hold also assigns its slots,
+// and the write that removes the hold frees them. So no two holders have the same slot, and each knows which is its own.
+
 import (
 	"slices"
 	"strings"

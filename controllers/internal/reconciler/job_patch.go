@@ -1,5 +1,9 @@
 package reconciler
 
+// This file sends the patches that adopt, start, suspend or supersede a Job, or move it in the queue. It distinguishes a
+// stale patch, after which the controller reads and decides again, from a rejection by admission, which it reports on the
+// Job. Otherwise, an ordinary race would look like a rejection, and a Job that a policy blocks would wait without a reason.
+
 import (
 	"context"
 	"errors"

@@ -2,9 +2,9 @@ package reconciler
 
 // A multi-lock request names several locks, and starts only when it holds all of them with one token (rule: all or
 // none). A reconcile serves one lock, so this file adds the others. Before the decision, it reads the locks of each
-// request that can advance, which means that it can acquire them all, or has to roll back a hold. After the decision,
-// it writes them one after another, and starts the Job or claim. The reconcile of any of those locks can do so, and
-// continues an acquisition that was interrupted.
+// holder that can advance, and of the first waiter that can. A request can advance if it can acquire all its locks, or
+// has to roll back a hold. After the decision, the reconcile writes those locks one after another, and starts the Job or
+// claim. The reconcile of any of those locks can do so, and continues an acquisition that was interrupted.
 //
 // At first, such a request has no queue position, and blocks no one. After a delay, it collects its locks: it queues
 // for one at a time, and keeps some while it waits for the rest. A lock's collector is the one request that queues for

@@ -20,8 +20,8 @@ import (
 //
 // A client with a steady supply of callers would never release the lock, so its use is divided into "time slices", whose
 // length is the value of LocalTurns. When a slice ends while other clients are waiting, the queue creates a claim for its
-// remaining waiters, and only then lets the last turn release the lock. The client thereby takes its place behind the other
-// waiters (rule: order).
+// remaining waiters. The last turn releases the lock once that claim exists, or after HedgeDelay at the latest. The client
+// thereby takes its place behind the other waiters (rule: order).
 
 // queue serves goroutines in FIFO order, with one stored hold or one request for it at a time.
 type queue struct {

@@ -12,7 +12,7 @@ import (
 // This file estimates from the observed versions how fast a lock's queue moves, and who else uses the lock. The "pace" is the
 // time per grant, and a "rival" is another client that was recently granted the lock or queued for it. Package overload needs
 // both to predict whether a request would time out in the queue. A client sees only some of the versions, so these are
-// estimates, and decide only when a request is sent.
+// estimates. They affect when, how and where a request waits, and which error a timeout reports, but never mutual exclusion.
 
 const (
 	// paceMemory is the time in which the weight of an observation drops to 1/e.
