@@ -109,3 +109,50 @@ func TestPerKey_FirstGrantDoesNotWaitForCache(t *testing.T) {
 		w.within(2*time.Second, "the holder starts", first.started)
 	})
 }
+
+// A key that exists is served as usual while the caches lack it, even if no further key fits. No replica tries to create it,
+// because a quota counts a failed creation too.
+func TestPerKey_ExistingKeyMissingFromCache(t *testing.T) {
+	for name, maxKeys := range map[string]int{"below the limit": 100, "at the limit": 1} {
+		t.Run(name, func(t *testing.T) {
+			forKinds(t, boundKinds, func(w *world, kind requestKind) {
+				w.withLocks(spec{PerKey: true, Remember: 1}, "a")
+				w.local.complete(request{kind: claim, locks: "a.kept", once: "work"})
+				for _, r := range w.local.replicas {
+					r.options.Replica.Keys.Max = maxKeys
+					r.informers["DistLock"].busyUntil = w.now + 5*time.Minute
+				}
+				w.local.createLock("a.1", spec{})
+				creations := 0
+				w.extraDelay = func(_ *connection, written client.Object) time.Duration {
+					if _, isLock := written.(*v1alpha1.DistLock); isLock && written.GetUID() == "" {
+						creations++
+					}
+					return 0
+				}
+				holder := w.local.submit(request{kind: kind, locks: "a.1", duration: time.Minute})
+				w.within(time.Second, "the holder starts", holder.started)
+				next := w.local.submit(request{kind: kind, locks: "a.1"})
+				w.within(2*time.Minute, "the next holder starts", next.started)
+				if holder.outcome != succeeded || creations != 0 {
+					w.failf("holder %s after %d creations; want it to succeed without any", holder.outcome, creations)
+				}
+			})
+		})
+	}
+}
+
+// A new key has the current settings of its parent, although the caches still have the earlier ones.
+func TestPerKey_CreatedFromCurrentParent(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{PerKey: true}, "a")
+		for _, r := range w.local.replicas {
+			r.informers["DistLock"].busyUntil = w.now + 30*time.Second
+		}
+		w.local.editSpec("a", func(s *spec) { s.Remember = 5 })
+		w.local.start(request{kind: kind, locks: "a.1"})
+		if remember := w.local.lock("a.1").Spec.Remember; remember != 5 {
+			w.failf("the key has remember %d, want 5", remember)
+		}
+	})
+}
