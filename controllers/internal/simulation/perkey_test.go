@@ -8,6 +8,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // Existing keys follow their parent to a hub.
@@ -122,7 +123,7 @@ func TestPerKey_ExistingKeyMissingFromCache(t *testing.T) {
 					r.options.Replica.Keys.Max = maxKeys
 					r.informers["DistLock"].busyUntil = w.now + 5*time.Minute
 				}
-				w.local.createLock("a.1", spec{})
+				must(w.local.create("admin", protocol.LockForKey(w.local.lock("a"), "a.1")))
 				creations := 0
 				w.extraDelay = func(_ *connection, written client.Object) time.Duration {
 					if _, isLock := written.(*v1alpha1.DistLock); isLock && written.GetUID() == "" {
