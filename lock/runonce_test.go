@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -90,14 +90,12 @@ func TestRunOnce_JobSkipsWorkDoneByApplication(t *testing.T) {
 	fixture.Must(t, admin.Create(t.Context(), j))
 	fixture.Await(t, admin, l, "with the Job in its queue", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	fixture.Must(t, h.Complete(t.Context()))
-	for {
-		fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(j), j))
-		if !*j.Spec.Suspend {
-			t.Fatalf("the Job was started, and the lock remembers %q", read(t, l).Status.Done)
-		}
-		if len(j.Status.Conditions) > 0 && j.Status.Conditions[len(j.Status.Conditions)-1].Type == batchv1.JobComplete {
-			return
-		}
+	j = fixture.Await(t, admin, j, "started or skipped", func(j *batchv1.Job) bool { return !fixture.Suspended(j) })
+	if token := fixture.Token(j); token != 0 { // a skipped Job is unsuspended too, once it has finished
+		t.Fatalf("the Job was started with token %d, and the lock remembers %q", token, read(t, l).Status.Done)
+	}
+	if end := invariants.EndOf(j); !fixture.Complete(j) || end.Reason != v1alpha1.ReasonAlreadyDone {
+		t.Errorf("the Job was not completed as already done: %+v", j.Status)
 	}
 }
 

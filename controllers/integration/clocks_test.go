@@ -118,7 +118,7 @@ func TestServerTime_IgnoresControllerClockJump(t *testing.T) {
 	skipped.Annotations[v1alpha1.IfHeldAnnotation] = v1alpha1.SkipIfHeld
 	fixture.Must(t, admin.Create(t.Context(), skipped))
 	skipped = fixture.Await(t, admin, skipped, "ended or resumed", func(j *batchv1.Job) bool { return j.Status.StartTime != nil || !fixture.Suspended(j) })
-	if !fixture.Suspended(skipped) {
+	if fixture.Token(skipped) != 0 { // a skipped Job is unsuspended too, once it has finished
 		t.Fatal("the Job got the lock during the reservation")
 	}
 	if start := skipped.Status.StartTime.Time; start.After(time.Now()) {
