@@ -3,14 +3,15 @@ package integration_test
 import (
 	"net/http"
 	"strconv"
-	"sync/atomic"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/client-go/kubernetes"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
@@ -70,10 +71,16 @@ func TestJobStart_RetriedUntilTemplateIsMutable(t *testing.T) {
 	c := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	unfreeze := pauseJobController(t)
-	var allowed atomic.Bool
 	c.mu.Lock()
 	c.intercept = func(req *http.Request) *http.Response {
-		if allowed.Load() || !writes(http.MethodPatch, "/jobs/a")(req) {
+		if !writes(http.MethodPatch, "/jobs/a")(req) {
+			return nil
+		}
+		stored := &batchv1.Job{}
+		if err := admin.Get(req.Context(), client.ObjectKey{Namespace: ns, Name: "a"}, stored); err != nil {
+			return errorResponse(req, apierrors.NewInternalError(err))
+		}
+		if isStopped(stored) {
 			return nil
 		}
 		return errorResponse(req, apierrors.NewInvalid(schema.GroupKind{Group: "batch", Kind: "Job"}, "a", field.ErrorList{
@@ -84,8 +91,6 @@ func TestJobStart_RetriedUntilTemplateIsMutable(t *testing.T) {
 	a := jobOn(t, ns, "a", "nightly")
 	awaitEvent(t, a, "LockGranted") // this follows the rejection
 	unfreeze()
-	untilJob(t, ns, "a", "known to be suspended", isStopped)
-	allowed.Store(true)
 	setPhase(t, running(t, a), corev1.PodSucceeded)
 	untilFree(t, ns, "nightly")
 	expectEventCounts(t, a, map[string]int{"LockGranted": 1})

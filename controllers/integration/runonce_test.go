@@ -44,8 +44,9 @@ func TestRunOnce_NotRecordedIfJobExceedsDeadline(t *testing.T) {
 	startController(t, ns)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{Remember: 10})
 	once := withRequest(v1alpha1.OnceAnnotation, "report")
-	late := jobOn(t, ns, "late", "ledger", once, func(j *batchv1.Job) { j.Spec.ActiveDeadlineSeconds = new(int64(2)) })
+	late := jobOn(t, ns, "late", "ledger", once)
 	pod := podOf(t, late)
+	patchObject(t, late, `{"spec": {"activeDeadlineSeconds": 1}}`) // an earlier deadline could pass before the pod runs
 	untilJob(t, ns, late.Name, "out of time", func(j *batchv1.Job) bool {
 		return workload.HasCondition(j, batchv1.JobFailureTarget) && j.Status.Active == 0
 	})
