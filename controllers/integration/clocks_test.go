@@ -121,6 +121,9 @@ func TestServerTime_IgnoresControllerClockJump(t *testing.T) {
 	if fixture.Token(skipped) != 0 { // a skipped Job is unsuspended too, once it has finished
 		t.Fatal("the Job got the lock during the reservation")
 	}
+	if skipped.Status.StartTime == nil {
+		t.Fatalf("the Job was unsuspended, but not ended: %+v", skipped.Status)
+	}
 	if start := skipped.Status.StartTime.Time; start.After(time.Now()) {
 		t.Errorf("the Job's start time is %s, which is in the future", start)
 	}

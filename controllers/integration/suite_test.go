@@ -91,9 +91,12 @@ func untilClaim(t *testing.T, c *v1alpha1.LockClaim, reason string) *v1alpha1.Lo
 	return fixture.In(t, admin, c.Namespace).AwaitClaim(c.Name, reason)
 }
 
+// untilStarted waits until a Job has started with a token. A skipped Job is also unsuspended and has a start time.
 func untilStarted(t *testing.T, ns, name string) *batchv1.Job {
 	t.Helper()
-	return untilJob(t, ns, name, "started", func(j *batchv1.Job) bool { return !fixture.Suspended(j) && j.Status.StartTime != nil })
+	return untilJob(t, ns, name, "started", func(j *batchv1.Job) bool {
+		return fixture.Token(j) != 0 && !fixture.Suspended(j) && j.Status.StartTime != nil
+	})
 }
 
 func untilQueued(t *testing.T, ns, lock string, n int) *v1alpha1.DistLock {
