@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // jumpingClock is a clock whose wall time has an offset while its monotonic time is correct. Time.Add can't do that,
@@ -121,8 +122,8 @@ func TestServerTime_IgnoresControllerClockJump(t *testing.T) {
 	if fixture.Token(skipped) != 0 { // a skipped Job is unsuspended too, once it has finished
 		t.Fatal("the Job got the lock during the reservation")
 	}
-	if skipped.Status.StartTime == nil {
-		t.Fatalf("the Job was unsuspended, but not ended: %+v", skipped.Status)
+	if end := workload.Decision(skipped); end == nil || end.Reason != v1alpha1.ReasonLockHeld {
+		t.Fatalf("the Job was not skipped: %+v", skipped.Status)
 	}
 	if start := skipped.Status.StartTime.Time; start.After(time.Now()) {
 		t.Errorf("the Job's start time is %s, which is in the future", start)
