@@ -91,8 +91,7 @@ func (u *Usage) runWithoutLock(cron *batchv1.CronJob, j *batchv1.Job) Problem {
 func (u *Usage) restartedJobs() []Problem {
 	var names []string
 	for _, j := range u.Jobs {
-		restored := request.FromJob(j).RevokedToken == 0
-		if workload.IsActive(j) && !restored && j.Annotations[v1alpha1.MaxHoldAnnotation] == protocol.MaxHoldMark(u.Lock) {
+		if workload.MaxHoldMarkOf(j) == protocol.MaxHoldMark(u.Lock) {
 			names = append(names, u.ObjectName("Job", j))
 		}
 	}

@@ -32,6 +32,12 @@ func AlertAfter(l *v1alpha1.DistLock) float64 {
 	}
 }
 
+// ReachesThreshold reports whether work that has made no progress for a period is a problem. alertAfter is a result of
+// AlertAfter.
+func ReachesThreshold(period time.Duration, alertAfter float64) bool {
+	return period.Seconds() >= cmp.Or(alertAfter, longWait.Seconds())
+}
+
 // AlertAfterSource returns the lock whose AlertAfter applies to l. That is the parent of a per-key lock without a
 // threshold of its own, and otherwise l itself.
 func AlertAfterSource(l *v1alpha1.DistLock) types.NamespacedName {
@@ -58,8 +64,7 @@ func CronJobOf(holder string) string {
 // CronJob is not reported for long. l is the lock that AlertAfterSource names.
 func SkipsAreProblemUntil(l *v1alpha1.DistLock, s v1alpha1.SkippedRuns) time.Time {
 	span := s.Last.Sub(s.First.Time)
-	threshold := cmp.Or(AlertAfter(l), longWait.Seconds())
-	if s.Ended || s.BehindOwnRun || s.Runs < 2 || span.Seconds() < threshold {
+	if s.Ended || s.BehindOwnRun || s.Runs < 2 || !ReachesThreshold(span, AlertAfter(l)) {
 		return time.Time{}
 	}
 	return s.Last.Add(2*span/time.Duration(s.Runs-1) + 5*time.Minute)

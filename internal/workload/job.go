@@ -60,6 +60,16 @@ func IsInBacklog(j *batchv1.Job) bool {
 	return request.IsScheduledRun(j) && IsWaiting(j) && request.FromJob(j).Timeout == 0
 }
 
+// MaxHoldMarkOf returns the protocol.MaxHoldMark of the limit at which an active Job was last stopped and requeued, or "".
+// A restored Job has no revoked token, and its mark is from an earlier Job.
+func MaxHoldMarkOf(j *batchv1.Job) string {
+	mark := j.Annotations[v1alpha1.MaxHoldAnnotation]
+	if mark == "" || !IsActive(j) || request.FromJob(j).RevokedToken == 0 {
+		return ""
+	}
+	return mark
+}
+
 // IsUnstartedScheduledRun reports whether a Job is a CronJob's scheduled run that has never held its lock.
 func IsUnstartedScheduledRun(job *batchv1.Job) bool {
 	return request.IsScheduledRun(job) && job.Status.StartTime == nil && job.Spec.Template.Annotations[v1alpha1.TokenAnnotation] == ""

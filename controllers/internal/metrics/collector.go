@@ -228,6 +228,9 @@ type Decision struct {
 	WaitingFor string
 	// CountsJob reports whether to count a Job that is running without the lock.
 	CountsJob func(types.UID) bool
+	// RestartedJobCreated is when the oldest unfinished Job that the lock's current maxHoldSeconds has requeued was
+	// created, on the Collector's clock. It is zero without such a Job.
+	RestartedJobCreated time.Time
 }
 
 // RecordDecision updates the metrics after a decision.
@@ -239,6 +242,7 @@ func (m *Collector) RecordDecision(d Decision) {
 		f.waiting = 0
 		f.waitingSince = time.Time{}
 		f.waitingFor = ""
+		f.restartedJobCreated = d.RestartedJobCreated
 		if len(e.Waiting) > 0 { // otherwise all remaining waiters are from disallowed namespaces
 			f.waiting = len(e.Waiting) + d.MoreWaiting
 			f.waitingFor = d.WaitingFor

@@ -26,6 +26,9 @@ const (
 	ReconcileFailing Problem = "ReconcileFailing"
 	// RunsSkipped means that a CronJob's recent runs were all skipped.
 	RunsSkipped Problem = "RunsSkipped"
+	// MaxHoldExceeded means that a Job that was requeued at the lock's current maxHoldSeconds is still unfinished, and is
+	// older than the lock's alert threshold.
+	MaxHoldExceeded Problem = "MaxHoldExceeded"
 	// HolderNotStarted means that a Job is blocking waiters, and has started no regular container for ten minutes.
 	HolderNotStarted Problem = "HolderNotStarted"
 	// Backlog means that the waiting runs of a CronJob are accumulating.

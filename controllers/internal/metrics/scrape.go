@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -87,6 +88,7 @@ type row struct {
 	waitingFor          []string
 	cooldown            int32
 	alertAfter          float64
+	maxHoldExceeded     bool // the problem
 }
 
 func (m *Collector) rows() (rows map[types.NamespacedName]*row, missing int) {
@@ -99,8 +101,14 @@ func (m *Collector) rows() (rows map[types.NamespacedName]*row, missing int) {
 	for _, f := range m.locks {
 		r := rows[f.label]
 		r.add(f)
+		var alertAfter float64
 		if source := m.locks[f.alertSource]; source != nil {
-			r.alertAfter = max(r.alertAfter, source.alertAfter)
+			alertAfter = source.alertAfter
+		}
+		r.alertAfter = max(r.alertAfter, alertAfter)
+		hasRestartedJob := !f.restartedJobCreated.IsZero()
+		if hasRestartedJob && diagnosis.ReachesThreshold(m.clock.Since(f.restartedJobCreated), alertAfter) {
+			r.maxHoldExceeded = true
 		}
 	}
 	return rows, m.missing
@@ -149,6 +157,9 @@ func (r *row) collect(ch chan<- prometheus.Metric) {
 	}
 	if r.alertAfter > 0 {
 		send(alertAfterDesc, prometheus.GaugeValue, r.alertAfter)
+	}
+	if r.maxHoldExceeded {
+		send(problemDesc, prometheus.GaugeValue, 1, string(MaxHoldExceeded))
 	}
 	send(grantsDesc, prometheus.CounterValue, float64(r.grants))
 	send(releasesDesc, prometheus.CounterValue, float64(r.releases))

@@ -26,6 +26,8 @@ type lockStats struct {
 	alertAfter   float64              // in seconds; zero selects the default
 	alertSource  types.NamespacedName // the lock whose alertAfter applies
 
+	restartedJobCreated time.Time // see Decision.RestartedJobCreated
+
 	*series
 	isKey    bool // a per-key lock
 	namedKey bool // a per-key lock with its own series

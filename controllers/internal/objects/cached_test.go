@@ -106,7 +106,8 @@ func expectSameFacts[T any, O interface {
 
 // fuzzFuncs returns fuzz functions that pick from a few meaningful values, so that every derived fact varies.
 func fuzzFuncs() []any {
-	annotations := append(slices.Clone(v1alpha1.RequestAnnotations), v1alpha1.TokenAnnotation, v1alpha1.QueuedAtAnnotation, v1alpha1.RevokedTokenAnnotation)
+	annotations := append(slices.Clone(v1alpha1.RequestAnnotations), v1alpha1.TokenAnnotation, v1alpha1.QueuedAtAnnotation, v1alpha1.RevokedTokenAnnotation,
+		v1alpha1.MaxHoldAnnotation)
 	return []any{
 		func(m *metav1.ObjectMeta, c randfill.Continue) {
 			c.FillNoCustom(m)

@@ -61,7 +61,7 @@ var (
 		v1alpha1.QueuedAtAnnotation, v1alpha1.QueueOrderAnnotation, v1alpha1.SequenceAnnotation, v1alpha1.RevokedTokenAnnotation,
 		v1alpha1.RejectedAnnotation, v1alpha1.RetryInterruptedAnnotation, v1alpha1.BypassesKueueAnnotation, v1alpha1.WaitingAnnotation,
 		v1alpha1.YieldedAnnotation, v1alpha1.FirstGrantedAnnotation, v1alpha1.OutdatedAnnotation, v1alpha1.LostPodAnnotation,
-		v1alpha1.YieldCauseAnnotation, v1alpha1.EarlierPodsAnnotation,
+		v1alpha1.YieldCauseAnnotation, v1alpha1.EarlierPodsAnnotation, v1alpha1.MaxHoldAnnotation,
 		batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
 	templateAnnotations = []string{v1alpha1.TokenAnnotation, v1alpha1.LockAnnotation}
 	claimAnnotations    = []string{

@@ -60,6 +60,8 @@ type Entry struct {
 	PodSpec string
 	// InBacklog is workload.IsInBacklog.
 	InBacklog bool
+	// MaxHoldMark is workload.MaxHoldMarkOf.
+	MaxHoldMark string
 
 	// These also come from the watch, and are false for a Job.
 

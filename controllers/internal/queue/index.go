@@ -401,6 +401,26 @@ func (s *Index) LatestSince(lock types.NamespacedName) time.Time {
 	return time.Time{}
 }
 
+// OldestWithMark returns the creation time of the oldest holder or waiter with this Entry.MaxHoldMark, on the API
+// server's clock. It returns zero if there is none.
+func (s *Index) OldestWithMark(lock types.NamespacedName, mark string) (created time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.locks[lock]
+	if l == nil {
+		return created
+	}
+	for _, waiters := range [][]*Entry{l.waiting, l.multiLock} {
+		for _, e := range waiters {
+			isOlder := created.IsZero() || e.Created < created.Unix()
+			if e.MaxHoldMark == mark && isOlder {
+				created = time.Unix(e.Created, 0)
+			}
+		}
+	}
+	return created
+}
+
 // Locks returns the requested locks in a namespace whose names match.
 func (s *Index) Locks(namespace string, wanted func(name string) bool) []types.NamespacedName {
 	s.mu.Lock()

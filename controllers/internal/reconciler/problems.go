@@ -4,7 +4,9 @@ package reconciler
 // alerts depend on it. A guest is a waiter from a namespace other than the lock's.
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -63,6 +65,24 @@ func (r *Reconciler) recordBlockedRequests(d *decision) {
 	if causes.Has(diagnosis.CauseHubRejected) || !d.awaitsHubResponse() {
 		setRejection(metrics.HubRejected, diagnosis.CauseHubRejected)
 	}
+}
+
+// oldestRestartedJob returns the creation time of the oldest unfinished Job that the lock's current maxHoldSeconds has
+// stopped and requeued, on this replica's clock. It returns zero if there is none.
+func (r *Reconciler) oldestRestartedJob(ctx context.Context, d *decision) time.Time {
+	if d.Stored.Spec.MaxHoldSeconds == nil {
+		return time.Time{}
+	}
+	created := r.replica.Index.OldestWithMark(d.Key, protocol.MaxHoldMark(d.Stored))
+	if created.IsZero() {
+		return created
+	}
+	serverNow, err := r.server.Time(ctx)
+	if err != nil {
+		serverNow, _ = r.server.Now() // the last known offset is good enough for an alert
+	}
+	age := serverNow.Sub(created)
+	return r.cluster.Clock.Now().Add(-age)
 }
 
 // awaitsHubResponse reports whether the lock's hub has yet to respond to a waiter.

@@ -269,11 +269,12 @@ func (r *Reconciler) reportLock(ctx context.Context, d *decision) time.Duration 
 		r.wake(d.Key) // to report it to all waiters
 	}
 	r.metrics.RecordDecision(metrics.Decision{
-		Lock:        d.Stored,
-		Effects:     d.Effects,
-		MoreWaiting: d.Observed.MoreWaiting,
-		WaitingFor:  string(d.Blocker.Reason),
-		CountsJob:   d.countsAsIntruder,
+		Lock:                d.Stored,
+		Effects:             d.Effects,
+		MoreWaiting:         d.Observed.MoreWaiting,
+		WaitingFor:          string(d.Blocker.Reason),
+		CountsJob:           d.countsAsIntruder,
+		RestartedJobCreated: r.oldestRestartedJob(ctx, d),
 	})
 	return protocol.Soonest(afterDiagnosis, afterHubReport)
 }
