@@ -91,7 +91,9 @@ const (
 	RepairYieldedJob         Remedy = "Fix what keeps it from starting. If that is in its manifest, correct the CronJob, or recreate any other Job. To see the cause: kubectl describe -n %s job %s"
 	FailOutdatedRuns         Remedy = "To fail such runs instead, annotate the CronJob with distlock.dev/if-outdated: Fail."
 	RunManually              Remedy = "If the CronJob has not started another run, you can start one: kubectl create job -n %s %s --from=cronjob/%s"
-	AllowRuns                Remedy = "Fix the cause. Waiting Jobs count against a quota: limit them with distlock.dev/wait-timeout or concurrencyPolicy: Forbid."
+	AllowRuns                Remedy = "Correct the CronJob, or the policy or setting that rejects its Jobs."
+	FitRunsInQuota           Remedy = "Raise the quota, or delete Jobs. Waiting Jobs count against it: limit them with distlock.dev/wait-timeout or concurrencyPolicy: Forbid."
+	RenameOnce               Remedy = "That may be intended. If they do different work, give each CronJob its own name in distlock.dev/once."
 	RaiseQuota               Remedy = "Delete the objects that are no longer needed, or raise the quota."
 )
 

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
@@ -30,5 +32,64 @@ func TestLocks_CronJobNoLongerRequestsLock(t *testing.T) {
 	p.shows("LockNoLongerRequested", "CronJob "+p.namespace+"/invoices")
 	p.follow(remedy.RestoreRequest, func() error {
 		return p.patch(&batchv1.CronJob{ObjectMeta: p.named("invoices")}, `{"metadata": {"annotations": {"distlock.dev/lock": "ledger"}}}`)
+	})
+}
+
+// createOnceCronJob creates a CronJob that requests a lock with a run-once name, and runs a command.
+func (p brokenCluster) createOnceCronJob(name, lock, once, command string) *batchv1.CronJob {
+	cron := &batchv1.CronJob{ObjectMeta: p.named(name, v1alpha1.LockAnnotation, lock, v1alpha1.OnceAnnotation, once)}
+	cron.Spec.Schedule = "0 3 1 1 *"
+	cron.Spec.JobTemplate.Spec = fixture.Job(p.namespace, name, lock, command).Spec
+	fixture.Must(p, p.Create(p.Context(), cron))
+	return cron
+}
+
+// A copy of a CronJob that keeps its run-once name loses its runs to the original. Its neighbors lose nothing.
+func TestLocks_CronJobsShareOnceName(t *testing.T) {
+	suite.NeedControlPlane(t)
+	p := &brokenCluster{T: t, Client: cluster.Client(), config: cluster.Config(), namespace: cluster.Namespace(t)}
+	for _, name := range []string{"ledger", "reports"} {
+		lock := &v1alpha1.DistLock{ObjectMeta: p.named(name), Spec: v1alpha1.DistLockSpec{Remember: 10, PerKey: true}}
+		fixture.Must(t, p.Create(t.Context(), lock))
+	}
+	p.createOnceCronJob("invoices", "ledger", "invoices", "invoices")
+	p.createOnceCronJob("identical", "ledger", "invoices", "invoices")
+	p.createOnceCronJob("other-name", "ledger", "refunds", "refunds")
+	p.createOnceCronJob("other-lock", "reports", "invoices", "reports")
+	retired := p.createOnceCronJob("retired", "ledger", "refunds", "retired")
+	fixture.Must(t, p.patch(retired, `{"spec": {"suspend": true}}`))
+	if report := p.report(t.Context()); strings.Contains(report, diagnosis.OnceNameShared) {
+		t.Fatalf("no work is lost, but doctor reports:\n%s", report)
+	}
+
+	copied := p.createOnceCronJob("payments", "ledger", "invoices", "payments")
+	p.shows("OnceNameShared (warning): CronJob/identical, CronJob/invoices, CronJob/payments", "only one of them runs for each scheduled time")
+	p.follow(remedy.RenameOnce, func() error {
+		return p.patch(copied, `{"metadata": {"annotations": {"distlock.dev/once": "payments"}}}`)
+	})
+
+	// A key does not exist between runs.
+	p.createOnceCronJob("key", "ledger.eu", "close", "close")
+	p.createOnceCronJob("key-copy", "ledger.eu", "close", "export")
+	p.shows("OnceNameShared (warning): CronJob/key, CronJob/key-copy")
+}
+
+// If something other than a full quota rejects the runs of a CronJob, the advice does not mention quotas.
+func TestLocks_RunsRejectedWithoutQuota(t *testing.T) {
+	suite.NeedControlPlane(t)
+	p := &brokenCluster{T: t, Client: cluster.Client(), config: cluster.Config(), namespace: cluster.Namespace(t)}
+	fixture.In(t, cluster.Client(), p.namespace).CreateLock("ledger")
+	cron := &batchv1.CronJob{ObjectMeta: p.named("nightly", v1alpha1.LockAnnotation, "ledger"), Spec: batchv1.CronJobSpec{Schedule: "0 * * * *"}}
+	cron.Spec.JobTemplate.Spec = probeJob("").Spec
+	// The API server validates this label only in a Job.
+	cron.Spec.JobTemplate.Labels = map[string]string{"team": "not a label value"}
+	fixture.Must(t, p.Create(t.Context(), cron))
+	p.makeRunDue(cron)
+	p.shows("RunsNotCreated: CronJob " + p.namespace + "/nightly")
+	if report := p.report(t.Context()); strings.Contains(report, "count against") {
+		t.Errorf("doctor gives advice about a quota:\n%s", report)
+	}
+	p.follow(remedy.AllowRuns, func() error {
+		return p.patch(cron, `{"spec": {"schedule": "2 * * * *", "jobTemplate": {"metadata": {"labels": {"team": "billing"}}}}}`)
 	})
 }

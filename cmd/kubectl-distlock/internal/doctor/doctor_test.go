@@ -268,6 +268,13 @@ func (p brokenCluster) breakWorkloads() {
 	p.follow(remedy.SpellAnnotation, func() error { return replaceWithJob(&batchv1.Job{ObjectMeta: p.named("prefix")}) })
 }
 
+// makeRunDue makes the CronJob controller create a run of an hourly CronJob at once.
+func (p brokenCluster) makeRunDue(cron *batchv1.CronJob) {
+	missed := fmt.Appendf(nil, `{"status": {"lastScheduleTime": %q}}`, time.Now().Add(-2*time.Hour).UTC().Format(time.RFC3339))
+	fixture.Must(p, p.Status().Patch(p.Context(), cron, client.RawPatch(types.MergePatchType, missed)))
+	fixture.Must(p, p.Patch(p.Context(), cron, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"schedule": "1 * * * *"}}`))))
+}
+
 // breakCronJob lets a quota reject the runs of a CronJob.
 func (p brokenCluster) breakCronJob() {
 	quota := &corev1.ResourceQuota{ObjectMeta: p.named("jobs"), Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{
@@ -279,11 +286,9 @@ func (p brokenCluster) breakCronJob() {
 	cron := &batchv1.CronJob{ObjectMeta: p.named("nightly", v1alpha1.LockAnnotation, "ledger"), Spec: batchv1.CronJobSpec{Schedule: "0 * * * *"}}
 	cron.Spec.JobTemplate.Spec = probeJob("").Spec
 	fixture.Must(p, p.Create(p.Context(), cron))
-	missed := fmt.Appendf(nil, `{"status": {"lastScheduleTime": %q}}`, time.Now().Add(-2*time.Hour).UTC().Format(time.RFC3339))
-	fixture.Must(p, p.Status().Patch(p.Context(), cron, client.RawPatch(types.MergePatchType, missed)))
-	fixture.Must(p, p.Patch(p.Context(), cron, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"schedule": "1 * * * *"}}`)))) // a run is now due
+	p.makeRunDue(cron)
 	p.shows("RunsNotCreated: CronJob "+p.namespace+"/nightly", "quota", "QuotaExhausted (warning)")
-	p.follow(remedy.AllowRuns, func() error {
+	p.follow(remedy.FitRunsInQuota, func() error {
 		p.follow(remedy.RaiseQuota, func() error { return p.Delete(p.Context(), quota) })
 		return p.patch(cron, `{"spec": {"concurrencyPolicy": "Forbid", "schedule": "2 * * * *"}}`)
 	})

@@ -49,6 +49,7 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 		report := inspector.Diagnose(ctx, u)
 		c.Problems = append(c.Problems, report.Problems...)
 		c.Warnings = append(c.Warnings, report.Warnings...)
+		c.Warnings = append(c.Warnings, u.SharedOnceNames()...)
 		if u.Lock != nil {
 			checkDelay(c, u, report)
 			checkClaims(c, u)

@@ -19,6 +19,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
+// exceededQuota is how the API server says that a ResourceQuota is full. An event keeps only the text of that error.
+const exceededQuota = "is forbidden: exceeded quota: "
+
 // RunsNotCreated reports the CronJobs whose last attempt to create a run has failed, according to the events of
 // the CronJob controller.
 func (c Client) RunsNotCreated(ctx context.Context, namespace string, cronJobs []*batchv1.CronJob) (found []diagnosis.Problem, err error) {
@@ -41,7 +44,11 @@ func (c Client) RunsNotCreated(ctx context.Context, namespace string, cronJobs [
 	for _, cron := range cronJobs {
 		if e := last[cron.UID]; e != nil && e.Reason == "FailedCreate" && !ptr.Deref(cron.Spec.Suspend, false) {
 			message := fmt.Sprintf("CronJob %s/%s can't create its runs: %s", cron.Namespace, cron.Name, e.Message)
-			found = append(found, diagnosis.Problem{Reason: diagnosis.RunsNotCreated, Message: message, Remedy: remedy.AllowRuns.Text()})
+			advice := remedy.AllowRuns
+			if strings.Contains(e.Message, exceededQuota) {
+				advice = remedy.FitRunsInQuota
+			}
+			found = append(found, diagnosis.Problem{Reason: diagnosis.RunsNotCreated, Message: message, Remedy: advice.Text()})
 		}
 	}
 	return found, nil
