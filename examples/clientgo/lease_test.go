@@ -111,3 +111,30 @@ func TestWithLease_OnStoppedLeadingAfterPromptStop(t *testing.T) {
 		}
 	})
 }
+
+// The health check fails while work continues under an expired Lease. It passes before, and again once the replica is a
+// standby.
+func TestWithLease_WatchDog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := leaderelection.LeaderElectionConfig{
+			Lock: &unrenewableLease{}, LeaseDuration: 15 * time.Second, RenewDeadline: 10 * time.Second, RetryPeriod: 2 * time.Second,
+			WatchDog: leaderelection.NewLeaderHealthzAdaptor(time.Second),
+		}
+		lead := WithLease(config, func(context.Context, *lock.Hold) error {
+			if err := config.WatchDog.Check(nil); err != nil {
+				t.Errorf("a new leader is unhealthy: %v", err)
+			}
+			<-time.After(time.Minute)
+			if config.WatchDog.Check(nil) == nil {
+				t.Error("a leader that ignores the loss of its Lease is healthy")
+			}
+			return nil
+		})
+		if err := lead(t.Context(), nil); !errors.Is(err, ErrLeaseLost) {
+			t.Errorf("the callback returned %v", err)
+		}
+		if err := config.WatchDog.Check(nil); err != nil {
+			t.Errorf("a standby is unhealthy: %v", err)
+		}
+	})
+}
