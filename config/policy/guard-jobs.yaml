@@ -99,7 +99,8 @@ spec:
   - expression: "!variables.gated || object.spec.?suspend.orValue(false) == oldObject.spec.?suspend.orValue(false)"
     message: >-
       spec.suspend: is managed by DistLock in a Job with distlock.dev/lock. The Job resumes when it acquires the lock; to
-      cancel it, delete it; to stop and requeue a running Job, run kubectl distlock revoke LOCK Job/NAME
+      cancel it, delete it. To stop it until later, run kubectl distlock pause LOCK --reason REASON, and then kubectl
+      distlock revoke LOCK Job/NAME
     reason: Forbidden
   - expression: >
       !variables.gated || object.spec.?podReplacementPolicy.orValue('') == oldObject.spec.?podReplacementPolicy.orValue('')
