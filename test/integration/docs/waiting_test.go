@@ -42,18 +42,26 @@ func TestKustomize_WaitingRunKeepsConfiguration(t *testing.T) {
 		page  = "docs/tasks/integrations.md"
 		prune = "kubectl apply -k . --prune -l app=shop"
 	)
-	for name, c := range map[string]struct{ setting, apply, want string }{
-		"defaults":         {apply: prune},
-		"stable names":     {setting: markedYAML(t, page, "stable"), apply: prune, want: "new"},
-		"old objects kept": {apply: env.Commands(t, page, "allowlist"), want: "old"},
+	stable := markedYAML(t, page, "stable")
+	// The base has the generator, and the overlay is applied.
+	for name, c := range map[string]struct{ inBase, inOverlay, apply, want string }{
+		"defaults":                    {apply: prune},
+		"stable names":                {inBase: stable, apply: prune, want: "new"},
+		"stable names in the overlay": {inOverlay: stable, apply: prune},
+		"old objects kept":            {apply: env.Commands(t, page, "allowlist"), want: "old"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ns, in := heldLedger(t)
 			mounting := strings.Replace(cronJob, "restartPolicy: Never,", "restartPolicy: Never, volumes: [{name: settings, configMap: {name: settings}}],", 1)
 			deploy := func(level string) {
-				kustomization := "resources: [cronjob.yaml]\nlabels: [{pairs: {app: shop}}]\nconfigMapGenerator: [{name: settings, literals: [level=" + level + "]}]\n"
-				shell(t, ns, "cat >cronjob.yaml <<EOF"+mounting+"\nEOF\ncat >kustomization.yaml <<EOF\n"+kustomization+c.setting+"\nEOF\n"+c.apply)
+				base := "resources: [cronjob.yaml]\nconfigMapGenerator: [{name: settings, literals: [level=" + level + "]}]\n" + c.inBase
+				overlay := "resources: [base]\nlabels: [{pairs: {app: shop}}]\n" + c.inOverlay
+				script := "mkdir base\n"
+				for file, content := range map[string]string{"base/cronjob.yaml": mounting, "base/kustomization.yaml": base, "kustomization.yaml": overlay} {
+					script += "cat >" + file + " <<EOF\n" + content + "\nEOF\n"
+				}
+				shell(t, ns, script+c.apply)
 			}
 			deploy("old")
 			shell(t, ns, "kubectl create job run --from=cronjob/invoices")

@@ -1,0 +1,178 @@
+package docs
+
+// These tests run the Job of the page on work that a server does, with real PostgreSQL and psql.
+
+import (
+	"database/sql"
+	"slices"
+	"strings"
+	"testing"
+
+	_ "github.com/jackc/pgx/v5/stdlib" // the driver
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/test/framework/database"
+)
+
+const serverWorkPage = "docs/tasks/server-work.md"
+
+// slowLedger is a database with the page's tables. Reading payments blocks until finish is called, so the test decides
+// how long the Job's statement takes.
+type slowLedger struct {
+	t      *testing.T
+	db     *sql.DB
+	name   string
+	finish func()
+}
+
+func newSlowLedger(t *testing.T, source, name string) slowLedger {
+	t.Helper()
+	open := func(source string) *sql.DB {
+		db, err := sql.Open("pgx", source)
+		fixture.Must(t, err)
+		t.Cleanup(func() { _ = db.Close() })
+		return db
+	}
+	_, err := open(source).ExecContext(t.Context(), `CREATE DATABASE "`+name+`"`)
+	fixture.Must(t, err)
+	db := open(source + " database=" + name)
+	_, err = db.ExecContext(t.Context(), `
+		CREATE TABLE totals (at timestamptz, cents bigint);
+		CREATE VIEW payments AS SELECT 100 AS cents FROM pg_advisory_xact_lock_shared(1)`)
+	fixture.Must(t, err)
+	blocker, err := db.BeginTx(t.Context(), nil)
+	fixture.Must(t, err)
+	_, err = blocker.ExecContext(t.Context(), "SELECT pg_advisory_xact_lock(1)")
+	fixture.Must(t, err)
+	return slowLedger{t: t, db: db, name: name, finish: func() { fixture.Must(t, blocker.Rollback()) }}
+}
+
+func (l slowLedger) number(query string, args ...any) (n int) {
+	fixture.Must(l.t, l.db.QueryRowContext(l.t.Context(), query, args...).Scan(&n))
+	return n
+}
+
+// psqlSessions selects the server processes that serve a Job.
+const psqlSessions = " FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'psql'"
+
+// awaitStatement waits until a Job's statement is blocked, and returns the ID of its server process.
+func (l slowLedger) awaitStatement() (pid int) {
+	fixture.Until(l.t, "the statement is running", func() bool {
+		pid = l.number("SELECT coalesce(max(pid), 0)" + psqlSessions + " AND wait_event = 'advisory'")
+		return pid != 0
+	})
+	return pid
+}
+
+func (l slowLedger) isRunning(pid int) bool {
+	return l.number("SELECT count(*)"+psqlSessions+" AND pid = $1", pid) > 0
+}
+
+// commits waits until every session of a Job has ended, and returns how many have committed.
+func (l slowLedger) commits() int {
+	fixture.Until(l.t, "no statement is running", func() bool { return l.number("SELECT count(*)"+psqlSessions) == 0 })
+	return l.number("SELECT count(*) FROM totals")
+}
+
+// rollupJob returns the page's Job for a database, without the arguments of psql that contain an omitted text.
+func rollupJob(t *testing.T, server database.Server, ledger slowLedger, omitted []string) *batchv1.Job {
+	t.Helper()
+	_, manifest, _ := strings.Cut(markedYAML(t, serverWorkPage, "postgresql"), "---\n")
+	job := &batchv1.Job{}
+	fixture.Must(t, yaml.UnmarshalStrict([]byte(manifest), job))
+	container := &job.Spec.Template.Spec.Containers[0]
+	arguments := slices.DeleteFunc(container.Command[1:], func(argument string) bool {
+		return slices.ContainsFunc(omitted, func(text string) bool { return strings.Contains(argument, text) })
+	})
+
+	// Pods run as local processes here. As the first process of a container, psql would ignore SIGTERM.
+	psql := server.Command(t.Context(), database.PostgreSQL+container.Command[0])
+	container.Command = append([]string{"sh", "-c", `trap '' TERM; exec "$0" "$@"`, psql.Path}, arguments...)
+	container.EnvFrom = nil
+	container.Env = []corev1.EnvVar{{Name: "PGHOST", Value: server.Dir}, {Name: "PGUSER", Value: "postgres"}, {Name: "PGDATABASE", Value: ledger.name}}
+	for _, variable := range psql.Env {
+		if libraries, found := strings.CutPrefix(variable, "LD_LIBRARY_PATH="); found {
+			container.Env = append(container.Env, corev1.EnvVar{Name: "LD_LIBRARY_PATH", Value: libraries})
+		}
+	}
+	return job
+}
+
+// A statement whose pod is stopped ends and never commits, and the work of a Job that succeeds commits once. Without the
+// page's settings, the statement outlives its pod, and commits in addition.
+func TestServerWork_InterruptedStatement_Slow(t *testing.T) {
+	t.Parallel()
+	awaitController(t)
+	server, source := database.StartPostgreSQL(t)
+	const (
+		transaction     = "--single-transaction"
+		connectionCheck = "client_connection_check_interval"
+	)
+	setups := map[string]struct {
+		omitted      []string
+		isCanceled   bool
+		extraCommits int
+	}{
+		"as documented":        {isCanceled: true},
+		"only the transaction": {omitted: []string{connectionCheck}},
+		"without the settings": {omitted: []string{connectionCheck, transaction}, extraCommits: 1},
+	}
+	interruptions := map[string]struct {
+		command string
+		commits int
+	}{
+		"revocation":  {command: withPlugin(t, "kubectl distlock revoke ledger Job/rollup"), commits: 1},
+		"deadline":    {command: `kubectl patch job rollup -p '{"spec": {"activeDeadlineSeconds": 1}}'`, commits: 0},
+		"deleted pod": {command: "kubectl delete pod -l job-name=rollup --wait=false", commits: 1},
+	}
+	start := func(t *testing.T, omitted []string) (string, fixture.Workspace, slowLedger) {
+		ns := namespace(t, lock)
+		in := fixture.In(t, testEnv.Client(), ns)
+		ledger := newSlowLedger(t, source, ns)
+		job := rollupJob(t, server, ledger, omitted)
+		job.Namespace = ns
+		in.CreateJob(job)
+		return ns, in, ledger
+	}
+
+	t.Run("undisturbed", func(t *testing.T) {
+		t.Parallel()
+		_, in, ledger := start(t, nil)
+		ledger.awaitStatement()
+		ledger.finish()
+		in.AwaitJob("rollup", "complete", fixture.Complete)
+		if got := ledger.commits(); got != 1 {
+			t.Errorf("the work has committed %d times", got)
+		}
+	})
+	for setupName, setup := range setups {
+		for name, interruption := range interruptions {
+			t.Run(setupName+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				ns, in, ledger := start(t, setup.omitted)
+				interrupted := ledger.awaitStatement()
+				pod := fixture.AwaitAny(t, testEnv.Client(), ns, "created", func(*corev1.Pod) bool { return true }, client.HasLabels{batchv1.JobNameLabel})
+				if grace := *pod.Spec.TerminationGracePeriodSeconds; grace > 1 {
+					t.Fatalf("psql could commit for %d seconds after the interruption", grace)
+				}
+				shell(t, ns, interruption.command)
+				fixture.AwaitGone(t, testEnv.Client(), pod)
+				if setup.isCanceled {
+					fixture.Until(t, "the server has canceled the statement", func() bool { return !ledger.isRunning(interrupted) })
+				} else if !ledger.isRunning(interrupted) {
+					t.Error("the statement has ended with its pod, so the page's connection check is unnecessary")
+				}
+
+				ledger.finish()
+				in.AwaitJob("rollup", "finished", fixture.Finished)
+				if got, want := ledger.commits(), interruption.commits+setup.extraCommits; got != want {
+					t.Errorf("the work has committed %d times, want %d", got, want)
+				}
+			})
+		}
+	}
+}
