@@ -48,6 +48,9 @@ checksum:
   name_template: checksums.txt
   extra_files:
   - glob: bin/manifests/*
+  # This file is written after the first checksums, so the pattern must be allowed to match nothing. GoReleaser computes them
+  # again before it publishes.
+  - {glob: bin/release/krew/*.yaml, name_template: krew.yaml}
 
 dockers_v2:
 - ids: [controller, plugin]

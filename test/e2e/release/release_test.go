@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"sigs.k8s.io/yaml"
+
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -59,6 +61,32 @@ first.
 	} {
 		if got := run(t, root, nil, "bash hack/release-notes.sh "+version+" 2>&1 || true"); got != want {
 			t.Errorf("%s: %q, want %q", version, got, want)
+		}
+	}
+}
+
+// The workflow attests the files in checksums.txt, so that list must have every further file of the release.
+func TestRelease_EveryFileHasChecksum(t *testing.T) {
+	type extraFile struct {
+		Glob string `json:"glob"`
+		Name string `json:"name_template"`
+	}
+	var config struct {
+		Checksum, Release struct {
+			Files []extraFile `json:"extra_files"`
+		}
+	}
+	fixture.Must(t, yaml.Unmarshal([]byte(read(t, env.Root(t), ".goreleaser.yaml")), &config))
+	if len(config.Release.Files) == 0 {
+		t.Fatal("the release has no further files")
+	}
+	for _, released := range config.Release.Files {
+		hasChecksum := slices.ContainsFunc(config.Checksum.Files, func(listed extraFile) bool {
+			matches, _ := filepath.Match(listed.Glob, released.Glob)
+			return matches && listed.Name == released.Name
+		})
+		if !hasChecksum {
+			t.Errorf("%s has no checksum", released.Glob)
 		}
 	}
 }
