@@ -158,10 +158,10 @@ slow_rest() {
   run hack/deploy ./...
 }
 
-# These have no timeout, because they may get little CPU time.
+# These have a longer timeout, because they may get little CPU time. hack/search.sh has the same.
 tier_virtual() {
-  run . -timeout=0 -skip="$slow|$weekly" ./controllers/internal/simulation
-  run . -timeout=0 -skip="$weekly|$real_clock" ./lock/locktest
+  run . -timeout=40m -skip="$slow|$weekly" ./controllers/internal/simulation
+  run . -timeout=40m -skip="$weekly|$real_clock" ./lock/locktest
   check_oldest_client_go
 }
 
@@ -175,6 +175,7 @@ tier_all() {
   tier_fast
   tier_integration
   tier_slow
+  if regrouped; then tier_virtual; fi
 }
 
 # What depends on the gate, or on the version of the Job controller. In some packages, that is only a few tests.
@@ -198,10 +199,10 @@ tier_weekly() {
   compile
   compile_with_race
   link_programs
-  run_with_race -run="$slow|$weekly" $(tested . ./controllers/integration ./lock ./cmd/... ./... | grep -Ev "$simulator")
+  run_with_race -timeout=60m -run="$slow|$weekly" $(tested . ./controllers/integration ./lock ./cmd/... ./... | grep -Ev "$simulator")
   run . -run="$weekly" $(tested . ./... | grep -E "$simulator")
   run test -timeout=60m -run="$weekly" $(tested test ./e2e/upgrade ./... | grep -Ev "$own_target")
-  run examples -run="$weekly" .
+  run examples -run="$weekly" ./...
 }
 
 tier_compile() {
