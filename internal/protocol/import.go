@@ -1,7 +1,10 @@
 package protocol
 
 import (
+	"cmp"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -37,49 +40,116 @@ func TokenToImport(exported *v1alpha1.DistLock, timeToken int64) int64 {
 	return max(timeToken, exported.Status.FencingToken, exported.Spec.MinFencingToken)
 }
 
-// MergeRecords adds the run-once records of an exported lock. They count as older than the lock's own, unless they are
-// known to be newer. It returns the records of either lock that do not fit. A lock that records no work yet stores as many
-// as any lock can.
+// MergeRecords adds the run-once records of an exported lock, with one rule for named work and one for scheduled work. It
+// returns the records of either lock that do not fit. A lock that records no work yet stores as many as any lock can.
 func (s State) MergeRecords(exported *v1alpha1.DistLock) (next State, dropped []string) {
-	next = s.clone()
-	if !RecordsWork(s.Spec) {
-		next.Spec.Remember = maxDone
+	spec := s.Spec
+	if !RecordsWork(spec) {
+		spec.Remember = maxDone
 	}
-	for _, work := range s.newerRecords(exported) {
-		next = next.Forget(work).Remember(work)
+	ownNamed, ownScheduled := splitRecords(s.Status.Done)
+	importedNamed, importedScheduled := splitRecords(exported.Status.Done)
+	leavesHub := s.Spec.Hub != nil && exported.Spec.Hub == nil
+	own := State{Spec: spec, Status: v1alpha1.DistLockStatus{Done: ownNamed}}
+	named := own.mergeNamed(importedNamed, leavesHub)
+	scheduled := mergeScheduled(ownScheduled, importedScheduled, own.recordLimit())
+
+	next = s
+	if !slices.Equal(named, ownNamed) || !slices.Equal(scheduled, ownScheduled) {
+		next = s.clone()
+		next.Status.Done = slices.Concat(named, scheduled)
+		next.Status.Rules = v1alpha1.StatusRules // the schema expects it with every record, also before spec.remember is set
 	}
-	next.Status.Done = slices.Concat(next.olderRecordsThatFit(exported.Status.Done), next.Status.Done)
 	for _, work := range slices.Concat(exported.Status.Done, s.Status.Done) {
 		if !next.HasDone(work) && !slices.Contains(dropped, work) {
 			dropped = append(dropped, work)
 		}
 	}
-	if slices.Equal(next.Status.Done, s.Status.Done) {
-		return s, dropped
-	}
-	next.Spec = s.Spec
-	next.Status.Rules = v1alpha1.StatusRules // the schema expects it with every record, also before spec.remember is set
 	return next, dropped
 }
 
-// newerRecords returns the exported records that must outlast the lock's own, oldest first. In a move back from a hub,
-// that is all of them, because the hub has the recent work of every cluster. Otherwise it is those that follow the lock's
-// newest record of their kind, as after the import of an earlier export.
-func (s State) newerRecords(exported *v1alpha1.DistLock) (newer []string) {
-	imported := exported.Status.Done
-	if s.Spec.Hub != nil && exported.Spec.Hub == nil {
-		return imported
-	}
-	newest := map[bool]string{}
-	for _, work := range s.Status.Done {
-		newest[isScheduledWork(work)] = work
-	}
-	for i, work := range imported {
-		if !s.HasDone(work) && slices.Contains(imported[:i], newest[isScheduledWork(work)]) {
-			newer = append(newer, work)
+func splitRecords(records []string) (named, scheduled []string) {
+	for _, work := range records {
+		if isScheduledWork(work) {
+			scheduled = append(scheduled, work)
+		} else {
+			named = append(named, work)
 		}
 	}
-	return newer
+	return named, scheduled
+}
+
+// mergeScheduled returns the scheduled records of two locks that fit into a limit, in the order in which later runs will
+// displace them. The latest record of each work name comes last, because a resumed CronJob starts its latest time again as
+// a missed run. The others fill the remaining room by their time.
+func mergeScheduled(own, imported []string, limit int) []string {
+	if len(imported) == 0 {
+		return own
+	}
+	all := slices.Concat(own, imported)
+	slices.SortFunc(all, func(a, b string) int {
+		return cmp.Or(cmp.Compare(scheduledTime(a), scheduledTime(b)), cmp.Compare(a, b))
+	})
+	all = slices.Compact(all)
+	latestOf := map[string]string{}
+	for _, record := range all {
+		latestOf[workName(record)] = record
+	}
+	var earlier, latest []string
+	for _, record := range all {
+		if latestOf[workName(record)] == record {
+			latest = append(latest, record)
+		} else {
+			earlier = append(earlier, record)
+		}
+	}
+	room := max(limit, len(own)) // a lock can have more records than its limit, if that was lowered
+	excess := max(0, len(all)-room)
+	return slices.Concat(earlier, latest)[excess:]
+}
+
+// workName returns the value of the annotation once from which a scheduled record derives.
+func workName(record string) string {
+	name, _, _ := strings.Cut(record, "@")
+	return name
+}
+
+// scheduledTime returns the time in a scheduled record, in Unix seconds, or zero if it has none.
+func scheduledTime(record string) int64 {
+	_, digits, _ := strings.Cut(record, "@")
+	seconds, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil {
+		return 0
+	}
+	return seconds
+}
+
+// mergeNamed returns the records of a lock that has only named work, with the imported ones that fit. Those count as older
+// than the lock's own, unless they are known to be newer.
+func (s State) mergeNamed(imported []string, leavesHub bool) []string {
+	next := s
+	for _, work := range s.newerRecords(imported, leavesHub) {
+		next = next.Forget(work).Remember(work)
+	}
+	return slices.Concat(next.olderRecordsThatFit(imported), next.Status.Done)
+}
+
+// newerRecords returns the imported records that must outlast the lock's own, oldest first. In a move back from a hub,
+// that is all of them, because the hub has the recent work of every cluster. Otherwise it is those that follow the lock's
+// newest record, as after the import of an earlier export.
+func (s State) newerRecords(imported []string, leavesHub bool) []string {
+	if leavesHub {
+		return imported
+	}
+	own := s.Status.Done
+	if len(own) == 0 {
+		return nil
+	}
+	newest := slices.Index(imported, own[len(own)-1])
+	if newest < 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(imported[newest:]), s.HasDone)
 }
 
 // olderRecordsThatFit returns the records that the lock lacks, and has room for before its own.

@@ -29,7 +29,8 @@ func TestTimeToken_Unit(t *testing.T) {
 	}
 }
 
-// Imported records displace the lock's own only if they are known to be newer. A second merge changes nothing.
+// Imported records of named work displace the lock's own only if they are known to be newer. Scheduled records are kept by
+// their time, and the latest of each work name comes last. A second merge changes nothing.
 func TestMergeRecords_Table(t *testing.T) {
 	hub := &v1alpha1.Hub{Name: "main"}
 	var hundred []string
@@ -51,10 +52,21 @@ func TestMergeRecords_Table(t *testing.T) {
 		"back from a hub":        {spec: v1alpha1.DistLockSpec{Hub: hub}, own: "a c", imported: "b c d", want: "a b c d"},
 		"between members":        {spec: v1alpha1.DistLockSpec{Hub: hub}, exportedHub: hub, own: "b", imported: "a", want: "a b"},
 		"back to a full member":  {spec: v1alpha1.DistLockSpec{Hub: hub}, own: full, imported: "a", want: strings.Join(hundred[1:], " ") + " a", dropped: "work-0"},
-		"each kind has a limit":  {spec: v1alpha1.DistLockSpec{Remember: 2}, own: "c d x@3", imported: "x@1 a x@2", want: "x@2 c d x@3", dropped: "x@1 a"},
-		"remember was lowered":   {spec: v1alpha1.DistLockSpec{Remember: 1}, own: "b c", imported: "a x@1", want: "x@1 b c", dropped: "a"},
+		"each kind has a limit":  {spec: v1alpha1.DistLockSpec{Remember: 2}, own: "c d x@3", imported: "x@1 a x@2", want: "c d x@2 x@3", dropped: "x@1 a"},
+		"remember was lowered":   {spec: v1alpha1.DistLockSpec{Remember: 1}, own: "b c", imported: "a x@1", want: "b c x@1", dropped: "a"},
 		"a full member":          {spec: v1alpha1.DistLockSpec{Hub: hub}, exportedHub: hub, own: full, imported: "a", want: full, dropped: "a"},
 		"no remember":            {imported: "a " + full, want: full, dropped: "a"},
+
+		"back to a full lock":      {spec: v1alpha1.DistLockSpec{Remember: 2}, own: "x@8 x@9", imported: "x@10 x@11", want: "x@10 x@11", dropped: "x@8 x@9"},
+		"stale times in the file":  {spec: v1alpha1.DistLockSpec{Remember: 2}, own: "x@10 x@11", imported: "x@8 x@9", want: "x@10 x@11", dropped: "x@8 x@9"},
+		"alternating times":        {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "x@1 x@3", imported: "x@4 x@2 x@3", want: "x@2 x@3 x@4", dropped: "x@1"},
+		"rare work in the lock":    {spec: v1alpha1.DistLockSpec{Remember: 3}, own: "rare@1 x@2", imported: "x@3 x@4 x@5", want: "x@4 rare@1 x@5", dropped: "x@3 x@2"},
+		"rare work in the file":    {spec: v1alpha1.DistLockSpec{Remember: 2}, own: "x@4 x@5", imported: "rare@1 x@2", want: "rare@1 x@5", dropped: "x@2 x@4"},
+		"more names than room":     {spec: v1alpha1.DistLockSpec{Remember: 2}, own: "z@3 x@1", imported: "y@3", want: "y@3 z@3", dropped: "x@1"},
+		"times back from a hub":    {spec: v1alpha1.DistLockSpec{Hub: hub}, own: "x@3", imported: "x@1 x@2", want: "x@1 x@2 x@3"},
+		"more times than remember": {spec: v1alpha1.DistLockSpec{Remember: 1}, own: "x@1 x@2", imported: "x@3", want: "x@2 x@3", dropped: "x@1"},
+		"a time that is no number": {spec: v1alpha1.DistLockSpec{Remember: 1}, own: "x@1", imported: "x@soon", want: "x@1", dropped: "x@soon"},
+		"nothing to add":           {spec: v1alpha1.DistLockSpec{Remember: 5}, own: "rare@1 x@2 a x@3", imported: "a", want: "rare@1 x@2 a x@3"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before := State{Spec: c.spec, Status: v1alpha1.DistLockStatus{Done: strings.Fields(c.own)}}

@@ -31,10 +31,7 @@ const maxDone = 100
 // For a hub lock, the hub records the work of all clusters. The local lock also records this cluster's work, because a
 // hub outage can outlast the Job.
 func (s State) Remember(work string) State {
-	most := int(s.Spec.Remember)
-	if s.Spec.Hub != nil {
-		most = maxDone
-	}
+	most := s.recordLimit()
 	if work == "" || most == 0 || s.HasDone(work) {
 		return s
 	}
@@ -50,6 +47,14 @@ func (s State) Remember(work string) State {
 		}
 	}
 	return next
+}
+
+// recordLimit returns how many records of each kind the lock keeps.
+func (s State) recordLimit() int {
+	if s.Spec.Hub != nil {
+		return maxDone
+	}
+	return int(s.Spec.Remember)
 }
 
 // Forget removes the record of one piece of work, so that it can run again.
