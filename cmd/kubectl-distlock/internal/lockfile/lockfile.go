@@ -5,7 +5,6 @@
 package lockfile
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
@@ -18,7 +17,6 @@ import (
 	"golang.org/x/text/transform"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
-	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
@@ -32,10 +30,12 @@ type File struct {
 	Locks []*v1alpha1.DistLock
 	// Skipped counts the objects of each other kind.
 	Skipped map[string]int
+
+	hasNextPage bool // the last list so far has metadata.continue
 }
 
-// Read reads lists and single objects, in UTF-8 or, with a byte order mark, UTF-16. It fails if the input is too large,
-// incomplete, or has an invalid lock.
+// Read reads lists, single objects and JSON arrays, in UTF-8 or, with a byte order mark, UTF-16. It fails if the input is too
+// large, incomplete, or has an invalid lock.
 func Read(r io.Reader) (*File, error) { return read(r, maxMiB) }
 
 func read(r io.Reader, limitMiB int) (*File, error) {
@@ -48,70 +48,36 @@ func read(r io.Reader, limitMiB int) (*File, error) {
 	if len(data) > limit {
 		return nil, fmt.Errorf("is larger than %d MiB: export one namespace at a time", limitMiB)
 	}
-	documents, err := split(data)
+	documents, err := split(data, limitMiB)
 	if err != nil {
-		return nil, fmt.Errorf("is incomplete, or is neither JSON nor YAML: %w", err)
+		return nil, err
 	}
 	f := &File{Skipped: map[string]int{}}
 	for _, document := range documents {
-		if err := f.addDocument(document); err != nil {
+		add := f.addDocument
+		if isJSON(data) && document[0] == '[' { // a sequence in YAML would still be valid if it was cut off
+			add = f.addArray
+		}
+		if err := add(document); err != nil {
 			return nil, err
 		}
 	}
-	if len(documents) > 0 && !utilyaml.IsJSONBuffer(data) {
+	if f.hasNextPage {
+		return nil, errors.New("is incomplete: its last list has metadata.continue, so it is only one page of the locks")
+	}
+	if len(documents) > 0 && !isJSON(data) {
 		return f, checkEndOfYAML(documents[len(documents)-1], bytes.HasSuffix(data, []byte("\n")))
 	}
 	return f, nil
-}
-
-// split returns each document of a stream as JSON, without the empty ones.
-func split(data []byte) ([]json.RawMessage, error) {
-	next := yamlDocuments(data)
-	if utilyaml.IsJSONBuffer(data) {
-		next = jsonDocuments(data)
-	}
-	var documents []json.RawMessage
-	for {
-		document, err := next()
-		switch {
-		case errors.Is(err, io.EOF):
-			return documents, nil
-		case err != nil:
-			return nil, err
-		case string(document) != "null":
-			documents = append(documents, document)
-		}
-	}
-}
-
-func jsonDocuments(data []byte) func() (json.RawMessage, error) {
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	return func() (document json.RawMessage, err error) {
-		err = decoder.Decode(&document)
-		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-			before := data[:min(syntax.Offset, int64(len(data)))]
-			err = fmt.Errorf("line %d: %w", bytes.Count(before, []byte("\n"))+1, err)
-		}
-		return document, err
-	}
-}
-
-// yamlDocuments rejects repeated keys. Otherwise, only the last of several exports that were appended to one file would count.
-func yamlDocuments(data []byte) func() (json.RawMessage, error) {
-	reader := utilyaml.NewYAMLReader(bufio.NewReader(bytes.NewReader(data)))
-	return func() (json.RawMessage, error) {
-		document, err := reader.Read()
-		if err != nil {
-			return nil, err
-		}
-		return yaml.YAMLToJSONStrict(document)
-	}
 }
 
 // header is the part of a document that tells a list from an object.
 type header struct {
 	metav1.TypeMeta `json:",inline"`
 	Items           []json.RawMessage `json:"items"`
+	Metadata        struct {
+		Continue string `json:"continue"`
+	} `json:"metadata"`
 }
 
 func readHeader(document json.RawMessage) (header, error) {
@@ -130,6 +96,20 @@ func readHeader(document json.RawMessage) (header, error) {
 	return h, nil
 }
 
+// addArray adds each element of an array, such as the output of jq .items.
+func (f *File) addArray(array json.RawMessage) error {
+	var elements []json.RawMessage
+	if err := json.Unmarshal(array, &elements); err != nil {
+		return err
+	}
+	for i, element := range elements {
+		if err := f.addDocument(element); err != nil {
+			return fmt.Errorf("[%d]: %w", i, err)
+		}
+	}
+	return nil
+}
+
 func (f *File) addDocument(document json.RawMessage) error {
 	h, err := readHeader(document)
 	if err != nil {
@@ -138,6 +118,7 @@ func (f *File) addDocument(document json.RawMessage) error {
 	if !strings.HasSuffix(h.Kind, "List") {
 		return f.addObject(h.TypeMeta, document)
 	}
+	f.hasNextPage = h.Metadata.Continue != ""
 	for i, item := range h.Items {
 		h, err := readHeader(item)
 		if err == nil {

@@ -2,6 +2,7 @@ package lockfile
 
 import (
 	"io"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +22,13 @@ const claim = `{"apiVersion": "distlock.dev/v1alpha1", "kind": "LockClaim", "met
 func list(items ...string) string {
 	return `{"apiVersion": "v1", "items": [` + strings.Join(items, ",") + `], "kind": "List", "metadata": {"resourceVersion": ""}}`
 }
+
+// page returns a list as the API server sends it. next is empty in the last page.
+func page(next string, items ...string) string {
+	return `{"apiVersion": "distlock.dev/v1alpha1", "items": [` + strings.Join(items, ",") + `], "kind": "DistLockList", "metadata": {"continue": "` + next + `"}}`
+}
+
+func array(items ...string) string { return "[\n  " + strings.Join(items, ",\n  ") + "\n]\n" }
 
 func asYAML(t *testing.T, text string) string {
 	t.Helper()
@@ -42,13 +50,18 @@ func TestRead_Forms(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, text := range map[string]string{
-		"JSON list":       list(ledger, claim),
-		"YAML list":       asYAML(t, list(ledger, claim)),
-		"JSON stream":     ledger + "\n" + list(claim),
-		"YAML stream":     "---\n" + asYAML(t, claim) + "---\n# empty\n---\n" + asYAML(t, ledger),
-		"CRLF":            strings.ReplaceAll(asYAML(t, list(ledger, claim)), "\n", "\r\n"),
-		"byte order mark": "\uFEFF" + list(ledger, claim),
-		"UTF-16":          utf16,
+		"JSON list":          list(ledger, claim),
+		"YAML list":          asYAML(t, list(ledger, claim)),
+		"JSON stream":        ledger + "\n" + list(claim),
+		"YAML stream":        "---\n" + asYAML(t, claim) + "---\n# empty\n---\n" + asYAML(t, ledger),
+		"JSON array":         array(ledger, claim),
+		"array of lists":     array(list(ledger), list(claim)),
+		"all pages":          page("next", ledger) + page("", claim),
+		"comment above JSON": "# backup\n" + list(ledger, claim),
+		"YAML alias":         "kind: List\nspare: &lock " + ledger + "\nitems: [*lock, " + claim + "]\n",
+		"CRLF":               strings.ReplaceAll(asYAML(t, list(ledger, claim)), "\n", "\r\n"),
+		"byte order mark":    "\uFEFF" + list(ledger, claim),
+		"UTF-16":             utf16,
 	} {
 		f, err := Read(strings.NewReader(text))
 		if err != nil || !hasWholeLedger(f) || f.Skipped["LockClaim"] != 1 {
@@ -61,7 +74,7 @@ func TestRead_Forms(t *testing.T) {
 // ends with a whole line before its first record, because a lock that was never used looks the same.
 func TestRead_Truncated(t *testing.T) {
 	single := asYAML(t, ledger)
-	for _, text := range []string{ledger, list(ledger), asYAML(t, list(ledger)), single} {
+	for _, text := range []string{ledger, list(ledger), array(ledger), asYAML(t, list(ledger)), single} {
 		for end := range len(text) {
 			cut := text[:end]
 			f, err := Read(strings.NewReader(cut))
@@ -92,6 +105,57 @@ func TestRead_Invalid(t *testing.T) {
 	} {
 		if _, err := Read(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got the error %v, want %q", err, want)
+		}
+	}
+}
+
+// A file is rejected with its real cause, even if its locks are valid.
+func TestRead_Cause(t *testing.T) {
+	const warning = "Warning: version difference between client and server"
+	for name, c := range map[string]struct{ text, want string }{
+		"first page":             {text: page("next", ledger), want: "metadata.continue"},
+		"first page in YAML":     {text: asYAML(t, page("next", ledger)), want: "metadata.continue"},
+		"two of three pages":     {text: page("second", ledger) + page("third", claim), want: "metadata.continue"},
+		"warning above a list":   {text: warning + "\n" + list(ledger), want: `line 1: "` + warning + `" is not part of the JSON`},
+		"log above an array":     {text: "\r\nE0104 memcache.go:265] \x1b[1m\r\n" + array(ledger), want: `line 2: "E0104 memcache.go:265] \x1b[1m" is not part`},
+		"warning in brackets":    {text: "[WARNING] old\n" + list(ledger), want: `line 1: "[WARNING] old" is not part`},
+		"comment above a stream": {text: "# backup\n" + list(claim) + "\n" + list(ledger), want: "has several values"},
+		"broken JSON in YAML":    {text: asYAML(t, claim) + "---\n" + ledger[:80], want: "is incomplete, or is neither"},
+		"number in an array":     {text: array(ledger, "7"), want: "[1]: has 7 instead of a Kubernetes object"},
+		"sequence in YAML":       {text: asYAML(t, array(ledger)), want: "instead of a Kubernetes object"},
+		"alias in its own node":  {text: "kind: List\nitems: &all [*all]\n", want: "contains itself"},
+	} {
+		if _, err := Read(strings.NewReader(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got the error %v, want %q", name, err, c.want)
+		}
+	}
+}
+
+// The size limit applies to what the aliases of all documents expand to, and a file that exceeds it is never expanded.
+func TestRead_LargeAliases(t *testing.T) {
+	repeat := func(value string, times int) string {
+		return "---\nkind: ConfigMap\none: &one " + value + "\nmany: [" + strings.Repeat("*one, ", times) + "]\n"
+	}
+	large := strings.Repeat("x", 100_000)
+	if _, err := read(strings.NewReader(repeat(large, 8)), 1); err != nil {
+		t.Errorf("below the limit: %v", err)
+	}
+	for name, text := range map[string]string{
+		"one document":      repeat(large, 1000),
+		"several documents": strings.Repeat(repeat(large, 4), 3),
+		"nested":            repeat("[&part "+large+", *part, *part]", 3),
+		"escapes":           repeat(strings.Repeat("<", 100_000), 2),
+		"binary":            repeat("!!binary "+strings.Repeat("A", 100_000), 3),
+	} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := read(strings.NewReader(text), 1)
+		runtime.ReadMemStats(&after)
+		if err == nil || !strings.Contains(err.Error(), "larger than 1 MiB once its YAML aliases are expanded") {
+			t.Errorf("%s: got the error %v", name, err)
+		}
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 50<<20 {
+			t.Errorf("%s: reading allocated %d bytes", name, allocated)
 		}
 	}
 }
