@@ -6,8 +6,10 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
@@ -31,20 +33,25 @@ input. Run this before any workload uses the locks. Until then, it is safe to re
 ` + remedy.Manual + `operations/move.md
 
 Missing locks are created. Existing locks keep their spec, holders and waiters. Run-once records are
-merged, and the imported ones count as the older, unless they are known to be newer.
+merged. A full lock keeps the latest scheduled times, and prefers its own records of named work unless
+the imported ones are known to be newer.
 
 Each token is raised to the current time, as by raise, so this machine's clock must be correct. If the
 exported lock has a hub, its token is only copied. A per-key lock is created only if it has records or
 its own settings, because new keys start above their parent's token.
 
-Locks keep their namespace from the file, unless you pass -n and the file has only one namespace. The
-file can have up to 256 MiB. It is checked before the first change, and other kinds in it are skipped.`,
+Locks keep their namespace from the file. With -n, nothing outside that namespace is written: -n selects
+one of the file's namespaces, or replaces its only one.
+
+The file can have up to 256 MiB. It is checked before the first change, and other kinds in it are skipped.`,
 		Example: cli.Examples(`
 			# Export the locks of all namespaces, and import them into another cluster
 			kubectl get distlocks -A -o json --context old > locks.json
 			kubectl distlock import locks.json --context new
 			# Show what would change
 			kubectl distlock import locks.json --dry-run=server
+			# Restore only one of the file's namespaces
+			kubectl distlock import locks.json -n payments
 			# Copy one lock to another namespace
 			kubectl get distlock ledger -n payments -o json | kubectl distlock import - -n billing`),
 		Args: cli.CheckArguments,
@@ -55,63 +62,104 @@ file can have up to 256 MiB. It is checked before the first change, and other ki
 }
 
 func importLocks(ctx context.Context, c *cli.Cluster, args []string) error {
-	locks, err := readExport(c, args[0])
+	export, err := readExport(c, args[0])
 	if err != nil {
 		return fmt.Errorf("FILE: %s: %w; nothing was imported. FILE must be the output of kubectl get distlocks -o json or -o yaml", printable.Quote(args[0]), err)
 	}
-	return importer.Import(ctx, c, locks)
+	if len(export.Locks) == 0 {
+		return cli.ExitWith(cli.ExitNoLock, "--namespace: the file has no DistLocks in the namespace %s, so nothing was imported: pass one of its namespaces, such as %s",
+			printable.Quote(c.Namespace), someNamespaces(export.LeftOut))
+	}
+	if len(export.LeftOut) > 0 {
+		c.Infof("left out %d of %d locks, because they are not in the namespace %s", len(export.LeftOut), len(export.LeftOut)+len(export.Locks), c.Namespace)
+	}
+	if stripped := withoutStatus(export); len(stripped) > 0 {
+		c.Infof("warning: the file has no status for %d of %d locks, such as %s, so it lacks their tokens and run-once records: if they were in use, their finished work "+
+			"can run again. If you can, import the unchanged output of kubectl get distlocks -o json", len(stripped), len(export.Locks), client.ObjectKeyFromObject(stripped[0]))
+	}
+	return importer.Import(ctx, c, export)
 }
 
 // readExport returns the locks of a file, each with the namespace to import it into.
-func readExport(c *cli.Cluster, name string) ([]*v1alpha1.DistLock, error) {
+func readExport(c *cli.Cluster, name string) (importer.Export, error) {
 	in := c.In
 	if name != "-" {
 		opened, err := os.Open(name)
 		if err != nil {
-			return nil, err
+			return importer.Export{}, err
 		}
 		defer func() { _ = opened.Close() }()
 		in = opened
 	}
 	file, err := lockfile.Read(in)
 	if err != nil {
-		return nil, err
+		return importer.Export{}, err
 	}
 	for _, kind := range slices.Sorted(maps.Keys(file.Skipped)) {
 		c.Infof("skipped %d of the kind %s, because only DistLocks are imported", file.Skipped[kind], printable.Line(kind))
 	}
 	if len(file.Locks) == 0 {
-		return nil, cli.ExitWith(cli.ExitNoLock, "has no DistLocks")
+		return importer.Export{}, cli.ExitWith(cli.ExitNoLock, "has no DistLocks")
 	}
-	assignNamespaces(c, file.Locks)
+	export := applyNamespace(c, file.Locks)
 	seen := sets.New[types.NamespacedName]()
-	for _, l := range file.Locks {
+	for _, l := range export.Locks {
 		key := client.ObjectKeyFromObject(l)
 		if seen.Has(key) {
-			return nil, fmt.Errorf("has DistLock %s twice: import each export separately", key)
+			return importer.Export{}, fmt.Errorf("has DistLock %s twice: import each export separately", key)
 		}
 		seen.Insert(key)
 	}
-	return file.Locks, nil
+	return export, nil
 }
 
-// assignNamespaces applies -n, and gives the current namespace to the locks that have none.
-func assignNamespaces(c *cli.Cluster, locks []*v1alpha1.DistLock) {
-	namespaces := sets.New[string]()
-	for _, l := range locks {
-		if l.Namespace != "" {
-			namespaces.Insert(l.Namespace)
-		}
-	}
+// applyNamespace gives the current namespace to the locks that have none, and applies -n. That flag selects one of several
+// namespaces or replaces the only one, so no lock is imported into another.
+func applyNamespace(c *cli.Cluster, locks []*v1alpha1.DistLock) importer.Export {
 	hasFlag := ptr.Deref(c.KubectlFlags.Namespace, "") != ""
-	hasSeveral := namespaces.Len() > 1
-	if hasFlag && hasSeveral {
-		c.Infof("warning: the file has %d namespaces, so its locks keep theirs in spite of -n", namespaces.Len())
-	}
-	overrides := hasFlag && !hasSeveral
+	replaces := hasFlag && len(namespacesOf(locks)) == 1
+	var export importer.Export
 	for _, l := range locks {
-		if l.Namespace == "" || overrides {
+		if l.Namespace == "" || replaces {
 			l.Namespace = c.Namespace
 		}
+		if hasFlag && l.Namespace != c.Namespace {
+			export.LeftOut = append(export.LeftOut, l)
+		} else {
+			export.Locks = append(export.Locks, l)
+		}
 	}
+	return export
+}
+
+// namespacesOf returns the namespaces that locks name, in alphabetical order.
+func namespacesOf(locks []*v1alpha1.DistLock) []string {
+	namespaces := sets.New[string]()
+	for _, l := range locks {
+		namespaces.Insert(l.Namespace)
+	}
+	return sets.List(namespaces.Delete(""))
+}
+
+// someNamespaces lists a few namespaces of locks for a message.
+func someNamespaces(locks []*v1alpha1.DistLock) string {
+	const most = 5
+	namespaces := namespacesOf(locks)
+	return strings.Join(namespaces[:min(most, len(namespaces))], ", ")
+}
+
+// withoutStatus returns the locks to import whose status may have been removed. A lock that was never used has none either.
+// It is taken for unused if it has a resourceVersion, unlike a manifest, and another lock in the file has a status.
+func withoutStatus(export importer.Export) (stripped []*v1alpha1.DistLock) {
+	hasStatus := func(l *v1alpha1.DistLock) bool {
+		return !equality.Semantic.DeepEqual(l.Status, v1alpha1.DistLockStatus{})
+	}
+	fileHasStatus := slices.ContainsFunc(slices.Concat(export.Locks, export.LeftOut), hasStatus)
+	for _, l := range export.Locks {
+		isUnchanged := fileHasStatus && l.ResourceVersion != ""
+		if !hasStatus(l) && !isUnchanged {
+			stripped = append(stripped, l)
+		}
+	}
+	return stripped
 }

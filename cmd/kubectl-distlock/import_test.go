@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -101,11 +103,10 @@ func TestImport_CreatesMissingLocks(t *testing.T) {
 	pause := &v1alpha1.ObjectRef{APIVersion: v1alpha1.GroupVersion.String(), Kind: "LockClaim", Name: protocol.PausePrefix + "x", UID: "1"}
 	ledger.Status.Queue = []v1alpha1.Waiter{{Owner: "claim/1", Mode: v1alpha1.Exclusive, Permits: 1, Ref: pause}}
 	orders := exportedLock("orders", v1alpha1.DistLockSpec{Remember: 5, PerKey: true})
-	orders.Status.ClosedSeconds = 3600
 	file := exportFile[any](t, ledger, orders, exportedKey(orders, "1", "refund"), metav1.TypeMeta{APIVersion: "batch/v1", Kind: "Job"})
 	said := []string{
 		"/ledger (namespace " + ns + "): created, fencing token raised from 0 to ", "2 records added", "/orders.1 (namespace " + ns + "): created",
-		"was held at the export", "was paused at the export", "orders was in a cooldown at the export", "skipped 1 of the kind Job",
+		"was held at the export", "was paused at the export", "skipped 1 of the kind Job",
 	}
 	for _, dryRun := range []string{"--dry-run", "--dry-run=server"} {
 		distlock(t, ns, "import", file, dryRun).expectExit(t, 0, append(said, "dry run)")...)
@@ -298,6 +299,13 @@ func TestImport_KeyWithoutParent(t *testing.T) {
 // forwarding a request for which admits reports false.
 func relayedImport(t *testing.T, ns, file string, admits func(*http.Request) bool) result {
 	t.Helper()
+	reject := func(w http.ResponseWriter) { http.Error(w, "unavailable", http.StatusBadGateway) }
+	return relayedImportWith(t, ns, file, admits, reject)
+}
+
+// relayedImportWith is like relayedImport, but reject writes the error.
+func relayedImportWith(t *testing.T, ns, file string, admits func(*http.Request) bool, reject func(http.ResponseWriter)) result {
+	t.Helper()
 	server, err := url.Parse(testEnv.Config().Host)
 	fixture.Must(t, err)
 	forward := httputil.NewSingleHostReverseProxy(server)
@@ -308,10 +316,32 @@ func relayedImport(t *testing.T, ns, file string, admits func(*http.Request) boo
 			forward.ServeHTTP(w, r)
 			return
 		}
-		http.Error(w, "unavailable", http.StatusBadGateway)
+		reject(w)
 	}))
 	defer relay.Close()
 	return executeWith(t, "", "import", file, "-n", ns, "--kubeconfig", os.DevNull, "--server", relay.URL)
+}
+
+// The API server rejects a creation with a conflict if other writes to a ResourceQuota came first. The import repeats the
+// creation of a lock, and that of a key.
+func TestImport_QuotaConflict(t *testing.T) {
+	t.Parallel()
+	ns, began := testEnv.Namespace(t), time.Now()
+	orders := exportedLock("orders", v1alpha1.DistLockSpec{Remember: 5, PerKey: true}, "audit")
+	conflict := apierrors.NewConflict(corev1.Resource("resourcequotas"), "locks", errors.New("the object has been modified")).Status()
+	conflict.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "Status"}
+	body, err := json.Marshal(conflict)
+	fixture.Must(t, err)
+	var creations atomic.Int32
+	everyThirdCreation := func(r *http.Request) bool { return r.Method != http.MethodPost || creations.Add(1)%3 == 0 }
+	relayedImportWith(t, ns, exportFile(t, orders, exportedKey(orders, "1", "refund")), everyThirdCreation, func(w http.ResponseWriter) {
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusConflict)
+		_, _ = w.Write(body)
+	}).expectSuccess(t)
+	locks := storedLocks(t, admin, ns)
+	expectImported(t, locks["orders"], began, "audit")
+	expectImported(t, locks["orders.1"], began, "refund")
 }
 
 // A key that is deleted between its creation and the write of its records is created again.
@@ -375,27 +405,125 @@ func TestImport_Interrupted(t *testing.T) {
 	}
 }
 
-// Locks keep their namespaces, unless -n is given and the file has only one. The input is kubectl's own output.
+// Locks keep their namespaces, unless -n replaces the only one. The input is kubectl's own output.
 func TestImport_Namespaces(t *testing.T) {
 	t.Parallel()
-	first, second, other := testEnv.Namespace(t), testEnv.Namespace(t), testEnv.Namespace(t)
+	first, second := testEnv.Namespace(t), testEnv.Namespace(t)
 	began := time.Now()
 	one, two := exportedLock("ledger", v1alpha1.DistLockSpec{Remember: 5}, "1.10"), exportedLock("ledger", v1alpha1.DistLockSpec{})
 	one.Namespace = first
 	two.Namespace = second
-	executeWith(t, "", "import", exportFile(t, one), "--kubeconfig", testEnv.Kubeconfig()).expectSuccess(t)
+	executeWith(t, "", "import", exportFile(t, one, two), "--kubeconfig", testEnv.Kubeconfig()).expectSuccess(t)
 	expectImported(t, storedLocks(t, admin, first)["ledger"], began, "1.10")
-	distlock(t, other, "import", exportFile(t, one, two)).expectExit(t, 0, "the file has 2 namespaces")
 	expectImported(t, storedLocks(t, admin, second)["ledger"], began)
-	if locks := storedLocks(t, admin, other); len(locks) > 0 {
-		t.Errorf("-n has moved %v", locks)
-	}
 	for _, get := range []string{"distlock ledger -o yaml", "distlocks -o yaml"} {
 		ns := testEnv.Namespace(t)
 		executeWith(t, testEnv.Shell(t, "", first, "kubectl get "+get), "import", "-", "-n", ns, "--kubeconfig", testEnv.Kubeconfig()).expectSuccess(t)
 		expectImported(t, storedLocks(t, admin, ns)["ledger"], began, "1.10")
 	}
 	distlock(t, "none-such", "import", exportFile(t, one)).expectExit(t, cli.ExitFailed, "create the namespace first")
+}
+
+// -n selects one of several namespaces. It neither creates nor changes a lock in another, and fails if the file lacks it.
+func TestImport_SelectsNamespace(t *testing.T) {
+	t.Parallel()
+	lost, neighbor, other := testEnv.Namespace(t), testEnv.Namespace(t), testEnv.Namespace(t)
+	began := time.Now()
+	spec := v1alpha1.DistLockSpec{Remember: 5}
+	lockIn(t, neighbor, "ledger", fixture.Spec(spec))
+	exportedFrom := func(ns, name string) *v1alpha1.DistLock {
+		l := exportedLock(name, spec, "schema-42")
+		l.Namespace = ns
+		return l
+	}
+	file := exportFile(t, exportedFrom(neighbor, "ledger"), exportedFrom(lost, "ledger"), exportedFrom(neighbor, "removed"))
+	distlock(t, other, "import", file).expectExit(t, cli.ExitNoLock, `no DistLocks in the namespace "`+other+`"`, lost, neighbor)
+	if locks := len(storedLocks(t, admin, other)) + len(storedLocks(t, admin, lost)); locks > 0 {
+		t.Errorf("the failed import has created %d locks", locks)
+	}
+	distlock(t, lost, "import", file).expectExit(t, 0, "left out 2 of 3 locks")
+	restored := storedLocks(t, admin, lost)
+	expectImported(t, restored["ledger"], began, "schema-42")
+	untouched := storedLocks(t, admin, neighbor)
+	if status := untouched["ledger"].Status; len(restored) != 1 || len(untouched) != 1 || status.FencingToken != 0 || len(status.Done) > 0 {
+		t.Errorf("got %v, and %v in the neighbor", restored, untouched)
+	}
+}
+
+// A lock that -n leaves out still selects the unit of the tokens. Like TestImport_LargeTokens, this test must not run in
+// parallel.
+func TestImport_LargeTokenInOtherNamespace(t *testing.T) {
+	ns, began := testEnv.Namespace(t), time.Now()
+	selected := lockIn(t, ns, "ledger")
+	t.Cleanup(func() { fixture.Must(t, admin.Delete(context.WithoutCancel(t.Context()), selected)) })
+	small, large := exportedLock("ledger", v1alpha1.DistLockSpec{}), exportedLock("ledger", v1alpha1.DistLockSpec{})
+	small.Namespace = ns
+	large.Status.FencingToken = began.Add(-time.Hour).UnixMicro()
+	distlock(t, ns, "import", exportFile(t, small, large)).expectSuccess(t)
+	if token := tokenOf(t, ns, "ledger"); token < began.UnixMicro() {
+		t.Errorf("the token is %d, want at least %d", token, began.UnixMicro())
+	}
+}
+
+// A move back to a full lock keeps the latest scheduled time of each work name, and names what it drops.
+func TestImport_MoveBackKeepsLatestTimes(t *testing.T) {
+	t.Parallel()
+	ns, began := testEnv.Namespace(t), time.Now()
+	spec := v1alpha1.DistLockSpec{Remember: 3}
+	distlock(t, ns, "import", exportFile(t, exportedLock("ledger", spec, "monthly@60", "invoices@120", "invoices@180"))).expectSuccess(t)
+	distlock(t, ns, "import", exportFile(t, exportedLock("ledger", spec, "invoices@240", "invoices@300", "invoices@360"))).
+		expectExit(t, 0, "can run again: invoices@240, invoices@120, invoices@180;")
+	expectImported(t, storedLocks(t, admin, ns)["ledger"], began, "invoices@300", "monthly@60", "invoices@360")
+}
+
+// The warning about a cooldown gives its end if the file has its beginning, and otherwise its length.
+func TestImport_Cooldown(t *testing.T) {
+	t.Parallel()
+	began := time.Now().Add(-20 * time.Hour)
+	for name, c := range map[string]struct {
+		minHoldHours int32
+		timedToken   int64
+		want         string
+	}{
+		"stored time":           {minHoldHours: 22, timedToken: 7000, want: began.Add(22 * time.Hour).Format(time.RFC3339)},
+		"shortened since":       {minHoldHours: 21, timedToken: 7000, want: began.Add(21 * time.Hour).Format(time.RFC3339)},
+		"time of another token": {minHoldHours: 22, timedToken: 6000, want: "22h0m0s after the export"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := exportedLock("digest", v1alpha1.DistLockSpec{MinHoldSeconds: c.minHoldHours * 3600})
+			l.Status.ClosedSeconds = 22 * 3600
+			l.Status.TokenTimes = []v1alpha1.TokenTime{{FencingToken: c.timedToken, Time: metav1.NewTime(began)}}
+			distlock(t, testEnv.Namespace(t), "import", exportFile(t, l)).expectExit(t, 0, "digest was in a cooldown at the export", "no sooner than "+c.want)
+		})
+	}
+}
+
+// Locks whose status has been removed are imported with a warning. An unused lock in an unchanged export causes none.
+func TestImport_WithoutStatus(t *testing.T) {
+	t.Parallel()
+	used := exportedLock("orders", v1alpha1.DistLockSpec{})
+	unused := exportedLock("ledger", v1alpha1.DistLockSpec{})
+	unused.Status = v1alpha1.DistLockStatus{}
+	manifest := unused.DeepCopy()
+	manifest.ObjectMeta = metav1.ObjectMeta{Name: "ledger"}
+	for name, c := range map[string]struct {
+		file string
+		want string // empty if there is no warning
+	}{
+		"a manifest":                  {file: exportFile(t, manifest), want: "no status for 1 of 1 locks"},
+		"only the status was removed": {file: exportFile(t, unused), want: "no status for 1 of 1 locks"},
+		"a manifest beside an export": {file: exportFile(t, used, manifest), want: "no status for 1 of 2 locks"},
+		"an unchanged export":         {file: exportFile(t, used, unused)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ns, began := testEnv.Namespace(t), time.Now()
+			r := distlock(t, ns, "import", c.file).expectExit(t, 0, c.want)
+			if warns := strings.Contains(r.err, "warning"); warns != (c.want != "") {
+				t.Errorf("got:\n%s", r.err)
+			}
+			expectImported(t, storedLocks(t, admin, ns)["ledger"], began)
+		})
+	}
 }
 
 // A file with a fault changes nothing, even if it begins with a valid lock.

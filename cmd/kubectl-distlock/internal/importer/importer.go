@@ -59,16 +59,25 @@ type session struct {
 	exitCode  int // of the first failure
 }
 
-// Import applies locks to a cluster, and prints what it did with each. It goes on after the API server has rejected a
-// lock, and then fails at the end. It stops at an outage.
-func Import(ctx context.Context, c *cli.Cluster, locks []*v1alpha1.DistLock) error {
+// Export is the content of a file of locks.
+type Export struct {
+	// Locks are the locks to import. Each has the namespace to import it into.
+	Locks []*v1alpha1.DistLock
+	// LeftOut are the other locks. They count only for the unit of the tokens, because a multi-lock request may have copied
+	// one of their tokens to an imported lock after the export.
+	LeftOut []*v1alpha1.DistLock
+}
+
+// Import applies an export to a cluster, and prints what it did with each lock. It goes on after the API server has
+// rejected a lock, and then fails at the end. It stops at an outage.
+func Import(ctx context.Context, c *cli.Cluster, export Export) error {
 	unthrottled, err := newClient(c)
 	if err != nil {
 		return err
 	}
 	s := &session{plugin: c.Plugin, client: unthrottled, imported: lockSet{}}
 	namespaces := sets.New[string]()
-	for _, l := range locks {
+	for _, l := range export.Locks {
 		namespaces.Insert(l.Namespace)
 	}
 	stored, err := s.list(ctx, namespaces)
@@ -76,10 +85,10 @@ func Import(ctx context.Context, c *cli.Cluster, locks []*v1alpha1.DistLock) err
 		return err
 	}
 	greatest := stored.version
-	for _, l := range slices.Concat(locks, stored.locks) {
+	for _, l := range slices.Concat(export.Locks, export.LeftOut, stored.locks) {
 		greatest = max(greatest, l.Status.FencingToken, l.Spec.MinFencingToken, versionOf(l.ResourceVersion))
 	}
-	p := newPlan(locks, protocol.TimeToken(time.Now(), greatest))
+	p := newPlan(export.Locks, protocol.TimeToken(time.Now(), greatest))
 	if err := s.runAll(ctx, "locks", p.lockSteps(newLockSet(stored.locks))); err != nil {
 		return err
 	}

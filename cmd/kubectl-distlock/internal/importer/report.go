@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -59,15 +59,28 @@ func exportWarnings(st step) (warnings []string) {
 	if slices.ContainsFunc(status.Holders, protocol.IsPauseHold) || slices.ContainsFunc(status.Queue, isPause) {
 		warnings = append(warnings, "was paused at the export, and pauses are not imported: if it must stay paused, run kubectl distlock pause before you deploy its workloads")
 	}
-	if status.ClosedSeconds > 0 {
-		warnings = append(warnings, fmt.Sprintf("was in a cooldown at the export, and cooldowns are not imported: if its work must not run again early, "+
-			"deploy its workloads no sooner than %s after the export", time.Duration(status.ClosedSeconds)*time.Second))
+	if end := cooldownEnd(st.exported); end != "" {
+		warnings = append(warnings, "was in a cooldown at the export, and cooldowns are not imported: if its work must not run again early, deploy its workloads no sooner than "+end)
 	}
 	if st.isAhead {
 		warnings = append(warnings, fmt.Sprintf("has the token %d in the file, which is ahead of this machine's clock: if it has issued tokens since the export, "+
 			"pass the greatest to kubectl distlock raise --to", st.token))
 	}
 	return warnings
+}
+
+// cooldownEnd says when the cooldown of an exported lock ends, or returns "" if it has none. Unless the lock has stored when
+// the cooldown began, all of it may have been left at the export.
+func cooldownEnd(l *v1alpha1.DistLock) string {
+	length := protocol.State{Spec: l.Spec, Status: l.Status}.CooldownRemaining(0)
+	began := protocol.TimeOfToken(l.Status.TokenTimes, l.Status.FencingToken)
+	switch {
+	case length == 0:
+		return ""
+	case began.IsZero():
+		return fmt.Sprintf("%s after the export", length)
+	}
+	return diagnosis.TimeText(began.Add(length))
 }
 
 // destinationWarnings describes what keeps the imported state from taking effect.
