@@ -1,6 +1,7 @@
 package ecosystem
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,7 +27,7 @@ func newTerraform(t *testing.T, dir, namespace string) func(args ...string) stri
 		initialize = initialize[:1]
 	}
 	run := func(args ...string) string {
-		cmd := exec.CommandContext(t.Context(), program, append(args, "-no-color")...)
+		cmd := exec.CommandContext(t.Context(), program, slices.Insert(args, 1, "-no-color")...)
 		cmd.Dir = dir
 		cmd.Env = append(os.Environ(), "CHECKPOINT_DISABLE=1", "TF_VAR_namespace="+namespace, "TF_VAR_dir="+dir, "TF_VAR_kubeconfig="+testEnv.Kubeconfig())
 		out, err := cmd.CombinedOutput()
@@ -80,5 +81,47 @@ func TestTerraform_ReplacesNothingAndConverges(t *testing.T) {
 	}
 	if got := slices.Sorted(slices.Values(wordsIn(runs))); !slices.Equal(got, []string{"bare", "finished", "labeled", "running"}) {
 		t.Errorf("got the runs %v, want each Job once and with a token", got)
+	}
+}
+
+// lockConfiguration manages the lock ledger, with a higher remember than the imported one has.
+const lockConfiguration = `variable "namespace" {}
+variable "kubeconfig" {}
+
+provider "kubernetes" { config_path = var.kubeconfig }
+
+resource "kubernetes_manifest" "ledger" {
+  manifest = {
+    apiVersion = "distlock.dev/v1alpha1"
+    kind       = "DistLock"
+    metadata   = { name = "ledger", namespace = var.namespace }
+    spec       = { remember = 20 }
+  }
+}
+`
+
+// With the move page's command, Terraform adopts an imported lock. The lock keeps its token and its records.
+func TestTerraform_AdoptsImportedLock(t *testing.T) {
+	const exported = `{"apiVersion": "distlock.dev/v1alpha1", "kind": "DistLock", "metadata": {"name": "ledger"},
+	  "spec": {"remember": 10}, "status": {"fencingToken": 7000, "done": ["schema-42"]}}`
+	const state = "kubectl get distlock ledger -o jsonpath='{.metadata.uid} {.status.fencingToken} {.status.done}'"
+	startController(t)
+	ns, dir := testEnv.Namespace(t), t.TempDir()
+	terraform := newTerraform(t, dir, ns)
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "main.tf"), []byte(lockConfiguration), 0o600))
+	testEnv.Shell(t, dir, ns, fmt.Sprintf("echo '%s' | '%s' import - -n %s", exported, env.BuildPlugin(t), ns))
+	imported := testEnv.Shell(t, dir, ns, state)
+	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "operations", "move.md"))
+	fixture.Must(t, err)
+	command := regexp.MustCompile("terraform import [^`]+").Find(page)
+
+	terraform(strings.Fields(strings.Replace(string(command), "payments", ns, 1))[1:]...)
+	terraform("apply", "-auto-approve")
+
+	if got := testEnv.Shell(t, dir, ns, state); got != imported {
+		t.Errorf("the lock has %s, want %s", got, imported)
+	}
+	if got := testEnv.Shell(t, dir, ns, "kubectl get distlock ledger -o jsonpath={.spec.remember}"); got != "20" {
+		t.Errorf("spec.remember is %s, want Terraform's 20", got)
 	}
 }

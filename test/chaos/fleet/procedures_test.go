@@ -44,8 +44,14 @@ type site struct {
 
 func newSite(t *testing.T) site {
 	t.Helper()
-	s := site{T: t, ns: namespaceOf(t), dir: t.TempDir()}
-	for _, c := range []*fleet.Cluster{all.Hub, east, west} {
+	return newSiteIn(t, namespaceOf(t), all.Hub, east, west)
+}
+
+// newSiteIn returns a site whose namespace exists only in some clusters.
+func newSiteIn(t *testing.T, ns string, clusters ...*fleet.Cluster) site {
+	t.Helper()
+	s := site{T: t, ns: ns, dir: t.TempDir()}
+	for _, c := range clusters {
 		s.in(c).Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.ns}})
 	}
 	return s
@@ -155,6 +161,23 @@ func (s site) expectRuns(want ...string) {
 	}
 }
 
+// protection is the labels that enforce hold ownership and Pod Security.
+var protection = labels.Set{v1alpha1.GuardHoldsLabel: "true", "pod-security.kubernetes.io/enforce": "baseline"}
+
+func (s site) protect(c *fleet.Cluster) {
+	s.Helper()
+	s.sh(c, "kubectl label namespace "+s.ns+" "+strings.ReplaceAll(protection.String(), ",", " "))
+}
+
+func (s site) expectProtected(c *fleet.Cluster) {
+	s.Helper()
+	var namespace corev1.Namespace
+	fixture.Must(s, c.Client.Get(s.Context(), client.ObjectKey{Name: s.ns}, &namespace))
+	if !protection.AsSelector().Matches(labels.Set(namespace.Labels)) {
+		s.Errorf("the namespace in %s has only the labels %v", c.Name, namespace.Labels)
+	}
+}
+
 // joinHub creates the lock shared at the hub, and in east with that hub.
 func (s site) joinHub() {
 	s.Helper()
@@ -176,6 +199,9 @@ func TestMove_ToNewCluster(t *testing.T) {
 	s.deployCronJob(east, "invoices")
 	s.startMissedRun(east, "invoices")
 
+	s.protect(east)
+	s.sh(east, s.commands(movePage, "labels"))
+	s.expectProtected(west)
 	s.sh(east, s.commands(movePage, "suspend"))
 	if suspended := s.sh(east, "kubectl get cronjob invoices -n "+s.ns+" -o jsonpath={.spec.suspend}"); suspended != "true" {
 		t.Errorf("spec.suspend is %q", suspended)
@@ -203,18 +229,12 @@ func TestMove_ToNewCluster(t *testing.T) {
 	s.expectRuns("migrate", "refund", "ship", "pay", "invoices", "reminders", "new-refund", "new-ship", "new-pay")
 }
 
-// veleroStandIn replaces Velero with a shell function that prints the selector of each command, for restoreJobs.
-const veleroStandIn = `velero() {
-  while [ "$1" != --selector ]; do shift; done
-  echo "$2"
-}
-`
-
 // After a restore, no dropped or unfinished Job runs, and neither does recorded work. The tokens exceed those that the
-// old cluster has issued after the backup. The test stands in for Velero.
+// old cluster has issued after the backup, and the namespace has its labels. The test stands in for Velero.
 func TestRestore_WithVeleroStandIn(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newSiteIn(t, namespaceOf(t), east)
+	s.protect(east)
 	s.oldLock(east, "ledger", v1alpha1.DistLockSpec{Remember: 5})
 	s.oldLock(east, "orders", v1alpha1.DistLockSpec{Remember: 5, PerKey: true})
 	s.run(east, s.job("migrate", "ledger", once, "schema-42"), s.job("refund", "orders.1", once, "refund"))
@@ -230,10 +250,10 @@ func TestRestore_WithVeleroStandIn(t *testing.T) {
 	for _, name := range []string{"skipped", "timed-out", "deploy-1"} {
 		s.in(east).AwaitJob(name, "dropped", fixture.Finished)
 	}
-	s.in(east).CreateJob(fixture.Job(s.ns, "without-lock", "", "true"), func(j *batchv1.Job) { j.Spec.Suspend = new(true) })
+	s.createJobWithoutLock(east)
 
 	s.sh(east, s.commands(backupPage, "export")+s.commands(backupPage, "unfinished"))
-	backup := s.backUpJobs(east)
+	backup := backUp(t, east, s.ns)
 	if listed := s.sh(east, "cat unfinished-jobs.txt"); listed != s.ns+" deploy-2\n" {
 		t.Errorf("the unfinished Jobs are %q", listed)
 	}
@@ -241,40 +261,60 @@ func TestRestore_WithVeleroStandIn(t *testing.T) {
 	s.sh(east, "kubectl delete job without-lock -n "+s.ns)
 	s.run(east, s.job("late-ship", "orders.2"))
 
+	s.restore(west, backup, "namespaces")
 	if said := s.sh(west, s.commands(backupPage, "import")); !strings.Contains(said, "/ledger was held at the export") {
 		t.Errorf("the import does not warn about the hold:\n%s", said)
 	}
-	s.restoreJobs(west, backup, s.sh(west, veleroStandIn+s.commands(backupPage, "velero")))
-	s.sh(west, `kubectl patch job without-lock -p '{"spec": {"suspend": false}}' -n `+s.ns)
+	s.restore(west, backup, "velero")
+	s.expectProtected(west)
+	s.resumeJobWithoutLock(west)
 	s.run(west, s.job("migrate", "ledger", once, "schema-42"), s.job("refund", "orders.1", once, "refund"), s.job("deploy-3", "ledger"), s.job("new-ship", "orders.2"))
 	s.expectRuns("migrate", "refund", "deploy-2", "late-ship", "deploy-3", "new-ship")
 }
 
-func (s site) backUpJobs(c *fleet.Cluster) []batchv1.Job {
-	s.Helper()
-	var jobs batchv1.JobList
-	fixture.Must(s, c.Client.List(s.Context(), &jobs, client.InNamespace(s.ns)))
-	return jobs.Items
+// A restore of one namespace brings back its labels, its records and its Jobs without a lock. It changes nothing in a live
+// namespace, and does not recreate one that was deleted.
+func TestRestore_OneNamespace(t *testing.T) {
+	t.Parallel()
+	s := newSiteIn(t, namespaceOf(t), east)
+	live := newSiteIn(t, s.ns+"-live", east, west)
+	deleted := newSiteIn(t, s.ns+"-deleted", east)
+	for _, one := range []site{s, live, deleted} {
+		one.oldLock(east, "ledger", v1alpha1.DistLockSpec{Remember: 5})
+		one.run(east, one.job("migrate", "ledger", once, "schema-42"))
+		one.createJobWithoutLock(east)
+	}
+	live.oldLock(west, "ledger", v1alpha1.DistLockSpec{Remember: 5})
+	s.protect(east)
+	s.sh(east, env.Commands(t, backupPage, "export"))
+	backup := backUp(t, east, s.ns, live.ns, deleted.ns)
+
+	s.restore(west, backup, "onenamespace")
+	s.sh(west, s.commands(backupPage, "oneimport"))
+	s.restore(west, backup, "onevelero")
+
+	s.expectProtected(west)
+	s.resumeJobWithoutLock(west)
+	s.run(west, s.job("migrate", "ledger", once, "schema-42"), s.job("deploy", "ledger"))
+	s.expectRuns("migrate", "deploy")
+	if found := s.sh(west, "kubectl get -o name --ignore-not-found -n "+live.ns+" job/without-lock namespace/"+deleted.ns); found != "" {
+		t.Fatalf("the restore has created:\n%s", found)
+	}
+	live.run(west, live.job("migrate-again", "ledger", once, "schema-42"))
+	if log := live.sh(west, "cat log"); !strings.Contains(log, "migrate-again") {
+		t.Errorf("the live namespace has skipped work that it had no record of:\n%s", log)
+	}
 }
 
-// restoreJobs treats Jobs as Velero 1.18 does. For each selector, it creates those that match and have no
-// completionTime, without their status.
-func (s site) restoreJobs(c *fleet.Cluster, backup []batchv1.Job, selectors string) {
+// createJobWithoutLock creates a Job that a restore must bring back, because it is unfinished and requests no lock.
+func (s site) createJobWithoutLock(c *fleet.Cluster) {
 	s.Helper()
-	for line := range strings.Lines(selectors) {
-		selector, err := labels.Parse(line)
-		fixture.Must(s, err)
-		for _, j := range backup {
-			if j.Status.CompletionTime != nil || !selector.Matches(labels.Set(j.Labels)) {
-				continue
-			}
-			restored := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: j.Name, Labels: j.Labels, Annotations: j.Annotations}, Spec: *j.Spec.DeepCopy()}
-			restored.Spec.Selector = nil
-			delete(restored.Spec.Template.Labels, "controller-uid")
-			delete(restored.Spec.Template.Labels, batchv1.ControllerUidLabel)
-			s.in(c).CreateJob(restored)
-		}
-	}
+	s.in(c).CreateJob(fixture.Job(s.ns, "without-lock", "", "true"), func(j *batchv1.Job) { j.Spec.Suspend = new(true) })
+}
+
+func (s site) resumeJobWithoutLock(c *fleet.Cluster) {
+	s.Helper()
+	s.sh(c, `kubectl patch job without-lock -p '{"spec": {"suspend": false}}' -n `+s.ns)
 }
 
 // Raising all tokens of a restored member, with or without the plugin, leaves its locks with a hub grantable.
@@ -295,25 +335,52 @@ func TestRestore_RaiseAllInMember(t *testing.T) {
 }
 
 // A lock and its keys keep their tokens and records when they move to a hub that another member already uses, and back.
+// That includes ledger.vip, a key that a user has created.
 func TestHub_StateSurvivesMoveAndReturn(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.in(all.Hub).CreateLock("ledger", fixture.Spec(v1alpha1.DistLockSpec{Remember: 5, PerKey: true, AllowedNamespaces: []string{east.Name, west.Name}}))
 	s.in(west).CreateLock("ledger", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, Hub: &v1alpha1.Hub{Name: fleet.HubName}}))
 	s.oldLock(east, "ledger", v1alpha1.DistLockSpec{Remember: 5, PerKey: true})
+	s.oldLock(east, "ledger.vip", v1alpha1.DistLockSpec{Remember: 9})
 	s.in(east).CreateLock("ledger-2")
 	s.run(west, s.job("west", "ledger", once, "west"))
-	s.run(east, s.job("east", "ledger", once, "east"), s.job("key", "ledger.1", once, "key"), s.job("plain", "ledger.2"))
+	s.run(east, s.job("east", "ledger", once, "east"), s.job("key", "ledger.1", once, "key"), s.job("plain", "ledger.2"), s.job("vip", "ledger.vip", once, "vip"))
 
-	move := s.commands(multiClusterPage, "move")
-	if said := s.sh(east, move+s.commands(multiClusterPage, "attach")); strings.Contains(said, "ledger-2") {
+	if said := s.moveToHub(); strings.Contains(said, "ledger-2") {
 		t.Errorf("another lock has moved:\n%s", said)
 	}
-	s.run(east, s.job("west-again", "ledger", once, "west"), s.job("plain-at-hub", "ledger.2"))
+	s.run(east, s.job("west-again", "ledger", once, "west"), s.job("plain-at-hub", "ledger.2"), s.job("vip-at-hub", "ledger.vip", once, "at-hub"))
 	s.run(west, s.job("east-again", "ledger", once, "east"), s.job("key-again", "ledger.1", once, "key"), s.job("at-hub", "ledger", once, "at-hub"), s.job("key-at-hub", "ledger.3", once, "key"))
+	s.run(all.Hub, s.job("vip-again", "ledger.vip", once, "vip"), s.job("vip-in-hub", "ledger.vip", once, "in-hub"))
 
-	s.sh(east, strings.Replace(move, "from=east to=main", "from=main to=east", 1)+s.commands(multiClusterPage, "detach"))
+	s.sh(east, strings.Replace(s.commands(multiClusterPage, "move"), "from=east to=main", "from=main to=east", 1)+s.commands(multiClusterPage, "detach"))
 	s.run(east, s.job("at-hub-again", "ledger", once, "at-hub"), s.job("key-at-hub-again", "ledger.3", once, "key"),
-		s.job("back", "ledger", once, "back"), s.job("key-back", "ledger.3", once, "back"), s.job("plain-back", "ledger.2"))
-	s.expectRuns("west", "east", "key", "plain", "plain-at-hub", "at-hub", "key-at-hub", "back", "key-back", "plain-back")
+		s.job("back", "ledger", once, "back"), s.job("key-back", "ledger.3", once, "back"), s.job("plain-back", "ledger.2"),
+		s.job("vip-in-hub-again", "ledger.vip", once, "in-hub"), s.job("vip-back", "ledger.vip"))
+	s.expectRuns("west", "east", "key", "plain", "plain-at-hub", "at-hub", "key-at-hub", "back", "key-back", "plain-back", "vip", "vip-at-hub", "vip-in-hub", "vip-back")
+}
+
+// After a move to a hub, the member's holder of a key that a user has created excludes the hub's Jobs.
+func TestHub_MoveSharesOwnKey(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.in(all.Hub).CreateLock("ledger", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, AllowedNamespaces: []string{east.Name}}))
+	s.oldLock(east, "ledger", v1alpha1.DistLockSpec{PerKey: true})
+	s.oldLock(east, "ledger.vip", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(3600))})
+	s.moveToHub()
+
+	s.in(east).CreateJob(fixture.Job(s.ns, "holder", "ledger.vip", work(s.dir, "holder")...))
+	s.in(east).AwaitJob("holder", "started", runs)
+	s.in(all.Hub).CreateJob(s.job("overlap", "ledger.vip", v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld))
+	s.in(all.Hub).AwaitJob("overlap", "finished", fixture.Finished)
+	finish(t, s.dir, "holder")
+	s.run(all.Hub, s.job("next", "ledger.vip"))
+	s.expectRuns("next")
+}
+
+// moveToHub moves ledger and ledger.vip from east to the hub, and returns what the commands print.
+func (s site) moveToHub() string {
+	s.Helper()
+	return s.sh(east, s.commands(multiClusterPage, "key")+s.commands(multiClusterPage, "move")+s.commands(multiClusterPage, "attach"))
 }
