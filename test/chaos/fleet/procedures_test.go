@@ -352,7 +352,7 @@ func TestHub_StateSurvivesMoveAndReturn(t *testing.T) {
 	}
 	s.run(east, s.job("west-again", "ledger", once, "west"), s.job("plain-at-hub", "ledger.2"), s.job("vip-at-hub", "ledger.vip", once, "at-hub"))
 	s.run(west, s.job("east-again", "ledger", once, "east"), s.job("key-again", "ledger.1", once, "key"), s.job("at-hub", "ledger", once, "at-hub"), s.job("key-at-hub", "ledger.3", once, "key"))
-	s.run(all.Hub, s.job("vip-again", "ledger.vip", once, "vip"), s.job("vip-in-hub", "ledger.vip", once, "in-hub"))
+	s.run(all.Hub, s.job("vip-again", "ledger.vip", once, "vip"), s.job("vip-at-hub-again", "ledger.vip", once, "at-hub"), s.job("vip-in-hub", "ledger.vip", once, "in-hub"))
 
 	s.sh(east, strings.Replace(s.commands(multiClusterPage, "move"), "from=east to=main", "from=main to=east", 1)+s.commands(multiClusterPage, "detach"))
 	s.run(east, s.job("at-hub-again", "ledger", once, "at-hub"), s.job("key-at-hub-again", "ledger.3", once, "key"),
