@@ -53,9 +53,10 @@ func read(r io.Reader, limitMiB int) (*File, error) {
 		return nil, err
 	}
 	f := &File{Skipped: map[string]int{}}
+	inJSON := isJSON(data)
 	for _, document := range documents {
 		add := f.addDocument
-		if isJSON(data) && document[0] == '[' { // a sequence in YAML would still be valid if it was cut off
+		if inJSON && document[0] == '[' { // a sequence in YAML would still be valid if it was cut off
 			add = f.addArray
 		}
 		if err := add(document); err != nil {
@@ -65,7 +66,7 @@ func read(r io.Reader, limitMiB int) (*File, error) {
 	if f.hasNextPage {
 		return nil, errors.New("is incomplete: its last list has metadata.continue, so it is only one page of the locks")
 	}
-	if len(documents) > 0 && !isJSON(data) {
+	if len(documents) > 0 && !inJSON {
 		return f, checkEndOfYAML(documents[len(documents)-1], bytes.HasSuffix(data, []byte("\n")))
 	}
 	return f, nil
