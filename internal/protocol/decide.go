@@ -116,8 +116,8 @@ type Effects struct {
 	Ineligible []Request
 	// GaveUp are the requests that leave the queue without the lock, including those whose work is already done.
 	GaveUp []Request
-	// BlockedBy is why the first waiter is not granted: ErrHeld, ErrCooldown, ErrMissing, ErrDeleted,
-	// ErrTokensExhausted, ErrAtHub or ErrTokenBehind.
+	// BlockedBy is why the first waiter is not granted: ErrHeld, ErrCooldown, ErrMissing, ErrDeleted, ErrBehindParent,
+	// ErrTokensExhausted, ErrAtHub, ErrTokenBehind, or ErrQueued if it needs a token of its own.
 	BlockedBy error
 	// OverCapacity are the requests that exceed the lock's capacity. They join the queue only if it is raised.
 	OverCapacity []Request

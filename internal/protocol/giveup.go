@@ -10,8 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
-// MayTimeOut reports whether a request may give up after its timeout. A try-lock keeps waiting if the lock is missing
-// or too small, so that the mistake is noticed.
+// MayTimeOut reports whether a request may give up after its timeout. A try-lock keeps waiting if it is ineligible,
+// or if the lock is missing or too small, so that the mistake is noticed.
 func (s State) MayTimeOut(r Request) bool {
 	grantable := !r.Ineligible && !s.Missing && !s.ExceedsCapacity(r.Waiter)
 	return !r.TryLock || grantable

@@ -18,7 +18,7 @@ import (
 
 // Grant adds a hold with a new token, and is the only function that does. Callers must enforce the queue order (rule:
 // order). An owner that already holds the lock keeps its hold and token (rule: lost replies). It can return ErrHeld,
-// ErrCooldown, ErrMissing, ErrDeleted, ErrAtHub, ErrTooManyPermits or ErrTokensExhausted.
+// ErrCooldown, ErrMissing, ErrDeleted, ErrBehindParent, ErrAtHub, ErrTooManyPermits or ErrTokensExhausted.
 func (s State) Grant(r v1alpha1.Waiter, now time.Time) (State, error) {
 	if s.holdIndex(r.Owner) >= 0 {
 		return s, nil

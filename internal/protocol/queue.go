@@ -49,8 +49,7 @@ type Request struct {
 	CancelsRunning bool
 	// MultiLock marks a request for several locks (see GrantAll). It has no queue position and blocks no one.
 	MultiLock bool
-	// Ineligible marks a request that is invalid or from a disallowed namespace. It is never granted and blocks no
-	// one.
+	// Ineligible marks a request that State.CheckEligible rejects. It is never granted and blocks no one.
 	Ineligible bool
 	// Invalid is the validation error of a Job that the gate missed, or nil.
 	Invalid error

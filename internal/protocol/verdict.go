@@ -9,9 +9,9 @@ import (
 // This file decides whether a Job can still have pods (rule: pods before the next), with or without a hold.
 //
 // A Job's status alone cannot answer that: a pod can still be terminating after the Job has finished or was deleted,
-// and would overlap the next holder. A late pod can even appear afterwards, if its creation was in flight. The grace
-// period is the time in which that can happen. A pod is counted once the Job controller has recorded its outcome in the
-// Job's status.
+// and would overlap the next holder. If a Job is deleted, or is decided but has not finished, a late pod can even
+// appear, because its creation was in flight. The grace period is the time in which that can happen. A finished Job has
+// none. A pod is counted once the Job controller has recorded its outcome in the Job's status.
 //
 // The reconciler asks for the Verdict when a Job's hold may have ended, and for each Job that may have pods without a
 // hold. The verdict can ask for a live read, after which the caller asks again. TestVerdict_Table has every case.

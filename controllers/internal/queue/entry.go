@@ -4,7 +4,7 @@ package queue
 // reconcile must read it. An entry combines the last version from the watch with what the replica has learned in other
 // ways. A holder keeps its entry, so being in the index's queue does not always mean waiting.
 //
-// A run is a Job of a CronJob. runs.go explains how a yield moves its entry.
+// A run is a Job that a CronJob has created on schedule. runs.go explains how a yield moves its entry.
 
 import (
 	"cmp"

@@ -330,7 +330,7 @@ func (s *Index) TimedOut(lock types.NamespacedName, now time.Time) (due []Entry,
 	return due, next
 }
 
-// AnyFrom reports whether a lock has a waiter from a matching namespace.
+// AnyFrom reports whether a lock has a single-lock request from a matching namespace, or any multi-lock request.
 func (s *Index) AnyFrom(lock types.NamespacedName, wanted func(namespace string) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,8 +1,9 @@
 package reconciler
 
 // This file runs at a hub, the cluster that hosts a lock for member clusters. Each member renews a Lease there, and is
-// lost once that has expired. A lost member would never use or release a grant. So its waiters are deferred, except for
-// try-locks, and the grants that it has never confirmed are deleted.
+// lost once that has expired. A new grant to a lost member would block the lock unused until that member returns. So its
+// waiters are deferred, except for try-locks, and the grants that it has never confirmed are deleted. This file ends no
+// other hold, because the member can still be working.
 
 import (
 	"context"

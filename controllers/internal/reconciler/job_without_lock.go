@@ -3,10 +3,13 @@ package reconciler
 // A Job can have pods without a hold: the gate has missed it, someone has resumed it, or its hold was lost with a
 // deleted or edited lock. The lock then looks free, and its next holder would overlap those pods.
 //
-// Before each decision, this file gives such a Job a request with Running set, which precedes all waiters and so blocks
-// them until the pods have ended. That also applies to a Job that has finished or was deleted. After the decision, it
-// suspends the Job. A lagging cache can make a rightful holder look the same, so live reads of the Job and the lock
-// come first.
+// Before each decision, this file gives such a Job a request with Running set, which precedes all waiters. It blocks
+// them until the pods have ended, except that a semaphore can still grant the permits that the Job does not use. That
+// also applies to a Job that has finished or was deleted. A lagging cache can make a rightful holder look the same, so
+// live reads of the Job and the lock come first.
+//
+// If the lock has room, the decision gives the Job a revoked hold, and job_revoke.go suspends it. Otherwise the request
+// stays in the queue, and this file suspends the Job.
 
 import (
 	"context"
@@ -122,8 +125,8 @@ func (d *decision) countsAsIntruder(uid types.UID) bool {
 	return !d.State.Missing || !wasHolder
 }
 
-// suspendWithoutLock suspends the Jobs that run without the lock. They stay at the head of the queue until their
-// pods have ended, which blocks other grants.
+// suspendWithoutLock suspends the Jobs that run without the lock, and for which it has no room. They stay at the head
+// of the queue, which blocks other grants, until they get a revoked hold or their pods have ended.
 func (w *jobWriter) suspendWithoutLock(ctx context.Context, d *decision) error {
 	var errs []error
 	for _, req := range d.Effects.Waiting {

@@ -15,8 +15,11 @@ import (
 
 // This file implements the option Reentrant. It runs before an ordinary request, which would fail with ErrNested if the
 // caller's own hold blocks it. If a hold that encloses the caller (see nested.go) is at least as strong as the request, the
-// caller gets a second hold with the same token. Nothing is written: the second hold ends with the enclosing one, and
-// releasing it frees nothing.
+// caller gets a second hold with the same token. Nothing is written, and releasing the second hold frees nothing.
+//
+// If the enclosing hold belongs to this process, the second one ends with it. A hold that is inherited from a Job or a
+// command polls the lock instead (see lease.Inherit). It can therefore end after the enclosing one, or before it during
+// an outage.
 
 // Reenter returns a hold that shares an enclosing hold's token, or nil if no enclosing hold covers
 // the request for all the locks.

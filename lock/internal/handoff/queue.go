@@ -29,7 +29,7 @@ type queue struct {
 	key            key
 	options        acquire.Options
 	progress       acquire.Progress
-	since          clock.Instant // when the queue was created or last waited in the lock's queue
+	since          clock.Instant // when the queue was created, or requeue last returned; no other wait resets it
 	alreadyBlocked chan struct{} // always closed: every waiter but the first is blocked
 
 	// Guarded by mu.
@@ -116,7 +116,7 @@ func (q *queue) run() {
 	}
 }
 
-// mustLetOthersIn reports whether the client has had the lock almost continuously for one lease. Without a
+// mustLetOthersIn reports whether the client may have had the lock almost continuously for one lease. Without a
 // controller, the lock does not show its waiters, so they must find it free for a while.
 func (q *queue) mustLetOthersIn(l *lease.Lease) bool {
 	return q.backend.Now().Elapsed(q.since) > l.Duration
