@@ -36,3 +36,17 @@ func TestCanCollect_Table(t *testing.T) {
 		}
 	}
 }
+
+// Two requests that each kept one lock and waited for the other's would deadlock, so the younger one keeps none.
+func TestCanCollect_BehindOlderRequest(t *testing.T) {
+	older := multiLockRequest("older")
+	for name, status := range map[string]v1alpha1.DistLockStatus{
+		"it is queued":          {Queue: []v1alpha1.Waiter{older.Waiter}},
+		"it has a partial hold": {Holders: []v1alpha1.Hold{holdOf(older)}},
+	} {
+		facts := multiLockFacts(multiLockRequest("younger"), protocol.State{}, protocol.State{Status: status})
+		if facts.CanCollect(func(_ int, uid types.UID) bool { return uid == older.Ref.UID }) {
+			t.Errorf("%s: the younger request may collect its locks", name)
+		}
+	}
+}

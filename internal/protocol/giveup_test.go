@@ -44,3 +44,13 @@ func TestCheckEligible_InvalidRequest(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// A try-lock waits for its hub's response, but not throughout an outage, after which it would run late.
+func TestTimedOutAtHub_TryLockWithoutResponse(t *testing.T) {
+	tryLock := protocol.Request{TryLock: true, TimedOut: true}
+	for _, hubUnavailable := range []bool{false, true} {
+		if givesUp := tryLock.TimedOutAtHub(nil, hubUnavailable); givesUp != hubUnavailable {
+			t.Errorf("hubUnavailable is %t: gives up is %t", hubUnavailable, givesUp)
+		}
+	}
+}

@@ -291,3 +291,18 @@ func TestIsContention_Table(t *testing.T) {
 		}
 	}
 }
+
+// A lock that is being deleted, or a key that must follow its parent to a hub, is about to be replaced by one that knows
+// nothing of its holds. Neither the controller nor a client grants it, because the next holder would overlap.
+func TestGrant_NotOnOutgoingLock(t *testing.T) {
+	for name, s := range map[string]protocol.State{
+		"being deleted":     {Version: 100, Deleted: true},
+		"behind its parent": {Version: 100, BehindParent: true},
+	} {
+		acquired, _ := s.Acquire(exclusive("a"), noon)
+		decided, _ := protocol.Decide(s, protocol.Observed{Requests: requestsInOrder("a")}, noon)
+		if len(acquired.Status.Holders) > 0 || len(decided.Status.Holders) > 0 {
+			t.Errorf("%s: a client stores %s, and the controller %s", name, show(acquired.Status), show(decided.Status))
+		}
+	}
+}

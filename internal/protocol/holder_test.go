@@ -172,3 +172,26 @@ func TestClaimHoldIsGone_Table(t *testing.T) {
 		}
 	}
 }
+
+// A rollback of one partial hold withdraws a token that can cover the others. The request keeps those, or it would lose
+// its turn at each of them.
+func TestEvaluateJobHold_PartialHoldOutlastsRollback(t *testing.T) {
+	r := multiLockRequest("job")
+	s := lockWith(v1alpha1.DistLockSpec{}, holdOf(r))
+	job := protocol.JobState{Pods: protocol.StoppedUntilResumed, Suspended: true, Lock: "a,b", RevokedToken: 8}
+	facts, _ := s.EvaluateJobHold(holdOf(r), job, true)
+	next, _ := protocol.Decide(s, protocol.Observed{Holds: factsOf(r.Owner, facts)}, noon)
+	if got := show(next.Status); got != "job=7" {
+		t.Errorf("got %s", got)
+	}
+}
+
+// Only the hold records that its Job must fail. If it ended when the Job had merely stopped, the Job would run again.
+func TestEvaluateJobHold_LastsUntilJobHasFailed(t *testing.T) {
+	hold := v1alpha1.Hold{Owner: "job", Ref: protocol.JobRef("job", "1"), FencingToken: 7, RevokeTime: &metav1.MicroTime{}}
+	s := lockWith(v1alpha1.DistLockSpec{}, hold).FailJob(hold.Owner, v1alpha1.ReasonRevoked)
+	requeued := protocol.JobState{Pods: protocol.StoppedUntilResumed, Suspended: true, Token: "7", RevokedToken: 7}
+	if facts, endsWithPods := s.EvaluateJobHold(hold, requeued, true); facts.Ended || endsWithPods {
+		t.Errorf("got %+v, and endsWithPods is %t", facts, endsWithPods)
+	}
+}

@@ -265,3 +265,43 @@ func TestHub_ClaimAfterYield(t *testing.T) {
 		}
 	}
 }
+
+// A change of priority moves a hub claim by the difference. A wrong move would let it overtake other clusters' requests,
+// or replace an earlier move with a value that the hub ignores.
+func TestMoveAtHub_Table(t *testing.T) {
+	for name, c := range map[string]struct {
+		ahead            time.Duration
+		fromOlderReplica bool
+		want             string // empty if the claim is not moved
+	}{
+		"raised":                      {ahead: 3 * time.Minute, want: "120"},
+		"initial priority is unknown": {ahead: time.Minute, fromOlderReplica: true},
+		"beyond the hub's limit":      {ahead: 2 * time.Hour},
+	} {
+		r := protocol.Request{Waiter: v1alpha1.Waiter{Ref: protocol.JobRef("run", "1")}, Ahead: time.Minute}
+		claim := protocol.ClaimAtHub(types.NamespacedName{Name: "a"}, ofHub, r, 0, 0, false)
+		if c.fromOlderReplica {
+			delete(claim.Annotations, v1alpha1.InitialAheadAnnotation)
+		}
+		r.Ahead = c.ahead
+		seconds, mustWrite := protocol.MoveAtHub(claim, r)
+		if got := valueIf(mustWrite, seconds); got != c.want {
+			t.Errorf("%s: moved by %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// A member grants nothing while its token exceeds the hub's. Neither an import nor the deletion of a key may cause that.
+func TestHub_MemberTokenIsNotRaised(t *testing.T) {
+	member := lockWith(ofHub)
+	exported := &v1alpha1.DistLock{Spec: member.Spec, Status: member.Status}
+	idleKey := protocol.State{Version: 100, Spec: ofHub, Status: v1alpha1.DistLockStatus{FencingToken: 5000}}
+	for name, token := range map[string]int64{
+		"import":      protocol.TokenToImport(exported, noon.UnixMilli()),
+		"deleted key": idleKey.TokenToKeep(),
+	} {
+		if err := member.Raise(token).CheckHubToken(8); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

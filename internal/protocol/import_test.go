@@ -139,3 +139,13 @@ func TestKeyToImport_Table(t *testing.T) {
 		})
 	}
 }
+
+// An import does not crash if the destination's parent is being deleted. That parent can have no new key.
+func TestKeyToImport_DeletedParent(t *testing.T) {
+	exported := LockForKey(perKeyLock(), "orders.1")
+	exported.Status.Done = []string{"refund"}
+	deleted := perKeyLock(func(l *v1alpha1.DistLock) { l.DeletionTimestamp = &metav1.Time{} })
+	if key := KeyToImport(exported, perKeyLock(), deleted); key != nil {
+		t.Errorf("got %+v", key)
+	}
+}

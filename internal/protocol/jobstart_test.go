@@ -98,6 +98,7 @@ func TestStartVerdict_Holder(t *testing.T) {
 		})
 		justRead        = holder(func(h *StartingHolder) { h.Pods = &StartingPods{Fault: Broken} })
 		readBeforeStuck = holder(func(h *StartingHolder) { h.Pods, h.PodsAge = &StartingPods{Fault: Broken}, 5*time.Second })
+		readBeforeFault = holder(func(h *StartingHolder) { h.Pods = &StartingPods{Fault: NoFault} })
 		placedLate      = livePods(func(p *StartingPods) { p.Placed = resumedAt.Add(9 * minute) })
 		hasRecovered    = livePods(func(p *StartingPods) { p.Fault = NoFault })
 		failJobRule     = livePods(func(p *StartingPods) { p.FailsIfRevoked = true })
@@ -128,11 +129,15 @@ func TestStartVerdict_Holder(t *testing.T) {
 		{name: "corrected, revoked by another replica", changes: changes{aged(599*time.Second, 599*time.Second), corrected, revoked}, want: FailAsOutdated, reads: both},
 
 		{name: "corrected, at maxHoldSeconds", changes: changes{aged(minute, time.Second), corrected, exceedsMaxHold}, want: FailAsOutdated, reads: both},
+		{name: "corrected, at maxHoldSeconds, read before the fault", changes: changes{aged(minute, time.Second), corrected, exceedsMaxHold, readBeforeFault}, want: FailAsOutdated, reads: both},
 		{name: "corrected, at maxHoldSeconds after work", changes: changes{aged(minute, time.Second), corrected, exceedsMaxHold, worked}, reads: "pods"},
 		{name: "corrected, at maxHoldSeconds during a backoff", changes: changes{aged(minute, -minute), corrected, exceedsMaxHold}, reads: "pods"},
 
 		{name: "blocks a waiter", changes: changes{late, blocks}, want: Requeue, reads: both, why: "not started in time: ErrImagePull"},
 		{name: "revoked by another replica", changes: changes{aged(599*time.Second, 599*time.Second), revoked}, want: Requeue, reads: both},
+		{name: "blocks a waiter, recovered since the last read", changes: changes{aged(time.Hour, time.Hour), blocks, justRead, hasRecovered}, reads: "pods"},
+		{name: "revoked by another replica, read before the fault", changes: changes{late, revoked, readBeforeFault}, want: Requeue, reads: both},
+		{name: "plain Job, revoked by another replica", changes: changes{late, revoked, notScheduled, withStartTimeout(600)}, want: Requeue, reads: "pods"},
 		{name: "blocks until maxHoldSeconds", changes: changes{aged(3*minute, 0), blocks, exceedsMaxHold}, want: Requeue, reads: both},
 		{name: "slow", changes: changes{late, blocks, slow}, reads: "pods"},
 		{name: "slow, with a timeout", changes: changes{late, blocks, slow, withStartTimeout(600)}, want: Requeue, reads: both},
@@ -154,6 +159,15 @@ func TestStartVerdict_Holder(t *testing.T) {
 	} {
 		h := &StartingHolder{Resumed: resumedAt, FirstGranted: resumedAt, Suspected: Broken}
 		c.check(t, StartFacts{Scheduled: true, Holder: h})
+	}
+}
+
+// No event reports the correction of a CronJob. A stuck run is therefore checked again, or it would keep its lock.
+func TestStartVerdict_StuckHolderIsCheckedAgain(t *testing.T) {
+	h := &StartingHolder{Resumed: resumedAt, Now: resumedAt.Add(time.Hour), Suspected: Broken, Pods: &StartingPods{Fault: Broken}, PodsAreFresh: true}
+	v := StartFacts{Scheduled: true, Holder: h, CronJob: &CronJobChange{}}.Verdict()
+	if v.Answer != GoOn || v.RecheckAfter == 0 {
+		t.Errorf("got %+v", v)
 	}
 }
 

@@ -30,3 +30,23 @@ func TestJobState_Conclusions(t *testing.T) {
 		}
 	}
 }
+
+// Stopping a Job discards a success that has not been counted, and the work runs again. A revocation waits for the
+// count, but not indefinitely.
+func TestDefersStop_UncountedSuccess(t *testing.T) {
+	stoppingSidecar := protocol.JobState{Counting: true, Completing: true, StopsWithin: 30 * time.Second}
+	for name, c := range map[string]struct {
+		job        protocol.JobState
+		revokedFor time.Duration
+		want       bool
+	}{
+		"one of several pods":           {job: protocol.JobState{Counting: true}, revokedFor: time.Second, want: true},
+		"one pod after another":         {job: protocol.JobState{Counting: true}, revokedFor: time.Minute},
+		"the last pod stops a sidecar":  {job: stoppingSidecar, revokedFor: 20 * time.Second, want: true},
+		"the last pod does not respond": {job: stoppingSidecar, revokedFor: time.Minute},
+	} {
+		if got := c.job.DefersStop(c.revokedFor); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

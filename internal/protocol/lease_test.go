@@ -209,3 +209,13 @@ func TestExceedsMaxHold_NotWhileIdle(t *testing.T) {
 		}
 	}
 }
+
+// Each decision fails a superseded Job again until it has ended. If each changed the status, the controller would write
+// continuously, until the list was too long for any write.
+func TestFailJob_Repeated(t *testing.T) {
+	hold := v1alpha1.Hold{Owner: "job", Ref: protocol.JobRef("job", "1"), RevokeTime: &metav1.MicroTime{}}
+	failed := lockWith(v1alpha1.DistLockSpec{}, hold).FailJob(hold.Owner, v1alpha1.ReasonSupersededWhileRunning)
+	if again := failed.FailJob(hold.Owner, v1alpha1.ReasonSupersededWhileRunning); again.Differs(failed) {
+		t.Errorf("failing: %v", again.Status.Failing)
+	}
+}

@@ -55,6 +55,7 @@ func TestLullLeft_Table(t *testing.T) {
 		"late, and passed by another":  {holds: renewedAgo(due, late), renewed: ms, took: write, elapsed: 100 * ms, want: 150 * ms},
 		"crashed, distant etcd":        {holds: renewedAgo(late), took: 60 * ms, want: protocol.MaxLull},
 		"late, slow writes":            {holds: renewedAgo(late), took: 200 * ms, want: 1600 * ms},
+		"late, before a punctual one":  {holds: renewedAgo(late, renewed), took: 200 * ms, want: 1600 * ms},
 		"late, one very slow write":    {holds: renewedAgo(late), took: time.Second, want: 5 * time.Second},
 		"lease has ended":              {holds: renewedAgo(expired), took: write, want: write},
 		"late, and being stored":       {holds: renewedAgo(late, late), renewed: 50 * ms, took: write, elapsed: time.Second, want: 200 * ms},

@@ -1,6 +1,7 @@
 package protocol_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -219,6 +220,29 @@ func TestCheckLocks_EachNameOnce(t *testing.T) {
 	for names, valid := range map[string]bool{"a,b": true, "a,a": false} {
 		if err := protocol.CheckLocks(protocol.LockNames(names)); (err == nil) != valid {
 			t.Errorf("%s: got %v", names, err)
+		}
+	}
+}
+
+// A request whose greatest possible token was withdrawn gets no hold. The API server would reject each of its grants, and
+// the multi-lock requests behind it would wait.
+func TestGrantAll_LastTokenWithdrawn(t *testing.T) {
+	request := func(v1alpha1.DistLockSpec) v1alpha1.Waiter { return exclusive("a") }
+	next, err := protocol.GrantAll([]protocol.State{{Version: 100}}, request, v1alpha1.MaxToken, noon)
+	if !errors.Is(err, protocol.ErrTokensExhausted) {
+		t.Errorf("got the token %d, and the error %v", protocol.GreatestToken(next, "a"), err)
+	}
+}
+
+// A duplicate of running work stays out of the queue for as long as that work takes. Free permits must not stay unused
+// behind it.
+func TestPrecedesMultiLock_DuplicateWork(t *testing.T) {
+	s := protocol.State{Spec: semaphore(2)}
+	s.Spec.Remember = 1
+	for once, want := range map[string]bool{"": true, "work": false} {
+		r := protocol.Request{Waiter: shared("a", 1), Once: once}
+		if got := s.PrecedesMultiLock(r, "app"); got != want {
+			t.Errorf("with the work %q: got %t, want %t", once, got, want)
 		}
 	}
 }

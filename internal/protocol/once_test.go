@@ -3,6 +3,8 @@ package protocol_test
 import (
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -39,6 +41,7 @@ func TestDecide_DuplicateWork(t *testing.T) {
 		"first is ineligible": {requests{ineligible, b}, "b~100"},
 		"first is deferred":   {requests{deferred, b}, "b~100"},
 		"both are running":    {requests{running(a), running(b)}, "a~100! b~100!"},
+		"running, timed out":  {waiting: requests{running(a), timedOut(running(b))}, want: "a~100! b~100!"},
 	} {
 		_, e := protocol.Decide(newServer(100, spec).read(), protocol.Observed{Requests: c.waiting}, noon)
 		if got := show(v1alpha1.DistLockStatus{Holders: e.Granted}); got != c.want {
@@ -52,5 +55,15 @@ func TestHasDone_EmptyRecord(t *testing.T) {
 	s := protocol.State{Status: v1alpha1.DistLockStatus{Done: []string{""}}}
 	if s.HasDone("") {
 		t.Error("a request without run-once work is already done")
+	}
+}
+
+// Run-once work is Exclusive only by default. A Job that asks for Shared does not wait for the other holders.
+func TestJobRequest_SharedRunOnce(t *testing.T) {
+	annotations := map[string]string{v1alpha1.OnceAnnotation: "work", v1alpha1.ModeAnnotation: string(v1alpha1.Shared)}
+	s := lockWith(semaphore(2), holdOf(protocol.Request{Waiter: shared("reader", 1)}))
+	r := protocol.JobRequest(s.Spec, &metav1.ObjectMeta{Name: "job", Annotations: annotations})
+	if _, err := s.Grant(r.Waiter, noon); err != nil {
+		t.Errorf("the Job has to wait: %v", err)
 	}
 }

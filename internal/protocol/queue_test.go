@@ -365,3 +365,19 @@ func TestMode_ExplicitShared(t *testing.T) {
 		t.Error("a client would reject the request")
 	}
 }
+
+// The requests of a client whose hold expires leave the queue. If they counted as blocking, the controller would not read
+// the waiters behind them, and a later request could overtake those.
+func TestBlocksLaterRequests_ExpiredClient(t *testing.T) {
+	holder := exclusive("a")
+	holder.Client = "dead"
+	s := play(t, v1alpha1.DistLockSpec{}, step{do: acquire(holder), want: "a=100"}).read()
+	blocks := s.BlocksLaterRequests(factsOf("a", protocol.HoldFacts{Unchanged: time.Hour}))
+	for client, want := range map[string]bool{"dead": false, "alive": true} {
+		r := protocol.Request{Waiter: exclusive("b")}
+		r.Client = client
+		if got := blocks(r); got != want {
+			t.Errorf("a request of the %s client: got %t, want %t", client, got, want)
+		}
+	}
+}

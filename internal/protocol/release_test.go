@@ -264,3 +264,28 @@ func TestHandOver_StoredModes(t *testing.T) {
 		)
 	}
 }
+
+// A client does not know that its key must follow the parent to a hub. Its release must find no waiter, whose hold would
+// overlap one in another cluster.
+func TestHandOver_KeyBehindParent(t *testing.T) {
+	s := heldBy("a")
+	s.BehindParent = true
+	s.Status.Queue = waiters("b")
+	decided, _ := protocol.Decide(s, protocol.Observed{Requests: requestsInOrder("b")}, noon)
+	released, err := protocol.State{Version: 101, Status: decided.Status}.Release("a", 50, 0, noon)
+	if got := show(released.Status); err != nil || got != "free" {
+		t.Errorf("got %s, and the error %v", got, err)
+	}
+}
+
+// Once the controller has seen that the capacity is gone, readers share the lock again, and do not wait for each other.
+func TestHandOver_SharedAfterCapacityIsRemoved(t *testing.T) {
+	readers := protocol.Observed{Requests: []protocol.Request{requestAt(shared("b", 1), 1, 1), requestAt(shared("c", 1), 2, 2)}}
+	play(t, semaphore(2),
+		step{do: acquire(exclusive("a")), want: "a=100"},
+		step{do: decide(readers), want: "a=100 < b c"},
+		step{do: setSpec(func(s *v1alpha1.DistLockSpec) { s.Capacity = nil }), want: "a=100 < b c"},
+		step{do: decide(readers), want: "a=100 < b c"},
+		step{do: release("a", 100, 0), want: "b~104 c~104"},
+	)
+}

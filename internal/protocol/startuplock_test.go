@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -59,6 +60,35 @@ func TestPlanStartupYields_MultiLockKeepsOrder(t *testing.T) {
 		yields := PlanStartupYields(FailedRevisions{bad.Workload: bad}, nil, waiters)
 		if yields.PassesOverAny(queue) == multiLock {
 			t.Errorf("multiLock is %t: passed over %v", multiLock, yields.PassedOver)
+		}
+	}
+}
+
+// A pod that has become Ready has started, whatever errors it has had. The other pods of its revision keep their turn.
+func TestHasFailedToStart_ReadyPod(t *testing.T) {
+	if failed, _ := HasFailedToStart(StartupPod{Ready: true, CrashLooping: true}); failed {
+		t.Error("its start has failed")
+	}
+}
+
+// A failed revision is forgotten with its last pod. Otherwise its pods would be passed over in a later rollback.
+func TestPlanStartupYields_ForgetsRevisionWithoutPods(t *testing.T) {
+	bad, good := Revision{Hash: "bad"}, Revision{Hash: "good"}
+	for waiting, want := range map[Revision]bool{bad: false, good: true} {
+		yields := PlanStartupYields(FailedRevisions{bad.Workload: bad}, nil, []RevisionClaim{{UID: "1", Revision: waiting}})
+		if got := slices.Contains(yields.Obsolete, bad); got != want {
+			t.Errorf("a pod of the %s revision is waiting: forgotten is %t", waiting.Hash, got)
+		}
+	}
+}
+
+// A client can hand its lock over at any time. The pods of a failed revision must have left the stored queue by then, or
+// one would get the lock ahead of the rollout that fixes them.
+func TestStaysFull_LeasedHolder(t *testing.T) {
+	for lease, want := range map[*int32]bool{nil: true, new(int32(15)): false} {
+		s := State{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{{Mode: v1alpha1.Exclusive, LeaseDurationSeconds: lease}}}}
+		if got := s.StaysFull(nil); got != want {
+			t.Errorf("leased is %t: got %t", lease != nil, got)
 		}
 	}
 }

@@ -116,3 +116,132 @@ func TestSupersede_EndedJobInheritsNothing(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+// A running Job is canceled only for a successor that has opted in, and can take its place.
+func TestSupersede_SparesRunningJob(t *testing.T) {
+	for name, c := range map[string]struct {
+		permits                             int32
+		waits, ineligible, hasEnded, cancel bool
+	}{
+		"the successor can run":               {permits: 1, cancel: true},
+		"the successor has not opted in":      {permits: 1, waits: true},
+		"the successor exceeds the capacity":  {permits: 3},
+		"the successor is ineligible":         {permits: 1, ineligible: true},
+		"the successor has ended as a waiter": {permits: 1, hasEnded: true},
+	} {
+		older, newer := member("a", 1), member("b", 2)
+		older.Stopped = false
+		newer.Request.CancelsRunning = !c.waits
+		successor := requestOf(newer)
+		successor.Mode = v1alpha1.Shared
+		successor.Permits = c.permits
+		successor.Ineligible = c.ineligible
+		requests := []protocol.Request{requestOf(older)}
+		if !c.hasEnded {
+			requests = append(requests, successor)
+		}
+		s := lockWith(semaphore(2), holdOf(requestOf(older)))
+		next, _ := protocol.Decide(s, protocol.Observed{Requests: requests, Groups: [][]protocol.GroupMember{{older, newer}}}, noon)
+		if canceled := next.Status.Holders[0].RevokeTime != nil; canceled != c.cancel {
+			t.Errorf("%s: canceled is %t", name, canceled)
+		}
+	}
+}
+
+// groupRequest returns the request of a Job that cancels the older Jobs of its group.
+func groupRequest(name, group string, mode v1alpha1.Mode) protocol.Request {
+	r := requestOf(member(name, 1))
+	r.Mode = mode
+	r.Group = group
+	r.CancelsRunning = true
+	return r
+}
+
+// decideWithHolder returns the effects for a request on a lock that a Job holds.
+func decideWithHolder(spec v1alpha1.DistLockSpec, holder, r protocol.Request) protocol.Effects {
+	observed := protocol.Observed{Requests: []protocol.Request{r}, Holds: factsOf(holder.Owner, protocol.HoldFacts{Pin: holder.Pin()})}
+	_, e := protocol.Decide(lockWith(spec, holdOf(holder)), observed, noon)
+	return e
+}
+
+// A canceling Job waits only for a holder that it cancels. Nothing would end any other for it, least of all its own hold.
+func TestSupersede_AwaitsOnlyPredecessor(t *testing.T) {
+	deploy := groupRequest("b", "deploy", v1alpha1.Shared)
+	guest := groupRequest("a", "deploy", v1alpha1.Shared)
+	guest.Ref = protocol.MarkRef(guest.Ref, false, "billing")
+	for name, c := range map[string]struct {
+		holder, request protocol.Request
+		waits           bool
+	}{
+		"its predecessor":            {holder: groupRequest("a", "deploy", v1alpha1.Shared), request: deploy, waits: true},
+		"itself, before its start":   {holder: deploy, request: deploy},
+		"a Job of another group":     {holder: groupRequest("a", "backup", v1alpha1.Shared), request: deploy},
+		"a Job in another namespace": {holder: guest, request: deploy},
+		"neither has a group":        {holder: groupRequest("a", "", v1alpha1.Shared), request: groupRequest("b", "", v1alpha1.Shared)},
+	} {
+		e := decideWithHolder(semaphore(2), c.holder, c.request)
+		if waits := len(e.AwaitingPredecessor) > 0 || len(e.Waiting) > 0; waits != c.waits {
+			t.Errorf("%s holds the lock: waits is %t", name, waits)
+		}
+	}
+}
+
+// A successor stays out of its hub's queue only if the hub could grant it beside its predecessor, which would use up its
+// maxHoldSeconds before it can start. Any other successor joins at once, or other clusters would overtake it.
+func TestSupersede_JoinsHubQueue(t *testing.T) {
+	const reader, writer = v1alpha1.Shared, v1alpha1.Exclusive
+	for name, c := range map[string]struct {
+		predecessor, successor, onSemaphore v1alpha1.Mode
+		joins                               bool
+	}{
+		"both are Shared":              {predecessor: reader, successor: reader, onSemaphore: reader},
+		"the hub can make it Shared":   {predecessor: reader, successor: writer, onSemaphore: reader},
+		"the successor is Exclusive":   {predecessor: reader, successor: writer, onSemaphore: writer, joins: true},
+		"the predecessor is Exclusive": {predecessor: writer, successor: reader, onSemaphore: reader, joins: true},
+	} {
+		successor := groupRequest("b", "deploy", c.successor)
+		successor.OnSemaphore = &v1alpha1.Waiter{Mode: c.onSemaphore}
+		e := decideWithHolder(ofHub, groupRequest("a", "deploy", c.predecessor), successor)
+		if joins := len(e.Waiting) > 0; joins != c.joins {
+			t.Errorf("%s: joins is %t", name, joins)
+		}
+	}
+}
+
+// A successor whose pods are running without the lock keeps blocking it, even after its timeout.
+func TestSupersede_RunningSuccessorBlocksLock(t *testing.T) {
+	successor := timedOut(running(groupRequest("b", "deploy", v1alpha1.Shared)))
+	e := decideWithHolder(ofHub, groupRequest("a", "deploy", v1alpha1.Shared), successor)
+	if got := owners(e.Waiting); got != successor.Owner {
+		t.Errorf("the queue is %q, and %q gave up", got, owners(e.GaveUp))
+	}
+}
+
+// A successor stays ahead of a waiter that came just after its predecessor, both in the decision that ends the
+// predecessor and in later ones, which know only the successor's annotations.
+func TestSupersede_KeepsInheritedPosition(t *testing.T) {
+	older, newer := member("a", 1), member("b", 5)
+	predecessor, successor, other := requestOf(older), requestOf(newer), requestOf(member("c", 1))
+	predecessor.FirstVersion = 10
+	other.FirstVersion = 11
+	successor.FirstVersion = 12
+	want := successor.Owner + " " + other.Owner
+	s := heldBy("holder")
+	s.Status.Queue = []v1alpha1.Waiter{predecessor.Waiter, other.Waiter}
+	observed := protocol.Observed{Requests: []protocol.Request{predecessor, other, successor}, Groups: [][]protocol.GroupMember{{older, newer}}}
+	_, e := protocol.Decide(s, observed, noon)
+	if got := owners(e.Waiting); got != want {
+		t.Errorf("the queue is %s, want %s", got, want)
+	}
+
+	annotations := map[string]string{}
+	for _, a := range e.Supersessions[0].Annotations {
+		annotations[a.Key] = a.Value
+	}
+	newer.SetAnnotations(annotations)
+	successor = requestOf(newer)
+	successor.FirstVersion = 12
+	if got := owners(protocol.InOrder(nil, []protocol.Request{other, successor})); got != want {
+		t.Errorf("with the annotations %v, the queue is %s, want %s", annotations, got, want)
+	}
+}
