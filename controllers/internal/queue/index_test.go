@@ -218,3 +218,104 @@ func TestTimeout_OnlyWithoutPods(t *testing.T) {
 		t.Errorf("%v give up, the next one at %d", got, next.Unix())
 	}
 }
+
+// The lock is reconciled at the earliest deadline, even if that waiter is not the first. It would otherwise wait too long.
+func TestTimeout_EarliestDeadline(t *testing.T) {
+	first, second := waitingClaim("first", 1), waitingClaim("second", 2)
+	first.Deadline = time.Unix(3600, 0)
+	second.Deadline = time.Unix(20, 0)
+	if _, next := indexWith(first, second).TimedOut(nightly, time.Unix(10, 0)); !next.Equal(second.Deadline) {
+		t.Errorf("the next timeout is at %d, want 20", next.Unix())
+	}
+}
+
+func waitingClaim(uid types.UID, second int64) Entry {
+	return Entry{Kind: protocol.KindClaim, UID: uid, Since: time.Unix(second, 0), Version: 1, Phase: Waiting}
+}
+
+// A client's claim looks like a waiter after its hold, and must be deleted instead of being granted the lock again. Any
+// other claim that still waits has lost a hold that it never used, and must keep its turn.
+func TestMarkHoldEnded_WaitingClaim(t *testing.T) {
+	for name, c := range map[string]struct {
+		leased     bool
+		locks      string
+		isFinished bool
+	}{
+		"leased":             {leased: true, isFinished: true},
+		"bound":              {},
+		"leased, multi-lock": {leased: true, locks: "nightly,hourly"},
+	} {
+		claim := waitingClaim("claim", 1)
+		claim.Leased = c.leased
+		claim.Locks = c.locks
+		s := indexWith(claim)
+		s.SetReported(nightly, claim.UID, true)
+		s.MarkHoldEnded(nightly, claim.UID)
+		waiters := slices.Concat(s.WaitingAfter(nightly, Entry{}, 1), s.MultiLockWaiters(nightly, 1))
+		if waits := len(waiters) > 0; waits == c.isFinished {
+			t.Errorf("%s: waits is %t", name, waits)
+		}
+		isClaim := func(e Entry) bool { return protocol.DecodeRef(e.Ref()).Kind == protocol.KindClaim }
+		if c.isFinished && !slices.ContainsFunc(s.NeedingCheck(nightly), isClaim) {
+			t.Errorf("%s: no reconcile reads the claim, so it is never deleted", name)
+		}
+	}
+}
+
+// A Job that was taken for deleted keeps its place once the watch has shown it again.
+func TestQueue_JobReturnsAfterDeletion(t *testing.T) {
+	job := jobIn("job", Waiting, stopped)
+	s := indexWith(job)
+	deleted := time.Now()
+	s.MarkDeleted(nightly, job.UID, deleted)
+	s.Update(nightly, job)
+	s.MarkDeleted(nightly, "another", deleted.Add(protocol.PodCreationGrace))
+	expectQueue(t, s, job.UID)
+}
+
+// The holder of a deleted lock must be told of its loss, so the lock counts as requested. A finished Job does not count,
+// or its key would never become idle, and would use up the limit on keys.
+func TestIsRequested_WithoutWaiters(t *testing.T) {
+	holder := waitingClaim("holder", 1)
+	holder.Phase = Granted
+	finished := jobIn("finished", Inactive, protocol.JobState{Decided: true, Finished: true})
+	for e, want := range map[Entry]bool{holder: true, finished: false} {
+		if got := indexWith(e).IsRequested(nightly); got != want {
+			t.Errorf("%s: got %t, want %t", e.UID, got, want)
+		}
+	}
+}
+
+// The reconciles of a missing lock count against the namespace that causes them, so that it can't delay another tenant.
+func TestRequestingNamespace_Guests(t *testing.T) {
+	guest := waitingClaim("guest", 1)
+	guest.Namespace = "billing"
+	if got := indexWith(guest).RequestingNamespace(nightly); got != guest.Namespace {
+		t.Errorf("with only a guest: got %s", got)
+	}
+	if got := indexWith(guest, waitingClaim("own", 2)).RequestingNamespace(nightly); got != nightly.Namespace {
+		t.Errorf("with a waiter of the lock's namespace: got %s", got)
+	}
+}
+
+// A watch can remove a lock's last waiter in the middle of a reconcile, which must not crash the controller.
+func TestIndex_NoWaiterLeft(t *testing.T) {
+	for name, s := range map[string]*Index{
+		"no entry":       indexWith(),
+		"a finished Job": indexWith(jobIn("finished", Inactive, protocol.JobState{Finished: true})),
+	} {
+		s.ResetReported(nightly)
+		position, total := s.Position(nightly, "gone")
+		last, namespace := s.LatestSince(nightly), s.RequestingNamespace(nightly)
+		if position != 0 || total != 0 || !last.IsZero() || namespace != nightly.Namespace {
+			t.Errorf("%s: position %d of %d, the last waiter is from %v, and the namespace is %s", name, position, total, last, namespace)
+		}
+	}
+}
+
+// A watch can remove a waiter just before its position is reported, which must not crash the controller.
+func TestPosition_RemovedWaiter(t *testing.T) {
+	if position, total := indexWith(waitingClaim("other", 1)).Position(nightly, "gone"); position != 0 || total != 1 {
+		t.Errorf("got position %d of %d, want 0 of 1", position, total)
+	}
+}
