@@ -130,6 +130,24 @@ func TestServerTime_IgnoresControllerClockJump(t *testing.T) {
 	}
 }
 
+// A reservation that is granted just after the controller's clock has jumped back still gets its whole time.
+func TestServerTime_IgnoresBackwardClockJump(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := &jumpingClock{}
+	c.stop() // the measured offset does not become old, however slow the test is
+	startController(t, ns, func(s *settings) { s.clock = c })
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{Capacity: new(int32(2))})
+	halfAnHour := v1alpha1.LockClaimSpec{HoldSeconds: new(int32(1800))}
+	before := untilClaim(t, claimWith(t, ns, "before", halfAnHour), v1alpha1.ReasonGranted)
+
+	c.seconds.Add(-3600)
+	after := untilClaim(t, claimWith(t, ns, "after", halfAnHour), v1alpha1.ReasonGranted)
+	if early := before.Status.EndTime.Sub(after.Status.EndTime.Time); early > time.Minute {
+		t.Errorf("the later reservation ends %s before the earlier one", early)
+	}
+}
+
 // Two clients try the lock on every tick and release it immediately. Their clocks differ by less than minHoldSeconds.
 func TestCooldown_SkewedSchedulersRunOnce_Slow(t *testing.T) {
 	t.Parallel()

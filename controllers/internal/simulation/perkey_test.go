@@ -157,3 +157,34 @@ func TestPerKey_CreatedFromCurrentParent(t *testing.T) {
 		}
 	})
 }
+
+// The parent saves a token while the creation of a key is in flight, and the caches show neither. The key's first holder
+// must still get a greater token, or a fenced resource would reject its writes.
+func TestPerKey_ParentRaisedBehindStalledCache(t *testing.T) {
+	const savedToken = 1_000_000
+	for _, locks := range []string{"a.1", "b,a.1"} {
+		t.Run(locks, func(t *testing.T) {
+			forKinds(t, allKinds, func(w *world, kind requestKind) {
+				w.withLocks(spec{PerKey: true}, "a", "b")
+				for _, r := range w.local.replicas {
+					r.informers["DistLock"].busyUntil = w.now + 30*time.Second
+				}
+				isCreating := false
+				w.extraDelay = func(_ *connection, written client.Object) time.Duration {
+					if _, isLock := written.(*v1alpha1.DistLock); !isLock || written.GetUID() != "" {
+						return 0
+					}
+					isCreating = true
+					return 2 * time.Second
+				}
+				first := w.local.submit(request{kind: kind, locks: locks})
+				w.within(time.Second, "the creation is sent", func() bool { return isCreating })
+				w.local.raise("a", savedToken)
+				w.within(2*time.Minute, "the holder starts", first.started)
+				if first.started() && first.runs[0].token <= savedToken {
+					w.failf("the holder has the token %d, want more than the parent's %d", first.runs[0].token, savedToken)
+				}
+			})
+		})
+	}
+}
