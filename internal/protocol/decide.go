@@ -134,6 +134,7 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 	e.requeueWithin(cooldownLeft)
 
 	o.Requests, e.Abandoned = s.splitAbandoned(o.Requests, e.Expired)
+	o.Requests = s.withAllSlots(o.Requests)
 
 	groups, ordered := supersede(next, o, now)
 	e.recordSupersessions(groups)

@@ -304,6 +304,10 @@ func (w *world) checkDecision(t *rapid.T, before protocol.State, o protocol.Obse
 		if c := before.Spec.Permits(); r.Running && c != nil && r.Mode == v1alpha1.Shared {
 			line[i].Permits = min(r.Permits, *c)
 		}
+		if r.Running && before.Spec.Slots != nil { // its pods can be using any slot
+			line[i].Mode = v1alpha1.Exclusive
+			line[i].Permits = 1
+		}
 	}
 	served, waiting, left := referenceGrants(before.Spec, rest, line)
 	w.expectGranted(t, rest, served)

@@ -112,6 +112,10 @@ func (s State) roomFor(w v1alpha1.Waiter) (State, error) {
 	switch {
 	case holds && h.RevokeTime != nil:
 		return s, ErrRevoked
+	case s.HasUnrequestedSlots(h, w): // the lock's next decision revokes the hold
+		return s, ErrRevoked
+	case s.PodsWithoutHold: // even a partial hold is granted again, and could get the slot of such a pod
+		return s, ErrQueued
 	case holds:
 		s, _ = s.removeHold(h.Owner, h.FencingToken)
 	case s.UnstoredWaiter, len(s.Status.Queue) > 0 && s.Status.Queue[0].Owner != w.Owner:

@@ -2,6 +2,9 @@ package protocol
 
 // A "slot" is a named resource in spec.slots, such as a test device. The write that grants a hold also assigns its slots,
 // and the write that removes the hold frees them. So no two holders have the same slot, and each knows which is its own.
+//
+// A pod that is running without a hold can be using any slot, and a new hold would not get that one. So its Job
+// requests all of them, and blocks every grant until the pod has ended (see withAllSlots).
 
 import (
 	"slices"
@@ -44,4 +47,28 @@ func SlotsOf(status v1alpha1.DistLockStatus, owner string) string {
 		}
 	}
 	return strings.Join(names, ",")
+}
+
+// withAllSlots returns the requests for a decision. On a lock with slots, those of the Jobs that are running without a hold
+// become Exclusive. The stored queue then shows that too, so that no client grants past them.
+func (s State) withAllSlots(requests []Request) []Request {
+	if len(s.Spec.Slots) == 0 {
+		return requests
+	}
+	requests = slices.Clone(requests)
+	for i := range requests {
+		if requests[i].Running {
+			requests[i].Mode = v1alpha1.Exclusive
+			requests[i].Permits = 1
+		}
+	}
+	return requests
+}
+
+// HasUnrequestedSlots reports whether a Job holds all slots, although its request w is Shared. That happens if a client
+// hands the lock over to a Job that was running without a hold. The Job must not start under such a hold, because its
+// pods would be told to use every slot.
+func (s State) HasUnrequestedSlots(h v1alpha1.Hold, w v1alpha1.Waiter) bool {
+	holdsAll := len(s.Spec.Slots) > 0 && h.Mode == v1alpha1.Exclusive
+	return holdsAll && IsJob(h.Ref) && w.Mode == v1alpha1.Shared
 }

@@ -63,6 +63,9 @@ type State struct {
 	BehindParent bool
 	// UnstoredWaiter means that an earlier request is not yet in the stored queue. GrantAll lets it go first.
 	UnstoredWaiter bool
+	// PodsWithoutHold means that a Job without a hold may have pods. A multi-lock request must wait for them to end, even
+	// if it holds this lock already.
+	PodsWithoutHold bool
 
 	key         types.NamespacedName // for messages
 	issuedToken int64                // the token issued for the pending write, or 0

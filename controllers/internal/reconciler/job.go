@@ -117,7 +117,7 @@ func (r *holdReader) pinnedRequest(lock *v1alpha1.DistLock, h v1alpha1.Hold, job
 	return pin, pin.Once != "" || pin.Supersede != "" || state.Pods == protocol.StoppedUntilResumed
 }
 
-// stateOfHolder returns the state of a hold's Job, which may be nil, and whether the lock allows its request.
+// stateOfHolder returns the state of a hold's Job, which may be nil, and whether the Job may start under that hold.
 func (r *holdReader) stateOfHolder(lock lockSnapshot, h v1alpha1.Hold, job *batchv1.Job) (state protocol.JobState, allowed bool) {
 	state = stateOf(job)
 	if state.Deleted {
@@ -127,7 +127,9 @@ func (r *holdReader) stateOfHolder(lock lockSnapshot, h v1alpha1.Hold, job *batc
 		}
 		return state, false
 	}
-	return state, protocol.AllowsMode(lock.Lock.Spec, lock.Key.Namespace, job.Namespace, h.Mode) && request.FromJob(job).Invalid == nil
+	req := protocol.JobRequest(lock.Lock.Spec, job)
+	allowed = protocol.AllowsMode(lock.Lock.Spec, lock.Key.Namespace, job.Namespace, h.Mode) && req.Invalid == nil
+	return state, allowed && !lock.State.HasUnrequestedSlots(h, req.Waiter)
 }
 
 // stateOf returns the state of a Job, which is nil if it is gone.

@@ -81,7 +81,7 @@ func (r *multiLockReader) read(ctx context.Context, in *reader, lock lockSnapsho
 		}
 	}
 	for _, m := range multi.Requests {
-		r.markBlockedByPods(lock.Key, m)
+		r.markBlockedByPods(lock.Key, requests, m)
 	}
 	return multi, nil
 }
@@ -134,12 +134,15 @@ func (r *multiLockReader) factsOf(entry queue.Entry, requester objects.Requester
 	return facts
 }
 
-// markBlockedByPods keeps a request from acquiring another lock that a pod without a hold blocks. That lock's own
-// reconcile may not have stored the fact yet.
-func (r *multiLockReader) markBlockedByPods(own types.NamespacedName, m MultiLock) {
+// markBlockedByPods keeps a request from acquiring a lock that a pod without a hold blocks. The requests show that for the
+// reconciled lock. For another lock, the watch does, because that lock's own reconcile may not have stored the fact yet.
+func (r *multiLockReader) markBlockedByPods(own types.NamespacedName, requests []protocol.Request, m MultiLock) {
+	isRunning := func(req protocol.Request) bool { return req.Running && !req.Ineligible }
 	for i, lock := range m.Locks() {
-		if lock != own && len(jobsWithoutHold(r.pods, lock, m.States[i])) > 0 {
-			m.States[i].UnstoredWaiter = true
+		if lock == own {
+			m.States[i].PodsWithoutHold = slices.ContainsFunc(requests, isRunning)
+		} else {
+			m.States[i].PodsWithoutHold = len(jobsWithoutHold(r.pods, lock, m.States[i])) > 0
 		}
 	}
 }

@@ -1,0 +1,185 @@
+package simulation
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+var fourSlots = spec{Slots: []string{"a1", "a2", "a3", "a4"}}
+
+// startSlowToStop starts a Job whose first pod ends only when the test reports that. The invariants count only its later
+// pods as work.
+func (c *cluster) startSlowToStop(r request) (*request, *pod) {
+	r.kind = job
+	r.backoffLimit = 6
+	slow := c.submit(r)
+	slow.controller.run = func(*pod) { slow.controller.run = slow.runPod }
+	c.world.within(time.Minute, slow.name+" has a pod", func() bool { return len(slow.controller.pods) > 0 })
+	c.world.runFor(2 * time.Second)
+	return slow, slow.controller.pods[0]
+}
+
+// loseHold removes one hold and its slots from a lock's status.
+func (c *cluster) loseHold(lock string, r *request) {
+	owner := protocol.JobOwner(r.object.GetName(), r.object.GetUID())
+	c.editStatus(lock, func(s protocol.State) protocol.State {
+		s.Status.Holders = slices.DeleteFunc(s.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == owner })
+		s.Status.Slots = slices.DeleteFunc(s.Status.Slots, func(held v1alpha1.HeldSlot) bool { return held.Owner == owner })
+		s.Status.Pinned = slices.DeleteFunc(s.Status.Pinned, func(p v1alpha1.PinnedRequest) bool { return p.Owner == owner })
+		return s
+	})
+}
+
+// expectBlockedUntilEnd checks that a waiter starts only after each of the pods has ended.
+func (w *world) expectBlockedUntilEnd(waiter *request, pods ...*pod) {
+	for _, p := range pods {
+		w.staysWaiting(time.Minute, waiter)
+		p.report(phaseAfter(143), 143)
+	}
+	w.within(time.Minute, "the waiter starts", waiter.started)
+}
+
+// The pod of a Job that has lost its hold blocks every slot. The Job later runs again with as many slots as it requests,
+// which the invariants check.
+func TestLostSlot_BlocksAllGrants(t *testing.T) {
+	for name, c := range map[string]struct {
+		lost, waiter request
+		recreates    bool
+	}{
+		"one permit":        {lost: request{locks: "a"}, waiter: request{locks: "a"}},
+		"several permits":   {lost: request{locks: "a", permits: 2}, waiter: request{locks: "a"}},
+		"recreated lock":    {lost: request{locks: "a"}, waiter: request{locks: "a"}, recreates: true},
+		"multi-lock Job":    {lost: request{locks: "a,b"}, waiter: request{locks: "a"}},
+		"multi-lock waiter": {lost: request{locks: "a"}, waiter: request{locks: "b,a"}},
+		"supersede group":   {lost: request{locks: "a", group: "g"}, waiter: request{locks: "a"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forKinds(t, allKinds, func(w *world, kind requestKind) {
+				w.local.createLock("b", spec{})
+				w.withLocks(fourSlots, "a")
+				lost, pod := w.local.startSlowToStop(c.lost)
+				if c.recreates {
+					w.local.recreate("a")
+				} else {
+					w.local.loseHold("a", lost)
+				}
+				w.runFor(5 * time.Second)
+				c.waiter.kind = kind
+				w.expectBlockedUntilEnd(w.local.submit(c.waiter), pod)
+				w.within(2*time.Minute, "the Job runs again", func() bool { return lost.outcome == succeeded })
+			})
+		})
+	}
+}
+
+// If several Jobs have lost their holds, the last of their pods unblocks the lock.
+func TestLostSlot_SeveralJobs(t *testing.T) {
+	for _, reversed := range []bool{false, true} {
+		scenario(t, func(w *world) {
+			w.withLocks(fourSlots, "a")
+			_, first := w.local.startSlowToStop(request{locks: "a"})
+			_, second := w.local.startSlowToStop(request{locks: "a"})
+			w.local.recreate("a")
+			w.runFor(5 * time.Second)
+			pods := []*pod{first, second}
+			if reversed {
+				slices.Reverse(pods)
+			}
+			w.expectBlockedUntilEnd(w.local.submit(request{kind: job, locks: "a"}), pods...)
+		})
+	}
+}
+
+// A holder that still has its hold finishes undisturbed. An application's release hands all slots over to the Job that has
+// lost its hold, which must not start with them.
+func TestLostSlot_OtherHolderKeepsRunning(t *testing.T) {
+	for _, locks := range []string{"a", "a,b"} {
+		t.Run(locks, func(t *testing.T) {
+			forKinds(t, allKinds, func(w *world, kind requestKind) {
+				w.local.createLock("b", spec{})
+				w.withLocks(fourSlots, "a")
+				holder := w.local.start(request{kind: kind, locks: "a", duration: 40 * time.Second})
+				lost, pod := w.local.startSlowToStop(request{locks: locks})
+				w.local.loseHold("a", lost)
+				w.runFor(5 * time.Second)
+				w.expectBlockedUntilEnd(w.local.submit(request{kind: program, locks: "a"}), pod)
+				if holder.outcome != succeeded || len(holder.runs) != 1 {
+					w.failf("the holder has ended as %q after %d runs", holder.outcome, len(holder.runs))
+				}
+			})
+		})
+	}
+}
+
+// A multi-lock request that holds a slot already does not start either. Its next grant could assign it another slot.
+func TestLostSlot_PartialHoldWaits(t *testing.T) {
+	for _, locks := range []string{"a,b", "b,a"} {
+		forKinds(t, boundKinds, func(w *world, kind requestKind) {
+			w.local.createLock("b", spec{})
+			w.withLocks(spec{Slots: []string{"a1", "a2"}}, "a")
+			lost, pod := w.local.startSlowToStop(request{locks: "a"})
+			w.local.crashControllers()
+			waiter := w.local.submit(request{kind: kind, locks: locks})
+			w.local.editStatus("a", func(s protocol.State) protocol.State { // an acquisition that a crash has interrupted
+				if kind == job {
+					return must(s.Grant(protocol.JobRequest(s.Spec, waiter.object).Waiter, time.Now()))
+				}
+				return must(s.Grant(protocol.ClaimWaiter(s.Spec, waiter.object.(*v1alpha1.LockClaim)), time.Now()))
+			})
+			w.local.loseHold("a", lost)
+			w.local.startControllers()
+			w.expectBlockedUntilEnd(waiter, pod)
+		})
+	}
+}
+
+// If a member's lock loses a hold, the hub keeps the slot assigned until the pod has ended.
+func TestLostSlot_AtMember(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{Slots: []string{"a1"}})
+		lost, pod := w.local.startSlowToStop(request{locks: "a"})
+		w.local.loseHold("a", lost)
+		w.expectBlockedUntilEnd(w.hub.submit(request{kind: job, locks: "a"}), pod)
+	})
+}
+
+// Without slots, the pod takes only its own permits.
+func TestLostSlot_SemaphoreKeepsGranting(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Capacity: new(int32(2))}, "a")
+		lost, pod := w.local.startSlowToStop(request{locks: "a"})
+		w.local.loseHold("a", lost)
+		w.runFor(5 * time.Second)
+		w.local.start(request{kind: job, locks: "a"})
+		pod.report(phaseAfter(143), 143)
+	})
+}
+
+// A Job that is running in a namespace which the lock does not allow can't delay a multi-lock request.
+func TestLostSlot_OtherTenantBlocksNothing(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.local.createLock("b", spec{})
+		w.withLocks(fourSlots, "a")
+		w.local.drainWithoutLock(request{kind: job, locks: "a", guest: true})
+		w.local.drainWithoutLock(request{kind: job, locks: "b", guest: true})
+		waiter := w.local.submit(request{kind: claim, locks: "a,b"})
+		w.within(time.Minute, "the waiter starts", waiter.started)
+	})
+}
+
+// A multi-lock request does not wait for the watch to show that the pod of the previous holder has ended.
+func TestLostSlot_LaggingPodWatchBlocksNothing(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.local.createLock("b", spec{})
+		w.withLocks(spec{Slots: []string{"a1"}}, "a")
+		w.local.start(request{kind: job, locks: "a", duration: 10 * time.Second})
+		waiter := w.local.submit(request{kind: claim, locks: "a,b"})
+		w.runFor(2 * time.Second)
+		w.local.delayWatch("Pod", 5*time.Minute)
+		w.within(30*time.Second, "the waiter starts", waiter.started)
+	})
+}
