@@ -26,8 +26,7 @@ func MinStoredQueue() int { return Limits.StoredQueue / 2 }
 type Request struct {
 	v1alpha1.Waiter
 	// Since is when the request joined the queue: the creationTimestamp of its object or,
-	// for a revoked Job, its queued-at annotation. The API server or the controller wrote
-	// it. Compare it only with that of other requests.
+	// for a revoked Job, its queued-at annotation. Both are on the API server's clock.
 	Since time.Time
 	// Waited is how long it had waited in its client by then. No decision depends on it.
 	Waited time.Duration

@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/serverclock"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
@@ -44,6 +45,7 @@ const explanationLifetime = time.Minute
 // blockerTracker diagnoses what blocks each lock, and tracks how long that has lasted.
 type blockerTracker struct {
 	cluster *Cluster
+	server  *serverclock.Clock
 	tracker *tracker.Tracker
 	pods    *queue.Pods
 }
@@ -96,7 +98,7 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 		return diagnosis.Blocker{Reason: diagnosis.ForRepair}
 	}
 	var blockers []diagnosis.Blocker
-	now := t.cluster.Clock.Now()
+	now, _ := t.server.Now() // the times of claims, Jobs and pods are on the control plane's clocks
 	withPods := t.pods.Jobs(d.Key)
 	for _, h := range d.Stored.Status.Holders {
 		holder := t.describeHolder(ctx, d, h)

@@ -23,6 +23,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
@@ -50,7 +51,7 @@ func (w *jobWriter) requeueRevoked(ctx context.Context, d *decision, job *batchv
 	}
 	marks := slices.Concat(markMaxHold(d.Stored, h), markYield(job, d.Starts.Yields[h.Owner]))
 	err := w.patcher.Patch(ctx, job, append(slices.Concat(objects.TestUnchanged(job, f.Suspended), marks),
-		w.moveToEnd(d.Key),
+		w.moveToEnd(ctx, d.Key),
 		objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, protocol.TokenText(h)),
 		objects.Set("/spec/suspend", true)))
 	if w.noteRejection(d, h, err) >= maxRejection {
@@ -108,14 +109,31 @@ func (w *jobWriter) restoreStartTimes(ctx context.Context, d *decision) error {
 	return errors.Join(errs...)
 }
 
-// moveToEnd returns the operation that queues a Job behind every waiter. Their times come from the API server's clock,
-// which may be ahead.
-func (w *jobWriter) moveToEnd(lock types.NamespacedName) objects.PatchOp {
-	end, last := w.cluster.Clock.Now(), w.index.LatestSince(lock)
+// moveToEnd returns the operation that queues a Job behind every waiter. Its time is on the API server's clock, like
+// the times of those waiters and the end of a wait-timeout.
+func (w *jobWriter) moveToEnd(ctx context.Context, lock types.NamespacedName) objects.PatchOp {
+	end := w.estimateServerTime(ctx)
+	last := w.index.LatestSince(lock)
 	if end.Unix() <= last.Unix() {
 		end = last.Add(time.Second) // the queue is ordered by the second
 	}
 	return objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, end.UTC().Format(metav1.RFC3339Micro))
+}
+
+// maxClockWait is how long the request for the API server's time can delay the suspension of a revoked Job.
+const maxClockWait = 2 * time.Second
+
+// estimateServerTime returns the API server's time. If that can't be read, it applies the last known offset, because a
+// revoked Job must stop regardless.
+func (w *jobWriter) estimateServerTime(ctx context.Context) time.Time {
+	ctx, cancel := context.WithTimeout(ctx, maxClockWait)
+	defer cancel()
+	now, err := w.server.Time(ctx)
+	if err != nil {
+		log.FromContext(ctx).Error(err, "can't read the API server's time; requeuing with the last known offset")
+		now, _ = w.server.Now()
+	}
+	return now
 }
 
 // markMaxHold returns the operations that record in a Job that its hold has exceeded the lock's limit, if it has.

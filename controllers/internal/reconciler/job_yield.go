@@ -169,6 +169,10 @@ func waitStartOf(job *batchv1.Job) string {
 // moveRunsBack moves the waiting runs of a yielding holder's CronJob to the end of the queue, by marking the newest
 // (see protocol.Move). It first fails those that are outdated with the holder. A rejection does not keep the holder from
 // yielding.
+//
+// Stopping the holder can take many attempts, and each move triggers another, so a replica marks a run only once for a
+// hold. The hold's revokeTime can't show whether a mark is from this yield, because it is on the revoker's clock. Another
+// replica can therefore repeat the move, but only until the holder has been stopped.
 func (w *jobWriter) moveRunsBack(ctx context.Context, d *decision, holder *batchv1.Job, h v1alpha1.Hold) error {
 	if _, yields := d.Starts.Yields[h.Owner]; !yields {
 		return nil
@@ -177,18 +181,20 @@ func (w *jobWriter) moveRunsBack(ctx context.Context, d *decision, holder *batch
 		return err
 	}
 	entry, found := w.index.NewestRun(d.Key, protocol.CronJobKey(holder))
-	if !found || entry.UID == holder.UID {
+	notes := w.tracker.Notes(d.Stored.UID, h)
+	if !found || entry.UID == holder.UID || entry.UID == notes.MovedRun {
 		return nil
 	}
 	run, err := liveJob(ctx, w.cluster.Live, entry.Ref(), d.Key.Namespace)
 	if run == nil {
 		return cmp.Or(err, ErrStale)
 	}
-	if !request.FromJob(run).YieldedAt().Before(h.RevokeTime.Time) {
-		return nil // an earlier attempt has moved it
-	}
 	mark := objects.SetAnnotation(v1alpha1.YieldedAnnotation, waitStartOf(run))
-	err = w.patcher.Patch(ctx, run, append(objects.TestUnchanged(run, true), mark, w.moveToEnd(d.Key)))
+	err = w.patcher.Patch(ctx, run, append(objects.TestUnchanged(run, true), mark, w.moveToEnd(ctx, d.Key)))
+	if err == nil {
+		notes.MovedRun = run.UID
+		w.tracker.SetNotes(d.Stored.UID, h, notes)
+	}
 	if isRejectedUpdate(err) {
 		return nil
 	}

@@ -117,7 +117,7 @@ func New(o Options) *Reconciler {
 		multiLockPlans: &multiLockWriter{cluster: c, reported: replica.Reported, jobs: jobs, claims: claims, requests: requests},
 		keys:           &keyWriter{cluster: c, keys: replica.Keys, index: replica.Index, tracker: replica.Tracker},
 		hubs:           &hubWriter{cluster: c, server: o.Server, hubs: o.Hubs, tracker: replica.Tracker, requests: requests},
-		blockers:       &blockerTracker{cluster: c, tracker: replica.Tracker, pods: replica.Pods},
+		blockers:       &blockerTracker{cluster: c, server: o.Server, tracker: replica.Tracker, pods: replica.Pods},
 	}
 }
 

@@ -193,6 +193,9 @@ func (s statusWriter) Patch(ctx context.Context, o client.Object, p client.Patch
 
 // RoundTrip serves the request for the API server's time.
 func (c *connection) RoundTrip(r *http.Request) (*http.Response, error) {
+	if c.cluster.world.timeFails {
+		return nil, errConnection
+	}
 	header := http.Header{}
 	op := operation{verb: "get", kind: "the time"}
 	if err := c.call(r.Context(), op, func() error { header.Set("Date", time.Now().UTC().Format(http.TimeFormat)); return nil }); err != nil {

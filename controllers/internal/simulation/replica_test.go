@@ -12,7 +12,6 @@ import (
 	"k8s.io/client-go/rest"
 	clientevents "k8s.io/client-go/tools/events"
 	"k8s.io/client-go/util/workqueue"
-	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
@@ -56,7 +55,7 @@ func (c *cluster) startReplica() *replica {
 	live := &connection{cluster: c, process: r.process}
 	clients := &reconciler.Cluster{
 		Client: &connection{cluster: c, process: r.process, informers: r.informers}, Live: live,
-		Clock: clock.RealClock{}, Events: &clientevents.FakeRecorder{Events: w.events}, Elected: r.elected,
+		Clock: offsetClock(w.clockOffset), Events: &clientevents.FakeRecorder{Events: w.events}, Elected: r.elected,
 	}
 	r.options = reconciler.Options{
 		Cluster: clients, Replica: reconciler.NewReplicaState(clients), Metrics: metrics.New(clients.Clock, clients.Leads), Scope: &scope.Scope{},

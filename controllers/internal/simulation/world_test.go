@@ -65,6 +65,9 @@ type world struct {
 	// singleReplica starts one replica in each cluster instead of two.
 	singleReplica bool
 	keyRetention  time.Duration // of each replica; zero selects the default
+
+	clockOffset time.Duration // how far the clock of each new replica is ahead of the API server's
+	timeFails   bool          // requests for the API server's time fail
 }
 
 type cluster struct {

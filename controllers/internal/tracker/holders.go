@@ -33,6 +33,8 @@ type HolderNotes struct {
 	PodlessSince time.Time
 	// RejectedSince is when admission began to reject the Job's updates.
 	RejectedSince time.Time
+	// MovedRun is the waiting run that this process has moved back because the Job yields.
+	MovedRun types.UID
 }
 
 // Notes returns the notes about a hold, or the zero value.
