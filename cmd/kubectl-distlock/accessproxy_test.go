@@ -113,6 +113,6 @@ func TestBufferingProxy_UIBeginsWithList(t *testing.T) {
 	fixture.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	b := backend.New(ctx, c, "", ns)
+	b := backend.New(ctx, c, nil, "", ns)
 	fixture.Until(t, "the view has the lock", func() bool { return len(b.View(ui.Query{}).Locks) == 1 })
 }

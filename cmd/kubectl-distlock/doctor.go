@@ -58,11 +58,12 @@ func (o *doctorOptions) run(ctx context.Context, c *cli.Cluster, _ []string) err
 	if err != nil {
 		return err
 	}
+	serverTime := cli.ObserveClock(httpClient)
 	api, err := client.New(config, client.Options{HTTPClient: httpClient, Scheme: cli.Scheme})
 	if err != nil {
 		return err
 	}
-	report := doctor.Run(ctx, api, doctor.Options{Namespace: c.Namespace, AllNamespaces: o.allNamespaces, Version: versionText(), Rollback: o.rollback})
+	report := doctor.Run(ctx, api, doctor.Options{Namespace: c.Namespace, AllNamespaces: o.allNamespaces, Version: versionText(), Rollback: o.rollback, Clock: serverTime})
 	for _, check := range report.Checks {
 		for _, p := range slices.Concat(diagnosis.Pointers(check.Problems), diagnosis.Pointers(check.Warnings)) {
 			p.Remedy = c.Qualify(p.Remedy)

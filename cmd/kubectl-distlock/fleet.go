@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	coordinationv1 "k8s.io/api/coordination/v1"
@@ -55,7 +56,7 @@ func showFleet(ctx context.Context, c *cli.Cluster, _ []string) error {
 	for i := range members {
 		m := &members[i]
 		holds, waiting := memberUsage(m.Namespace, claims.Items)
-		t.Rows = append(t.Rows, cli.Row(m, m.Namespace, lastSeen(m.Spec), holds, waiting))
+		t.Rows = append(t.Rows, cli.Row(m, m.Namespace, lastSeen(m.Spec, c.Clock.Now()), holds, waiting))
 	}
 	return printers.NewTablePrinter(printers.PrintOptions{}).PrintObj(t, c.Out)
 }
@@ -80,12 +81,12 @@ func members(ctx context.Context, c *cli.Cluster) ([]coordinationv1.Lease, error
 }
 
 // lastSeen describes when a member last renewed its Lease, and whether it has expired.
-func lastSeen(lease coordinationv1.LeaseSpec) string {
+func lastSeen(lease coordinationv1.LeaseSpec, now time.Time) string {
 	at := ptr.Deref(lease.RenewTime, metav1.MicroTime{}).Time
 	if at.IsZero() {
 		return "never"
 	}
-	if inspect.LeaseHasExpired(lease) {
+	if inspect.LeaseHasExpired(lease, now) {
 		return "LOST " + inspect.Age(at) + " ago"
 	}
 	return inspect.Age(at) + " ago"

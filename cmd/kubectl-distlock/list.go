@@ -106,7 +106,7 @@ func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer pr
 	if len(locks) == 0 {
 		c.Infof("no DistLocks found%s; use -n or -A, or create one with %s", c.ScopeSuffix(o.AllNamespaces), c.Suggest("create", "NAME"))
 	} else {
-		t := withKeys(locksTable(usages, locks...))
+		t := withKeys(locksTable(usages, c.Clock.Now(), locks...))
 		o.narrow(t, supervisor.Columns(c.Stdout))
 		err = printer.PrintObj(t, c.Out)
 	}
@@ -125,7 +125,7 @@ const warningsPerLock = 3
 
 // warnAboutProblems prints the first problems of each lock, and counts the rest.
 func warnAboutProblems(c *cli.Cluster, usages diagnosis.Usages) {
-	now := time.Now()
+	now := c.Clock.Now()
 	var shown []diagnosis.Problem
 	for _, u := range usages.Sorted() {
 		problems := diagnosis.Usages{u.Key: u}.Problems(now)
@@ -162,7 +162,7 @@ func (o *listOptions) printChanges(ctx context.Context, c *cli.Cluster, printer 
 	if o.IsTable() {
 		columns := printers.GetNewTabWriter(c.Out).SetRememberedWidths(o.watchedWidths())
 		show = func(found runtime.Object) error { return cmp.Or(printer.PrintObj(found, columns), columns.Flush()) }
-		if err := show(locksTable(nil, locks...)); err != nil {
+		if err := show(locksTable(nil, c.Clock.Now(), locks...)); err != nil {
 			return err
 		}
 		for i := range locks {
@@ -177,7 +177,7 @@ func (o *listOptions) printChanges(ctx context.Context, c *cli.Cluster, printer 
 		}
 		printedVersion[l.UID] = l.ResourceVersion
 		if o.IsTable() {
-			found = locksTable(nil, *l)
+			found = locksTable(nil, c.Clock.Now(), *l)
 		}
 		failed = show(found)
 		return failed != nil
@@ -195,9 +195,9 @@ func (o *listOptions) watchedWidths() []int {
 }
 
 // locksTable returns a table with the locks that have problems first. Without usages, it shows only what the locks store.
-func locksTable(usages diagnosis.Usages, locks ...v1alpha1.DistLock) *metav1.Table {
+func locksTable(usages diagnosis.Usages, now time.Time, locks ...v1alpha1.DistLock) *metav1.Table {
 	t := cli.NewTable([]string{"Name", "State", "Holder", "Token", "Held", "Expires", "Permits", "Waiting", "Longest Wait", "Age", "Acquired By"}, []string{"Owners"})
-	for _, s := range usages.Overview(diagnosis.Pointers(locks), time.Now()) {
+	for _, s := range usages.Overview(diagnosis.Pointers(locks), now) {
 		l, held, expires, by := s.Lock, cli.None, cli.None, inspect.FirstAttribution(s.Usage)
 		if len(l.Status.Holders) > 0 {
 			held, expires = inspect.Age(l.Status.Holders[0].AcquireTime.Time), inspect.Expiry(l.Status.Holders[0], by)

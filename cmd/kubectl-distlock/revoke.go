@@ -166,7 +166,7 @@ func (o *revokeOptions) revoke(ctx context.Context, c *cli.Cluster, u *diagnosis
 	}
 	fails := o.fail || protocol.State{Status: u.Lock.Status}.FailReason(h) != ""
 	c.Infof("%s", c.Qualify(c.Inspector().AfterRevocation(ctx, u.Lock, h, fails)))
-	if overdue := u.Overdue(time.Now()); overdue != "" {
+	if overdue := u.Overdue(c.Clock.Now()); overdue != "" {
 		c.Infof("the controller is not serving this lock (%s): run %s", overdue, c.Suggest("doctor"))
 	}
 	if !o.now || !protocol.IsJob(h.Ref) {

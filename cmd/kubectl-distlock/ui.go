@@ -63,7 +63,7 @@ func (o *uiOptions) run(ctx context.Context, c *cli.Cluster, _ []string) error {
 		forget := browser.Open(ctx, url)
 		defer forget()
 	}
-	return (&ui.Server{Source: backend.New(ctx, c.WithWatch, c.Config.Host, string(c.NamespaceOption(o.allNamespaces))), Secret: secret}).Serve(ctx, listener)
+	return (&ui.Server{Source: backend.New(ctx, c.WithWatch, c.Clock, c.Config.Host, string(c.NamespaceOption(o.allNamespaces))), Secret: secret}).Serve(ctx, listener)
 }
 
 // printAddress prints the URL and, over SSH, how to forward its port.

@@ -43,7 +43,7 @@ func awaitResponse(t *testing.T, b *backend.Backend, j *batchv1.Job, want string
 func TestUI_BackendReportsLatestJobState(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
-	b := backend.New(t.Context(), admin, "", ns)
+	b := backend.New(t.Context(), admin, nil, "", ns)
 	first := jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
@@ -76,7 +76,7 @@ func TestUI_BackendRevokeResponseLost(t *testing.T) {
 	})
 	c, err := client.NewWithWatch(config, client.Options{Scheme: cli.Scheme})
 	fixture.Must(t, err)
-	b := backend.New(t.Context(), c, "", ns)
+	b := backend.New(t.Context(), c, nil, "", ns)
 	asked := ui.HoldRef{Namespace: ns, Lock: "ledger", Owner: h.Owner, Token: protocol.TokenText(h)}
 	if said, err := b.Revoke(t.Context(), asked); err != nil || !strings.Contains(said, "may have been revoked") {
 		t.Errorf("got %q, error %v", said, err)

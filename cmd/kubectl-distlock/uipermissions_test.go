@@ -67,7 +67,7 @@ func TestUI_DocumentedPermissions(t *testing.T) {
 	})
 	c, err := client.NewWithWatch(config, client.Options{Scheme: cli.Scheme})
 	fixture.Must(t, err)
-	b := backend.New(t.Context(), c, "", ns)
+	b := backend.New(t.Context(), c, nil, "", ns)
 	var details *ui.Details
 	fixture.Until(t, "the page shows both holders", func() bool {
 		details, err = b.Details(t.Context(), ns, "pool", "")

@@ -45,6 +45,8 @@ type Cluster struct {
 	client.WithWatch
 	Config    *rest.Config
 	Namespace string
+	// Clock has the API server's time once WithWatch has had a response.
+	Clock inspect.Clock
 
 	credentials *credentials.Plugin // of WithWatch
 }
@@ -64,8 +66,9 @@ func (p *Plugin) Connect() (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	serverTime := ObserveClock(httpClient)
 	c, err := client.NewWithWatch(config, client.Options{HTTPClient: httpClient, Scheme: Scheme, DryRun: ptr.To(p.DryRun == dryRunServer)})
-	return &Cluster{Plugin: p, WithWatch: c, Config: config, Namespace: namespace, credentials: plugin}, err
+	return &Cluster{Plugin: p, WithWatch: c, Config: config, Namespace: namespace, Clock: serverTime, credentials: plugin}, err
 }
 
 // NewHTTPClient returns a client whose errors name a failed credential plugin. It also returns that plugin, or nil.
@@ -77,6 +80,13 @@ func NewHTTPClient(config *rest.Config) (*http.Client, *credentials.Plugin, erro
 		return nil, nil, err
 	}
 	return &http.Client{Transport: plugin.Wrap(transport), Timeout: config.Timeout}, plugin, nil
+}
+
+// ObserveClock returns the API server's clock, as the responses to a client show it.
+func ObserveClock(httpClient *http.Client) inspect.Clock {
+	observer := &serverclock.Observer{}
+	httpClient.Transport = observer.Wrap(httpClient.Transport)
+	return observer.Now
 }
 
 // WhyLate returns the error for a request that has had no response in time.
@@ -185,12 +195,12 @@ func (c *Cluster) LockNotFound(ctx context.Context, name string) error {
 
 // Inspector returns an inspector that prints its warnings.
 func (c *Cluster) Inspector() inspect.Client {
-	return inspect.Client{Client: c.WithWatch, Warn: c.Infof}
+	return inspect.Client{Client: c.WithWatch, Warn: c.Infof, Clock: c.Clock}
 }
 
 // QuietInspector returns an inspector that prints no warnings, for optional details.
 func (c *Cluster) QuietInspector() inspect.Client {
-	return inspect.Client{Client: c.WithWatch, Warn: func(string, ...any) {}}
+	return inspect.Client{Client: c.WithWatch, Warn: func(string, ...any) {}, Clock: c.Clock}
 }
 
 // Locks reads the DistLocks that the arguments name, and reports each error.

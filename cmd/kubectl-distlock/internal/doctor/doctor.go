@@ -29,6 +29,8 @@ type Options struct {
 	Version string
 	// Rollback replaces the usual checks by those that must pass before a rollback to version 0.3.0.
 	Rollback bool
+	// Clock is the clock of the API server.
+	Clock inspect.Clock
 }
 
 // Report is the result of all checks.

@@ -416,7 +416,7 @@ func TestDoctor_ClaimNeverExpires(t *testing.T) {
 		checkClaims(check, &diagnosis.Usage{
 			Lock:   &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{hold}}},
 			Claims: []*v1alpha1.LockClaim{{Spec: v1alpha1.LockClaimSpec{RenewSeconds: c.renew}}},
-		})
+		}, time.Now())
 		if len(check.Warnings) != c.want {
 			t.Errorf("%s: got %v", name, check.Warnings)
 		}

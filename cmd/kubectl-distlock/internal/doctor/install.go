@@ -149,9 +149,9 @@ func renewal(l *coordinationv1.Lease) time.Time {
 }
 
 // isRenewed reports whether a leader is active. A Lease that looks expired is observed for a few
-// renewal periods, because this machine's clock may be ahead.
+// renewal periods, because the controller's clock may be behind.
 func (d *doctor) isRenewed(ctx context.Context, l *coordinationv1.Lease) bool {
-	if ptr.Deref(l.Spec.HolderIdentity, "") != "" && !inspect.LeaseHasExpired(l.Spec) {
+	if ptr.Deref(l.Spec.HolderIdentity, "") != "" && !inspect.LeaseHasExpired(l.Spec, d.Clock.Now()) {
 		return true
 	}
 	return wait.PollUntilContextTimeout(ctx, time.Second, 5*time.Second, false, func(ctx context.Context) (bool, error) {

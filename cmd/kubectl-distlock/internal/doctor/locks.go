@@ -20,7 +20,7 @@ import (
 )
 
 func (d *doctor) checkLocks(ctx context.Context, c *Check) {
-	inspector := inspect.Client{Client: d.Client, Warn: c.skipf}
+	inspector := inspect.Client{Client: d.Client, Warn: c.skipf, Clock: d.Clock}
 	snapshot, omitted, err := d.snapshot()
 	for _, why := range omitted {
 		c.skipf("%s", why)
@@ -29,6 +29,10 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 		return
 	}
 	d.locks = snapshot.Locks
+	now := d.Clock.Now()
+	if now.IsZero() {
+		c.skipf("whether anything is overdue, because the API server's responses have no Date header")
+	}
 	defer func() { c.Problems = diagnosis.Distinct(c.Problems) }()
 	notCreated, err := inspector.RunsNotCreated(ctx, string(d.scope), snapshot.CronJobs)
 	c.read("the events of CronJobs", err)
@@ -51,8 +55,8 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 		c.Warnings = append(c.Warnings, report.Warnings...)
 		c.Warnings = append(c.Warnings, u.SharedOnceNames()...)
 		if u.Lock != nil {
-			checkDelay(c, u, report)
-			checkClaims(c, u)
+			checkDelay(c, u, report, now)
+			checkClaims(c, u, now)
 			c.Warnings = append(c.Warnings, diagnosis.DifferingKeys(u.Lock, d.locks)...)
 			skipped, err := inspector.SkippedRuns(ctx, u)
 			c.read("the history of DistLock "+u.Key.String(), err)
@@ -66,10 +70,10 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 const longWait = 15 * time.Minute
 
 // checkDelay warns about a lock that keeps a request waiting for long although nothing else is reported.
-func checkDelay(c *Check, u *diagnosis.Usage, report inspect.Report) {
-	since := u.Summary(time.Now()).WaitingSince
+func checkDelay(c *Check, u *diagnosis.Usage, report inspect.Report, now time.Time) {
+	since := u.Summary(now).WaitingSince
 	cooldown := time.Duration(u.Lock.Status.ClosedSeconds) * time.Second
-	if len(report.Problems)+len(report.Warnings) == 0 && u.Pause() == nil && !since.IsZero() && max(time.Since(since), cooldown) >= longWait {
+	if len(report.Problems)+len(report.Warnings) == 0 && u.Pause() == nil && !since.IsZero() && max(now.Sub(since), cooldown) >= longWait {
 		c.warnf("LongWait", remedy.DescribeLock.Text(u.Key.Namespace, u.Key.Name),
 			"A request has waited %s for DistLock %s, which is %s", inspect.Age(since), u.Key, inspect.State(u))
 	}
@@ -93,7 +97,7 @@ func (d *doctor) checkQuotas(ctx context.Context, c *Check) {
 const longClaim = time.Hour
 
 // checkClaims warns about claims that block a lock until a user deletes them.
-func checkClaims(c *Check, u *diagnosis.Usage) {
+func checkClaims(c *Check, u *diagnosis.Usage, now time.Time) {
 	if pause := u.Pause(); pause != nil {
 		queue, unqueued := u.Queue()
 		waiters := slices.DeleteFunc(slices.Concat(queue, unqueued), func(w diagnosis.Waiter) bool { return w.Owner == protocol.ClaimOwner(pause.UID) })
@@ -103,7 +107,7 @@ func checkClaims(c *Check, u *diagnosis.Usage) {
 	for _, claim := range u.Claims {
 		h, holds := protocol.State{Status: u.Lock.Status}.Hold(protocol.ClaimOwner(claim.UID))
 		managed := claim.Spec.LeaseDurationSeconds != nil || lockclaim.RenewalPeriod(claim) > 0 || lockclaim.HoldFor(claim) > 0 || len(claim.OwnerReferences) > 0 || lockclaim.IsFromMember(claim)
-		if holds && !managed && !lockclaim.IsPause(claim) && time.Since(h.AcquireTime.Time) > longClaim {
+		if holds && !managed && !lockclaim.IsPause(claim) && now.Sub(h.AcquireTime.Time) > longClaim {
 			c.warnf("ClaimNeverExpires", remedy.DeleteStoppedClaim.Text(claim.Namespace, claim.Name),
 				"LockClaim %s acquired DistLock %s %s, and holds it until it is deleted%s",
 				claim.Name, u.Key, inspect.Relative(h.AcquireTime.Time), attribution.Suffix(lockclaim.AttributionOf(claim)))
@@ -123,7 +127,7 @@ func (d *doctor) checkHubs(ctx context.Context, c *Check) {
 	var members coordinationv1.LeaseList
 	c.read("the Leases of member clusters", d.List(ctx, &members, client.MatchingLabels{v1alpha1.MemberLabel: "true"}))
 	for i := range members.Items {
-		if m := &members.Items[i]; inspect.LeaseHasExpired(m.Spec) {
+		if m := &members.Items[i]; inspect.LeaseHasExpired(m.Spec, d.Clock.Now()) {
 			c.problemf("MemberLost", remedy.CheckMember.Text(),
 				"Member cluster %s was last seen %s", m.Namespace, inspect.Relative(renewal(m)))
 		}

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -40,6 +41,22 @@ type Client struct {
 	client.Client
 	// Warn receives a message for each part of a result that is left out.
 	Warn func(format string, args ...any)
+	// Clock is the clock of the API server.
+	Clock Clock
+}
+
+// Clock returns the API server's time, or the zero time if that is unknown. Nothing is overdue at the zero time.
+//
+// Each diagnosis uses it, because a local clock that is ahead would make a healthy hold look stuck, and the advice would be
+// to end that hold.
+type Clock func() time.Time
+
+// Now calls the clock. A nil Clock stands for an API server in this process, as in tests.
+func (c Clock) Now() time.Time {
+	if c == nil {
+		return time.Now()
+	}
+	return c()
 }
 
 // Explain adds the remedy to an error from the API server.
@@ -191,7 +208,7 @@ func (c Client) AddGuests(ctx context.Context, s *diagnosis.Snapshot) error {
 		hidden.Insert(v1alpha1.AnyNamespace)
 	}
 	for _, namespace := range sets.List(guests.Delete(s.Namespace, v1alpha1.AnyNamespace)) {
-		quiet := Client{c.Client, func(string, ...any) { hidden.Insert(namespace) }}
+		quiet := Client{Client: c.Client, Warn: func(string, ...any) { hidden.Insert(namespace) }}
 		if err := quiet.addNamespace(ctx, s, namespace); err != nil {
 			return err
 		}
@@ -206,7 +223,7 @@ func (c Client) AddGuests(ctx context.Context, s *diagnosis.Snapshot) error {
 // the user may not list them across the cluster.
 func (c Client) addAllGuests(ctx context.Context, s *diagnosis.Snapshot) (complete bool, err error) {
 	complete = true
-	quiet := Client{c.Client, func(string, ...any) { complete = false }}
+	quiet := Client{Client: c.Client, Warn: func(string, ...any) { complete = false }}
 	all := &diagnosis.Snapshot{}
 	if err := quiet.addNamespace(ctx, all, metav1.NamespaceAll); err != nil || !complete {
 		return false, err

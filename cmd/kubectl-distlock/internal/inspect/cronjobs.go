@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -69,10 +68,10 @@ func (c Client) SkippedRuns(ctx context.Context, u *diagnosis.Usage) (r Report, 
 		})
 		switch {
 		case s.Ended || !scheduled:
-		case time.Now().Before(diagnosis.SkipsAreProblemUntil(c.alertAfterSource(ctx, u.Lock), s)):
-			r.Problems = append(r.Problems, u.Skipped(s, history.Runs, time.Now()))
+		case c.Clock.Now().Before(diagnosis.SkipsAreProblemUntil(c.alertAfterSource(ctx, u.Lock), s)):
+			r.Problems = append(r.Problems, u.Skipped(s, history.Runs, c.Clock.Now()))
 		default:
-			r.Warnings = append(r.Warnings, u.Skipped(s, history.Runs, time.Now()))
+			r.Warnings = append(r.Warnings, u.Skipped(s, history.Runs, c.Clock.Now()))
 		}
 	}
 	return r, nil

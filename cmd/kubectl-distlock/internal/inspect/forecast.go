@@ -3,7 +3,6 @@ package inspect
 import (
 	"context"
 	"slices"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -21,7 +20,8 @@ import (
 // can't be read, the remedy makes no prediction.
 func (c Client) withForecast(ctx context.Context, u *diagnosis.Usage, h diagnosis.Holder, b diagnosis.Blocker) diagnosis.Blocker {
 	isStarting := b.Reason == diagnosis.ForStart || (b.Reason == diagnosis.ForHolder && len(h.Pods) > 0 && !slices.ContainsFunc(h.Pods, hasStarted))
-	if h.Job == nil || !isStarting || b.Remedy == "" || b.Stalled {
+	now := c.Clock.Now()
+	if h.Job == nil || !isStarting || b.Remedy == "" || b.Stalled || now.IsZero() {
 		return b
 	}
 	start, err := c.readStart(ctx, u, h.Job)
@@ -29,12 +29,12 @@ func (c Client) withForecast(ctx context.Context, u *diagnosis.Usage, h diagnosi
 		return b
 	}
 	if b.IsNormal() && len(h.Pods) == 0 {
-		b = start.WithOverduePod(b, time.Now())
+		b = start.WithOverduePod(b, now)
 	}
 	if b.IsNormal() {
 		return b
 	}
-	return h.WithForecast(b, start.Forecast(time.Now()))
+	return h.WithForecast(b, start.Forecast(now))
 }
 
 func hasStarted(pod corev1.Pod) bool { return pod.Status.Phase != corev1.PodPending }

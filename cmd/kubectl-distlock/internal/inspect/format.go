@@ -218,7 +218,7 @@ func CronJobs(u *diagnosis.Usage) []Setting {
 	return all
 }
 
-// LeaseHasExpired reports whether a Lease is overdue by this machine's clock.
-func LeaseHasExpired(l coordinationv1.LeaseSpec) bool {
-	return l.RenewTime == nil || time.Since(l.RenewTime.Time) > time.Duration(ptr.Deref(l.LeaseDurationSeconds, 0))*time.Second
+// LeaseHasExpired reports whether a Lease is overdue at a time on the API server's clock.
+func LeaseHasExpired(l coordinationv1.LeaseSpec, now time.Time) bool {
+	return l.RenewTime == nil || now.Sub(l.RenewTime.Time) > time.Duration(ptr.Deref(l.LeaseDurationSeconds, 0))*time.Second
 }

@@ -43,7 +43,7 @@ const explainedHolders = 5
 
 // Diagnose reads the pods and events of a lock's holders, and reports on the lock.
 func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
-	r := Report{WaitingFor: map[string]string{}, Outlook: map[string]string{}, Problems: u.Problems(time.Now()), Warnings: u.Warnings()}
+	r := Report{WaitingFor: map[string]string{}, Outlook: map[string]string{}, Problems: u.Problems(c.Clock.Now()), Warnings: u.Warnings()}
 	if u.Lock == nil {
 		return r
 	}
@@ -75,7 +75,7 @@ func (c Client) explainRejection(ctx context.Context, u *diagnosis.Usage, proble
 		return nil
 	}
 	events, _ := c.events(ctx, u.Key.Namespace, "involvedObject.uid", string(u.Lock.UID), func(e *corev1.Event) bool { // the explanation is optional
-		return e.Reason == diagnosis.EventWriteRejected && time.Since(timeline.LastSeen(*e)) < diagnosis.RejectionInterval+time.Minute
+		return e.Reason == diagnosis.EventWriteRejected && c.Clock.Now().Sub(timeline.LastSeen(*e)) < diagnosis.RejectionInterval+time.Minute
 	})
 	if len(events) == 0 {
 		return problems
@@ -121,7 +121,7 @@ func (c Client) blocker(ctx context.Context, lock types.NamespacedName, h v1alph
 		return holder, diagnosis.Blocker{}, err
 	}
 	holder.Lock = lock
-	b := holder.Blocker(time.Now())
+	b := holder.Blocker(c.Clock.Now())
 	if b.Reason == diagnosis.ForStart && !b.Stalled && len(holder.Pods) == 0 && !workload.IsPaused(holder.Job) {
 		events, err := c.events(ctx, holder.Job.Namespace, "involvedObject.uid", string(holder.Job.UID), func(e *corev1.Event) bool { return diagnosis.IsAboutPodCreation(e.Reason) })
 		if len(events) > 0 && diagnosis.ExplainsNoPod(events[len(events)-1].Reason) {
@@ -148,7 +148,7 @@ var NotTerminated = client.MatchingFieldsSelector{Selector: fields.ParseSelector
 
 // Observe reads the Job or claim, and its pods, behind a hold of a lock in the given namespace.
 func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) (diagnosis.Holder, error) {
-	holder := diagnosis.Holder{Hold: h, Held: time.Since(h.AcquireTime.Time)}
+	holder := diagnosis.Holder{Hold: h, Held: c.Clock.Now().Sub(h.AcquireTime.Time)}
 	if h.Ref == nil || h.LeaseDurationSeconds != nil {
 		return holder, nil
 	}

@@ -85,7 +85,7 @@ func (c Client) ExplainCronJob(ctx context.Context, cron *batchv1.CronJob) (e Ex
 			return e, err
 		}
 		// The run may request other locks than the CronJob does by now.
-		e.Problems = diagnosis.Distinct(slices.Concat(e.Problems, u.Problems(time.Now()), skipped.Problems, skipped.Warnings))
+		e.Problems = diagnosis.Distinct(slices.Concat(e.Problems, u.Problems(c.Clock.Now()), skipped.Problems, skipped.Warnings))
 	}
 	return e, nil
 }
@@ -96,7 +96,7 @@ func (c Client) snapshotFor(ctx context.Context, object metav1.Object) (*diagnos
 	if len(locks) == 0 || locks[0].Namespace == object.GetNamespace() {
 		return c.Snapshot(ctx, object.GetNamespace())
 	}
-	quiet := Client{c.Client, func(string, ...any) {}} // the explanation says if the lock can't be read
+	quiet := Client{Client: c.Client, Warn: func(string, ...any) {}} // the explanation says if the lock can't be read
 	s, err := quiet.Snapshot(ctx, locks[0].Namespace)
 	if err != nil {
 		return nil, err

@@ -31,6 +31,7 @@ import (
 // Backend serves the web UI. It is safe for concurrent use.
 type Backend struct {
 	client                              client.WithWatch
+	clock                               inspect.Clock
 	server, namespace                   string
 	locks, claims, jobs, cronJobs, pods *watched
 
@@ -39,8 +40,8 @@ type Backend struct {
 }
 
 // New watches a namespace, or all if it is empty, until ctx ends. server is the URL to display.
-func New(ctx context.Context, c client.WithWatch, server, namespace string) *Backend {
-	b := &Backend{client: c, server: server, namespace: namespace, changed: make(chan struct{})}
+func New(ctx context.Context, c client.WithWatch, clock inspect.Clock, server, namespace string) *Backend {
+	b := &Backend{client: c, clock: clock, server: server, namespace: namespace, changed: make(chan struct{})}
 	all := func(metav1.Object) bool { return true }
 	b.locks = b.watch(ctx, &v1alpha1.DistLock{}, &v1alpha1.DistLockList{}, all)
 	b.claims = b.watch(ctx, &v1alpha1.LockClaim{}, &v1alpha1.LockClaimList{}, all)
@@ -62,7 +63,7 @@ func (b *Backend) snapshot() *diagnosis.Snapshot {
 // inspector returns a client that collects its warnings as sentences.
 func (b *Backend) inspector(warnings *[]string) inspect.Client {
 	*warnings = []string{}
-	return inspect.Client{Client: b.client, Warn: func(format string, args ...any) { *warnings = append(*warnings, fmt.Sprintf(format, args...)+".") }}
+	return inspect.Client{Client: b.client, Clock: b.clock, Warn: func(format string, args ...any) { *warnings = append(*warnings, fmt.Sprintf(format, args...)+".") }}
 }
 
 // Changed returns a channel that is closed with the next change.
@@ -87,13 +88,14 @@ func (b *Backend) View(q ui.Query) ui.View {
 	found := filter(snapshot.Locks, func(l *v1alpha1.DistLock) bool {
 		return strings.Contains(l.Namespace+"/"+l.Name, search) || matchesKey(l, q.Search)
 	})
-	all := usages.Overview(found, time.Now())
+	now := b.clock.Now()
+	all := usages.Overview(found, now)
 	held := filter(all, isHeld)
 	waited := filter(all, func(s diagnosis.Summary) bool { return s.Waiting > 0 })
 	v := ui.View{Server: b.server, Namespace: b.namespace, All: len(found), Held: len(held), Waited: len(waited), Locks: []ui.Lock{}, Requests: []ui.Request{}}
 	v.Reading, v.Old, v.Missing = b.trouble()
 	if !v.Reading && v.Old == nil {
-		v.Problems, v.MoreProblems = problems(usages)
+		v.Problems, v.MoreProblems = problems(usages, now)
 	}
 	v.Zone = time.Now().Format("MST")
 	shown, order := all, busiestFirst
@@ -110,7 +112,7 @@ func (b *Backend) View(q ui.Query) ui.View {
 		v.Locks = append(v.Locks, lockRow(s))
 	}
 	if search != "" {
-		requests := matchingRequests(usages, search)
+		requests := matchingRequests(usages, search, now)
 		v.Found = len(requests)
 		v.Requests = append(v.Requests, requests[:min(len(requests), ui.PageSize)]...)
 	}
@@ -146,12 +148,12 @@ func (b *Backend) trouble() (reading bool, old *ui.Old, missing []string) {
 }
 
 // problems returns the first few problems, for the top of the page, and the number of the others.
-func problems(usages diagnosis.Usages) (shown []ui.Problem, more int) {
+func problems(usages diagnosis.Usages, now time.Time) (shown []ui.Problem, more int) {
 	const most = 5
 	var all []diagnosis.Problem
 	about := map[diagnosis.Problem]*diagnosis.Usage{}
 	for _, u := range usages.Sorted() {
-		for _, p := range (diagnosis.Usages{u.Key: u}).Problems(time.Now()) {
+		for _, p := range (diagnosis.Usages{u.Key: u}).Problems(now) {
 			all = append(all, p)
 			about[p] = cmp.Or(about[p], u)
 		}

@@ -56,7 +56,7 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 	}
 	var selected string
 	if owner != "" {
-		t, selected = explainTo(d, t, requestsOn(u), owner)
+		t, selected = explainTo(d, t, requestsOn(u, b.clock.Now()), owner)
 	}
 	addTimeline(d, t, selected)
 	return d, nil

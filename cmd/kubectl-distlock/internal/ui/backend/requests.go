@@ -23,9 +23,9 @@ import (
 
 // matchingRequests returns the waiters, holders and former holders whose names match a search. They are sorted newest
 // first, with finished Jobs last.
-func matchingRequests(usages diagnosis.Usages, search string) (found []ui.Request) {
+func matchingRequests(usages diagnosis.Usages, search string, now time.Time) (found []ui.Request) {
 	for _, u := range usages {
-		for _, r := range requestsOn(u) {
+		for _, r := range requestsOn(u, now) {
 			if strings.Contains(strings.ToLower(r.Name+" "+r.Object+" "+r.Owner), search) {
 				found = append(found, r)
 			}
@@ -41,8 +41,8 @@ func matchingRequests(usages diagnosis.Usages, search string) (found []ui.Reques
 }
 
 // requestsOn returns the holders, waiters and finished Jobs of a lock.
-func requestsOn(u *diagnosis.Usage) (all []ui.Request) {
-	known, stalled := map[string]bool{}, u.Overdue(time.Now()) != ""
+func requestsOn(u *diagnosis.Usage, now time.Time) (all []ui.Request) {
+	known, stalled := map[string]bool{}, u.Overdue(now) != ""
 	add := func(owner string, ref *v1alpha1.ObjectRef, since time.Time, state string, ended bool) {
 		if stalled && !ended {
 			state += "; the controller is not serving this lock"
