@@ -29,6 +29,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -313,6 +314,8 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 	case err == nil || cli.ExitCode(err) != cli.ExitTimedOut:
 	case !waits:
 		err = fmt.Errorf("%w: the controller has not responded yet", err)
+	case lockclaim.QuotesKeyRejection(claim):
+		err = fmt.Errorf("%w: %s", err, printable.Line(lockclaim.Condition(claim).Message))
 	default:
 		err = fmt.Errorf("%w: %s", err, progress.StateNow(ctx, c, name))
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -182,22 +183,41 @@ func (u *Usage) missingLock(now time.Time) []Problem {
 	return []Problem{{LockNotFound, fmt.Sprintf("DistLock %s does not exist, but is requested by %s", u.Key, Summarize(users)), advice}}
 }
 
-// missingKey reports a per-key lock that the controller should have created long ago.
+// missingKey reports a per-key lock that the controller can't create, or should have created long ago.
 func (u *Usage) missingKey(now time.Time) []Problem {
 	var overdue []string
+	rejection := u.keyRejection()
 	situation := u.situation()
 	for _, r := range u.requests() {
-		if situation.rejection(r).Cause == "" && now.Sub(r.Since) > ResponseTime {
+		isOverdue := rejection != "" || now.Sub(r.Since) > ResponseTime
+		if situation.rejection(r).Cause == "" && isOverdue {
 			overdue = append(overdue, u.Name(r.Owner, r.Ref))
 		}
 	}
 	if len(overdue) == 0 {
 		return nil
 	}
-	return []Problem{{
-		KeyNotCreated, fmt.Sprintf("The controller has not created per-key DistLock %s, which is requested by %s", u.Key, Summarize(overdue)),
-		remedy.AllowKey.Text(),
-	}}
+	message := fmt.Sprintf("The controller has not created per-key DistLock %s, which is requested by %s", u.Key, Summarize(overdue))
+	if rejection != "" {
+		message = fmt.Sprintf("Per-key DistLock %s is requested by %s, but %s", u.Key, Summarize(overdue), printable.Line(rejection))
+	}
+	return []Problem{{KeyNotCreated, message, remedy.AllowKey.Text()}}
+}
+
+// keyRejection returns the clause in which the controller has told a waiter why it can't create the key, or "".
+func (u *Usage) keyRejection() string {
+	for _, c := range u.Claims {
+		rejection := lockclaim.KeyRejection(c, u.Key.Name)
+		if rejection != "" && lockclaim.IsWaiting(c) {
+			return lockclaim.KeyRejectionLead + rejection
+		}
+	}
+	for _, j := range u.Jobs {
+		if reported := u.reported(j); reported.Cause == CauseKeyNotCreated {
+			return reported.Text
+		}
+	}
+	return ""
 }
 
 // slowHolderGrace is how long a holder that may still be working, such as one with a slow init container, can delay

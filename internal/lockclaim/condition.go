@@ -27,6 +27,11 @@ func SetCondition(c *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, 
 	})
 }
 
+// RemoveCondition removes a claim's Granted condition.
+func RemoveCondition(c *v1alpha1.LockClaim) {
+	meta.RemoveStatusCondition(&c.Status.Conditions, v1alpha1.GrantedCondition)
+}
+
 // Reason returns the reason of Condition, or "" if there is none.
 func Reason(c *v1alpha1.LockClaim) string {
 	if granted := Condition(c); granted != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -81,6 +82,11 @@ func otherReading(name string) string {
 // NotMade returns an error that matches ErrNotMade and ErrNoController.
 func NotMade(name string) error {
 	return &usageError{"the controller has not created DistLock %s; check that it is running", []any{LockName(name)}, []error{ErrNotMade, ErrNoController}}
+}
+
+// KeyRejected returns an error that quotes why the controller can't create a key, and matches only what cause matches.
+func KeyRejected(name, rejection string, cause error) error {
+	return &usageError{"the controller can't create DistLock %s: %s", []any{LockName(name), printable.Line(rejection)}, []error{cause}}
 }
 
 // HeldError is the observation that a lock could not be granted. It matches ErrHeld.

@@ -28,7 +28,7 @@ const (
 	UseOtherNamespace Remedy = "If you mean %s, request it by that name and set its spec.allowedNamespaces"
 	CheckHiddenLock   Remedy = "Check the name, the lock's spec.allowedNamespaces, and that its namespace is in the scope of DistLock"
 	RecreateJob       Remedy = "To change the lock of a scheduled run, correct its CronJob. Otherwise delete and recreate the Job."
-	AllowKey          Remedy = "The controller is down, has reached --max-keys, or is blocked by a quota or policy. The request's description says which."
+	AllowKey          Remedy = "If a rejection is quoted, change the policy, the quota or --max-keys. Otherwise check that the controller is running."
 )
 
 // Remedies for a request that its lock never grants, or grants with a surprise.

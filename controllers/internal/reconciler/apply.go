@@ -25,6 +25,7 @@ func (r *Reconciler) apply(ctx context.Context, d *decision) (time.Duration, err
 		r.jobs.restoreStartTimes(ctx, d),
 		r.jobs.suspendWithoutLock(ctx, d),
 		r.claims.reportWaiting(ctx, d),
+		r.claims.clearKeyRejections(ctx, d),
 		r.claims.endLost(ctx, d),
 		r.claims.restoreGrantTimes(ctx, d),
 	)

@@ -204,20 +204,24 @@ func (w *claimWriter) endLost(ctx context.Context, d *decision) error {
 	return errors.Join(errs...)
 }
 
+// awaitsAllLocks is the usual message of a waiting multi-lock claim.
+const awaitsAllLocks = "waiting until all its locks exist and are free at the same time"
+
 // waitingCondition returns the reason and message for a waiting claim. The locks of a multi-lock claim must agree on the
 // reason, or they would keep overwriting it.
 func waitingCondition(d *decision, req protocol.Request, c *v1alpha1.LockClaim, wait diagnosis.Wait) (reason, message string) {
-	const allLocks = "waiting until all its locks exist and are free at the same time"
 	message = fmt.Sprintf("waiting for DistLock %s: %s", c.Spec.LockName, wait)
 	switch {
 	case req.Ineligible, d.State.Missing && !req.MultiLock:
 		return v1alpha1.ReasonLockNotFound, message
+	case wait.Cause == diagnosis.CauseKeyNotCreated: // one key of a multi-lock claim
+		message = fmt.Sprintf("waiting for DistLock %s: %s", d.Key.Name, wait) // see lockclaim.KeyRejection
 	case req.MultiLock && d.InHub[c.UID] != "":
 		message = "can't acquire all its locks: DistLock " + d.InHub[c.UID] + " is a hub lock and can't be part of a multi-lock request"
 	case req.MultiLock && wait.Cause == diagnosis.CausePaused:
-		message = allLocks + "; " + d.Key.Name + ": " + wait.Text
+		message = awaitsAllLocks + "; " + d.Key.Name + ": " + wait.Text
 	case req.MultiLock && wait.Cause != diagnosis.CauseDeferred:
-		message = allLocks
+		message = awaitsAllLocks
 	case d.State.ExceedsCapacity(req.Waiter):
 		return v1alpha1.ReasonTooManyPermits, message
 	case wait.Cause == diagnosis.CauseHubRejected:
@@ -232,7 +236,7 @@ func (w *claimWriter) setNotGranted(ctx context.Context, c *v1alpha1.LockClaim, 
 }
 
 // reportWaiter writes the reason for waiting to a claim. If only the message has changed, the write is skipped, except
-// for a pause or a hub's rejection. Those are written only by the leader, because replicas can disagree.
+// for a pause, or the rejection by a hub or of a key. Those are written only by the leader, because replicas can disagree.
 func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protocol.Request, c *v1alpha1.LockClaim) error {
 	wait := d.view().Explain(req)
 	reason, message := waitingCondition(d, req, c, wait)
@@ -243,7 +247,7 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 	_, hubResponded := d.Hub.responses[req.Owner]
 	rejectionEnded := hubResponded && diagnosis.ClaimWaitReason(c).Cause == diagnosis.CauseHubRejected
 	messageChanged := shown != nil && shown.Message != message
-	messageMatters := pauseMatters || wait.Cause == diagnosis.CauseHubRejected || rejectionEnded
+	messageMatters := pauseMatters || wait.Cause == diagnosis.CauseHubRejected || rejectionEnded || isKeyRejectionOutdated(c, wait)
 	if messageChanged && messageMatters && w.cluster.Leads() {
 		err = w.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 	} else {

@@ -87,11 +87,9 @@ func (w *keyWriter) create(ctx context.Context, lock *v1alpha1.DistLock) (*v1alp
 // handleRejection returns the snapshot of a key that could not be created, and schedules a retry. During an uninstall
 // it clears the snapshot's lock, so that no running Job is stopped.
 func (w *keyWriter) handleRejection(ctx context.Context, s snapshot, rejection keyRejectedError) (snapshot, error) {
-	s.Absent = diagnosis.Wait{Cause: diagnosis.CauseKeyNotCreated, Text: "the controller can't create it: " + rejection.Error()}
-	if rejection.atLimit {
-		if err := w.rejectLeasedClaims(ctx, s); err != nil {
-			return s, err
-		}
+	s.Absent = diagnosis.Wait{Cause: diagnosis.CauseKeyNotCreated, Text: lockclaim.KeyRejectionLead + rejection.Error()}
+	if err := w.reportToLeasedClaims(ctx, s, rejection); err != nil {
+		return s, err
 	}
 	s.recheckAfter(PollInterval)
 	uninstalled, err := isUninstalled(ctx, w.cluster.Live)
@@ -101,22 +99,63 @@ func (w *keyWriter) handleRejection(ctx context.Context, s snapshot, rejection k
 	return s, err
 }
 
-// rejectLeasedClaims reports a limit on keys to leased claims, so that applications fail quickly. Jobs and
-// other claims wait for the lock.
-func (w *keyWriter) rejectLeasedClaims(ctx context.Context, s snapshot) error {
+// reportToLeasedClaims writes a rejection to the leased claims, which otherwise have no status. At a limit on keys, their
+// applications fail quickly. After a policy's rejection they keep waiting, as Jobs and other claims do in both cases.
+func (w *keyWriter) reportToLeasedClaims(ctx context.Context, s snapshot, rejection keyRejectedError) error {
 	for _, claim := range queue.ByUID(s.Claims) {
-		shown := lockclaim.Condition(claim)
-		isRejected := shown != nil && shown.Status == metav1.ConditionFalse
-		if claim.Spec.LeaseDurationSeconds == nil || !lockclaim.IsWaiting(claim) || isRejected {
+		isFinal := lockclaim.Reason(claim) == v1alpha1.ReasonTooManyKeys
+		if claim.Spec.LeaseDurationSeconds == nil || !lockclaim.IsWaiting(claim) || isFinal {
 			continue
 		}
 		next := claim.DeepCopy()
-		lockclaim.SetCondition(next, metav1.ConditionFalse, v1alpha1.ReasonTooManyKeys, s.Absent.Text)
+		switch {
+		case rejection.atLimit:
+			lockclaim.SetCondition(next, metav1.ConditionFalse, v1alpha1.ReasonTooManyKeys, s.Absent.Text)
+		case claim.Namespace != s.Key.Namespace: // a missing lock is hidden from other namespaces
+			continue
+		case lockclaim.QuotesKeyRejection(claim): // its text can change with each attempt, and each write causes an attempt
+			continue
+		default:
+			lockclaim.SetCondition(next, metav1.ConditionFalse, v1alpha1.ReasonLockNotFound, lockclaim.KeyRejectionMessage(s.Key.Name, rejection.Error()))
+		}
 		if err := w.cluster.Client.Status().Update(ctx, next); notfound.IgnoreObject(err) != nil {
 			return fmt.Errorf("writing the status of LockClaim %s/%s: %w", claim.Namespace, claim.Name, err)
 		}
 	}
 	return nil
+}
+
+// clearKeyRejections removes the quote of a rejection that has ended from leased and multi-lock claims. Unlike other claims,
+// they get no new status when their key is created.
+func (w *claimWriter) clearKeyRejections(ctx context.Context, d *decision) error {
+	if d.Absent.Cause == diagnosis.CauseKeyNotCreated {
+		return nil
+	}
+	var errs []error
+	for _, claim := range queue.ByUID(d.Claims) {
+		if lockclaim.KeyRejection(claim, d.Key.Name) == "" {
+			continue
+		}
+		next := claim.DeepCopy()
+		switch {
+		case claim.Spec.LeaseDurationSeconds != nil:
+			lockclaim.RemoveCondition(next)
+			errs = append(errs, w.writeStatus(ctx, next))
+		case protocol.IsMultiLock(claim.Spec.LockName):
+			errs = append(errs, w.writeGrantedCondition(ctx, next, metav1.ConditionFalse, v1alpha1.ReasonWaiting, awaitsAllLocks))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// isKeyRejectionOutdated reports whether a claim must begin to quote a rejection of its key, or must cease to although its
+// reason may stay the same. A multi-lock claim quotes one key at a time, until clearKeyRejections removes that quote.
+func isKeyRejectionOutdated(c *v1alpha1.LockClaim, wait diagnosis.Wait) bool {
+	quotes := lockclaim.QuotesKeyRejection(c)
+	if wait.Cause == diagnosis.CauseKeyNotCreated {
+		return !quotes
+	}
+	return quotes && !protocol.IsMultiLock(c.Spec.LockName)
 }
 
 // enqueueRequestedKeys enqueues the requested keys of a parent, which can now be created.

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
@@ -106,12 +107,16 @@ func (m *multi) claimSpec() v1alpha1.DistLockSpec {
 // shares reads that were sent after the given instant.
 func (m *multi) survey(ctx context.Context, after clock.Instant) outcome {
 	var held error
+	var rejected *target // the missing key whose rejection the claim quotes
 	missing := false
 	for _, t := range m.targets {
 		o := t.inspect(ctx, after)
 		if errors.Is(o.err, lockerr.ErrNoLock) {
 			missing = true
 			o = t.expectKey(ctx, o.err, m.claim == nil)
+			if lockclaim.KeyRejection(m.claim, t.view.Name) != "" {
+				rejected = t
+			}
 		}
 		if !o.canWait() {
 			return o
@@ -126,6 +131,8 @@ func (m *multi) survey(ctx context.Context, after clock.Instant) outcome {
 		m.contended = &now
 		m.progress.BlockedBy(held)
 		return outcomeOf(held)
+	case rejected != nil:
+		m.progress.BlockedBy(rejected.whyMissing(lockerr.NotMade(rejected.view.Name)))
 	case !missing && m.contended == nil && m.targets[0].view.Rivals() > 1: // probably between two holders
 		m.contended = &now
 		m.progress.BlockedBy(fmt.Errorf("acquiring DistLocks %s: %w", lockerr.LockName(m.name), lockerr.ErrBusy))

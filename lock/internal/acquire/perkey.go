@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
@@ -70,8 +71,18 @@ func (s *single) trackCreation(ctx context.Context, o outcome) outcome {
 		if err != nil {
 			return outcomeOf(err)
 		}
+		s.request.progress.BlockedBy(s.whyMissing(lockerr.NotMade(s.view.Name)))
 	}
 	return o
+}
+
+// whyMissing returns the error for a key that a read has just found missing. That is cause, but with the rejection of the
+// key as its message if the claim quotes one.
+func (t *target) whyMissing(cause error) error {
+	if rejection := lockclaim.KeyRejection(t.request.claim, t.view.Name); rejection != "" {
+		return lockerr.KeyRejected(t.view.Name, rejection, cause)
+	}
+	return cause
 }
 
 // awaitCreationPass waits until the client may have another key created. It returns at once for an existing lock.
@@ -92,7 +103,8 @@ func (s *single) explainCreation(ctx context.Context, began time.Time) {
 		return
 	}
 	if answered, rejection := s.newKeys().AnswerSince(began); answered {
-		s.request.progress.BlockedBy(fmt.Errorf("creating DistLock %s: %w", lockerr.LockName(s.view.Name), cmp.Or(rejection, lockerr.ErrBusy)))
+		delayed := fmt.Errorf("creating DistLock %s: %w", lockerr.LockName(s.view.Name), cmp.Or(rejection, lockerr.ErrBusy))
+		s.request.progress.BlockedBy(s.whyMissing(delayed))
 	}
 }
 
@@ -151,6 +163,6 @@ func (t *target) predictKey(ctx context.Context, parent *v1alpha1.DistLock, miss
 	if t.seen == nil {
 		t.seen = future
 	}
-	t.request.progress.BlockedBy(lockerr.NotMade(t.view.Name))
+	t.request.progress.BlockedBy(t.whyMissing(lockerr.NotMade(t.view.Name)))
 	return t.report(ctx, future, t.decide(future).denied)
 }

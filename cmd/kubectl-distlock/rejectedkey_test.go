@@ -1,0 +1,93 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// keyRejection is the message of the policy in withRejectedKeys.
+const keyRejection = "change freeze"
+
+// withRejectedKeys returns a namespace with the lock ledger and the parent orders, in which a policy rejects new locks.
+func withRejectedKeys(t *testing.T) string {
+	t.Helper()
+	ns := newLedgerNamespace(t)
+	lockIn(t, ns, "orders", func(l *v1alpha1.DistLock) { l.Spec.PerKey = true })
+	probe := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "probe"}}
+	deny(t, ns, "CREATE", "distlocks", func() error { return admin.Create(t.Context(), probe.DeepCopy(), client.DryRunAll) })
+	return ns
+}
+
+func clientIn(t *testing.T, ns string) *lock.Client {
+	t.Helper()
+	locks, err := lock.NewClient(testEnv.Config(), lock.Namespace(ns))
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, locks.Close(context.WithoutCancel(t.Context()))) })
+	return locks
+}
+
+// The error at the timeout quotes the policy, and keeps its exit code or its sentinel errors.
+func TestRejectedKey_ErrorQuotesPolicy(t *testing.T) {
+	t.Parallel()
+	ns := withRejectedKeys(t)
+	var calls sync.WaitGroup // each takes ten seconds
+	for _, command := range []string{"run orders.1 --wait=10s -- true", "run ledger,orders.2 --wait=10s -- true", "acquire ledger,orders.3 --wait=10s"} {
+		calls.Go(func() {
+			r := distlockUntil(t.Context(), ns, strings.Fields(command)...)
+			if r.code != cli.ExitTimedOut || !strings.Contains(r.err, keyRejection) {
+				t.Errorf("%s: %+v", command, r)
+			}
+		})
+	}
+	for _, names := range [][]string{{"orders.4"}, {"orders.5", "orders.6"}, {"orders.7", "ledger"}} {
+		locks := clientIn(t, ns)
+		calls.Go(func() {
+			_, err := locks.AcquireAll(t.Context(), names, lock.Wait(10*time.Second))
+			for _, want := range []error{lock.ErrNotMade, lock.ErrUnavailable, context.DeadlineExceeded} {
+				if !errors.Is(err, want) || !strings.Contains(err.Error(), keyRejection) {
+					t.Errorf("%q: got %v, want it to quote the policy and match %q", names, err, want)
+				}
+			}
+		})
+	}
+	calls.Wait()
+}
+
+// An application keeps waiting for a rejected key. Its claim and doctor quote the policy until the key exists.
+func TestRejectedKey_QuotedUntilCreated(t *testing.T) {
+	t.Parallel()
+	ns := withRejectedKeys(t)
+	locks := clientIn(t, ns)
+	acquired := make(chan error, 1)
+	go func() {
+		_, err := locks.Acquire(t.Context(), "orders.1")
+		acquired <- err
+	}()
+	claim := fixture.AwaitAny(t, admin, ns, "rejected", func(c *v1alpha1.LockClaim) bool { return lockclaim.Reason(c) == v1alpha1.ReasonLockNotFound })
+	if message := lockclaim.Condition(claim).Message; !strings.Contains(message, keyRejection) {
+		t.Errorf("the claim says %q", message)
+	}
+	distlock(t, ns, "doctor").expectExit(t, cli.ExitFailed, "KeyNotCreated", keyRejection)
+
+	policy := &admissionregistrationv1.ValidatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: ns}}
+	fixture.Must(t, admin.Delete(t.Context(), policy))
+	fixture.Must(t, <-acquired)
+	fixture.Await(t, admin, claim, "without a condition", func(c *v1alpha1.LockClaim) bool { return lockclaim.Condition(c) == nil })
+	if r := distlock(t, ns, "doctor"); strings.Contains(r.out, keyRejection) {
+		t.Errorf("doctor says:\n%s", r.out)
+	}
+}
