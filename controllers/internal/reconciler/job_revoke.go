@@ -23,7 +23,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
@@ -112,28 +111,12 @@ func (w *jobWriter) restoreStartTimes(ctx context.Context, d *decision) error {
 // moveToEnd returns the operation that queues a Job behind every waiter. Its time is on the API server's clock, like
 // the times of those waiters and the end of a wait-timeout.
 func (w *jobWriter) moveToEnd(ctx context.Context, lock types.NamespacedName) objects.PatchOp {
-	end := w.estimateServerTime(ctx)
+	end := estimateServerTime(ctx, w.server)
 	last := w.index.LatestSince(lock)
 	if end.Unix() <= last.Unix() {
 		end = last.Add(time.Second) // the queue is ordered by the second
 	}
 	return objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, end.UTC().Format(metav1.RFC3339Micro))
-}
-
-// maxClockWait is how long the request for the API server's time can delay the suspension of a revoked Job.
-const maxClockWait = 2 * time.Second
-
-// estimateServerTime returns the API server's time. If that can't be read, it applies the last known offset, because a
-// revoked Job must stop regardless.
-func (w *jobWriter) estimateServerTime(ctx context.Context) time.Time {
-	ctx, cancel := context.WithTimeout(ctx, maxClockWait)
-	defer cancel()
-	now, err := w.server.Time(ctx)
-	if err != nil {
-		log.FromContext(ctx).Error(err, "can't read the API server's time; requeuing with the last known offset")
-		now, _ = w.server.Now()
-	}
-	return now
 }
 
 // markMaxHold returns the operations that record in a Job that its hold has exceeded the lock's limit, if it has.

@@ -4,9 +4,9 @@ package reconciler
 // deleted or edited lock. The lock then looks free, and its next holder would overlap those pods.
 //
 // Before each decision, this file gives such a Job a request with Running set, which precedes all waiters. It blocks
-// them until the pods have ended, except that a semaphore can still grant the permits that the Job does not use. That
-// also applies to a Job that has finished or was deleted. A lagging cache can make a rightful holder look the same, so
-// live reads of the Job and the lock come first.
+// them until the pods have ended, except that a semaphore without slots can still grant the permits that the Job does
+// not use. That also applies to a Job that has finished or was deleted. A lagging cache can make a rightful holder look
+// the same, so live reads of the Job and the lock come first.
 //
 // If the lock has room, the decision gives the Job a revoked hold, and job_revoke.go suspends it. Otherwise the request
 // stays in the queue, and this file suspends the Job.

@@ -77,11 +77,7 @@ func (r *Reconciler) oldestRestartedJob(ctx context.Context, d *decision) time.T
 	if created.IsZero() {
 		return created
 	}
-	serverNow, err := r.server.Time(ctx)
-	if err != nil {
-		serverNow, _ = r.server.Now() // the last known offset is good enough for an alert
-	}
-	age := serverNow.Sub(created)
+	age := estimateServerTime(ctx, r.server).Sub(created)
 	return r.cluster.Clock.Now().Add(-age)
 }
 

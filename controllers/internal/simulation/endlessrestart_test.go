@@ -36,6 +36,8 @@ func TestAlerts_EndlessRestart(t *testing.T) {
 		spec spec
 		hub  bool
 		job  request
+		// clockOffset is how far the controller's clock is ahead.
+		clockOffset time.Duration
 		// meanwhile runs during the Job's first hold. It is optional.
 		meanwhile func(w *world)
 	}{
@@ -46,6 +48,8 @@ func TestAlerts_EndlessRestart(t *testing.T) {
 			spec: spec{AllowedNamespaces: []string{guestNamespace}},
 			job:  request{kind: job, locks: "a", guest: true, duration: time.Hour},
 		},
+		"clock ahead":   {job: outgrown("a"), clockOffset: time.Hour},
+		"clock behind":  {job: outgrown("a"), clockOffset: -time.Hour},
 		"several locks": {job: outgrown("b,a")},
 		"far back in the queue": {job: outgrown("a"), meanwhile: func(w *world) {
 			w.local.pauseLock("a", 0)
@@ -56,6 +60,7 @@ func TestAlerts_EndlessRestart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 0, func(w *world) {
+				w.clockOffset = c.clockOffset
 				if c.hub {
 					w.withHubLock(c.spec)
 					w.local.editSpec("a", func(s *spec) { *s = withMaxHold(*s) })
@@ -83,6 +88,19 @@ func TestAlerts_EndlessRestart(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A Job that has only begun to restart does not hide an older one.
+func TestAlerts_OldestRestartCounts(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(withMaxHold(spec{}), "a")
+		w.local.setAlertAfter("a", "5m")
+		w.local.start(outgrown("a"))
+		w.runFor(5 * time.Minute)
+		w.local.submit(outgrown("a"))
+		w.runFor(5 * time.Second)
+		w.expectMaxHoldProblem(true, 4*time.Minute)
+	})
 }
 
 // Each remedy of the runbook ends the problem.
