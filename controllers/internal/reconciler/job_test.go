@@ -1,0 +1,292 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	clientevents "k8s.io/client-go/tools/events"
+	testingclock "k8s.io/utils/clock/testing"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/metrics"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
+)
+
+// jobCluster is a deletingCluster with any pods, whose writes of Jobs are recorded instead of stored.
+type jobCluster struct {
+	*deletingCluster
+	clock *testingclock.FakeClock
+	key   types.NamespacedName
+	pods  []corev1.Pod
+	// written has the name of each patched Job, and writeErr is the result of each patch.
+	written  []string
+	writeErr error
+}
+
+func newJobCluster() *jobCluster {
+	a := &jobCluster{deletingCluster: newDeletingCluster()}
+	cluster := a.reconciler.cluster
+	cluster.Client = a
+	cluster.Live = a
+	cluster.Events = &clientevents.FakeRecorder{}
+	a.clock = cluster.Clock.(*testingclock.FakeClock)
+	a.key = client.ObjectKeyFromObject(a.lock)
+	a.reconciler.jobs.patcher.Metrics = metrics.New(a.clock, cluster.Leads)
+	return a
+}
+
+// advance moves the clocks of the replica and the API server.
+func (a *jobCluster) advance(d time.Duration) {
+	a.now = a.now.Add(d)
+	a.clock.Step(d)
+}
+
+// Get finds no member's heartbeat.
+func (a *jobCluster) Get(ctx context.Context, key client.ObjectKey, into client.Object, opts ...client.GetOption) error {
+	if _, isHeartbeat := into.(*coordinationv1.Lease); isHeartbeat {
+		return apierrors.NewNotFound(coordinationv1.Resource("leases"), key.Name)
+	}
+	return a.deletingCluster.Get(ctx, key, into, opts...)
+}
+
+// List returns all pods, also for a list of the stuck ones.
+func (a *jobCluster) List(_ context.Context, into client.ObjectList, _ ...client.ListOption) error {
+	switch list := into.(type) {
+	case *corev1.PodList:
+		list.Items = a.pods
+	case *v1alpha1.DistLockList:
+		list.Items = []v1alpha1.DistLock{*a.lock}
+	}
+	return nil
+}
+
+func (a *jobCluster) Patch(_ context.Context, o client.Object, _ client.Patch, _ ...client.PatchOption) error {
+	a.written = append(a.written, o.GetName())
+	return a.writeErr
+}
+
+func (a *jobCluster) Status() client.SubResourceWriter { return jobStatusWriter{cluster: a} }
+
+type jobStatusWriter struct {
+	client.SubResourceWriter
+	cluster *jobCluster
+}
+
+func (w jobStatusWriter) Patch(ctx context.Context, o client.Object, p client.Patch, _ ...client.SubResourcePatchOption) error {
+	return w.cluster.Patch(ctx, o, p)
+}
+
+func (w jobStatusWriter) Update(ctx context.Context, o client.Object, _ ...client.SubResourceUpdateOption) error {
+	return w.cluster.Patch(ctx, o, nil)
+}
+
+// grant gives a Job that has arrived a hold with token 7.
+func (a *jobCluster) grant(name string) v1alpha1.Hold {
+	ref := protocol.JobRef(name, types.UID(name))
+	h := v1alpha1.Hold{Owner: protocol.JobOwner(ref.Name, ref.UID), Mode: v1alpha1.Exclusive, FencingToken: 7, Ref: ref, AcquireTime: metav1.NewMicroTime(a.now)}
+	a.lock.Status.Holders = append(a.lock.Status.Holders, h)
+	a.reconciler.replica.observeLock(a.lock)
+	return h
+}
+
+// resume changes a Job as if it had just started with token 7, and had no pod yet.
+func (a *jobCluster) resume(job *batchv1.Job) {
+	job.Spec.Suspend = new(false)
+	job.Spec.Template.Annotations = map[string]string{v1alpha1.TokenAnnotation: "7"}
+	job.Status = batchv1.JobStatus{StartTime: &metav1.Time{Time: a.now}}
+}
+
+// makeScheduledRun changes a Job into a run of the CronJob "nightly".
+func makeScheduledRun(job *batchv1.Job) {
+	job.OwnerReferences = []metav1.OwnerReference{{Kind: "CronJob", Name: "nightly", UID: "nightly", Controller: new(true)}}
+	job.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = "2026-01-01T00:00:00Z"
+}
+
+// Only a lasting rejection fails a revoked Job. After any other error, it is requeued later and keeps its work.
+func TestRequeue_FailsOnlyAfterRejections(t *testing.T) {
+	cause := field.Forbidden(field.NewPath("spec", "template"), "immutable")
+	immutable := apierrors.NewInvalid(batchv1.SchemeGroupVersion.WithKind("Job").GroupKind(), "work", field.ErrorList{cause})
+	suspended := []batchv1.JobCondition{{Type: batchv1.JobSuspended, Status: corev1.ConditionTrue}}
+	for name, c := range map[string]struct {
+		err    error
+		status batchv1.JobStatus
+		fails  bool
+	}{
+		"outage":                       {err: errors.New("connection refused")},
+		"webhook":                      {err: apierrors.NewBadRequest(`admission webhook "jobs" denied the request`), fails: true},
+		"immutable, not yet suspended": {err: immutable},
+		"immutable, with a pod":        {err: immutable, status: batchv1.JobStatus{Conditions: suspended, Active: 1}},
+		"immutable, stopped":           {err: immutable, status: batchv1.JobStatus{Conditions: suspended}, fails: true},
+	} {
+		a := newJobCluster()
+		a.arrive("work", time.Minute)
+		job, h := a.jobs["work"], a.grant("work")
+		job.Status = c.status
+		a.writeErr = c.err
+		d := &decision{snapshot: snapshot{lockSnapshot: lockSnapshot{Key: a.key}}, Stored: a.lock, Written: true}
+		for range 2 {
+			if err := a.reconciler.jobs.requeueRevoked(t.Context(), d, job, workload.StateOf(job), h); !errors.Is(err, c.err) {
+				t.Errorf("%s: got %v, want %v", name, err, c.err)
+			}
+			a.advance(maxRejection)
+		}
+		if fails := len(a.written) > 2; fails != c.fails {
+			t.Errorf("%s: the Job is failed: %t, want %t", name, fails, c.fails)
+		}
+	}
+}
+
+// A revoked Job is not failed while the success of its pod has yet to be counted.
+func TestFailRevoked_UncountedSuccess(t *testing.T) {
+	for name, change := range map[string]func(*batchv1.Job){
+		"suspended": func(job *batchv1.Job) {
+			job.Spec.Template.Annotations = map[string]string{v1alpha1.TokenAnnotation: "7"}
+		},
+		"started without a token": func(job *batchv1.Job) {
+			job.Spec.Suspend = new(false)
+			job.Status = batchv1.JobStatus{StartTime: &job.CreationTimestamp}
+		},
+	} {
+		a := newJobCluster()
+		a.arrive("work", time.Minute)
+		job, h := a.jobs["work"], a.grant("work")
+		change(job)
+		job.Spec.Completions = new(int32(1))
+		a.pods = []corev1.Pod{{
+			ObjectMeta: metav1.ObjectMeta{
+				Finalizers:      []string{batchv1.JobTrackingFinalizer},
+				OwnerReferences: []metav1.OwnerReference{{Kind: "Job", UID: job.UID, Controller: new(true)}},
+			},
+			Status: corev1.PodStatus{Phase: corev1.PodSucceeded},
+		}}
+		a.writeErr = errors.New("the Job was changed")
+		err := a.reconciler.jobs.failRevoked(t.Context(), &decision{Stored: a.lock, Written: true}, job, h, v1alpha1.ReasonRevoked, "")
+		if !errors.Is(err, ErrStale) {
+			t.Errorf("%s: got %v, want a retry", name, err)
+		}
+	}
+}
+
+// Only the runs that are still waiting fail with an outdated holder, whatever the cache shows.
+func TestFailBacklog_SparesRunsThatMovedOn(t *testing.T) {
+	a := newJobCluster()
+	for _, name := range []string{"holder", "running", "done", "waiting"} {
+		a.arrive(name, time.Minute)
+		a.update(t.Context(), name, makeScheduledRun)
+	}
+	a.resume(a.jobs["running"])
+	done := &a.jobs["done"].Status
+	done.Conditions = append(done.Conditions, batchv1.JobCondition{Type: batchv1.JobSuccessCriteriaMet, Status: corev1.ConditionTrue, Reason: v1alpha1.ReasonAlreadyDone})
+	d := &decision{snapshot: snapshot{lockSnapshot: lockSnapshot{Key: a.key}}, Stored: a.lock}
+	fixture.Must(t, a.reconciler.jobs.failBacklog(t.Context(), d, a.jobs["holder"], protocol.StartVerdict{Answer: protocol.FailAsOutdated}))
+	if !slices.Equal(a.written, []string{"waiting"}) {
+		t.Errorf("failed %v, want only the waiting run", a.written)
+	}
+}
+
+// Once the pods of a Job without a hold have ended, it keeps its position if it can still run under this lock.
+// Otherwise it does not take the lock from the next waiter.
+func TestRunningWithoutLock_PodsHaveEnded(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*batchv1.Job)
+		pods   []corev1.Pod
+		want   string
+	}{
+		"suspended": {change: func(*batchv1.Job) {}, want: "drained"},
+		"failing": {want: "next", change: func(job *batchv1.Job) {
+			job.Spec.Suspend = new(false)
+			job.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue}}
+		}},
+		"with pods of another lock": {
+			change: func(job *batchv1.Job) { job.Annotations[v1alpha1.LockAnnotation] = "orders" }, pods: make([]corev1.Pod, 1), want: "next",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := newJobCluster()
+			a.arrive("drained", time.Minute)
+			a.arrive("next", time.Second)
+			a.reconciler.replica.Index.UpdateJob(a.key, protocol.JobRef("drained", "drained"), protocol.JobRecord.ObservePod)
+			c.change(a.jobs["drained"])
+			a.pods = c.pods
+			a.wantGranted(t, c.want)
+		})
+	}
+}
+
+// pagedPods returns an empty page, and then one with a pod.
+type pagedPods struct{ client.Reader }
+
+func (pagedPods) List(_ context.Context, into client.ObjectList, opts ...client.ListOption) error {
+	list := into.(*corev1.PodList)
+	if (&client.ListOptions{}).ApplyOptions(opts).Continue == "" {
+		list.Continue = "more"
+	} else {
+		list.Items = make([]corev1.Pod, 1)
+	}
+	return nil
+}
+
+// An empty page does not prove that a Job's pods have ended.
+func TestRunningPods_AfterEmptyPage(t *testing.T) {
+	if running, err := hasRunningPods(t.Context(), pagedPods{}, "billing", "work"); !running || err != nil {
+		t.Errorf("the pod was found: %t, with error %v", running, err)
+	}
+}
+
+// podEvents has the event of a rejected pod.
+type podEvents struct{ client.Reader }
+
+func (podEvents) List(_ context.Context, into client.ObjectList, _ ...client.ListOption) error {
+	into.(*eventsv1.EventList).Items = []eventsv1.Event{{Reason: "FailedCreate", Note: "exceeded quota"}}
+	return nil
+}
+
+// The only event of a Job without a pod explains why it has none.
+func TestExplainNoPod_RejectedPod(t *testing.T) {
+	if why := explainNoPod(t.Context(), podEvents{}, workJob("5")); why != ": exceeded quota" {
+		t.Errorf("got %q, want the event's note", why)
+	}
+}
+
+// A malformed status is rewritten even without a change, because older replicas and clients can't read the lock.
+func TestStoreStatus_RepairsMalformedStatus(t *testing.T) {
+	a := newJobCluster()
+	a.lock.Status.Malformed = "status.holders[0].acquireTime"
+	_, err := storeStatus(t.Context(), a, a.lock, protocol.State{Status: a.lock.Status})
+	if err != nil || len(a.written) != 1 {
+		t.Errorf("wrote %v, with error %v", a.written, err)
+	}
+}
+
+// A hub that does not confirm a hold causes a stale error without a cause, which can be logged.
+func TestStaleError_WithoutCause(t *testing.T) {
+	if got := (staleError{}).Error(); got != ErrStale.Error() {
+		t.Errorf("got %q, want %q", got, ErrStale)
+	}
+}
+
+// A hub must learn a holder's withdrawn token, and a hold that was written manually may have no reference.
+func TestRequestOf_Holds(t *testing.T) {
+	job := workJob("5")
+	job.Annotations[v1alpha1.RevokedTokenAnnotation] = "7"
+	found := requesters{Jobs: map[types.UID]*batchv1.Job{job.UID: job}}
+	for ref, want := range map[*v1alpha1.ObjectRef]int64{workRef: 7, nil: 0} {
+		if got := found.requestOf(ref, v1alpha1.DistLockSpec{}).RevokedToken; got != want {
+			t.Errorf("the revoked token of %v is %d, want %d", ref, got, want)
+		}
+	}
+}

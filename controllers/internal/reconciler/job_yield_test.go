@@ -1,0 +1,206 @@
+package reconciler
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// startingCluster has a holder that blocks a waiter. Its start timeout is a minute, and its only pod has a bad image.
+type startingCluster struct {
+	*jobCluster
+	t    *testing.T
+	job  *batchv1.Job
+	hold v1alpha1.Hold
+}
+
+func newStartingCluster(t *testing.T) *startingCluster {
+	a := &startingCluster{jobCluster: newJobCluster(), t: t}
+	a.lock.Spec.StartTimeoutSeconds = new(int32(60))
+	a.arrive("work", time.Minute)
+	a.job = a.jobs["work"]
+	a.hold = a.grant("work")
+	a.resume(a.job)
+	a.job.Status.Active = 1
+	a.setPod(corev1.PodPending)
+	return a
+}
+
+// setPod gives the Job one pod, as old as the Job, which has a bad image if it is pending.
+func (a *startingCluster) setPod(phase corev1.PodPhase) {
+	pod := corev1.Pod{ObjectMeta: a.job.Spec.Template.ObjectMeta, Status: corev1.PodStatus{Phase: phase}}
+	if phase == corev1.PodPending {
+		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff"}}}}
+	}
+	a.pods = []corev1.Pod{pod}
+}
+
+func (a *startingCluster) revoke() { a.hold.RevokeTime = new(metav1.NewMicroTime(a.now)) }
+
+// yieldsAfter advances the clocks, and reports whether the holder is then judged to be stuck.
+func (a *startingCluster) yieldsAfter(d time.Duration) bool {
+	a.advance(d)
+	lock := lockSnapshot{Key: a.key, Lock: a.lock, State: protocol.State{Spec: a.lock.Spec, Status: a.lock.Status}}
+	yield, err := a.reconciler.starts.judgeHolder(a.t.Context(), a.reconciler.newReader(a.key), lock, startingJob{hold: a.hold, job: a.job, blocksWaiter: true})
+	fixture.Must(a.t, err)
+	return yield.Yield() != protocol.NoYield
+}
+
+// A holder that may have done work never yields, although neither its status nor its pods show that any longer.
+func TestYield_NotAfterTransientSignOfWork(t *testing.T) {
+	for name, work := range map[string]func(*startingCluster){
+		"ready pod": func(a *startingCluster) { a.job.Status.Ready = new(int32(1)) },
+		"lost pod":  func(a *startingCluster) { a.job.Status.Active = 0 },
+		"running pod": func(a *startingCluster) {
+			a.setPod(corev1.PodRunning)
+			a.advance(2 * time.Minute)
+		},
+	} {
+		a := newStartingCluster(t)
+		a.yieldsAfter(0)
+		work(a)
+		a.yieldsAfter(time.Second)
+		fixture.Must(t, a.reconciler.jobs.markLostPod(t.Context(), &decision{Stored: a.lock}, a.job, a.hold))
+		a.job.Status.Ready = nil
+		a.job.Status.Active = 1
+		a.setPod(corev1.PodPending)
+		for range 3 {
+			if a.yieldsAfter(2 * time.Minute) {
+				t.Errorf("%s: the holder yields", name)
+			}
+		}
+	}
+}
+
+// The mark of a lost pod is written even if the first attempt fails. Without it, the next replica would let the Job yield.
+func TestYield_LostPodIsMarkedAfterFailure(t *testing.T) {
+	a := newStartingCluster(t)
+	a.yieldsAfter(0)
+	a.job.Status.Active = 0
+	for _, result := range []error{errors.New("connection refused"), nil} {
+		a.writeErr = result
+		a.yieldsAfter(time.Second)
+		if err := a.reconciler.jobs.markLostPod(t.Context(), &decision{Stored: a.lock}, a.job, a.hold); !errors.Is(err, a.writeErr) {
+			t.Errorf("got %v, want %v", err, a.writeErr)
+		}
+	}
+	if len(a.written) != 2 {
+		t.Errorf("%d attempts, want 2", len(a.written))
+	}
+}
+
+// A Job gets a whole start timeout after it was paused or has lost a pod.
+func TestYield_TimeoutBeginsAgain(t *testing.T) {
+	for name, interrupt := range map[string]func(*startingCluster){
+		"paused":          func(a *startingCluster) { a.job.Spec.Parallelism = new(int32(0)) },
+		"terminating pod": func(a *startingCluster) { a.job.Status.Terminating = new(int32(1)) },
+		"failed pod": func(a *startingCluster) {
+			a.job.Status.Active = 1
+			a.job.Status.Failed = 1
+			a.pods = append(a.pods, corev1.Pod{ObjectMeta: a.job.Spec.Template.ObjectMeta, Status: corev1.PodStatus{Phase: corev1.PodFailed}})
+		},
+	} {
+		a := newStartingCluster(t)
+		a.job.Status.Active = 2
+		a.yieldsAfter(0)
+		interrupt(a)
+		a.yieldsAfter(50 * time.Second)
+		a.job.Spec.Parallelism = nil
+		a.job.Status.Terminating = nil
+		a.yieldsAfter(0)
+		if early, late := a.yieldsAfter(30*time.Second), a.yieldsAfter(time.Minute); early || !late {
+			t.Errorf("%s: the holder yields after 30 seconds: %t, and after 90: %t", name, early, late)
+		}
+	}
+}
+
+// A revocation counts as a yield exactly if the holder is stuck. A yield moves its CronJob's other runs back, so a wrong
+// answer lets them be overtaken, or lets each of them block the lock.
+func TestYield_CauseOfRevocation(t *testing.T) {
+	working := func(a *startingCluster) {
+		a.job.Status.Ready = new(int32(1))
+		a.setPod(corev1.PodRunning)
+	}
+	failing := func(a *startingCluster) {
+		a.lock.Status.Failing = []v1alpha1.FailingJob{{Owner: a.hold.Owner, Reason: v1alpha1.ReasonMaxHoldExceeded}}
+	}
+	for name, c := range map[string]struct {
+		change func(*startingCluster)
+		yields bool
+	}{
+		"stuck, and its pod is terminating": {yields: true, change: func(a *startingCluster) {
+			a.job.Status.Active = 0
+			a.job.Status.Terminating = new(int32(1))
+		}},
+		"working after an earlier yield": {change: func(a *startingCluster) {
+			working(a)
+			a.job.Annotations[v1alpha1.YieldedAnnotation] = "2026-01-01T00:00:00Z"
+			a.job.Annotations[v1alpha1.QueuedAtAnnotation] = "2026-01-01T00:10:00.000000Z"
+			a.job.Annotations[v1alpha1.RevokedTokenAnnotation] = "6"
+		}},
+		"requeued while working": {change: func(a *startingCluster) {
+			a.job.Spec.Suspend = new(true)
+			a.job.Annotations[v1alpha1.RevokedTokenAnnotation] = "7"
+		}},
+		"working, and failed at a limit that was raised since": {change: func(a *startingCluster) {
+			working(a)
+			failing(a)
+			a.lock.Spec.MaxHoldPolicy = v1alpha1.MaxHoldFail
+		}},
+		"running, and failed at a limit that was removed since": {change: func(a *startingCluster) {
+			a.setPod(corev1.PodRunning)
+			failing(a)
+		}},
+		"stuck at a maxHoldSeconds that another replica has measured": {yields: true, change: func(a *startingCluster) {
+			makeScheduledRun(a.job)
+			a.lock.Spec = v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(120))}
+		}},
+	} {
+		a := newStartingCluster(t)
+		a.yieldsAfter(0)
+		a.advance(2 * time.Minute)
+		a.revoke()
+		c.change(a)
+		if yields := a.yieldsAfter(0); yields != c.yields {
+			t.Errorf("%s: the holder yields: %t, want %t", name, yields, c.yields)
+		}
+	}
+}
+
+// What a Job did under an earlier token neither uses up its start timeout, nor protects it from yielding.
+func TestYield_IgnoresEarlierHold(t *testing.T) {
+	a := newStartingCluster(t)
+	a.job.Spec.Template.Annotations[v1alpha1.TokenAnnotation] = "6"
+	a.yieldsAfter(0)
+	if a.yieldsAfter(2 * time.Minute) {
+		t.Error("the holder yields before it is resumed")
+	}
+	a.job.Status.Ready = new(int32(1))
+	a.yieldsAfter(0)
+	a.resume(a.job)
+	a.job.Status.Active = 1
+	a.setPod(corev1.PodPending)
+	if !a.yieldsAfter(2 * time.Minute) {
+		t.Error("the stuck holder keeps the lock")
+	}
+}
+
+// A holder that admission has kept from starting is deleted just before its pods are read.
+func TestYield_RejectedHolderIsDeleted(t *testing.T) {
+	a := newStartingCluster(t)
+	a.job.Status = batchv1.JobStatus{}
+	a.reconciler.replica.Tracker.SetNotes(a.lock.UID, a.hold, tracker.HolderNotes{RejectedSince: a.now})
+	delete(a.jobs, a.job.Name)
+	if a.yieldsAfter(2 * time.Minute) {
+		t.Error("the deleted holder yields")
+	}
+}
