@@ -50,6 +50,11 @@ func writeOf(verb string, o client.Object) operation {
 
 // call executes a request at the server, unless a planned fault prevents that.
 func (c *connection) call(ctx context.Context, op operation, execute func() error) error {
+	if intercept := c.cluster.world.intercept; intercept != nil {
+		if err := intercept(c, op); err != nil {
+			return err
+		}
+	}
 	if plan := c.cluster.world.plan; plan != nil {
 		return plan.call(ctx, c, op, execute)
 	}

@@ -62,6 +62,8 @@ type world struct {
 	extraDelay func(c *connection, written client.Object) time.Duration
 	unlistable string     // a kind whose lists fail
 	plan       *faultPlan // nil outside the search
+	// intercept, if set, runs before each request. If it returns an error, the request fails without being sent.
+	intercept func(c *connection, op operation) error
 	// singleReplica starts one replica in each cluster instead of two.
 	singleReplica bool
 	keyRetention  time.Duration // of each replica; zero selects the default
