@@ -23,7 +23,7 @@ fi
 
 // A full run prints the output of the background checks only at its end. It also does so if it is killed before.
 func TestRun_KilledRunPrintsBackgroundLog(t *testing.T) {
-	script, err := os.ReadFile(filepath.Join(env.Root(t), ".ci/run"))
+	script, err := os.ReadFile(filepath.Join(env.Root(t), ".ci", "run"))
 	fixture.Must(t, err)
 	root := t.TempDir()
 	for file, content := range map[string]string{".ci/run": string(script), "hack/runtimes.sh": "", "programs/make": hangingMake} {
@@ -31,7 +31,7 @@ func TestRun_KilledRunPrintsBackgroundLog(t *testing.T) {
 		fixture.Must(t, os.WriteFile(filepath.Join(root, file), []byte(content), 0o700))
 	}
 	var output strings.Builder
-	cmd := exec.CommandContext(t.Context(), "bash", filepath.Join(root, ".ci/run"))
+	cmd := exec.CommandContext(t.Context(), "bash", filepath.Join(root, ".ci", "run"))
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Join(root, "programs")+":"+os.Getenv("PATH"))
 	cmd.Stdout = &output
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }

@@ -56,7 +56,7 @@ func callsOf(t *testing.T, regroup string, tiers ...string) (calls []goTest) {
 	records := t.TempDir()
 	fixture.Must(t, os.WriteFile(filepath.Join(programs, "go"), []byte(recordingGo), 0o700))
 	for _, tier := range tiers {
-		cmd := exec.CommandContext(t.Context(), filepath.Join(env.Root(t), "hack/test.sh"), tier)
+		cmd := exec.CommandContext(t.Context(), filepath.Join(env.Root(t), "hack", "test.sh"), tier)
 		cmd.Env = append(os.Environ(), "PATH="+programs+":"+os.Getenv("PATH"), "REAL_GO="+realGo, "CALLS="+records, "REGROUP="+regroup, "RACE=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("tier %s: %v\n%s", tier, err, out)
