@@ -1,0 +1,133 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
+)
+
+// lockAdmission forbids each creation of a lock, and each update of its spec.
+type lockAdmission struct {
+	client.Client
+	message string
+}
+
+func (a lockAdmission) Create(_ context.Context, o client.Object, _ ...client.CreateOption) error {
+	return apierrors.NewForbidden(resourceOf(o), o.GetName(), errors.New(a.message))
+}
+
+func (a lockAdmission) Update(_ context.Context, o client.Object, _ ...client.UpdateOption) error {
+	return apierrors.NewForbidden(resourceOf(o), o.GetName(), errors.New(a.message))
+}
+
+func (c *cluster) forbidLockWrites(message string) {
+	for _, r := range c.liveReplicas() {
+		r.options.Cluster.Client = lockAdmission{Client: r.options.Cluster.Client, message: message}
+	}
+}
+
+// While a key cannot be created, a script waits until its timeout. An application fails at once, but only at a limit.
+func TestPerKey_CreationIsForbidden(t *testing.T) {
+	for message, want := range map[string]string{"denied by a policy": "", "exceeded quota: locks": v1alpha1.ReasonTooManyKeys} {
+		t.Run(message, func(t *testing.T) {
+			simulate(t, 0, func(w *world) {
+				w.withLocks(spec{PerKey: true}, "a")
+				w.local.forbidLockWrites(message)
+				application := w.local.startClient("application", "a.1").claims[0]
+				script := w.local.submit(request{kind: claim, locks: "a.1", timeout: 10})
+				w.within(20*time.Second, "the script ends", script.ended)
+				reason := lockclaim.Reason(latest(w.local, application))
+				if script.outcome != v1alpha1.ReasonWaitTimeout || reason != want {
+					w.failf("the script has %q and the application %q, want WaitTimeout and %q", script.outcome, reason, want)
+				}
+			})
+		})
+	}
+}
+
+// An uninstall, which deletes the keys and prevents new ones, stops no running Job.
+func TestPerKey_UninstallSparesRunningJob(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{PerKey: true}, "a")
+		holder := w.local.start(request{kind: job, locks: "a.1", duration: time.Hour})
+		w.local.setUninstalling(new(metav1.Now()))
+		w.local.forbidLockWrites("the CRD is terminating")
+		w.local.deleteLock("a.1")
+		w.runFor(time.Minute)
+		w.within(0, "the Job is still running", holder.isRunning)
+	})
+}
+
+// A waiter still times out while a policy keeps its key from following the parent.
+func TestPerKey_UpdateIsForbidden(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{PerKey: true}, "a")
+		w.local.complete(request{kind: claim, locks: "a.1"})
+		w.local.forbidLockWrites("denied by a policy")
+		w.local.editSpec("a", func(s *spec) { s.AllowedNamespaces = []string{guestNamespace} })
+		w.within(20*time.Second, "the waiter times out", w.local.submit(request{kind: claim, locks: "a.1", timeout: 10}).ended)
+	})
+}
+
+// A key that outlasts its parent is still handed over.
+func TestPerKey_ParentIsDeleted(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{PerKey: true}, "a")
+		w.local.start(request{kind: claim, locks: "a.1", duration: 5 * time.Second})
+		w.local.deleteLock("a")
+		w.local.start(request{kind: claim, locks: "a.1"})
+	})
+}
+
+// A namespace that the parent no longer allows gets no key, although the caches still have the earlier parent.
+func TestPerKey_NamespaceRemovedBehindStalledWatch(t *testing.T) {
+	for _, key := range []string{"a.used", "a.new"} {
+		t.Run(key, func(t *testing.T) {
+			simulate(t, 0, func(w *world) {
+				w.withLocks(spec{PerKey: true, AllowedNamespaces: []string{guestNamespace}}, "a")
+				w.local.complete(request{kind: claim, locks: "a.used"})
+				w.local.delayWatch("DistLock", time.Minute)
+				w.local.editSpec("a", func(s *spec) { s.AllowedNamespaces = nil })
+				if w.local.lock(key) == nil {
+					w.local.complete(request{kind: claim, locks: key})
+					w.within(0, "the new key allows no guest", func() bool {
+						return !slices.Contains(w.local.lock(key).Spec.AllowedNamespaces, guestNamespace)
+					})
+				}
+				w.staysWaiting(30*time.Second, w.local.submit(request{kind: claim, locks: key, guest: true}))
+			})
+		})
+	}
+}
+
+// A key that has followed its parent to a hub also follows it back. Otherwise two locks would protect the same key.
+func TestPerKey_FollowsParentBackFromHub(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.addHub()
+		w.withLocks(spec{PerKey: true}, "a")
+		w.local.complete(request{kind: claim, locks: "a.1"})
+		w.moveToHub("a")
+		w.runFor(time.Second)
+		w.local.editSpec("a", func(s *spec) { s.Hub = nil })
+		w.hub.crashControllers()
+		w.runFor(time.Second)
+		w.local.start(request{kind: claim, locks: "a.1"})
+	})
+}
+
+// A new key at a hub accepts the hub's tokens, even if its local parent has a greater one.
+func TestPerKey_HubKeyIgnoresLocalParentToken(t *testing.T) {
+	hubScenario(t, spec{PerKey: true}, func(w *world) {
+		w.local.raise("a", 1_000_000)
+		w.local.start(request{kind: claim, locks: "a.1"})
+	})
+}
