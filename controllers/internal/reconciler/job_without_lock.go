@@ -16,6 +16,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -121,8 +122,12 @@ func (d *decision) countsAsIntruder(uid types.UID) bool {
 	if job == nil {
 		return false
 	}
-	wasHolder := workload.Token(job) > workload.StateOf(job).RevokedToken
-	return !d.State.Missing || !wasHolder
+	return !d.State.Missing || !wasHolder(job)
+}
+
+// wasHolder reports whether a Job without a hold was resumed for one, and has not been requeued since.
+func wasHolder(job *batchv1.Job) bool {
+	return workload.Token(job) > workload.StateOf(job).RevokedToken
 }
 
 // suspendWithoutLock suspends the Jobs that run without the lock, and for which it has no room. They stay at the head
@@ -134,15 +139,22 @@ func (w *jobWriter) suspendWithoutLock(ctx context.Context, d *decision) error {
 			break // running requests sort first
 		}
 		if job := d.Jobs[req.Ref.UID]; job != nil && workload.StateOf(job).CanStart() {
-			errs = append(errs, w.suspendStarted(ctx, job))
+			errs = append(errs, w.suspendStarted(ctx, d, job))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (w *jobWriter) suspendStarted(ctx context.Context, job *batchv1.Job) error {
+// suspendStarted suspends a Job without a hold. On a lock with slots, it also requeues a former holder, as a revoked hold
+// would. Any other holder keeps that Job from getting one, and its wait-timeout would then include the time that it has run.
+func (w *jobWriter) suspendStarted(ctx context.Context, d *decision, job *batchv1.Job) error {
 	if !workload.StateOf(job).Started {
 		return nil // the Job's start triggers another reconcile
 	}
-	return w.patcher.Patch(ctx, job, append(objects.TestUnchanged(job, false), objects.Set("/spec/suspend", true)))
+	patch := append(objects.TestUnchanged(job, false), objects.Set("/spec/suspend", true))
+	if len(d.State.Spec.Slots) > 0 && wasHolder(job) {
+		lostToken := objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, workload.StateOf(job).Token)
+		patch = slices.Concat(patch, markYield(job, jobYield{}), objects.JobPatch{w.moveToEnd(ctx, d.Key), lostToken})
+	}
+	return w.patcher.Patch(ctx, job, patch)
 }

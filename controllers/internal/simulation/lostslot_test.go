@@ -94,6 +94,32 @@ func TestLostSlot_SeveralJobs(t *testing.T) {
 	}
 }
 
+// A Job that has lost its hold is requeued, although the lock has no room for all slots. So its wait-timeout starts again, and
+// it does not fail for the time that it has been running.
+func TestLostSlot_WaitTimeoutStartsAgain(t *testing.T) {
+	for name, r := range map[string]request{
+		"one lock":        {locks: "a", timeout: 120},
+		"multi-lock Job":  {locks: "a,b", timeout: 120},
+		"supersede group": {locks: "a", timeout: 120, group: "g"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				w.local.createLock("b", spec{})
+				w.withLocks(fourSlots, "a")
+				first, slowPod := w.local.startSlowToStop(request{locks: "a", timeout: 120})
+				second, quickPod := w.local.startSlowToStop(r)
+				w.runFor(5 * time.Minute)
+				w.local.recreate("a")
+				for _, p := range []*pod{quickPod, slowPod} {
+					w.runFor(20 * time.Second)
+					p.report(phaseAfter(143), 143)
+				}
+				w.within(2*time.Minute, "both Jobs run again", func() bool { return first.outcome == succeeded && second.outcome == succeeded })
+			})
+		})
+	}
+}
+
 // A holder that still has its hold finishes undisturbed. An application's release hands all slots over to the Job that has
 // lost its hold, which must not start with them.
 func TestLostSlot_OtherHolderKeepsRunning(t *testing.T) {
