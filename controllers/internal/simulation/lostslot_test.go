@@ -2,10 +2,12 @@ package simulation
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -137,6 +139,35 @@ func TestLostSlot_OtherHolderKeepsRunning(t *testing.T) {
 					w.failf("the holder has ended as %q after %d runs", holder.outcome, len(holder.runs))
 				}
 			})
+		})
+	}
+}
+
+// While a healthy holder has a slot, the Job that has lost its hold gets none that doctor could diagnose. If its pod does not
+// terminate, doctor still names that pod, so that nobody revokes the healthy holder instead.
+func TestLostSlot_DoctorNamesPod(t *testing.T) {
+	for _, deleted := range []bool{false, true} {
+		simulate(t, 0, func(w *world) {
+			w.withLocks(fourSlots, "a")
+			o := w.local.observe()
+			w.local.start(request{kind: job, locks: "a", duration: time.Hour})
+			lost, pod := w.local.startSlowToStop(request{locks: "a"})
+			w.local.loseHold("a", lost)
+			w.runFor(2 * time.Second)
+			if deleted {
+				lost.deleteJob(false)
+			}
+			w.within(0, "a pod may take a moment to terminate", func() bool { return !o.reports(diagnosis.HolderStuck) })
+			w.runFor(2 * time.Minute)
+			problems, _ := o.doctor()
+			if len(problems) != 1 || !strings.Contains(problems[0].Remedy, pod.stored.Name) {
+				w.failf("doctor says:\n%s", o.said())
+			}
+
+			pod.report(phaseAfter(143), 143)
+			w.local.submit(request{kind: job, locks: "a", mode: v1alpha1.Exclusive})
+			w.runFor(2 * time.Minute)
+			w.within(0, "an ordinary waiter is no problem", func() bool { return !o.reports(diagnosis.HolderStuck) })
 		})
 	}
 }

@@ -64,8 +64,22 @@ func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
 		r.Problems = append(r.Problems, u.Stuck(blocker)...)
 		r.Warnings = slices.Concat(r.Warnings, u.MayBeStuck(blocker), u.CrashLoop(holder, blocker))
 	}
+	r.Problems = append(r.Problems, c.stuckWithoutHold(ctx, u)...)
 	r.Problems = c.explainRejection(ctx, u, r.Problems)
 	return r
+}
+
+// stuckWithoutHold returns the problem with a Job whose pod blocks a semaphore without a hold, if there is one.
+func (c Client) stuckWithoutHold(ctx context.Context, u *diagnosis.Usage) []diagnosis.Problem {
+	first, found := u.PossibleBlocker()
+	if !found {
+		return nil
+	}
+	job, err := c.Observe(ctx, u.Key.Namespace, v1alpha1.Hold{Owner: first.Owner, Ref: first.Ref})
+	if err != nil { // most such waiters have no pod, so an unreadable one gets no warning
+		return nil
+	}
+	return u.StuckWithoutHold(job, c.Clock.Now())
 }
 
 // explainRejection adds the controller's report of a rejected write to a lock's problems, if it has any. That report
