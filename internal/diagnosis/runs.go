@@ -89,17 +89,21 @@ func (u *Usage) runWithoutLock(cron *batchv1.CronJob, j *batchv1.Job) Problem {
 
 // restartedJobs reports the unfinished Jobs that the lock's current limit has stopped before.
 func (u *Usage) restartedJobs() []Problem {
+	limit := u.Lock.Spec.MaxHoldSeconds
+	if limit == nil {
+		return nil
+	}
 	var names []string
 	for _, j := range u.Jobs {
-		if workload.MaxHoldMarkOf(j) == protocol.MaxHoldMark(u.Lock) {
+		if workload.ExceededMaxHold(j) == *limit {
 			names = append(names, u.ObjectName("Job", j))
 		}
 	}
-	if len(names) == 0 || u.Lock.Spec.MaxHoldSeconds == nil {
+	if len(names) == 0 {
 		return nil
 	}
 	message := fmt.Sprintf("DistLock %s has stopped and requeued %s after spec.maxHoldSeconds (%d), and does so each time",
-		u.Key, Summarize(names), *u.Lock.Spec.MaxHoldSeconds)
+		u.Key, Summarize(names), *limit)
 	return []Problem{{MaxHoldExceeded, message, remedy.RaiseMaxHold.Text()}}
 }
 

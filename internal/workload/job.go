@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -60,14 +61,16 @@ func IsInBacklog(j *batchv1.Job) bool {
 	return request.IsScheduledRun(j) && IsWaiting(j) && request.FromJob(j).Timeout == 0
 }
 
-// MaxHoldMarkOf returns the protocol.MaxHoldMark of the limit at which an active Job was last stopped and requeued, or "".
-// A restored Job has no revoked token, and its mark is from an earlier Job.
-func MaxHoldMarkOf(j *batchv1.Job) string {
-	mark := j.Annotations[v1alpha1.MaxHoldAnnotation]
-	if mark == "" || !IsActive(j) || request.FromJob(j).RevokedToken == 0 {
-		return ""
+// ExceededMaxHold returns the maxHoldSeconds at which an active Job was last stopped and requeued, or zero. It ignores which
+// of the Job's locks did that, because two with the same limit overwrite each other's mark. A restored Job has no revoked token, and its
+// protocol.MaxHoldMark is from an earlier Job.
+func ExceededMaxHold(j *batchv1.Job) int32 {
+	_, limit, _ := strings.Cut(j.Annotations[v1alpha1.MaxHoldAnnotation], "=")
+	seconds, err := strconv.ParseInt(limit, 10, 32)
+	if err != nil || !IsActive(j) || request.FromJob(j).RevokedToken == 0 {
+		return 0
 	}
-	return mark
+	return int32(seconds)
 }
 
 // IsUnstartedScheduledRun reports whether a Job is a CronJob's scheduled run that has never held its lock.

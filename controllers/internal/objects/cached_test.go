@@ -114,7 +114,7 @@ func fuzzFuncs() []any {
 			m.Annotations, m.Labels = map[string]string{}, map[string]string{v1alpha1.GatedLabel: oneOf(c, "", "true")}
 			for _, key := range annotations {
 				if c.Bool() {
-					m.Annotations[key] = oneOf(c, "1", "x", "10m", v1alpha1.SkipIfHeld, string(v1alpha1.Shared), "2026-01-01T00:00:00.000000Z")
+					m.Annotations[key] = oneOf(c, "1", "x", "x=1", "10m", v1alpha1.SkipIfHeld, string(v1alpha1.Shared), "2026-01-01T00:00:00.000000Z")
 				}
 			}
 		},

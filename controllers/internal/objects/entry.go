@@ -92,7 +92,7 @@ func EntryOfJob(job *batchv1.Job) queue.Entry {
 		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: r.InheritedOrder,
 		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r), CollectionDelay: protocol.CollectionDelay(r),
 		CronJob: shared(protocol.CronJobKey(job)), YieldedAt: protocol.YieldedAt(r), InBacklog: workload.IsInBacklog(job),
-		PodSpec: shared(workload.PodSpecDigest(job)), MaxHoldMark: shared(workload.MaxHoldMarkOf(job)),
+		PodSpec: shared(workload.PodSpecDigest(job)), ExceededMaxHold: workload.ExceededMaxHold(job),
 	}
 }
 

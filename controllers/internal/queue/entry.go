@@ -60,8 +60,8 @@ type Entry struct {
 	PodSpec string
 	// InBacklog is workload.IsInBacklog.
 	InBacklog bool
-	// MaxHoldMark is workload.MaxHoldMarkOf.
-	MaxHoldMark string
+	// ExceededMaxHold is workload.ExceededMaxHold, in seconds.
+	ExceededMaxHold int32
 
 	// These also come from the watch, and are false for a Job.
 

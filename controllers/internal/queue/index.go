@@ -401,9 +401,9 @@ func (s *Index) LatestSince(lock types.NamespacedName) time.Time {
 	return time.Time{}
 }
 
-// OldestWithMark returns the creation time of the oldest holder or waiter with this Entry.MaxHoldMark, on the API
+// OldestRequeuedAt returns the creation time of the oldest holder or waiter with this Entry.ExceededMaxHold, on the API
 // server's clock. It returns zero if there is none.
-func (s *Index) OldestWithMark(lock types.NamespacedName, mark string) (created time.Time) {
+func (s *Index) OldestRequeuedAt(lock types.NamespacedName, maxHoldSeconds int32) (created time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.locks[lock]
@@ -413,7 +413,7 @@ func (s *Index) OldestWithMark(lock types.NamespacedName, mark string) (created 
 	for _, waiters := range [][]*Entry{l.waiting, l.multiLock} {
 		for _, e := range waiters {
 			isOlder := created.IsZero() || e.Created < created.Unix()
-			if e.MaxHoldMark == mark && isOlder {
+			if e.ExceededMaxHold == maxHoldSeconds && isOlder {
 				created = time.Unix(e.Created, 0)
 			}
 		}

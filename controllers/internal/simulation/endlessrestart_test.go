@@ -90,6 +90,17 @@ func TestAlerts_EndlessRestart(t *testing.T) {
 	}
 }
 
+// Either lock of a multi-lock Job can stop it if both have the same limit. Their problems have no gaps, whichever does.
+func TestAlerts_EndlessRestartUnderTwoLimits(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(withMaxHold(spec{}), "a", "b")
+		w.local.setAlertAfter("a", "1m")
+		w.local.start(outgrown("a,b"))
+		w.runFor(90 * time.Second)
+		w.expectMaxHoldProblem(true, 15*time.Minute)
+	})
+}
+
 // A Job that has only begun to restart does not hide an older one.
 func TestAlerts_OldestRestartCounts(t *testing.T) {
 	simulate(t, 0, func(w *world) {

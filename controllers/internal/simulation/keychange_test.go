@@ -37,7 +37,7 @@ func (c *cluster) forbidLockWrites(message string) {
 
 // While a key cannot be created, a script waits until its timeout. An application fails at once, but only at a limit.
 func TestPerKey_CreationIsForbidden(t *testing.T) {
-	for message, want := range map[string]string{"denied by a policy": "", "exceeded quota: locks": v1alpha1.ReasonTooManyKeys} {
+	for message, want := range map[string]string{"denied by a policy": v1alpha1.ReasonLockNotFound, "exceeded quota: locks": v1alpha1.ReasonTooManyKeys} {
 		t.Run(message, func(t *testing.T) {
 			simulate(t, 0, func(w *world) {
 				w.withLocks(spec{PerKey: true}, "a")
