@@ -4,6 +4,7 @@ package docs
 
 import (
 	"database/sql"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -174,5 +175,45 @@ func TestServerWork_InterruptedStatement_Slow(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// With the page's fencing statement, the Job commits only if no later holder has stored its token.
+func TestServerWork_FencingToken_Slow(t *testing.T) {
+	t.Parallel()
+	awaitController(t)
+	server, source := database.StartPostgreSQL(t)
+	var fence []string
+	fixture.Must(t, yaml.UnmarshalStrict([]byte(markedYAML(t, serverWorkPage, "fence")), &fence))
+	cases := map[string]struct {
+		storedToken int64
+		commits     int
+	}{
+		"after an earlier holder": {storedToken: 0, commits: 1},
+		"after a later holder":    {storedToken: math.MaxInt64, commits: 0},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ns := namespace(t, lock)
+			in := fixture.In(t, testEnv.Client(), ns)
+			ledger := newSlowLedger(t, source, ns)
+			ledger.finish()
+			_, err := ledger.db.ExecContext(t.Context(), "CREATE TABLE distlock_fence (resource text PRIMARY KEY, token bigint NOT NULL)")
+			fixture.Must(t, err)
+			_, err = ledger.db.ExecContext(t.Context(), "INSERT INTO distlock_fence VALUES ('ledger', $1)", tc.storedToken)
+			fixture.Must(t, err)
+
+			job := rollupJob(t, server, ledger, nil)
+			job.Namespace = ns
+			job.Spec.BackoffLimit = new(int32(0))
+			container := &job.Spec.Template.Spec.Containers[0]
+			container.Command = slices.Insert(container.Command, len(container.Command)-1, fence...)
+			in.CreateJob(job)
+			in.AwaitJob("rollup", "finished", fixture.Finished)
+			if got := ledger.commits(); got != tc.commits {
+				t.Errorf("the work has committed %d times, want %d", got, tc.commits)
+			}
+		})
 	}
 }
