@@ -157,3 +157,25 @@ func TestDo_CallbackSeesLossImmediately(t *testing.T) {
 		}), lock.ErrRevoked)
 	})
 }
+
+// Close cancels the context of each hold that a callback has acquired, so a callback that works under it returns.
+func TestClose_InterruptsHoldsOfCallback(t *testing.T) {
+	for name, locks := range map[string][]string{"single": {"b"}, "multi-lock": {"b", "b.1"}, "reentered": {"a"}} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			c := s.Client()
+			did := background(func() error {
+				return c.Do(t.Context(), "a", func(ctx context.Context, _ *lock.Hold) error {
+					inner, err := c.AcquireAll(ctx, locks, lock.Reentrant())
+					if err == nil {
+						<-inner.Context().Done()
+						wantIs(t, causeOf(inner), lock.ErrClosed)
+					}
+					return err
+				})
+			})
+			advance(time.Second)
+			fixture.Must(t, c.Close(within(t, time.Minute)))
+			wantIs(t, <-did, lock.ErrClosed)
+		})
+	}
+}

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Group combines holds that have the same token. When any of them ends, all do (rule: all or none).
+// Group combines holds that have the same token. When any of them ends, all do (rule: all or none). An
+// interruption of one interrupts the group.
 func Group(ctx context.Context, parts []*Hold) *Hold {
 	var names, slots []string
 	for _, part := range parts {
@@ -24,6 +25,7 @@ func Group(ctx context.Context, parts []*Hold) *Hold {
 	for _, part := range parts {
 		part.EndWith(h)
 		h.EndWith(part)
+		h.interruptWith(part)
 	}
 	return h
 }

@@ -60,16 +60,19 @@ func (h *Hold) Reenter(ctx context.Context) *Hold {
 		}
 		_ = inner.End(cause)
 	})
-	stopInterrupts := context.AfterFunc(h.work, func() { //nolint:contextcheck // follows the outer hold
-		if h.Active() {
-			inner.Interrupt(context.Cause(h.work))
+	inner.OnEnd(func(error) { stop() })
+	inner.interruptWith(h)
+	return inner
+}
+
+// interruptWith interrupts h when other is interrupted, with the same cause.
+func (h *Hold) interruptWith(other *Hold) {
+	stop := context.AfterFunc(other.work, func() {
+		if other.Active() {
+			h.Interrupt(context.Cause(other.work))
 		}
 	})
-	inner.OnEnd(func(error) {
-		stop()
-		stopInterrupts()
-	})
-	return inner
+	h.OnEnd(func(error) { stop() })
 }
 
 // Borrowed backs a hold with another hold that it does not release.
