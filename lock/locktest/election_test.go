@@ -78,3 +78,51 @@ func TestElectionLock_UnusedKey(t *testing.T) {
 		})
 	}
 }
+
+// leader is a candidate whose elector believes that it leads.
+type leader struct {
+	resourcelock.Interface
+	*wire
+}
+
+func newLeader(t *testing.T, s *locktest.Server) leader {
+	t.Helper()
+	c, w := wiredClient(t, s)
+	candidate, err := c.ElectionLock("a", "candidate") //nolint:staticcheck // the deprecated type must keep working
+	fixture.Must(t, err)
+	l := leader{Interface: candidate, wire: w}
+	fixture.Must(t, l.acquireOrRenew(t.Context()))
+	l.RecordEvent("became leader")
+	return l
+}
+
+func (l leader) acquireOrRenew(ctx context.Context) error {
+	if _, _, err := l.Get(ctx); err != nil {
+		return err
+	}
+	return l.Update(ctx, resourcelock.LeaderElectionRecord{HolderIdentity: l.Identity(), LeaseDurationSeconds: 15})
+}
+
+// The elector knows nothing of the lease, so its candidate decides when the lock may be released or acquired again.
+func TestElectionLock_EndOfTerm(t *testing.T) {
+	simulate(t, "a healthy leader frees the lock", func(t *testing.T, s *locktest.Server) {
+		fixture.Must(t, newLeader(t, s).Update(t.Context(), resourcelock.LeaderElectionRecord{}))
+		fixture.Must(t, s.Client().TryDo(t.Context(), "a", nothing))
+	})
+	simulate(t, "after a late renewal, the leader might still be working", func(t *testing.T, s *locktest.Server) {
+		l := newLeader(t, s)
+		l.failInTurn(http.MethodPut, servedSlowly(s, 3*time.Second))
+		if l.acquireOrRenew(t.Context()) == nil {
+			t.Error("the late renewal has succeeded")
+		}
+		_ = l.Update(t.Context(), resourcelock.LeaderElectionRecord{}) // the elector only logs an error
+		wantIs(t, s.Client().TryDo(t.Context(), "a", nothing), lock.ErrHeld)
+	})
+	simulate(t, "a lost lock needs a new term", func(t *testing.T, s *locktest.Server) {
+		l := newLeader(t, s)
+		advance(time.Minute)
+		wantIs(t, l.acquireOrRenew(t.Context()), lock.ErrLost)
+		l.RecordEvent("stopped leading")
+		fixture.Must(t, l.acquireOrRenew(t.Context()))
+	})
+}

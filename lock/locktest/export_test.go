@@ -10,3 +10,6 @@ func (s *Server) SetLatency(l Latency) { s.cluster.SetLatency(l) }
 
 // HasLatency reports whether writes take time.
 func (s *Server) HasLatency() bool { return s.cluster.HasLatency() }
+
+// Delete deletes a lock.
+func (s *Server) Delete(name string) { s.cluster.Delete(name) }

@@ -62,3 +62,34 @@ func TestSession_ReleaseRejectedForMinutes(t *testing.T) {
 		}
 	})
 }
+
+// The holds of a session survive a watch that has to start over, and still learn of a revocation.
+func TestSession_WatchExpires(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		c, w := wiredClient(t, s, lock.Sessions("sessions"))
+		holds := acquireEach(t, c, []string{"a", "b"})
+		advance(time.Minute)
+		w.failWatches(watchExpired)
+		s.Outage()()
+		advance(2 * time.Second)
+		w.fail(nil)
+		advance(time.Minute)
+		s.Revoke("b")
+		advance(time.Second)
+		fixture.Must(t, causeOf(holds[0]))
+		wantIs(t, causeOf(holds[1]), lock.ErrRevoked)
+	})
+}
+
+// If the watch of a session stays silent, its holders stop, and their locks become free for others.
+func TestSession_SilentWatch(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		c, w := wiredClient(t, s, lock.Sessions("sessions"))
+		h := acquireEach(t, c, []string{"a"})[0]
+		advance(time.Minute)
+		w.failWatches(laggingWatch(s, time.Now().Add(time.Hour)))
+		s.Outage()()
+		startWaiter(t.Context(), s.Client(), "a").granted(t)
+		wantIs(t, causeOf(h), lock.ErrLost)
+	})
+}

@@ -35,13 +35,17 @@ func TestIdentity_DetectsPod(t *testing.T) {
 		env  map[string]string
 		want Identity // without a name: that of user and host
 	}{
-		"by its token":             {inDir(t, bound), nil, inPod},
-		"by the downward API":      {t.TempDir(), downward, inPod},
-		"by half of it, and token": {inDir(t, bound), map[string]string{envPodName: "hostname"}, inPod},
-		"not by half of it":        {t.TempDir(), map[string]string{envNamespace: "reports", envPodName: "worker-0"}, Identity{Namespace: "reports"}},
-		"not by an old token":      {inDir(t, `{"sub":"system:serviceaccount:reports:default"}`), nil, Identity{Namespace: "mounted"}},
-		"not by a broken token":    {inDir(t, `{`), nil, Identity{Namespace: "mounted"}},
-		"not outside of a pod":     {t.TempDir(), nil, Identity{}},
+		"by its token":                  {inDir(t, bound), nil, inPod},
+		"by the downward API":           {t.TempDir(), downward, inPod},
+		"by half of it, and token":      {inDir(t, bound), map[string]string{envPodName: "hostname"}, inPod},
+		"by token, without a UID":       {dir: inDir(t, bound), env: map[string]string{envNamespace: "reports", envPodName: "worker-0"}, want: inPod},
+		"by token, without a name":      {dir: inDir(t, bound), env: map[string]string{envNamespace: "reports", envPodUID: "u-1"}, want: inPod},
+		"by token, without a namespace": {dir: inDir(t, bound), env: map[string]string{envPodName: "worker-0", envPodUID: "u-1"}, want: inPod},
+		"not by a UID alone":            {dir: t.TempDir(), env: map[string]string{envPodUID: "u-1"}},
+		"not by half of it":             {t.TempDir(), map[string]string{envNamespace: "reports", envPodName: "worker-0"}, Identity{Namespace: "reports"}},
+		"not by an old token":           {inDir(t, `{"sub":"system:serviceaccount:reports:default"}`), nil, Identity{Namespace: "mounted"}},
+		"not by a broken token":         {inDir(t, `{`), nil, Identity{Namespace: "mounted"}},
+		"not outside of a pod":          {t.TempDir(), nil, Identity{}},
 	} {
 		got := detect(c.dir, func(key string) string { return c.env[key] })
 		if c.want.name == "" {

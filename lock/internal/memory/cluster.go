@@ -105,6 +105,22 @@ func (c *Cluster) Apply(name string, spec v1alpha1.DistLockSpec) {
 	})
 }
 
+// Delete deletes a lock with its holds, if it exists.
+func (c *Cluster) Delete(name string) {
+	c.transact(func() {
+		e := c.locks[name]
+		if e == nil {
+			return
+		}
+		delete(c.locks, name)
+		c.requeue(e, 0)
+		e.lock = e.lock.DeepCopy() // a write of the controller that is in flight conflicts
+		c.stamp("DistLock", &e.lock.TypeMeta, &e.lock.ObjectMeta)
+		c.notifyDeletion(e.lock)
+		c.dirty.Insert(name)
+	})
+}
+
 // Status returns a copy of a lock's status, which is empty if the lock does not exist.
 func (c *Cluster) Status(name string) (status v1alpha1.DistLockStatus) {
 	c.transact(func() { status = c.state(name).Status })

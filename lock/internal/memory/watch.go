@@ -69,6 +69,17 @@ func (c *Cluster) notifyWatchers(before, after *v1alpha1.DistLock) {
 	}
 }
 
+// notifyDeletion reports the last version of a deleted lock to the watchers that select it.
+func (c *Cluster) notifyDeletion(last *v1alpha1.DistLock) {
+	for _, watchers := range c.watchers {
+		for w := range watchers {
+			if matches(w.selector, last) {
+				w.send(watch.Deleted, last)
+			}
+		}
+	}
+}
+
 // notify reports a change. As in Kubernetes, a lock that stops matching is deleted, with its old content.
 func (w *watcher) notify(before, after *v1alpha1.DistLock) {
 	switch matched := matches(w.selector, before); {

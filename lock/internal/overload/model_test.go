@@ -100,3 +100,27 @@ func TestModel_Table(t *testing.T) {
 		}
 	}
 }
+
+// A patient request that would be served in time joins the queue at once, where later requests cannot pass it.
+func TestModel_PatientRequestKeepsOrder(t *testing.T) {
+	req := withTimeout(maxCautiousTimeout)
+	for name, c := range map[string]struct {
+		load        Load
+		queued      int
+		hasTimedOut bool // an earlier request of its class
+	}{
+		"a fast busy lock":  {load: Load{Batch: 10, Pace: 10 * ms, Waiting: 1000}},
+		"an unknown pace":   {load: Load{Rivals: 10}, queued: 30},
+		"after one timeout": {load: Load{Unconfirmed: true}, hasTimedOut: true},
+	} {
+		m := newModel(false, func() float64 { return 0 })
+		m.queued = c.queued
+		if c.hasTimedOut {
+			m.recordFailing(req, noon)
+			m.recordConfirmed(req, noon)
+		}
+		if !m.beginDispatch(req, c.load, noon).tryQueue(req, true) {
+			t.Errorf("%s: the request stays outside the queue", name)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package overload
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -169,6 +170,43 @@ func TestNewKeys_StuckKeys(t *testing.T) {
 		}
 		if len(g.keys) > 0 || g.creating != 0 {
 			t.Errorf("%d keys and %d creations are left", len(g.keys), g.creating)
+		}
+	})
+}
+
+// Neither an overload nor a further request for the same key moves a request without a deadline behind later ones.
+func TestNewKeys_NoDeadlineKeepsPosition(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		g, creating := fullNewKeys()
+		first := g.Join("a", time.Time{})
+		second := g.Join("b", time.Time{})
+		g.Join("a", time.Time{})
+		last := g.Join("c", inAnHour())
+		g.Join("impatient", inAnHour()).Leave(false)
+		wantServed(t, g, creating, first, second, last)
+	})
+}
+
+// A further request for a key that is being created takes no room from other keys.
+func TestNewKeys_SecondRequestDuringCreation(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		g, creating := fullNewKeys()
+		g.Join("first-1", inAnHour()).Queued()
+		wantServed(t, g, creating, g.Join("other", inAnHour()))
+	})
+}
+
+// The end of an old request does not let a later one pass the request that is waiting for the same key.
+func TestNewKeys_OldRequestEndsLate(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		g, creating := fullNewKeys()
+		old := creating[0]
+		old.Reject(errors.New("too many keys"))
+		g.Join("other", inAnHour())
+		g.Join("first-0", inAnHour())
+		old.Leave(false)
+		if !g.IsAwaited("first-0") {
+			t.Error("a later request would not wait behind the earlier one")
 		}
 	})
 }

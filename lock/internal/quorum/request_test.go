@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -51,6 +52,8 @@ func TestQuorum_WaitsWhereLockIsHeld(t *testing.T) {
 		"none responds any longer":            {true, []error{silent, silent, silent}, -1, nil},
 		"most have no such lock":              {true, []error{none, nil, none}, 0, none},
 		"one has no such lock":                {false, []error{none, nil, nil}, 1, nil},
+		"most grants were lost at once":       {waited: true, errs: []error{lockerr.ErrLost, lockerr.ErrLost, nil}, at: 2},
+		"most attempts have timed out":        {waited: true, errs: []error{context.DeadlineExceeded, context.DeadlineExceeded, nil}, at: 2},
 		"all granted it, and no mark":         {true, []error{nil, nil, nil}, 0, nil},
 	} {
 		at, err := (&request{members: Members{b, b, b}, queued: c.waited}).nextMember(t.Context(), c.errs)
