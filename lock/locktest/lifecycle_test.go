@@ -168,7 +168,7 @@ func TestClose_InterruptsHoldsOfCallback(t *testing.T) {
 					inner, err := c.AcquireAll(ctx, locks, lock.Reentrant())
 					if err == nil {
 						<-inner.Context().Done()
-						wantIs(t, causeOf(inner), lock.ErrClosed)
+						wantIs(t, causeOf(inner), lock.ErrClosed) //nolint:contextcheck // the hold's context is only inspected
 					}
 					return err
 				})
