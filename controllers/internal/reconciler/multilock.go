@@ -116,7 +116,7 @@ func (r *multiLockReader) readCandidate(ctx context.Context, in *reader, ref *v1
 	if err != nil {
 		return nil, none, err
 	}
-	if err := set.inheritTokens(ctx, in.live); err != nil {
+	if err := set.checkParents(ctx, in); err != nil {
 		return nil, none, err
 	}
 	facts := r.factsOf(entry, live, set, now)

@@ -8,7 +8,9 @@ package reconciler
 // grants nothing.
 //
 // An unused key, which has issued no token, also inherits the token that an earlier key with its name has saved in the
-// parent. Otherwise its tokens could start lower (rule: fencing). The same applies to the keys of a multi-lock request.
+// parent. Otherwise its tokens could start lower (rule: fencing).
+//
+// Both rules also apply to the keys of a multi-lock request, which the reconcile of any of its locks can grant.
 
 import (
 	"context"
@@ -55,7 +57,7 @@ func (w *keyWriter) followParent(ctx context.Context, s snapshot, decided protoc
 	grantsBoundHold := slices.ContainsFunc(granted, func(h v1alpha1.Hold) bool { return h.LeaseDurationSeconds == nil })
 	isFirstWrite := protocol.IsUnusedKey(s.Lock) && decided.Differs(s.State)
 	// A change to the parent does not make a write to the key conflict, and a watch can stall or lose that change.
-	if mayDiffer || grantsBoundHold || isFirstWrite {
+	if mayDiffer || s.ParentChanged || grantsBoundHold || isFirstWrite {
 		parent, err = readParent(ctx, w.cluster.Live, s.Key)
 	}
 	if err != nil || parent == nil {
@@ -99,18 +101,27 @@ func (w *keyWriter) update(ctx context.Context, next *v1alpha1.DistLock) error {
 	return w.cluster.Client.Update(ctx, stored)
 }
 
-// inheritTokens raises the unused keys of a multi-lock request to the tokens of their parents (rule: fencing).
-func (set lockSet) inheritTokens(ctx context.Context, live client.Reader) error {
+// checkParents marks the keys of a multi-lock request that are behind their parents, which their own reconciles then
+// update. It raises the unused keys to the tokens of their parents (rule: fencing).
+func (set lockSet) checkParents(ctx context.Context, in *reader) error {
 	for i, lock := range set.Objects {
-		if !protocol.IsUnusedKey(lock) {
+		if protocol.ParentRef(lock) == nil {
 			continue
 		}
-		parent, err := readParent(ctx, live, client.ObjectKeyFromObject(lock))
+		key := client.ObjectKeyFromObject(lock)
+		parent, err := readParent(ctx, in.live, key)
 		if err != nil {
 			return err
 		}
-		if parent != nil {
+		if parent == nil {
+			continue
+		}
+		if protocol.IsUnusedKey(lock) {
 			set.States[i] = set.States[i].InheritToken(parent.Status.FencingToken)
+		}
+		set.States[i].BehindParent = protocol.FollowParent(lock, parent) != nil
+		if key == in.key && set.States[i].BehindParent {
+			in.parentChanged = true
 		}
 	}
 	return nil

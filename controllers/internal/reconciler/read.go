@@ -81,6 +81,7 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 			Turnover:        ages.Turnover,
 		},
 		Hub:            atHub,
+		ParentChanged:  in.parentChanged,
 		RecheckAfter:   protocol.Soonest(in.recheck, atHub.recheck),
 		SessionPods:    holds.SessionPods,
 		AwaitedWork:    holds.AwaitedWork,
@@ -106,6 +107,8 @@ type snapshot struct {
 	Hub      hubSnapshot
 	// RecheckAfter is the delay until a change that no watch reports, such as a deadline. Zero means none.
 	RecheckAfter time.Duration
+	// ParentChanged reports whether a live read has found this key behind its parent, which the cache may not show.
+	ParentChanged bool
 
 	SessionPods map[types.UID]*v1alpha1.ObjectRef // see holdsSnapshot
 	AwaitedWork map[types.UID]string              // see holdsSnapshot

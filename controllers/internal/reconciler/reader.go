@@ -42,6 +42,8 @@ type reader struct {
 
 	lagging bool          // the cache is too slow to reflect this process's own writes
 	recheck time.Duration // the shortest delay that was passed to recheckAfter
+
+	parentChanged bool // see snapshot
 }
 
 func (r *Reconciler) newReader(key types.NamespacedName) *reader {

@@ -1,0 +1,56 @@
+package simulation
+
+import (
+	"testing"
+	"time"
+)
+
+// A multi-lock request gets no local hold on a key that another cluster holds, although the key has not followed its
+// parent to the hub yet.
+func TestMultiLock_KeyIsBehindMovedParent(t *testing.T) {
+	for name, delayKey := range map[string]func(*cluster){
+		"update is rejected": func(c *cluster) { c.forbidLockWrites("denied by a policy") },
+		"watch has stalled":  func(c *cluster) { c.delayWatch("DistLock", time.Minute) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 0, func(w *world) {
+				w.addHub()
+				w.withLocks(spec{PerKey: true}, "a", "b")
+				w.local.complete(request{kind: claim, locks: "a.1"})
+				delayKey(w.local)
+				w.moveToHub("a")
+				w.hub.start(request{kind: claim, locks: "a.1", duration: time.Hour})
+				w.staysWaiting(20*time.Second, w.local.submit(request{kind: claim, locks: "a.1,b"}))
+				w.local.start(request{kind: claim, locks: "b"})
+			})
+		})
+	}
+}
+
+// A partial hold keeps a key from following its parent to a hub, so the request gives it up, and blocks no other lock.
+func TestMultiLock_ParentMovesDuringCollection(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.addHub()
+		w.withLocks(spec{PerKey: true}, "a", "b")
+		w.local.start(request{kind: claim, locks: "a.1", duration: 5 * time.Second})
+		w.local.start(request{kind: claim, locks: "b", duration: 20 * time.Second})
+		both := w.local.submit(request{kind: claim, locks: "a.1,b", ahead: 600})
+		w.runFor(10 * time.Second)
+		w.within(0, "the request has collected the key", func() bool { return len(w.local.lock("a.1").Status.Holders) == 1 })
+		w.moveToHub("a")
+		w.staysWaiting(20*time.Second, both)
+		w.local.start(request{kind: claim, locks: "a.1"})
+		w.local.start(request{kind: claim, locks: "b"})
+	})
+}
+
+// A multi-lock request is served although the watches have missed a change to the parent of its key.
+func TestMultiLock_ParentChangesBehindStalledWatch(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{PerKey: true}, "a", "b")
+		w.local.complete(request{kind: claim, locks: "a.1"})
+		w.local.delayWatch("DistLock", 10*time.Minute)
+		w.local.editSpec("a", func(s *spec) { s.AllowedNamespaces = []string{guestNamespace} })
+		w.within(30*time.Second, "the request starts", w.local.submit(request{kind: claim, locks: "a.1,b"}).started)
+	})
+}
