@@ -5,6 +5,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -121,6 +122,12 @@ func TestHub_WaiterJoinsDuringYield(t *testing.T) {
 		first := w.local.submit(request{kind: claim, locks: "a"})
 		w.within(2*time.Minute, "the holder yields", holder.wasRevoked)
 		first.withdraw()
+		w.extraDelay = func(c *connection, _ client.Object) time.Duration {
+			if c.remote { // the hub hands the lock over before the member's next request arrives
+				return 100 * time.Millisecond
+			}
+			return 0
+		}
 		waiter := w.local.submit(request{kind: claim, locks: "a", ahead: 10})
 		later := w.hub.submit(request{kind: claim, locks: "a", ahead: 5})
 		w.within(time.Minute, "the later request starts", later.started)
