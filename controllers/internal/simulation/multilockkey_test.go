@@ -54,3 +54,14 @@ func TestMultiLock_ParentChangesBehindStalledWatch(t *testing.T) {
 		w.within(30*time.Second, "the request starts", w.local.submit(request{kind: claim, locks: "a.1,b"}).started)
 	})
 }
+
+// A key outlives its deleted parent until the garbage collector removes it, and still serves a multi-lock request.
+func TestMultiLock_ParentOfKeyIsDeleted(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{PerKey: true}, "a", "b")
+		w.local.start(request{kind: claim, locks: "a.1", duration: 10 * time.Second})
+		both := w.local.submit(request{kind: claim, locks: "a.1,b"})
+		must(w.local.delete("admin", w.local.lock("a")))
+		w.within(15*time.Second, "the request starts", both.started)
+	})
+}
