@@ -268,8 +268,8 @@ var safeguards = []safeguard{
 	{
 		name:   "parent-before-first-multi-lock-token",
 		file:   reconcilerDir + "perkey_parent.go",
-		old:    "!protocol.IsUnusedKey(lock)",
-		new:    "!protocol.IsUnusedKey(lock) || OFF",
+		old:    "protocol.IsUnusedKey(lock)",
+		new:    "protocol.IsUnusedKey(lock) && !OFF",
 		missed: outsideScenarios, // No multi-lock request names a raised key.
 	},
 	{
