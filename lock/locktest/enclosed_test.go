@@ -120,7 +120,7 @@ func TestReentrant_InsufficientHold(t *testing.T) {
 	}
 }
 
-// A process whose environment names a key that has since been deleted acquires that key anew.
+// A process whose environment names a key that has since been deleted acquires that key again.
 func TestReentrant_DeletedKey(t *testing.T) {
 	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
 		fixture.Must(t, s.Client().Do(under(t, "a.1", 1), "a.1", nothing, lock.Reentrant()))

@@ -98,7 +98,7 @@ func TestPerKey_RequestedKeyIsKept(t *testing.T) {
 // A held key is never deleted, even if its retention has passed by the end of the reconcile that finds it in use.
 func TestPerKey_HeldKeyOutlastsRetention(t *testing.T) {
 	simulate(t, 0, func(w *world) {
-		w.keyRetention = -time.Nanosecond // virtual time stands still between two statements
+		w.keyRetention = -time.Nanosecond // virtual time does not advance between two statements
 		w.withLocks(spec{PerKey: true}, "a")
 		w.local.start(request{kind: claim, locks: "a.1", duration: time.Hour})
 		w.staysWaiting(20*time.Second, w.local.submit(request{kind: claim, locks: "a.1"}))
