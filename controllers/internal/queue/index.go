@@ -401,9 +401,9 @@ func (s *Index) LatestSince(lock types.NamespacedName) time.Time {
 	return time.Time{}
 }
 
-// OldestRequeuedAt returns the creation time of the oldest holder or waiter with this Entry.ExceededMaxHold, on the API
+// OldestRestarted returns the creation time of the oldest holder or waiter with this Entry.ExceededMaxHold, on the API
 // server's clock. It returns zero if there is none.
-func (s *Index) OldestRequeuedAt(lock types.NamespacedName, maxHoldSeconds int32) (created time.Time) {
+func (s *Index) OldestRestarted(lock types.NamespacedName, maxHoldSeconds int32) (created time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.locks[lock]

@@ -73,7 +73,7 @@ func (r *Reconciler) oldestRestartedJob(ctx context.Context, d *decision) time.T
 	if d.Stored.Spec.MaxHoldSeconds == nil {
 		return time.Time{}
 	}
-	created := r.replica.Index.OldestRequeuedAt(d.Key, *d.Stored.Spec.MaxHoldSeconds)
+	created := r.replica.Index.OldestRestarted(d.Key, *d.Stored.Spec.MaxHoldSeconds)
 	if created.IsZero() {
 		return created
 	}
