@@ -165,7 +165,7 @@ var RequestAnnotations = []string{
 // Labels and annotations that only the controller and the gate write.
 const (
 	// GatedLabel marks gated Jobs and their pods. It is "v2" for multi-lock and cross-namespace
-	// requests, which older controllers must ignore, and "true" otherwise.
+	// requests, and "true" otherwise. Both values are part of the stored format.
 	GatedLabel = "distlock.dev/gated"
 	// TokenAnnotation is the decimal fencing token, on the pod template and pods of a gated Job.
 	TokenAnnotation = "distlock.dev/fencing-token" //nolint:gosec // the name of an annotation

@@ -226,7 +226,7 @@ func heldUntil(claim *v1alpha1.LockClaim) string {
 	case !end.IsZero():
 		return "held until " + end.Local().Format(time.DateTime+" MST")
 	case lockclaim.HoldFor(claim) > 0:
-		return "held with no end time yet, because the controller has not responded or is outdated"
+		return "held with no end time yet, because the controller has not responded"
 	}
 	return "held until you release it"
 }

@@ -171,19 +171,19 @@ func TestTimeline_UsageErrors(t *testing.T) {
 	distlock(t, ns, "timeline").expectExit(t, cli.ExitUsage, "NAME")
 }
 
-// The timeline works with older CRDs that lack LockHistory.
+// The timeline works if the CRD of LockHistory is not installed.
 func TestTimeline_WithoutHistoryCRD(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	held := untilLock(t, ns, "ledger", "held", heldBy("first"))
-	older := meta.NewDefaultRESTMapper(nil)
+	withoutHistory := meta.NewDefaultRESTMapper(nil)
 	for _, kind := range []string{"DistLock", "LockClaim"} {
-		older.Add(v1alpha1.GroupVersion.WithKind(kind), meta.RESTScopeNamespace)
+		withoutHistory.Add(v1alpha1.GroupVersion.WithKind(kind), meta.RESTScopeNamespace)
 	}
-	older.Add(batchv1.SchemeGroupVersion.WithKind("Job"), meta.RESTScopeNamespace)
-	older.Add(corev1.SchemeGroupVersion.WithKind("Event"), meta.RESTScopeNamespace)
-	c, err := client.NewWithWatch(testEnv.Config(), client.Options{Scheme: cli.Scheme, Mapper: older})
+	withoutHistory.Add(batchv1.SchemeGroupVersion.WithKind("Job"), meta.RESTScopeNamespace)
+	withoutHistory.Add(corev1.SchemeGroupVersion.WithKind("Event"), meta.RESTScopeNamespace)
+	c, err := client.NewWithWatch(testEnv.Config(), client.Options{Scheme: cli.Scheme, Mapper: withoutHistory})
 	fixture.Must(t, err)
 	var said bytes.Buffer
 	all, _, err := (&cli.Cluster{Plugin: newPlugin(genericiooptions.IOStreams{ErrOut: &said}), WithWatch: c, Namespace: ns}).Inspector().Timeline(t.Context(), diagnosis.Usages{}.Of(held), time.Hour)
@@ -191,7 +191,7 @@ func TestTimeline_WithoutHistoryCRD(t *testing.T) {
 	if n := len(all.Entries); n == 0 || all.Entries[n-1].Holder != "Job/first" || all.Entries[n-1].State != timeline.Holding || !strings.Contains(said.String(), "apply the CRDs") {
 		t.Errorf("got %s, shows %+v", said.String(), all.Entries)
 	}
-	older.Add(v1alpha1.GroupVersion.WithKind("LockHistory"), meta.RESTScopeNamespace) // as applying the CRDs does
+	withoutHistory.Add(v1alpha1.GroupVersion.WithKind("LockHistory"), meta.RESTScopeNamespace) // as applying the CRDs does
 	said.Reset()
 	_, err = (&cli.Cluster{Plugin: newPlugin(genericiooptions.IOStreams{ErrOut: &said}), WithWatch: c, Namespace: ns}).Inspector().History(t.Context(), held)
 	if err != nil || said.Len() > 0 {

@@ -108,7 +108,7 @@ func TestClaim_HoldForSurvivesRestart(t *testing.T) {
 	first := startController(t, ns)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	held := untilClaim(t, claimWith(t, ns, "held", v1alpha1.LockClaimSpec{}), v1alpha1.ReasonGranted)
-	annotate(t, held, v1alpha1.HoldForAnnotation, "1h") // as if an older replica had granted it
+	annotate(t, held, v1alpha1.HoldForAnnotation, "1h") // a limit that is added after the grant
 	held = fixture.Await(t, admin, held, "given a grant time", func(c *v1alpha1.LockClaim) bool { return c.Status.GrantTime != nil })
 	next := untilClaim(t, claimWith(t, ns, "next", v1alpha1.LockClaimSpec{}), v1alpha1.ReasonWaiting)
 	first.kill()

@@ -82,7 +82,7 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 
 // MoveAtHub returns the value of MovedAheadAnnotation that gives a hub claim the current priority of its request, and
 // whether it must be written. A claim's spec is immutable, and a new claim could not keep a position that is older than
-// request.MaxAhead. A claim that an older replica has created is not moved, because its initial priority is unknown.
+// request.MaxAhead. A stored claim without InitialAheadAnnotation is not moved, because its initial priority is unknown.
 func MoveAtHub(c *v1alpha1.LockClaim, r Request) (seconds string, mustWrite bool) {
 	initial, known := lockclaim.InitialAhead(c)
 	moved := r.Ahead.Truncate(time.Second) - initial

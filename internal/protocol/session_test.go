@@ -29,7 +29,7 @@ func TestSession_EndsBoundHolds(t *testing.T) {
 		t.Errorf("bound to %+v, and before to %+v", h.Ref, was.Ref)
 	}
 	if protocol.Lease(h) != protocol.BoundLease || !h.ExpiryTime.Time.Equal(noon.Add(time.Second+protocol.BoundLease)) || !h.RenewTime.After(was.RenewTime.Time) {
-		t.Errorf("older versions see %+v", h)
+		t.Errorf("an observer that does not read the session sees %+v", h)
 	}
 	for name, c := range map[string]struct {
 		facts protocol.HoldFacts

@@ -90,8 +90,8 @@ func TestRuns_FullBatchBecomesGap(t *testing.T) {
 	}
 }
 
-// After an earlier version has dropped the runs, the record is complete only from the next write.
-func TestRuns_DroppedByEarlierVersion(t *testing.T) {
+// If a stored history has no record of runs, the record is complete only from the next write.
+func TestRuns_HistoryWithoutRecord(t *testing.T) {
 	h := &v1alpha1.LockHistory{RecordedSince: metav1.NewTime(start)}
 	startRunRecord(h, newLock(t).lock, false, start, atMinute(60))
 	if !h.RunsRecordedSince.Time.Equal(atMinute(60)) {

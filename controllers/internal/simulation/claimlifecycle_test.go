@@ -187,8 +187,8 @@ func TestClaim_GrantBehindStalledWatch(t *testing.T) {
 	})
 }
 
-// A reservation ends although an older replica has granted it, which stores no grant time.
-func TestReservation_GrantedByOlderReplica(t *testing.T) {
+// A reservation ends although its status has no grant time, as when a claim gains its limit after the grant.
+func TestReservation_WithoutGrantTime(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		reservation := bareClaim("reservation", "a")

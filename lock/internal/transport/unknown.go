@@ -13,7 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// This file keeps an older client from erasing what a newer version has stored. Each write replaces a lock's whole status,
+// This file keeps the client from erasing the fields that a later release stores. Each write replaces a lock's whole status,
 // and decoding into this version's Go types drops the fields that they lack. So every decoded lock also carries its status as
 // raw JSON, and each status update copies the "unknown" fields from there into the new status. An entry of a list, such as a
 // hold, keeps its unknown fields for as long as it survives.

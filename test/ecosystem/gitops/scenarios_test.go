@@ -27,8 +27,8 @@ var spellings = []string{
 	`@lock: spelled, @supersede: deploy, @supersede-running: "False"`,
 }
 
-// rewritten are the valid requests that the gate still rewrites in a Job, because earlier controllers misread them.
-var rewritten = []string{`@lock: "spelled, storage"`, `@lock: spelled, @mode: exclusive`}
+// rewritten are the valid requests that the gate rewrites in a Job, because DISTLOCK_NAME must have no spaces.
+var rewritten = []string{`@lock: "spelled, storage"`}
 
 // everything returns every sample and recipe, and a Job and a CronJob for each request. The Jobs also get the annotation force.
 func everything(t *testing.T, force string, requests []string) []*unstructured.Unstructured {

@@ -45,17 +45,17 @@ func selectingBindings(t *testing.T) (bindings []*unstructured.Unstructured) {
 	return bindings
 }
 
-// An upgrade or rollback can pair a current policy with an older binding, which has no selector. The policy must still select
-// only gated objects. An older policy has the selector itself.
-func TestSelectors_PolicyWithOlderBinding(t *testing.T) {
+// An upgrade or rollback replaces a policy and its binding one at a time. So a policy must select only gated objects even if
+// its binding has no selector.
+func TestSelectors_BindingWithoutSelector(t *testing.T) {
 	bindings := selectingBindings(t)
 	for _, binding := range bindings {
-		older := binding.DeepCopy()
-		fixture.Must(t, admin.Patch(t.Context(), older, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"matchResources": null}}`))))
+		unselective := binding.DeepCopy()
+		fixture.Must(t, admin.Patch(t.Context(), unselective, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"matchResources": null}}`))))
 		t.Cleanup(func() {
-			restore := client.MergeFrom(older.DeepCopy())
-			older.Object["spec"] = binding.Object["spec"]
-			fixture.Must(t, admin.Patch(context.WithoutCancel(t.Context()), older, restore))
+			restore := client.MergeFrom(unselective.DeepCopy())
+			unselective.Object["spec"] = binding.Object["spec"]
+			fixture.Must(t, admin.Patch(context.WithoutCancel(t.Context()), unselective, restore))
 		})
 	}
 	fixture.Must(t, controlPlane.AwaitPolicies(t.Context()))

@@ -138,7 +138,7 @@ func TestExplain_DeletedRunThatTimedOut(t *testing.T) {
 	}
 }
 
-// A Job's outcome replaces Released in the table, and is unknown if an earlier version has dropped it.
+// A Job's outcome replaces Released in the table, and is unknown if the history lacks it.
 func TestTable_OutcomeOfHolds(t *testing.T) {
 	h := &v1alpha1.LockHistory{Turns: []v1alpha1.PastTurn{
 		pastHold("Job/a", v1alpha1.TurnReleased, 1, 10, 11), pastHold("Job/b", v1alpha1.TurnRevoked, 2, 20, 21),
