@@ -26,6 +26,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
+// processCheckInterval is how often --while-pid checks its process. A run around the script waits for extend to exit.
+const processCheckInterval = 200 * time.Millisecond
+
+// errProcessExited ends the context of extend --while-pid.
+var errProcessExited = errors.New("the process has exited")
+
 type extendOptions struct {
 	claimant.Target
 	duration time.Duration
@@ -69,6 +75,24 @@ func (o *extendOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	if o.duration == 0 {
 		return cli.UsageError("--for: missing: say how long to hold the lock from now, such as --for 1h")
 	}
+	if o.whilePID == 0 {
+		return o.findAndExtend(ctx, c, args)
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	go wait.UntilWithContext(ctx, func(context.Context) {
+		if !isRunning(o.whilePID) {
+			stop(errProcessExited)
+		}
+	}, processCheckInterval)
+	err := o.findAndExtend(ctx, c, args)
+	if errors.Is(context.Cause(ctx), errProcessExited) {
+		return nil
+	}
+	return err
+}
+
+func (o *extendOptions) findAndExtend(ctx context.Context, c *cli.Cluster, args []string) error {
 	server, err := c.ServerClock()
 	if err != nil {
 		return err
@@ -189,21 +213,18 @@ func (o *extendOptions) extend(ctx context.Context, c *cli.Cluster, server *serv
 	})
 }
 
-// keepExtending extends a claim until the process or the claim is gone. It continues through errors, and after a
+// keepExtending extends a claim until ctx ends or the claim is gone. It continues through errors, and after a
 // revocation, because the process may still be working.
 func (o *extendOptions) keepExtending(ctx context.Context, c *cli.Cluster, server *serverclock.Clock, claim *v1alpha1.LockClaim) error {
 	interval := min(o.duration/4, time.Minute)
 	return wait.PollUntilContextCancel(ctx, interval, true, func(ctx context.Context) (bool, error) {
-		if !isRunning(o.whilePID) {
-			return true, nil
-		}
-		ctx, cancel := context.WithTimeout(ctx, interval)
+		inTime, cancel := context.WithTimeout(ctx, interval)
 		defer cancel()
-		_, err := o.extend(ctx, c, server, claim)
+		_, err := o.extend(inTime, c, server, claim)
 		if _, final := errors.AsType[cli.ExitError](err); final {
 			return true, err
 		}
-		if err != nil {
+		if err != nil && ctx.Err() == nil {
 			c.Infof("the hold was not extended; retrying: %v", err)
 		}
 		return false, nil
