@@ -24,6 +24,7 @@ var spellings = []string{
 	`@lock: spelled, @wait-timeout: 1d12h, @ahead: 0.5h`,
 	`@lock: spelled, @mode: shared, @if-held: WAIT`,
 	`@lock: spelled, @mode: SHARED, @if-held: skip`,
+	`@lock: spelled, @mode: exclusive`,
 	`@lock: spelled, @supersede: deploy, @supersede-running: "False"`,
 }
 
