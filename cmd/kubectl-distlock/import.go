@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -23,7 +24,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
+type importOptions struct {
+	fromNamespace string
+}
+
 func importCommand(p *cli.Plugin) *cobra.Command {
+	o := &importOptions{}
 	cmd := &cobra.Command{
 		Use:        "import FILE",
 		SuggestFor: []string{"restore", "move", "export"},
@@ -40,8 +46,8 @@ Each token is raised to the current time, as by raise, so this machine's clock m
 exported lock has a hub, its token is only copied. A per-key lock is created only if it has records or
 its own settings, because new keys start above their parent's token.
 
-Locks keep their namespace from the file. With -n, nothing outside that namespace is written: -n selects
-one of the file's namespaces, or replaces its only one.
+Locks keep their namespace from the file, and those without one go to the current namespace. With -n,
+only the locks of that namespace are imported. To copy those of another one, add --from-namespace.
 
 The file can have up to 256 MiB. It is checked before the first change, and other kinds in it are skipped.`,
 		Example: cli.Examples(`
@@ -53,25 +59,30 @@ The file can have up to 256 MiB. It is checked before the first change, and othe
 			# Restore only one of the file's namespaces
 			kubectl distlock import locks.json -n payments
 			# Copy one lock to another namespace
-			kubectl get distlock ledger -n payments -o json | kubectl distlock import - -n billing`),
+			kubectl get distlock ledger -n payments -o json | kubectl distlock import - --from-namespace payments -n billing`),
 		Args: cli.CheckArguments,
-		RunE: p.RunE(importLocks),
+		RunE: p.RunE(o.run),
 	}
+	cmd.Flags().StringVar(&o.fromNamespace, "from-namespace", "", "Copy the locks that the file has in this `NAMESPACE` into the namespace of -n.")
 	p.AddDryRun(cmd)
 	return cmd
 }
 
-func importLocks(ctx context.Context, c *cli.Cluster, args []string) error {
-	export, err := readExport(c, args[0])
+func (o *importOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
+	selected := ptr.Deref(c.KubectlFlags.Namespace, "")
+	if o.fromNamespace != "" && selected == "" {
+		return cli.UsageError("--from-namespace: %s needs a destination: add -n NAMESPACE", printable.Quote(o.fromNamespace))
+	}
+	selected = cmp.Or(o.fromNamespace, selected)
+	export, err := readExport(c, args[0], selected)
 	if err != nil {
 		return fmt.Errorf("FILE: %s: %w; nothing was imported. FILE must be the output of kubectl get distlocks -o json or -o yaml", printable.Quote(args[0]), err)
 	}
 	if len(export.Locks) == 0 {
-		return cli.ExitWith(cli.ExitNoLock, "--namespace: the file has no DistLocks in the namespace %s, so nothing was imported: pass one of its namespaces, such as %s",
-			printable.Quote(c.Namespace), someNamespaces(export.LeftOut))
+		return o.noneSelected(selected, export.LeftOut)
 	}
 	if len(export.LeftOut) > 0 {
-		c.Infof("left out %d of %d locks, because they are not in the namespace %s", len(export.LeftOut), len(export.LeftOut)+len(export.Locks), c.Namespace)
+		c.Infof("left out %d of %d locks, because they are not in the namespace %s", len(export.LeftOut), len(export.LeftOut)+len(export.Locks), printable.Line(selected))
 	}
 	if stripped := withoutStatus(export); len(stripped) > 0 {
 		c.Infof("warning: the file has no status for %d of %d locks, such as %s, so it lacks their tokens and run-once records: if they were in use, their finished work "+
@@ -80,8 +91,18 @@ func importLocks(ctx context.Context, c *cli.Cluster, args []string) error {
 	return importer.Import(ctx, c, export)
 }
 
-// readExport returns the locks of a file, each with the namespace to import it into.
-func readExport(c *cli.Cluster, name string) (importer.Export, error) {
+// noneSelected returns the error for a file that has locks only in other namespaces than the selected one.
+func (o *importOptions) noneSelected(selected string, others []*v1alpha1.DistLock) error {
+	const problem = "the file has no DistLocks in the namespace %s, so nothing was imported: pass one of its namespaces, such as %s"
+	if o.fromNamespace != "" {
+		return cli.ExitWith(cli.ExitNoLock, "--from-namespace: "+problem, printable.Quote(selected), someNamespaces(others))
+	}
+	return cli.ExitWith(cli.ExitNoLock, "--namespace: "+problem+". To copy its locks and records into this namespace, name it with --from-namespace",
+		printable.Quote(selected), someNamespaces(others))
+}
+
+// readExport returns the locks of a file, each with the namespace to import it into. selected is as for applyNamespace.
+func readExport(c *cli.Cluster, name, selected string) (importer.Export, error) {
 	in := c.In
 	if name != "-" {
 		opened, err := os.Open(name)
@@ -101,7 +122,7 @@ func readExport(c *cli.Cluster, name string) (importer.Export, error) {
 	if len(file.Locks) == 0 {
 		return importer.Export{}, cli.ExitWith(cli.ExitNoLock, "has no DistLocks")
 	}
-	export := applyNamespace(c, file.Locks)
+	export := applyNamespace(file.Locks, selected, c.Namespace)
 	seen := sets.New[types.NamespacedName]()
 	for _, l := range export.Locks {
 		key := client.ObjectKeyFromObject(l)
@@ -113,20 +134,19 @@ func readExport(c *cli.Cluster, name string) (importer.Export, error) {
 	return export, nil
 }
 
-// applyNamespace gives the current namespace to the locks that have none, and applies -n. That flag selects one of several
-// namespaces or replaces the only one, so no lock is imported into another.
-func applyNamespace(c *cli.Cluster, locks []*v1alpha1.DistLock) importer.Export {
-	hasFlag := ptr.Deref(c.KubectlFlags.Namespace, "") != ""
-	replaces := hasFlag && len(namespacesOf(locks)) == 1
+// applyNamespace gives the current namespace to the locks that have none, and to those of the selected namespace. If one is
+// selected, it leaves out all other locks.
+func applyNamespace(locks []*v1alpha1.DistLock, selected, current string) importer.Export {
 	var export importer.Export
 	for _, l := range locks {
-		if l.Namespace == "" || replaces {
-			l.Namespace = c.Namespace
-		}
-		if hasFlag && l.Namespace != c.Namespace {
-			export.LeftOut = append(export.LeftOut, l)
-		} else {
+		switch {
+		case l.Namespace == "" || l.Namespace == selected:
+			l.Namespace = current
 			export.Locks = append(export.Locks, l)
+		case selected == "":
+			export.Locks = append(export.Locks, l)
+		default:
+			export.LeftOut = append(export.LeftOut, l)
 		}
 	}
 	return export

@@ -34,12 +34,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// exportedLock returns a lock of another cluster, with the token 7000.
+// exportedLock returns a lock of another cluster, with the token 7000. It has no namespace, so it is imported into any.
 func exportedLock(name string, spec v1alpha1.DistLockSpec, records ...string) *v1alpha1.DistLock {
 	spec.LeaseDurationSeconds = v1alpha1.DefaultLeaseSeconds
 	return &v1alpha1.DistLock{
 		TypeMeta:   metav1.TypeMeta{APIVersion: v1alpha1.GroupVersion.String(), Kind: "DistLock"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: "old", Name: name, UID: types.UID("old-" + name), ResourceVersion: "7001", Generation: 1},
+		ObjectMeta: metav1.ObjectMeta{Name: name, UID: types.UID("old-" + name), ResourceVersion: "7001", Generation: 1},
 		Spec:       spec,
 		Status:     v1alpha1.DistLockStatus{FencingToken: 7000, Done: records},
 	}
@@ -405,7 +405,7 @@ func TestImport_Interrupted(t *testing.T) {
 	}
 }
 
-// Locks keep their namespaces, unless -n replaces the only one. The input is kubectl's own output.
+// Locks keep their namespaces, unless --from-namespace copies them. The input is kubectl's own output.
 func TestImport_Namespaces(t *testing.T) {
 	t.Parallel()
 	first, second := testEnv.Namespace(t), testEnv.Namespace(t)
@@ -418,10 +418,31 @@ func TestImport_Namespaces(t *testing.T) {
 	expectImported(t, storedLocks(t, admin, second)["ledger"], began)
 	for _, get := range []string{"distlock ledger -o yaml", "distlocks -o yaml"} {
 		ns := testEnv.Namespace(t)
-		executeWith(t, testEnv.Shell(t, "", first, "kubectl get "+get), "import", "-", "-n", ns, "--kubeconfig", testEnv.Kubeconfig()).expectSuccess(t)
+		executeWith(t, testEnv.Shell(t, "", first, "kubectl get "+get), "import", "-", "--from-namespace", first, "-n", ns, "--kubeconfig", testEnv.Kubeconfig()).expectSuccess(t)
 		expectImported(t, storedLocks(t, admin, ns)["ledger"], began, "1.10")
 	}
-	distlock(t, "none-such", "import", exportFile(t, one)).expectExit(t, cli.ExitFailed, "create the namespace first")
+	distlock(t, "none-such", "import", exportFile(t, one), "--from-namespace", first).expectExit(t, cli.ExitFailed, "create the namespace first")
+}
+
+// The records of one namespace reach another only with --from-namespace, even if the file has no other namespace.
+func TestImport_FromNamespace(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	began := time.Now()
+	billing := exportedLock("ledger", v1alpha1.DistLockSpec{Remember: 5}, "schema-42")
+	billing.Namespace = "billing"
+	file := exportFile(t, billing)
+	distlock(t, ns, "import", file).expectExit(t, cli.ExitNoLock, "such as billing", "--from-namespace")
+	distlock(t, ns, "import", file, "--from-namespace", "biling").expectExit(t, cli.ExitNoLock, `--from-namespace: `, `"biling"`, "such as billing")
+	executeWith(t, "", "import", file, "--from-namespace", "billing", "--kubeconfig", testEnv.Kubeconfig()).expectExit(t, cli.ExitUsage, "add -n")
+	if locks := storedLocks(t, admin, ns); len(locks) > 0 {
+		t.Fatalf("the failed imports have created %v", locks)
+	}
+
+	destination := exportedLock("ledger", v1alpha1.DistLockSpec{Remember: 5}, "not-selected")
+	destination.Namespace = ns
+	distlock(t, ns, "import", exportFile(t, billing, destination), "--from-namespace", "billing").expectExit(t, 0, "left out 1 of 2 locks")
+	expectImported(t, storedLocks(t, admin, ns)["ledger"], began, "schema-42")
 }
 
 // -n selects one of several namespaces. It neither creates nor changes a lock in another, and fails if the file lacks it.
@@ -458,6 +479,7 @@ func TestImport_LargeTokenInOtherNamespace(t *testing.T) {
 	t.Cleanup(func() { fixture.Must(t, admin.Delete(context.WithoutCancel(t.Context()), selected)) })
 	small, large := exportedLock("ledger", v1alpha1.DistLockSpec{}), exportedLock("ledger", v1alpha1.DistLockSpec{})
 	small.Namespace = ns
+	large.Namespace = "other"
 	large.Status.FencingToken = began.Add(-time.Hour).UnixMicro()
 	distlock(t, ns, "import", exportFile(t, small, large)).expectSuccess(t)
 	if token := tokenOf(t, ns, "ledger"); token < began.UnixMicro() {
