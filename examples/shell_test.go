@@ -44,6 +44,33 @@ func TestShell_MutualExclusion(t *testing.T) {
 	}
 }
 
+// The script passes on its command's exit code only if the lock was held throughout.
+func TestShell_ExitCode(t *testing.T) {
+	const revoke = `kubectl patch distlock nightly --subresource=status --type=json \
+		-p '[{"op": "add", "path": "/status/holders/0/revokeTime", "value": "2030-01-01T00:00:00.000000Z"}]' &&
+		kubectl wait lockclaims --all --for=condition=Granted=False --timeout=1m`
+	for name, c := range map[string]struct {
+		command string
+		want    int
+	}{
+		"failure": {command: "exit 3", want: 3},
+		"lost":    {command: "kubectl delete lockclaims --all", want: 79},
+		"revoked": {command: revoke, want: 79},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ns := namespace(t, "nightly/lock.yaml")
+			cmd := in(t, ns, "shell/with-lock.sh", "nightly", "sh", "-c", c.command)
+			out, _ := cmd.CombinedOutput()
+			if code := cmd.ProcessState.ExitCode(); code != c.want {
+				t.Errorf("exit code %d, want %d: %s", code, c.want, out)
+			}
+			if claims := kubectlIn(t, ns, "get", "lockclaims", "-o", "name"); claims != "" {
+				t.Errorf("left behind: %s", claims)
+			}
+		})
+	}
+}
+
 // turns returns the tokens in a file that has one begin and one end per holder.
 func turns(t *testing.T, text string) (tokens []int) {
 	t.Helper()

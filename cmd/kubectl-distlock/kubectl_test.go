@@ -54,3 +54,20 @@ echo "works with $DISTLOCK_NAME and $DISTLOCK_FENCING_TOKEN"`)
 	}
 	awaitFree(t, ns)
 }
+
+// The script in the reference keeps its own exit code only if it has held the lock throughout.
+func TestAcquire_DocumentedScriptExitCode(t *testing.T) {
+	t.Parallel()
+	for work, want := range map[string]string{
+		"exit 3":                          "code 3",
+		"kubectl delete lockclaims --all": "code 79",
+		"kubectl distlock revoke ledger":  "code 79",
+	} {
+		ns := newLedgerNamespace(t)
+		out := asKubectlPlugin(t, ns, "(\n"+env.Commands(t, reference, "acquire")+"\n"+work+"\n) || echo code $?")
+		if !strings.Contains(out, want) {
+			t.Errorf("after %q, it prints %q, want %q", work, out, want)
+		}
+		awaitFree(t, ns)
+	}
+}

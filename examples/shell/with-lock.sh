@@ -4,7 +4,8 @@
 #
 # The claim holds the lock until it is deleted, so you must delete it manually if this script is killed or its machine crashes.
 # The script does not forward signals: it keeps the lock until the command exits. To stop both, signal their process group.
-# `kubectl distlock run` uses a lease instead, and stops the command if the hold is lost or revoked.
+# If the hold is lost or revoked, the script exits with code 79 after the command has ended. `kubectl distlock run` stops the
+# command instead, and uses a lease.
 set -eu
 lock=$1
 shift
@@ -34,4 +35,12 @@ DISTLOCK_NAME=$lock
 DISTLOCK_FENCING_TOKEN=$(kubectl get lockclaim "$claim" -o jsonpath='{.status.fencingToken}')
 export DISTLOCK_NAME DISTLOCK_FENCING_TOKEN
 unset DISTLOCK_CLAIM # it would describe an enclosing hold, not this one
-"$@"
+code=0
+"$@" || code=$?
+
+hold=$(kubectl get lockclaim "$claim" --ignore-not-found -o jsonpath='{.status.fencingToken} {.status.conditions[?(@.type=="Granted")].status}')
+if [ "$hold" != "$DISTLOCK_FENCING_TOKEN True" ]; then
+  echo "with-lock.sh: the hold of $lock was revoked or lost before the command had ended, so another holder may have overlapped" >&2
+  exit 79
+fi
+exit "$code"
