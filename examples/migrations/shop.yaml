@@ -37,6 +37,7 @@ spec:
         app: shop
     spec:
       serviceAccountName: shop
+      automountServiceAccountToken: false   # only the migration gets a token
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532   # omit on OpenShift
@@ -73,6 +74,9 @@ spec:
         - name: distlock
           mountPath: /distlock
           readOnly: true
+        - name: api-access
+          mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+          readOnly: true
       containers:
       - name: main
         image: example.com/shop:1
@@ -83,3 +87,18 @@ spec:
       volumes:
       - name: distlock
         emptyDir: {}
+      - name: api-access
+        projected:
+          sources:
+          - serviceAccountToken:
+              path: token
+          - configMap:
+              name: kube-root-ca.crt
+              items:
+              - key: ca.crt
+                path: ca.crt
+          - downwardAPI:
+              items:
+              - path: namespace
+                fieldRef:
+                  fieldPath: metadata.namespace

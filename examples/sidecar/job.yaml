@@ -8,6 +8,7 @@ spec:
     spec:
       restartPolicy: Never
       serviceAccountName: invoices
+      automountServiceAccountToken: false   # only the agent gets a token
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532   # omit on OpenShift
@@ -32,6 +33,10 @@ spec:
           allowPrivilegeEscalation: false
           capabilities:
             drop: [ALL]
+        volumeMounts:
+        - name: api-access
+          mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+          readOnly: true
       containers:
       - name: main
         image: APP_IMAGE
@@ -39,6 +44,22 @@ spec:
           allowPrivilegeEscalation: false
           capabilities:
             drop: [ALL]
+      volumes:
+      - name: api-access
+        projected:
+          sources:
+          - serviceAccountToken:
+              path: token
+          - configMap:
+              name: kube-root-ca.crt
+              items:
+              - key: ca.crt
+                path: ca.crt
+          - downwardAPI:
+              items:
+              - path: namespace
+                fieldRef:
+                  fieldPath: metadata.namespace
 ---
 apiVersion: v1
 kind: ServiceAccount

@@ -51,6 +51,7 @@ spec:
   template:
     spec:
       serviceAccountName: crawler
+      automountServiceAccountToken: false   # only the init container gets a token
       restartPolicy: Never
       securityContext:
         runAsNonRoot: true
@@ -69,6 +70,10 @@ spec:
           allowPrivilegeEscalation: false
           capabilities:
             drop: [ALL]
+        volumeMounts:
+        - name: api-access
+          mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+          readOnly: true
       containers:
       - name: main
         image: example.com/crawl
@@ -76,3 +81,19 @@ spec:
           allowPrivilegeEscalation: false
           capabilities:
             drop: [ALL]
+      volumes:
+      - name: api-access
+        projected:
+          sources:
+          - serviceAccountToken:
+              path: token
+          - configMap:
+              name: kube-root-ca.crt
+              items:
+              - key: ca.crt
+                path: ca.crt
+          - downwardAPI:
+              items:
+              - path: namespace
+                fieldRef:
+                  fieldPath: metadata.namespace

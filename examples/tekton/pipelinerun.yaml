@@ -8,7 +8,10 @@ spec:
   params:
   - name: distlock-image
     value: example.com/distlock
-  taskRunTemplate:
+  taskRunSpecs:   # only these two get a token that can end holds
+  - pipelineTaskName: lock
+    serviceAccountName: pipeline
+  - pipelineTaskName: unlock
     serviceAccountName: pipeline
   timeouts:
     pipeline: 1h
