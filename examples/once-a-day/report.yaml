@@ -52,7 +52,8 @@ spec:
             - sh
             - -c
             # With this lease, a run survives an API server outage of a minute.
-            - exec kubectl-distlock run report --lease=4m --once "report-$(date -u +%F)" -- ./report
+            - |-
+              exec kubectl-distlock run report --lease=4m --once "report-$(date -u +%F)" -- ./report
             resources:
               requests:   # for the plugin; add what your command needs
                 cpu: 10m

@@ -217,3 +217,63 @@ func TestServerWork_FencingToken_Slow(t *testing.T) {
 		})
 	}
 }
+
+// runToEnd runs the page's Job once, with other statements in place of its own. It reports whether the Job has succeeded.
+func runToEnd(t *testing.T, server database.Server, ledger slowLedger, statements, omitted []string) bool {
+	t.Helper()
+	ns := namespace(t, lock)
+	job := rollupJob(t, server, ledger, append(omitted, "INSERT INTO totals"))
+	job.Namespace = ns
+	job.Spec.BackoffLimit = new(int32(0))
+	container := &job.Spec.Template.Spec.Containers[0]
+	container.Command = append(container.Command, statements...)
+	in := fixture.In(t, testEnv.Client(), ns)
+	in.CreateJob(job)
+	return fixture.Complete(in.AwaitJob("rollup", "finished", fixture.Finished))
+}
+
+// The page's arguments replace an invalid index, and keep a valid one.
+func TestServerWork_ConcurrentIndex_Slow(t *testing.T) {
+	t.Parallel()
+	awaitController(t)
+	server, source := database.StartPostgreSQL(t)
+	var statements []string
+	fixture.Must(t, yaml.UnmarshalStrict([]byte(markedYAML(t, serverWorkPage, "index")), &statements))
+	ledger := newSlowLedger(t, source, "orders")
+	ledger.finish()
+	_, err := ledger.db.ExecContext(t.Context(), "CREATE TABLE orders (number int); INSERT INTO orders VALUES (1), (1)")
+	fixture.Must(t, err)
+	validIndex := func() int {
+		return ledger.number("SELECT coalesce(max(indexrelid::int), 0) FROM pg_index WHERE indrelid = 'orders'::regclass AND indisvalid")
+	}
+	succeeds := func() bool { return runToEnd(t, server, ledger, statements, []string{"--single-transaction"}) }
+
+	if succeeds() { // it fails at the duplicate, and leaves an invalid index as an interruption does
+		t.Fatal("the index was created in spite of a duplicate")
+	}
+	_, err = ledger.db.ExecContext(t.Context(), "DELETE FROM orders")
+	fixture.Must(t, err)
+	if !succeeds() || validIndex() == 0 {
+		t.Fatal("the retry has not created a valid index")
+	}
+	created := validIndex()
+	if !succeeds() || validIndex() != created {
+		t.Error("a rerun has not kept the valid index")
+	}
+	if indexes := ledger.number("SELECT count(*) FROM pg_index WHERE indrelid = 'orders'::regclass"); indexes != 1 {
+		t.Errorf("the table has %d indexes", indexes)
+	}
+}
+
+// A statement that replaces the page's own reaches psql whole, with operators and comments that YAML could misread.
+func TestServerWork_StatementIsKeptWhole(t *testing.T) {
+	const statement = "UPDATE customers SET city = profile #>> '{address,city}' -- note: only one\n          WHERE id = 1"
+	_, manifest, _ := strings.Cut(markedYAML(t, serverWorkPage, "postgresql"), "---\n")
+	manifest = strings.Replace(manifest, "INSERT INTO totals SELECT now(), sum(cents) FROM payments", statement, 1)
+	job := &batchv1.Job{}
+	fixture.Must(t, yaml.UnmarshalStrict([]byte(manifest), job))
+	command := job.Spec.Template.Spec.Containers[0].Command
+	if got := command[len(command)-1]; !strings.HasSuffix(got, "-- note: only one\nWHERE id = 1") {
+		t.Errorf("psql gets %q", got)
+	}
+}
