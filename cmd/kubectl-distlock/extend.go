@@ -34,6 +34,7 @@ var errProcessExited = errors.New("the process has exited")
 
 type extendOptions struct {
 	claimant.Target
+	pipelineOptions
 	duration time.Duration
 	whilePID int
 }
@@ -59,6 +60,7 @@ code 0 proves that the lock was held throughout. For a hub lock, that requires a
 		RunE:              p.RunE(o.run),
 	}
 	o.AddKey(cmd)
+	o.addFlags(cmd)
 	addHoldFor(cmd, &o.duration, "Hold the lock for at least this long from now, such as 1h. Required.")
 	cmd.Flags().IntVar(&o.whilePID, "while-pid", 0, "Keep extending the hold while the process with this `ID` is running, even after a revocation.")
 	cli.Restrict(cmd, "while-pid", "must be a process ID", func() bool { return o.whilePID > 0 })
@@ -104,6 +106,8 @@ func (o *extendOptions) findAndExtend(ctx context.Context, c *cli.Cluster, args 
 		return cli.ExitError{Code: cli.ExitLost, Err: err}
 	case err != nil:
 		return err
+	case o.whilePID != 0 && o.job(o.whilePID).Mark != "":
+		return o.protectJob(ctx, c, server, claim)
 	case o.whilePID != 0:
 		return o.keepExtending(ctx, c, server, claim)
 	}
@@ -190,7 +194,7 @@ func (o *extendOptions) extend(ctx context.Context, c *cli.Cluster, server *serv
 			return err
 		}
 		if next.UID != claim.UID {
-			return cli.ExitWith(cli.ExitLost, "the hold has ended: LockClaim %q reached its end time or was deleted", claim.Name)
+			return errClaimEnded(claim)
 		}
 		wanted := o.duration
 		if next.Status.GrantTime != nil { // otherwise the time has yet to start
@@ -207,16 +211,23 @@ func (o *extendOptions) extend(ctx context.Context, c *cli.Cluster, server *serv
 		metav1.SetMetaDataAnnotation(&next.ObjectMeta, v1alpha1.HoldForAnnotation, lockclaim.HoldForValue(wanted))
 		err := c.Patch(ctx, next, patch)
 		if apierrors.IsNotFound(err) {
-			return cli.ExitWith(cli.ExitLost, "the hold has ended: LockClaim %q reached its end time or was deleted", claim.Name)
+			return errClaimEnded(claim)
 		}
 		return err
 	})
 }
 
+func errClaimEnded(claim *v1alpha1.LockClaim) error {
+	return cli.ExitWith(cli.ExitLost, "the hold has ended: LockClaim %q reached its end time or was deleted", claim.Name)
+}
+
+// interval returns how often --while-pid extends the hold.
+func (o *extendOptions) interval() time.Duration { return min(o.duration/4, time.Minute) }
+
 // keepExtending extends a claim until ctx ends or the claim is gone. It continues through errors, and after a
 // revocation, because the process may still be working.
 func (o *extendOptions) keepExtending(ctx context.Context, c *cli.Cluster, server *serverclock.Clock, claim *v1alpha1.LockClaim) error {
-	interval := min(o.duration/4, time.Minute)
+	interval := o.interval()
 	return wait.PollUntilContextCancel(ctx, interval, true, func(ctx context.Context) (bool, error) {
 		inTime, cancel := context.WithTimeout(ctx, interval)
 		defer cancel()

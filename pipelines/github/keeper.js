@@ -1,5 +1,7 @@
 // The background process that keeps the hold while the runner's process for this job is alive. It has the environment and
 // the kubeconfig of the main step, so it also releases the lock, at the request of the post step.
+//
+// Its child, the extender, stops the running step before the hold ends. See extend_pipeline.go in the plugin.
 "use strict";
 
 const { randomUUID } = require("node:crypto");
@@ -8,7 +10,7 @@ const { createServer } = require("node:net");
 const { tmpdir } = require("node:os");
 const { basename, join } = require("node:path");
 const { createInterface } = require("node:readline");
-const { readKubeconfigs, withKubeconfigs } = require("./credentials.js");
+const { readKubeconfigs } = require("./credentials.js");
 const { startPlugin } = require("./plugin.js");
 const { isRunning } = require("./processes.js");
 const { checkAndRelease, releaseWhenIdle } = require("./release.js");
@@ -29,26 +31,15 @@ function jobWasRunningRecently() {
   return Date.now() - jobLastSeen < lingerTime;
 }
 
-let extender;
-let exiting = false;
-
-// keepExtending retries, because the next step can replace the kubeconfig before the plugin has read it.
-async function keepExtending() {
-  const args = ["extend", ...hold.cluster, hold.ttl, `--while-pid=${hold.job.worker}`, hold.claim];
-  for (let attempt = 0; attempt < 3 && !exiting; attempt++) {
-    await withKubeconfigs(kubeconfigs, (env) => {
-      extender = startPlugin(hold.program, args, ignore, env);
-      return extender.result;
-    });
-  }
-}
-
-const extending = keepExtending();
+let extenderMessages = "";
+const extenderArgs = ["extend", ...hold.cluster, hold.ttl, `--while-pid=${hold.job.worker}`, `--stop-steps=${hold.mark}`, hold.claim];
+const extender = startPlugin(hold.program, extenderArgs, (text) => (extenderMessages += text), process.env, "pipe");
+const extenderLines = createInterface(extender.child.stdout);
+let stopReason;
 
 async function exit() {
-  exiting = true;
   extender.child.kill();
-  await extending;
+  await extender.result;
   process.exit();
 }
 
@@ -69,9 +60,10 @@ async function serve(connection, request) {
   const [given, postPID] = request.split(" ");
   if (given !== secret) return connection.destroy();
   clearInterval(watchdog);
+  extender.child.stdin.destroy(); // the release must not stop the remaining post steps
   const result = await checkAndRelease(hold, kubeconfigs, Number(postPID));
   if (result.running) keepPlugin();
-  connection.end(JSON.stringify(result));
+  connection.end(JSON.stringify({ ...result, stopReason }));
   if (result.running) await releaseWhenIdle(hold, kubeconfigs, Number(postPID), jobWasRunningRecently, ignore);
   await exit();
 }
@@ -79,4 +71,10 @@ async function serve(connection, request) {
 const server = createServer((connection) => {
   createInterface(connection).on("error", ignore).once("line", (request) => serve(connection, request));
 });
-server.listen(0, "127.0.0.1", () => process.send({ port: server.address().port, secret }));
+
+// The main step waits until the extender has read the kubeconfig, which the next step can replace.
+extenderLines.once("line", () => {
+  extenderLines.once("line", (line) => (stopReason = line));
+  server.listen(0, "127.0.0.1", () => process.send({ port: server.address().port, secret }));
+});
+extender.result.then(({ output }) => output || process.send({ failure: extenderMessages }, () => process.exit()));

@@ -7,8 +7,8 @@ const pluginName = "kubectl-distlock";
 
 // startPlugin starts the plugin without a shell, and passes its messages to log. It returns the child process, and a
 // promise of its exit code and standard output.
-function startPlugin(program, args, log, env = process.env) {
-  const child = spawn(program, args, { env, stdio: ["ignore", "pipe", "pipe"], windowsHide: true });
+function startPlugin(program, args, log, env = process.env, stdin = "ignore") {
+  const child = spawn(program, args, { env, stdio: [stdin, "pipe", "pipe"], windowsHide: true });
   let output = "";
   child.stdout.setEncoding("utf8").on("data", (data) => (output += data));
   child.stderr.setEncoding("utf8").on("data", log);

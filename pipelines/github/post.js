@@ -25,17 +25,19 @@ async function endHold() {
   if (result.heldCode === 0 || result.heldCode === exitLost) return result;
   process.env.KUBECONFIG = process.env.STATE_kubeconfig ?? ""; // a later step may have exported another
   const retry = await checkAndRelease(JSON.parse(process.env.STATE_hold), readKubeconfigs(), process.pid);
-  return { ...retry, messages: `${result.messages}The background process could not check the hold, so this step retried.\n${retry.messages}` };
+  return { ...retry, stopReason: result.stopReason, messages: `${result.messages}The background process could not check the hold, so this step retried.\n${retry.messages}` };
 }
 
 async function post() {
   if (!process.env.STATE_hold) return;
-  const { heldCode, code, running, messages } = await endHold();
+  const { heldCode, code, running, messages, stopReason } = await endHold();
   await withoutCommands(() => {
+    if (stopReason) print(`distlock: stopped this job: ${stopReason}\n`);
     print(messages);
     if (running) print(`The lock stays held until these processes have ended, and for at most its ttl after the job: ${running.join(", ")}\n`);
   });
-  if (heldCode !== 0) fail(heldCode, "The lock is not known to have been held throughout, so another holder may have overlapped.");
+  if (stopReason) fail(exitLost, "The job was stopped, because its hold of the lock was revoked, lost or about to end. This step's log has the reason.");
+  else if (heldCode !== 0) fail(heldCode, "The lock is not known to have been held throughout, so another holder may have overlapped.");
   else if (code) fail(code, "The lock was not released. The hold ends when its ttl has elapsed.");
 }
 

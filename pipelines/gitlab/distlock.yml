@@ -24,8 +24,13 @@ distlock-acquire:
   before_script:
   # This fails unless the pipeline still holds the lock.
   - kubectl-distlock extend --for="${DISTLOCK_TTL:-10m}" -- "${DISTLOCK_CLAIM:?add distlock-acquire to needs or dependencies}"
-  # The subshell hides the extender from the job's `wait` and `$!`.
-  - (kubectl-distlock extend --for="${DISTLOCK_TTL:-10m}" --while-pid=$$ -- "$DISTLOCK_CLAIM" </dev/null >/dev/null 2>&1 &)
+  # This variable identifies the job's processes.
+  - export DISTLOCK_JOB="$$/$DISTLOCK_CLAIM"
+  # This extends the hold in the background, and stops the job before the hold ends. It prints a line once it is running.
+  # The subshell hides it from the job's `wait` and `$!`.
+  - >-
+    test -n "$(kubectl-distlock extend --for="${DISTLOCK_TTL:-10m}" --while-pid=$$ --stop-script="DISTLOCK_JOB=$DISTLOCK_JOB"
+    -- "$DISTLOCK_CLAIM" </dev/null &)"
 
 distlock-release:
   stage: .post

@@ -1,6 +1,7 @@
 package pipelines
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
@@ -71,12 +73,18 @@ func (r *runner) expectReleased(t *testing.T, code int) {
 
 func (r *runner) expectStep(t *testing.T, step string, code int) {
 	t.Helper()
+	r.expectResult(t, step, fmt.Sprint(code))
+}
+
+// expectResult waits for the end of a step, and checks its exit code or signal.
+func (r *runner) expectResult(t *testing.T, step, code string) {
+	t.Helper()
 	var result []byte
 	fixture.Until(t, step+" has ended", func() bool {
 		result, _ = os.ReadFile(filepath.Join(r.dir, step+".result"))
 		return len(result) > 0
 	})
-	if want := fmt.Sprint("exit ", code); strings.TrimSpace(string(result)) != want {
+	if want := "exit " + code; strings.TrimSpace(string(result)) != want {
 		t.Fatalf("%s: %s, want %s", step, result, want)
 	}
 }
@@ -109,7 +117,7 @@ func TestGitHub_HoldsUntilPostStep(t *testing.T) {
 	r.expectReleased(t, 0)
 }
 
-// The step replaces the kubeconfig at once, possibly before the extender has read it.
+// The step replaces the kubeconfig at once.
 func TestGitHub_KilledRunner(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)
@@ -137,9 +145,7 @@ func TestGitHub_CanceledWhileWaiting(t *testing.T) {
 // can't lapse during the test, so it must be released.
 func TestGitHub_CanceledStepKeepsLock(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("only Linux has setsid and /proc")
-	}
+	needsProc(t)
 	for sign, command := range map[string]string{
 		"group":       `cd /; env -u RUNNER_TEMP`,
 		"environment": `cd /; setsid -w`,
@@ -207,12 +213,100 @@ func TestGitHub_LongReason(t *testing.T) {
 	r.expectReleased(t, 0)
 }
 
-func TestGitHub_RevokedHoldFailsJob(t *testing.T) {
+// The running step ends with everything that it has started. Daemons, other jobs and the steps for a failure survive.
+func TestGitHub_EndedHoldStopsStep(t *testing.T) {
+	t.Parallel()
+	needsProc(t)
+	for reason, command := range holdEnds {
+		for runner, variable := range map[string]string{"host": "TRACKS=true", "container": "TRACKS=false"} {
+			t.Run(reason+"/"+runner, func(t *testing.T) {
+				t.Parallel()
+				r := newRunner(t)
+				r.githubJob(t, workers(`RUNNER_TRACKING_ID=other DISTLOCK_JOB=other`), variable, "FAILURE_STEP=sleep 1")
+				r.awaitWorkers(t)
+				r.admin(t, command)
+				r.expectResult(t, "script", "SIGTERM")
+				r.expectStep(t, "failure", 0)
+				r.expectStep(t, "post", 79)
+				r.expectWorkersStopped(t)
+				r.expectLog(t, reason)
+			})
+		}
+	}
+}
+
+// A step that exits with code 0 at SIGTERM has time to clean up, and the step after it does not do its work.
+func TestGitHub_StoppedStepSucceeds(t *testing.T) {
+	t.Parallel()
+	needsProc(t)
+	r := newRunner(t)
+	r.githubJob(t, `trap 'sleep 2; exit 0' TERM; echo exit 0 >start.result; sleep 600 & wait`, "NEXT_STEP=sleep 600", "FAILURE_STEP=sleep 1")
+	r.expectStep(t, "start", 0)
+	r.admin(t, "kubectl distlock revoke staging")
+	r.expectStep(t, "script", 0)
+	r.expectResult(t, "next", "SIGKILL")
+	r.expectStep(t, "failure", 0)
+	r.expectReleased(t, 79)
+}
+
+// A step that ignores SIGTERM has ended when the next holder starts.
+func TestGitHub_OutageStopsStep(t *testing.T) {
+	t.Parallel()
+	needsProc(t)
+	r := newRunner(t)
+	link, kubeconfig := r.link(t)
+	r.githubJob(t, `trap '' TERM; echo exit 0 >start.result; sleep 600`, kubeconfig, "INPUT_TTL="+shortTTL)
+	r.expectStep(t, "start", 0)
+	outage, restore := context.WithCancel(t.Context())
+	defer restore()
+	link.Inject(outage, faults.LinkFault{LosesRequests: true})
+	r.untilFree(t)
+	if result := r.read(t, "script.result"); result != "exit SIGKILL" {
+		t.Errorf("when the lock was free, the step had the result %q", result)
+	}
+	restore()
+	r.expectStep(t, "post", 79)
+	r.expectLog(t, "could not be extended")
+}
+
+// With the default ttl, an outage that ends 30 seconds before the hold does no harm.
+func TestGitHub_ShortOutageStopsNothing_Weekly(t *testing.T) {
+	t.Parallel()
+	for name, fault := range map[string]faults.LinkFault{"silent": {LosesRequests: true}, "resets": {Resets: true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRunner(t)
+			link, kubeconfig := r.link(t)
+			r.githubJob(t, untilFinish, kubeconfig)
+			r.expectStep(t, "main", 0)
+			end := r.expectHold(t, r.readVariables(t, "output")["token"], "anna", githubRun)
+			outage, restore := context.WithDeadline(t.Context(), end.Add(-30*time.Second))
+			defer restore()
+			link.Inject(outage, fault)
+			<-outage.Done()
+			r.untilExtended(t, end.Add(30*time.Second))
+			r.touch(t, "finish")
+			r.expectStep(t, "script", 0)
+			r.expectReleased(t, 0)
+		})
+	}
+}
+
+// The release in the post step is no loss, so it does not stop the post steps of earlier actions.
+func TestGitHub_ReleaseStopsNothing(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)
-	r.githubJob(t, untilFinish)
-	r.expectStep(t, "main", 0)
-	r.admin(t, "kubectl distlock revoke staging")
-	r.touch(t, "finish")
-	r.expectReleased(t, 79)
+	r.githubJob(t, "sleep 2 &", "LAST_STEP=sleep 4")
+	r.expectStep(t, "post", 0)
+	r.expectStep(t, "last", 0)
+}
+
+// If the plugin can't protect the job, as when it is older than the action, no step runs and the lock is released.
+func TestGitHub_ExtenderFails(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t)
+	r.githubJob(t, "touch ran", r.withoutExtender(t))
+	r.expectStep(t, "main", 1)
+	r.expectReleased(t, 0)
+	r.expectLog(t, "unknown flag")
 }

@@ -69,6 +69,47 @@ func TestGitLab_JobCanceledOrKilled(t *testing.T) {
 	}
 }
 
+// The job ends with everything that it has started. Daemons and other jobs survive.
+func TestGitLab_EndedHoldStopsJob(t *testing.T) {
+	t.Parallel()
+	needsProc(t)
+	for reason, command := range holdEnds {
+		t.Run(reason, func(t *testing.T) {
+			t.Parallel()
+			r := newRunner(t)
+			expectExit(t, r.gitlabJob(t, "distlock-acquire", ""), 0)
+			job := r.gitlabJob(t, ".distlock", "", workers("DISTLOCK_JOB=other"))
+			r.awaitWorkers(t)
+			r.admin(t, command)
+			expectExit(t, job, 143)
+			r.expectWorkersStopped(t)
+			r.expectLog(t, reason)
+			expectExit(t, r.gitlabJob(t, "distlock-release", ""), 79)
+		})
+	}
+}
+
+// If the plugin can't protect the job, as when it is older than the template, the job fails before its script.
+func TestGitLab_ExtenderFails(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t)
+	expectExit(t, r.gitlabJob(t, "distlock-acquire", ""), 0)
+	r.env = append(r.env, r.withoutExtender(t))
+	expectExit(t, r.gitlabJob(t, ".distlock", "", "exit 0"), 1)
+	r.expectLog(t, "unknown flag")
+}
+
+// Without the template's flag, the extender signals nothing when the hold ends.
+func TestExtend_WhilePIDSignalsNothing(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t)
+	const script = `eval "$(kubectl-distlock acquire staging --for 5s)"
+kubectl-distlock extend "$DISTLOCK_CLAIM" --for 5s --while-pid $$ &
+kubectl-distlock release "$DISTLOCK_CLAIM"
+wait $! || exit $?`
+	expectExit(t, r.start(t, nil, "sh", "-ec", script), 79)
+}
+
 func TestGitLab_CanceledWhileWaiting(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)

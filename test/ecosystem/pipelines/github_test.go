@@ -33,13 +33,15 @@ func indent(text string) string {
 // act kills the children of a canceled step. TestGitHub_CanceledStepKeepsLock in test/e2e/pipelines imitates GitHub's
 // runner, which doesn't.
 func TestGitHub_Example(t *testing.T) {
-	testScenarios(t, func(p *project, result string, short bool) run {
+	start := func(p *project, result string, short bool) run {
 		steps := p.example("github")
 		if short {
 			steps += "  timeout-minutes: 1\n"
 		}
 		return p.act(steps, "pipelines", map[string]string{}, "RESULT="+result)
-	})
+	}
+	testScenarios(t, start)
+	testRevocation(t, start)
 }
 
 // The action is in a nested composite action, and a later step deletes the kubeconfig.

@@ -58,9 +58,11 @@ func (p *project) withoutLogin() string {
 
 // The script waits for a background process too.
 func TestGitLab_Template(t *testing.T) {
-	testScenarios(t, func(p *project, result string, _ bool) run {
+	start := func(p *project, result string, _ bool) run {
 		return p.gitlab(p.example("template", "[./deploy.sh]", "[./deploy.sh, 'true & wait']"), "RESULT="+result, "DISTLOCK_TTL=1m", p.withoutLogin())
-	})
+	}
+	testScenarios(t, start)
+	testRevocation(t, start)
 }
 
 func TestGitLab_NothingToDeploy(t *testing.T) {

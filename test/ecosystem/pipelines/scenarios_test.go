@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -68,6 +69,26 @@ func testScenarios(t *testing.T, start system) {
 		got := []bool{first.succeeds(), canceled.succeeds(), second.succeeds()}
 		if want := []bool{true, false, true}; !slices.Equal(got, want) {
 			t.Errorf("the pipelines succeeded: %v, want %v", got, want)
+		}
+		p.expectTwoInTurn()
+	})
+}
+
+// testRevocation checks that a revoked deployment is stopped, fails its pipeline, and writes nothing after the next holder.
+func testRevocation(t *testing.T, start system) {
+	t.Helper()
+	t.Run("revocation", func(t *testing.T) {
+		t.Parallel()
+		p := newProject(t)
+		pipeline := start(p, p.newResult(""), false)
+		p.awaitDeployments(1)
+		next := p.queueNextHolder()
+		p.admin("'" + env.BuildPlugin(t) + "' revoke staging")
+		if pipeline.succeeds() {
+			t.Error("the pipeline succeeded")
+		}
+		if !p.succeeds(next) {
+			t.Error("the next holder failed")
 		}
 		p.expectTwoInTurn()
 	})

@@ -26,8 +26,6 @@ import (
 const (
 	// littleTime is the remaining time of a reservation below which run warns.
 	littleTime = 10 * time.Minute
-	// endMargin covers the second by which the API server's time can be behind, and the time to kill the command.
-	endMargin = time.Second + 250*time.Millisecond
 	// Bounds of the interval at which a reservation is reread.
 	minRereadInterval = 250 * time.Millisecond
 	maxRereadInterval = 10 * time.Second
@@ -121,13 +119,12 @@ func followReservation(ctx context.Context, c *cli.Cluster, h *lock.Hold) (until
 	return r.untilEnd, nil
 }
 
-// untilEnd uses whichever clock has advanced more, because the monotonic one can stop while the machine is suspended.
 func (r *reservation) untilEnd() time.Duration {
 	deadline := r.deadline.Load()
 	if deadline == nil {
 		return math.MaxInt64
 	}
-	return min(time.Until(*deadline), time.Until(deadline.Round(0)))
+	return claimant.Until(*deadline)
 }
 
 // follow notices extensions until ctx ends.
@@ -166,11 +163,10 @@ func (r *reservation) read(ctx context.Context) error {
 	if end.IsZero() || protocol.ClaimOwner(claim.UID) != r.hold.Owner() {
 		return nil
 	}
-	asked := time.Now()
-	now, err := r.server.Ask(ctx)
+	deadline, err := claimant.Deadline(ctx, r.server, end)
 	if err != nil {
 		return err
 	}
-	r.deadline.Store(new(asked.Add(end.Sub(now) - endMargin)))
+	r.deadline.Store(&deadline)
 	return nil
 }

@@ -1,0 +1,155 @@
+package supervisor
+
+// This file stops a job of a CI system. Unlike a command of run, the job is not a child of this process, and shares its
+// process group with the runner. So each process is identified and signaled separately.
+//
+// A step that handles SIGTERM can exit with code 0, and a step can end just before the signal. The runner then starts
+// the next step, which has to be killed. Once a step has died by a signal, the runner starts only the steps that are
+// meant for a failure, such as a notification or a logout. Those are left alone.
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// CanStopPipelineJobs reports whether the processes of a PipelineJob can be found.
+func CanStopPipelineJobs() bool { return seesProcesses() }
+
+// JobStop is a PipelineJob that is being stopped. It is not safe for concurrent use.
+type JobStop struct {
+	job       PipelineJob
+	members   map[processID]bool // they stay members if they lose their parent
+	hasFailed bool
+}
+
+// Terminate sends SIGTERM to the job's processes.
+func (j PipelineJob) Terminate() *JobStop {
+	s := &JobStop{job: j, members: map[processID]bool{}, hasFailed: j.IsScript}
+	all := processes()
+	roots := j.roots(all)
+	for _, p := range s.add(all, roots) {
+		p.signal(syscall.SIGTERM)
+	}
+	for _, p := range roots {
+		isFatal := p.handled&(1<<(syscall.SIGTERM-1)) == 0
+		s.hasFailed = s.hasFailed || isFatal && j.isStep(p)
+	}
+	return s
+}
+
+// KillNextStep kills a step that has started since Terminate, unless the job has already failed.
+func (s *JobStop) KillNextStep() {
+	if s.hasFailed {
+		return
+	}
+	all := processes()
+	steps := slices.DeleteFunc(s.job.roots(all), func(p processInfo) bool { return s.members[p.id()] || !s.job.isStep(p) })
+	s.kill(s.add(all, steps))
+}
+
+// Kill sends SIGKILL to the processes that are left, including those that they have started since Terminate.
+func (s *JobStop) Kill() { s.kill(s.running()) }
+
+// HasFailed reports whether the job certainly starts no further ordinary step.
+func (s *JobStop) HasFailed() bool { return s.hasFailed }
+
+// IsRunning reports whether any of the stopped processes is left. Call it often, because it also finds their new children.
+func (s *JobStop) IsRunning() bool { return len(s.running()) > 0 }
+
+func (s *JobStop) kill(members []processInfo) {
+	for _, p := range members {
+		p.signal(syscall.SIGKILL)
+		s.hasFailed = s.hasFailed || s.job.isStep(p)
+	}
+}
+
+func (s *JobStop) running() []processInfo {
+	all := processes()
+	known := slices.DeleteFunc(slices.Clone(all), func(p processInfo) bool { return !s.members[p.id()] || !p.mayRun() })
+	return s.add(all, known)
+}
+
+// add makes members of some processes and their descendants. It returns them all, with each parent before its children.
+func (s *JobStop) add(all, roots []processInfo) (tree []processInfo) {
+	children := childrenByParent(all)
+	seen := map[processID]bool{}
+	for next := slices.Clone(roots); len(next) > 0; next = next[1:] {
+		p := next[0]
+		isLeftAlone := !s.job.isRunner(p) && s.job.markOf(p) == foreign
+		if seen[p.id()] || isLeftAlone {
+			continue
+		}
+		seen[p.id()] = true
+		s.members[p.id()] = true
+		tree = append(tree, p)
+		next = append(next, children[p.pid]...)
+	}
+	return tree
+}
+
+// roots returns the job's running processes that do not belong to it merely through their parent.
+func (j PipelineJob) roots(all []processInfo) (roots []processInfo) {
+	self := readProcess(strconv.Itoa(os.Getpid()))
+	runner := readProcess(strconv.Itoa(j.Runner))
+	if j.IsScript && runner.group != 0 {
+		roots = append(roots, runner)
+	}
+	for _, p := range all {
+		if !p.mayRun() || p.startTicks() < self.startTicks() || j.markOf(p) != marked {
+			continue
+		}
+		// The parent of a marked process can be a service from before the lock, such as a tunnel.
+		isOrphan := j.markOf(processInfo{pid: p.parent}) == unmarked
+		isBackgroundTask := isOrphan && p.session == runner.session
+		if j.isStep(p) || isBackgroundTask {
+			roots = append(roots, p)
+		}
+	}
+	return roots
+}
+
+func (j PipelineJob) isRunner(p processInfo) bool { return p.id().pid == j.Runner }
+
+// isStep reports whether the runner has started a process.
+func (j PipelineJob) isStep(p processInfo) bool {
+	if j.Runner == 1 { // in a container job, the runner is outside, and this process only adopts orphans
+		return p.parent == "0"
+	}
+	return p.parent == strconv.Itoa(j.Runner)
+}
+
+// marking is what the environment of a process says about its job.
+type marking int
+
+const (
+	unmarked marking = iota // or it belongs to another user, so that its environment cannot be read
+	marked
+	foreign // it is to be left alone
+)
+
+func (j PipelineJob) markOf(p processInfo) marking {
+	if p.id().pid == os.Getpid() {
+		return foreign
+	}
+	name, _, _ := strings.Cut(j.Mark, "=")
+	environment, _ := os.ReadFile("/proc/" + p.pid + "/environ")
+	found := unmarked
+	for entry := range strings.SplitSeq(string(environment), "\x00") {
+		switch {
+		case entry == j.Mark:
+			found = marked
+		case strings.HasPrefix(entry, name+"="), j.Except != "" && strings.HasPrefix(entry, j.Except+"="):
+			return foreign
+		}
+	}
+	return found
+}
+
+// startTicks returns when a process has started, in clock ticks since the boot.
+func (p processInfo) startTicks() uint64 {
+	ticks, _ := strconv.ParseUint(p.started, 10, 64)
+	return ticks
+}
