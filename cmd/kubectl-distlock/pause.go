@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -22,7 +21,6 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/progress"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -41,7 +39,8 @@ func pauseCommand(p *cli.Plugin) *cobra.Command {
 		Long: `Stop granting a lock. Current holders finish, and waiters keep their order and see the reason.
 
 The pause is an exclusive LockClaim at the head of the queue. The command returns when the pause is in
-effect, which can be before the holders have finished. Pausing again replaces the reason and duration.
+effect, which can be before the holders have finished. Pausing again replaces the reason and duration of
+your own pause. The pauses of others stay, and the lock is paused until all of them have ended.
 
 A hub lock and the parent of per-key locks can't be paused. The command names each lock that it could not
 pause and fails, but the other locks stay paused.`,
@@ -95,10 +94,10 @@ func (o *pauseOptions) run(ctx context.Context, c *cli.Cluster, args []string) e
 		return err
 	}
 	// Request every pause before waiting for any, so that a slow lock does not leave the others open.
-	by := (&claimant.AttributionFlags{}).Attribution(ctx, c)
+	me := claimant.FindCaller(ctx, c)
 	var claims []*v1alpha1.LockClaim
 	notRequested := cli.ForEach(c.Plugin, locks, func(l *v1alpha1.DistLock) error {
-		claim, err := o.request(ctx, c, l, by)
+		claim, err := o.request(ctx, c, l, me)
 		if err == nil {
 			claims = append(claims, claim)
 		}
@@ -109,7 +108,7 @@ func (o *pauseOptions) run(ctx context.Context, c *cli.Cluster, args []string) e
 		timeout := max(time.Until(deadline), claimant.ResponseWarningDelay)
 		inTime, cancel := context.WithTimeoutCause(ctx, timeout, notPausedError(c, claim))
 		defer cancel()
-		return completePause(inTime, c, claim, earlier[claim.Spec.LockName])
+		return completePause(inTime, c, me, claim, earlier[claim.Spec.LockName])
 	})
 	if o.all {
 		warnAboutStartups(ctx, c, claims)
@@ -159,7 +158,7 @@ func namedLocks(ctx context.Context, c *cli.Cluster, names []string) ([]*v1alpha
 }
 
 // request creates the claim that pauses a lock.
-func (o *pauseOptions) request(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, by v1alpha1.Attribution) (*v1alpha1.LockClaim, error) {
+func (o *pauseOptions) request(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, me claimant.Caller) (*v1alpha1.LockClaim, error) {
 	switch {
 	case l.Spec.Hub != nil:
 		return nil, cli.UsageError("DistLock %q is not paused, because hub %s grants it: pause it there, with --context", l.Name, l.Spec.Hub.Name)
@@ -168,7 +167,7 @@ func (o *pauseOptions) request(ctx context.Context, c *cli.Cluster, l *v1alpha1.
 	}
 	claim := protocol.PauseClaim(c.Key(l.Name), o.reason, o.duration)
 	claim.Name = claimant.NewClaimName(protocol.PausePrefix + l.Name)
-	lockclaim.Annotate(claim, by)
+	me.Annotate(claim)
 	claim, err := claimant.CreateClaim(ctx, c, claim)
 	if err != nil {
 		return nil, fmt.Errorf("pausing DistLock %q: %w", l.Name, err)
@@ -176,12 +175,25 @@ func (o *pauseOptions) request(ctx context.Context, c *cli.Cluster, l *v1alpha1.
 	return claim, nil
 }
 
-// completePause waits until a pause is in effect, and then ends the lock's earlier pauses.
-func completePause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, earlier []*v1alpha1.LockClaim) error {
-	if err := awaitPause(ctx, c, claim, earlier); err != nil {
+// splitPauses returns the pauses that match, and the others.
+func splitPauses(pauses []*v1alpha1.LockClaim, match func(*v1alpha1.LockClaim) bool) (matching, others []*v1alpha1.LockClaim) {
+	for _, pause := range pauses {
+		if match(pause) {
+			matching = append(matching, pause)
+		} else {
+			others = append(others, pause)
+		}
+	}
+	return matching, others
+}
+
+// completePause waits until a pause is in effect, and then ends the caller's earlier pauses of the lock.
+func completePause(ctx context.Context, c *cli.Cluster, me claimant.Caller, claim *v1alpha1.LockClaim, earlier []*v1alpha1.LockClaim) error {
+	own, others := splitPauses(earlier, me.Created)
+	if err := awaitPause(ctx, c, claim, own, others); err != nil {
 		return err
 	}
-	for _, old := range earlier {
+	for _, old := range own {
 		if err := claimant.DeleteClaim(ctx, c, old); err != nil {
 			return err
 		}
@@ -190,11 +202,12 @@ func completePause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClai
 	return c.Printf("distlock.distlock.dev/%s %s", claim.Spec.LockName, diagnosis.PauseText(claim))
 }
 
-// awaitPause waits until the lock's status puts a pause before all waiters, so that no client can pass it.
-func awaitPause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, earlier []*v1alpha1.LockClaim) error {
+// awaitPause waits until the lock's status puts a pause before all waiters, so that no client can pass it. own and others are the
+// earlier pauses of the caller and of everyone else.
+func awaitPause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, own, others []*v1alpha1.LockClaim) error {
 	name, owner := claim.Spec.LockName, protocol.ClaimOwner(claim.UID)
 	pauses := sets.New(owner)
-	for _, old := range earlier {
+	for _, old := range slices.Concat(own, others) {
 		pauses.Insert(protocol.ClaimOwner(old.UID))
 	}
 	return c.Follow(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
@@ -205,12 +218,27 @@ func awaitPause(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, 
 		position, _ := protocol.PositionIn(l.Status, owner)
 		next := position > 0 && !slices.ContainsFunc(l.Status.Queue[:position], func(w v1alpha1.Waiter) bool { return !pauses.Has(w.Owner) })
 		if next && len(l.Status.Holders) > 0 && !pauses.Has(l.Status.Holders[0].Owner) {
+			first := firstInQueue(l, claim, others)
 			c.Infof("still held by %s; to wait until all holders have finished, run %s",
-				progress.Holder(l), c.SuggestKubectl("wait", "lockclaim/"+claim.Name, "--for=condition=Granted", "--timeout=1h"))
+				progress.Holder(l), c.SuggestKubectl("wait", "lockclaim/"+first.Name, "--for=condition=Granted", "--timeout=1h"))
 		}
 		_, holds := protocol.State{Status: l.Status}.Hold(owner)
 		return holds || next
 	}, c.NameSelector(name))
+}
+
+// firstInQueue returns the pause that is granted when the holders have finished: the first of others that is queued before claim, or
+// else claim.
+func firstInQueue(l *v1alpha1.DistLock, claim *v1alpha1.LockClaim, others []*v1alpha1.LockClaim) *v1alpha1.LockClaim {
+	pauses := append(slices.Clone(others), claim)
+	for _, w := range l.Status.Queue {
+		for _, pause := range pauses {
+			if w.Owner == protocol.ClaimOwner(pause.UID) {
+				return pause
+			}
+		}
+	}
+	return claim
 }
 
 // notPausedError reports a pause that is not in effect. Its remedy deletes only that pause, because resume would also end
@@ -219,50 +247,4 @@ func notPausedError(c *cli.Cluster, claim *v1alpha1.LockClaim) error {
 	return cli.ExitWith(cli.ExitFailed,
 		"DistLock %q is not paused yet: LockClaim %s has not reached the head of the queue. To find out why, run %s; to cancel, run %s",
 		claim.Spec.LockName, claim.Name, c.Suggest("doctor"), claimant.DeleteCommand(c, claim))
-}
-
-func resumeCommand(p *cli.Plugin) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:        "resume [NAME...]",
-		SuggestFor: []string{"unpause", "unblock", "uncordon"},
-		Short:      "Resume granting a paused lock",
-		Example: cli.Examples(`
-			kubectl distlock resume ledger
-			# End every pause in the namespace
-			kubectl distlock resume --all`),
-		Args:              checkNamesOrAll,
-		ValidArgsFunction: p.CompleteLocks(-1),
-		RunE:              p.RunE(resume),
-	}
-	cmd.Flags().Bool("all", false, "Resume all paused locks in the namespace, including those paused by other users.")
-	return cmd
-}
-
-// resume ends the pauses of the named locks, or of all locks if there are no names.
-func resume(ctx context.Context, c *cli.Cluster, names []string) error {
-	pauses, err := c.Pauses(ctx)
-	if err != nil {
-		return err
-	}
-	if len(names) > 0 {
-		locks, notFound := namedLocks(ctx, c, names)
-		failed := cli.ForEach(c.Plugin, locks, func(l *v1alpha1.DistLock) error { return endPauses(ctx, c, l.Name, pauses[l.Name]) })
-		return cmp.Or(notFound, failed)
-	}
-	if len(pauses) == 0 {
-		c.Infof("no DistLock is paused%s", c.ScopeSuffix(false))
-	}
-	paused := slices.Sorted(maps.Keys(pauses))
-	return cli.ForEach(c.Plugin, paused, func(name string) error { return endPauses(ctx, c, name, pauses[name]) })
-}
-
-func endPauses(ctx context.Context, c *cli.Cluster, lock string, pauses []*v1alpha1.LockClaim) error {
-	if len(pauses) == 0 {
-		c.Infof("DistLock %q is not paused in this cluster", lock)
-		return nil
-	}
-	if err := cli.ForEach(c.Plugin, pauses, func(claim *v1alpha1.LockClaim) error { return claimant.DeleteClaim(ctx, c, claim) }); err != nil {
-		return err
-	}
-	return c.Printf("distlock.distlock.dev/%s resumed", lock)
 }

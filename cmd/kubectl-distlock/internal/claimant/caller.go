@@ -99,7 +99,17 @@ func callerOf(claim *v1alpha1.LockClaim) Caller {
 
 // Owns reports whether acquire created a claim for this caller. Every subcommand decides that here.
 func (me Caller) Owns(claim *v1alpha1.LockClaim) bool {
-	return claim.Annotations[AttemptAnnotation] != "" && !lockclaim.IsPause(claim) && me.is(callerOf(claim))
+	return !lockclaim.IsPause(claim) && me.Created(claim)
+}
+
+// Created reports whether acquire or pause created a claim for this caller.
+func (me Caller) Created(claim *v1alpha1.LockClaim) bool {
+	return claim.Annotations[AttemptAnnotation] != "" && me.is(callerOf(claim))
+}
+
+// SharesCredentials reports whether a claim was created with this caller's credentials, perhaps by another person or pipeline run.
+func (me Caller) SharesCredentials(claim *v1alpha1.LockClaim) bool {
+	return me.User != "" && me.User == callerOf(claim).User
 }
 
 // is reports whether two callers are the same. Credentials are often shared, and host names change, so neither decides alone.

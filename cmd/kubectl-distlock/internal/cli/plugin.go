@@ -70,15 +70,20 @@ func (p *Plugin) Infof(format string, args ...any) {
 	_, _ = fmt.Fprintf(p.Messages, "distlock: "+format+"\n", args...)
 }
 
+// CanConfirm reports whether the user is at a terminal, and can answer a question.
+func (p *Plugin) CanConfirm() bool {
+	in, isFile := p.In.(*os.File)
+	return isFile && printers.IsTerminal(in) && printers.IsTerminal(p.ErrOut)
+}
+
 // Confirm asks a question if the user is at a terminal, and reports whether the answer is yes. Without a terminal, it
 // reports true.
 func (p *Plugin) Confirm(question string) bool {
-	in, isFile := p.In.(*os.File)
-	if !isFile || !printers.IsTerminal(in) || !printers.IsTerminal(p.ErrOut) {
+	if !p.CanConfirm() {
 		return true
 	}
 	_, _ = fmt.Fprintf(p.Messages, "%s [y/N] ", question)
-	answer, _ := bufio.NewReader(in).ReadString('\n') // an error is no answer
+	answer, _ := bufio.NewReader(p.In).ReadString('\n') // an error is no answer
 	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))
 }
 
