@@ -48,10 +48,7 @@ func wantSession(t *testing.T, ns, text string) {
 	}
 }
 
-// createSharedClaim is the README's command for a file that people share.
-const createSharedClaim = "kubectl create -f claim.yaml"
-
-// With kubectl alone, the README's claim waits, is granted, shows its expiry, excludes a second user, is extended, and expires.
+// With kubectl alone, the README's claim waits, is granted, shows its expiry, is extended, excludes a second user, and expires.
 func TestREADME_ClaimExpires(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
@@ -59,39 +56,52 @@ func TestREADME_ClaimExpires(t *testing.T) {
 	ns := namespace(t, lock, claim)
 	in := fixture.In(t, testEnv.Client(), ns)
 	in.AwaitClaim("migration", v1alpha1.ReasonGranted)
-	create := samples(t, text)[0]
-	save := "cat >claim.yaml <<'EOF'\n" + firstManifest(t, text) + "\nEOF\n"
-	if got := shell(t, ns, save+create.command); strings.TrimSpace(got) != create.output {
-		t.Errorf("%s prints %s", create.command, got)
+	create := samples(t, text)[0].command
+	submit := func(manifest string) (name string) {
+		printed := shell(t, ns, "cat >claim.yaml <<'EOF'\n"+manifest+"\nEOF\n"+create+"\n"+`echo "${claim#*/}"`)
+		return strings.TrimSpace(printed)
 	}
-	if waiting := in.AwaitClaim("maintenance", v1alpha1.ReasonWaiting); waiting.Status.EndTime != nil {
+	first := submit(firstManifest(t, text))
+	if waiting := in.AwaitClaim(first, v1alpha1.ReasonWaiting); waiting.Status.EndTime != nil {
 		t.Errorf("the time runs while the claim waits: %+v", waiting.Status)
 	}
 	shell(t, ns, "kubectl delete lockclaim migration")
-	wantSamples(t, ns, strings.Replace(text, "$ "+create.command, "", 1))
-	granted := in.AwaitClaim("maintenance", v1alpha1.ReasonGranted).Status
+	wantSamples(t, ns, strings.NewReplacer("$ "+create, "", `"$claim"`, "lockclaim/"+first, "maintenance-x7k2p", first).Replace(text))
+	granted := in.AwaitClaim(first, v1alpha1.ReasonGranted).Status
 	afterGrant := func(d time.Duration) string { return granted.GrantTime.Add(d).UTC().Format(time.RFC3339) }
-	const expiries = "kubectl get distlocks,lockclaims | grep -c "
-	awaitOutput(t, ns, expiries+afterGrant(601*time.Second), "2")
-	if got := runFailingScript(t, ns, save+createSharedClaim); !strings.Contains(got, "AlreadyExists") {
-		t.Errorf("a second user gets %s", got)
-	}
-	shell(t, ns, strings.Replace(save, "600", "1200", 1)+create.command)
-	awaitOutput(t, ns, expiries+afterGrant(1201*time.Second), "2")
-	shell(t, ns, "kubectl wait --for=condition=Granted lockclaim/maintenance --timeout=1m")
-	shell(t, ns, env.Commands(t, "docs/reference/options.md", "extend"))
-	awaitOutput(t, ns, expiries+afterGrant(3601*time.Second), "2")
+	awaitOutput(t, ns, countExpiries+afterGrant(1201*time.Second), "2")
 
-	// The next claim expires in real time. The README's grant is backdated instead.
-	apply(t, ns, strings.NewReplacer("maintenance", "next", "600", "2").Replace(firstManifest(t, text)))
-	in.AwaitClaim("next", v1alpha1.ReasonWaiting)
+	// The second user's claim expires in real time. The first one's grant is backdated instead.
+	second := submit(strings.Replace(firstManifest(t, text), "600", "2", 1))
+	in.AwaitClaim(second, v1alpha1.ReasonWaiting)
 	apply(t, ns, claim)
-	shell(t, ns, `kubectl patch lockclaim maintenance --subresource=status --type=merge -p '{"status": {"grantTime": "`+afterGrant(-time.Hour)+`"}}'`)
+	shell(t, ns, "kubectl patch lockclaim "+first+` --subresource=status --type=merge -p '{"status": {"grantTime": "`+afterGrant(-time.Hour)+`"}}'`)
 	if last := in.AwaitClaim("migration", v1alpha1.ReasonGranted); last.Status.FencingToken <= granted.FencingToken {
 		t.Errorf("token %d follows %d", last.Status.FencingToken, granted.FencingToken)
 	}
 	awaitOutput(t, ns, "kubectl get lockclaims -o name", "lockclaim.distlock.dev/migration")
-	awaitOutput(t, ns, "kubectl get events --field-selector reason=LeaseExpired | grep -c 'LockClaim maintenance.*expired'", "1")
+	awaitOutput(t, ns, "kubectl get events --field-selector reason=LeaseExpired | grep -c 'LockClaim "+first+".*expired'", "1")
+}
+
+// countExpiries is completed by a time, and prints how many locks and claims show it.
+const countExpiries = "kubectl get distlocks,lockclaims | grep -c "
+
+// The owner of a claim with a fixed name extends its hold by applying the claim again, or by annotating it.
+func TestOptions_ClaimWithFixedName(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	const page = "docs/reference/options.md"
+	manifest := firstManifest(t, section(t, read(t, path(t, page)), "A claim with a fixed name"))
+	applyClaim := "kubectl apply -f - <<'EOF'\n" + manifest + "\nEOF\n"
+	ns := namespace(t, lock)
+	shell(t, ns, applyClaim)
+	granted := fixture.In(t, testEnv.Client(), ns).AwaitClaim("anna-maintenance", v1alpha1.ReasonGranted).Status
+	afterGrant := func(d time.Duration) string { return granted.GrantTime.Add(d).UTC().Format(time.RFC3339) }
+	awaitOutput(t, ns, countExpiries+afterGrant(601*time.Second), "2")
+	shell(t, ns, strings.Replace(applyClaim, "600", "1200", 1))
+	awaitOutput(t, ns, countExpiries+afterGrant(1201*time.Second), "2")
+	shell(t, ns, env.Commands(t, page, "extend"))
+	awaitOutput(t, ns, countExpiries+afterGrant(3601*time.Second), "2")
 }
 
 func TestEnvironments_PoolAndPause(t *testing.T) {
