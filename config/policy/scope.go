@@ -22,7 +22,7 @@ const ScopeBinding = "distlock-check-pods"
 // confine the controller, or reject a request for a lock that nothing would serve.
 var Scoped = []string{
 	"distlock-gate-jobs", "distlock-gate-late-jobs", "distlock-gate-cronjobs", "distlock-gate-claims", "distlock-keep-jobs",
-	ScopeBinding, "distlock-guard-cronjobs", "distlock-warn-cronjobs", "distlock-warn-once", "distlock-warn-workloads",
+	ScopeBinding, "distlock-check-spelling", "distlock-guard-cronjobs", "distlock-warn-cronjobs", "distlock-warn-once", "distlock-warn-workloads",
 }
 
 // IsMutating reports whether the named policy is part of the gate.

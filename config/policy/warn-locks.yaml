@@ -1,7 +1,7 @@
 # A new lock derives its tokens from its resourceVersion. Warns when a deleted lock's token is above that: it was raised,
 # inherited from a raised parent, or shared with a raised lock in a multi-lock acquisition.
 # The API server also sends a warning when it rejects the deletion, so no message reports a loss as a fact.
-# Also warns about changes to a perKey lock that can be unsafe for its keys, and about a lease that holders do not follow.
+# Also warns about deleting or moving a perKey lock, which can be unsafe for its keys, and about a lease that holders do not follow.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -32,12 +32,6 @@ spec:
     expression: int(dyn(oldObject).?status.?fencingToken.orValue(0))
   - name: parents
     expression: dyn(oldObject).metadata.?ownerReferences.orValue([]).filter(o, o.kind == 'DistLock' && o.?controller.orValue(false))
-  # The fields that a key gets from its parent only when it is created. diagnosis.DifferingKeys compares the same ones.
-  - name: changedForNewKeys
-    expression: >
-      request.operation != 'UPDATE' || !variables.hasKeys ? [] :
-      ['capacity', 'leaseDurationSeconds', 'lockDelaySeconds', 'maxHoldPolicy', 'maxHoldSeconds', 'minHoldSeconds', 'remember', 'slots'].filter(field,
-        dyn(object).?spec[?field].orValue(dyn(0)) != dyn(oldObject).?spec[?field].orValue(dyn(0)))
   validations:
   # A policy can't read the keys, and the warnings about them go to the garbage collector.
   - expression: "!variables.losesTokens || !variables.hasKeys"
@@ -48,10 +42,6 @@ spec:
     messageExpression: >
       'spec.hub: a key of this lock moves only when it is free, and until then it does not exclude holders in the destination;'
       + ' check with kubectl get distlocks -n ' + request.namespace + ' that no key is held before you use the keys there'
-  - expression: variables.changedForNewKeys.size() == 0
-    messageExpression: >
-      'spec.' + variables.changedForNewKeys.join(', spec.') + ': existing keys of this lock keep their settings for as long as they are in use;'
-      + ' for the command that updates them, run: kubectl distlock describe ' + oldObject.metadata.name + ' -n ' + request.namespace
   # A request gets its lease when it is made, and a leader or its standby can keep one request for the life of its pod.
   - expression: >
       request.operation != 'UPDATE' || dyn(object).?spec.?leaseDurationSeconds == dyn(oldObject).?spec.?leaseDurationSeconds

@@ -24,6 +24,9 @@ replacements:
   - select: {kind: ValidatingAdmissionPolicyBinding, name: distlock-check-pods}
     fieldPaths: ["spec.matchResources.namespaceSelector"]
     options: {create: true}
+  - select: {kind: ValidatingAdmissionPolicyBinding, name: distlock-check-spelling}
+    fieldPaths: ["spec.matchResources.namespaceSelector"]
+    options: {create: true}
   - select: {kind: ValidatingAdmissionPolicyBinding, name: distlock-guard-cronjobs}
     fieldPaths: ["spec.matchResources.namespaceSelector"]
     options: {create: true}
@@ -60,6 +63,8 @@ patches: # matchResources is atomic, so Argo CD would report its defaults as dri
 - target: {kind: MutatingAdmissionPolicyBinding, name: distlock-keep-jobs}
   patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
 - target: {kind: ValidatingAdmissionPolicyBinding, name: distlock-check-pods}
+  patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
+- target: {kind: ValidatingAdmissionPolicyBinding, name: distlock-check-spelling}
   patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'
 - target: {kind: ValidatingAdmissionPolicyBinding, name: distlock-guard-cronjobs}
   patch: '[{"op": "add", "path": "/spec/matchResources", "value": {"matchPolicy": "Equivalent", "objectSelector": {}}}]'

@@ -190,24 +190,19 @@ func TestJobRelease_ReplacementPodPending_Slow(t *testing.T) {
 	}
 }
 
-// A Job starts when it is granted, even if its manifest sets suspend.
+// A Job waits for its grant, even if its manifest sets suspend to false.
 func TestJobStart_OverridesManifestSuspend(t *testing.T) {
 	t.Parallel()
-	for name, value := range map[string]*bool{"true": new(true), "false": new(false)} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			ns := newServedLock(t, "nightly")
-			first := jobOn(t, ns, "first", "nightly")
-			pod := podOf(t, first)
-			j := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Suspend = value })
-			if !fixture.Suspended(j) {
-				t.Fatal("it was admitted unsuspended")
-			}
-			untilQueued(t, ns, "nightly", 1)
-			setPhase(t, pod, corev1.PodSucceeded)
-			untilStarted(t, ns, "a")
-		})
+	ns := newServedLock(t, "nightly")
+	first := jobOn(t, ns, "first", "nightly")
+	pod := podOf(t, first)
+	j := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Suspend = new(false) })
+	if !fixture.Suspended(j) {
+		t.Fatal("it was admitted unsuspended")
 	}
+	untilQueued(t, ns, "nightly", 1)
+	setPhase(t, pod, corev1.PodSucceeded)
+	untilStarted(t, ns, "a")
 }
 
 // runningPodsOf waits until a Job has exactly n pods, and sets them running.

@@ -31,6 +31,10 @@ var (
 	environment string
 	//go:embed stale.cel
 	stale string
+	//go:embed run.cel
+	run string
+	//go:embed unlocked.cel
+	unlocked string
 )
 
 // commentLine matches a comment in a .cel file.
@@ -44,6 +48,14 @@ const controller = "system:serviceaccount:" + v1alpha1.ControllerNamespace + ":"
 
 // controllerInExpression matches the controller's username within a longer expression, which is not marked.
 var controllerInExpression = regexp.MustCompile(`system:serviceaccount:distlock-[\w-]+:[\w-]+`)
+
+// hasToken is true for a pod that a gated Job has created, and for a copy of one.
+const hasToken = `'distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})
+&& ('distlock.dev/lock' in object.metadata.annotations || 'distlock.dev/gated' in object.metadata.?labels.orValue({}))`
+
+// suspensionMessage rejects a Job that its author has suspended.
+const suspensionMessage = "spec.suspend: true cannot hold back a Job with distlock.dev/lock, which starts as soon as it has the lock;" +
+	" remove the field, and create the Job only when it should run. To ship a Job that is started manually, make it a suspended CronJob"
 
 func main() {
 	if err := cmp.Or(rewrite(), writeLateGate(), writeScopeComponent()); err != nil {
@@ -79,22 +91,30 @@ func expressions() map[string]string {
 		// True for the writes whose request must be validated: a creation, a CronJob's update, or a Job's correction.
 		"new-cronjob-or-corrected": "oldObject == null || request.kind.kind == 'CronJob' || size(\n" + corrected + ") > 0",
 		// True if object or oldObject has the gate's label, so also for an update that removes it.
-		"gated":                   "[dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?" + quote(v1alpha1.GatedLabel) + "].hasValue())",
-		"the-controller":          "request.userInfo.username == " + quote(controller),
-		"not-the-controller":      "request.userInfo.username != " + quote(controller),
-		"request-annotations":     known,
-		"known-keys":              listOf(knownKeys()),
-		"copies-are-stale":        strings.ReplaceAll(withoutComments(stale), "KEYS", listOf(knownKeys())),
-		"canonical":               strings.ReplaceAll(withoutComments(canonical), "DURATION", quote(grammar.DurationPattern)),
-		"interrupted":             withoutComments(interrupted),
-		"interrupted-or-finished": withoutComments(interrupted) + "\n|| " + withoutComments(finished),
-		"environment":             withoutComments(environment),
-		"merged-request":          mergedRequest(),
-		"booleans":                listOf(grammar.Booleans),
-		"duration-pattern":        quote(grammar.DurationPattern),
-		"work-name-pattern":       quote(grammar.WorkNamePattern),
-		"work-name-rule":          quote(grammar.WorkNameRule),
-		"lookalike-pattern":       quote(grammar.LookalikePattern()),
+		"gated":                    "[dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?" + quote(v1alpha1.GatedLabel) + "].hasValue())",
+		"the-controller":           "request.userInfo.username == " + quote(controller),
+		"not-the-controller":       "request.userInfo.username != " + quote(controller),
+		"request-annotations":      known,
+		"known-keys":               listOf(knownKeys()),
+		"copies-are-stale":         strings.ReplaceAll(withoutComments(stale), "KEYS", listOf(knownKeys())),
+		"canonical":                strings.ReplaceAll(withoutComments(canonical), "DURATION", quote(grammar.DurationPattern)),
+		"interrupted":              withoutComments(interrupted),
+		"interrupted-or-finished":  withoutComments(interrupted) + "\n|| " + withoutComments(finished),
+		"environment":              withoutComments(environment),
+		"merged-request":           mergedRequest(),
+		"booleans":                 listOf(grammar.Booleans),
+		"duration-pattern":         quote(grammar.DurationPattern),
+		"work-name-pattern":        quote(grammar.WorkNamePattern),
+		"work-name-rule":           quote(grammar.WorkNameRule),
+		"lookalike-pattern":        quote(grammar.LookalikePattern()),
+		"run-of-cronjob":           withoutComments(run),
+		"unlocked-pod":             withoutComments(unlocked),
+		"has-token-or-unlocked":    hasToken + "\n|| " + withoutComments(unlocked),
+		"suspension-message":       quote(suspensionMessage),
+		"has-misspelling":          hasMisspelling(),
+		"misspelled-fields":        misspelledFields("object"),
+		"stored-misspelled-fields": "oldObject == null ? [] :\n" + misspelledFields("oldObject"),
+		"misspelling-message":      misspellingMessage(),
 	}
 }
 

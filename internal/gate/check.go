@@ -22,7 +22,8 @@ import (
 )
 
 // CheckRequest returns why the embedded policy distlock-check-request would reject the creation of a Job that the gate has
-// labeled, or nil. As in the API server, an expression that fails is a rejection.
+// labeled, or nil. As in the API server, an expression that fails is a rejection. The check is made in the controller's name, which
+// exempts the Job from the rules that a stored Job may break.
 func CheckRequest(ctx context.Context, job *batchv1.Job) error {
 	check, err := requestCheck()
 	if err != nil {
@@ -35,6 +36,7 @@ func CheckRequest(ctx context.Context, job *batchv1.Job) error {
 	}
 	typed.SetGroupVersionKind(batchv1.SchemeGroupVersion.WithKind("Job"))
 	request := &admissionv1.AdmissionRequest{Operation: admissionv1.Create, Kind: metav1.GroupVersionKind(typed.GroupVersionKind())}
+	request.UserInfo.Username = v1alpha1.ControllerUser
 	request.Object.Raw, err = json.Marshal(&typed)
 	if err != nil {
 		return err

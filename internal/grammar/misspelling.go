@@ -21,8 +21,8 @@ func LookalikePattern() string {
 var lookalike = regexp.MustCompile(LookalikePattern())
 
 // MisspelledAnnotation reports whether key is a misspelling of a request annotation, such as
-// distlock.io/lock, and returns the correct key. The policy distlock-warn-workloads applies the
-// same rule.
+// distlock.io/lock, and returns the correct key. Admission applies the same rule: it
+// rejects such a key in a Job or CronJob, or warns about it.
 func MisspelledAnnotation(key string) (correct string, misspelled bool) {
 	parts := lookalike.FindStringSubmatch(key)
 	if parts == nil {

@@ -115,6 +115,25 @@ func TestKueue_JobNeedsBothItsLockAndQuota(t *testing.T) {
 	}
 }
 
+// Kueue's examples create their Jobs suspended. Such a Job is admitted and runs, also if Kueue assigns its default queue.
+func TestKueue_SuspendedJob(t *testing.T) {
+	startController(t)
+	startKueue(t, "batch/job, pod", false)
+	for queue, label := range map[string]string{"named": "named", "default": ""} {
+		t.Run(queue, func(t *testing.T) {
+			n := newTenant(t, queue)
+			n.create(n.job("plain", label, false)) // Kueue knows the queue once this Job runs
+			n.awaitRuns("plain")
+			n.finish("plain")
+			job := n.job("suspended", label, true)
+			job.Spec.Suspend = new(true)
+			n.create(job)
+			n.awaitRuns("plain", "suspended+token")
+			n.finish("suspended")
+		})
+	}
+}
+
 func TestKueue_WithoutThePodIntegration(t *testing.T) {
 	startController(t)
 	startKueue(t, "batch/job", false)

@@ -75,6 +75,19 @@ requests:
     operation: CREATE
     kind: {group: batch, kind: Job}
     object: *gatedJob
+  misspelled Job:
+    operation: UPDATE
+    kind: {group: batch, kind: Job}
+    object: &misspelledJob
+      metadata: {annotations: {distlock.io/lock: ledger}, ownerReferences: *owners}
+      spec: {template: {metadata: {annotations: {distlock.io/mode: Shared}}, spec: {containers: [{name: main}]}}}
+    oldObject: *misspelledJob
+  plain pod:
+    operation: CREATE
+    kind: {kind: Pod}
+    object:
+      metadata: {annotations: {distlock.dev/lock: ledger}, ownerReferences: *owners}
+      spec: {restartPolicy: Never, containers: [{name: main}]}
   scheduled run:
     operation: CREATE
     kind: {group: batch, kind: Job}

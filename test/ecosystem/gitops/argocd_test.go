@@ -88,7 +88,7 @@ func TestArgoCD(t *testing.T) {
 		"ignoreDifferences covers what the gate changes": func(t *testing.T) {
 			a := s.newApp(t, argo, example(t, "ignore"))
 			own := job(t, "own", "@lock: spelled", 0)
-			merge(own.Object, fields(t, "spec: {suspend: true, podReplacementPolicy: TerminatingOrFailed}"))
+			merge(own.Object, fields(t, "spec: {suspend: false, podReplacementPolicy: TerminatingOrFailed}"))
 			objects := []*unstructured.Unstructured{lock(t, "spelled", ""), lock(t, "storage", ""), own}
 			for i, request := range rewritten {
 				objects = append(objects, job(t, fmt.Sprint("rewritten-", i), request, 0))

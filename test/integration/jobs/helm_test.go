@@ -54,6 +54,39 @@ func TestHelm_ExampleChartMigratesEachRelease_Slow(t *testing.T) {
 	})
 }
 
+// The example chart's lock is a hook. With a record, the chart still upgrades, uninstalls and installs again. A chart that renders the
+// lock for every release fails instead of discarding the record.
+func TestHelm_HookKeepsRecords_Slow(t *testing.T) {
+	for _, program := range []string{"helm", "helm4"} {
+		t.Run(program, func(t *testing.T) {
+			ns, dir := withLedger(t), t.TempDir()
+			fixture.Must(t, os.CopyFS(filepath.Join(dir, "chart"), os.DirFS(filepath.Join(env.Root(t), "examples", "helm-migration"))))
+			setup := fmt.Sprintf(`export HELM_CACHE_HOME=$PWD HELM_CONFIG_HOME=$PWD HELM_DATA_HOME=$PWD; helm() { '%s' "$@"; }; `, env.Tool(t, program))
+			awaitFree := func() {
+				fixture.AwaitAny(t, admin, ns, "free", func(l *v1alpha1.DistLock) bool { return l.Name == "database" && len(l.Status.Holders) == 0 })
+			}
+			testEnv.Shell(t, dir, ns, setup+"helm install app ./chart")
+			awaitFree()
+			testEnv.Shell(t, dir, ns, setup+`
+				kubectl patch distlock database --type=merge -p '{"spec": {"remember": 10}}'
+				kubectl patch distlock database --type=merge --subresource=status -p '{"status": {"done": ["seed"]}}'
+				helm upgrade app ./chart
+				helm uninstall app
+				helm install app ./chart`)
+			awaitFree()
+
+			const alwaysRendered = "{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: database, annotations: {helm.sh/hook: pre-upgrade}}}"
+			fixture.Must(t, os.WriteFile(filepath.Join(dir, "chart", "templates", "lock.yaml"), []byte("# A hook\n"+alwaysRendered), 0o600))
+			if out, err := testEnv.TryShell(t.Context(), t, dir, ns, setup+"helm upgrade app ./chart"); err == nil || !strings.Contains(out, "this lock is a hook") {
+				t.Errorf("error %v: %s", err, out)
+			}
+			if got := testEnv.Shell(t, dir, ns, "kubectl get distlock database -o jsonpath={.status.done[0]}"); got != "seed" {
+				t.Errorf("the lock has the record %q, want seed", got)
+			}
+		})
+	}
+}
+
 // Helm does not wait for a Job whose work is already done.
 func TestHelm_AlreadyDoneJob_Slow(t *testing.T) {
 	withEachHelm(t, func(t *testing.T, ns string, deploy func(...string) error) {

@@ -36,7 +36,7 @@ var requests = []struct {
 	{"a queue that holds back pods is no harm", []edit{locked, labelPods("queue", "root.default"), annotatePods("scheduling.volcano.sh/queue-name", "q")}, ""},
 	{"other annotations and labels are no harm", []edit{locked, annotate("example.com/lock", "x"), label("app", "x")}, ""},
 	{"the gate's own labels are no harm", []edit{locked, label("distlock.dev/gated", "true"), labelPods("distlock.dev/gated", "true")}, ""},
-	{"an author's suspend is overridden, not rejected", []edit{locked, spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) })}, ""},
+	{"an explicit suspend false is no harm", []edit{locked, spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(false) })}, ""},
 
 	{"an unknown annotation is rejected", []edit{locked, annotate("distlock.dev/lease", "1")}, "metadata.annotations[distlock.dev/lease]: unknown or reserved annotation"},
 	{"a misspelt annotation is rejected", []edit{annotate("distlock.dev/locks", "nightly")}, "metadata.annotations[distlock.dev/locks]: unknown or reserved annotation"},
@@ -177,6 +177,30 @@ func TestCheckRequest_CronJobUpdate(t *testing.T) {
 	fixture.Must(t, author.Create(t.Context(), cron))
 	cron.Spec.JobTemplate.Annotations["distlock.dev/mode"] = "together"
 	expect(t, author.Update(t.Context(), cron), "spec.jobTemplate."+rejectionOf("mode", "together", "must be Exclusive or Shared"))
+}
+
+// A Boolean is no name for work, neither in a new object nor in an update. The message says how to avoid repeating the work.
+func TestCheckRequest_BooleanOnceName(t *testing.T) {
+	cron := newCronJob(newNamespace(t), locked, annotate(v1alpha1.OnceAnnotation, "true-up"))
+	fixture.Must(t, author.Create(t.Context(), cron))
+	waiting := waitingJob(t, cron.Namespace)
+	waiting.ResourceVersion = ""
+	for _, name := range []string{"true", "False", "yes", "OFF"} {
+		once, rejection := annotate(v1alpha1.OnceAnnotation, name), rejectionOf("once", name, "is not a switch")
+		err := author.Create(t.Context(), newJob("default", locked, once), client.DryRunAll)
+		expect(t, err, rejection)
+		expect(t, err, "kubectl distlock run LOCK --once NAME -- true")
+		expect(t, author.Create(t.Context(), newCronJob("default", locked, once), client.DryRunAll), "spec.jobTemplate."+rejection)
+
+		for _, o := range []client.Object{cron.DeepCopy(), waiting.DeepCopy()} {
+			o.SetAnnotations(map[string]string{v1alpha1.LockAnnotation: "nightly", v1alpha1.OnceAnnotation: name})
+			err := author.Update(t.Context(), o, client.DryRunAll)
+			expect(t, err, rejection)
+			if deletes(err) {
+				t.Errorf("a forced apply would delete %s: %v", o.GetName(), err)
+			}
+		}
+	}
 }
 
 // A CronJob with an empty annotation must keep creating Jobs.

@@ -52,7 +52,6 @@ func TestGateJobs_Annotated(t *testing.T) {
 			s.Template.Annotations, s.Template.Labels = nil, nil
 		})}},
 		{"with another lock on its pods", []edit{annotatePods("distlock.dev/lock", "other")}},
-		{"suspended by its author", []edit{spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) })}},
 		{"started by its author", []edit{spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(false) })}},
 		{"with replacements during termination", []edit{spec(func(s *batchv1.JobSpec) {
 			s.PodReplacementPolicy = ptr.To(batchv1.TerminatingOrFailed)
@@ -68,6 +67,34 @@ func TestGateJobs_Annotated(t *testing.T) {
 			if got, want := environments(job.Spec.Template.Spec), environments(newTemplate(r.edits...).Spec.Template.Spec); got != want {
 				t.Errorf("the containers have %q, want the author's %q", got, want)
 			}
+		})
+	}
+}
+
+const suspendedByAuthor = "spec.suspend: true cannot hold back a Job with distlock.dev/lock"
+
+// A Job that its author has suspended would start at once, so it is rejected. Other suspended Jobs are admitted.
+func TestGateJobs_SuspendedByAuthor(t *testing.T) {
+	const queue = "kueue.x-k8s.io/queue-name"
+	suspended := spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) })
+	cron := newCronJob(newNamespace(t), locked, suspended)
+	fixture.Must(t, author.Create(t.Context(), cron))
+	run := newJob(cron.Namespace)
+	run.Spec = cron.Spec.JobTemplate.Spec
+	for name, c := range map[string]struct {
+		job  *batchv1.Job
+		want string
+	}{
+		"with a lock":                   {job: newJob("default", locked, suspended), want: suspendedByAuthor},
+		"with a lock on its pods":       {job: newJob("default", lockedPods, suspended), want: suspendedByAuthor},
+		"without a lock":                {job: newJob("default", suspended)},
+		"for Kueue":                     {job: newJob("default", locked, suspended, label(queue, "q"))},
+		"with the queue on its pods":    {job: newJob("default", locked, suspended, labelPods(queue, "q"))},
+		"a copy of a waiting Job":       {job: exported(waitingJob(t, cron.Namespace))},
+		"a run of a suspended template": {job: run},
+	} {
+		t.Run(name, func(t *testing.T) {
+			expect(t, author.Create(t.Context(), c.job, client.DryRunAll), c.want)
 		})
 	}
 }

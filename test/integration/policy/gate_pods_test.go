@@ -98,6 +98,43 @@ func TestCheckPods_Copies(t *testing.T) {
 	}
 }
 
+const plainPod = "metadata.annotations[distlock.dev/lock]: has no effect on a pod, which would run without the lock; use a Job"
+
+// A pod that names a lock is rejected, unless it is of a kind that often shares the annotations of a Job.
+func TestCheckPods_PlainPod(t *testing.T) {
+	ownedBy := func(apiVersion, kind string) []metav1.OwnerReference {
+		return []metav1.OwnerReference{{APIVersion: apiVersion, Kind: kind, Name: "owner", UID: "1", Controller: new(true)}}
+	}
+	for name, c := range map[string]struct {
+		restart    corev1.RestartPolicy
+		owners     []metav1.OwnerReference
+		hook, want string
+	}{
+		"kubectl run":            {restart: corev1.RestartPolicyNever, want: plainPod},
+		"restarted on failure":   {restart: corev1.RestartPolicyOnFailure, want: plainPod},
+		"Tekton":                 {restart: corev1.RestartPolicyNever, owners: ownedBy("tekton.dev/v1", "TaskRun"), want: plainPod},
+		"Volcano's kind of Job":  {restart: corev1.RestartPolicyNever, owners: ownedBy("batch.volcano.sh/v1alpha1", "Job"), want: plainPod},
+		"a Helm hook":            {restart: corev1.RestartPolicyNever, hook: "pre-upgrade", want: plainPod},
+		"a server":               {restart: corev1.RestartPolicyAlways},
+		"an ungated Job's":       {restart: corev1.RestartPolicyNever, owners: ownedBy("batch/v1", "Job")},
+		"a virtual cluster's":    {restart: corev1.RestartPolicyNever, owners: ownedBy("v1", "Service")},
+		"a Helm test":            {restart: corev1.RestartPolicyNever, hook: "test"},
+		"a Helm test, old style": {restart: corev1.RestartPolicyNever, hook: "test-success"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			pod := &corev1.Pod{Spec: newTemplate().Spec.Template.Spec}
+			pod.ObjectMeta = metav1.ObjectMeta{Namespace: "default", Name: "task", OwnerReferences: c.owners}
+			pod.Spec.RestartPolicy = c.restart
+			expect(t, author.Create(t.Context(), pod.DeepCopy(), client.DryRunAll), "")
+			pod.Annotations = map[string]string{"distlock.dev/lock": "nightly"}
+			if c.hook != "" {
+				pod.Annotations["helm.sh/hook"] = c.hook
+			}
+			expect(t, author.Create(t.Context(), pod, client.DryRunAll), c.want)
+		})
+	}
+}
+
 // Volcano repeats a pod's annotations in its Binding.
 func TestPodBinding_WithAnnotationsIsAdmitted(t *testing.T) {
 	pod := podsOf(t, runningJob(t, newNamespace(t), spec(func(s *batchv1.JobSpec) { s.Template.Spec.SchedulerName = "volcano" })))[0]

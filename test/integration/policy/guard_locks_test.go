@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -66,9 +67,56 @@ func TestGuardLocks_FreeLock(t *testing.T) {
 	expect(t, author.DeleteAllOf(t.Context(), &v1alpha1.DistLock{}, client.InNamespace(namespace)), "")
 }
 
-// Deleting a namespace also deletes a held lock, and a gated Job with its pod.
+// A hook cannot be deleted if that would discard run-once records. The command in the message allows it.
+func TestGuardLocks_Hook(t *testing.T) {
+	const helm, argo = "helm.sh/hook", "argocd.argoproj.io/hook"
+	records := []string{"schema-42"}
+	for name, c := range map[string]struct {
+		annotation string
+		spec       v1alpha1.DistLockSpec
+		done       []string
+		rejected   bool
+	}{
+		"Helm":                  {annotation: helm, spec: v1alpha1.DistLockSpec{Remember: 10}, done: records, rejected: true},
+		"Argo CD":               {annotation: argo, spec: v1alpha1.DistLockSpec{Remember: 10}, done: records, rejected: true},
+		"keys with records":     {annotation: helm, spec: v1alpha1.DistLockSpec{Remember: 10, PerKey: true}, rejected: true},
+		"keys without records":  {annotation: helm, spec: v1alpha1.DistLockSpec{PerKey: true}},
+		"no records":            {annotation: helm, spec: v1alpha1.DistLockSpec{Remember: 10}},
+		"a hub has the records": {annotation: helm, spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "main"}}, done: records},
+		"no hook":               {annotation: "meta.helm.sh/release-name", spec: v1alpha1.DistLockSpec{Remember: 10}, done: records},
+	} {
+		t.Run(name, func(t *testing.T) {
+			lock := annotatedLock(t, newNamespace(t), c.annotation, c.spec, c.done)
+			err := author.Delete(t.Context(), lock)
+			if !c.rejected {
+				expect(t, err, "")
+				return
+			}
+			expect(t, err, "metadata.annotations["+c.annotation+"]: this lock is a hook")
+			_, command, _ := strings.Cut(fmt.Sprint(err), "remove the hook annotation: kubectl ")
+			_, err = controlPlane.Kubectl(t.Context(), strings.Fields(command)...)
+			fixture.Must(t, err)
+			expect(t, author.Delete(t.Context(), lock), "")
+		})
+	}
+}
+
+// annotatedLock returns a lock with an annotation and run-once records.
+func annotatedLock(t *testing.T, namespace, annotation string, spec v1alpha1.DistLockSpec, done []string) *v1alpha1.DistLock {
+	t.Helper()
+	lock := newLock(namespace, "database")
+	lock.Annotations = map[string]string{annotation: "x"}
+	lock.Spec = spec
+	fixture.Must(t, admin.Create(t.Context(), lock))
+	lock.Status.Done = done
+	fixture.Must(t, admin.Status().Update(t.Context(), lock))
+	return lock
+}
+
+// Deleting a namespace also deletes a held lock, a hook with records, and a gated Job with its pod.
 func TestGuardLocks_NamespaceDeletion(t *testing.T) {
 	namespace := newNamespace(t)
+	annotatedLock(t, namespace, "helm.sh/hook", v1alpha1.DistLockSpec{Remember: 10}, []string{"schema-42"})
 	heldLock(t, namespace, "job/nightly/1")
 	runningJob(t, namespace, spec(func(s *batchv1.JobSpec) {
 		s.Template.Spec.TerminationGracePeriodSeconds = ptr.To(int64(1)) // the namespace controller waits for this time

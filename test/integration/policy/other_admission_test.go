@@ -59,6 +59,15 @@ func TestOtherAdmission_WebhookCannotUndoGate(t *testing.T) {
 	}
 }
 
+// Kueue can give a suspended Job its default queue after the gate has seen the Job.
+func TestOtherAdmission_WebhookAddsQueue(t *testing.T) {
+	startWebhook(t)
+	suspended := spec(func(s *batchv1.JobSpec) { s.Suspend = new(true) })
+	for how, want := range map[string]string{"queues": "", "nothing": suspendedByAuthor} {
+		expect(t, author.Create(t.Context(), newJob("default", locked, suspended, label(sabotageLabel, how)), client.DryRunAll), want)
+	}
+}
+
 // The gate is not called again if it was not called before.
 func TestOtherAdmission_WebhookAddsAnnotation(t *testing.T) {
 	startWebhook(t)
@@ -210,6 +219,9 @@ func sabotageJob(job *batchv1.Job, how string) {
 	job.Labels["example.com/seen"] = "true"
 	if how == "annotates" {
 		metav1.SetMetaDataAnnotation(&job.ObjectMeta, "distlock.dev/lock", "nightly")
+	}
+	if how == "queues" && job.Spec.Template.Labels["kueue.x-k8s.io/queue-name"] == "" { // only on the first invocation
+		job.Labels["kueue.x-k8s.io/queue-name"] = "default"
 	}
 	if s, ok := sabotages[how]; ok {
 		s.job(job)

@@ -20,9 +20,8 @@ func TestWarnWorkloads_JobMustBeRecreated(t *testing.T) {
 	const advice = "A Job has to be recreated for that."
 	failOnSIGKILL := batchv1.PodFailurePolicyRule{Action: "FailJob", OnExitCodes: &batchv1.PodFailurePolicyOnExitCodesRequirement{Operator: "In", Values: []int32{137}}}
 	expectWarningOnCreate(t, advice,
-		newJob("default", annotate("distlock.io/lock", "nightly")),
+		newJob("default", annotate("distlock.io", "nightly")),
 		newJob("default", locked, annotatePods(v1alpha1.LockAnnotation, "other")),
-		newJob("default", locked, annotate(v1alpha1.OnceAnnotation, "true")),
 		newJob("default", locked, annotate(v1alpha1.OnceAnnotation, "schema-42"), spec(func(s *batchv1.JobSpec) { s.Parallelism = new(int32(2)) })),
 		newJob("default", locked, spec(func(s *batchv1.JobSpec) {
 			s.PodFailurePolicy = &batchv1.PodFailurePolicy{Rules: []batchv1.PodFailurePolicyRule{failOnSIGKILL}}

@@ -113,6 +113,18 @@ func TestForce_KubectlApply(t *testing.T) {
 	}
 }
 
+// A correction does not delete a waiting Job if its replacement would be rejected for being suspended.
+func TestForce_SuspendedReplacementKeepsJob(t *testing.T) {
+	t.Parallel()
+	a := newApplier(t, storedJob("distlock.dev/lock: nihgtly", ""))
+	a.kubectl(t, "apply")
+	first := a.job(t)
+	a.write(t, storedJob("distlock.dev/lock: nightly", "suspend: true,"))
+	if said, _ := a.run(t.Context(), "apply", "--force"); !strings.Contains(said, suspendedByAuthor) || a.job(t).UID != first.UID {
+		t.Errorf("the Job was replaced, or kubectl printed %q", said)
+	}
+}
+
 // podRequest returns the manifest of a Job whose pod template requests a lock, followed by options.
 func podRequest(options string) string {
 	return "---\n{apiVersion: batch/v1, kind: Job, metadata: {name: again}, spec: {template: {metadata: {annotations: {distlock.dev/lock: " + options +

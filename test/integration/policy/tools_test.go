@@ -136,6 +136,7 @@ func TestGatePodStatus_OnlyInterruptedPodFails(t *testing.T) {
 		fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 		pod := &corev1.Pod{ObjectMeta: job.Spec.Template.ObjectMeta, Spec: job.Spec.Template.Spec}
 		pod.Namespace, pod.GenerateName, pod.Finalizers, pod.Spec.SchedulerName = ns, "pod-", []string{"example.com/keep"}, "none"
+		delete(pod.Annotations, v1alpha1.LockAnnotation) // the pod has no Job, so its lock would be rejected
 		fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error { return admin.Create(ctx, pod) }))
 		reportExit := func(when string) {
 			if c.exited == when {
@@ -268,5 +269,28 @@ func TestKubectl_ForcedApplyWithEmptyAnnotation(t *testing.T) {
 			t.Errorf("got %v, want a rejection of the empty annotation", err)
 		}
 		fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "x"}, &batchv1.Job{}))
+	}
+}
+
+// Kustomize's commonAnnotations put a lock on everything. That is admitted, and a misspelled key is rejected in Jobs and CronJobs.
+func TestKustomize_CommonAnnotations(t *testing.T) {
+	t.Parallel()
+	const others = `
+---
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {selector: {matchLabels: {app: web}},
+  template: {metadata: {labels: {app: web}}, spec: {schedulerName: none, containers: [{name: main, image: example.com/main}]}}}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: test, annotations: {helm.sh/hook: test}}, ` + storedPodSpec + "}\n"
+	for key, rejections := range map[string]int{"distlock.dev/lock": 0, "distlock.io/lock": 2} {
+		ns, dir := newNamespace(t), t.TempDir()
+		awaitServiceAccount(t, ns)
+		fixture.Must(t, os.WriteFile(filepath.Join(dir, "all.yaml"), []byte(storedJob("", "")+"\n"+storedCronJob("", "", "")+others), 0o600))
+		fixture.Must(t, os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte("commonAnnotations: {"+key+": nightly}\nresources: [all.yaml]"), 0o600))
+		for range 2 {
+			_, err := controlPlane.Kubectl(t.Context(), "apply", "--force", "--kustomize", dir, "--namespace", ns)
+			if strings.Count(fmt.Sprint(err), "denied request") != rejections || rejections == 0 && err != nil {
+				t.Errorf("%s: want %d rejections, got %v", key, rejections, err)
+			}
+		}
 	}
 }

@@ -91,31 +91,6 @@ func TestWarnLocks_PerKeyParentDeletedOrMoved(t *testing.T) {
 	expectWarning(t, "kubectl distlock raise orders -n ", func(c client.Client) error { return c.Delete(t.Context(), parent) })
 }
 
-// A change of a parent warns about each setting that its keys do not follow.
-func TestWarnLocks_PerKeyParentChanged(t *testing.T) {
-	ns := newNamespace(t)
-	parent, plain := newLock(ns, "orders"), newLock(ns, "ledger")
-	parent.Spec.PerKey = true
-	fixture.Must(t, admin.Create(t.Context(), parent))
-	fixture.Must(t, admin.Create(t.Context(), plain))
-	patch := func(l *v1alpha1.DistLock, spec string) func(client.Client) error {
-		return func(c client.Client) error {
-			return c.Patch(t.Context(), l.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec":{`+spec+`}}`)))
-		}
-	}
-	for spec, want := range map[string]string{
-		`"capacity":1`: "spec.capacity: existing keys",
-		`"leaseDurationSeconds":60,"lockDelaySeconds":1`: "spec.leaseDurationSeconds, spec.lockDelaySeconds: existing keys",
-		`"maxHoldSeconds":60,"maxHoldPolicy":"Fail"`:     "spec.maxHoldPolicy, spec.maxHoldSeconds: existing keys",
-		`"minHoldSeconds":1,"remember":1`:                "spec.minHoldSeconds, spec.remember: existing keys",
-		`"slots":["a"]`:                                  "run: kubectl distlock describe orders -n " + ns,
-		`"minHoldSeconds":0,"startTimeoutSeconds":60`:    "",
-	} {
-		expectWarning(t, want, patch(parent, spec))
-		expectWarning(t, "", patch(plain, spec))
-	}
-}
-
 // A changed lease causes a warning only if a holder has a lease. Reapplying the lock or changing another field causes none.
 func TestWarnLocks_LeaseChanged(t *testing.T) {
 	l := newLock(newNamespace(t), "worker")

@@ -52,12 +52,12 @@ func TestWarnWorkloads_PointsToStartupLock(t *testing.T) {
 	})
 }
 
-// Admission and the Go code agree on which annotations are misspelled.
+// A similar key that does not end like a request annotation causes a warning. Admission and the Go code agree on those keys.
 func TestWarnWorkloads_MisspellingsAgreeWithGo(t *testing.T) {
 	for correct, keys := range map[string][]string{
-		v1alpha1.LockAnnotation:        {"DistLock.dev/lock", "distlock.io/lock", "distlok.dev/lock", "distlock/lock", "dist-lock.dev/locks", "distlock.dev.lock", "distlock"},
-		v1alpha1.WaitTimeoutAnnotation: {"distlock.k8s.io/wait-timeout", "dsitlock.dev/Wait-Timeout"},
-		"":                             {v1alpha1.LockAnnotation, v1alpha1.FenceAnnotation, "example.com/lock", "disk.example.com/mode", "distlock.example.com/owner"},
+		v1alpha1.LockAnnotation: {"dist-lock-ttl", "distlock.io"},
+		v1alpha1.ModeAnnotation: {"distlock.io/modes"},
+		"":                      {v1alpha1.FenceAnnotation, "example.com/lock", "example.com/distlock", "disk-lock", "disk.example.com/mode", "distlock.example.com/owner"},
 	} {
 		for _, key := range keys {
 			if got, misspelled := grammar.MisspelledAnnotation(key); got != correct || misspelled != (correct != "") {
@@ -67,9 +67,9 @@ func TestWarnWorkloads_MisspellingsAgreeWithGo(t *testing.T) {
 			if correct != "" {
 				want = key + " is ignored; did you mean " + correct + "?"
 			}
-			cron := newCronJob("default")
-			cron.Annotations = map[string]string{key: "x"}
-			expectWarningOnCreate(t, want, cron, newCronJob("default", annotate(key, "x")), newJob("default", annotate(key, "x")))
+			for _, objects := range annotatedEverywhere(key) {
+				expectWarningOnCreate(t, want, objects...)
+			}
 		}
 	}
 }
@@ -82,12 +82,12 @@ func TestWarnWorkloads_OtherLockInPodTemplate(t *testing.T) {
 	}
 }
 
-// Using the once annotation as a switch causes a warning.
+// Using a claim's once as a switch causes a warning.
 func TestWarnWorkloads_OnceSetToTrue(t *testing.T) {
 	for name, want := range map[string]string{"true": "not a switch", "False": "not a switch", "schema-42": ""} {
-		once, claim := annotate(v1alpha1.OnceAnnotation, name), newClaim("default", "once", nil)
+		claim := newClaim("default", "once", nil)
 		claim.Spec.Once = name
-		expectWarningOnCreate(t, want, newJob("default", locked, once), newCronJob("default", locked, once), claim)
+		expectWarningOnCreate(t, want, claim)
 	}
 }
 

@@ -46,6 +46,7 @@ func checkWorkload(c *Check, kind string, o metav1.Object) {
 			c.problemf("AnnotationMisspelled", remedy.SpellAnnotation.Text(correct), "%s has %s, which DistLock ignores", name, key)
 		}
 	}
+	checkStoredMistakes(c, name, o)
 	switch {
 	case !keys.Has(v1alpha1.LockAnnotation):
 	case !lockable:

@@ -1,0 +1,56 @@
+package doctor
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// A workload gets a warning if it could not be created again.
+func TestStoredMistakes_Warnings(t *testing.T) {
+	const (
+		lock      = "distlock.dev/lock: ledger, "
+		onceTrue  = lock + `distlock.dev/once: "True"`
+		applied   = lock + "kubectl.kubernetes.io/last-applied-configuration: "
+		suspended = applied + `'{"spec": {"suspend": true}}'`
+		finished  = `status: {conditions: [{type: Complete, status: "True"}]}`
+	)
+	for name, c := range map[string]struct {
+		cronJob                   bool
+		annotations, fields, want string
+	}{
+		"a Boolean name":              {annotations: onceTrue, want: "OnceNameBoolean"},
+		"a Boolean name in a CronJob": {cronJob: true, annotations: onceTrue, want: "OnceNameBoolean"},
+		"a finished hook with one":    {annotations: onceTrue, fields: finished, want: "OnceNameBoolean"},
+		"a run with one":              {annotations: onceTrue, fields: "spec: {template: {metadata: {annotations: {cronjob.distlock.dev/lock: ledger}}}}"},
+		"another name":                {annotations: lock + "distlock.dev/once: true-up"},
+		"a finished, misspelled hook": {annotations: "distlock.io/lock: ledger", fields: finished, want: "AnnotationMisspelled"},
+		"suspended by its author":     {annotations: suspended, want: "SuspensionIgnored"},
+		"suspended by the gate":       {annotations: applied + `'{"spec": {}}'`, fields: "spec: {suspend: true}"},
+		"suspended for Kueue":         {annotations: suspended, fields: "spec: {template: {metadata: {labels: {kueue.x-k8s.io/queue-name: q}}}}"},
+		"a copy of a gated Job":       {annotations: applied + `'{"metadata": {"labels": {"distlock.dev/gated": "true"}}, "spec": {"suspend": true}}'`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var o metav1.Object = &batchv1.Job{}
+			if c.cronJob {
+				o = &batchv1.CronJob{}
+			}
+			fixture.Must(t, yaml.Unmarshal([]byte("{metadata: {annotations: {"+c.annotations+"}}, "+c.fields+"}"), o))
+			var check Check
+			checkStoredMistakes(&check, name, o)
+			var got []string
+			for _, warning := range check.Warnings {
+				got = append(got, warning.Reason)
+			}
+			if !slices.Equal(got, strings.Fields(c.want)) {
+				t.Errorf("got the warnings %v, want %q", check.Warnings, c.want)
+			}
+		})
+	}
+}
