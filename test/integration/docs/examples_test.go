@@ -53,7 +53,7 @@ func TestREADME_OpeningExample(t *testing.T) {
 	shell(t, ns, "kubectl create job payments-29972640 --from=cronjob/payments")
 	wantSamples(t, ns, strings.Replace(readme, section(t, readme, claimHeading), "", 1))
 	runInlineCommands(t, ns, "README.md", strings.NewReplacer(
-		createSharedClaim, "true", // TestREADME_ClaimExpires runs it
+		`kubectl delete "$claim"`, "true", // this test has no claim
 		"make docs-serve", "true", // it does not exit, and hack/site tests the site
 	))
 

@@ -75,8 +75,9 @@ func TestHelm_HookKeepsRecords_Slow(t *testing.T) {
 				helm install app ./chart`)
 			awaitFree()
 
-			const alwaysRendered = "{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: database, annotations: {helm.sh/hook: pre-upgrade}}}"
-			fixture.Must(t, os.WriteFile(filepath.Join(dir, "chart", "templates", "lock.yaml"), []byte("# A hook\n"+alwaysRendered), 0o600))
+			const alwaysRendered = `# The lock, without its lookup
+{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: database, annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-weight: "-1"}}}`
+			fixture.Must(t, os.WriteFile(filepath.Join(dir, "chart", "templates", "lock.yaml"), []byte(alwaysRendered), 0o600))
 			if out, err := testEnv.TryShell(t.Context(), t, dir, ns, setup+"helm upgrade app ./chart"); err == nil || !strings.Contains(out, "this lock is a hook") {
 				t.Errorf("error %v: %s", err, out)
 			}
