@@ -74,7 +74,7 @@ func TestJobRelease_ForeignPodWithJobLabel(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: ns, Name: "foreign",
 			Labels:          map[string]string{v1alpha1.GatedLabel: "true", batchv1.ControllerUidLabel: string(a.UID)},
-			Annotations:     map[string]string{v1alpha1.LockAnnotation: "nightly"},
+			Annotations:     map[string]string{v1alpha1.LockAnnotation: "nightly", "helm.sh/hook": "test"}, // admission rejects other plain pods
 			OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "ConfigMap", Name: owner.Name, UID: owner.UID, Controller: new(true)}},
 		},
 		Spec: pod.Spec,

@@ -49,8 +49,8 @@ const controller = "system:serviceaccount:" + v1alpha1.ControllerNamespace + ":"
 // controllerInExpression matches the controller's username within a longer expression, which is not marked.
 var controllerInExpression = regexp.MustCompile(`system:serviceaccount:distlock-[\w-]+:[\w-]+`)
 
-// hasToken is true for a pod that a gated Job has created, and for a copy of one.
-const hasToken = `'distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})
+// podOfGatedJob is true for a pod that a gated Job has created, and for a copy of one.
+const podOfGatedJob = `'distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})
 && ('distlock.dev/lock' in object.metadata.annotations || 'distlock.dev/gated' in object.metadata.?labels.orValue({}))`
 
 // suspensionMessage rejects a Job that its author has suspended.
@@ -109,7 +109,7 @@ func expressions() map[string]string {
 		"lookalike-pattern":        quote(grammar.LookalikePattern()),
 		"run-of-cronjob":           withoutComments(run),
 		"unlocked-pod":             withoutComments(unlocked),
-		"has-token-or-unlocked":    hasToken + "\n|| " + withoutComments(unlocked),
+		"has-token-or-unlocked":    podOfGatedJob + "\n|| " + withoutComments(unlocked),
 		"suspension-message":       quote(suspensionMessage),
 		"has-misspelling":          hasMisspelling(),
 		"misspelled-fields":        misspelledFields("object"),

@@ -43,7 +43,7 @@ func TestStoredMistakes_Warnings(t *testing.T) {
 			}
 			fixture.Must(t, yaml.Unmarshal([]byte("{metadata: {annotations: {"+c.annotations+"}}, "+c.fields+"}"), o))
 			var check Check
-			checkStoredMistakes(&check, name, o)
+			checkWorkload(&check, "Job", o)
 			var got []string
 			for _, warning := range check.Warnings {
 				got = append(got, warning.Reason)
