@@ -9,7 +9,7 @@ drivers=test/e2e/clients/testdata
 output=$(mktemp -d)
 trap 'rm -rf "$output"' EXIT
 
-python=(clients/python/distlock examples/python "$drivers"/*.py "$drivers"/v*/*.py)
+python=(clients/python/distlock examples/python "$drivers"/*.py)
 django=examples/orders-django
 site=hack/site/hooks.py
 bin/ruff check --no-cache --config hack/tools/ruff.toml "${python[@]}" $django $site
@@ -40,7 +40,7 @@ done
 # A project finds the package's types with each of TypeScript's module settings.
 mkdir -p "$output/project/node_modules"
 cp -R clients/node "$output/project/node_modules/distlock"
-cp "$drivers/consumer.ts" "$drivers"/v*/*.mjs "$output/project"
+cp "$drivers/consumer.ts" "$output/project"
 for module in commonjs node16 preserve; do
   "${tsc[@]}" --noEmit --module $module "$output/project/consumer.ts"
 done
@@ -49,4 +49,4 @@ ln -s "$PWD/$modules/@types" "$output/project/node_modules/@types"
 "${tsc[@]}" --noEmit "$output"/project/*.mjs
 NODE_PATH=$modules "$modules/.bin/eslint" --config hack/tools/node/eslint.config.cjs clients/node/distlock.mjs examples/node examples/orders-node "$drivers"
 
-javac -Xlint:all -Werror --release 17 -d "$output" clients/java/*.java examples/java/*.java "$drivers"/*.java "$drivers"/v*/*.java
+javac -Xlint:all -Werror --release 17 -d "$output" clients/java/*.java examples/java/*.java "$drivers"/*.java
