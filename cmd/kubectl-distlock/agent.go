@@ -37,8 +37,8 @@ func agentCommand(p *cli.Plugin) *cobra.Command {
 as its connection stays open. For the API, see
 `+remedy.Manual+`tasks/agent.md
 
-Outside a pod, TCP clients must send the secret in %s. A Unix socket needs no secret, because only
-your user can open it.`, agent.SecretEnv),
+Outside a pod, and in a pod with hostNetwork, TCP clients must send the secret in %s.
+A Unix socket needs no secret, because only your user can open it.`, agent.SecretEnv),
 		Example: cli.Examples(`
 			export DISTLOCK_AGENT_SECRET=$(openssl rand -hex 16)
 			kubectl distlock agent

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"strings"
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
 )
@@ -14,15 +15,25 @@ const (
 	minSecretLength = 16
 	// podEnv is set in every container.
 	podEnv = "KUBERNETES_SERVICE_HOST"
+	// hostNetworkHeader is how the kubelet begins /etc/hosts in a pod with hostNetwork.
+	hostNetworkHeader = "# Kubernetes-managed hosts file (host network)."
 )
 
-// Secret returns the bearer token for a TCP listener. It is optional in a pod, where no other user can
-// connect.
+// Secret returns the bearer token for a TCP listener. It is optional in a pod that has its own network, where no other
+// user can connect.
 func Secret() (string, error) {
+	hosts, _ := os.ReadFile("/etc/hosts") // if it is missing, the kubelet has not written it
+	return secretFor(string(hosts))
+}
+
+// secretFor is Secret for the given content of /etc/hosts.
+func secretFor(hosts string) (string, error) {
 	secret := os.Getenv(SecretEnv)
 	switch {
 	case secret == "" && os.Getenv(podEnv) == "":
 		return "", fmt.Errorf("%s: missing: other users of this machine could use your locks. Set it for the agent and its clients, for example to $(openssl rand -hex 16), or use --socket", SecretEnv)
+	case secret == "" && strings.HasPrefix(hosts, hostNetworkHeader):
+		return "", fmt.Errorf("%s: missing: this pod has hostNetwork, so every process of the node could use your locks. Set it from a Secret for the agent and its clients, or use --socket", SecretEnv)
 	case secret != "" && len(secret) < minSecretLength:
 		return "", fmt.Errorf("%s: has %d characters, so it can be guessed: use at least %d", SecretEnv, len(secret), minSecretLength)
 	}

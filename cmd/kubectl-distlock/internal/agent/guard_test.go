@@ -7,6 +7,27 @@ import (
 	"testing"
 )
 
+// Only a pod with its own network can do without a secret.
+func TestSecret_HostNetwork(t *testing.T) {
+	const (
+		ownNetwork  = "# Kubernetes-managed hosts file.\n127.0.0.1\tlocalhost\n"
+		hostNetwork = "# Kubernetes-managed hosts file (host network).\n127.0.0.1\tlocalhost\n"
+		secret      = "a secret of this test"
+	)
+	t.Setenv(podEnv, "127.0.0.1")
+	t.Setenv(SecretEnv, "")
+	if _, err := secretFor(ownNetwork); err != nil {
+		t.Errorf("in an ordinary pod: %v", err)
+	}
+	if _, err := secretFor(hostNetwork); err == nil || !strings.Contains(err.Error(), "hostNetwork") {
+		t.Errorf("without a secret: got %v, want an error about hostNetwork", err)
+	}
+	t.Setenv(SecretEnv, secret)
+	if got, err := secretFor(hostNetwork); got != secret {
+		t.Errorf("with a secret: got %q, %v", got, err)
+	}
+}
+
 // Only local clients that know the secret are admitted.
 func TestGuard_HostOriginAndSecret(t *testing.T) {
 	const secret = "a secret of this test"
