@@ -42,8 +42,8 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Hol
 // returns a [*HeldError] if the lock is not free, [ErrNoLock] if it does not exist, and
 // [ErrNotMade] if the controller does not create a per-key lock within ten seconds.
 //
-// Skip on [ErrHeld] only if the next run makes up for the work, as with a poll, and treat [ErrNested] as an
-// error first. For work that must happen, use [Client.Do] with [Wait] and [Once].
+// Skip on [ErrHeld] only if the next run makes up for the work, as with a poll. For work that must happen,
+// use [Client.Do] with [Wait] and [Once].
 func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*Hold, error) {
 	return c.Acquire(ctx, name, append(slices.Clip(opts), noWait)...)
 }
@@ -75,8 +75,21 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, opts ...Option)
 	o.Sessions = c.sessions
 	o.DefaultLease = runcontext.From(ctx).DefaultLease
 	return c.observe(ctx, strings.Join(names, ","), func(p *acquire.Progress) (*hold.Hold, error) {
-		return acquire.Persist(ctx, c.backend.Open, o, func(o acquire.Options) (*hold.Hold, error) { return c.acquire(ctx, names, o, p) })
+		h, err := acquire.Persist(ctx, c.backend.Open, o, func(o acquire.Options) (*hold.Hold, error) { return c.acquire(ctx, names, o, p) })
+		if err != nil {
+			return nil, err
+		}
+		return handOut(ctx, h, c.backend.HandOut)
 	})
+}
+
+// handOut returns a new hold once register has told Close about it. If Close came first, it releases the hold instead.
+func handOut(ctx context.Context, h *hold.Hold, register func(*hold.Hold) error) (*hold.Hold, error) {
+	if register(h) != nil {
+		_ = h.Release(ctx) // Close reports a failure
+		return nil, acquire.Closed(h.Name)
+	}
+	return h, nil
 }
 
 // distinct returns the names in order, without repetitions.

@@ -48,7 +48,8 @@ func Namespace(name string) ClientOption { return func(c *Client) { c.config.Nam
 func Sessions(name string) ClientOption { return func(c *Client) { c.sessionParent = name } }
 
 // NewClient returns a Client without contacting the API server. A nil config selects the kubeconfig or, if
-// there is none, the pod's service account. The caller must call [Client.Close].
+// there is none, the pod's service account. In a pod whose kubeconfig context sets another namespace than the
+// pod's, a nil config requires [Namespace], and otherwise fails with [ErrInvalid]. The caller must call [Client.Close].
 func NewClient(config *rest.Config, opts ...ClientOption) (*Client, error) {
 	c := &Client{config: backend.Config{REST: config, Identity: identity.Detect(), Now: clock.Now}}
 	for _, o := range opts {
@@ -77,6 +78,9 @@ func (c *Client) applyDefaults() (err error) {
 		if config.REST, err = loader.ClientConfig(); err != nil { // falls back to the pod's service account
 			return fmt.Errorf("not running in a pod with a service account, and %w", kubeconfig.Explain(loader.ConfigAccess(), err, ""))
 		}
+		if err := c.checkOneNamespace(loader); err != nil {
+			return err
+		}
 	}
 	config.Namespace = cmp.Or(config.Namespace, config.Identity.Namespace)
 	if config.Namespace == "" {
@@ -90,11 +94,32 @@ func (c *Client) applyDefaults() (err error) {
 	return nil
 }
 
-// Close shuts the Client down. It cancels pending acquisitions and the callbacks of Do and Lead,
-// which all return [ErrClosed]. It keeps renewing until the callbacks return, and then releases all
-// holds. Stop any work under a hold from Acquire first, and do not call Close from a callback.
+// checkOneNamespace fails if the default namespace is the pod's, while kubectl distlock would use that of the
+// kubeconfig's context. A lock name that exists in both would have two holders.
+func (c *Client) checkOneNamespace(loader clientcmd.ClientConfig) error {
+	ofPod := c.config.Identity.Namespace
+	if c.config.Namespace != "" || ofPod == "" {
+		return nil
+	}
+	file, err := loader.RawConfig()
+	if err != nil {
+		return err
+	}
+	current := file.Contexts[file.CurrentContext]
+	if current == nil || current.Namespace == "" || current.Namespace == ofPod {
+		return nil
+	}
+	return lockerr.Invalid("lock.Namespace: missing: the pod is in namespace %q, but the kubeconfig's context %q sets %q: pass the namespace that the lock's other holders use",
+		ofPod, file.CurrentContext, current.Namespace)
+}
+
+// Close shuts the Client down. It cancels pending acquisitions and the context of every hold, with
+// [ErrClosed]. It keeps renewing until the holders have stopped, and then releases what they have left.
+// A callback of Do or Lead has stopped when it returns, so do not call Close from one. The holder of a
+// hold from Acquire has stopped when it calls [Hold.Release], or else at the [Hold.ValidUntil] that the
+// hold had when Close was called. To shut down without that wait, call Release first.
 //
-// If ctx ends while a callback is running, that hold is left to expire and Close returns an error.
+// If ctx ends before a holder has stopped, that hold is left to expire and Close returns an error.
 // Other holds are released even if ctx is already canceled. If ctx has no deadline, Close waits ten
 // seconds for an unavailable API server. Calling it again retries the failed releases.
 func (c *Client) Close(ctx context.Context) error { return c.backend.Close(ctx) }

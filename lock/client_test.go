@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"errors"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,15 +13,41 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// A client determines its default namespace.
-func TestNewClient_DefaultNamespace(t *testing.T) {
+// useContextIn selects a kubeconfig whose current context sets the namespace, unless that is empty.
+func useContextIn(t *testing.T, namespace string) {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 	k := clientcmdapi.NewConfig()
 	k.Clusters["c"] = &clientcmdapi.Cluster{Server: "http://127.0.0.1:1"}
-	k.Contexts["c"] = &clientcmdapi.Context{Cluster: "c", Namespace: "of-the-context"}
+	k.Contexts["c"] = &clientcmdapi.Context{Cluster: "c", Namespace: namespace}
+	k.Contexts["unused"] = &clientcmdapi.Context{Cluster: "c", Namespace: "of-another-context"}
 	k.CurrentContext = "c"
 	fixture.Must(t, clientcmd.WriteToFile(*k, path))
 	t.Setenv("KUBECONFIG", path)
+}
+
+// In a pod, a client does not choose between the pod's namespace and another that its context sets.
+func TestNewClient_ContextInPod(t *testing.T) {
+	t.Setenv("POD_NAMESPACE", "payments")
+	useContextIn(t, "billing")
+	_, err := NewClient(nil)
+	if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), `"payments"`) || !strings.Contains(err.Error(), `"billing"`) {
+		t.Errorf("got %v, want ErrInvalid with both namespaces", err)
+	}
+	for _, ofContext := range []string{"", "payments"} {
+		useContextIn(t, ofContext)
+		client, err := NewClient(nil)
+		fixture.Must(t, err)
+		if client.config.Namespace != "payments" {
+			t.Errorf("with a context in %q, got the namespace %q", ofContext, client.config.Namespace)
+		}
+		fixture.Must(t, client.Close(t.Context()))
+	}
+}
+
+// A client determines its default namespace.
+func TestNewClient_DefaultNamespace(t *testing.T) {
+	useContextIn(t, "of-the-context")
 	for want, c := range map[string]struct {
 		config  *rest.Config
 		options []ClientOption

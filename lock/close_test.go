@@ -109,7 +109,7 @@ func TestClose_LeavesNothingRunning(t *testing.T) {
 		t.Fatalf("held twice: %v", holder)
 	}
 	fixture.Must(t, q.Close(t.Context()))
-	fixture.Must(t, p.Close(t.Context()))
+	fixture.Must(t, p.shutDown(t.Context()))
 	fixture.Must(t, p.Close(t.Context()))
 	untilNoGoroutines(t)
 	if open, most := conns.count(); open != 0 || most != 2 {
@@ -131,6 +131,7 @@ func TestClose_RejectsLaterAcquisitions(t *testing.T) {
 	p := newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
+	releaseOnCancel(h)
 	fixture.Must(t, p.Close(t.Context()))
 	if h.Context().Err() == nil || !free(read(t, l)) {
 		t.Errorf("held after Close: %+v", read(t, l).Status)
@@ -192,6 +193,7 @@ func TestClose_ReturnsInTimeDuringOutage(t *testing.T) {
 			var err error
 			holds[i], err = p.Acquire(t.Context(), name)
 			fixture.Must(t, err)
+			releaseOnCancel(holds[i])
 		}
 		p.behave(unreachable)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

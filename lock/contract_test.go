@@ -122,6 +122,7 @@ var contract = map[string]func(*testing.T, testCluster){
 		p, once := c.Client(), lock.Once("charge")
 		wantIs(t, p.Do(t.Context(), "a", func(ctx context.Context, h *lock.Hold) error { return h.Release(ctx) }, once), lock.ErrNotRecorded)
 		h := holdOn(t, p, "a", once)
+		releaseOnCancel(h)
 		fixture.Must(t, p.Close(t.Context()))
 		wantIs(t, h.Complete(t.Context()), lock.ErrNotRecorded)
 		wantIs(t, p.Do(t.Context(), "a", nothing), lock.ErrClosed)
@@ -172,7 +173,7 @@ var contract = map[string]func(*testing.T, testCluster){
 	},
 	"Close releases with a canceled context": func(t *testing.T, c testCluster) {
 		p := c.Client()
-		holdOn(t, p, "a")
+		releaseOnCancel(holdOn(t, p, "a"))
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		fixture.Must(t, p.Close(ctx))

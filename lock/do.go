@@ -27,8 +27,8 @@ func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context
 // TryDo is [Client.Do] without waiting. If the lock is not free, it returns a [*HeldError] and does not
 // call f; see [Client.TryAcquire].
 //
-// Skip on [ErrHeld] only if the next run makes up for the work, as with a poll, and treat [ErrNested] as an
-// error first. For work that must happen, use Do with [Wait] and [Once].
+// Skip on [ErrHeld] only if the next run makes up for the work, as with a poll. For work that must happen,
+// use Do with [Wait] and [Once].
 func (c *Client) TryDo(ctx context.Context, name string, f func(ctx context.Context, h *Hold) error, opts ...Option) error {
 	return c.Do(ctx, name, f, append(slices.Clip(opts), noWait)...)
 }

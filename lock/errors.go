@@ -15,12 +15,12 @@ var (
 	// ErrHeld means that the lock was observed held, in cooldown or reserved for earlier waiters.
 	// The error is always a *HeldError.
 	//
-	// It does not mean that the work is being done: the holder can have crashed, can still fail, or can be
-	// the caller's own Job. Skip only work that the next run makes up for, such as a poll.
+	// It does not mean that the work is being done: the holder can have crashed, or can still fail.
+	// Skip only work that the next run makes up for, such as a poll.
 	ErrHeld = lockerr.ErrHeld
 	// ErrNested means that the caller's own hold blocks the request; see Reentrant. That includes the hold
-	// of the Job or kubectl distlock run that started the process. The error also matches ErrHeld, so test for
-	// ErrNested before you skip or retry.
+	// of the Job or kubectl distlock run that started the process. The error does not match ErrHeld, because
+	// no other process is doing the work.
 	ErrNested = lockerr.ErrNested
 	// ErrUnavailable means that the API server, or the controller where it is required, did not
 	// respond in time, failed, or did not accept the client's credentials. The lock might be free.
@@ -89,7 +89,7 @@ func (e *HeldError) Error() string {
 // Is reports whether target is [ErrHeld].
 func (e *HeldError) Is(target error) bool { return target == ErrHeld }
 
-// Unwrap returns why the request ended, which can match [ErrNested] or the context's error.
+// Unwrap returns why the request ended, which can match the context's error.
 func (e *HeldError) Unwrap() error { return e.cause }
 
 // exported converts an error that matches ErrHeld to a *HeldError.

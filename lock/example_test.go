@@ -38,8 +38,6 @@ func ExampleClient_TryDo() {
 		return ctx.Err() // canceled if the hold is lost
 	})
 	switch {
-	case errors.Is(err, lock.ErrNested): // it also matches ErrHeld
-		fmt.Println("failed, because this process is already running under the lock:", err)
 	case errors.Is(err, lock.ErrHeld):
 		fmt.Println("skipped until the next poll")
 	case err != nil:

@@ -37,8 +37,8 @@ func (h *Hold) Context() context.Context { return h.hold.Context() }
 func (h *Hold) Lost() <-chan struct{} { return h.hold.Lost() }
 
 // ValidUntil returns the time by which the holder must stop unless another renewal succeeds.
-// The hold's context is canceled by then. It stops advancing when the hold is revoked. After a
-// loss or release, it is at or before the current time.
+// The hold's context is canceled by then. It stops advancing when the hold is revoked and, for a
+// hold from Acquire, when the Client is closed. After a loss or release, it is at or before the current time.
 func (h *Hold) ValidUntil() time.Time { return h.hold.ValidUntil() }
 
 // Check verifies the hold with the API server and returns [ErrLost] or [ErrRevoked] if it has

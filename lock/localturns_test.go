@@ -313,6 +313,7 @@ func TestLocalTurns_CloseEndsTurn(t *testing.T) {
 	h, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 	fixture.Must(t, err)
 	all := queueLocalWaiters(t, p, 2, longTimeSlice)
+	releaseOnCancel(h)
 	fixture.Must(t, p.Close(t.Context()))
 	for _, a := range all {
 		if got := a.result(t); got.err == nil {
@@ -320,7 +321,7 @@ func TestLocalTurns_CloseEndsTurn(t *testing.T) {
 		}
 	}
 	<-h.Context().Done()
-	wantIs(t, context.Cause(h.Context()), lock.ErrNotHeld)
+	wantIs(t, context.Cause(h.Context()), lock.ErrClosed)
 	fixture.Must(t, h.Release(t.Context()))
 	if !free(read(t, l)) {
 		t.Error("it is not free")

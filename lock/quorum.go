@@ -21,7 +21,8 @@ type Quorum struct {
 
 // NewQuorum returns a Quorum of 3, 5 or 7 Clients, one per cluster, or [ErrInvalid]. The lock
 // must exist in every cluster. All applications must list the same clusters, preferably in the
-// same order. The caller closes the Clients, which also interrupts [Quorum.Do].
+// same order. The caller closes the Clients. Closing any of them stops the Quorum's holders, as described
+// for [Client.Close].
 func NewQuorum(members ...*Client) (*Quorum, error) {
 	if n := len(members); n != 3 && n != 5 && n != 7 {
 		return nil, lockerr.Invalid("quorum members: %d: must be 3, 5 or 7", n)
@@ -56,7 +57,11 @@ func (q *Quorum) Acquire(ctx context.Context, name string, opts ...Option) (*Quo
 		return nil, err
 	}
 	h, err := q.first.observe(ctx, name, func(p *acquire.Progress) (*hold.Hold, error) {
-		return acquire.Persist(ctx, q.first.backend.Open, o, func(o acquire.Options) (*hold.Hold, error) { return q.members.Acquire(ctx, name, o, p) })
+		h, err := acquire.Persist(ctx, q.first.backend.Open, o, func(o acquire.Options) (*hold.Hold, error) { return q.members.Acquire(ctx, name, o, p) })
+		if err != nil {
+			return nil, err
+		}
+		return handOut(ctx, h, q.members.HandOut)
 	})
 	if err != nil {
 		return nil, err

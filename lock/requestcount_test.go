@@ -227,7 +227,7 @@ func TestRequestCount_TwoConnectionsForManyLocks_Slow(t *testing.T) {
 	for i := range all {
 		fixture.Await(t, admin, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: fmt.Sprintf("theirs-%d", i)}}, "queued", queued(1))
 	}
-	fixture.Must(t, q.Close(t.Context()))
+	fixture.Must(t, q.shutDown(t.Context()))
 	for i, a := range all {
 		if h := a.hold(t); h.Name() != fmt.Sprintf("theirs-%d", i) {
 			t.Errorf("got %s", h.Name())

@@ -119,7 +119,7 @@ func TestSession_RenewsOnlySessionLock_Slow(t *testing.T) {
 	again, err := p.Acquire(t.Context(), locks[0].Name)
 	fixture.Must(t, err)
 	fixture.Must(t, errors.Join(again.Release(t.Context()), shared.Release(t.Context())))
-	fixture.Must(t, p.Close(t.Context()))
+	fixture.Must(t, p.shutDown(t.Context()))
 	for _, l := range append(locks, session) {
 		if now := read(t, l); !free(now) {
 			t.Errorf("%s is held after Close: %+v", l.Name, now.Status)

@@ -22,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/internal/testing/leftover"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
@@ -99,7 +100,16 @@ func startController(t *testing.T, ns string, configure ...func(*controllers.Rec
 type program struct {
 	*lock.Client
 	*network
-	t *testing.T
+	t     *testing.T
+	holds leftover.Holds
+}
+
+// shutDown releases the program's holds, and closes its client.
+func (p *program) shutDown(ctx context.Context) error { return p.holds.Close(ctx, p.Client) }
+
+// releaseOnCancel acts as a worker that stops as soon as it is told to.
+func releaseOnCancel(h *lock.Hold) {
+	context.AfterFunc(h.Context(), func() { _ = h.Release(h.Context()) }) // Close reports a failure
 }
 
 func newProgram(t *testing.T, ns string, change ...func(*rest.Config)) *program {
@@ -128,14 +138,14 @@ func newProgramOf(t *testing.T, ns string, options []lock.ClientOption, change .
 	for _, f := range change {
 		f(account)
 	}
-	c, err := lock.NewClient(account, append(options, lock.Namespace(ns))...)
+	c, err := lock.NewClient(account, append(options, lock.Namespace(ns), p.holds.Track())...)
 	fixture.Must(t, err)
 	p.Client = c
 	t.Cleanup(func() {
 		p.behave(nil)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), waitTimeout)
 		defer cancel()
-		if err := c.Close(ctx); err != nil {
+		if err := p.shutDown(ctx); err != nil {
 			t.Errorf("closing a client: %v", err)
 		}
 	})

@@ -244,8 +244,8 @@ func TestWatch_SharedWatchDeliversEveryChange_Slow(t *testing.T) {
 	for _, a := range all[:n-1] {
 		a.result(t)
 	}
-	fixture.Must(t, p.Close(t.Context()))
-	fixture.Must(t, q.Close(t.Context()))
+	fixture.Must(t, p.shutDown(t.Context()))
+	fixture.Must(t, q.shutDown(t.Context()))
 	untilNoGoroutines(t)
 }
 

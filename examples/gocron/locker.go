@@ -37,9 +37,6 @@ type Locker struct {
 func (l Locker) Task(job string, work func(context.Context, *lock.Hold) error) gocron.Task {
 	return gocron.NewTask(func(ctx context.Context) error {
 		err := l.Locks.TryDo(ctx, lock.Key(l.Parent, job), work)
-		if errors.Is(err, lock.ErrNested) { // this process's own Job holds the lock, so no replica is doing the work
-			return err
-		}
 		if errors.Is(err, lock.ErrHeld) {
 			return nil
 		}

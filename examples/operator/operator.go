@@ -21,9 +21,6 @@ import (
 // of the lock. That includes lock.ErrNested, because no requeue outlasts the operator's own hold.
 func DoOrRequeue(ctx context.Context, locks *lock.Client, name string, work func(context.Context, *lock.Hold) error) (ctrl.Result, error) {
 	err := locks.TryDo(ctx, name, work)
-	if errors.Is(err, lock.ErrNested) { // it also matches ErrHeld
-		return ctrl.Result{}, err
-	}
 	if errors.Is(err, lock.ErrHeld) {
 		return ctrl.Result{RequeueAfter: 10 * time.Second}, nil
 	}

@@ -40,7 +40,7 @@ var (
 	ErrBusy error = &usageError{format: "the time ran out behind other requests; allow more time, or make fewer concurrent calls", causes: []error{ErrUnavailable}}
 )
 
-// ErrInherited is the cause of an ErrNested whose enclosing hold is that of the process's own Job or run.
+// ErrInherited is the cause of an ErrNested if the hold of the process's own Job or run is enough to block the request.
 var ErrInherited = errors.New("the process runs under the lock")
 
 // IsLoss reports whether err means that a hold has ended or must end.

@@ -43,21 +43,22 @@ func (e *usageError) Unwrap() []error { return e.causes }
 // Invalid returns an error that matches ErrInvalid. Pass option names as Option arguments.
 func Invalid(format string, args ...any) error { return &usageError{format, args, []error{ErrInvalid}} }
 
-// Nested returns an error that matches ErrNested, held and the causes. token is that of the enclosing hold.
-func Nested(held *HeldError, token int64, causes ...error) error {
+// Nested returns an error that matches ErrNested and the causes, but not ErrHeld, on which callers skip their work.
+// token is that of the enclosing hold.
+func Nested(lock string, token int64, causes ...error) error {
 	return &usageError{
 		"%v: the caller already holds DistLock %s with fencing token %d; to share that hold, add %s, which works if the hold covers all requested locks, the mode and the permits%s",
-		[]any{ErrNested, LockName(held.Lock), token, Reentrant, followUpAdvice(causes)},
-		append([]error{ErrNested, held}, causes...),
+		[]any{ErrNested, LockName(lock), token, Reentrant, followUpAdvice(causes)},
+		append([]error{ErrNested}, causes...),
 	}
 }
 
 // NestedOnce is Nested for run-once work, which cannot be reentrant.
-func NestedOnce(held *HeldError, token int64, causes ...error) error {
+func NestedOnce(lock string, token int64, causes ...error) error {
 	return &usageError{
 		"%v: the caller already holds DistLock %s with fencing token %d; a request with %s cannot share that hold, so remove the lock from the enclosing Job, run or code%s",
-		[]any{ErrNested, LockName(held.Lock), token, Once, followUpAdvice(causes)},
-		append([]error{ErrNested, held}, causes...),
+		[]any{ErrNested, LockName(lock), token, Once, followUpAdvice(causes)},
+		append([]error{ErrNested}, causes...),
 	}
 }
 

@@ -100,7 +100,10 @@ func TestBusyLock_ClaimCreationKeepsFailing(t *testing.T) {
 func TestBusyLock_SignalDuringRelease(t *testing.T) {
 	for name, shutDown := range map[string]func(context.Context, *lock.Client, *lock.Hold) error{
 		"Release": func(ctx context.Context, _ *lock.Client, h *lock.Hold) error { return h.Release(ctx) },
-		"Close":   func(ctx context.Context, c *lock.Client, _ *lock.Hold) error { return c.Close(ctx) },
+		"Close": func(ctx context.Context, c *lock.Client, h *lock.Hold) error {
+			context.AfterFunc(h.Context(), func() { _ = h.Release(ctx) })
+			return c.Close(ctx)
+		},
 	} {
 		simulate(t, name, func(t *testing.T, s *locktest.Server) {
 			u := newUnluckyClient(t, s)

@@ -53,8 +53,9 @@ func TestClose_WaitsForCallback(t *testing.T) {
 func TestClose_CallbackOutlastsContext(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
 		did := slowToStop(t, h)
-		_, err := h.clients[0].Acquire(t.Context(), "b.unrelated")
+		unrelated, err := h.clients[0].Acquire(t.Context(), "b.unrelated")
 		fixture.Must(t, err)
+		context.AfterFunc(unrelated.Context(), func() { _ = unrelated.Release(t.Context()) })
 		wantIs(t, h.clients[0].Close(within(t, time.Second)), context.DeadlineExceeded)
 		advance(5 * time.Second)
 		if !s.Held("a") || s.Held("b.unrelated") {
@@ -178,4 +179,101 @@ func TestClose_InterruptsHoldsOfCallback(t *testing.T) {
 			wantIs(t, <-did, lock.ErrClosed)
 		})
 	}
+}
+
+// Close tells the holder of a hold from Acquire to stop, and keeps the lock until that holder has released it.
+func TestClose_WaitsForRelease(t *testing.T) {
+	for name, revoked := range map[string]bool{"held": false, "revoked": true} {
+		t.Run(name, func(t *testing.T) {
+			eachKind(t, func(t *testing.T, s *locktest.Server, holder holder) {
+				h, err := holder.acquire(t.Context())
+				fixture.Must(t, err)
+				advance(21 * time.Second) // long enough to join a session
+				cause := lock.ErrClosed
+				if revoked {
+					s.Revoke("a")
+					cause = lock.ErrRevoked
+				}
+				closed := background(func() error { return holder.clients[0].Close(t.Context()) })
+				advance(2 * time.Second)
+				wantIs(t, context.Cause(h.Context()), cause)
+				if !s.Held("a") || len(closed) > 0 {
+					t.Error("Close did not wait for the holder")
+				}
+				released := time.Now()
+				if err := h.Release(t.Context()); !errors.Is(err, lock.ErrRevoked) { // which a quorum reports
+					fixture.Must(t, err)
+				}
+				fixture.Must(t, <-closed)
+				if s.Held("a") || time.Since(released) > time.Second {
+					t.Errorf("Close returned %s after the release; status %+v", time.Since(released), s.Status("a"))
+				}
+			})
+		})
+	}
+}
+
+// Close frees a hold that nobody releases when its validity has passed, and no renewal promises the holder more time.
+func TestClose_ReleasesAfterValidity(t *testing.T) {
+	eachKind(t, func(t *testing.T, s *locktest.Server, holder holder) {
+		h, err := holder.acquire(t.Context())
+		fixture.Must(t, err)
+		advance(21 * time.Second)
+		promised := h.ValidUntil()
+		closed := background(func() error { return holder.clients[0].Close(t.Context()) })
+		advance(time.Until(promised) - time.Millisecond)
+		if !s.Held("a") || h.ValidUntil().After(promised) {
+			t.Errorf("held: %v; the validity has moved by %s", s.Held("a"), h.ValidUntil().Sub(promised))
+		}
+		fixture.Must(t, <-closed)
+		if s.Held("a") || time.Since(promised) > time.Second {
+			t.Errorf("Close returned %s after the validity; status %+v", time.Since(promised), s.Status("a"))
+		}
+	})
+}
+
+// Close lets a hold from Acquire expire if its context ends before the holder has released it.
+func TestClose_HolderOutlastsContext(t *testing.T) {
+	eachKind(t, func(t *testing.T, s *locktest.Server, holder holder) {
+		h, err := holder.acquire(t.Context())
+		fixture.Must(t, err)
+		advance(21 * time.Second)
+		promised := h.ValidUntil()
+		wantIs(t, holder.clients[0].Close(within(t, time.Second)), context.DeadlineExceeded)
+		advance(time.Until(promised))
+		if !s.Held("a") {
+			t.Error("the lock was free before the holder had to stop")
+		}
+		advance(15 * time.Second)
+		if s.Held("a") {
+			t.Error("the lease did not expire")
+		}
+	})
+}
+
+// Close keeps a turn that a callback has acquired until the callback returns, even beyond the turn's validity.
+func TestClose_WaitsForTurnOfCallback(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		c := s.Client()
+		did := background(func() error {
+			return c.Do(t.Context(), "a", func(ctx context.Context, _ *lock.Hold) error {
+				turn, err := c.Acquire(ctx, "b", lock.LocalTurns(time.Second))
+				if err != nil {
+					return err
+				}
+				<-turn.Context().Done()
+				advance(time.Minute)
+				if !s.Held("b") {
+					t.Error("the turn's lock was free while the callback was running")
+				}
+				return turn.Release(ctx)
+			})
+		})
+		advance(time.Second)
+		fixture.Must(t, c.Close(within(t, time.Hour)))
+		wantIs(t, <-did, lock.ErrClosed)
+		if s.Held("b") {
+			t.Error("the turn's lock is still held")
+		}
+	})
 }

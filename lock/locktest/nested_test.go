@@ -2,6 +2,7 @@ package locktest_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,13 +15,43 @@ import (
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
 
+// wantNested fails unless err reports a nested request, and does not invite the caller to skip its work.
+func wantNested(t *testing.T, err error) {
+	t.Helper()
+	_, held := errors.AsType[*lock.HeldError](err)
+	if !errors.Is(err, lock.ErrNested) || errors.Is(err, lock.ErrHeld) || held {
+		t.Errorf("got %v, want ErrNested and not ErrHeld", err)
+	}
+}
+
+// A try-lock that only its own Job or callback blocks is an error. It is a skip if another holder or waiter is in its way.
+func TestNested_TryLockSkipsOnlyForOthers(t *testing.T) {
+	simulate(t, "its Job's hold", func(t *testing.T, s *locktest.Server) {
+		wantNested(t, s.Client().TryDo(under(t, "a", s.Hold("a").Token()), "a", nothing))
+	})
+	simulate(t, "its callback's hold", func(t *testing.T, s *locktest.Server) {
+		wantNested(t, s.Client().TryDo(s.Hold("a").Context(), "a", nothing))
+	})
+	simulate(t, "another holder has the other permit", func(t *testing.T, s *locktest.Server) {
+		withPermits(s, 2)
+		s.Hold("a")
+		wantIs(t, s.Client().TryDo(under(t, "a", s.Hold("a").Token()), "a", nothing), lock.ErrHeld)
+	})
+	simulate(t, "a writer is waiting", func(t *testing.T, s *locktest.Server) {
+		withPermits(s, 2)
+		job := s.Hold("a")
+		startWaiter(t.Context(), s.Client(), "a", lock.Exclusive())
+		wantIs(t, s.Client().TryDo(under(t, "a", job.Token()), "a", nothing), lock.ErrHeld)
+	})
+}
+
 // A nested acquisition fails immediately, or shares the enclosing hold if it is reentrant.
 func TestNested_FailsOrReenters(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
 		outer, err := h.acquire(t.Context())
 		fixture.Must(t, err)
 		_, err = h.acquire(outer.Context(), lock.Wait(time.Hour))
-		wantIs(t, err, lock.ErrNested, lock.ErrHeld)
+		wantNested(t, err)
 		wantIs(t, s.Client().Do(outer.Context(), "a", nothing, lock.Wait(time.Hour)), lock.ErrNested)
 		inner, err := h.acquire(outer.Context(), lock.Reentrant())
 		fixture.Must(t, err)
@@ -70,7 +101,7 @@ func TestNested_FollowUpGoroutine(t *testing.T) {
 		fixture.Must(t, c.Do(t.Context(), "a", func(ctx context.Context, _ *lock.Hold) error {
 			followUp = func() error { return c.Do(context.WithoutCancel(ctx), "a", nothing, lock.Wait(time.Hour)) }
 			err := followUp()
-			wantIs(t, err, lock.ErrNested, lock.ErrHeld)
+			wantNested(t, err)
 			if !strings.Contains(err.Error(), advice) {
 				t.Errorf("the follow-up got %q", err)
 			}

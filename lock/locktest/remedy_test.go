@@ -64,7 +64,7 @@ func TestRemedy_NestedOnce(t *testing.T) {
 		outer, err := c.Acquire(t.Context(), "a")
 		fixture.Must(t, err)
 		err = c.Do(outer.Context(), "a", nothing, lock.Once("work"))
-		if !errors.Is(err, lock.ErrNested) || !errors.Is(err, lock.ErrHeld) || strings.Contains(err.Error(), "Reentrant") {
+		if !errors.Is(err, lock.ErrNested) || errors.Is(err, lock.ErrHeld) || strings.Contains(err.Error(), "Reentrant") {
 			t.Errorf("got %v", err)
 		}
 	})

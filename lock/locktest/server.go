@@ -15,6 +15,7 @@ package locktest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"maps"
@@ -51,6 +52,7 @@ type Server struct {
 	mu      sync.Mutex
 	clients map[*lock.Client]*link
 	holds   sets.Set[*lock.Hold]
+	revoked []*lock.Hold // their holders may not have released them
 	// implicit has the locks that allow run-once work although the test has not configured that.
 	implicit sets.Set[string]
 }
@@ -117,6 +119,9 @@ func (s *Server) track(_ context.Context, e lock.Event) {
 		s.holds.Insert(e.Hold)
 	} else {
 		s.holds.Delete(e.Hold)
+	}
+	if e.Kind == lock.EventLost && errors.Is(e.Err, lock.ErrRevoked) {
+		s.revoked = append(s.revoked, e.Hold)
 	}
 }
 
@@ -206,7 +211,20 @@ func (s *Server) StopController() (restart func()) {
 	return func() { s.cluster.PauseController(false) }
 }
 
-// Close ends all outages, closes the clients and stops the controller.
+// leftoverDelay lets all clients stop acquiring before the holds that a test has left behind are released.
+const leftoverDelay = 20 * time.Millisecond
+
+// releaseLeftovers releases all holds, so that closing their clients need not wait for their validity to pass.
+func (s *Server) releaseLeftovers() {
+	s.mu.Lock()
+	holds := append(s.holds.UnsortedList(), s.revoked...)
+	s.mu.Unlock()
+	for _, h := range holds {
+		go func() { _ = h.Release(context.Background()) }() // its client's Close waits for it
+	}
+}
+
+// Close ends all outages, closes the clients and stops the controller. It releases the holds that a test has left behind.
 func (s *Server) Close() {
 	s.mu.Lock()
 	clients := maps.Clone(s.clients)
@@ -219,6 +237,7 @@ func (s *Server) Close() {
 		network.restoreAll()
 		closing.Go(func() { _ = c.Close(ctx) }) // a test can leave lost holds behind
 	}
+	defer time.AfterFunc(leftoverDelay, s.releaseLeftovers).Stop()
 	closing.Wait()
 	s.cluster.PauseController(true)
 	s.warnOfImplicitRemember()

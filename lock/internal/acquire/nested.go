@@ -3,9 +3,7 @@ package acquire
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
-	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -27,36 +25,41 @@ import (
 // the Job or command that has started this process, and the environment names its token.
 
 // CheckNested returns ErrNested if the holds that enclose the caller, through ctx or the environment,
-// block the request or a waiter ahead of it. Waiting would then deadlock.
+// block the request or a waiter that it would wait for. Waiting would then deadlock.
 func CheckNested(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLock, owner string, o Options) error {
 	own := enclosingHolds(ctx, b, lock)
-	if len(own) == 0 {
-		return nil
-	}
-	ahead := lock.Status.Queue
-	if position, _ := protocol.PositionIn(lock.Status, owner); position > 0 {
-		ahead = ahead[:position-1]
-	} else if o.Ahead != nil { // it might overtake them
-		ahead = nil
-	}
-	// The best case: every other holder has released.
-	best := protocol.State{Spec: v1alpha1.DistLockSpec{Capacity: lock.Spec.Permits()}, Status: v1alpha1.DistLockStatus{Holders: own}}
-	blocked := func(w v1alpha1.Waiter) bool {
-		_, err := best.Grant(w, time.Time{})
-		return errors.Is(err, protocol.ErrHeld)
-	}
-	if !blocked(o.waiterOn(lock.Spec, owner)) && !slices.ContainsFunc(ahead, blocked) {
+	if len(own) == 0 || !o.isBlockedBy(own, lock, owner) {
 		return nil
 	}
 	var causes []error
-	if len(inheritedHolds(inherited(ctx, b), lock)) > 0 {
+	if o.isBlockedBy(inheritedHolds(inherited(ctx, b), lock), lock, owner) {
 		causes = append(causes, lockerr.ErrInherited)
 	}
-	held := lockerr.Held(lock, protocol.ErrHeld)
 	if o.Once != "" {
-		return lockerr.NestedOnce(held, own[0].FencingToken, causes...)
+		return lockerr.NestedOnce(lock.Name, own[0].FencingToken, causes...)
 	}
-	return lockerr.Nested(held, own[0].FencingToken, causes...)
+	return lockerr.Nested(lock.Name, own[0].FencingToken, causes...)
+}
+
+// isBlockedBy reports whether some holds would keep a request from being granted, even if every other holder released.
+func (o Options) isBlockedBy(holds []v1alpha1.Hold, lock *v1alpha1.DistLock, owner string) bool {
+	blocked := func(w v1alpha1.Waiter) bool { return protocol.IsBlockedBy(holds, lock.Spec, w) }
+	return blocked(o.waiterOn(lock.Spec, owner)) || slices.ContainsFunc(o.waitersAhead(lock, owner), blocked)
+}
+
+// waitersAhead returns the waiters that a request would certainly wait for. A try-lock waits for none, so a waiter
+// that is in its way is ordinary contention.
+func (o Options) waitersAhead(lock *v1alpha1.DistLock, owner string) []v1alpha1.Waiter {
+	position, _ := protocol.PositionIn(lock.Status, owner)
+	switch {
+	case o.NoWait:
+		return nil
+	case position > 0:
+		return lock.Status.Queue[:position-1]
+	case o.Ahead != nil: // it might overtake them
+		return nil
+	}
+	return lock.Status.Queue
 }
 
 // inherited returns the holds that the whole process runs under.

@@ -29,7 +29,7 @@ type outcome struct {
 
 // outcomeOf returns the outcome of a request that err prevents from being granted. err must not be nil.
 func outcomeOf(err error) outcome {
-	if errors.Is(err, lockerr.ErrHeld) && !errors.Is(err, lockerr.ErrNested) {
+	if errors.Is(err, lockerr.ErrHeld) {
 		return outcome{state: blocked, err: err}
 	}
 	return outcome{state: failed, err: err}

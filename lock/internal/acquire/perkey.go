@@ -51,7 +51,7 @@ func (s *single) followsRequestForNewKey() bool {
 // trackCreation lets a request wait for a missing lock if the controller creates that on demand. It
 // returns any other outcome of an attempt unchanged.
 func (s *single) trackCreation(ctx context.Context, o outcome) outcome {
-	if o.state == granted || errors.Is(o.err, lockerr.ErrHeld) {
+	if o.state == granted || errors.Is(o.err, lockerr.ErrHeld) || errors.Is(o.err, lockerr.ErrNested) {
 		s.endCreation(true)
 	}
 	if !errors.Is(o.err, lockerr.ErrNoLock) {

@@ -106,7 +106,7 @@ func (p *Progress) Explain(ctx context.Context, b *backend.Backend, name string,
 	defer p.mu.Unlock()
 	switch {
 	case b.Open.Err() != nil:
-		return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), lockerr.ErrClosed, context.Canceled)
+		return Closed(name)
 	case ctx.Err() == nil, errors.Is(err, lockerr.ErrUnavailable) && errors.Is(err, ctx.Err()), !lockerr.IsContext(err) && !lockerr.IsLoss(err):
 		return err
 	case p.failure != nil:
@@ -119,6 +119,11 @@ func (p *Progress) Explain(ctx context.Context, b *backend.Backend, name string,
 		return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), lockerr.ErrBusy, ctx.Err())
 	}
 	return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), b.Requests.WhyLate(), ctx.Err())
+}
+
+// Closed returns the error for a request that Close has canceled.
+func Closed(name string) error {
+	return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), lockerr.ErrClosed, context.Canceled)
 }
 
 // endOf returns when a context that has ended reached its deadline, or else the current time. Its request can have

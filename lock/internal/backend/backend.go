@@ -23,9 +23,9 @@ import (
 )
 
 // Each lock.Client has one Backend. It has the connections, the watches and the cached views, so that concurrent requests
-// share them. It also knows everything that Close must stop, release or wait for: acquisitions (Begin), stored holds (Track)
-// and running callbacks (Protect). Those three register under the mutex and fail once Close has been called, so that nothing
-// can slip in after Close has looked, and keep a lock that nobody releases.
+// share them. It also knows everything that Close must stop, release or wait for: acquisitions (Begin), stored holds (Track),
+// the holds that the application has (HandOut) and running callbacks (Protect). Those four register under the mutex and fail once
+// Close has been called, so that nothing can slip in after Close has looked, and keep a lock that nobody releases.
 
 // cachedViews is how many locks a client remembers. Evicting one costs a read on its next use.
 const cachedViews = 4096
@@ -70,6 +70,8 @@ type Backend struct {
 	newKeys *lru.Cache // of *overload.NewKeys, by parent
 	stored  map[*hold.Hold]Role
 	running sets.Set[*hold.Hold] // holds with a running callback
+
+	handedOut sets.Set[*hold.Hold] // holds that the application has received, and has not released or lost
 }
 
 // New returns a Backend without contacting the API server.
@@ -77,7 +79,7 @@ func New(config Config) (*Backend, error) {
 	b := &Backend{
 		Config: config, ID: config.Identity.NewClientID(), Domain: config.REST.Host + " " + config.Namespace, Inherited: enclosing.FromEnv(config.Identity.Namespace),
 		closing: make(chan struct{}, 1), views: lru.New(cachedViews), lines: lru.New(cachedViews), newKeys: lru.New(cachedViews),
-		stored: map[*hold.Hold]Role{}, running: sets.New[*hold.Hold](),
+		stored: map[*hold.Hold]Role{}, running: sets.New[*hold.Hold](), handedOut: sets.New[*hold.Hold](),
 	}
 	b.Lifetime, b.endLifetime = context.WithCancel(context.Background())
 	b.Open, b.endOpen = context.WithCancel(b.Lifetime)
@@ -167,6 +169,19 @@ func (b *Backend) Untrack(h *hold.Hold) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.stored, h)
+}
+
+// HandOut records that the application is about to receive a hold, so that Close gives it time to stop. It returns
+// ErrClosed if Close has been called.
+func (b *Backend) HandOut(h *hold.Hold) error {
+	return b.whileOpen(func() {
+		b.handedOut.Insert(h)
+		context.AfterFunc(h.Reliance(), func() {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.handedOut.Delete(h)
+		})
+	})
 }
 
 // Protect keeps Close from releasing a hold until done is called. Close interrupts the hold instead.

@@ -15,20 +15,23 @@ import (
 )
 
 // This file shuts a client down. Releasing its holds spares the waiters a whole lease, but a hold must not be released while
-// a callback might still be working under it (rule: the holder stops first). So Close first interrupts the callbacks, and
-// waits for them while their leases are still renewed. A hold whose callback has not returned in time is "abandoned": it is
-// no longer renewed, and is left to expire. The session's heartbeat is then abandoned too, because its release would free
-// that hold.
+// the application might still be working under it (rule: the holder stops first). Such a hold is "in use": until its holder
+// releases it, or else until the validity that it had when Close was called has passed. The hold of a running callback, and
+// each hold that the callback has acquired, is in use at least until the callback returns.
+//
+// So Close first interrupts those holds, and waits while their leases are still renewed. A hold that is still in use when
+// the wait ends is "abandoned": it is no longer renewed, and is left to expire. The session's heartbeat is then abandoned too,
+// because its release would free that hold.
 
 var errReleasedByClose = fmt.Errorf("%w: %w", lockerr.ErrNotHeld, lockerr.ErrClosed)
 
-// Close cancels acquisitions, waits for callbacks, releases the holds and closes the connections. A
+// Close cancels acquisitions, waits for the holders to stop, releases the holds and closes the connections. A
 // later call retries the releases that failed.
 func (b *Backend) Close(ctx context.Context) error {
 	b.endOpen()
 	releasing, cancel := retry.WithGrace(retry.IgnoreCanceled(ctx))
 	defer cancel()
-	unfinished := b.stopCallbacks(ctx)
+	unfinished := b.stopHolders(ctx)
 	select {
 	case b.closing <- struct{}{}:
 		defer func() { <-b.closing }()
@@ -41,39 +44,55 @@ func (b *Backend) Close(ctx context.Context) error {
 	return errors.Join(unfinished, b.drain(releasing, hasDeadline))
 }
 
-// stopCallbacks interrupts the running callbacks and waits for them.
-func (b *Backend) stopCallbacks(ctx context.Context) error {
+// stopHolders interrupts the holds that are in use, and waits until none is.
+func (b *Backend) stopHolders(ctx context.Context) error {
+	acquired := b.withoutCallback()
+	for _, h := range acquired {
+		h.LimitValidity()
+	}
 	for h := range b.inUse() {
 		h.Interrupt(lockerr.ErrClosed)
 	}
 	waiting := ctx
-	if ctx.Err() != nil { // callbacks that the same signal canceled are about to return
+	if ctx.Err() != nil { // holders that the same signal canceled are about to stop
 		var cancel context.CancelFunc
 		waiting, cancel = context.WithTimeout(context.WithoutCancel(ctx), retry.Grace/2)
 		defer cancel()
 	}
-	if b.callbacks.wait(waiting) {
+	returned := b.callbacks.wait(waiting)
+	for _, h := range acquired {
+		valid, cancel := context.WithDeadline(waiting, h.ValidUntil())
+		retry.Await(valid, h.Reliance().Done())
+		cancel()
+	}
+	h, inUse := b.inUse().PopAny()
+	switch {
+	case !inUse:
 		return nil
+	case returned:
+		return fmt.Errorf("DistLock %s was not released, so it stays held until its lease expires; call Release before Close: %w", lockerr.LockName(h.Name), ctx.Err())
 	}
-	if h, running := b.inUse().PopAny(); running {
-		return fmt.Errorf("a callback is still running, so DistLock %s stays held until its lease expires: %w", lockerr.LockName(h.Name), ctx.Err())
-	}
-	return nil
+	return fmt.Errorf("a callback is still running, so DistLock %s stays held until its lease expires: %w", lockerr.LockName(h.Name), ctx.Err())
 }
 
-// inUse returns the holds that running callbacks rely on, including those that they acquired.
-func (b *Backend) inUse() sets.Set[*hold.Hold] {
+// withoutCallback returns the application's holds, except those of running callbacks.
+func (b *Backend) withoutCallback() []*hold.Hold {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	return b.handedOut.Difference(b.running).UnsortedList()
+}
+
+// inUse returns the holds under which the application might still be working, with their parts.
+func (b *Backend) inUse() sets.Set[*hold.Hold] {
+	b.mu.Lock()
+	running := b.running.Clone()
+	candidates := b.handedOut.Union(running)
+	b.mu.Unlock()
 	holds := sets.New[*hold.Hold]()
-	for h := range b.running {
-		if !h.EndedByRelease() {
+	for h := range candidates {
+		ofCallback := h.Within(running) && !h.EndedByRelease()
+		if ofCallback || time.Until(h.ValidUntil()) > 0 {
 			holds.Insert(h.Tree()...)
-		}
-	}
-	for h := range b.stored {
-		if h.Within(holds) {
-			holds.Insert(h)
 		}
 	}
 	return holds
@@ -129,6 +148,11 @@ func (b *Backend) endHolds() (ordinary, heartbeats []*hold.Hold) {
 	inUse := b.inUse()
 	for h := range inUse {
 		_ = h.End(hold.ErrAbandoned)
+	}
+	for _, h := range b.withoutCallback() {
+		if !inUse.Has(h) {
+			_ = h.End(errReleasedByClose) // before its parts, whose end would read as a loss
+		}
 	}
 	b.mu.Lock()
 	stored := maps.Clone(b.stored)

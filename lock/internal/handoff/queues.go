@@ -83,7 +83,7 @@ func (qs *Queues) checkNested(ctx context.Context, name string, o acquire.Option
 		if lock := b.View(name).Latest(); lock != nil && view.HoldOf(lock, h.Owner) != nil {
 			return acquire.CheckNested(ctx, b, lock, "", o)
 		}
-		return lockerr.Nested(&lockerr.HeldError{Lock: name, Holder: h.Owner, Token: h.Token}, h.Token)
+		return lockerr.Nested(name, h.Token)
 	}
 	return nil
 }

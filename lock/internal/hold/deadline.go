@@ -46,8 +46,20 @@ func (h *Hold) Remaining() time.Duration {
 	return remaining
 }
 
-// ValidUntil is Remaining as a time. After End, it is constant unless a clock jumps forward.
+// LimitValidity keeps later renewals from advancing ValidUntil, so that the hold can be released at that time.
+func (h *Hold) LimitValidity() { h.lastPromise.CompareAndSwap(nil, new(h.leaseEnd())) }
+
+// ValidUntil returns the time by which the holder must stop.
 func (h *Hold) ValidUntil() time.Time {
+	until := h.leaseEnd()
+	if limit := h.lastPromise.Load(); limit != nil && limit.Before(until) {
+		return *limit
+	}
+	return until
+}
+
+// leaseEnd is Remaining as a time. After End, it is constant unless a clock jumps forward.
+func (h *Hold) leaseEnd() time.Time {
 	now := time.Now() // first, so that a pause can only make the result earlier
 	until := now.Add(h.Remaining())
 	if d, frozen := h.frozenDeadline(); frozen && d.until.Sub(until) < protocol.Margin(0)/2 {

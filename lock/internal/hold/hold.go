@@ -77,6 +77,10 @@ type Hold struct {
 	lost           chan struct{}
 	releasing      chan struct{} // held during a release
 
+	reliance    context.Context // see Reliance
+	endReliance context.CancelFunc
+	lastPromise atomic.Pointer[time.Time] // set by LimitValidity
+
 	succeeded, recorded atomic.Bool // the run-once work
 
 	mu         sync.Mutex
@@ -91,6 +95,7 @@ func New(ctx context.Context, grant Grant, backing Backing, now func() clock.Ins
 	h := &Hold{Grant: grant, backing: backing, now: now, outer: innermost(ctx), lost: make(chan struct{}), releasing: make(chan struct{}, 1)}
 	h.lifetime, h.end = context.WithCancelCause(h.enclose(context.WithoutCancel(ctx)))
 	h.work, h.interrupt = context.WithCancelCause(h.lifetime)
+	h.reliance, h.endReliance = context.WithCancel(context.WithoutCancel(ctx))
 	return h
 }
 
@@ -99,6 +104,10 @@ func (h *Hold) Lifetime() context.Context { return h.lifetime }
 
 // Context is canceled when the hold ends or is interrupted.
 func (h *Hold) Context() context.Context { return h.work }
+
+// Reliance is canceled when the hold is lost or released. Unlike Lifetime, it outlasts a revocation, after which the
+// holder has the rest of its lease to stop.
+func (h *Hold) Reliance() context.Context { return h.reliance }
 
 // Lost is closed when the hold ends for any reason except a release.
 func (h *Hold) Lost() <-chan struct{} { return h.lost }
@@ -115,6 +124,7 @@ func (h *Hold) End(cause error) error {
 	limit.remaining = h.Remaining()
 	if !keepsLease(cause) {
 		limit.remaining = min(limit.remaining, 0)
+		defer h.endReliance()
 	}
 	limit.until = limit.until.Add(limit.remaining)
 	for _, notify := range h.transition(h.named(cause), limit) {

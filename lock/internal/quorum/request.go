@@ -56,6 +56,20 @@ func (m Members) inCluster(member int, err error) error {
 	return fmt.Errorf("cluster %s: %w", m[member].REST.Host, err)
 }
 
+// HandOut is backend.Backend.HandOut for all open members, which must be a majority.
+func (m Members) HandOut(h *hold.Hold) error {
+	open := 0
+	for _, b := range m {
+		if b.HandOut(h) == nil {
+			open++
+		}
+	}
+	if open < m.majority() {
+		return lockerr.ErrClosed
+	}
+	return nil
+}
+
 // Protect is backend.Backend.Protect for all open members, which must be a majority.
 func (m Members) Protect(h *hold.Hold) (done func(), _ error) {
 	var protected []func()
@@ -88,7 +102,7 @@ func (m Members) Acquire(ctx context.Context, name string, o acquire.Options, p 
 		if o.Reentrant {
 			return outer.Reenter(ctx), nil
 		}
-		return nil, lockerr.Nested(&lockerr.HeldError{Lock: name, Token: outer.Token}, outer.Token)
+		return nil, lockerr.Nested(name, outer.Token)
 	}
 	if o.Wait > 0 {
 		var cancel context.CancelFunc

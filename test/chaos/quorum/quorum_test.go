@@ -18,6 +18,9 @@ func acquire(t *testing.T, q *lock.Quorum, name string, opts ...lock.Option) *lo
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	h, err := q.Acquire(ctx, name, opts...)
+	if err == nil {
+		t.Cleanup(func() { _ = h.Release(t.Context()) }) // or Close would wait for it; the test can have lost it
+	}
 	fixture.Must(t, err)
 	return h
 }
@@ -175,8 +178,9 @@ func TestQuorum_MinorityHolderDoesNotBlock(t *testing.T) {
 	alone, err := lock.NewClient(members[0].Config(), lock.Namespace("default"))
 	fixture.Must(t, err)
 	defer func() { fixture.Must(t, alone.Close(context.WithoutCancel(t.Context()))) }()
-	_, err = alone.Acquire(t.Context(), name)
+	minority, err := alone.Acquire(t.Context(), name)
 	fixture.Must(t, err)
+	defer func() { fixture.Must(t, minority.Release(t.Context())) }()
 	first := acquire(t, q, name)
 	got := make(chan *lock.QuorumHold)
 	go func() { got <- acquire(t, other, name, lock.Lease(fixture.SteadyLease)) }()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/leftover"
 	golock "github.com/distlock-dev/distlock/lock" // this package has a variable named lock
 )
 
@@ -49,9 +50,10 @@ func TestGuardClaims_ClientOfBusyLock(t *testing.T) {
 	startController(t, ns)
 	const bystanders = 4 // a lock with fewer holders is never busy
 	slots := stored(t, ns, v1alpha1.DistLockSpec{Slots: strings.Fields("a b c d e f"), LeaseDurationSeconds: 600}, nil, nil)
-	others, err := golock.NewClient(adminConfig, golock.Namespace(ns))
+	var holds leftover.Holds
+	others, err := golock.NewClient(adminConfig, golock.Namespace(ns), holds.Track())
 	fixture.Must(t, err)
-	defer func() { fixture.Must(t, others.Close(t.Context())) }()
+	defer func() { fixture.Must(t, holds.Close(t.Context(), others)) }()
 	for range bystanders {
 		_, err := others.Acquire(t.Context(), slots.Name)
 		fixture.Must(t, err)

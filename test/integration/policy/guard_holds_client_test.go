@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
+	"github.com/distlock-dev/distlock/internal/testing/leftover"
 	locks "github.com/distlock-dev/distlock/lock"
 )
 
@@ -22,10 +23,11 @@ func (c *caller) program(t *testing.T) *locks.Client {
 	t.Setenv("POD_NAMESPACE", c.pod.Namespace)
 	t.Setenv("POD_NAME", c.pod.Name)
 	t.Setenv("POD_UID", string(c.pod.UID))
-	p, err := locks.NewClient(c.config)
+	var holds leftover.Holds
+	p, err := locks.NewClient(c.config, holds.Track())
 	fixture.Must(t, err)
 	t.Cleanup(func() {
-		if err := p.Close(context.WithoutCancel(t.Context())); err != nil {
+		if err := holds.Close(context.WithoutCancel(t.Context()), p); err != nil {
 			t.Error(err)
 		}
 	})

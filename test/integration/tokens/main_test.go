@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/internal/testing/leftover"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -54,9 +55,10 @@ func ledger(ns string) *v1alpha1.DistLock {
 
 func newProgram(t *testing.T, ns string) *lock.Client {
 	t.Helper()
-	c, err := lock.NewClient(testEnv.Config(), lock.Namespace(ns))
+	var holds leftover.Holds
+	c, err := lock.NewClient(testEnv.Config(), lock.Namespace(ns), holds.Track())
 	fixture.Must(t, err)
-	t.Cleanup(func() { fixture.Must(t, c.Close(context.WithoutCancel(t.Context()))) })
+	t.Cleanup(func() { fixture.Must(t, holds.Close(context.WithoutCancel(t.Context()), c)) })
 	return c
 }
 
