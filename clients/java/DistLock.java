@@ -17,16 +17,18 @@ import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.StringJoiner;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CompletionStage;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
+import java.util.function.Predicate;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -47,9 +49,9 @@ public final class DistLock {
   private static final double AGENT_TIMEOUT = 30; // how long the agent can take to respond, beyond the requested wait
   private static final double MAX_SILENCE = 5; // a working agent sends a line at least every three seconds
   private static final double MIN_PATIENCE = 0.3; // for a confirmation; the next holder starts at least 0.6 seconds after the deadline
+  private static final long QUIET_WAIT = 10; // how long call waits for a future before it logs that
 
   private static final ThreadLocal<List<Hold>> holds = ThreadLocal.withInitial(List::of); // around this thread, innermost first
-  private static final Set<String> warnedCallbacks = ConcurrentHashMap.newKeySet(); // by the name of their class
 
   private DistLock() {}
 
@@ -64,7 +66,7 @@ public final class DistLock {
     }
   }
 
-  /** The lock is held, by others or by an enclosing callback. The callback has not run. */
+  /** The lock is held, possibly by another thread of this process. The callback has not run. */
   public static final class Busy extends LockException {
     Busy(String message, String lock) { super(message, lock); }
   }
@@ -74,7 +76,7 @@ public final class DistLock {
     Unavailable(String message, String lock) { super(message, lock); }
   }
 
-  /** The request is invalid or not permitted, or the lock does not exist. The callback has not run. */
+  /** The request is invalid or not permitted, the lock does not exist, or the caller's own hold blocks the request. The callback has not run. */
   public static final class Invalid extends LockException {
     Invalid(String message, String lock) { super(message, lock); }
   }
@@ -163,17 +165,11 @@ public final class DistLock {
 
   /**
    * Holds a lock, or several comma-separated ones, until the callback ends, and returns its result. An interrupt ends
-   * the wait, but never releases a lock in use. For a callback that returns a future, use {@link #callAsync}.
+   * the wait, but never releases a lock in use. If the result is a future, it also waits until that has completed, and
+   * records {@code once} only if it has succeeded. To avoid blocking the thread, use {@link #callAsync}.
    */
   public static <T, E extends Exception> T call(String lock, Options options, Call<T, E> work) throws E, LockException, InterruptedException {
-    return DistLock.<T, E>runHolding(lock, options, active(holds.get()), Thread.currentThread()::isInterrupted, hold -> {
-      T result = work.call(hold);
-      if (isUnfinished(result) && warnedCallbacks.add(work.getClass().getName())) {
-        System.getLogger(DistLock.class.getName()).log(System.Logger.Level.WARNING,
-            "DistLock " + lock + " is released although the future that its callback returned has not completed: use callAsync");
-      }
-      return result;
-    });
+    return DistLock.<T, E>runHolding(lock, options, active(holds.get()), Thread.currentThread()::isInterrupted, work, result -> awaitSuccess(lock, result));
   }
 
   /**
@@ -189,7 +185,7 @@ public final class DistLock {
         result.complete(DistLock.<T, Exception>runHolding(lock, options, enclosing, result::isDone, hold -> {
           if (result.isDone()) throw new CancellationException();
           return futureOf(work.call(hold)).join();
-        }));
+        }, value -> true));
       } catch (Throwable e) {
         result.completeExceptionally(e instanceof CompletionException && e.getCause() != null ? e.getCause() : e);
       }
@@ -197,9 +193,9 @@ public final class DistLock {
     return result;
   }
 
-  /** Acquires the lock, runs the callback, and releases the lock. */
-  private static <T, E extends Exception> T runHolding(String lock, Options options, List<Hold> enclosing, BooleanSupplier canceled, Call<T, E> work)
-      throws E, LockException, InterruptedException {
+  /** Acquires the lock, runs the callback, and releases the lock. Before that, succeeds waits for the work behind the callback's result. */
+  private static <T, E extends Exception> T runHolding(String lock, Options options, List<Hold> enclosing, BooleanSupplier canceled, Call<T, E> work,
+      Predicate<T> succeeds) throws E, LockException, InterruptedException {
     Hold hold = acquire(lock, options, enclosing, canceled);
     boolean once = options.fields.get("once") != null;
     List<Hold> previous = holds.get();
@@ -216,6 +212,7 @@ public final class DistLock {
       holds.set(Stream.concat(Stream.of(hold), enclosing.stream()).toList());
       T result = work.call(hold);
       boolean interrupted = Thread.currentThread().isInterrupted();
+      if (!succeeds.test(result)) return result; // it reports its own failure
       hold.check();
       if (once && interrupted) throw new NotRecorded("the callback returned after its thread was interrupted", hold.lock);
       succeeded = true;
@@ -237,14 +234,15 @@ public final class DistLock {
     while (true) {
       within = active(within);
       Hold outer = within.isEmpty() ? null : within.get(0);
+      boolean canEnd = heldByOtherThreads(namesOf(lock, options), within);
       try {
-        return requestHold(lock, options, outer, unwanted);
+        return requestHold(lock, options, outer, canEnd, unwanted);
       } catch (LockException e) {
         checkEnclosing(lock, enclosing);
         long left = wait - Duration.ofNanos(System.nanoTime() - began).getSeconds();
         boolean timedOut = wait > 0 && left <= 0;
         boolean outlived = e instanceof Lost && outer != null && outer.ended;
-        boolean blockedByCaller = e instanceof Busy && !timedOut && heldByOtherThreads(namesOf(lock, options), within);
+        boolean blockedByCaller = e instanceof Busy && !timedOut && canEnd;
         if (!outlived && !blockedByCaller) throw e;
         if (blockedByCaller && limit == null) {
           throw new Busy("an enclosing callback on another thread holds the lock, so waiting could deadlock: "
@@ -278,7 +276,8 @@ public final class DistLock {
     return Stream.of(lock.split(",")).map(name -> name.strip() + suffix).toList();
   }
 
-  private static Hold requestHold(String lock, Options options, Hold outer, BooleanSupplier canceled) throws LockException, InterruptedException {
+  private static Hold requestHold(String lock, Options options, Hold outer, boolean outerCanEnd, BooleanSupplier canceled)
+      throws LockException, InterruptedException {
     Object wait = options.fields.get("waitSeconds");
     double patience = wait instanceof Number seconds ? Math.max(seconds.doubleValue(), 0) + AGENT_TIMEOUT : Double.POSITIVE_INFINITY;
     String path = "/v1/locks/" + URLEncoder.encode(lock, UTF_8).replace("+", "%20").replace(".", "%2E");
@@ -289,6 +288,8 @@ public final class DistLock {
     if (response.status == 200) return new Hold(lock, namesOf(lock, options), stream, response.line);
     stream.close();
     if (Thread.interrupted()) throw new InterruptedException("while waiting for DistLock " + lock);
+    boolean blocksItself = response.line.containsKey("nested") && !outerCanEnd;
+    if (blocksItself) throw new Invalid(response.error(), lock); // on Busy, the caller might skip its work every time
     throw switch (response.status) {
       case 204 -> new AlreadyDone("the work \"" + options.fields.get("once") + "\" has already succeeded", lock);
       case 409 -> new Busy(response.error(), lock);
@@ -299,9 +300,37 @@ public final class DistLock {
     };
   }
 
-  private static boolean isUnfinished(Object result) {
-    if (result instanceof CompletionStage<?> stage) return !futureOf(stage).isDone();
-    return result instanceof Future<?> future && !future.isDone();
+  /** Waits for a result that is a future, because its work needs the lock. It returns false if that has failed. */
+  private static boolean awaitSuccess(String lock, Object result) {
+    if (result instanceof CompletionStage<?> stage) return awaitFuture(lock, futureOf(stage));
+    if (result instanceof Future<?> future) return awaitFuture(lock, future);
+    return true;
+  }
+
+  /** An interrupt does not stop the future's work, so it does not end the wait. */
+  private static boolean awaitFuture(String lock, Future<?> future) {
+    long logAt = System.nanoTime() + TimeUnit.SECONDS.toNanos(QUIET_WAIT);
+    boolean logged = false;
+    boolean interrupted = false;
+    try {
+      while (true) {
+        try {
+          if (logged) future.get();
+          else future.get(Math.max(logAt - System.nanoTime(), 0), TimeUnit.NANOSECONDS);
+          return true;
+        } catch (ExecutionException | CancellationException e) {
+          return false;
+        } catch (InterruptedException e) {
+          interrupted = true;
+        } catch (TimeoutException e) {
+          logged = true;
+          System.getLogger(DistLock.class.getName()).log(System.Logger.Level.WARNING,
+              "call is holding DistLock " + lock + " and waiting for the future that its callback returned: to return at once, use callAsync");
+        }
+      }
+    } finally {
+      if (interrupted) Thread.currentThread().interrupt();
+    }
   }
 
   /** A stage need not support toCompletableFuture. */
@@ -373,8 +402,8 @@ public final class DistLock {
       }
     }
 
-    /** Is {@link #ensureHeld} with a checked exception, on which {@code @Transactional} commits by default. */
-    public void check() throws Lost {
+    /** Is private, because {@code @Transactional} commits on a checked exception by default. */
+    private void check() throws Lost {
       Lost error;
       synchronized (mutex) {
         if (ended) throw new Lost("the lock was released when its callback ended", lock);

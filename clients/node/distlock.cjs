@@ -105,7 +105,7 @@ async function acquire(lock, { within, ...options }, enclosing, signal) {
     for (;;) {
         const outer = declared.find((holder) => !holder.ended);
         try {
-            return await requestHold(lock, options, outer, canceled);
+            return await requestHold(lock, options, { outer, guessed }, canceled);
         }
         catch (error) {
             signal?.throwIfAborted();
@@ -151,7 +151,7 @@ function warnAboutReentrant() {
     warnedAboutReentrant = true;
     process.emitWarning("reentrant without within can share the hold of an unrelated request: set within to the enclosing hold, or to null", "DistLockWarning");
 }
-async function requestHold(lock, options, outer, canceled) {
+async function requestHold(lock, options, { outer, guessed }, canceled) {
     const body = JSON.stringify({ ...options, within: outer?.id }, keepMistakes);
     const wait = options.waitSeconds ?? Infinity;
     const patience = (wait > 0 ? wait : 0) + AGENT_TIMEOUT;
@@ -164,6 +164,8 @@ async function requestHold(lock, options, outer, canceled) {
         throw new AlreadyDone(`the work "${options.once}" has already succeeded`, lock);
     if (status <= 0)
         throw new Unavailable(`no response from the agent at ${stream.address}: ${line.error}: ${REMEDY}`, lock);
+    if (line.nested && !guessed)
+        throw new Invalid(line.error, lock);
     const kinds = { 408: Unavailable, 409: Busy, 410: Lost, 502: Unavailable, 503: Unavailable };
     throw new (kinds[(status)] ?? Invalid)(line.error, lock);
 }
@@ -283,6 +285,7 @@ class Line {
     validForSeconds = 0;
     lost = "";
     error = "";
+    nested = false;
     sentAfter = new Time();
     constructor(fields) {
         Object.assign(this, fields);

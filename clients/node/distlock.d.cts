@@ -24,13 +24,16 @@ export class LockError extends Error {
     /** The requested name, which tells a nested request's error apart. */
     lock: string;
 }
-/** The lock is held, by others or by an enclosing callback. The callback has not run. */
+/** The lock is held, possibly by another callback of this process. The callback has not run. */
 export class Busy extends LockError {
 }
 /** The agent or the cluster is unavailable or overloaded. The callback has not run. */
 export class Unavailable extends LockError {
 }
-/** The request is invalid or not permitted, or the lock does not exist. The callback has not run. */
+/**
+ * The request is invalid or not permitted, the lock does not exist, or the caller's own hold blocks the request. The
+ * callback has not run.
+ */
 export class Invalid extends LockError {
 }
 /** The work named by `once` has already succeeded. The callback has not run. */

@@ -32,11 +32,14 @@ export class LockError extends Error {
     this.lock = lock;
   }
 }
-/** The lock is held, by others or by an enclosing callback. The callback has not run. */
+/** The lock is held, possibly by another callback of this process. The callback has not run. */
 export class Busy extends LockError {}
 /** The agent or the cluster is unavailable or overloaded. The callback has not run. */
 export class Unavailable extends LockError {}
-/** The request is invalid or not permitted, or the lock does not exist. The callback has not run. */
+/**
+ * The request is invalid or not permitted, the lock does not exist, or the caller's own hold blocks the request. The
+ * callback has not run.
+ */
 export class Invalid extends LockError {}
 /** The work named by `once` has already succeeded. The callback has not run. */
 export class AlreadyDone extends LockError {}
@@ -162,7 +165,7 @@ async function acquire(lock, { within, ...options }, enclosing, signal) {
   for (;;) {
     const outer = declared.find((holder) => !holder.ended);
     try {
-      return await requestHold(lock, options, outer, canceled);
+      return await requestHold(lock, options, { outer, guessed }, canceled);
     } catch (error) {
       signal?.throwIfAborted();
       checkEnclosing(lock, enclosing);
@@ -211,8 +214,8 @@ function warnAboutReentrant() {
   process.emitWarning("reentrant without within can share the hold of an unrelated request: set within to the enclosing hold, or to null", "DistLockWarning");
 }
 
-/** @type {(lock: string, options: Options, outer: Holder | undefined, canceled: () => boolean) => Promise<Holder>} */
-async function requestHold(lock, options, outer, canceled) {
+/** @type {(lock: string, options: Options, nesting: { outer?: Holder, guessed: boolean }, canceled: () => boolean) => Promise<Holder>} */
+async function requestHold(lock, options, { outer, guessed }, canceled) {
   const body = JSON.stringify({ ...options, within: outer?.id }, keepMistakes);
   const wait = options.waitSeconds ?? Infinity;
   const patience = (wait > 0 ? wait : 0) + AGENT_TIMEOUT;
@@ -222,6 +225,7 @@ async function requestHold(lock, options, outer, canceled) {
   stream.close();
   if (status === 204) throw new AlreadyDone(`the work "${options.once}" has already succeeded`, lock);
   if (status <= 0) throw new Unavailable(`no response from the agent at ${stream.address}: ${line.error}: ${REMEDY}`, lock);
+  if (line.nested && !guessed) throw new Invalid(line.error, lock); // on Busy, the caller might skip its work every time
   const kinds = { 408: Unavailable, 409: Busy, 410: Lost, 502: Unavailable, 503: Unavailable };
   throw new (kinds[/** @type {keyof kinds} */ (status)] ?? Invalid)(line.error, lock);
 }
@@ -360,6 +364,7 @@ class Line {
   validForSeconds = 0;
   lost = "";
   error = "";
+  nested = false;
   sentAfter = new Time();
 
   /** @param {Partial<Line>} fields */

@@ -49,7 +49,7 @@ with ledger as hold:
     except distlock.Invalid:
         hold.check()
         print("rejected")`},
-		{name: "NumbersAndKeys", program: "python3", want: "Busy\nBusy\nwait: 0.5\nkey: true", script: `
+		{name: "NumbersAndKeys", program: "python3", want: "Invalid\nInvalid\nwait: 0.5\nkey: true", script: `
 for key in [4711, uuid.uuid4()]:
     with distlock.hold("ledger", key=key, wait=30.0, lease=60.0):
         print(outcome("ledger", key=str(key)))
@@ -146,13 +146,13 @@ async def main():
 with warnings.catch_warnings(record=True) as caught:
     asyncio.run(main())
 print(any("use async with" in str(warning.message) for warning in caught))`},
-		{name: "FollowUpTask", program: "python3", want: "Busy False\nBusy False\nBusy False\nBusy True\nBusy\nran", script: `
+		{name: "FollowUpTask", program: "python3", want: "Busy False\nBusy False\nBusy False\nInvalid True\nBusy\nran", script: `
 async def request(**options):
     try:
         async with distlock.hold("ledger", **options):
             print("ran")
-    except distlock.Busy as error:
-        print("Busy", "reentrant" in str(error))
+    except distlock.Error as error:
+        print(type(error).__name__, "reentrant" in str(error))
 async def blocking():
     warnings.simplefilter("ignore", RuntimeWarning)
     print(outcome("ledger", wait=3600))
@@ -168,6 +168,61 @@ async def main():
         await asyncio.create_task(blocking())
     await follow_up
 asyncio.run(main())`},
+		{name: "ExitInBlock", program: "python3", want: strings.Repeat("0 Lost Lost 3 3 0 AlreadyDone\n", 2) + "child 0", script: `
+import http.client, sys
+def expire():
+    agent = http.client.HTTPConnection(os.environ["DISTLOCK_AGENT"])
+    agent.request("POST", "/test/expire/ledger", headers={"Authorization": "Bearer " + os.environ["DISTLOCK_AGENT_SECRET"]})
+    agent.getresponse()
+def plain(work, code, **options):
+    with distlock.hold("ledger", **options):
+        work()
+        sys.exit(code)
+async def awaited(work, code, **options):
+    async with distlock.hold("ledger", **options):
+        work()
+        sys.exit(code)
+def ending(script, *arguments, **options):
+    try:
+        coroutine = script(*arguments, **options)
+        asyncio.run(coroutine)
+    except SystemExit as error:
+        return error.code
+    except distlock.Error as error:
+        return type(error).__name__
+for script in [plain, awaited]:
+    once = {"once": script.__name__}
+    print(ending(script, int, 0), ending(script, expire, 0), ending(script, expire, None, **once), ending(script, expire, 3),
+          ending(script, int, 3, **once), ending(script, int, 0, **once), ending(script, int, 0, **once), flush=True)
+with distlock.hold("ledger"):
+    if os.fork() == 0:
+        sys.exit(0)
+    print("child", os.wait()[1])`},
+		{name: "ExitAfterSignal", program: "python3", want: strings.Repeat("NotRecorded 0\n", 5) + "ran", script: `
+import functools, signal, sys
+def ignores_arguments(number, frame):
+    del number, frame
+    sys.exit(0)
+def uninstalls_itself(*arguments):
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    sys.exit()
+def raises(number, frame):
+    raise InterruptedError
+def ending(handler, **options):
+    signal.signal(signal.SIGTERM, handler)
+    try:
+        with distlock.hold("ledger", **options):
+            try:
+                signal.raise_signal(signal.SIGTERM)
+            except (KeyboardInterrupt, InterruptedError):
+                sys.exit(0)
+    except SystemExit as error:
+        return error.code or 0
+    except distlock.Error as error:
+        return type(error).__name__
+for handler in [ignores_arguments, functools.partial(ignores_arguments), uninstalls_itself, raises, signal.default_int_handler]:
+    print(ending(handler, once="work"), ending(handler))
+print(outcome("ledger", once="work"))`},
 		{name: "ForkedWorkerOfLivingParent", program: "python3", want: "Busy\nheld", script: `
 with distlock.hold("ledger") as hold:
     if os.fork() == 0:
@@ -187,9 +242,11 @@ if os.fork() == 0:
 os.wait()
 print(outcome("ledger", wait=20))`},
 		{name: "LossInTransaction", program: "java", want: "rolled back after Lost"},
-		{name: "UnfinishedFuture", program: "java", want: "DistLock ledger is released although the future that its callback returned has not completed: use callAsync"},
+		{name: "UnfinishedFuture", program: "java", want: "names callAsync: true\nBusy\ninterrupted: true\ndone"},
+		{name: "FutureWithOnce", program: "java", want: "CompletionException\nLost\nran\nAlreadyDone"},
+		{name: "CheckedMethods", program: "java", want: "[]"},
 		{name: "CanceledResult", program: "java", want: "Busy\nAlreadyDone"},
-		{name: "FollowUpCall", program: "java", want: "Busy false\nBusy false\nBusy false\nBusy on its own thread"},
+		{name: "FollowUpCall", program: "java", want: "Busy false\nBusy false\nBusy false\nInvalid on its own thread"},
 		{name: "FollowUpOfCanceledResult", program: "java", want: "Lost"},
 		{name: "Durations", program: "java", want: "ran\nInvalid\nInvalid"},
 		{name: "InheritedContext", program: "node", want: "Busy false\nBusy false\nBusy false\nwaited,waited,waited", script: `
@@ -203,7 +260,7 @@ const waiters = await distlock.hold("ledger", {}, async () => {
   return all;
 });
 console.log(String(await Promise.all(waiters)));`},
-		{name: "Within", program: "node", want: "true\nBusy\nInvalid\nran", script: `
+		{name: "Within", program: "node", want: "true\nInvalid\nInvalid\nran", script: `
 const outside = AsyncLocalStorage.snapshot();
 const outcome = (options) => distlock.hold("ledger", options, () => "ran").catch((error) => error.name);
 const ended = await distlock.hold("ledger", {}, (within) => outside(async () => {

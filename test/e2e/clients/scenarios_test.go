@@ -283,14 +283,31 @@ var scenarios = []scenario{
 		p := s.client()
 		token := p.do("hold ledger", "held")
 		p.do("hold other", "held")
-		p.do("hold ledger", "Busy") // it would wait forever
+		rejected := "Invalid"
+		if s.driver[0] == "node" || slices.Contains(s.driver, "async") { // the request is not known to be the block's own
+			rejected = "Busy"
+		}
+		p.do("hold ledger", rejected) // it would wait forever
 		p.do("end", "ok")
-		p.do("hold ledger", "Busy")
+		p.do("hold ledger waitSeconds=0", rejected)
 		p.do("hold ledger reentrant=true", "held "+token)
 		p.do("end", "ok")
 		p.do("write", "written")
 		p.do("end", "ok")
 		p.do("hold ledger", "held")
+	}},
+	{name: "Nested_OtherHolder", spec: endless, play: func(s *scene) {
+		s.CreateLock("other")
+		s.holder()
+		p := s.client()
+		p.do("hold other", "held")
+		p.do("hold ledger waitSeconds=0", "Busy")
+	}},
+	{name: "Nested_AgentUnderRun", spec: endless, play: func(s *scene) {
+		s.serve(s.kubeconfig, "run", "ledger", "--", plugin, "agent", "--port", "0")
+		p := s.client()
+		p.do("hold ledger waitSeconds=0", "Invalid")
+		p.do("hold ledger waitSeconds=0 reentrant=true", "held")
 	}},
 	{name: "Nested_OuterBlockEnds", also: []string{asyncio}, spec: endless, play: playNestingTable},
 	{name: "Nested_OutermostBlockFails", also: []string{asyncio}, spec: endless, play: func(s *scene) {

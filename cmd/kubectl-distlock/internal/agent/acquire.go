@@ -5,10 +5,8 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
-	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -23,10 +21,6 @@ const (
 const retryWindow = 5 * time.Minute
 
 const shuttingDown = "the agent is shutting down"
-
-// blockedByOwnHold is logged because a client cannot tell this case from a busy lock, and might skip its work forever.
-const blockedByOwnHold = "warning: the request for DistLock %s is blocked by the hold of this agent's own Job or kubectl distlock run. " +
-	"The client sees a busy lock, but no other process is doing its work. Remove the lock from that Job or run"
 
 // line is one line of the response to a holder. Only the first line has the constant fields.
 type line struct {
@@ -95,9 +89,6 @@ func (a *Agent) serveRequest(connected context.Context, w http.ResponseWriter, r
 		reject(w, http.StatusGone, "within: %v", context.Cause(scope))
 	case a.TestCluster != nil && errors.Is(err, lock.ErrNoLock):
 		rejectUnknownTestLock(w, req.names)
-	case errors.Is(err, lockerr.ErrInherited):
-		a.Logf(blockedByOwnHold, lockerr.LockName(strings.Join(req.names, ",")))
-		rejectAcquisition(w, err)
 	default:
 		rejectAcquisition(w, err)
 	}

@@ -32,6 +32,14 @@ var fieldNames = map[lockerr.Option]string{
 	lockerr.Shared: "mode Shared", lockerr.Exclusive: "mode Exclusive", lockerr.Reentrant: "reentrant", lockerr.Key: "the field key",
 }
 
+// rejectNested responds to a request that the hold in its field within blocks. The status is that of a held lock, because
+// only the client knows whether that hold can end while the request waits.
+func rejectNested(w http.ResponseWriter, err error) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusConflict)
+	writeJSON(w, map[string]any{"error": lockerr.Message(err, fieldNames) + "; do not share a hold with work that can outlast it", "nested": true})
+}
+
 func rejectAcquisition(w http.ResponseWriter, err error) {
 	status, message := http.StatusBadGateway, lockerr.Message(err, fieldNames)
 	switch held, isHeld := errors.AsType[*lockerr.HeldError](err); {
@@ -39,9 +47,12 @@ func rejectAcquisition(w http.ResponseWriter, err error) {
 		status = http.StatusBadRequest
 	case errors.Is(err, lock.ErrNoLock):
 		status = http.StatusNotFound
+	case errors.Is(err, lockerr.ErrInherited): // clients skip their work on 409, but no other process is doing it
+		status = http.StatusBadRequest
+		message = "the agent's own Job or kubectl distlock run holds the lock: " + message
 	case errors.Is(err, lock.ErrNested):
-		status = http.StatusConflict
-		message += "; do not share a hold with work that can outlast it"
+		rejectNested(w, err)
+		return
 	case isHeld:
 		status = http.StatusConflict
 		if errors.Is(err, context.DeadlineExceeded) {

@@ -123,7 +123,7 @@ components:
         aheadSeconds: {type: integer, minimum: 0, maximum: 3600, description: 'Priority: queue as if the request had arrived this much earlier.'}
         once: {type: string, maxLength: 100, description: The name of run-once work.}
         key: {type: string, description: Any string. The request is for this key's lock under each named parent.}
-        within: {type: string, description: 'The id of an enclosing hold. If that hold blocks the request, the response is an immediate 409.'}
+        within: {type: string, description: 'The id of an enclosing hold. If that hold blocks the request, the response is an immediate 409 with nested.'}
         reentrant: {type: boolean, description: Share the enclosing hold and its token if it covers the request. The new hold ends with the enclosing one.}
         reason: {type: string, description: 'Why the lock is held, which waiters see. It is cut after 200 characters.'}
         link: {type: string, description: 'An http or https URL of at most 400 characters, which waiters see. Any other value is ignored.'}
@@ -142,10 +142,12 @@ components:
       required: [error]
       properties:
         error: {type: string, description: The problem and its remedy.}
+        nested: {type: boolean, description: 'Set with 409 if the hold in within blocks the request, so that no other process is doing its work.'}
   responses:
     Error:
       description: >-
-        400: invalid request. 401: wrong secret. 403: the agent lacks permission, or the request comes from a website. 404: the lock
+        400: invalid request, or one that the agent's own Job or run blocks.
+        401: wrong secret. 403: the agent lacks permission, or the request comes from a website. 404: the lock
         does not exist. 408: incomplete body. 409: the lock was observed held. 410: the hold has ended. 413: the body exceeds 65536
         bytes. 502: the API server is unavailable, so the lock might be free. 503: the agent is shutting down, full or busy, the controller
         is unavailable, or the limit of per-key locks is reached.

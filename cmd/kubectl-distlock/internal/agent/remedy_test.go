@@ -27,37 +27,36 @@ func expectRejection(t *testing.T, a *Agent, status int, names, body string) str
 	return w.Body.String()
 }
 
-// Every blocked request gets the status 409. The agent warns only if its own Job or run is what blocks the request.
-func TestWarning_BlockedByOwnJob(t *testing.T) {
+// A request that the agent's own Job or run blocks is invalid, because clients skip their work on the status 409.
+func TestErrors_BlockedByOwnJob(t *testing.T) {
 	virtualtime.Run(t, func(t *testing.T) {
 		cluster := locktest.New(t, "job", "busy", "block", "free")
 		t.Setenv(v1alpha1.LockNameEnv, "job")
 		t.Setenv(v1alpha1.TokenEnv, fmt.Sprint(cluster.Hold("job").Token()))
 		cluster.Hold("busy")
-		var log strings.Builder
-		a := &Agent{Locks: cluster.Client(), Logf: func(format string, args ...any) { fmt.Fprintf(&log, format, args...) }}
+		a := &Agent{Locks: cluster.Client(), Logf: t.Logf}
 		outer, err := a.Locks.Acquire(t.Context(), "block")
 		fixture.Must(t, err)
 		block := newHeld(outer, request{})
 		a.holds.Store(block.id, block)
-		within := `{"within":"` + block.id + `"}`
+		within := `{"waitSeconds":1,"within":"` + block.id + `"}`
 
 		for _, c := range []struct {
 			names, body string
-			warns       bool
+			status      int
+			nested      bool
 		}{
-			{names: "job", body: `{"waitSeconds":0}`, warns: true},
-			{names: "job", warns: true},
-			{names: "free,job", warns: true},
-			{names: "job", body: within, warns: true},
-			{names: "block", body: within},
-			{names: "busy", body: `{"waitSeconds":0}`},
-			{names: "busy", body: `{"waitSeconds":1}`},
+			{names: "job", body: `{"waitSeconds":0}`, status: http.StatusBadRequest},
+			{names: "job", status: http.StatusBadRequest},
+			{names: "free,job", status: http.StatusBadRequest},
+			{names: "job", body: within, status: http.StatusBadRequest},
+			{names: "block", body: within, status: http.StatusConflict, nested: true},
+			{names: "busy", body: within, status: http.StatusConflict},
+			{names: "busy", body: `{"waitSeconds":0}`, status: http.StatusConflict},
 		} {
-			log.Reset()
-			expectRejection(t, a, http.StatusConflict, c.names, c.body)
-			if strings.HasPrefix(log.String(), "warning: the request for DistLock "+c.names+" ") != c.warns {
-				t.Errorf("%s %s: logged %q, want a warning: %t", c.names, c.body, &log, c.warns)
+			body := expectRejection(t, a, c.status, c.names, c.body)
+			if strings.Contains(body, `"nested":true`) != c.nested {
+				t.Errorf("%s %s: got %s, want nested: %t", c.names, c.body, body, c.nested)
 			}
 		}
 	})

@@ -7,6 +7,10 @@ import java.net.http.HttpResponse;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
+import java.util.logging.Logger;
+import java.util.stream.Stream;
 
 /** Runs the case of TestClients_LanguageHabits that its argument names. */
 public class Habits {
@@ -39,11 +43,49 @@ public class Habits {
     }
   }
 
+  /** The future ends only when call logs that it is waiting. An interrupt does not end that wait. */
   static void unfinishedFuture() throws Exception {
-    System.setErr(System.out);
-    System.setProperty("java.util.logging.SimpleFormatter.format", "%5$s%n");
-    DistLock.call("ledger", defaults, hold -> CompletableFuture.completedStage("finished"));
-    for (int i = 0; i < 2; i++) DistLock.call("ledger", defaults, hold -> new CompletableFuture<>().minimalCompletionStage());
+    var work = new CompletableFuture<String>();
+    var logger = Logger.getLogger(DistLock.class.getName());
+    logger.setFilter(entry -> {
+      System.out.println("names callAsync: " + entry.getMessage().contains("callAsync"));
+      System.out.println(request(defaults.waitSeconds(0)));
+      work.complete("done");
+      return false;
+    });
+    Thread caller = Thread.currentThread();
+    var result = DistLock.call("ledger", defaults, hold -> {
+      caller.interrupt();
+      return work.minimalCompletionStage();
+    });
+    System.out.println("interrupted: " + Thread.interrupted());
+    System.out.println(result.toCompletableFuture().getNow("unfinished"));
+    logger.setFilter(null);
+  }
+
+  static void futureWithOnce() throws Exception {
+    var once = defaults.once("work");
+    var later = CompletableFuture.delayedExecutor(100, TimeUnit.MILLISECONDS);
+    System.out.println(outcome(DistLock.call("ledger", once, hold -> CompletableFuture.supplyAsync(() -> List.of().get(0), later))));
+    var lossInFuture = new FutureTask<Void>(() -> {
+      expire();
+      return null;
+    });
+    try {
+      DistLock.call("ledger", once, hold -> {
+        later.execute(lossInFuture);
+        return lossInFuture;
+      });
+    } catch (DistLock.Lost e) {
+      System.out.println("Lost");
+    }
+    System.out.println(outcome(DistLock.call("ledger", once, hold -> CompletableFuture.supplyAsync(() -> "ran", later))));
+    System.out.println(request(once));
+  }
+
+  /** An application can commit half of its work on a checked exception. */
+  static void checkedMethods() {
+    System.out.println(Stream.of(DistLock.Hold.class.getMethods()).filter(method -> List.of(method.getExceptionTypes()).contains(DistLock.Lost.class)).toList());
   }
 
   static void canceledResult() {
@@ -68,8 +110,8 @@ public class Habits {
       }
       try {
         DistLock.run("ledger", defaults.waitSeconds(3600), inner -> {});
-      } catch (DistLock.Busy e) {
-        System.out.println("Busy on its own thread");
+      } catch (DistLock.Invalid e) {
+        System.out.println("Invalid on its own thread");
       }
     });
   }
@@ -97,6 +139,8 @@ public class Habits {
     switch (arguments[0]) {
       case "LossInTransaction" -> lossInTransaction();
       case "UnfinishedFuture" -> unfinishedFuture();
+      case "FutureWithOnce" -> futureWithOnce();
+      case "CheckedMethods" -> checkedMethods();
       case "CanceledResult" -> canceledResult();
       case "FollowUpCall" -> followUp();
       case "FollowUpOfCanceledResult" -> followUpOfCanceledResult();
