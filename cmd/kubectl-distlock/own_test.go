@@ -85,15 +85,18 @@ func TestRelease_WithdrawsWaitingRequest(t *testing.T) {
 	claimNamed(t, ns, "annas")
 }
 
-// A job can release the hold of another job of its run, whatever its link is, and then names that job.
+// A job can release the hold of another job of its run only with DISTLOCK_CLAIM, and then names that job.
 func TestRelease_SiblingJob(t *testing.T) {
 	ns := newLedgerNamespace(t)
 	inWorkflow(t, "deploy")
-	distlock(t, ns, "acquire", "ledger", "--link", ticketURL).expectSuccess(t)
+	printed := distlock(t, ns, "acquire", "ledger", "--link", ticketURL).expectSuccess(t).out
 	for _, job := range []string{"deploy", "cleanup"} { // jobs run concurrently, and those of a matrix have one name
 		t.Setenv("GITHUB_JOB", job)
 		distlock(t, ns, "run", "ledger", "--reentrant", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld)
 	}
+	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitUsage, "another job", `job "deploy"`)
+	export, _, _ := strings.Cut(printed, "\n")
+	t.Setenv(claimEnv, strings.TrimPrefix(export, "export "+claimEnv+"="))
 	distlock(t, ns, "release", "ledger").expectExit(t, 0, `job "deploy"`)
 	expectNoClaims(t, ns)
 }
@@ -150,12 +153,17 @@ func TestAttribution_UnusableText(t *testing.T) {
 	}
 }
 
-// The jobs of a matrix look like one caller, so a job that releases by the lock's name is told whose hold that was.
-func TestRelease_NamesHoldInMatrix(t *testing.T) {
+// The jobs of a matrix have one name, but only the job that acquired a lock releases it by the lock's name.
+func TestRelease_Matrix(t *testing.T) {
 	ns := newLedgerNamespace(t)
 	inWorkflow(t, "deploy")
+	t.Setenv("RUNNER_TRACKING_ID", "github_1")
 	distlock(t, ns, "acquire", "ledger", "--reason", "eu-west").expectSuccess(t)
+	t.Setenv("RUNNER_TRACKING_ID", "github_2")
+	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitUsage, "another job", "eu-west")
+	t.Setenv("RUNNER_TRACKING_ID", "github_1")
 	distlock(t, ns, "release", "ledger").expectExit(t, 0, `job "deploy"`, "eu-west")
+	expectNoClaims(t, ns)
 }
 
 func TestRelease_PausedLock(t *testing.T) {

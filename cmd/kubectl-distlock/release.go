@@ -33,6 +33,9 @@ NAME is the lock. In a script, pass $DISTLOCK_CLAIM, which is also the default: 
 later hold, and releasing it twice is safe. To release another user's hold, pass lockclaim/NAME.
 release then names that user, and asks first on a terminal.
 
+A lock's name does not select the hold of another job of a pipeline or, on Linux, of another script or
+terminal that is still running. release then fails, or asks on a terminal.
+
 Exit codes: %d you do not hold the lock, %d lock not found, %d the hold had already ended. Code 0 does
 not prove that the lock was held throughout: $DISTLOCK_CLAIM also returns 0 after a revocation or deletion.`, cli.ExitUsage, cli.ExitNoLock, cli.ExitLost),
 		Example: cli.Examples(`
@@ -51,6 +54,7 @@ not prove that the lock was held throughout: $DISTLOCK_CLAIM also returns 0 afte
 
 func (o *releaseOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
 	o.Command = []string{"release"}
+	o.Ends = true
 	claim, err := o.Find(ctx, c, args)
 	if errors.Is(err, claimant.ErrEnded) {
 		c.Infof("%v: nothing to release", err)
@@ -82,7 +86,7 @@ func warnIfStillHeld(ctx context.Context, c *cli.Cluster, args []string) {
 	if len(args) > 0 {
 		return
 	}
-	own, _ := claimant.OwnHolds(ctx, c, os.Getenv(v1alpha1.LockNameEnv)) // the warning is optional
+	own, _, _ := claimant.OwnHolds(ctx, c, os.Getenv(v1alpha1.LockNameEnv)) // the warning is optional
 	for _, claim := range own {
 		c.Infof("warning: you have a later hold of DistLock %q; to release it, run: %s", claim.Spec.LockName, c.Suggest("release", "lockclaim/"+claim.Name))
 	}

@@ -19,14 +19,34 @@ func TestNested_FailsOrReenters(t *testing.T) {
 	distlock(t, ns, "create", "other").expectSuccess(t)
 	run := "'" + strings.Join(process(t, ns, "run", "--wait=1m").Args, "' '") + "' "
 	for _, inner := range []string{"ledger", "other,ledger", "other -- " + run + "ledger"} {
-		if out := startRun(t, ns, run+inner+" -- true 2>&1").awaitExit(t, cli.ExitHeld); !strings.Contains(out, "add --reentrant") {
+		if out := startRun(t, ns, run+inner+" -- true 2>&1").awaitExit(t, cli.ExitRunFailed); !strings.Contains(out, "add --reentrant") {
 			t.Errorf("run %s printed %q", inner, out)
 		}
 	}
 	// The last command shows that the inner run has not released the lock.
 	startRun(t, ns, `token=$(`+run+`ledger --reentrant -- printenv DISTLOCK_FENCING_TOKEN) && [ "$token" = "$DISTLOCK_FENCING_TOKEN" ] || exit 1
-		`+run+`ledger -- true`).awaitExit(t, cli.ExitHeld)
+		`+run+`ledger -- true`).awaitExit(t, cli.ExitRunFailed)
 	awaitFree(t, ns)
+}
+
+// A try-lock gets the code on which scripts skip their work only if the enclosing hold is not enough to block it.
+func TestNested_TryLockSkipsOnlyForOthers(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "create", "pool", "--capacity", "2").expectSuccess(t)
+	as(t, "anna", ns, "acquire", "pool").expectSuccess(t)
+	for _, c := range []struct {
+		outer, inner string
+		want         int
+	}{
+		{outer: "ledger", inner: "run ledger --no-wait -- true", want: cli.ExitRunFailed},
+		{outer: "ledger", inner: "run pool,ledger --exclusive --no-wait -- true", want: cli.ExitRunFailed},
+		{outer: "ledger", inner: "acquire ledger --no-wait", want: cli.ExitFailed},
+		{outer: "pool", inner: "run pool --no-wait -- true", want: cli.ExitHeld},
+		{outer: "pool", inner: "acquire pool --no-wait", want: cli.ExitHeld},
+	} {
+		start(t, pluginScript(t, ns, "$plugin run "+c.outer+" -- $plugin "+c.inner)).awaitExit(t, c.want)
+	}
 }
 
 // The acquire subcommand warns when it is waiting for the enclosing hold.

@@ -78,11 +78,13 @@ func TestTerminal_CommandReadsInput(t *testing.T) {
 func TestTerminal_AcquirePrintsReleaseHint(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
-	_, screen := onTerminal(t, pluginScript(t, ns, `$plugin lock ledger; echo done`))
+	cmd := pluginScript(t, ns, `$plugin lock ledger; echo done`)
+	_, screen := onTerminal(t, cmd)
 	_, release, _ := strings.Cut(screen.until(t, "kubectl distlock release "), "kubectl distlock ")
 	if seen := strings.Join(screen.seen, "\n"); !strings.HasPrefix(release, "release ledger ") || strings.Contains(seen, "export") {
 		t.Errorf("printed %q", seen)
 	}
+	fixture.Must(t, cmd.Wait())
 	distlock(t, "default", strings.Fields(release)...).expectSuccess(t)
 	awaitFree(t, ns)
 }

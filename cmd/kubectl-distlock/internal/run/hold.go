@@ -86,7 +86,7 @@ func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Cl
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), preflightTimeout)
 	defer cancel()
-	switch held := errors.Is(err, lock.ErrHeld) && !errors.Is(err, lock.ErrNested); {
+	switch held := errors.Is(err, lock.ErrHeld); {
 	case errors.Is(err, lock.ErrNoLock) && !protocol.IsMultiLock(name):
 		return nil, c.LockNotFound(ctx, name)
 	case held && o.NoWait:
@@ -122,9 +122,9 @@ func warnAboutParents(ctx context.Context, c *cli.Cluster, names string) (await 
 // withExitCode classifies an error of package lock.
 func (o *runOptions) withExitCode(name string, err error) error {
 	switch {
-	case errors.Is(err, lock.ErrNested):
+	case errors.Is(err, lock.ErrNested) && o.reentrant && !isNamedInEnv(name): // the user's reservation does not enclose this process
 		return cli.ExitWith(cli.ExitHeld, "%s", lockerr.Message(err, flagNames))
-	case errors.Is(err, lock.ErrInvalid):
+	case errors.Is(err, lock.ErrNested), errors.Is(err, lock.ErrInvalid):
 		return cli.ExitWith(cli.ExitRunFailed, "%s", lockerr.Message(err, flagNames))
 	case errors.Is(err, lock.ErrNoLock):
 		return cli.ExitError{Code: cli.ExitNoLock, Err: err}
@@ -161,7 +161,7 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 		return nil, err
 	}
 	h, err := locks.TryAcquire(ctx, name, o.lockOptions()...)
-	if errors.Is(err, lock.ErrHeld) && !errors.Is(err, lock.ErrNested) {
+	if errors.Is(err, lock.ErrHeld) {
 		if o.NoWait && o.Ahead > 0 && !o.waitsForOthers(ctx, c, name, nil) {
 			return o.tryToOvertake(ctx, locks, name)
 		}
@@ -170,7 +170,7 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 	notCreated := errors.Is(err, lock.ErrNotMade)
 	outage := errors.Is(err, lock.ErrUnavailable) && o.Wait > 0
 	temporary := notCreated || outage || errors.Is(err, lock.ErrHeld)
-	if o.NoWait || ctx.Err() != nil || errors.Is(err, lock.ErrNested) || !temporary {
+	if o.NoWait || ctx.Err() != nil || !temporary {
 		return h, err
 	}
 	w := progress.Start(ctx, c.Plugin)
@@ -216,6 +216,9 @@ func (o *runOptions) acquireAll(ctx context.Context, c *cli.Cluster, locks *lock
 		outer = enclosing.FromEnv("")
 	}
 	held := slices.ContainsFunc(protocol.LockNames(names), func(name string) bool { return o.waitsForOthers(ctx, c, name, outer) })
+	if held && !o.reentrant && o.BlockedByEnclosing(ctx, c, names) != "" {
+		held = false // no other holder's release would help, so package lock reports the deadlock
+	}
 	if held {
 		o.suggestReentrant(ctx, c, names)
 	}

@@ -39,6 +39,8 @@ type runOptions struct {
 	grace     time.Duration
 	hasGrace  bool // --grace was given
 
+	stopBackground bool // the command's background processes are helpers, so stopping them is no failure
+
 	contexts []string // the clusters of a quorum lock
 
 	renewalFailure atomic.Pointer[error] // the last one
@@ -96,6 +98,8 @@ func Command(p *cli.Plugin) *cobra.Command {
 		return o.lease == 0 || valid
 	})
 	cli.Restrict(cmd, "grace", "must be a duration such as 30s, and must not be negative", func() bool { return o.grace >= 0 })
+	cmd.Flags().BoolVar(&o.stopBackground, "stop-background", false, "Do not fail if background processes have to be stopped after --grace, because they are only helpers, such as kubectl port-forward.")
+	cmd.MarkFlagsMutuallyExclusive("once", "stop-background")
 	o.AddKey(cmd)
 	o.AddAttribution(cmd)
 	cmd.Flags().BoolVar(&o.reentrant, "reentrant", false, "If you have acquired the lock, or an enclosing run or Job holds it, run under that hold and token.")
@@ -111,7 +115,8 @@ DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT.
 Signals are forwarded to the command. On Linux, the command stops its own children after SIGTERM,
 unless it is a shell. If the hold is lost or revoked, the command receives SIGTERM, and all its
 processes receive SIGKILL before the lease ends. Background processes that outlive the command get
---grace to finish, and are then stopped. A daemon whose parent is a shell or has exited keeps running.
+--grace to finish. They are then stopped, and run fails unless you pass --stop-background. A daemon
+whose parent is a shell or has exited keeps running.
 run needs permission to signal the command, so put sudo before run.
 
 Ctrl-Z stops the command and the renewal of its lease. After fg or bg, the command continues only
@@ -127,9 +132,11 @@ It also shares your own hold from acquire, and stops the command before that hol
 
 run can be a container's entry point, and reaps orphans as PID 1.
 
-Exit codes: the command's own code, %d+N command ended by signal N, %d invalid usage, %d lock not
-found, %d lock held (--no-wait or nested), %d timed out (--wait), %d hold lost or revoked, %d failure before
-the command started, %d command not executable, %d command not found.`, cli.ExitSignal, cli.ExitUsage, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitRunFailed, cli.ExitCannotRun, cli.ExitNotFound)
+Exit codes: the command's own code, %d+N command ended by signal N, %d background processes stopped or
+work not recorded, %d invalid usage, %d lock not found, %d lock held (--no-wait), %d timed out (--wait),
+%d hold lost or revoked, %d nested request or another failure before the command started, %d command not
+executable, %d command not found.`,
+		cli.ExitSignal, cli.ExitFailed, cli.ExitUsage, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitRunFailed, cli.ExitCannotRun, cli.ExitNotFound)
 }
 
 // withRunCode sets ExitRunFailed on an error that has no exit code.
@@ -216,6 +223,7 @@ func (o *runOptions) runUnderLock(ctx context.Context, c *cli.Cluster, locks *lo
 	defer stop()
 	if o.reentrant {
 		if s.UntilEnd, err = followReservation(watching, c, h); err != nil {
+			_ = h.Release(ctx) // closing the client retries and reports a failure
 			return err
 		}
 	}
@@ -270,19 +278,17 @@ type runHold interface {
 // complete instead of h.Release.
 func (o *runOptions) runAndRelease(ctx context.Context, s *supervisor.Supervisor, cmd supervisor.Command, h runHold, complete func(context.Context) error) error {
 	result, failure := s.Run(h, cmd) //nolint:contextcheck // only the hold stops the command
-	release, unrecorded := complete, error(nil)
+	release, incomplete := complete, error(nil)
 	if result.Code != 0 || failure != nil || result.Interrupted != 0 || result.Stopped != "" {
 		release = h.Release
-		if result.Code == 0 && o.once != "" {
-			unrecorded = o.whyUnrecorded(result, failure)
-		}
+		incomplete = o.whyIncomplete(result, failure)
 	}
 	if result.Abandoned {
-		exitWithoutRelease(outcomeOf(result, failure, unrecorded, nil), s.Logf)
+		exitWithoutRelease(outcomeOf(result, failure, incomplete, nil), s.Logf)
 	}
 	released := release(ctx)
 	switch {
-	case result.Stopped == "":
+	case result.Stopped == "", o.stopBackground:
 	case result.Denied:
 		s.Logf("warning: these background processes did not finish in time: %s. Let the command wait for them, or raise --grace", result.Stopped)
 	default:
@@ -292,7 +298,22 @@ func (o *runOptions) runAndRelease(ctx context.Context, s *supervisor.Supervisor
 	if released != nil && !isInOutcome {
 		s.Logf("%v; the hold ends when its lease expires", released)
 	}
-	return outcomeOf(result, failure, unrecorded, released)
+	return outcomeOf(result, failure, incomplete, released)
+}
+
+// whyIncomplete returns the error for a command that was interrupted or has left processes behind, if its exit code 0
+// does not count as a success.
+func (o *runOptions) whyIncomplete(result supervisor.Result, failure error) error {
+	switch {
+	case result.Code != 0:
+		return nil
+	case o.once != "":
+		return o.whyUnrecorded(result, failure)
+	case result.Stopped == "", o.stopBackground, failure != nil:
+		return nil
+	}
+	return fmt.Errorf("the command exited with code 0, but its background processes (%s) did not finish in time\n"+
+		"Let the command wait for those processes or end them. If they are only helpers, add --stop-background", result.Stopped)
 }
 
 // whyUnrecorded returns the error for run-once work that does not count, although its command has exited with code 0.
@@ -304,18 +325,18 @@ func (o *runOptions) whyUnrecorded(result supervisor.Result, failure error) erro
 		"Let the command wait for those processes or end them, or raise --grace", o.once, result.Stopped, o.grace, lock.ErrNotRecorded)
 }
 
-// outcomeOf returns the error of run, with its exit code. failure is the error of the supervisor, unrecorded says why
-// run-once work does not count, and released is the error of the release.
-func outcomeOf(result supervisor.Result, failure, unrecorded, released error) error {
+// outcomeOf returns the error of run, with its exit code. failure is the error of the supervisor, incomplete says why
+// the command's exit code 0 does not count, and released is the error of the release.
+func outcomeOf(result supervisor.Result, failure, incomplete, released error) error {
 	switch {
 	case errors.Is(failure, supervisor.ErrStart):
 		return cli.ExitWith(cli.ExitCannotRun, "COMMAND: %w", failure)
 	case failure != nil, errors.Is(released, lock.ErrNotHeld):
-		return cli.ExitError{Code: cli.ExitLost, Err: errors.Join(cmp.Or(failure, released), unrecorded)}
+		return cli.ExitError{Code: cli.ExitLost, Err: errors.Join(cmp.Or(failure, released), incomplete)}
 	case errors.Is(released, lock.ErrNotRecorded):
 		return cli.ExitError{Code: cli.ExitFailed, Err: released}
-	case unrecorded != nil:
-		return cli.ExitError{Code: cli.ExitFailed, Err: unrecorded}
+	case incomplete != nil:
+		return cli.ExitError{Code: cli.ExitFailed, Err: incomplete}
 	case result.Code != 0:
 		return cli.ExitError{Code: result.Code}
 	}

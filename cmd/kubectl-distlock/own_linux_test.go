@@ -1,0 +1,89 @@
+package main
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// unattended returns a script that is neither on a terminal nor in a pipeline, as under cron.
+func unattended(t *testing.T, ns, script string) *exec.Cmd {
+	t.Helper()
+	cmd := pluginScript(t, ns, script)
+	cmd.Env = append(cmd.Env, "GITHUB_ACTIONS=")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	return cmd
+}
+
+// outcomeOfScript runs a script to its end.
+func outcomeOfScript(cmd *exec.Cmd) result {
+	out, _ := cmd.CombinedOutput() // the result has the exit code
+	return result{out: string(out), code: cmd.ProcessState.ExitCode()}
+}
+
+// A lock's name selects the hold of a running script only for that script. DISTLOCK_CLAIM selects it anywhere.
+func TestOwnHold_OtherScriptIsRunning(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	const deploy = "$plugin run ledger --reentrant -- true"
+	owner := start(t, unattended(t, ns, `lock=$($plugin acquire ledger --claim first) && echo "$lock" && read go
+		`+deploy+` && timeout 600 $plugin release ledger`))
+	export := owner.until(t, "DISTLOCK_CLAIM")
+	other := func(script string) result { return outcomeOfScript(unattended(t, ns, script)) }
+	other("$plugin release ledger").expectExit(t, cli.ExitUsage, "still running", "release lockclaim/first")
+	other(deploy).expectExit(t, cli.ExitUsage, "still running", export)
+	other("$plugin run ledger --no-wait -- true").expectExit(t, cli.ExitHeld)
+	other(export + "; " + deploy).expectSuccess(t)
+	claimNamed(t, ns, "first")
+	fixture.Must(t, owner.stdin.Close())
+	owner.awaitExit(t, 0)
+	expectNoClaims(t, ns)
+
+	other("$plugin acquire ledger; true").expectSuccess(t)
+	other(deploy + " && $plugin release ledger").expectSuccess(t) // its script has ended
+	expectNoClaims(t, ns)
+}
+
+// Scripts are told apart even if one scheduler starts them in its own session and process group.
+func TestOwnHold_ScriptsOfOneScheduler(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	outcomeOfScript(unattended(t, ns, fmt.Sprintf(`export plugin; cd %q; mkfifo acquired finish
+		sh -c '$plugin acquire ledger; echo >acquired; read go <finish' &
+		read go <acquired
+		sh -c '$plugin release ledger; echo "while it runs: $?"'
+		echo >finish; wait
+		sh -c '$plugin release ledger; echo "after its end: $?"'`, t.TempDir()))).expectExit(t, 0, "while it runs: 64", "after its end: 0")
+	expectNoClaims(t, ns)
+}
+
+// A person can use a reservation from elsewhere while its terminal is open. Releasing it there needs a confirmation.
+func TestOwnHold_OtherTerminal(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	terminal := func(script string) (func(string), *lineReader) {
+		cmd := pluginScript(t, ns, script)
+		cmd.Env = append(cmd.Env, plainTerminal...)
+		keyboard, screen := onTerminal(t, cmd)
+		return func(keys string) { sendKeys(t, keyboard, keys) }, screen
+	}
+	_, first := terminal("$plugin acquire ledger --claim mine; echo reserved it; read go")
+	first.until(t, "reserved it")
+	outcomeOfScript(unattended(t, ns, "$plugin run ledger --reentrant -- true && $plugin extend ledger --for 1h")).expectSuccess(t)
+	outcomeOfScript(unattended(t, ns, "$plugin release ledger")).expectExit(t, cli.ExitUsage)
+	answer, second := terminal(`for _ in 1 2; do $plugin release ledger; echo "code $?"; done`)
+	answer("\n")
+	second.until(t, "code 1")
+	claimNamed(t, ns, "mine")
+	answer("y\n")
+	second.until(t, "code 0")
+	if seen := strings.Join(second.seen, "\n"); strings.Count(seen, "[y/N]") != 2 {
+		t.Errorf("each release must ask once:\n%s", seen)
+	}
+	expectNoClaims(t, ns)
+}
