@@ -242,7 +242,7 @@ if os.fork() == 0:
 os.wait()
 print(outcome("ledger", wait=20))`},
 		{name: "LossInTransaction", program: "java", want: "rolled back after Lost"},
-		{name: "UnfinishedFuture", program: "java", want: "names callAsync: true\nBusy\ninterrupted: true\ndone"},
+		{name: "UnfinishedFuture", program: "java", want: "after ten seconds: true\nnames callAsync: true\nBusy\ninterrupted: true\ndone"},
 		{name: "FutureWithOnce", program: "java", want: "CompletionException\nLost\nran\nAlreadyDone"},
 		{name: "CheckedMethods", program: "java", want: "[]"},
 		{name: "CanceledResult", program: "java", want: "Busy\nAlreadyDone"},

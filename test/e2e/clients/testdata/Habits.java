@@ -47,7 +47,9 @@ public class Habits {
   static void unfinishedFuture() throws Exception {
     var work = new CompletableFuture<String>();
     var logger = Logger.getLogger(DistLock.class.getName());
+    long began = System.nanoTime();
     logger.setFilter(entry -> {
+      System.out.println("after ten seconds: " + (System.nanoTime() - began >= TimeUnit.SECONDS.toNanos(10)));
       System.out.println("names callAsync: " + entry.getMessage().contains("callAsync"));
       System.out.println(request(defaults.waitSeconds(0)));
       work.complete("done");
