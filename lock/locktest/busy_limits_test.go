@@ -101,7 +101,7 @@ func TestBusyLock_SignalDuringRelease(t *testing.T) {
 	for name, shutDown := range map[string]func(context.Context, *lock.Client, *lock.Hold) error{
 		"Release": func(ctx context.Context, _ *lock.Client, h *lock.Hold) error { return h.Release(ctx) },
 		"Close": func(ctx context.Context, c *lock.Client, h *lock.Hold) error {
-			context.AfterFunc(h.Context(), func() { _ = h.Release(ctx) })
+			context.AfterFunc(h.Context(), func() { _ = h.Release(ctx) }) //nolint:contextcheck // the worker follows its hold
 			return c.Close(ctx)
 		},
 	} {

@@ -29,7 +29,7 @@ func findProcess(pid string) *process {
 	if _, err := strconv.ParseUint(pid, 10, 32); err != nil {
 		return nil
 	}
-	stat, _ := os.ReadFile("/proc/" + pid + "/stat") //nolint:gosec // a number
+	stat, _ := os.ReadFile("/proc/" + pid + "/stat") // it is empty after an error
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	if len(fields) <= startTime || fields[state] == "Z" {
 		return nil

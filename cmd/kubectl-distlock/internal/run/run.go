@@ -309,7 +309,7 @@ func (o *runOptions) whyIncomplete(result supervisor.Result, failure error) erro
 		return nil
 	case o.once != "":
 		return o.whyUnrecorded(result, failure)
-	case result.Stopped == "", o.stopBackground, failure != nil:
+	case result.Stopped == "", o.stopBackground:
 		return nil
 	}
 	return fmt.Errorf("the command exited with code 0, but its background processes (%s) did not finish in time\n"+
