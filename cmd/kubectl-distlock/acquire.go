@@ -68,14 +68,16 @@ DISTLOCK_FENCING_TOKEN and DISTLOCK_SLOT. On failure, it prints the shell comman
 eval fails with the same exit code. A script should release the lock in a trap, or use run instead.
 
 Exit codes: %d lock not found, %d lock held (--no-wait), %d timed out (--wait), %d claim revoked or
-deleted while waiting, %d+N interrupted by signal N.`, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitSignal),
+deleted while waiting, %d+N interrupted by signal N. If --no-wait fails because of the hold that this
+process is running under, the code is %d.`, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitSignal, cli.ExitFailed),
 		Example: cli.Examples(`
 			# Reserve an environment for two hours
 			kubectl distlock acquire staging --for 2h --reason "load test"
-			# Acquire the lock and release it when the script exits
+			# Release the lock when the script exits, and fail at the end unless it is still held
 			lock=$(kubectl distlock acquire ledger) || exit
 			eval "$lock"
 			trap 'kubectl distlock release "$DISTLOCK_CLAIM"' EXIT
+			./settle.sh && kubectl distlock extend "$DISTLOCK_CLAIM" --for 5s
 			# Wait up to ten minutes for two permits of a semaphore
 			kubectl distlock acquire builders --wait 10m --permits 2
 			# Fail if the lock is held
@@ -213,7 +215,7 @@ func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names stri
 		}
 		granted, err := o.waitAndConfirm(ctx, inTime, c, claim)
 		if !errors.Is(err, errLapsed) {
-			return granted, err
+			return granted, o.explainNested(ctx, c, names, err)
 		}
 		c.Infof("%v: queuing again", err)
 	}

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -169,6 +171,25 @@ func TestRunOnce_BackgroundProcess(t *testing.T) {
 		t.Errorf("printed %q", out)
 	}
 	untilLock(t, ns, "ledger", "recorded", func(l *v1alpha1.DistLock) bool { return len(l.Status.Done) == 1 })
+}
+
+// Stopping a background process is a failure, unless it is declared to be a helper.
+func TestRun_StoppedBackgroundProcess(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	const leavesSleep = "mkfifo $0; (exec sleep 3600 3>$0) & : <$0; "
+	run := func(script string, flags ...string) result {
+		args := slices.Concat([]string{"run", "ledger"}, flags, []string{"--", "sh", "-c", script, filepath.Join(t.TempDir(), "started")})
+		cmd := process(t, ns, args...)
+		cmd.Stderr = nil
+		return outcomeOfScript(cmd)
+	}
+	run(leavesSleep, "--grace=1s").expectExit(t, cli.ExitFailed, "(sleep)", "--stop-background")
+	run(leavesSleep+"exit 3", "--grace=100ms").expectExit(t, 3)
+	run(leavesSleep, "--grace=100ms", "--stop-background").expectSuccess(t)
+	run("(sleep 0.3; echo uploaded) &", "--grace=1h").expectExit(t, 0, "uploaded")
+	run("true", "--once=backup", "--stop-background").expectExit(t, cli.ExitUsage, "stop-background")
+	awaitFree(t, ns)
 }
 
 // A signal ends the wait for background processes, and is no success.

@@ -1,6 +1,7 @@
 package claimant
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -19,10 +20,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
-// The annotations with which acquire records its Caller, in addition to the attribution. Version 0.4.0 wrote neither.
+// The annotations with which acquire records its Caller, in addition to the attribution. A stored claim can lack any of them.
 const (
-	originAnnotation = "distlock.dev/origin"
-	jobAnnotation    = "distlock.dev/pipeline-job"
+	originAnnotation    = "distlock.dev/origin"
+	jobAnnotation       = "distlock.dev/pipeline-job"
+	executionAnnotation = "distlock.dev/pipeline-execution"
+	lineageAnnotation   = "distlock.dev/processes"
+	terminalAnnotation  = "distlock.dev/on-terminal"
 )
 
 // The kinds of origin.
@@ -40,6 +44,10 @@ type Caller struct {
 	v1alpha1.Attribution
 	origin string // empty if unknown
 	job    string // within a pipeline run
+	// execution tells apart the jobs of a matrix, which can have one name.
+	execution string
+	// processes are those of this command. They are unknown in a pipeline, and for the caller of a stored claim.
+	processes ancestry
 }
 
 // FindCaller returns the caller of this command.
@@ -53,10 +61,21 @@ func (f *AttributionFlags) Caller(ctx context.Context, c *cli.Cluster) Caller {
 	if run := attribution.PipelineRun(os.Getenv); run != (v1alpha1.Attribution{}) {
 		me.origin = runPrefix + digest(run.Link)
 		me.job = fmt.Sprintf("%.128s", attribution.StorableText(attribution.PipelineJob(os.Getenv)))
-	} else if id := homeID(); id != "" {
+		me.execution = digest(executionID())
+		return me
+	}
+	if id := homeID(); id != "" {
 		me.origin = homePrefix + digest(id)
 	}
+	me.processes = ownAncestry()
 	return me
+}
+
+// executionID returns a value that all steps of a pipeline's job share. Where the pipeline sets none, as in Tekton, the
+// jobs usually have their own hosts.
+func executionID() string {
+	host, _ := os.Hostname() // the job's name is compared too
+	return cmp.Or(os.Getenv("RUNNER_TRACKING_ID"), os.Getenv("CI_JOB_ID"), host)
 }
 
 // InPipeline reports whether this command is part of a pipeline run.
@@ -85,16 +104,28 @@ func homeID() string {
 // Annotate records the caller in a new claim.
 func (me Caller) Annotate(claim *v1alpha1.LockClaim) {
 	lockclaim.Annotate(claim, me.Attribution)
-	if me.origin != "" {
-		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, originAnnotation, me.origin)
+	for key, value := range map[string]string{
+		originAnnotation:    me.origin,
+		jobAnnotation:       me.job,
+		executionAnnotation: me.execution,
+		lineageAnnotation:   strings.Join(me.processes.lineage(), ","),
+	} {
+		if value != "" {
+			metav1.SetMetaDataAnnotation(&claim.ObjectMeta, key, value)
+		}
 	}
-	if me.job != "" {
-		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, jobAnnotation, me.job)
+	if me.processes.hasTerminal() {
+		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, terminalAnnotation, "true")
 	}
 }
 
 func callerOf(claim *v1alpha1.LockClaim) Caller {
-	return Caller{Attribution: lockclaim.AttributionOf(claim), origin: claim.Annotations[originAnnotation], job: claim.Annotations[jobAnnotation]}
+	return Caller{
+		Attribution: lockclaim.AttributionOf(claim),
+		origin:      claim.Annotations[originAnnotation],
+		job:         claim.Annotations[jobAnnotation],
+		execution:   claim.Annotations[executionAnnotation],
+	}
 }
 
 // Owns reports whether acquire created a claim for this caller. Every subcommand decides that here.
@@ -142,12 +173,28 @@ func login(userAndHost string) string {
 	return userAndHost[:max(strings.LastIndexByte(userAndHost, '@'), 0)]
 }
 
-// SiblingJob returns the job that created one of the caller's claims, if that is another job of the same pipeline run.
-func (me Caller) SiblingJob(claim *v1alpha1.LockClaim) string {
-	if job := callerOf(claim).job; job != me.job {
-		return job
-	}
-	return ""
+// isOtherJobs reports whether one of the caller's claims is from another job of the same pipeline run.
+func (me Caller) isOtherJobs(claim *v1alpha1.LockClaim) bool {
+	creator := callerOf(claim)
+	otherName := creator.job != "" && creator.job != me.job
+	otherExecution := creator.execution != "" && creator.execution != me.execution
+	return otherName || otherExecution
+}
+
+// isOtherScripts reports whether one of the caller's claims is from another script or terminal that is still running.
+func (me Caller) isOtherScripts(claim *v1alpha1.LockClaim) bool {
+	return me.processes.isOutside(strings.SplitN(claim.Annotations[lineageAnnotation], ",", maxLineage))
+}
+
+// mayEnd reports whether a lock's name is enough to release one of the caller's claims.
+func (me Caller) mayEnd(claim *v1alpha1.LockClaim) bool {
+	return !me.isOtherJobs(claim) && !me.isOtherScripts(claim)
+}
+
+// mayShare reports whether a lock's name is enough to work under one of the caller's claims. A person can reserve a lock
+// in one terminal, and use it from elsewhere.
+func (me Caller) mayShare(claim *v1alpha1.LockClaim) bool {
+	return me.mayEnd(claim) || claim.Annotations[terminalAnnotation] != ""
 }
 
 // Describe says whose claim it is, as in `anna, until 17:00, load test [user anna (authenticated), …]`.

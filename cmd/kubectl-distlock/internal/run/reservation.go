@@ -5,6 +5,8 @@ package run
 import (
 	"context"
 	"math"
+	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -32,27 +34,34 @@ const (
 )
 
 // withOwnHolds returns the holds that enclose this process, and those that its user has acquired. It returns nil in a
-// pipeline, where the parallel jobs of a matrix look like one caller, so only the variables from acquire share a hold.
+// pipeline, where the parallel jobs of a matrix can look like one caller, so only the variables from acquire share a hold.
 // It fails if it would have to guess which reservation the command is meant for.
 func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) (enclosing.Holds, error) {
 	if claimant.InPipeline() {
 		return nil, nil
 	}
-	own, _ := claimant.OwnHolds(ctx, c, names) // after an error, the request queues as any other
+	own, concurrent, _ := claimant.OwnHolds(ctx, c, names) // after an error, the request queues as any other
 	for _, claim := range own {
 		if lockclaim.IsRevoked(claim) {
 			c.Infof("you hold DistLock %q, but it was revoked, so stop its work and run: %s", claim.Spec.LockName, c.Suggest("release", claim.Spec.LockName))
 		}
 	}
 	outer := enclosing.FromEnv("")
-	if len(own) == 0 || enclosesAll(ctx, c, outer, names) {
+	if len(own)+len(concurrent) == 0 || enclosesAll(ctx, c, outer, names) {
 		return nil, nil
 	}
-	own, err := claimant.SelectToShare(ctx, c, own, names)
+	own, err := claimant.SelectToShare(ctx, c, own, concurrent, names)
 	for _, claim := range own {
 		outer = outer.With(claim.Spec.LockName, claim.Status.FencingToken, enclosing.Owner(protocol.ClaimOwner(claim.UID)))
 	}
 	return outer, err
+}
+
+// isNamedInEnv reports whether the environment names a reservation, or a hold of one of the locks.
+func isNamedInEnv(names string) bool {
+	outer := enclosing.FromEnv("")
+	hasHold := func(name string) bool { return len(outer[name]) > 0 }
+	return os.Getenv(enclosing.ClaimEnv) != "" || slices.ContainsFunc(protocol.LockNames(names), hasHold)
 }
 
 // enclosesAll reports whether the environment names a hold of each lock, which is not known to have ended.
