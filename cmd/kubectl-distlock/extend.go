@@ -40,7 +40,7 @@ type extendOptions struct {
 }
 
 func extendCommand(p *cli.Plugin) *cobra.Command {
-	o := &extendOptions{}
+	o := &extendOptions{Target: claimant.Target{Limits: true}}
 	cmd := &cobra.Command{
 		Use:        "extend [NAME]",
 		SuggestFor: []string{"renew", "refresh", "prolong"},

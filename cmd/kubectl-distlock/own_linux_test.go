@@ -36,6 +36,7 @@ func TestOwnHold_OtherScriptIsRunning(t *testing.T) {
 	export := owner.until(t, "DISTLOCK_CLAIM")
 	other := func(script string) result { return outcomeOfScript(unattended(t, ns, script)) }
 	other("$plugin release ledger").expectExit(t, cli.ExitUsage, "still running", "release lockclaim/first")
+	other("$plugin extend ledger --for 5s").expectExit(t, cli.ExitUsage, "still running") // that would give it an end time
 	other(deploy).expectExit(t, cli.ExitUsage, "still running", export)
 	other("$plugin run ledger --no-wait -- true").expectExit(t, cli.ExitHeld)
 	other(export + "; " + deploy).expectSuccess(t)
