@@ -87,8 +87,13 @@ func (w *jobWriter) awaitCounting(ctx context.Context, d *decision, job *batchv1
 	if workload.StateOf(job).Token == "" && workload.StateOf(job).Stopped {
 		return nil // it has never had a pod
 	}
+	return w.awaitSuccess(ctx, job, w.tracker.RevokedFor(d.Stored.UID, h.Owner))
+}
+
+// awaitSuccess is awaitCounting for any Job, with or without a hold. due is for how long its stop has been due.
+func (w *jobWriter) awaitSuccess(ctx context.Context, job *batchv1.Job, due time.Duration) error {
 	live, err := liveJobState(ctx, w.cluster.Live, protocol.JobRef(job.Name, job.UID), job.Namespace)
-	if err == nil && live.DefersStop(w.tracker.RevokedFor(d.Stored.UID, h.Owner)) {
+	if err == nil && live.DefersStop(due) {
 		return ErrStale
 	}
 	return err

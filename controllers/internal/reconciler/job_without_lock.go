@@ -9,7 +9,7 @@ package reconciler
 // the same, so live reads of the Job and the lock come first.
 //
 // If the lock has room, the decision gives the Job a revoked hold, and job_revoke.go suspends it. Otherwise the request
-// stays in the queue, and this file suspends the Job.
+// stays in the queue, and this file suspends the Job. Both first let the Job controller count a success.
 
 import (
 	"context"
@@ -150,6 +150,9 @@ func (w *jobWriter) suspendWithoutLock(ctx context.Context, d *decision) error {
 func (w *jobWriter) suspendStarted(ctx context.Context, d *decision, job *batchv1.Job) error {
 	if !workload.StateOf(job).Started {
 		return nil // the Job's start triggers another reconcile
+	}
+	if err := w.awaitSuccess(ctx, job, w.tracker.StoppingFor(job.UID, workload.StateOf(job).Token)); err != nil {
+		return err
 	}
 	patch := append(objects.TestUnchanged(job, false), objects.Set("/spec/suspend", true))
 	if len(d.State.Spec.Slots) > 0 && wasHolder(job) {

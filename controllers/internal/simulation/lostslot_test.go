@@ -240,3 +240,28 @@ func TestLostSlot_LaggingPodWatchBlocksNothing(t *testing.T) {
 		w.within(30*time.Second, "the waiter starts", waiter.started)
 	})
 }
+
+// A Job loses its hold while only its sidecar is still stopping. Its success counts, so its work is not repeated.
+func TestLostSlot_FinishedWorkCounts(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(fourSlots, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
+		finished := w.local.start(request{kind: job, locks: "a", jobShape: jobShape{sidecarStop: 6 * time.Second, backoffLimit: 6}})
+		w.runFor(2 * time.Second)
+		w.local.loseHold("a", finished)
+		w.within(3*time.Minute, "the Job succeeds in its first run", func() bool { return finished.outcome == succeeded && len(finished.runs) == 1 })
+	})
+}
+
+// A sidecar that never stops delays the suspension of such a Job by no more than its grace period.
+func TestLostSlot_SidecarNeverStops(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(fourSlots, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: time.Hour})
+		finished := w.local.start(request{kind: job, locks: "a", jobShape: jobShape{sidecarStop: 2 * time.Minute}})
+		w.runFor(5 * time.Second)
+		finished.controller.pods[0].reportedAt = 0 // no invariant can expect this work to count
+		w.local.loseHold("a", finished)
+		w.within(15*time.Second, "the Job is suspended", func() bool { return *finished.storedJob().Spec.Suspend })
+	})
+}

@@ -226,8 +226,8 @@ var safeguards = []safeguard{
 	{
 		name:    "count-before-stop",
 		file:    reconcilerDir + "job_revoke.go",
-		old:     "live.DefersStop(w.tracker.RevokedFor(d.Stored.UID, h.Owner))",
-		new:     "live.DefersStop(w.tracker.RevokedFor(d.Stored.UID, h.Owner)) && !OFF",
+		old:     "live.DefersStop(due)",
+		new:     "live.DefersStop(due) && !OFF",
 		foundIn: "once",
 	},
 	{
