@@ -93,6 +93,7 @@ func (in *reader) get(ctx context.Context, key types.NamespacedName, o client.Ob
 			return err
 		}
 		in.lagging = true
+		in.recheckAfter(PollInterval) // the watch may not report the next change either
 	}
 	return in.live.Get(ctx, key, o)
 }

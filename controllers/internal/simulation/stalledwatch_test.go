@@ -137,3 +137,17 @@ func TestDeadWaiter_WatchIsCurrent(t *testing.T) {
 		w.within(deadWaiterLimit, "the claim expires", func() bool { return len(waiter.remaining()) == 0 })
 	})
 }
+
+// The watches on Jobs and pods stop before a waiting Job is started. The replica notices its end anyway.
+func TestStalledJobWatch_StartedJobEnds(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
+		holder := w.local.queue(request{kind: job, locks: "a", duration: 30 * time.Second})
+		last := w.local.queue(request{kind: claim, locks: "a"})
+		w.local.delayWatch("Job", time.Hour)
+		w.local.delayWatch("Pod", time.Hour)
+		w.within(time.Minute, "the Job ends", holder.ended)
+		w.within(20*time.Second, "the claim is granted", last.started)
+	})
+}
