@@ -111,7 +111,7 @@ const WaitAnnotation = "distlock.dev/wait-seconds"
 // waiters. With spec.renewSeconds, it ends that long after its creation.
 const PauseAnnotation = "distlock.dev/pause-reason"
 
-// ReasonMaxHoldExceeded is the reason of a Job that failed because of MaxHoldFail.
+// ReasonMaxHoldExceeded is the reason of a Job that failed at a time limit of its lock (see MaxHoldPolicy).
 const ReasonMaxHoldExceeded = "MaxHoldExceeded"
 
 // ReasonSupersededWhileRunning is the reason of a Job that failed because of SupersedeRunningAnnotation.
@@ -120,6 +120,14 @@ const ReasonSupersededWhileRunning = "SupersededWhileRunning"
 // InheritedHubAnnotation is set by the controller on a per-key lock whose spec.hub comes from its
 // parent. Its value is the name of that hub.
 const InheritedHubAnnotation = "distlock.dev/inherited-hub"
+
+// InheritedSettingsAnnotation is set by the controller on a per-key lock. It records which settings
+// follow the parent, and which a user has edited or applied. Its format is internal.
+const InheritedSettingsAnnotation = "distlock.dev/inherited-settings"
+
+// BehindParentAnnotation is set by the controller on a per-key lock that must be free before it can
+// follow a change to its parent. Such a lock grants nothing.
+const BehindParentAnnotation = "distlock.dev/behind-parent"
 
 // AlertAfterAnnotation on a DistLock is the duration, such as 48h, after which a hold or a wait raises
 // an alert. The value "never" disables both alerts, as for a singleton that holds its lock permanently.
@@ -142,6 +150,8 @@ const (
 	ReasonSuperseded = "Superseded"
 	// ReasonOutdated: the run's CronJob has changed, and the run has FailIfOutdated or cannot proceed.
 	ReasonOutdated = "Outdated"
+	// ReasonOnceNameShared: the run's work is recorded, but another CronJob does other work under that name.
+	ReasonOnceNameShared = "OnceNameShared"
 )
 
 // StatusRules is what this version writes into status.rules.

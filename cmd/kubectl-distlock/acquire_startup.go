@@ -18,7 +18,8 @@ import (
 )
 
 func (o *acquireOptions) addStartupFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&o.untilReady, "until-ready", false, "In an init container: hold the lock until the pod is Ready or has stopped. Requires --for.")
+	cmd.Flags().BoolVar(&o.untilReady, "until-ready", false, "In an init container: hold the lock until the pod is Ready or has stopped. "+
+		"A pod without a readiness probe keeps it until --for, which is required, has elapsed.")
 	cmd.Flags().StringVar(&o.terminationLog, "termination-log", corev1.TerminationMessagePathDefault, "With --until-ready, the `file` in the container's terminationMessagePath.")
 	cmd.Flags().BoolVar(&o.yieldOnFailure, "yield-on-failure", false, "With --until-ready, also end the hold if the pod fails to start while a pod of another "+
 		"revision of its workload is waiting. The failed pod then retries without the lock, so do not use this for migrations.")

@@ -69,6 +69,8 @@ type startupSite struct {
 	requests   requestLog
 	outage     atomic.Int32 // unless zero, the status with which the proxy rejects requests
 	rejected   atomic.Int32
+
+	withoutProbes bool // applies to the pods that are created next
 }
 
 func newStartupSite(t *testing.T) *startupSite {
@@ -110,6 +112,9 @@ func (s *startupSite) pod(name string) *testPod {
 		InitContainers: []corev1.Container{{Name: "wait-for-turn", Image: "example.com/distlock"}},
 		Containers:     []corev1.Container{{Name: "main", Image: "example.com/shop"}},
 	}}
+	if !s.withoutProbes {
+		p.Spec.Containers[0].ReadinessProbe = &corev1.Probe{ProbeHandler: corev1.ProbeHandler{Exec: &corev1.ExecAction{Command: []string{"true"}}}}
+	}
 	fixture.Must(s, admin.Create(s.Context(), p.Pod))
 	token := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{
 		BoundObjectRef: &authenticationv1.BoundObjectReference{APIVersion: "v1", Kind: "Pod", Name: name, UID: p.UID},
@@ -163,6 +168,28 @@ func (s *startupSite) bindRole(message string) {
 	paste(s.T, message, "create")
 }
 
+// A pod without a probe is Ready at once, so it keeps the lock until it is gone.
+func TestUntilReady_WithoutProbe(t *testing.T) {
+	t.Parallel()
+	s := newStartupSite(t)
+	s.withoutProbes = true
+	ctx := t.Context()
+	lockIn(t, s.ns, "ledger")
+	first := s.pod("web-0")
+	s.bindRole((<-first.init(ctx)).expectExit(t, cli.ExitFailed).out)
+	fixture.Until(t, "the binding is in effect", func() bool { return (<-first.init(ctx)).code != cli.ExitFailed })
+	first.report((<-first.init(ctx)).expectSuccess(t), corev1.ConditionTrue)
+	fixture.AwaitEvent(t, admin, s.ns, "NoReadinessProbe", "so it keeps DistLock ledger", client.MatchingFields{"regarding.kind": "Pod"})
+	second := s.pod("web-1")
+	(<-second.init(ctx, "--no-wait")).expectExit(t, cli.ExitHeld)
+	distlock(t, s.ns, "describe", "ledger").expectExit(t, 0, "its pod web-0 has no readiness probe")
+
+	stopped := first.DeepCopy()
+	stopped.Status.Phase = corev1.PodFailed
+	fixture.Must(t, admin.Status().Patch(ctx, stopped, client.MergeFrom(first.Pod)))
+	(<-second.init(ctx)).expectSuccess(t)
+}
+
 // A startup lock from its first error to its history, in a namespace that enforces hold ownership.
 func TestUntilReady_Lifecycle(t *testing.T) {
 	t.Parallel()
@@ -212,7 +239,6 @@ func TestUntilReady_Lifecycle(t *testing.T) {
 	distlock(t, s.ns, "describe", "ledger").expectExit(t, 0, "Pod/web-1", "its pod web-0 is not Ready: containers with unready status: [main]")
 	first.report(latest, corev1.ConditionTrue)
 	(<-next).expectSuccess(t)
-	fixture.AwaitEvent(t, admin, s.ns, "NoReadinessProbe", "Pod web-0 has no readiness probe", client.MatchingFields{"regarding.kind": "Pod"})
 	fixture.Until(t, "the timeline has the reason", func() bool {
 		return strings.Contains(distlock(t, s.ns, "timeline", "ledger").out, "Released: PodReady")
 	})

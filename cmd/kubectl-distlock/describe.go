@@ -122,7 +122,10 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 	if u.Pause() != nil {
 		p.field("State", inspect.State(u))
 	}
-	describeProblems(p, c, slices.Concat(report.Problems, u.Warnings(), differingKeys(ctx, c, u.Lock)))
+	describeProblems(p, c, slices.Concat(report.Problems, u.Warnings(), u.HoldersOfParent()))
+	if protocol.IsMarkedBehind(u.Lock) {
+		p.field("Blocked", protocol.ErrBehindParent.Error())
+	}
 	if u.Lock.Spec.PerKey {
 		p.field("Busy Keys", busyKeys(ctx, c, u.Lock))
 	}

@@ -3,7 +3,8 @@
 package main
 
 import (
-	"regexp"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/lock"
 )
 
 // The plugin acquires a per-key lock like any other lock.
@@ -77,35 +79,63 @@ func TestPerKey_DescribeParent(t *testing.T) {
 	untilPageHas(t, ns, "Busy Keys: 4 (orders.a, orders.b, orders.c and 1 more)", "describe", "orders")
 }
 
-// describe and doctor name the keys that have not followed their parent, and their command updates those keys.
-func TestPerKey_KeysDifferFromParent(t *testing.T) {
+// A busy key follows its parent, unless a user has created, edited or applied it. An apply counts even with the inherited value.
+func TestPerKey_KeysFollowParent(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	parent := lockIn(t, ns, "tables", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, Capacity: ptr.To[int32](3), MaxHoldSeconds: ptr.To[int32](600)}))
-	lockIn(t, ns, "tables.vip", withCapacity(9))
-	for _, key := range []string{"a", "b"} {
+	lockIn(t, ns, "tables.created", withCapacity(3))
+	for _, key := range []string{"applied", "server-side", "edited", "generated"} {
 		distlock(t, ns, "acquire", "tables", "--key", key).expectSuccess(t)
 	}
-	expectNoWarning := func() {
-		t.Helper()
-		for _, command := range [][]string{{"describe", "tables"}, {"describe", "tables.a"}, {"doctor"}} {
-			if out := distlock(t, ns, command...).out; strings.Contains(out, "differ") {
-				t.Errorf("%s prints:\n%s", command, out)
-			}
+	const manifest = `{"apiVersion": "distlock.dev/v1alpha1", "kind": "DistLock", "metadata": {"name": "tables.%s"}, "spec": {"capacity": 3}}`
+	for _, command := range []string{
+		"echo '" + fmt.Sprintf(manifest, "applied") + "' | kubectl apply -f -",
+		"echo '" + fmt.Sprintf(manifest, "server-side") + "' | kubectl apply --server-side -f -",
+		`kubectl patch distlock tables.edited --type=merge -p '{"spec": {"maxHoldSeconds": null}}'`,
+	} {
+		testEnv.Shell(t, t.TempDir(), ns, command)
+	}
+	fixture.Must(t, admin.Patch(t.Context(), parent, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"capacity":1,"allowedNamespaces":["billing"]}}`))))
+	for key, want := range map[string]int32{"created": 3, "applied": 3, "server-side": 3, "edited": 3, "generated": 1} {
+		l := untilLock(t, ns, "tables."+key, "updated", func(l *v1alpha1.DistLock) bool { return key == "created" || len(l.Spec.AllowedNamespaces) > 0 })
+		if *l.Spec.Capacity != want {
+			t.Errorf("the %s key has the capacity %d, want %d", key, *l.Spec.Capacity, want)
 		}
 	}
-	expectNoWarning()
-	fixture.Must(t, admin.Patch(t.Context(), parent, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"capacity":1,"maxHoldSeconds":null}}`))))
-	distlock(t, ns, "acquire", "tables", "--key", "new").expectSuccess(t)
-	const differ = "differ from it in spec.capacity, spec.maxHoldSeconds: "
-	untilPageHas(t, ns, differ+"tables.b.", "describe", "tables.b")
-	page := untilPageHas(t, ns, differ+"tables.a, tables.b.", "describe", "tables").out
-	untilPrinted(t, ns, differ+"tables.a, tables.b", "doctor")
+	distlock(t, ns, "run", "tables", "--key", "generated", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld)
+}
 
-	command := regexp.MustCompile(`(?s)kubectl patch .*?}}'`).FindString(page)
-	testEnv.Shell(t, t.TempDir(), "default", command)
-	expectNoWarning()
-	untilLock(t, ns, "tables.a", "limited to one holder", func(l *v1alpha1.DistLock) bool { return *l.Spec.Capacity == 1 })
+// A key that must be free to get its parent's slots grants nothing until then, not even to a client that writes its own grants.
+func TestPerKey_DrainsForSlots(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	parent := lockIn(t, ns, "phones", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, Capacity: ptr.To[int32](3)}))
+	distlock(t, ns, "acquire", "phones.lab").expectSuccess(t)
+	fixture.Must(t, admin.Patch(t.Context(), parent, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"capacity":null,"slots":["left"]}}`))))
+	const why = "has the new settings of its parent"
+	untilPageHas(t, ns, why, "describe", "phones.lab")
+	if _, err := clientIn(t, ns).TryAcquire(t.Context(), "phones.lab"); !errors.Is(err, lock.ErrHeld) || !strings.Contains(err.Error(), why) {
+		t.Errorf("got %v, want ErrHeld with the reason", err)
+	}
+	distlock(t, ns, "run", "phones.lab", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "new settings of its parent")
+	distlock(t, ns, "release", "phones.lab").expectSuccess(t)
+	distlock(t, ns, "run", "phones.lab", "--", "sh", "-c", `test "$DISTLOCK_SLOT" = left`).expectSuccess(t)
+}
+
+// A command fails at once for a parent, and names the flag for a key. doctor names a Job that waits for the parent.
+func TestPerKey_ParentIsOnlyTemplate(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "create", "orders", "--per-key").expectSuccess(t)
+	for _, locks := range []string{"orders", "ledger,orders"} {
+		distlock(t, ns, "run", locks, "--", "true").expectExit(t, cli.ExitRunFailed, "spec.perKey", "--key")
+		distlock(t, ns, "acquire", locks).expectExit(t, cli.ExitUsage, "spec.perKey", "--key")
+	}
+	expectNoClaims(t, ns)
+	jobOn(t, ns, "repair", "orders", "true", 0)
+	fixture.AwaitEvent(t, admin, ns, "LockNotFound", "only its keys can be acquired")
+	distlock(t, ns, "doctor").expectExit(t, cli.ExitFailed, "LockNotFound", "Job/repair", "spec.perKey")
 }
 
 // After its key has been deleted, the timeline of a Job has what the Job records, and says why the rest is gone.

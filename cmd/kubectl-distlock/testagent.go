@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/agent"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
@@ -48,18 +47,16 @@ POST /test/expire/NAME ends the hold of a lock as lost. For an example, see
 }
 
 func serveTestAgent(ctx context.Context, p *cli.Plugin, port int, args []string) error {
-	server := locktest.NewServer()
-	defer server.Close() //nolint:contextcheck // it runs after ctx has ended
+	var locks []string
 	for _, arg := range args {
 		names, err := cli.NameOfKind("DistLock", "NAME", arg)
 		if err != nil {
 			return err
 		}
-		for _, name := range protocol.LockNames(names) {
-			// NewServer's locks have this spec, but would log advice about run-once work that is meant for Go tests.
-			server.Apply(name, v1alpha1.DistLockSpec{PerKey: true, Remember: 100})
-		}
+		locks = append(locks, protocol.LockNames(names)...)
 	}
+	server := locktest.New(outsideGoTest{}, locks...)
+	defer server.Close() //nolint:contextcheck // it runs after ctx has ended
 	ctx, stop := cli.CancelOnSignal(ctx)
 	defer stop()
 	listener, err := listenBesideAgent(ctx, port)
@@ -72,6 +69,14 @@ func serveTestAgent(ctx context.Context, p *cli.Plugin, port int, args []string)
 	served := &agent.Agent{Locks: server.Client(), Secret: os.Getenv(agent.SecretEnv), Logf: p.Infof, TestCluster: server}
 	return served.Serve(ctx, listener)
 }
+
+// outsideGoTest is a locktest.TB that drops the advice about run-once work, which is meant for Go tests.
+type outsideGoTest struct{}
+
+func (outsideGoTest) Helper()                           {}
+func (outsideGoTest) Cleanup(func())                    {}
+func (outsideGoTest) Logf(string, ...any)               {}
+func (outsideGoTest) Errorf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
 
 // listenBesideAgent never listens on the real agent's port, which the system could select as a free one.
 func listenBesideAgent(ctx context.Context, port int) (net.Listener, error) {

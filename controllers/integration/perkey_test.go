@@ -32,7 +32,7 @@ func TestPerKey_JobsSerializedByKey(t *testing.T) {
 	again := jobOn(t, ns, "again", "orders.4711")
 	untilQueued(t, ns, "orders.4711", 1)
 	setPhase(t, podOf(t, jobOn(t, ns, "other", "orders.4712")), corev1.PodSucceeded) // concurrently with the first
-	setPhase(t, podOf(t, jobOn(t, ns, "all", "orders")), corev1.PodSucceeded)        // the parent is a lock as any other
+	awaitEventContaining(t, jobOn(t, ns, "all", "orders"), "LockNotFound", "only its keys can be acquired")
 	if l := getLock(t, ns, "orders.4711"); !heldBy(first)(l) || l.Spec.PerKey || *l.Spec.MaxHoldSeconds != 3600 {
 		t.Errorf("the lock for the key is %+v", l)
 	}

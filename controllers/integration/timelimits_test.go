@@ -20,7 +20,7 @@ func TestMaxHold_RevocationSequence(t *testing.T) {
 	t.Parallel()
 	ns, clk := namespace(t), stoppedClock()
 	startController(t, ns, withClock(clk))
-	lock := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(2))})
+	lock := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(2)), MaxHoldPolicy: v1alpha1.MaxHoldRequeue})
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, a)
 	b, c := jobOn(t, ns, "b", "nightly"), jobOn(t, ns, "c", "nightly")

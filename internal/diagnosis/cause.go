@@ -121,6 +121,8 @@ func (s Situation) rejection(r protocol.Request) Wait {
 	switch ineligible := s.State.CheckEligible(r, s.Namespace); {
 	case errors.Is(ineligible, protocol.ErrNamespaceNotAllowed), errors.Is(ineligible, protocol.ErrSharedOnly):
 		return Wait{CauseRejected, ineligible.Error(), remedy.AllowNamespace.Text(protocol.NamespaceOf(r.Ref, s.Namespace))}
+	case errors.Is(ineligible, protocol.ErrParent):
+		return Wait{CauseMissing, ineligible.Error(), remedy.RequestKey.Text() + "."}
 	case errors.Is(ineligible, protocol.ErrNoRemember):
 		return Wait{CauseRejected, ineligible.Error(), remedy.SetRemember.Text()}
 	case ineligible != nil:

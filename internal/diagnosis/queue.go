@@ -44,11 +44,21 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 	return queue, unqueued
 }
 
+// IsAwaitedKey reports whether a key has waiters, but no stored queue. That is all that shows if its update from its parent
+// is rejected.
+func (u *Usage) IsAwaitedKey() bool {
+	if u.Lock == nil || protocol.ParentRef(u.Lock) == nil || len(u.Lock.Status.Queue) > 0 {
+		return false
+	}
+	queue, unqueued := u.Queue()
+	return len(queue)+len(unqueued) > 0
+}
+
 func (u *Usage) state() protocol.State {
 	if u.Lock == nil {
 		return protocol.State{Missing: true}
 	}
-	return protocol.State{Spec: u.Lock.Spec, Status: u.Lock.Status}
+	return protocol.State{Spec: u.Lock.Spec, Status: u.Lock.Status, BehindParent: protocol.IsMarkedBehind(u.Lock)}
 }
 
 // requests returns the requests of the Jobs and claims that have not started.

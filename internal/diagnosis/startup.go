@@ -25,11 +25,15 @@ func (u *Usage) IsStartup(h v1alpha1.Hold) bool {
 func (h Holder) awaitingReady() Blocker {
 	pod := &h.Pods[0]
 	ready := workload.ReadyCondition(pod)
+	startup, _ := lockclaim.StartupOf(h.Claim)
 	b := Blocker{Reason: ForHolder, Lasts: h.Held, Remedy: remedy.CheckStartingPod.Text(pod.Namespace, pod.Name)}
 	switch {
 	case pod.DeletionTimestamp != nil:
 		b.Detail = fmt.Sprintf("its pod %s was deleted and has not terminated", pod.Name)
 		b.Remedy = remedy.CheckTerminatingPod.Text(pod.Namespace, pod.Name)
+	case workload.StartupPodOf(pod, startup.Run).ReadyTooEarly:
+		b.Detail = fmt.Sprintf("its pod %s has no readiness probe, so it keeps the lock until it stops or its end time has passed", pod.Name)
+		b.Remedy = remedy.AddReadinessProbe.Text()
 	case ready.Status == corev1.ConditionTrue:
 		b.Detail = fmt.Sprintf("its pod %s is Ready, but its init container has not reported this hold, or the controller has yet to release it", pod.Name)
 	case workload.PodProblem(pod) != "":

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -185,6 +186,19 @@ func (s *Snapshot) markMissing(all Usages) {
 			}
 		}
 	}
+}
+
+// HoldersOfParent returns a warning if a parent has holders, as it can after an edit or from an older client.
+func (u *Usage) HoldersOfParent() []Problem {
+	if !u.Lock.Spec.PerKey || len(u.Lock.Status.Holders) == 0 {
+		return nil
+	}
+	var holders []string
+	for _, h := range u.Lock.Status.Holders {
+		holders = append(holders, u.Name(h.Owner, h.Ref))
+	}
+	message := fmt.Sprintf("DistLock %s is held by %s, which blocks none of its keys, and it is not granted again: %v", u.Key, Summarize(holders), protocol.ErrParent)
+	return []Problem{{ParentHeld, message, remedy.RequestKey.Text() + "."}}
 }
 
 // MemberName names what a member cluster's claim represents, such as east:Job/reports/nightly. It

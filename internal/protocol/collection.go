@@ -59,7 +59,7 @@ func UntilCollection(since time.Time, delay time.Duration, now time.Time) time.D
 // isOlder reports whether a holder or waiter of Locks[i] is an older multi-lock request that has not started.
 func (m MultiLockFacts) CanCollect(isOlder func(i int, uid types.UID) bool) bool {
 	for i, s := range m.Locks {
-		if s.Missing || s.Deleted || s.BehindParent || s.Spec.Hub != nil {
+		if s.Missing || s.Deleted || s.Spec.PerKey || s.BehindParent || s.Spec.Hub != nil {
 			return false
 		}
 		older := func(ref *v1alpha1.ObjectRef) bool {

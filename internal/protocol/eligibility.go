@@ -37,6 +37,8 @@ func (s State) CheckEligible(r Request, namespace string) error {
 		return ErrNamespaceNotAllowed
 	case !r.Running && !AllowsMode(s.Spec, namespace, NamespaceOf(r.Ref, namespace), r.Mode): // pods without a hold must still block
 		return ErrSharedOnly
+	case !r.Running && s.Spec.PerKey:
+		return ErrParent
 	case r.Once != "" && !RecordsWork(s.Spec):
 		return ErrNoRemember
 	}

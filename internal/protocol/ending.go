@@ -15,7 +15,7 @@ const (
 	Released    Ending = v1alpha1.TurnReleased
 	Expired     Ending = v1alpha1.TurnExpired
 	Revoked     Ending = v1alpha1.TurnRevoked
-	GaveUp      Ending = "GaveUp" // it timed out, was a try-lock, or was an outdated run
+	GaveUp      Ending = "GaveUp" // it timed out, was a try-lock, or was a run that must not start
 	AlreadyDone Ending = v1alpha1.ReasonAlreadyDone
 	Superseded  Ending = v1alpha1.ReasonSuperseded
 )
@@ -24,7 +24,7 @@ const (
 // means that the work ended by itself.
 func EndingOf(reason string) Ending {
 	switch {
-	case reason == v1alpha1.ReasonLockHeld, reason == v1alpha1.ReasonWaitTimeout, reason == v1alpha1.ReasonOutdated:
+	case reason == v1alpha1.ReasonLockHeld, reason == v1alpha1.ReasonWaitTimeout, reason == v1alpha1.ReasonOutdated, reason == v1alpha1.ReasonOnceNameShared:
 		return GaveUp
 	case slices.Contains(request.GiveUpReasons, reason):
 		return Ending(reason)

@@ -18,7 +18,7 @@ import (
 
 // Grant adds a hold with a new token, and is the only function that does. Callers must enforce the queue order (rule:
 // order). An owner that already holds the lock keeps its hold and token (rule: lost replies). It can return ErrHeld,
-// ErrCooldown, ErrMissing, ErrDeleted, ErrBehindParent, ErrAtHub, ErrTooManyPermits or ErrTokensExhausted.
+// ErrCooldown, ErrMissing, ErrDeleted, ErrParent, ErrBehindParent, ErrAtHub, ErrTooManyPermits or ErrTokensExhausted.
 func (s State) Grant(r v1alpha1.Waiter, now time.Time) (State, error) {
 	if s.holdIndex(r.Owner) >= 0 {
 		return s, nil
@@ -59,12 +59,14 @@ func (s State) Acquire(r v1alpha1.Waiter, now time.Time) (State, error) {
 
 // IsContention reports whether Grant or Acquire denied a request only for the time being.
 func IsContention(denied error) bool {
-	return errors.Is(denied, ErrHeld) || errors.Is(denied, ErrCooldown) || errors.Is(denied, ErrQueued)
+	return errors.Is(denied, ErrHeld) || errors.Is(denied, ErrCooldown) || errors.Is(denied, ErrQueued) || errors.Is(denied, ErrBehindParent)
 }
 
 // checkRoom returns why the lock has no room for a request now, or nil.
 func (s State) checkRoom(r v1alpha1.Waiter) error {
 	switch {
+	case s.Spec.PerKey:
+		return ErrParent
 	case s.ExceedsCapacity(r):
 		return ErrTooManyPermits
 	case s.Missing:

@@ -2,7 +2,8 @@ package protocol
 
 // A lock with spec.perKey is a parent. A request for the name PARENT.KEY causes a lock with that name to be created
 // from the parent's spec. That is a per-key lock, or key for short. The controller deletes a key that has been idle for
-// a while, and the next request creates it again. This file has the rules of that cycle.
+// a while, and the next request creates it again. This file has the rules of that cycle. The parent itself is only a
+// template. A hold on it would exclude none of its keys, so it is not granted (see ErrParent).
 //
 // Tokens must keep increasing across a deletion (rule: fencing). An ordinary token does so by itself (see nextToken),
 // but a raised token, which exceeds the lock's resourceVersion, does not. The controller therefore saves a raised token
@@ -17,10 +18,8 @@ package protocol
 // client that cannot read the parent, or may not raise the key, leaves that grant to the controller.
 
 import (
-	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -31,6 +30,10 @@ func ParentOf(name string) string {
 	return name[:max(strings.LastIndexByte(name, '.'), 0)]
 }
 
+// TestKeysAnnotation gives keys to a lock that is also granted itself, so that package locktest needs no setup for either
+// use. The API server rejects this name, so no lock in a cluster has it.
+const TestKeysAnnotation = "(allows keys)"
+
 // LockForKey returns the per-key lock to create for a name, or nil unless the parent has spec.perKey. A misspelled name
 // therefore never creates a lock.
 //
@@ -38,7 +41,8 @@ func ParentOf(name string) string {
 // and can be stored after that token has changed. The key's first grant therefore needs InheritToken.
 func LockForKey(parent *v1alpha1.DistLock, name string) *v1alpha1.DistLock {
 	before, err := StateOf(parent)
-	isParent := parent.Spec.PerKey && ParentOf(name) == parent.Name
+	hasKeys := parent.Spec.PerKey || parent.Annotations[TestKeysAnnotation] != ""
+	isParent := hasKeys && ParentOf(name) == parent.Name
 	if err != nil || before.Deleted || !isParent {
 		return nil
 	}
@@ -47,9 +51,9 @@ func LockForKey(parent *v1alpha1.DistLock, name string) *v1alpha1.DistLock {
 	if token := parent.Status.FencingToken; token > before.Version && spec.Hub == nil {
 		spec.MinFencingToken = max(spec.MinFencingToken, token+1)
 	}
-	var annotations map[string]string
+	annotations := map[string]string{v1alpha1.InheritedSettingsAnnotation: inheritedRecord(spec).String()}
 	if spec.Hub != nil {
-		annotations = map[string]string{v1alpha1.InheritedHubAnnotation: spec.Hub.Name}
+		annotations[v1alpha1.InheritedHubAnnotation] = spec.Hub.Name
 	}
 	return &v1alpha1.DistLock{
 		ObjectMeta: metav1.ObjectMeta{Namespace: parent.Namespace, Name: name, Annotations: annotations, OwnerReferences: []metav1.OwnerReference{{
@@ -112,37 +116,5 @@ func (s State) Raise(token int64) State {
 	}
 	next := s.clone()
 	next.Status.FencingToken = token
-	return next
-}
-
-// FollowParent returns a per-key lock updated with its parent's allowedNamespaces, startTimeoutSeconds and hub, or nil
-// if it needs no update or belongs to another parent. It keeps a hub that a user has set on the key. The API server
-// accepts a change of hub only while the lock is free.
-func FollowParent(key, parent *v1alpha1.DistLock) *v1alpha1.DistLock {
-	if owner := ParentRef(key); owner == nil || owner.UID != parent.UID {
-		return nil
-	}
-	inherits := key.Spec.Hub == nil || key.Generation == 1 || key.Annotations[v1alpha1.InheritedHubAnnotation] == key.Spec.Hub.Name
-	moves := inherits && !equality.Semantic.DeepEqual(key.Spec.Hub, parent.Spec.Hub)
-	sameTimeout := equality.Semantic.DeepEqual(key.Spec.StartTimeoutSeconds, parent.Spec.StartTimeoutSeconds)
-	if !moves && sameTimeout && slices.Equal(key.Spec.AllowedNamespaces, parent.Spec.AllowedNamespaces) {
-		return nil
-	}
-	next, from := key.DeepCopy(), parent.Spec.DeepCopy()
-	next.Spec.AllowedNamespaces = from.AllowedNamespaces
-	next.Spec.StartTimeoutSeconds = from.StartTimeoutSeconds
-	if moves {
-		next.Spec.Hub = from.Hub
-		next.Spec.Slots = from.Slots
-		next.Spec.Remember = from.Remember
-		next.Spec.Capacity = from.Capacity
-		if fresh := LockForKey(parent, key.Name); fresh != nil {
-			next.Spec.MinFencingToken = max(next.Spec.MinFencingToken, fresh.Spec.MinFencingToken)
-		}
-	}
-	delete(next.Annotations, v1alpha1.InheritedHubAnnotation)
-	if inherits && from.Hub != nil {
-		metav1.SetMetaDataAnnotation(&next.ObjectMeta, v1alpha1.InheritedHubAnnotation, from.Hub.Name)
-	}
 	return next
 }

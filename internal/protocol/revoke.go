@@ -33,6 +33,21 @@ func ExceedsMaxHold(spec v1alpha1.DistLockSpec, f HoldFacts) bool {
 	return spec.MaxHoldSeconds != nil && !f.Idle && f.Held >= time.Duration(*spec.MaxHoldSeconds)*time.Second
 }
 
+// FailsIfItHasRun reports whether HoldFacts.MayHaveRun decides between failing and requeuing the Job of a hold. That is so
+// when the hold reaches spec.maxHoldSeconds without a spec.maxHoldPolicy, unless the Job yields because it cannot start.
+func FailsIfItHasRun(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) bool {
+	isDue := h.RevokeTime == nil && !f.Ended && ExceedsMaxHold(spec, f)
+	return isDue && IsJob(h.Ref) && spec.MaxHoldPolicy == "" && f.Yield == NoYield
+}
+
+// failsAtMaxHold reports whether spec.maxHoldSeconds fails the Job of a hold now.
+func failsAtMaxHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) bool {
+	if spec.MaxHoldPolicy == v1alpha1.MaxHoldFail {
+		return ExceedsMaxHold(spec, f)
+	}
+	return FailsIfItHasRun(spec, h, f) && f.MayHaveRun
+}
+
 // FailReasons are the reasons for FailJob.
 var FailReasons = []string{v1alpha1.ReasonRevoked, v1alpha1.ReasonMaxHoldExceeded, v1alpha1.ReasonSupersededWhileRunning}
 

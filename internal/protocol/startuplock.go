@@ -2,7 +2,8 @@ package protocol
 
 // A startup lock limits how many pods start at a time. A pod's init container acquires it with a startup claim, and
 // exits. Nothing in the pod can release the lock after that, so the controller deletes the claim when the pod is Ready,
-// has terminated or is gone. This file decides when.
+// has terminated or is gone. This file decides when. A pod without a probe is Ready as soon as its containers run, so it
+// keeps the lock until it stops, or until the claim's end time.
 
 import (
 	"time"
@@ -15,6 +16,8 @@ import (
 type StartupPod struct {
 	// Ready means that one status shows both that the pod is Ready and that the run of the init container has succeeded.
 	Ready bool
+	// ReadyTooEarly is set instead of Ready if that does not show that the pod has finished its start.
+	ReadyTooEarly bool
 	// Stopped means that the pod has terminated, and that none of its containers is running.
 	Stopped bool
 	// CrashLooping means that one status shows both that the run of the init container has succeeded and that a container keeps exiting.

@@ -22,7 +22,10 @@ const MaxAhead = time.Hour
 const MaxLocks = 8
 
 // GiveUpReasons are the reasons for which a request leaves the queue without the lock.
-var GiveUpReasons = []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone, v1alpha1.ReasonSuperseded, v1alpha1.ReasonOutdated}
+var GiveUpReasons = []string{
+	v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone, v1alpha1.ReasonSuperseded, v1alpha1.ReasonOutdated,
+	v1alpha1.ReasonOnceNameShared,
+}
 
 // Request is what a Job or LockClaim requests, independently of any lock's spec.
 type Request struct {

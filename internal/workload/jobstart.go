@@ -61,7 +61,7 @@ type JobPods struct {
 	job                      *batchv1.Job
 	current                  []*corev1.Pod
 	endedInHold              int
-	hasWorked                bool
+	hasWorked, hasRunInit    bool
 	lastProgress, backoffEnd time.Time
 }
 
@@ -77,6 +77,7 @@ func PodsOf(job *batchv1.Job, pods ...corev1.Pod) *JobPods {
 func (p *JobPods) add(pod *corev1.Pod) {
 	inHold := pod.Annotations[v1alpha1.TokenAnnotation] == p.job.Spec.Template.Annotations[v1alpha1.TokenAnnotation]
 	p.hasWorked = p.hasWorked || (inHold && hasStartedWork(pod))
+	p.hasRunInit = p.hasRunInit || (inHold && hasRunInitContainer(pod))
 	p.lastProgress = latest(p.lastProgress, lastProgress(pod))
 	switch {
 	case !IsTerminal(pod):
@@ -91,6 +92,11 @@ func (p *JobPods) add(pod *corev1.Pod) {
 
 // LastProgress returns when a pod was last created, or last ran a container. It is zero without pods.
 func (p *JobPods) LastProgress() time.Time { return p.lastProgress }
+
+// MayHaveRun reports whether a container other than a native sidecar may have run under the Job's latest hold.
+func (p *JobPods) MayHaveRun() bool {
+	return p.hasWorked || p.hasRunInit || p.hasLostPod() || ptr.Deref(p.job.Status.Ready, 0) > 0
+}
 
 func (p *JobPods) hasLostPod() bool {
 	return CountedPodsInHold(p.job) > p.endedInHold || HasLostPod(p.job)
@@ -239,10 +245,18 @@ func hasStartedWork(pod *corev1.Pod) bool {
 	if pod.Status.Phase == corev1.PodRunning || pod.Status.Phase == corev1.PodSucceeded {
 		return true
 	}
-	return slices.ContainsFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool {
-		exited := c.State.Terminated != nil && c.State.Terminated.Reason != neverRanReason
-		return exited || isRunning(c) || c.LastTerminationState.Terminated != nil
+	return slices.ContainsFunc(pod.Status.ContainerStatuses, hasRun)
+}
+
+func hasRunInitContainer(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Status.InitContainerStatuses, func(c corev1.ContainerStatus) bool {
+		return hasRun(c) && !isSidecar(pod, c.Name)
 	})
+}
+
+func hasRun(c corev1.ContainerStatus) bool {
+	exited := c.State.Terminated != nil && c.State.Terminated.Reason != neverRanReason
+	return exited || isRunning(c) || c.LastTerminationState.Terminated != nil
 }
 
 func isRunning(c corev1.ContainerStatus) bool { return c.State.Running != nil }

@@ -17,21 +17,58 @@ import (
 // StartupPodOf returns what one version of a pod shows about the start that followed a run of its init container.
 func StartupPodOf(pod *corev1.Pod, run string) protocol.StartupPod {
 	status := &pod.Status
-	ran := slices.ContainsFunc(status.InitContainerStatuses, func(c corev1.ContainerStatus) bool {
+	acquirer := slices.IndexFunc(status.InitContainerStatuses, func(c corev1.ContainerStatus) bool {
 		return c.State.Terminated != nil && strings.Contains(c.State.Terminated.Message, run)
 	})
+	ran := acquirer >= 0
+	isReady := ran && ReadyCondition(pod).Status == corev1.ConditionTrue
+	tooEarly := isReady && isReadyAtOnce(pod) && !hasLaterWork(pod, status.InitContainerStatuses[acquirer].Name)
 	containers := slices.Concat(status.InitContainerStatuses, status.ContainerStatuses)
 	running := slices.ContainsFunc(containers, func(c corev1.ContainerStatus) bool { return c.State.Running != nil })
 	cause := StartFailureOf(pod).Cause
 	return protocol.StartupPod{
-		Ready:        ran && ReadyCondition(pod).Status == corev1.ConditionTrue,
-		CrashLooping: ran && cause == CrashLoop,
-		Blocked:      ran && cause.blocksContainer(),
-		Stopped:      IsTerminal(pod) && !running,
-		Deleted:      pod.DeletionTimestamp != nil,
-		GracePeriod:  time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second,
+		Ready:         isReady && !tooEarly,
+		ReadyTooEarly: tooEarly,
+		CrashLooping:  ran && cause == CrashLoop,
+		Blocked:       ran && cause.blocksContainer(),
+		Stopped:       IsTerminal(pod) && !running,
+		Deleted:       pod.DeletionTimestamp != nil,
+		GracePeriod:   time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second,
 	}
 }
+
+// isReadyAtOnce reports whether nothing but a proxy can keep a pod from being Ready while its application is starting.
+func isReadyAtOnce(pod *corev1.Pod) bool {
+	mayProbeApplication := func(c corev1.Container) bool { return hasProbe(c) && !isProxy(c) }
+	return UnprobedApplication(pod) != "" && !slices.ContainsFunc(pod.Spec.Containers, mayProbeApplication)
+}
+
+// hasLaterWork reports whether an init container that follows the named one can do the work that the lock protects.
+func hasLaterWork(pod *corev1.Pod, acquirer string) bool {
+	all := pod.Spec.InitContainers
+	later := all[1+slices.IndexFunc(all, func(c corev1.Container) bool { return c.Name == acquirer }):]
+	return slices.ContainsFunc(later, func(c corev1.Container) bool {
+		return !isSidecar(pod, c.Name) && !acquiresStartupLock(c) && !preparesProxy(pod, c)
+	})
+}
+
+func acquiresStartupLock(c corev1.Container) bool {
+	return slices.Contains(c.Command, "--until-ready") || slices.Contains(c.Args, "--until-ready")
+}
+
+// preparesProxy reports whether an init container is NAME-init in a pod that has a container or sidecar NAME-proxy.
+func preparesProxy(pod *corev1.Pod, c corev1.Container) bool {
+	mesh, isInit := strings.CutSuffix(c.Name, "-init")
+	isItsProxy := func(other corev1.Container) bool { return other.Name == mesh+proxySuffix }
+	return isInit && slices.ContainsFunc(slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers), isItsProxy)
+}
+
+// proxySuffix ends the name of a container that is taken for a proxy, such as that of a service mesh.
+const proxySuffix = "-proxy"
+
+func isProxy(c corev1.Container) bool { return strings.HasSuffix(c.Name, proxySuffix) }
+
+func hasProbe(c corev1.Container) bool { return c.ReadinessProbe != nil || c.StartupProbe != nil }
 
 // rolloutHashLabel is what Argo Rollouts sets instead of a Deployment's pod-template-hash.
 const rolloutHashLabel = "rollouts-pod-template-hash"
@@ -72,10 +109,10 @@ func UnprobedApplication(pod *corev1.Pod) string {
 	}
 	i := slices.IndexFunc(containers, func(c corev1.Container) bool { return c.Name == pod.Annotations[defaultContainerAnnotation] })
 	if i < 0 {
-		i = slices.IndexFunc(containers, func(c corev1.Container) bool { return !strings.HasSuffix(c.Name, "-proxy") })
+		i = slices.IndexFunc(containers, func(c corev1.Container) bool { return !isProxy(c) })
 	}
 	application := containers[max(i, 0)]
-	if application.ReadinessProbe != nil || application.StartupProbe != nil {
+	if hasProbe(application) {
 		return ""
 	}
 	return application.Name

@@ -112,7 +112,7 @@ func upTo(r *rand.Rand, d time.Duration) time.Duration { return time.Duration(r.
 // createLocks creates the locks of a workload.
 func (w *workload) createLocks(t *testing.T, s *locktest.Server, name string) {
 	w.t, w.server, w.working, w.done = t, s, map[*lock.Hold]int{}, map[string]bool{}
-	s.Apply(name, v1alpha1.DistLockSpec{PerKey: true, Remember: 100, Capacity: new(int32(capacity)), MaxHoldSeconds: new(int32(18))})
+	s.Apply(name, v1alpha1.DistLockSpec{PerKey: w.has("Key"), Remember: 100, Capacity: new(int32(capacity)), MaxHoldSeconds: new(int32(18))})
 	if w.lock, w.second = name, name+"-second"; w.has("Key") {
 		w.lock = lock.Key(name, "user:42")
 	}

@@ -2,6 +2,7 @@ package locktest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -33,6 +34,19 @@ func TestPause_HolderAndWaiter(t *testing.T) {
 		}
 		resume()
 		fixture.Must(t, <-waiter)
+	})
+}
+
+// A named lock works both as a mutex and with keys, until the test applies a spec.
+func TestNew_MutexAndKeys(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		s := locktest.New(t, "orders")
+		fixture.Must(t, s.Client().Do(t.Context(), "orders", nothing))
+		fixture.Must(t, s.Client().Do(t.Context(), lock.Key("orders", "1"), nothing))
+		s.Apply("orders", v1alpha1.DistLockSpec{})
+		if err := s.Client().Do(t.Context(), lock.Key("orders", "2"), nothing); !errors.Is(err, lock.ErrNoLock) {
+			t.Errorf("got %v, want ErrNoLock", err)
+		}
 	})
 }
 

@@ -70,7 +70,7 @@ var (
 		v1alpha1.UserAnnotation, v1alpha1.DeclaredUserAnnotation, v1alpha1.ReasonAnnotation, v1alpha1.LinkAnnotation, v1alpha1.YieldOnFailureAnnotation,
 		v1alpha1.ReleasedTokenAnnotation, v1alpha1.WaitedAnnotation,
 	}
-	lockAnnotations = []string{v1alpha1.InheritedHubAnnotation, v1alpha1.AlertAfterAnnotation}
+	lockAnnotations = []string{v1alpha1.InheritedHubAnnotation, v1alpha1.BehindParentAnnotation, v1alpha1.AlertAfterAnnotation}
 )
 
 // longAnnotations has the size in bytes of each annotation whose valid values can exceed maxText.
@@ -211,8 +211,15 @@ func (s *stripper) lock(l *v1alpha1.DistLock) {
 	for _, ref := range protocol.RefsIn(l.Status) {
 		ref.UID = types.UID(s.text(string(ref.UID), maxUID))
 	}
+	record := protocol.CompactRecord(l)
 	l.ObjectMeta = s.metadata(l, lockAnnotations)
 	l.Labels = nil
+	if len(l.Annotations) == 0 {
+		l.Annotations = nil // most keys then need no map
+	}
+	if record != "" {
+		metav1.SetMetaDataAnnotation(&l.ObjectMeta, v1alpha1.InheritedSettingsAnnotation, shared(s.text(record, maxText)))
+	}
 }
 
 // metadata strips an object's metadata. Call it last, because it records whether anything was truncated.

@@ -29,6 +29,7 @@ func (r *Reconciler) apply(ctx context.Context, d *decision) (time.Duration, err
 		r.claims.endLost(ctx, d),
 		r.claims.restoreGrantTimes(ctx, d),
 	)
+	r.claims.reportUnprobed(d)
 	r.requests.skipReportsIfReady(d)
 	errs = append(errs,
 		r.requests.giveUpAll(ctx, d),

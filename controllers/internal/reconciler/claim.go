@@ -212,6 +212,8 @@ const awaitsAllLocks = "waiting until all its locks exist and are free at the sa
 func waitingCondition(d *decision, req protocol.Request, c *v1alpha1.LockClaim, wait diagnosis.Wait) (reason, message string) {
 	message = fmt.Sprintf("waiting for DistLock %s: %s", c.Spec.LockName, wait)
 	switch {
+	case req.MultiLock && d.isParentFor(req):
+		message = awaitsAllLocks + "; " + d.Key.Name + ": " + wait.String()
 	case req.Ineligible, d.State.Missing && !req.MultiLock:
 		return v1alpha1.ReasonLockNotFound, message
 	case wait.Cause == diagnosis.CauseKeyNotCreated: // one key of a multi-lock claim
@@ -236,7 +238,7 @@ func (w *claimWriter) setNotGranted(ctx context.Context, c *v1alpha1.LockClaim, 
 }
 
 // reportWaiter writes the reason for waiting to a claim. If only the message has changed, the write is skipped, except
-// for a pause, or the rejection by a hub or of a key. Those are written only by the leader, because replicas can disagree.
+// for a pause, a parent, or the rejection by a hub or of a key. Those are written only by the leader, because replicas can disagree.
 func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protocol.Request, c *v1alpha1.LockClaim) error {
 	wait := d.view().Explain(req)
 	reason, message := waitingCondition(d, req, c, wait)
@@ -248,7 +250,8 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 	rejectionEnded := hubResponded && diagnosis.ClaimWaitReason(c).Cause == diagnosis.CauseHubRejected
 	messageChanged := shown != nil && shown.Message != message
 	messageMatters := pauseMatters || wait.Cause == diagnosis.CauseHubRejected || rejectionEnded || isKeyRejectionOutdated(c, wait)
-	if messageChanged && messageMatters && w.cluster.Leads() {
+	mustNameParent := messageChanged && d.isParentFor(req) && (single || shown.Message == awaitsAllLocks)
+	if messageChanged && (messageMatters || mustNameParent) && w.cluster.Leads() {
 		err = w.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 	} else {
 		err = w.setNotGranted(ctx, c, reason, message)
@@ -256,7 +259,8 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 	if pauseMatters && (d.Pause != nil || err != nil) {
 		w.replica.Reported.MarkIfNew(c.UID, events.Paused) // update the message again after the pause
 	}
-	w.replica.Index.SetReported(d.Key, c.UID, err == nil && (reason == v1alpha1.ReasonWaiting || req.Ineligible))
+	isSettled := reason == v1alpha1.ReasonWaiting || req.Ineligible
+	w.replica.Index.SetReported(d.Key, c.UID, err == nil && isSettled && !d.isParentFor(req)) // the metrics count a parent's waiters
 	return err
 }
 

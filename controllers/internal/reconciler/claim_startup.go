@@ -9,6 +9,7 @@ package reconciler
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -97,12 +98,37 @@ func (w *claimWriter) endStartup(ctx context.Context, d *decision, c endedStartu
 	if err := w.deleteIfUnchanged(ctx, c.LockClaim, "has ended"); err != nil || c.why != protocol.PodReady || c.unprobed == "" {
 		return err
 	}
-	startup, _ := lockclaim.StartupOf(c.LockClaim)
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: startup.Pod, UID: startup.UID}}
-	const note = "Pod %s has no readiness probe for container %s, so it released DistLock %s without waiting for that container to be ready. %s"
-	w.cluster.Events.Eventf(pod, nil, corev1.EventTypeWarning, events.NoReadinessProbe, "Release", note, pod.Name, c.unprobed, c.Spec.LockName, remedy.AddReadinessProbe.Text())
-	if c.Namespace == d.Key.Namespace { // other namespaces' pods are not disclosed
-		w.cluster.Events.Eventf(d.Stored, pod, corev1.EventTypeWarning, events.NoReadinessProbe, "Release", note, pod.Name, c.unprobed, c.Spec.LockName, remedy.AddReadinessProbe.Text())
-	}
+	w.warnOfMissingProbe(d, c.LockClaim, c.unprobed, "released DistLock "+c.Spec.LockName+" without waiting for that container to be ready")
 	return nil
+}
+
+// findUnprobed returns the application container of each startup claim that outlasts its pod's readiness, by the claim's UID.
+func (r *startupReader) findUnprobed(in *reader, claims map[types.UID]*v1alpha1.LockClaim) (unprobed map[types.UID]string) {
+	unprobed = map[types.UID]string{}
+	for uid, c := range claims {
+		if pod := r.pods.state(in.key, watchIDOfStartup(c)); pod.ReadyTooEarly {
+			unprobed[uid] = pod.unprobed
+		}
+	}
+	return unprobed
+}
+
+// reportUnprobed warns once about each pod that keeps the lock although it is Ready.
+func (w *claimWriter) reportUnprobed(d *decision) {
+	for uid, c := range queue.ByUID(d.Claims) {
+		if container := d.UnprobedStartups[uid]; container != "" && w.replica.Reported.MarkIfNew(uid, events.NoReadinessProbe) {
+			w.warnOfMissingProbe(d, c, container, "keeps DistLock "+c.Spec.LockName+" until it stops or --for has elapsed")
+		}
+	}
+}
+
+// warnOfMissingProbe records an event on the pod of a startup claim, and on its lock. effect is what the pod therefore does.
+func (w *claimWriter) warnOfMissingProbe(d *decision, c *v1alpha1.LockClaim, container, effect string) {
+	startup, _ := lockclaim.StartupOf(c)
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: startup.Pod, UID: startup.UID}}
+	note := fmt.Sprintf("Pod %s has no readiness probe for container %s, so it %s. %s", pod.Name, container, effect, remedy.AddReadinessProbe.Text())
+	w.cluster.Events.Eventf(pod, nil, corev1.EventTypeWarning, events.NoReadinessProbe, "Release", "%s", note)
+	if c.Namespace == d.Key.Namespace { // other namespaces' pods are not disclosed
+		w.cluster.Events.Eventf(d.Stored, pod, corev1.EventTypeWarning, events.NoReadinessProbe, "Release", "%s", note)
+	}
 }

@@ -128,6 +128,9 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 		if cause := workload.YieldCause(job); cause != "" && reason == v1alpha1.ReasonWaitTimeout {
 			message = fmt.Sprintf("reached its wait-timeout of %s after it had yielded DistLock %s, because %s", timeout, request.LockOf(job), cause)
 		}
+		if reason == v1alpha1.ReasonAlreadyDone {
+			reason, message = checkRecordIsOwn(ctx, w.live, job, message)
+		}
 		w.announceGiveUp(d, req, reason)
 		err = w.jobs.endWaiting(ctx, d, job, reason, message)
 	}
@@ -166,10 +169,11 @@ func giveUpMessage(d *decision, req protocol.Request, reason, lock, timeout stri
 }
 
 // endWaiting ends a Job that has no pods, as failed or, if its work is already done, as complete. A scheduled run is
-// deleted instead, unless it has timed out, it has a hold, or its deletion is rejected.
+// deleted instead, unless its work is lost, it has a hold, or its deletion is rejected.
 func (w *jobWriter) endWaiting(ctx context.Context, d *decision, job *batchv1.Job, reason, message string) error {
 	_, holds := d.State.Hold(objects.JobOwner(job)) // only the Job proves that the hold was never used
-	if reason != v1alpha1.ReasonWaitTimeout && workload.IsUnstartedScheduledRun(job) && !holds {
+	losesWork := reason == v1alpha1.ReasonWaitTimeout || reason == v1alpha1.ReasonOnceNameShared
+	if !losesWork && workload.IsUnstartedScheduledRun(job) && !holds {
 		if err := w.deleteScheduledRun(ctx, d, job, message); !IsRejection(err) {
 			return err
 		}

@@ -6,6 +6,7 @@ package reconciler
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -32,6 +33,11 @@ type lockSnapshot struct {
 // checkEligible returns why the lock is never granted to a request, or nil.
 func (l *lockSnapshot) checkEligible(r protocol.Request) error {
 	return l.State.CheckEligible(r, l.Key.Namespace)
+}
+
+// isParentFor reports whether a request is ineligible because it names a parent instead of a key.
+func (l *lockSnapshot) isParentFor(r protocol.Request) bool {
+	return errors.Is(l.checkEligible(r), protocol.ErrParent)
 }
 
 // allowsNamespace reports whether the lock allows a queue.Entry.Namespace.

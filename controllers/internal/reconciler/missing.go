@@ -54,7 +54,7 @@ func (r *lockReader) explainMissing(ctx context.Context, in *reader) (lockSnapsh
 	if !r.replica.Index.AnyFrom(in.key, func(string) bool { return true }) {
 		return lock, nil
 	}
-	parent, err := readParent(ctx, in.live, in.key) // a key keeps most of the settings that it is created with
+	parent, err := readParent(ctx, in.live, in.key) // a client can grant the key before it has followed a change
 	if err != nil {
 		return lock, err
 	}
@@ -73,12 +73,17 @@ func (r *lockReader) explainMissing(ctx context.Context, in *reader) (lockSnapsh
 	return lock, err
 }
 
-// missingLockWaiters returns the number of waiters if the lock does not exist, and zero otherwise.
-func (s *snapshot) missingLockWaiters(e protocol.Effects) int {
-	if !s.State.Missing {
-		return 0
+// missingLockWaiters returns the number of waiters if the lock does not exist or is a parent, and zero otherwise.
+func (s *snapshot) missingLockWaiters(e protocol.Effects) (waiters int) {
+	if s.State.Missing {
+		return len(e.Waiting) + len(e.MultiLockBlocked) + s.Observed.MoreWaiting
 	}
-	return len(e.Waiting) + len(e.MultiLockBlocked) + s.Observed.MoreWaiting
+	for _, r := range e.Ineligible {
+		if s.isParentFor(r) {
+			waiters++
+		}
+	}
+	return waiters
 }
 
 // ordinaryLocks is the only value of OrdinaryIndex.

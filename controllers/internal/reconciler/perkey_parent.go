@@ -3,9 +3,9 @@ package reconciler
 // A per-key lock, or key for short, is created as a copy of its parent. This file applies what the key must still take
 // from the parent afterwards. It runs in each reconcile of the key, before the status is written.
 //
-// A key follows some of its parent's settings (see protocol.FollowParent). Otherwise a namespace that was removed from
-// the parent could keep acquiring the existing keys. If the key cannot be updated yet, it is behind its parent, and
-// grants nothing.
+// A key follows its parent's settings (see protocol.FollowParent). Otherwise a busy key would never get a lower capacity,
+// and a namespace that was removed from the parent could keep acquiring it. If the key cannot be updated yet, it is behind
+// its parent, and grants nothing.
 //
 // An unused key, which has issued no token, also inherits the token that an earlier key with its name has saved in the
 // parent. Otherwise its tokens could start lower (rule: fencing).
@@ -17,7 +17,6 @@ import (
 	"fmt"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -45,9 +44,9 @@ func readParent(ctx context.Context, from client.Reader, key types.NamespacedNam
 	return parent, nil
 }
 
-// followParent copies a parent's changes to its per-key lock, and returns ErrStale if it did. If the lock can't be
-// updated yet, the returned snapshot is marked as behind its parent. If the decided state is the first of an unused key, the
-// snapshot inherits the parent's token (rule: fencing).
+// followParent updates a per-key lock from its parent, and returns ErrStale if it did. If that is rejected, the returned
+// snapshot says whether the lock is behind its parent. If the decided state is the first of an unused key, the snapshot
+// inherits the parent's token (rule: fencing).
 func (w *keyWriter) followParent(ctx context.Context, s snapshot, decided protocol.State, granted []v1alpha1.Hold) (snapshot, error) {
 	if protocol.ParentRef(s.Lock) == nil {
 		return s, nil
@@ -57,7 +56,7 @@ func (w *keyWriter) followParent(ctx context.Context, s snapshot, decided protoc
 	grantsBoundHold := slices.ContainsFunc(granted, func(h v1alpha1.Hold) bool { return h.LeaseDurationSeconds == nil })
 	isFirstWrite := protocol.IsUnusedKey(s.Lock) && decided.Differs(s.State)
 	// A change to the parent does not make a write to the key conflict, and a watch can stall or lose that change.
-	if mayDiffer || s.ParentChanged || grantsBoundHold || isFirstWrite {
+	if mayDiffer || s.ParentChanged || s.State.BehindParent || grantsBoundHold || isFirstWrite {
 		parent, err = readParent(ctx, w.cluster.Live, s.Key)
 	}
 	if err != nil || parent == nil {
@@ -70,15 +69,14 @@ func (w *keyWriter) followParent(ctx context.Context, s snapshot, decided protoc
 	if next == nil {
 		return s, nil
 	}
-	if len(s.Lock.Status.Holders) > 0 && !equality.Semantic.DeepEqual(next.Spec.Hub, s.Lock.Spec.Hub) {
-		s.State.BehindParent = true
-		return s, nil
-	}
 	switch err := w.update(ctx, next); {
 	case IsRejection(err):
 		log.FromContext(ctx).Error(err, "can't update a per-key lock from its parent; retrying soon", "lock", s.Key.String())
 		s.recheckAfter(PollInterval)
-		s.State.BehindParent = true
+		s.State.BehindParent = protocol.IsBehindParent(s.Lock, parent)
+		if s.State.BehindParent { // otherwise only the key's annotations are outdated, which delays no request
+			s.UpdateRejection = err
+		}
 		return s, nil
 	case err != nil:
 		return s, fmt.Errorf("updating DistLock %s from its parent: %w", s.Key, err)
@@ -94,24 +92,34 @@ func (w *keyWriter) update(ctx context.Context, next *v1alpha1.DistLock) error {
 	}
 	stored.ResourceVersion = next.ResourceVersion
 	stored.Spec = next.Spec
-	delete(stored.Annotations, v1alpha1.InheritedHubAnnotation)
-	if hub := next.Annotations[v1alpha1.InheritedHubAnnotation]; hub != "" {
-		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, v1alpha1.InheritedHubAnnotation, hub)
+	for _, name := range protocol.InheritanceAnnotations {
+		delete(stored.Annotations, name)
+		if value := next.Annotations[name]; value != "" {
+			metav1.SetMetaDataAnnotation(&stored.ObjectMeta, name, value)
+		}
 	}
 	return w.cluster.Client.Update(ctx, stored)
 }
 
 // checkParents marks the keys of a multi-lock request that are behind their parents, which their own reconciles then
 // update. It raises the unused keys to the tokens of their parents (rule: fencing).
+//
+// The keys of one parent share one read. It must follow the reads of all the keys, because a key that was recreated
+// after an earlier read could lack a token that the parent has saved since.
 func (set lockSet) checkParents(ctx context.Context, in *reader) error {
+	parents := map[string]*v1alpha1.DistLock{}
 	for i, lock := range set.Objects {
 		if protocol.ParentRef(lock) == nil {
 			continue
 		}
 		key := client.ObjectKeyFromObject(lock)
-		parent, err := readParent(ctx, in.live, key)
-		if err != nil {
-			return err
+		parent, wasRead := parents[protocol.ParentOf(key.Name)]
+		if !wasRead {
+			var err error
+			if parent, err = readParent(ctx, in.live, key); err != nil {
+				return err
+			}
+			parents[protocol.ParentOf(key.Name)] = parent
 		}
 		if parent == nil {
 			continue
@@ -119,7 +127,7 @@ func (set lockSet) checkParents(ctx context.Context, in *reader) error {
 		if protocol.IsUnusedKey(lock) {
 			set.States[i] = set.States[i].InheritToken(parent.Status.FencingToken)
 		}
-		set.States[i].BehindParent = protocol.FollowParent(lock, parent) != nil
+		set.States[i].BehindParent = protocol.IsBehindParent(lock, parent)
 		if key == in.key && set.States[i].BehindParent {
 			in.parentChanged = true
 		}

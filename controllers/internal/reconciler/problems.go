@@ -58,7 +58,8 @@ func (r *Reconciler) recordBlockedRequests(d *decision) {
 		r.metrics.SetGuestProblem(d.Key, problem, guests[cause])
 	}
 	setRejection(metrics.RequestRejected, diagnosis.CauseRejected)
-	r.metrics.SetProblem(d.Key, metrics.Repair, causes.HasAny(diagnosis.CauseDeleted, diagnosis.CauseNoToken))
+	awaitsRejectedUpdate := d.UpdateRejection != nil && causes.Has(diagnosis.CauseBehindParent)
+	r.metrics.SetProblem(d.Key, metrics.Repair, awaitsRejectedUpdate || causes.HasAny(diagnosis.CauseDeleted, diagnosis.CauseNoToken))
 	// An unknown or unreachable hub has its own alert.
 	r.metrics.SetProblem(d.Key, metrics.HubUnavailable, causes.Has(diagnosis.CauseHubUnavailable) && d.Hub.Available())
 	// Clearing the series for each retry would keep its alert from firing.

@@ -54,6 +54,7 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 	waiters.Requests = r.starts.markOutdated(ctx, in, lock, waiters, atHub)
 	starts := r.starts.judge(ctx, in, lock, holds.Facts, waiters, atHub)
 	holdFacts, requests := starts.applyTo(holds.Facts, waiters.Requests)
+	holdFacts = r.starts.markRunsAtMaxHold(ctx, in, lock, holdFacts)
 	endedStartups := r.startups.findEnded(in, waiters.Claims, startupYields.Holders)
 	unrenewed := r.renewals.findExpired(ctx, in, lock, waiters.Claims)
 
@@ -95,6 +96,8 @@ func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source 
 		ClaimsExpired:  slices.Concat(deadlines.EndedReservations, unrenewed),
 		DeadWaiters:    waiters.DeadWaiters,
 		StartupsEnded:  endedStartups,
+
+		UnprobedStartups: r.startups.findUnprobed(in, waiters.Claims),
 	}, nil
 }
 
@@ -109,6 +112,8 @@ type snapshot struct {
 	RecheckAfter time.Duration
 	// ParentChanged reports whether a live read has found this key behind its parent, which the cache may not show.
 	ParentChanged bool
+	// UpdateRejection is why this key could not be given its parent's settings, or nil.
+	UpdateRejection error
 
 	SessionPods map[types.UID]*v1alpha1.ObjectRef // see holdsSnapshot
 	AwaitedWork map[types.UID]string              // see holdsSnapshot
@@ -124,6 +129,8 @@ type snapshot struct {
 	ClaimsExpired  []expiredClaim
 	DeadWaiters    []*v1alpha1.LockClaim
 	StartupsEnded  []endedStartup
+
+	UnprobedStartups map[types.UID]string // see startupReader.findUnprobed
 }
 
 func (s *snapshot) recheckAfter(delay time.Duration) {

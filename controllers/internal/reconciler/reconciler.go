@@ -192,6 +192,9 @@ func (r *Reconciler) recordProblems(d *decision) {
 	hasBacklog := !d.State.Missing && r.replica.Index.LongestBacklog(d.Key) >= diagnosis.MinBacklog
 	r.metrics.SetProblem(d.Key, metrics.Backlog, hasBacklog)
 	r.recordBlockedRequests(d)
+	if d.UpdateRejection != nil {
+		r.reporter.WriteRejected(d.Lock, d.UpdateRejection)
+	}
 }
 
 // advance makes one attempt to bring a lock's status up to date: it reads, decides and stores. After a stale error, the
@@ -206,13 +209,14 @@ func (r *Reconciler) advance(ctx context.Context, key types.NamespacedName, sour
 	}
 
 	next, effects := r.decide(s)
+	wasBehindParent := s.State.BehindParent
 	// Whether a key's parent must be read live depends on the planned grants, so this follows the decision.
 	s, err = r.keys.followParent(ctx, s, next, effects.Granted)
 	if err != nil {
 		return nil, err
 	}
 	inheritedToken := s.State.Status.FencingToken != s.Lock.Status.FencingToken
-	if s.State.BehindParent || inheritedToken { // the first decision did not know that
+	if s.State.BehindParent != wasBehindParent || inheritedToken { // the first decision did not know that
 		next, effects = r.decide(s)
 	}
 	r.metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)

@@ -22,7 +22,7 @@ func (r *Reporter) reportWaiter(ctx context.Context, v View, w protocol.Request,
 	wait := v.Explain(w)
 	_, hubResponded := v.HubResponses[w.Owner]
 	switch {
-	case w.Ineligible && !v.IsCrossNamespace(w): // it is one of v.BadRequests
+	case w.Ineligible && !v.IsCrossNamespace(w) && wait.Cause != diagnosis.CauseMissing: // it is one of v.BadRequests
 	case w.Ineligible, v.State.Missing:
 		r.reportMissingLock(v, w, job, wait)
 		// A rejected Job from an allowed namespace stays unreported, so that the metrics see it at any queue position.

@@ -68,6 +68,14 @@ func beginDeletion(s *scene) {
 	must(s.local.update("admin", l, false))
 }
 
+// rejectUpdateOfKey creates the key a.1, and changes its parent while a policy rejects the key's update.
+func rejectUpdateOfKey(s *scene) {
+	s.local.complete(request{kind: claim, locks: "a.1"})
+	s.local.forbidLockWrites("denied by a policy")
+	s.undo = s.local.allowLockWrites
+	s.local.editSpec("a", func(l *spec) { l.LockDelaySeconds = 1 })
+}
+
 // fillQueue holds the lock a, and adds more waiters than a reconcile reads.
 func fillQueue(s *scene) {
 	protocol.Limits.StoredQueue = 2
@@ -113,6 +121,19 @@ var neverRunning = map[string]neverRuns{
 		before:  func(s *scene) { s.reject("DistLock") },
 		correct: func(s *scene) { s.undo() },
 	},
+	"key, update is rejected": {
+		spec: spec{PerKey: true}, job: request{locks: "a.1"}, cause: diagnosis.CauseFree, want: []alert{problemAlert("a.1", "repair")},
+		before: rejectUpdateOfKey, correct: func(s *scene) { s.undo() },
+	},
+	"several, update of a key is rejected": {
+		spec: spec{PerKey: true}, job: request{locks: "b,a.1"}, cause: diagnosis.CauseFree, want: []alert{problemAlert("a.1", "repair")},
+		before: rejectUpdateOfKey, correct: func(s *scene) { s.undo() },
+	},
+	"parent": {
+		spec: spec{PerKey: true}, job: request{locks: "a", skip: true}, cause: diagnosis.CauseMissing, want: []alert{notFoundAlert("a")},
+		correct: changeLock(func(l *spec) { l.PerKey = false }),
+	},
+	"several, one is a parent": {spec: spec{PerKey: true}, job: request{locks: "b,a"}, cause: diagnosis.CauseMissing, want: []alert{notFoundAlert("a")}},
 	"key, too many permits": {
 		spec: spec{PerKey: true, Capacity: new(int32(1))}, job: request{locks: "a.1", permits: 2},
 		cause: diagnosis.CauseRejected, want: []alert{problemAlert("a.1", "RequestRejected")},
@@ -245,10 +266,10 @@ func TestAlerts_RowForEachRejection(t *testing.T) {
 		rows           []string // one for each case
 	}{{
 		file: "internal/protocol/eligibility.go", function: "CheckEligible",
-		rows: []string{"invalid request", "hub, names another hub", "guest, not allowed", "guest, only Shared is allowed", "no run-once records"},
+		rows: []string{"invalid request", "hub, names another hub", "guest, not allowed", "guest, only Shared is allowed", "parent", "no run-once records"},
 	}, {
 		file: "internal/diagnosis/cause.go", function: "rejection",
-		rows: []string{"guest, not allowed", "no run-once records", "invalid request", "too many permits", "several, one is a hub lock"},
+		rows: []string{"guest, not allowed", "parent", "no run-once records", "invalid request", "too many permits", "several, one is a hub lock"},
 	}} {
 		body := regexp.MustCompile(`(?s)\) ` + f.function + `\(.*?\n}`).Find(readSource(t, f.file))
 		if cases := strings.Count(string(body), "\tcase "); cases != len(f.rows) {
@@ -322,7 +343,7 @@ func TestAlerts_GuestsCannotHideOwnSeries(t *testing.T) {
 			for _, series := range []string{
 				`distlock_missing_lock_waiters{lock="typo",namespace="app"}`,
 				`distlock_lock_problem{lock="open.own",namespace="app",reason="RequestRejected"}`,
-				`distlock_lock_problem{lock="open",namespace="app",reason="RequestRejected"}`,
+				`distlock_missing_lock_waiters{lock="open",namespace="app"}`,
 			} {
 				if got[series] != 1 {
 					w.failf("%s: %s is missing", name, series)

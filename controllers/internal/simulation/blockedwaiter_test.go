@@ -86,7 +86,8 @@ func TestMultiLock_PassesRequestBlockedBehindStalledWatch(t *testing.T) {
 func TestPerKey_RequestedKeyIsKept(t *testing.T) {
 	simulate(t, 0, func(w *world) {
 		w.keyRetention = 10 * time.Second
-		w.withLocks(spec{PerKey: true}, "a", "b")
+		w.local.createLock("b", spec{})
+		w.withLocks(spec{PerKey: true}, "a")
 		w.local.start(request{kind: claim, locks: "b", duration: time.Hour})
 		w.local.queue(request{kind: claim, locks: "a.1,b"})
 		key := w.local.lock("a.1")

@@ -13,8 +13,9 @@ func outgrown(locks string) request {
 	return request{kind: job, locks: locks, duration: time.Hour}
 }
 
-// withMaxHold returns the spec with a limit of one minute, and the default policy.
+// withMaxHold returns the spec with a limit of one minute, after which a Job is requeued.
 func withMaxHold(s spec) spec {
+	s.MaxHoldPolicy = v1alpha1.MaxHoldRequeue
 	s.MaxHoldSeconds = new(int32(60))
 	return s
 }
@@ -158,7 +159,7 @@ func TestAlerts_JobFinishesInSeveralHolds(t *testing.T) {
 func TestAlerts_EndlessRestartFires_Slow(t *testing.T) {
 	r := &recording{interval: 5 * time.Minute}
 	simulate(t, 0, func(w *world) {
-		w.withLocks(spec{MaxHoldSeconds: new(int32(1800))}, "a")
+		w.withLocks(spec{MaxHoldSeconds: new(int32(1800)), MaxHoldPolicy: v1alpha1.MaxHoldRequeue}, "a")
 		w.local.start(outgrown("a"))
 		r.record(w, 6*time.Hour+15*time.Minute)
 	})

@@ -175,6 +175,8 @@ func (g *generator) randomSpec(name string) spec {
 	if g.use("maxHold", 0.5) {
 		if s.MaxHoldSeconds = new(int32(15)); g.use("fail", 0.5) {
 			s.MaxHoldPolicy = v1alpha1.MaxHoldFail
+		} else {
+			s.MaxHoldPolicy = pick(g.world, "", v1alpha1.MaxHoldRequeue)
 		}
 	}
 	if name != "a" && g.use("minToken", 0.2) {
@@ -191,7 +193,7 @@ func (g *generator) randomSpec(name string) spec {
 
 func (g *generator) keyOfA() string {
 	if g.used.Has("perKey") {
-		return pick(g.world, "a.1", "a.1", "a.2", "a")
+		return pick(g.world, "a.1", "a.1", "a.1", "a.2")
 	}
 	return "a"
 }

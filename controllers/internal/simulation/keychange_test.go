@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // lockAdmission forbids each creation of a lock, and each update of its spec.
@@ -32,6 +34,12 @@ func (a lockAdmission) Update(_ context.Context, o client.Object, _ ...client.Up
 func (c *cluster) forbidLockWrites(message string) {
 	for _, r := range c.liveReplicas() {
 		r.options.Cluster.Client = lockAdmission{Client: r.options.Cluster.Client, message: message}
+	}
+}
+
+func (c *cluster) allowLockWrites() {
+	for _, r := range c.liveReplicas() {
+		r.options.Cluster.Client = r.options.Cluster.Client.(lockAdmission).Client
 	}
 }
 
@@ -130,4 +138,97 @@ func TestPerKey_HubKeyIgnoresLocalParentToken(t *testing.T) {
 		w.local.raise("a", 1_000_000)
 		w.local.start(request{kind: claim, locks: "a.1"})
 	})
+}
+
+// A busy key obeys its parent's lower capacity. Its holder keeps running.
+func TestPerKey_FollowsLoweredCapacity(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{PerKey: true, Capacity: new(int32(3))}, "a")
+		holder := w.local.start(request{kind: kind, locks: "a.1", duration: time.Minute})
+		w.local.editSpec("a", func(s *spec) { s.Capacity = new(int32(1)) })
+		w.runFor(time.Second)
+		next := w.local.submit(request{kind: kind, locks: "a.1"})
+		w.staysWaiting(45*time.Second, next)
+		w.within(time.Minute, "both succeed", func() bool { return holder.outcome == succeeded && next.outcome == succeeded })
+	})
+}
+
+// A key that a user has edited keeps its capacity, even after the parent has had the same one. It still follows the parent's
+// namespaces.
+func TestPerKey_EditedKeyKeepsSettings(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{PerKey: true, Capacity: new(int32(3))}, "a")
+		w.local.start(request{kind: claim, locks: "a.1", duration: 2 * time.Minute})
+		w.local.editSpec("a.1", func(s *spec) { s.Capacity = new(int32(2)) })
+		for _, capacity := range []int32{2, 1} {
+			w.runFor(time.Second)
+			w.local.editSpec("a", func(s *spec) { s.Capacity, s.AllowedNamespaces = &capacity, []string{guestNamespace} })
+		}
+		w.runFor(time.Second)
+		w.local.start(request{kind: claim, locks: "a.1", guest: true})
+	})
+}
+
+// A key gets slots only when it is free. Until then it grants nothing although it has room, not even directly by a client.
+func TestPerKey_DrainsForSlots(t *testing.T) {
+	for _, locks := range []string{"a.1", "b,a.1"} {
+		forKinds(t, allKinds, func(w *world, kind requestKind) {
+			w.local.createLock("b", spec{})
+			w.withLocks(spec{PerKey: true, Capacity: new(int32(2))}, "a")
+			holder := w.local.start(request{kind: claim, locks: "a.1", duration: time.Minute})
+			w.local.editSpec("a", func(s *spec) { s.Capacity, s.Slots = nil, []string{"a1", "a2"} })
+			w.runFor(time.Second)
+			next := w.local.submit(request{kind: kind, locks: locks, duration: 10 * time.Second})
+			w.staysWaiting(50*time.Second, next)
+			w.within(30*time.Second, "the waiter starts with a slot", func() bool { return next.started() && len(w.local.lock("a.1").Status.Slots) == 1 })
+			w.within(0, "the holder has succeeded", func() bool { return holder.outcome == succeeded })
+		})
+	}
+}
+
+// A draining key tells its waiters why, and grants again if the change to its parent is undone.
+func TestPerKey_DrainIsUndone(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{PerKey: true, Capacity: new(int32(2)), Remember: 5}, "a")
+		w.local.start(request{kind: claim, locks: "a.1", duration: time.Minute})
+		w.local.editSpec("a", func(s *spec) { s.Remember = 0 })
+		w.runFor(time.Second)
+		next := w.local.submit(request{kind: claim, locks: "a.1"})
+		w.staysWaiting(10*time.Second, next)
+		if message := lockclaim.Condition(latest(w.local, next.object.(*v1alpha1.LockClaim))).Message; !strings.Contains(message, "settings of its parent") {
+			w.failf("the claim says %q", message)
+		}
+		w.local.editSpec("a", func(s *spec) { s.Remember = 5 })
+		w.within(2*time.Second, "the waiter starts", next.started)
+	})
+}
+
+// An edited key keeps serving if a policy only keeps the controller from recording that edit.
+func TestPerKey_RecordIsForbidden(t *testing.T) {
+	for _, locks := range []string{"a.1", "a.1,b"} {
+		simulate(t, 0, func(w *world) {
+			w.withLocks(spec{PerKey: true}, "a")
+			w.local.createLock("b", spec{})
+			w.local.complete(request{kind: claim, locks: "a.1"})
+			w.local.forbidLockWrites("denied by a policy")
+			w.local.editSpec("a.1", func(s *spec) { s.LockDelaySeconds = 1 })
+			w.local.start(request{kind: claim, locks: locks})
+		})
+	}
+}
+
+// doctor quotes the rejection of a key's update, also to a multi-lock Job, which has no position in the key's queue.
+func TestPerKey_RejectedUpdateIsReported(t *testing.T) {
+	for _, locks := range []string{"a.1", "b,a.1"} {
+		scenario(t, func(w *world) {
+			s := &scene{world: w}
+			w.local.createLock("b", spec{})
+			s.lock(spec{PerKey: true}, "a")
+			rejectUpdateOfKey(s)
+			s.block(request{locks: locks})
+			w.staysWaiting(time.Minute, s.blocked)
+			s.follow(remedy.ExemptController, func([]string) { s.undo() })
+			w.within(10*time.Second, "the Job starts", s.blocked.started)
+		})
+	}
 }

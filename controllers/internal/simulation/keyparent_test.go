@@ -2,8 +2,15 @@ package simulation
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // A namespace that a lock does not allow can't create its keys.
@@ -61,4 +68,81 @@ func TestPerKey_IdleKeyFollowsParent(t *testing.T) {
 			w.within(2*time.Second, "the key allows no namespace", func() bool { return len(w.local.lock("a.1").Spec.AllowedNamespaces) == 0 })
 		})
 	}
+}
+
+// A parent is not granted, alone or with another lock, which it does not block. Its keys are. The waiter starts once the lock
+// is no longer a parent.
+func TestPerKey_ParentIsNotGranted(t *testing.T) {
+	for _, locks := range []string{"a", "b,a"} {
+		forKinds(t, boundKinds, func(w *world, kind requestKind) {
+			s := &scene{world: w}
+			w.local.createLock("b", spec{})
+			s.lock(spec{PerKey: true}, "a")
+			w.local.start(request{kind: claim, locks: "b", duration: time.Minute})
+			waiter := w.local.submit(request{kind: kind, locks: locks})
+			w.staysWaiting(10*time.Minute, waiter)
+			w.local.complete(request{kind: kind, locks: "a.1"})
+			w.local.complete(request{kind: kind, locks: "b"})
+			if c, isClaim := waiter.object.(*v1alpha1.LockClaim); isClaim && !strings.Contains(lockclaim.Condition(latest(w.local, c)).Message, "spec.perKey") {
+				w.failf("the claim says %q", lockclaim.Condition(latest(w.local, c)).Message)
+			}
+			s.follow(remedy.RequestKey, func([]string) { w.local.editSpec("a", func(l *spec) { l.PerKey = false }) })
+			w.within(5*time.Second, "the waiter starts", waiter.started)
+		})
+	}
+}
+
+// A holder keeps its hold when its lock becomes a parent, and doctor names it. It hands the lock over to nobody.
+func TestPerKey_HolderOfNewParent(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		s := &scene{world: w}
+		s.lock(spec{}, "a")
+		holder := w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
+		waiter := w.local.queue(request{kind: job, locks: "a", timeout: 120})
+		w.local.editSpec("a", func(l *spec) { l.PerKey = true })
+		w.runFor(time.Second)
+		if said := s.user.said(); !strings.Contains(said, "blocks none of its keys") {
+			w.failf("nothing names the holder:\n%s", said)
+		}
+		w.within(3*time.Minute, "the waiter times out", func() bool { return waiter.outcome == v1alpha1.ReasonWaitTimeout })
+		w.within(0, "the holder has succeeded", func() bool { return holder.outcome == succeeded })
+	})
+}
+
+// A multi-lock request gives up the locks that it has collected when another of its locks becomes a parent.
+func TestPerKey_ParentDuringCollection(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{}, "a", "b")
+		w.local.start(request{kind: claim, locks: "b", duration: 5 * time.Second})
+		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
+		both := w.local.submit(request{kind: claim, locks: "b,a", ahead: 600})
+		w.runFor(10 * time.Second)
+		w.within(0, "the request has collected b", func() bool { return len(w.local.lock("b").Status.Holders) == 1 })
+		w.local.editSpec("a", func(s *spec) { s.PerKey = true })
+		w.local.start(request{kind: claim, locks: "b"})
+		w.staysWaiting(2*time.Minute, both)
+	})
+}
+
+// A member does not pass a request for a parent on to its hub, where that request would block the other clusters.
+func TestPerKey_ParentInMember(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withHubLock(spec{})
+		w.local.editSpec("a", func(s *spec) { s.PerKey = true })
+		w.staysWaiting(time.Minute, w.local.submit(request{kind: job, locks: "a"}))
+		w.within(0, "the hub has no claim", func() bool { return len(w.hub.list("LockClaim")) == 0 })
+	})
+}
+
+// A Job that is resumed without a hold is suspended, also if it names a parent.
+func TestPerKey_JobRunsWithoutParent(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{PerKey: true}, "a")
+		intruder := w.local.submit(request{kind: job, locks: "a"})
+		intruder.controller.run = func(*pod) {}
+		w.runFor(5 * time.Second)
+		intruder.editJob(func(j *batchv1.Job) { j.Spec.Suspend = new(false) })
+		w.within(10*time.Second, "the Job is suspended", func() bool { return *intruder.storedJob().Spec.Suspend })
+		w.within(0, "the parent has no holder", func() bool { return len(w.local.lock("a").Status.Holders) == 0 })
+	})
 }

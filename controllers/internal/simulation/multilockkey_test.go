@@ -15,7 +15,8 @@ func TestMultiLock_KeyIsBehindMovedParent(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 0, func(w *world) {
 				w.addHub()
-				w.withLocks(spec{PerKey: true}, "a", "b")
+				w.local.createLock("b", spec{})
+				w.withLocks(spec{PerKey: true}, "a")
 				w.local.complete(request{kind: claim, locks: "a.1"})
 				delayKey(w.local)
 				w.moveToHub("a")
@@ -31,7 +32,8 @@ func TestMultiLock_KeyIsBehindMovedParent(t *testing.T) {
 func TestMultiLock_ParentMovesDuringCollection(t *testing.T) {
 	simulate(t, 0, func(w *world) {
 		w.addHub()
-		w.withLocks(spec{PerKey: true}, "a", "b")
+		w.local.createLock("b", spec{})
+		w.withLocks(spec{PerKey: true}, "a")
 		w.local.start(request{kind: claim, locks: "a.1", duration: 5 * time.Second})
 		w.local.start(request{kind: claim, locks: "b", duration: 20 * time.Second})
 		both := w.local.submit(request{kind: claim, locks: "a.1,b", ahead: 600})
@@ -47,7 +49,8 @@ func TestMultiLock_ParentMovesDuringCollection(t *testing.T) {
 // A multi-lock request is served although the watches have missed a change to the parent of its key.
 func TestMultiLock_ParentChangesBehindStalledWatch(t *testing.T) {
 	simulate(t, 0, func(w *world) {
-		w.withLocks(spec{PerKey: true}, "a", "b")
+		w.local.createLock("b", spec{})
+		w.withLocks(spec{PerKey: true}, "a")
 		w.local.complete(request{kind: claim, locks: "a.1"})
 		w.local.delayWatch("DistLock", 10*time.Minute)
 		w.local.editSpec("a", func(s *spec) { s.AllowedNamespaces = []string{guestNamespace} })
@@ -58,7 +61,8 @@ func TestMultiLock_ParentChangesBehindStalledWatch(t *testing.T) {
 // A key outlives its deleted parent until the garbage collector removes it, and still serves a multi-lock request.
 func TestMultiLock_ParentOfKeyIsDeleted(t *testing.T) {
 	simulate(t, 0, func(w *world) {
-		w.withLocks(spec{PerKey: true}, "a", "b")
+		w.local.createLock("b", spec{})
+		w.withLocks(spec{PerKey: true}, "a")
 		w.local.start(request{kind: claim, locks: "a.1", duration: 10 * time.Second})
 		both := w.local.submit(request{kind: claim, locks: "a.1,b"})
 		must(w.local.delete("admin", w.local.lock("a")))

@@ -60,7 +60,8 @@ func TestPerKey_NamespaceRemoved(t *testing.T) {
 // use. The late key therefore lacks the token that its parent has saved. stall is how long the watches on locks stop before it
 // is stored.
 func (w *world) createKeyLate(stall time.Duration) {
-	w.withLocks(spec{PerKey: true, Remember: 1}, "a", "b")
+	w.local.createLock("b", spec{})
+	w.withLocks(spec{PerKey: true, Remember: 1}, "a")
 	w.local.raise("a", 1_000_000) // as after a restore
 	for _, r := range w.local.replicas {
 		r.options.Replica.Keys.Max = 8 // half of that number causes evictions
@@ -165,7 +166,8 @@ func TestPerKey_ParentRaisedBehindStalledCache(t *testing.T) {
 	for _, locks := range []string{"a.1", "b,a.1"} {
 		t.Run(locks, func(t *testing.T) {
 			forKinds(t, allKinds, func(w *world, kind requestKind) {
-				w.withLocks(spec{PerKey: true}, "a", "b")
+				w.local.createLock("b", spec{})
+				w.withLocks(spec{PerKey: true}, "a")
 				for _, r := range w.local.replicas {
 					r.informers["DistLock"].busyUntil = w.now + 30*time.Second
 				}

@@ -70,7 +70,8 @@ func TestRejectedKey_Quoted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(3) {
 				simulate(t, seed, func(w *world) {
-					w.withLocks(spec{PerKey: true}, "a", "b")
+					w.local.createLock("b", spec{})
+					w.withLocks(spec{PerKey: true}, "a")
 					o := w.local.observe()
 					rejected := w.local.rejectKeys("a.1")
 					w.local.start(request{kind: claim, locks: "b", duration: time.Hour})

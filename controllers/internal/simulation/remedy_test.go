@@ -462,7 +462,7 @@ var brokenLocks = []blockage{{
 }, {
 	name: "maximum hold", cause: "", finding: diagnosis.MaxHoldExceeded, detail: "maxHoldSeconds (500)", remedy: remedy.RaiseMaxHold,
 	arrange: func(s *scene) {
-		s.lock(spec{MaxHoldSeconds: new(int32(500))}, "a")
+		s.lock(spec{MaxHoldSeconds: new(int32(500)), MaxHoldPolicy: v1alpha1.MaxHoldRequeue}, "a")
 		s.block(request{locks: "a", duration: 10 * time.Minute, jobShape: jobShape{backoffLimit: 100}})
 	},
 	carryOut: func(s *scene, _ []string) {

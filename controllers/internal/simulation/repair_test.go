@@ -418,7 +418,8 @@ func (r *request) failedWith(reason, message string) bool {
 // A waiter that only has to wait is never failed, whatever its CronJob requests now.
 func TestRepair_BusyLockDoesNotCount(t *testing.T) {
 	scenario(t, func(w *world) {
-		w.withLocks(spec{PerKey: true}, "a", "b")
+		w.local.createLock("b", spec{})
+		w.withLocks(spec{PerKey: true}, "a")
 		w.local.start(request{kind: claim, locks: "a.1", duration: 5 * time.Minute})
 		s := w.local.startSchedule("cron", request{locks: "a.1"}, 1, time.Hour)
 		s.stopped = true

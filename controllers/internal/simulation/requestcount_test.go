@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // expectRequests fails unless the controllers send at most so many reads and writes within the next minute. Events and
@@ -84,4 +86,26 @@ func TestRequestCount_NewKey(t *testing.T) {
 		w.local.submit(request{kind: kind, locks: "a.1", duration: 200 * time.Second})
 		w.expectRequests("start", 3, 3)
 	})
+}
+
+// The keys of a multi-lock request share one read of their parent. The reconcile of each key can attempt the grant.
+func TestRequestCount_KeysOfOneParent(t *testing.T) {
+	for _, locks := range []string{"a.1,a.2", "a.1,a.2,a.3,a.4,a.5,a.6,a.7,a.8"} {
+		withOneReplica(t, func(w *world) {
+			w.withLocks(spec{PerKey: true}, "a")
+			w.local.complete(request{kind: claim, locks: locks})
+			reads := map[string]int{}
+			w.intercept = func(_ *connection, op operation) error {
+				if op.kind == "DistLock" && op.written == nil {
+					reads[op.name]++
+				}
+				return nil
+			}
+			w.local.start(request{kind: claim, locks: locks, duration: time.Minute})
+			w.runFor(10 * time.Second)
+			if attempts := reads["a.1"]; attempts == 0 || reads["a"] != attempts || attempts > 2*len(protocol.LockNames(locks)) {
+				w.failf("got the reads %v, want as many of the parent as of one key, and at most two for each key", reads)
+			}
+		})
+	}
 }

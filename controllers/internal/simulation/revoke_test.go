@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -212,5 +213,86 @@ func TestRevoke_StaleHoldSparesRestartedJob(t *testing.T) {
 		if len(restarted.runs) != 2 {
 			w.failf("the Job started %d times, want 2", len(restarted.runs))
 		}
+	})
+}
+
+// Without a maxHoldPolicy, a Job that may have run fails at maxHoldSeconds. Any other Job is requeued.
+func TestMaxHold_DefaultPolicy(t *testing.T) {
+	pause := func(_ *world, r *request) { r.editJob(func(j *batchv1.Job) { j.Spec.Parallelism = new(int32(0)) }) }
+	losePod := func(_ *world, r *request) {
+		r.obstacle = slowPull
+		r.controller.pods[0].delete("user")
+	}
+	for name, c := range map[string]struct {
+		policy    v1alpha1.MaxHoldPolicy
+		job       request
+		meanwhile func(*world, *request)
+		fails     bool
+	}{
+		"running":                {fails: true},
+		"several locks":          {job: request{locks: "b,a"}, fails: true},
+		"in an init container":   {job: request{obstacle: slowInit}, fails: true},
+		"crashing":               {job: request{obstacle: crashLoop}, fails: true},
+		"its pod was replaced":   {meanwhile: losePod, fails: true},
+		"explicit Requeue":       {policy: v1alpha1.MaxHoldRequeue},
+		"paused":                 {meanwhile: pause},
+		"no node":                {job: request{obstacle: noNode}},
+		"rejected pod":           {job: request{obstacle: rejectedPod}},
+		"only a sidecar has run": {job: request{obstacle: slowPull, jobShape: jobShape{hasSidecar: true}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 0, func(w *world) {
+				w.local.createLock("b", spec{})
+				w.withLocks(spec{MaxHoldSeconds: new(int32(60)), MaxHoldPolicy: c.policy}, "a")
+				c.job.kind, c.job.locks, c.job.duration, c.job.backoffLimit = job, cmp.Or(c.job.locks, "a"), time.Hour, 6
+				holder := w.local.submit(c.job)
+				w.runFor(10 * time.Second)
+				if c.meanwhile != nil {
+					c.meanwhile(w, holder)
+				}
+				w.runFor(80 * time.Second)
+				failed := holder.outcome == v1alpha1.ReasonMaxHoldExceeded
+				if failed != c.fails || holder.wasRevoked() == c.fails {
+					w.failf("the outcome is %q, and the Job was requeued: %t", holder.outcome, holder.wasRevoked())
+				}
+			})
+		})
+	}
+}
+
+// Work under an earlier hold does not fail a Job that has not started under its current one.
+func TestMaxHold_RanUnderEarlierHold(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{MaxHoldSeconds: new(int32(60))}, "a")
+		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour, jobShape: jobShape{backoffLimit: 6}})
+		holder.obstacle = noNode
+		w.local.revoke("a")
+		if w.runUntil(5*time.Minute, holder.ended) {
+			w.failf("the outcome is %q", holder.outcome)
+		}
+	})
+}
+
+// The maxHoldSeconds of a hub requeues a member's Job, and that of the member fails it.
+func TestMaxHold_DefaultPolicyWithHub(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withHubLock(spec{})
+		w.hub.editSpec("a", func(s *spec) { s.MaxHoldSeconds = new(int32(60)) })
+		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
+		w.within(2*time.Minute, "the Job runs again", func() bool { return len(holder.runs) == 2 })
+		w.local.editSpec("a", func(s *spec) { s.MaxHoldSeconds = new(int32(30)) })
+		w.within(time.Minute, "the Job fails", func() bool { return holder.outcome == v1alpha1.ReasonMaxHoldExceeded })
+	})
+}
+
+// The limit applies while pods can't be listed, and the Job then counts as having run.
+func TestMaxHold_PodsAreUnreadable(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{MaxHoldSeconds: new(int32(60))}, "a")
+		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
+		w.unlistable = "Pod"
+		w.within(70*time.Second, "the hold is revoked", func() bool { return w.local.lock("a").Status.Holders[0].RevokeTime != nil })
+		w.unlistable = ""
+		w.within(2*time.Minute, "the Job fails", func() bool { return holder.outcome == v1alpha1.ReasonMaxHoldExceeded })
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
@@ -100,6 +102,50 @@ func TestRunOnce_SuccessRacesRevoke(t *testing.T) {
 			w.runFor(time.Second + time.Millisecond)
 			w.local.revoke("a")
 			w.settle()
+		})
+	}
+}
+
+// A run whose scheduled time another CronJob has recorded fails if that CronJob does other work. Otherwise it is deleted, as it
+// is if the CronJobs can't be listed. The lock keeps serving in each case.
+func TestRunOnce_CopiedCronJob(t *testing.T) {
+	otherWork := func(s *batchv1.CronJobSpec) { s.JobTemplate.Spec.Template.Spec.Containers[0].Args = []string{"backup"} }
+	for name, c := range map[string]struct {
+		editOriginal           func(*batchv1.CronJobSpec)
+		hub, unlistable, fails bool
+	}{
+		"other work":          {editOriginal: otherWork, fails: true},
+		"other work at a hub": {editOriginal: otherWork, hub: true, fails: true},
+		"no list":             {editOriginal: otherWork, unlistable: true},
+		"another tag":         {editOriginal: func(s *batchv1.CronJobSpec) { s.JobTemplate.Spec.Template.Spec.Containers[0].Image += ":2" }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				if c.hub {
+					w.withHubLock(spec{Remember: 10})
+				} else {
+					w.withLocks(spec{Remember: 10}, "a")
+				}
+				nightly := func(name string) *batchv1.CronJob {
+					cron := clone(w.local.createCronJob(name, "a"))
+					cron.Annotations[v1alpha1.OnceAnnotation] = "nightly"
+					return must(w.local.update("user", cron, false)).(*batchv1.CronJob)
+				}
+				run := request{kind: job, locks: "a", once: "nightly", scheduledTime: 3600}
+				run.cronJob = w.local.editCronJob(nightly("original"), c.editOriginal)
+				w.local.complete(run)
+				if c.unlistable {
+					w.unlistable = "CronJob"
+				}
+				run.cronJob = nightly("copy")
+				second := w.local.submit(run)
+				w.local.start(request{kind: job, locks: "a"})
+				w.within(30*time.Second, "the second run ends", second.ended)
+				failed, deleted := second.outcome == v1alpha1.ReasonOnceNameShared, latest(w.local, second.object.(*batchv1.Job)) == nil
+				if second.started() || failed != c.fails || deleted == c.fails {
+					w.failf("the outcome is %q, and the run was deleted: %t", second.outcome, deleted)
+				}
+			})
 		})
 	}
 }

@@ -193,21 +193,29 @@ func TestStartup_OtherTenantsPod(t *testing.T) {
 		w.runFor(34 * time.Second)
 		w.within(0, "both remain", func() bool { return latest(w.local, claims[0]) != nil && latest(w.local, claims[1]) != nil })
 		w.runFor(2 * time.Second)
-		w.within(0, "both are gone", func() bool { return len(w.local.list("LockClaim")) == 0 && len(user.events) == known })
+		w.within(0, "both are gone", func() bool { return len(w.local.list("LockClaim")) == 1 && len(user.events) == known })
+		victim.starting.terminate() // it has no probe, so it has kept its own claim
 	})
 }
 
-// A pod without a readiness probe gets a warning, and so does its lock unless that is in another namespace.
+// A pod without a readiness probe keeps the lock although it is Ready. It gets one warning, and so does its lock unless that
+// is in another namespace.
 func TestStartup_NoReadinessProbe(t *testing.T) {
 	for guest, want := range map[bool]string{false: "Pod DistLock", true: "Pod"} {
 		scenario(t, func(w *world) {
 			s := &scene{world: w}
 			s.lock(spec{AllowedNamespaces: []string{guestNamespace}}, "a")
 			w.local.complete(request{kind: claim, podName: "web-0", locks: "a", guest: guest, unprobed: true})
-			s.follow(remedy.AddReadinessProbe, func([]string) { w.local.complete(request{kind: claim, podName: "web-1", locks: "a", guest: guest}) })
+			var probed *request
+			s.follow(remedy.AddReadinessProbe, func([]string) {
+				probed = w.local.submit(request{kind: claim, podName: "web-1", locks: "a", guest: guest})
+			})
+			w.staysWaiting(startupEndTime-time.Minute, probed)
+			w.within(2*time.Minute, "the next pod starts at the end time", probed.started)
+			w.within(time.Minute, "the pod with a probe releases the lock", func() bool { return len(w.local.lock("a").Status.Holders) == 0 })
 			var warned []string
 			for _, e := range s.user.events {
-				if e.Reason == events.NoReadinessProbe {
+				if e.Reason == events.NoReadinessProbe && strings.Contains(e.Message, "so it keeps DistLock") {
 					warned = append(warned, e.InvolvedObject.Kind)
 				}
 			}
@@ -216,6 +224,38 @@ func TestStartup_NoReadinessProbe(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A pod without a readiness probe releases the lock when it stops, and describe says why it has kept it.
+func TestStartup_UnprobedPodStops(t *testing.T) {
+	scenario(t, func(w *world) {
+		s := &scene{world: w}
+		s.lock(spec{}, "a")
+		unprobed := w.local.start(request{kind: claim, podName: "web-0", locks: "a", unprobed: true})
+		next := w.local.submit(startup("web-1", time.Second))
+		w.staysWaiting(6*time.Minute, next)
+		if said := s.user.said(); !strings.Contains(said, "its pod web-0 has no readiness probe") {
+			w.failf("nothing names the pod:\n%s", said)
+		}
+		unprobed.starting.terminate()
+		w.within(5*time.Second, "the next pod starts", next.started)
+	})
+}
+
+// A pod whose application has no probe still releases the lock if another container has one. The warning says so.
+func TestStartup_OnlyOtherContainerIsProbed(t *testing.T) {
+	scenario(t, func(w *world) {
+		s := &scene{world: w}
+		s.lock(spec{}, "a")
+		first := w.local.start(request{kind: claim, podName: "web-0", locks: "a", unprobed: true, duration: 10 * time.Second})
+		first.starting.edit("user", func(stored *corev1.Pod) {
+			stored.Spec.Containers = append(stored.Spec.Containers, corev1.Container{Name: "web", ReadinessProbe: &corev1.Probe{}})
+		})
+		w.within(30*time.Second, "the next pod starts", w.local.submit(startup("web-1", time.Second)).started)
+		if said := s.user.said(); !strings.Contains(said, "so it released DistLock a") {
+			w.failf("no warning:\n%s", said)
+		}
+	})
 }
 
 // A handover costs as many requests and new watches with 1,000 waiting pods as with 20. In between, there are none.

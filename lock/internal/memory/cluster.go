@@ -99,8 +99,23 @@ func (c *Cluster) Apply(name string, spec v1alpha1.DistLockSpec) {
 		if e := c.locks[name]; e != nil {
 			next = e.lock.DeepCopy()
 		}
+		delete(next.Annotations, protocol.TestKeysAnnotation)
 		next.Spec = *spec.DeepCopy()
 		next.Spec.LeaseDurationSeconds = cmp.Or(spec.LeaseDurationSeconds, v1alpha1.DefaultLeaseSeconds)
+		c.commit(next)
+		for other := range c.locks {
+			if protocol.ParentOf(other) == name {
+				c.dirty.Insert(other)
+			}
+		}
+	})
+}
+
+// AllowKeys gives keys to an existing lock until its next Apply. Unlike a parent, the lock can still be acquired itself.
+func (c *Cluster) AllowKeys(name string) {
+	c.transact(func() {
+		next := c.locks[name].lock.DeepCopy()
+		metav1.SetMetaDataAnnotation(&next.ObjectMeta, protocol.TestKeysAnnotation, "true")
 		c.commit(next)
 	})
 }

@@ -103,6 +103,12 @@ func (c *Cluster) reconcile(name string) {
 	if e.writing {
 		return
 	}
+	if parent := c.locks[protocol.ParentOf(name)]; parent != nil {
+		if next := protocol.FollowParent(e.lock, parent.lock); next != nil {
+			c.commit(next)
+			return
+		}
+	}
 	if left := e.lullLeft(); left > 0 {
 		c.requeue(e, left)
 		return

@@ -344,19 +344,19 @@ func TestHub_StateSurvivesMoveAndReturn(t *testing.T) {
 	s.oldLock(east, "ledger", v1alpha1.DistLockSpec{Remember: 5, PerKey: true})
 	s.oldLock(east, "ledger.vip", v1alpha1.DistLockSpec{Remember: 9})
 	s.in(east).CreateLock("ledger-2")
-	s.run(west, s.job("west", "ledger", once, "west"))
-	s.run(east, s.job("east", "ledger", once, "east"), s.job("key", "ledger.1", once, "key"), s.job("plain", "ledger.2"), s.job("vip", "ledger.vip", once, "vip"))
+	s.run(west, s.job("west", "ledger.main", once, "west"))
+	s.run(east, s.job("east", "ledger.main", once, "east"), s.job("key", "ledger.1", once, "key"), s.job("plain", "ledger.2"), s.job("vip", "ledger.vip", once, "vip"))
 
 	if said := s.moveToHub(); strings.Contains(said, "ledger-2") {
 		t.Errorf("another lock has moved:\n%s", said)
 	}
-	s.run(east, s.job("west-again", "ledger", once, "west"), s.job("plain-at-hub", "ledger.2"), s.job("vip-at-hub", "ledger.vip", once, "at-hub"))
-	s.run(west, s.job("east-again", "ledger", once, "east"), s.job("key-again", "ledger.1", once, "key"), s.job("at-hub", "ledger", once, "at-hub"), s.job("key-at-hub", "ledger.3", once, "key"))
+	s.run(east, s.job("west-again", "ledger.main", once, "west"), s.job("plain-at-hub", "ledger.2"), s.job("vip-at-hub", "ledger.vip", once, "at-hub"))
+	s.run(west, s.job("east-again", "ledger.main", once, "east"), s.job("key-again", "ledger.1", once, "key"), s.job("at-hub", "ledger.main", once, "at-hub"), s.job("key-at-hub", "ledger.3", once, "key"))
 	s.run(all.Hub, s.job("vip-again", "ledger.vip", once, "vip"), s.job("vip-at-hub-again", "ledger.vip", once, "at-hub"), s.job("vip-in-hub", "ledger.vip", once, "in-hub"))
 
 	s.sh(east, strings.Replace(s.commands(multiClusterPage, "move"), "from=east to=main", "from=main to=east", 1)+s.commands(multiClusterPage, "detach"))
-	s.run(east, s.job("at-hub-again", "ledger", once, "at-hub"), s.job("key-at-hub-again", "ledger.3", once, "key"),
-		s.job("back", "ledger", once, "back"), s.job("key-back", "ledger.3", once, "back"), s.job("plain-back", "ledger.2"),
+	s.run(east, s.job("at-hub-again", "ledger.main", once, "at-hub"), s.job("key-at-hub-again", "ledger.3", once, "key"),
+		s.job("back", "ledger.main", once, "back"), s.job("key-back", "ledger.3", once, "back"), s.job("plain-back", "ledger.2"),
 		s.job("vip-in-hub-again", "ledger.vip", once, "in-hub"), s.job("vip-back", "ledger.vip"))
 	s.expectRuns("west", "east", "key", "plain", "plain-at-hub", "at-hub", "key-at-hub", "back", "key-back", "plain-back", "vip", "vip-at-hub", "vip-in-hub", "vip-back")
 }

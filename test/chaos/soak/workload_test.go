@@ -50,6 +50,7 @@ func (w workload) lock(i int) *v1alpha1.DistLock {
 	switch i % 7 {
 	case 1:
 		l.Spec.MaxHoldSeconds = new(int32(10))
+		l.Spec.MaxHoldPolicy = v1alpha1.MaxHoldRequeue
 	case 2:
 		l.Spec.MinHoldSeconds = 1
 	}

@@ -24,7 +24,7 @@ func withLedger(t *testing.T) string {
 	testEnv.RunController(t)
 	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
-	fixture.Must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Remember: 5, PerKey: true}}))
+	fixture.Must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Remember: 5}}))
 	return ns
 }
 

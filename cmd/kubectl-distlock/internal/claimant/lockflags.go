@@ -109,6 +109,14 @@ func (f *LockFlags) FindLocks(ctx context.Context, c *cli.Cluster, given string)
 	return name, nil
 }
 
+// RejectParent returns a usage error for the parent of per-key locks, which is never granted.
+func RejectParent(l *v1alpha1.DistLock) error {
+	if !l.Spec.PerKey {
+		return nil
+	}
+	return cli.UsageError("DistLock %q: %v: select one with --key, or remove spec.perKey if the lock needs no keys", l.Name, protocol.ErrParent)
+}
+
 // WarnIfParent warns that holding the parent of per-key locks blocks none of them.
 func WarnIfParent(c *cli.Cluster, l *v1alpha1.DistLock) {
 	if l.Spec.PerKey {

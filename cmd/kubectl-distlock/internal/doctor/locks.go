@@ -57,7 +57,7 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 		if u.Lock != nil {
 			checkDelay(c, u, report, now)
 			checkClaims(c, u, now)
-			c.Warnings = append(c.Warnings, diagnosis.DifferingKeys(u.Lock, d.locks)...)
+			c.Warnings = append(c.Warnings, u.HoldersOfParent()...)
 			skipped, err := inspector.SkippedRuns(ctx, u)
 			c.read("the history of DistLock "+u.Key.String(), err)
 			c.Problems = append(c.Problems, skipped.Problems...)

@@ -190,7 +190,7 @@ func Settings(l *v1alpha1.DistLock) (all []Setting) {
 	add(len(l.Spec.AllowedNamespaces) > 0, "Shared With", strings.Join(l.Spec.AllowedNamespaces, ", "))
 	add(l.Spec.Remember > 0, "Run Once", fmt.Sprintf("keeps %d records; done: %s", l.Spec.Remember, cmp.Or(strings.Join(l.Status.Done, ", "), None)))
 	add(l.Spec.MinHoldSeconds > 0, "Min Hold", seconds(l.Spec.MinHoldSeconds))
-	add(l.Spec.MaxHoldSeconds != nil, "Max Hold", timeLimit(l.Spec.MaxHoldSeconds, l.Spec.MaxHoldPolicy))
+	add(l.Spec.MaxHoldSeconds != nil, "Max Hold", timeLimit(l.Spec.MaxHoldSeconds, cmp.Or(l.Spec.MaxHoldPolicy, "Fail if the Job has run")))
 	add(l.Spec.StartTimeoutSeconds != nil, "Start Timeout", timeLimit(l.Spec.StartTimeoutSeconds, l.Spec.MaxHoldPolicy))
 	add(l.Spec.LockDelaySeconds > 0, "Lock Delay", seconds(l.Spec.LockDelaySeconds))
 	add(l.Status.ClosedSeconds > 0, "Cooldown", "up to "+seconds(l.Status.ClosedSeconds))

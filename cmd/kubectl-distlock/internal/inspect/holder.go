@@ -82,10 +82,10 @@ func (c Client) stuckWithoutHold(ctx context.Context, u *diagnosis.Usage) []diag
 	return u.StuckWithoutHold(job, c.Clock.Now())
 }
 
-// explainRejection adds the controller's report of a rejected write to a lock's problems, if it has any. That report
-// shows that the controller is running, so it replaces ControllerStalled.
+// explainRejection adds the controller's report of a rejected write to a lock's problems, if it has any, or if it is a key
+// with waiters. That report shows that the controller is running, so it replaces ControllerStalled.
 func (c Client) explainRejection(ctx context.Context, u *diagnosis.Usage, problems []diagnosis.Problem) []diagnosis.Problem {
-	if len(problems) == 0 {
+	if len(problems) == 0 && !u.IsAwaitedKey() {
 		return nil
 	}
 	events, _ := c.events(ctx, u.Key.Namespace, "involvedObject.uid", string(u.Lock.UID), func(e *corev1.Event) bool { // the explanation is optional

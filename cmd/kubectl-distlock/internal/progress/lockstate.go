@@ -46,6 +46,9 @@ func StateNow(ctx context.Context, c *cli.Cluster, name string) string {
 	if pauses, _ := c.Pauses(ctx); len(pauses[name]) > 0 {
 		return printable.Line(diagnosis.PauseText(pauses[name][0]))
 	}
+	if protocol.IsMarkedBehind(l) {
+		return printable.Line(lockState(l) + "; " + protocol.ErrBehindParent.Error())
+	}
 	return printable.Line(strings.TrimSuffix(lockState(l)+"; "+blockerOf(ctx, c, l), "; "))
 }
 

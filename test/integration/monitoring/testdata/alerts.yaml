@@ -112,7 +112,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: books, lock: ledgr}
       exp_annotations:
-        summary: DistLock books/ledgr does not exist but has 2 waiters.
+        summary: DistLock books/ledgr does not exist, or needs a key, but has 2 waiters.
         description: Check the name for a typo before you create the lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlocknotfound
 
