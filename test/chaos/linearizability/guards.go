@@ -106,7 +106,7 @@ var guards = []guard{
 	{
 		"a controller decides again when another has written",
 		[]string{"two leaders", "controller frozen"},
-		[]patch{{"controllers/internal/reconciler/decision.go", "if apierrors.IsInvalid(err) {", "if apierrors.IsConflict(err) {\n\t\treturn lock, nil\n\t}\n\tif apierrors.IsInvalid(err) {"}},
+		[]patch{{"controllers/internal/reconciler/decision.go", "Update(ctx, lock); err != nil {", "Update(ctx, lock); err != nil && !isStale(err) {"}},
 		safety,
 	},
 	{
