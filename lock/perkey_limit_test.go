@@ -29,7 +29,8 @@ func TestPerKey_LimitReached(t *testing.T) {
 	first := holdOn(t, p, "orders.1")
 	holdOn(t, p, "orders.2", lock.Shared())
 	lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
-	fixture.Must(t, holdOn(t, p, "orders,other").Release(t.Context())) // the controller has seen the keys by now
+	lockIn(t, ns, "another", v1alpha1.DistLockSpec{})
+	fixture.Must(t, holdOn(t, p, "another,other").Release(t.Context())) // the controller has seen the keys by now
 	for _, names := range [][]string{{"orders.3"}, {"other", "orders.3"}} {
 		_, err := p.AcquireAll(t.Context(), names, lock.Wait(time.Minute))
 		if !errors.Is(err, lock.ErrTooManyKeys) || !strings.Contains(err.Error(), "--max-keys") {

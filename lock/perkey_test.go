@@ -31,16 +31,14 @@ func TestPerKey_CreatedOnFirstRequest(t *testing.T) {
 	fixture.Must(t, err)
 	acquired, err := p.Acquire(t.Context(), "orders.2")
 	fixture.Must(t, err)
-	parent, err := p.TryAcquire(t.Context(), "orders")
-	fixture.Must(t, err)
 	fixture.Must(t, p.Do(t.Context(), "orders.3", func(context.Context, *lock.Hold) error { return nil }))
 	fixture.Must(t, p.Lead(t.Context(), "orders.4", func(context.Context, *lock.Hold) error { return nil }))
-	for _, name := range []string{"orders.1", "orders.2", "orders"} {
+	for _, name := range []string{"orders.1", "orders.2"} {
 		if _, err := other.TryAcquire(t.Context(), name); !errors.Is(err, lock.ErrHeld) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-	for _, h := range []*lock.Hold{tried, acquired, parent} {
+	for _, h := range []*lock.Hold{tried, acquired} {
 		fixture.Must(t, h.Release(t.Context()))
 	}
 	// Deleting a lock that the client has cached does not cause an error.

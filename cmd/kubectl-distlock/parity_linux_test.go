@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
@@ -51,9 +52,13 @@ func (c parityCase) arrange(t *testing.T) string {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec = *c.spec.DeepCopy() })
 	lockIn(t, ns, "spare")
+	held := "ledger"
+	if c.spec.PerKey {
+		held = protocol.KeyName("ledger", "a.b")
+	}
 	for i, mode := range c.others {
-		claimOn(t, ns, fmt.Sprint("other-", i), "ledger", func(c *v1alpha1.LockClaim) { c.Spec.Mode = &mode })
-		untilLock(t, ns, "ledger", "with the claim", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 && len(l.Status.Queue) == i })
+		claimOn(t, ns, fmt.Sprint("other-", i), held, func(c *v1alpha1.LockClaim) { c.Spec.Mode = &mode })
+		untilLock(t, ns, held, "with the claim", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 && len(l.Status.Queue) == i })
 	}
 	return ns
 }

@@ -129,7 +129,7 @@ func TestPerKey_ParentIsOnlyTemplate(t *testing.T) {
 	ns := newLedgerNamespace(t)
 	distlock(t, ns, "create", "orders", "--per-key").expectSuccess(t)
 	for _, locks := range []string{"orders", "ledger,orders"} {
-		distlock(t, ns, "run", locks, "--", "true").expectExit(t, cli.ExitRunFailed, "spec.perKey", "--key")
+		distlock(t, ns, "run", locks, "--", "true").expectExit(t, cli.ExitUsage, "spec.perKey", "--key")
 		distlock(t, ns, "acquire", locks).expectExit(t, cli.ExitUsage, "spec.perKey", "--key")
 	}
 	expectNoClaims(t, ns)

@@ -50,6 +50,17 @@ func TestNew_MutexAndKeys(t *testing.T) {
 	})
 }
 
+// A key follows a change to its parent, as in a cluster.
+func TestApply_KeyFollowsParent(t *testing.T) {
+	simulate(t, "capacity", func(t *testing.T, s *locktest.Server) {
+		s.Apply("orders", v1alpha1.DistLockSpec{PerKey: true, Capacity: new(int32(3))})
+		s.Hold("orders.1")
+		s.Apply("orders", v1alpha1.DistLockSpec{PerKey: true, Capacity: new(int32(1))})
+		_, err := s.Client().TryAcquire(t.Context(), "orders.1")
+		wantIs(t, err, lock.ErrHeld)
+	})
+}
+
 type recordingT struct {
 	*testing.T
 	logged []string

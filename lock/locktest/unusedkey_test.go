@@ -24,8 +24,11 @@ func createLateKey(t *testing.T, s *locktest.Server) {
 	_, err := s.Client().AcquireAll(t.Context(), []string{"a.1", "b"}, lock.Wait(time.Second))
 	wantIs(t, err, context.DeadlineExceeded)
 	fixture.Must(t, blocker.Release(t.Context()))
-	s.Apply("a", v1alpha1.DistLockSpec{PerKey: true, MinFencingToken: savedToken})
+	restart := s.StopController() // or the key would follow minFencingToken
+	s.Apply("a", v1alpha1.DistLockSpec{MinFencingToken: savedToken})
 	fixture.Must(t, s.Hold("a").Release(t.Context()))
+	s.Apply("a", v1alpha1.DistLockSpec{PerKey: true})
+	restart()
 	if key, parent := s.Status("a.1").FencingToken, s.Status("a").FencingToken; key != 0 || parent != savedToken {
 		t.Fatalf("the key has the token %d and its parent %d", key, parent)
 	}

@@ -58,7 +58,7 @@ func (t *target) decideOn(lock *v1alpha1.DistLock, before protocol.State) decisi
 		denied = lockerr.Invalid("%s: %d: DistLock %s has only %d: request fewer, or %s",
 			lockerr.Permits, w.Permits, lockerr.LockName(lock.Name), *lock.Spec.Permits(), remedy.RaiseCapacity(lock.Spec))
 	case errors.Is(denied, protocol.ErrParent):
-		denied = lockerr.Invalid("DistLock %s: %v: select one with %s, or remove spec.perKey if the lock needs no keys", lockerr.LockName(lock.Name), denied, lockerr.Key)
+		denied = lockerr.Parent(lock.Name)
 	case errors.Is(denied, protocol.ErrAtHub):
 		denied = lockerr.Invalid("DistLock %s is managed by hub %s: connect to that cluster to acquire it", lockerr.LockName(lock.Name), lock.Spec.Hub.Name)
 	case errors.Is(denied, protocol.ErrDeleted):

@@ -12,6 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 )
@@ -114,7 +115,7 @@ func RejectParent(l *v1alpha1.DistLock) error {
 	if !l.Spec.PerKey {
 		return nil
 	}
-	return cli.UsageError("DistLock %q: %v: select one with --key, or remove spec.perKey if the lock needs no keys", l.Name, protocol.ErrParent)
+	return cli.UsageError("%s", lockerr.Message(lockerr.Parent(l.Name), map[lockerr.Option]string{lockerr.Key: "--key"}))
 }
 
 // WarnIfParent warns that holding the parent of per-key locks blocks none of them.

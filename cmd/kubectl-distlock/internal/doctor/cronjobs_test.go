@@ -48,8 +48,8 @@ func (p brokenCluster) createOnceCronJob(name, lock, once, command string) *batc
 func TestLocks_CronJobsShareOnceName(t *testing.T) {
 	suite.NeedControlPlane(t)
 	p := &brokenCluster{T: t, Client: cluster.Client(), config: cluster.Config(), namespace: cluster.Namespace(t)}
-	for _, name := range []string{"ledger", "reports"} {
-		lock := &v1alpha1.DistLock{ObjectMeta: p.named(name), Spec: v1alpha1.DistLockSpec{Remember: 10, PerKey: true}}
+	for _, name := range []string{"ledger", "reports", "regions"} {
+		lock := &v1alpha1.DistLock{ObjectMeta: p.named(name), Spec: v1alpha1.DistLockSpec{Remember: 10, PerKey: name == "regions"}}
 		fixture.Must(t, p.Create(t.Context(), lock))
 	}
 	p.createOnceCronJob("invoices", "ledger", "invoices", "invoices")
@@ -69,8 +69,8 @@ func TestLocks_CronJobsShareOnceName(t *testing.T) {
 	})
 
 	// A key does not exist between runs.
-	p.createOnceCronJob("key", "ledger.eu", "close", "close")
-	p.createOnceCronJob("key-copy", "ledger.eu", "close", "export")
+	p.createOnceCronJob("key", "regions.eu", "close", "close")
+	p.createOnceCronJob("key-copy", "regions.eu", "close", "export")
 	p.shows("OnceNameShared (warning): CronJob/key, CronJob/key-copy")
 }
 
