@@ -57,7 +57,8 @@ func TestContract_InMemoryAndRealCluster(t *testing.T) {
 	t.Parallel()
 	for name, test := range contract {
 		run := func(t *testing.T, c testCluster) {
-			c.Apply("a", v1alpha1.DistLockSpec{PerKey: true, Remember: 5})
+			c.Apply("a", v1alpha1.DistLockSpec{Remember: 5})
+			c.Apply("keys", v1alpha1.DistLockSpec{PerKey: true})
 			test(t, c)
 		}
 		t.Run(name+"/memory", func(t *testing.T) { virtualtime.Run(t, func(t *testing.T) { run(t, locktest.New(t)) }) })
@@ -99,11 +100,18 @@ var contract = map[string]func(*testing.T, testCluster){
 		fixture.Must(t, first.Release(t.Context()))
 		wantEqual(t, "order", [3]int{<-served, <-served, <-served}, [3]int{2, 0, 1})
 	},
+	"a parent is not granted": func(t *testing.T, c testCluster) {
+		for _, names := range [][]string{{"keys"}, {"a", "keys"}} {
+			_, err := c.Client().AcquireAll(t.Context(), names)
+			wantIs(t, err, lock.ErrInvalid)
+			wantEqual(t, "the error names lock.Key", strings.Contains(err.Error(), "lock.Key"), true)
+		}
+	},
 	"any string is a key and a typo is not": func(t *testing.T, c testCluster) {
 		p, q := c.Client(), c.Client()
 		for _, key := range []string{"pi_3MtwBw", "pi_3mtwbw", "a.b,c@example.com", "", strings.Repeat("ü", 500)} {
-			h := holdOn(t, p, lock.Key("a", key))
-			_, err := q.TryAcquire(t.Context(), lock.Key("a", key))
+			h := holdOn(t, p, lock.Key("keys", key))
+			_, err := q.TryAcquire(t.Context(), lock.Key("keys", key))
 			wantHeldBy(t, err, h)
 		}
 		wantIs(t, p.Do(t.Context(), lock.Key("typo", "1"), nothing), lock.ErrNoLock)
@@ -159,7 +167,7 @@ var contract = map[string]func(*testing.T, testCluster){
 	"eight locks with the longest names are acquired together": func(t *testing.T, c testCluster) {
 		var names []string
 		for i := range 9 {
-			names = append(names, fmt.Sprintf("a.%0251d", i))
+			names = append(names, fmt.Sprintf("keys.%0248d", i))
 		}
 		p := c.Client()
 		_, err := p.AcquireAll(t.Context(), names)

@@ -197,7 +197,9 @@ func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names stri
 	for _, name := range protocol.LockNames(names) {
 		if l, err := c.LockToAcquire(ctx, name); err == nil {
 			warnIfRevokedEarlier(c, l, o.holdFor)
-			claimant.WarnIfParent(c, l)
+			if err := claimant.RejectParent(l); err != nil {
+				return nil, err
+			}
 		}
 	}
 	if o.pod != nil {

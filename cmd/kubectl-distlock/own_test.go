@@ -117,12 +117,10 @@ func TestPerKey_ReserveByKey(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	distlock(t, ns, "create", "env", "--per-key", "--remember", "5").expectSuccess(t)
 	distlock(t, ns, "describe", "env").expectExit(t, 0, "keeps 5 records")
-	distlock(t, ns, "acquire", "env").expectExit(t, 0, "does not block its per-key locks")
 	distlock(t, ns, "acquire", "env", "--key", "PR-42", "--for", "1h").expectSuccess(t)
 	distlock(t, ns, "list").expectExit(t, 0, `"PR-42"`)
 	distlock(t, ns, "extend", "env", "--key", "PR-42", "--for", "2h").expectSuccess(t)
 	distlock(t, ns, "release", "env", "--key", "PR-42").expectSuccess(t)
-	distlock(t, ns, "release", "env").expectSuccess(t)
 	expectNoClaims(t, ns)
 }
 

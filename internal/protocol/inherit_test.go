@@ -97,7 +97,11 @@ func TestFollowParent_OwnSettings(t *testing.T) {
 		changes changes
 		keeps   string
 	}{
-		"untouched":              {},
+		"untouched": {},
+		"has followed a change": {changes: changes{func(l *v1alpha1.DistLock) {
+			*l = *storedKey(withCapacity(9))
+			l.Generation = 2
+		}}},
 		"edited capacity":        {changes: changes{ownCapacity}, keeps: "capacity"},
 		"removed capacity":       {changes: changes{edit(func(s *v1alpha1.DistLockSpec) { s.Capacity = nil })}, keeps: "capacity"},
 		"edited namespaces":      {changes: changes{edit(func(s *v1alpha1.DistLockSpec) { s.AllowedNamespaces = []string{"own"} })}, keeps: "namespaces"},
@@ -112,9 +116,12 @@ func TestFollowParent_OwnSettings(t *testing.T) {
 		"malformed manifest":     {changes: changes{apply(`{"spec":`)}},
 		"managed by its creator": {changes: changes{manage("manager", "Update", `{"f:spec":{"f:capacity":{}}}`)}},
 
-		"no record":                        {changes: changes{withoutRecord}},
-		"no record, differs from parent":   {changes: changes{withoutRecord, withCapacity(9)}},
-		"no record, updated like parent":   {changes: changes{withoutRecord, edit(func(*v1alpha1.DistLockSpec) {})}},
+		"no record":                      {changes: changes{withoutRecord}},
+		"no record, differs from parent": {changes: changes{withoutRecord, withCapacity(9)}},
+		"no record, updated like parent": {changes: changes{withoutRecord, edit(func(*v1alpha1.DistLockSpec) {})}},
+		"no record, raised by the plugin": {changes: changes{withoutRecord, withCapacity(9), func(l *v1alpha1.DistLock) {
+			l.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "manager"}, {Manager: pluginManager, Subresource: "status"}}
+		}}},
 		"no record, edited":                {changes: changes{withoutRecord, ownCapacity}, keeps: "capacity"},
 		"no record, imported with an edit": {changes: changes{withoutRecord, withCapacity(9), manage(pluginManager, "Update", `{}`)}, keeps: "capacity"},
 	} {
@@ -232,6 +239,26 @@ func TestFollowParent_HeldKey(t *testing.T) {
 				t.Errorf("the free key is %+v", key)
 			}
 		})
+	}
+}
+
+// A key does not wait for a lock that is not its parent, such as a later one with the same name.
+func TestIsBehindParent_OtherOwner(t *testing.T) {
+	recreated := perKeyLock(withCapacity(1), func(l *v1alpha1.DistLock) { l.UID = "2" })
+	orphan := storedKey()
+	orphan.OwnerReferences = nil
+	if IsBehindParent(storedKey(), recreated) || IsBehindParent(orphan, recreated) {
+		t.Error("the key is behind another lock")
+	}
+}
+
+// A key keeps following after a move with its parent, also if it does not record where its hub comes from.
+func TestFollowParent_AtParentsHub(t *testing.T) {
+	atHub := withSpec(func(s *v1alpha1.DistLockSpec) { s.Hub = &v1alpha1.Hub{Name: "main"} })
+	key := followed(t, storedKey(), perKeyLock(atHub))
+	delete(key.Annotations, v1alpha1.InheritedHubAnnotation)
+	if key = followed(t, key, perKeyLock(atHub, withCapacity(1))); *key.Spec.Capacity != 1 {
+		t.Errorf("got the capacity %d", *key.Spec.Capacity)
 	}
 }
 

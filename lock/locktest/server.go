@@ -58,7 +58,7 @@ type Server struct {
 }
 
 // New returns a Server that is closed when the test ends. It has the named mutexes, each of which
-// allows per-key locks. For other settings, use [Server.Apply]. Misuse, such as revoking a free lock,
+// also allows per-key locks. In a cluster, a lock is either a mutex or a parent. For other settings, use [Server.Apply]. Misuse, such as revoking a free lock,
 // fails the test.
 //
 // For run-once work, apply spec.remember, which a real lock requires. The named locks record such work
@@ -78,7 +78,8 @@ func NewServer(locks ...string) *Server {
 		clients: map[*lock.Client]*link{}, holds: sets.New[*lock.Hold](), implicit: sets.New[string](),
 	}
 	for _, name := range locks {
-		s.Apply(name, v1alpha1.DistLockSpec{PerKey: true, Remember: 100})
+		s.Apply(name, v1alpha1.DistLockSpec{Remember: 100})
+		cluster.AllowKeys(name)
 	}
 	s.implicit.Insert(locks...)
 	return s
@@ -177,8 +178,7 @@ func (s *Server) end(action, name string, transition func(protocol.State, v1alph
 // Pause pauses a lock for maintenance until resume is called, as kubectl distlock pause does. Current
 // holders keep running, and all other requests wait.
 //
-// Pausing a parent does not pause its per-key locks. kubectl distlock pause therefore rejects a parent,
-// but Pause accepts it, because every lock from [New] is one. To pause a key, Apply and pause its lock.
+// Pausing a lock does not pause its per-key locks. To pause a key, Apply and pause its lock.
 func (s *Server) Pause(name string) (resume func()) {
 	if !s.cluster.Exists(name) {
 		s.fail("Pause(%q): the lock does not exist; pass it to New or Apply", name)

@@ -259,8 +259,7 @@ func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protoco
 	if pauseMatters && (d.Pause != nil || err != nil) {
 		w.replica.Reported.MarkIfNew(c.UID, events.Paused) // update the message again after the pause
 	}
-	isSettled := reason == v1alpha1.ReasonWaiting || req.Ineligible
-	w.replica.Index.SetReported(d.Key, c.UID, err == nil && isSettled && !d.isParentFor(req)) // the metrics count a parent's waiters
+	w.replica.Index.SetReported(d.Key, c.UID, err == nil && (reason == v1alpha1.ReasonWaiting || req.Ineligible))
 	return err
 }
 

@@ -92,6 +92,25 @@ func TestPerKey_ParentIsNotGranted(t *testing.T) {
 	}
 }
 
+// The claims that were waiting for a missing lock learn that it is a parent, and the metric keeps counting all of them.
+func TestPerKey_MissingLockBecomesParent(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.startControllers()
+		var last *request
+		for range 40 {
+			last = w.local.submit(request{kind: claim, locks: "a"})
+		}
+		w.runFor(5 * time.Second)
+		w.local.createLock("a", spec{PerKey: true})
+		w.runFor(20 * time.Minute)
+		shown := lockclaim.Condition(latest(w.local, last.object.(*v1alpha1.LockClaim)))
+		waiters := w.local.scrape()[`distlock_missing_lock_waiters{lock="a",namespace="app"}`]
+		if shown.Reason != v1alpha1.ReasonLockNotFound || !strings.Contains(shown.Message, "spec.perKey") || waiters != 40 {
+			w.failf("the claim has %+v, and the metric counts %v waiters", shown, waiters)
+		}
+	})
+}
+
 // A holder keeps its hold when its lock becomes a parent, and doctor names it. It hands the lock over to nobody.
 func TestPerKey_HolderOfNewParent(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, kind requestKind) {

@@ -273,6 +273,26 @@ func TestMaxHold_RanUnderEarlierHold(t *testing.T) {
 	})
 }
 
+// Neither does it fail a Job whose start under its current hold is rejected.
+func TestMaxHold_NotResumed(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		s := &scene{world: w}
+		w.withLocks(spec{MaxHoldSeconds: new(int32(30))}, "a")
+		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour, jobShape: jobShape{backoffLimit: 6}})
+		next := w.local.queue(request{kind: claim, locks: "a", duration: 5 * time.Second})
+		w.local.revoke("a")
+		w.within(time.Minute, "the claim is granted", next.started)
+		s.reject("Job")
+		w.within(time.Minute, "the Job's next hold is revoked", func() bool {
+			holders := w.local.lock("a").Status.Holders
+			return next.ended() && len(holders) == 1 && holders[0].RevokeTime != nil
+		})
+		if failing := w.local.lock("a").Status.Failing; len(failing) > 0 || holder.ended() {
+			w.failf("the Job fails: %v", failing)
+		}
+	})
+}
+
 // The maxHoldSeconds of a hub requeues a member's Job, and that of the member fails it.
 func TestMaxHold_DefaultPolicyWithHub(t *testing.T) {
 	simulate(t, 0, func(w *world) {

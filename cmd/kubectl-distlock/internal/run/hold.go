@@ -99,29 +99,11 @@ func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Cl
 	return nil, o.withExitCode(name, err)
 }
 
-// warnAboutParents warns in the background if a lock is the parent of per-key locks. The result waits briefly for that.
-func warnAboutParents(ctx context.Context, c *cli.Cluster, names string) (await func()) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for _, name := range protocol.LockNames(names) {
-			l := &v1alpha1.DistLock{}
-			if c.Get(ctx, c.Key(name), l) == nil {
-				claimant.WarnIfParent(c, l)
-			}
-		}
-	}()
-	return func() {
-		select {
-		case <-done:
-		case <-time.After(time.Second):
-		}
-	}
-}
-
 // withExitCode classifies an error of package lock.
 func (o *runOptions) withExitCode(name string, err error) error {
 	switch {
+	case errors.Is(err, protocol.ErrParent):
+		return cli.UsageError("%s", lockerr.Message(err, flagNames))
 	case errors.Is(err, lock.ErrNested) && o.reentrant && !isNamedInEnv(name): // the user's reservation does not enclose this process
 		return cli.ExitWith(cli.ExitHeld, "%s", lockerr.Message(err, flagNames))
 	case errors.Is(err, lock.ErrNested), errors.Is(err, lock.ErrInvalid):

@@ -208,7 +208,6 @@ func findCommand(p *cli.Plugin, args []string) (supervisor.Command, error) {
 
 func (o *runOptions) runUnderLock(ctx context.Context, c *cli.Cluster, locks *lock.Client, name string, cmd supervisor.Command, s *supervisor.Supervisor) error {
 	acquire := func(ctx context.Context) (*lock.Hold, error) {
-		defer warnAboutParents(ctx, c, name)()
 		return o.acquire(ctx, c, locks, name)
 	}
 	h, err := untilSignal(ctx, s.Signals, untilConnected(o, s.Logf, acquire))

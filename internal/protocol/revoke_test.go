@@ -1,0 +1,33 @@
+package protocol
+
+import (
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// Whether a Job has run matters only at the moment when maxHoldSeconds revokes its hold, and not if it yields.
+func TestFailsIfItHasRun_Holds(t *testing.T) {
+	spec := v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))}
+	job := v1alpha1.Hold{Ref: JobRef("mail", "1")}
+	for name, c := range map[string]struct {
+		hold  v1alpha1.Hold
+		facts HoldFacts
+		want  bool
+	}{
+		"at the limit":    {hold: job, facts: HoldFacts{Held: time.Minute}, want: true},
+		"before it":       {hold: job, facts: HoldFacts{Held: time.Second, MustStop: true}},
+		"ended":           {hold: job, facts: HoldFacts{Held: time.Minute, Ended: true}},
+		"yielding":        {hold: job, facts: HoldFacts{Held: time.Minute, Yield: YieldAndRequeue}},
+		"revoked already": {hold: v1alpha1.Hold{Ref: job.Ref, RevokeTime: &metav1.MicroTime{}}, facts: HoldFacts{Held: time.Minute}},
+		"a claim":         {hold: v1alpha1.Hold{Ref: ClaimRef("script", "2")}, facts: HoldFacts{Held: time.Minute}},
+	} {
+		c.facts.MayHaveRun = true
+		if needed, fails := FailsIfItHasRun(spec, c.hold, c.facts), failsAtMaxHold(spec, c.hold, c.facts); needed != c.want || fails != c.want {
+			t.Errorf("%s: needs the fact: %t, fails: %t", name, needed, fails)
+		}
+	}
+}
