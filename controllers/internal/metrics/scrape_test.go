@@ -81,8 +81,8 @@ func TestMetrics_BoundedSeriesPerLock(t *testing.T) {
 		}
 		return n
 	}
-	if got := count(1001) - count(1); got != 1000*19 {
-		t.Errorf("1,000 locks more have %d series more, want 19 for each", got)
+	if got := count(1001) - count(1); got != 1000*20 {
+		t.Errorf("1,000 locks more have %d series more, want 20 for each", got)
 	}
 }
 
