@@ -3,4 +3,4 @@ processor:
   ignoreTypes: ["List$"]
   ignoreFields: ["TypeMeta$"] # the template has its own rows for kind and apiVersion
 render:
-  kubernetesVersion: "1.34"
+  kubernetesVersion: "1.37"

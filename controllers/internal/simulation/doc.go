@@ -12,5 +12,6 @@
 //	go test ./controllers/internal/simulation -run TestSearch -faults 1 -v
 //
 // The Job controller, the kubelet, the policies for a pod's status and users are models. Programs use
-// internal/protocol, but not package lock. Sessions, quorum locks and clock skew are not simulated.
+// internal/protocol, but not package lock. Sessions and clock offsets occur only in scripted scenarios.
+// Quorum locks and clocks that run at different rates are not simulated.
 package simulation
