@@ -10,7 +10,6 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/runcontext"
 	"github.com/distlock-dev/distlock/lock/internal/acquire"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 )
@@ -73,7 +72,6 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, opts ...Option)
 		return nil, err
 	}
 	o.Sessions = c.sessions
-	o.DefaultLease = runcontext.From(ctx).DefaultLease
 	return c.observe(ctx, strings.Join(names, ","), func(p *acquire.Progress) (*hold.Hold, error) {
 		h, err := acquire.Persist(ctx, c.backend.Open, o, func(o acquire.Options) (*hold.Hold, error) { return c.acquire(ctx, names, o, p) })
 		if err != nil {

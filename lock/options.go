@@ -145,7 +145,7 @@ func Reentrant() Option {
 // fails an acquisition: text beyond 200 characters is cut. [LocalTurns] show the first turn's reason.
 func Reason(text string) Option {
 	return func(o *options) error {
-		o.Reason = attribution.Storable(v1alpha1.Attribution{Reason: text}).Reason
+		o.Attribution.Reason = attribution.Storable(v1alpha1.Attribution{Reason: text}).Reason
 		return nil
 	}
 }
@@ -154,7 +154,7 @@ func Reason(text string) Option {
 // it is omitted unless it is an http or https URL without credentials, of at most 400 characters.
 func Link(url string) Option {
 	return func(o *options) error {
-		o.Link = attribution.Storable(v1alpha1.Attribution{Link: url}).Link
+		o.Attribution.Link = attribution.Storable(v1alpha1.Attribution{Link: url}).Link
 		return nil
 	}
 }

@@ -2,7 +2,6 @@
 package attribution
 
 import (
-	"context"
 	"fmt"
 	"net/url"
 	"strings"
@@ -79,17 +78,4 @@ func IsWebLink(link string) bool {
 	hasInvisible := strings.ContainsFunc(link, func(r rune) bool { return !unicode.IsPrint(r) })
 	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && u.User == nil &&
 		!strings.ContainsAny(link, ` "\`) && utf8.ValidString(link) && !hasInvisible
-}
-
-type contextKey struct{}
-
-// NewContext returns a context with which package lock attributes the holds that it acquires.
-func NewContext(ctx context.Context, a v1alpha1.Attribution) context.Context {
-	return context.WithValue(ctx, contextKey{}, a)
-}
-
-// FromContext returns the attribution from NewContext, or the zero value.
-func FromContext(ctx context.Context) v1alpha1.Attribution {
-	a, _ := ctx.Value(contextKey{}).(v1alpha1.Attribution)
-	return a
 }

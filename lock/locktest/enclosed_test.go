@@ -1,21 +1,20 @@
 package locktest_test
 
 import (
-	"context"
 	"testing"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/enclosing"
-	"github.com/distlock-dev/distlock/internal/runcontext"
+	"github.com/distlock-dev/distlock/internal/runsettings"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
 
-// under returns the context of a process that runs under a hold of a lock, such as that of its Job.
-func under(t *testing.T, name string, token int64) context.Context {
-	return runcontext.New(t.Context(), runcontext.Settings{Enclosing: enclosing.Holds{}.With(name, token, "")})
+// under returns the option for a request from a process that runs under a hold of a lock, such as that of its Job.
+func under(name string, token int64) lock.Option {
+	return runsettings.Option[lock.Option](runsettings.Settings{Enclosing: enclosing.Holds{}.With(name, token, "")})
 }
 
 // A nested request that another holder's release can serve is not mistaken for a deadlock.
@@ -32,12 +31,12 @@ func TestNested_NoFalseDeadlock(t *testing.T) {
 		},
 		"it has reentered its Job's hold": func(t *testing.T, s *locktest.Server, own *lock.Hold) *waiter {
 			c := s.Client()
-			inner := startWaiter(under(t, "a", own.Token()), c, "a", lock.Reentrant()).granted(t)
-			return startWaiter(inner.Context(), c, "a")
+			inner := startWaiter(t.Context(), c, "a", under("a", own.Token()), lock.Reentrant()).granted(t)
+			return startWaiter(inner.Context(), c, "a", under("a", own.Token()))
 		},
 		"its Job's hold has ended": func(t *testing.T, s *locktest.Server, own *lock.Hold) *waiter {
 			fixture.Must(t, own.Release(t.Context()))
-			return startWaiter(under(t, "a", own.Token()), s.Client(), "a", lock.Exclusive())
+			return startWaiter(t.Context(), s.Client(), "a", under("a", own.Token()), lock.Exclusive())
 		},
 	} {
 		simulate(t, name, func(t *testing.T, s *locktest.Server) {
@@ -95,18 +94,18 @@ func TestNested_HoldOfAnotherClient(t *testing.T) {
 func TestReentrant_InsufficientHold(t *testing.T) {
 	for name, request := range map[string]func(*testing.T, *locktest.Server) error{
 		"the Job's hold is Shared": func(t *testing.T, s *locktest.Server) error {
-			ctx := under(t, "a", s.Hold("a", lock.Shared()).Token())
-			return s.Client().TryDo(ctx, "a", nothing, lock.Reentrant())
+			ofJob := under("a", s.Hold("a", lock.Shared()).Token())
+			return s.Client().TryDo(t.Context(), "a", nothing, ofJob, lock.Reentrant())
 		},
 		"the Job's hold is revoked": func(t *testing.T, s *locktest.Server) error {
-			ctx := under(t, "a", s.Hold("a").Token())
+			ofJob := under("a", s.Hold("a").Token())
 			s.Revoke("a")
-			return s.Client().TryDo(ctx, "a", nothing, lock.Reentrant())
+			return s.Client().TryDo(t.Context(), "a", nothing, ofJob, lock.Reentrant())
 		},
 		"a quorum has a greater token than its hold": func(t *testing.T, s *locktest.Server) error {
 			s.Hold("a")
 			editStatus(t, s, func(status *v1alpha1.DistLockStatus) { status.FencingToken = 1000 })
-			return s.Client().Do(under(t, "a", 1000), "a", nothing, lock.Reentrant(), lock.Wait(time.Minute))
+			return s.Client().Do(t.Context(), "a", nothing, under("a", 1000), lock.Reentrant(), lock.Wait(time.Minute))
 		},
 		"two holds have different tokens": func(t *testing.T, s *locktest.Server) error {
 			s.Apply("b", v1alpha1.DistLockSpec{MinFencingToken: 1000})
@@ -123,7 +122,7 @@ func TestReentrant_InsufficientHold(t *testing.T) {
 // A process whose environment names a key that has since been deleted acquires that key again.
 func TestReentrant_DeletedKey(t *testing.T) {
 	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
-		fixture.Must(t, s.Client().Do(under(t, "a.1", 1), "a.1", nothing, lock.Reentrant()))
+		fixture.Must(t, s.Client().Do(t.Context(), "a.1", nothing, under("a.1", 1), lock.Reentrant()))
 	})
 }
 
@@ -136,9 +135,11 @@ func TestReentrant_Slot(t *testing.T) {
 		c := s.Client()
 		outer, err := c.AcquireAll(t.Context(), []string{"a", "b"})
 		fixture.Must(t, err)
-		for name, ctx := range map[string]context.Context{"callback": outer.Context(), "child process": under(t, "b", outer.Token())} {
-			inner, err := c.Acquire(ctx, "b", lock.Reentrant())
-			fixture.Must(t, err)
+		inCallback, err := c.Acquire(outer.Context(), "b", lock.Reentrant())
+		fixture.Must(t, err)
+		inChild, err := c.Acquire(t.Context(), "b", under("b", outer.Token()), lock.Reentrant())
+		fixture.Must(t, err)
+		for name, inner := range map[string]*lock.Hold{"callback": inCallback, "child process": inChild} {
 			if inner.Slot() != "large" {
 				t.Errorf("the %s has the slot %q, want large", name, inner.Slot())
 			}
@@ -149,13 +150,13 @@ func TestReentrant_Slot(t *testing.T) {
 // An inherited hold lasts exactly as long as the stored hold that it has reentered.
 func TestInherited_EndsWithItsHold(t *testing.T) {
 	simulate(t, "the lock is deleted", func(t *testing.T, s *locktest.Server) {
-		inner := startWaiter(under(t, "a", s.Hold("a").Token()), s.Client(), "a", lock.Reentrant()).granted(t)
+		inner := startWaiter(t.Context(), s.Client(), "a", under("a", s.Hold("a").Token()), lock.Reentrant()).granted(t)
 		fixture.Must(t, inner.Check(t.Context()))
 		s.Delete("a")
 		wantIs(t, inner.Check(t.Context()), lock.ErrLost)
 	})
 	simulate(t, "its Job is granted the lock again", func(t *testing.T, s *locktest.Server) {
-		inner := startWaiter(under(t, "a", s.Hold("a").Token()), s.Client(), "a", lock.Reentrant()).granted(t)
+		inner := startWaiter(t.Context(), s.Client(), "a", under("a", s.Hold("a").Token()), lock.Reentrant()).granted(t)
 		grantAgain(t, s)
 		wantIs(t, inner.Check(t.Context()), lock.ErrLost)
 	})

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/runcontext"
+	"github.com/distlock-dev/distlock/internal/runsettings"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
@@ -30,8 +30,8 @@ func TestAcquireAll_LongestLease(t *testing.T) {
 			s.Apply("a", v1alpha1.DistLockSpec{LeaseDurationSeconds: c.a})
 			s.Apply("b", v1alpha1.DistLockSpec{LeaseDurationSeconds: c.b, PerKey: true})
 			names := []string{"a", lock.Key("b", "new")}
-			ctx := runcontext.New(t.Context(), runcontext.Settings{DefaultLease: c.defaultLease})
-			h, err := s.Client().AcquireAll(ctx, names, c.options...)
+			ofRun := runsettings.Option[lock.Option](runsettings.Settings{DefaultLease: c.defaultLease})
+			h, err := s.Client().AcquireAll(t.Context(), names, append(c.options, ofRun)...)
 			fixture.Must(t, err)
 			for _, name := range names {
 				if got := *s.Status(name).Holders[0].LeaseDurationSeconds; got != c.want {

@@ -27,7 +27,7 @@ func wantNested(t *testing.T, err error) {
 // A try-lock that only its own Job or callback blocks is an error. It is a skip if another holder or waiter is in its way.
 func TestNested_TryLockSkipsOnlyForOthers(t *testing.T) {
 	simulate(t, "its Job's hold", func(t *testing.T, s *locktest.Server) {
-		wantNested(t, s.Client().TryDo(under(t, "a", s.Hold("a").Token()), "a", nothing))
+		wantNested(t, s.Client().TryDo(t.Context(), "a", nothing, under("a", s.Hold("a").Token())))
 	})
 	simulate(t, "its callback's hold", func(t *testing.T, s *locktest.Server) {
 		wantNested(t, s.Client().TryDo(s.Hold("a").Context(), "a", nothing))
@@ -35,13 +35,13 @@ func TestNested_TryLockSkipsOnlyForOthers(t *testing.T) {
 	simulate(t, "another holder has the other permit", func(t *testing.T, s *locktest.Server) {
 		withPermits(s, 2)
 		s.Hold("a")
-		wantIs(t, s.Client().TryDo(under(t, "a", s.Hold("a").Token()), "a", nothing), lock.ErrHeld)
+		wantIs(t, s.Client().TryDo(t.Context(), "a", nothing, under("a", s.Hold("a").Token())), lock.ErrHeld)
 	})
 	simulate(t, "a writer is waiting", func(t *testing.T, s *locktest.Server) {
 		withPermits(s, 2)
 		job := s.Hold("a")
 		startWaiter(t.Context(), s.Client(), "a", lock.Exclusive())
-		wantIs(t, s.Client().TryDo(under(t, "a", job.Token()), "a", nothing), lock.ErrHeld)
+		wantIs(t, s.Client().TryDo(t.Context(), "a", nothing, under("a", job.Token())), lock.ErrHeld)
 	})
 }
 

@@ -50,7 +50,7 @@ func (t *target) decideOn(lock *v1alpha1.DistLock, before protocol.State) decisi
 	next, denied := state.Acquire(w, now)
 	switch {
 	case denied == nil:
-		if a := t.request.attribution; a != (v1alpha1.Attribution{}) {
+		if a := t.request.options.Attribution; a != (v1alpha1.Attribution{}) {
 			next = next.Attribute(map[string]v1alpha1.Attribution{w.Owner: a})
 		}
 		return decision{next: &next, expired: expired}

@@ -11,7 +11,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/runcontext"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 	"github.com/distlock-dev/distlock/lock/internal/view"
@@ -27,12 +26,12 @@ import (
 // CheckNested returns ErrNested if the holds that enclose the caller, through ctx or the environment,
 // block the request or a waiter that it would wait for. Waiting would then deadlock.
 func CheckNested(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLock, owner string, o Options) error {
-	own := enclosingHolds(ctx, b, lock)
+	own := o.enclosingHolds(ctx, b, lock)
 	if len(own) == 0 || !o.isBlockedBy(own, lock, owner) {
 		return nil
 	}
 	var causes []error
-	if o.isBlockedBy(inheritedHolds(inherited(ctx, b), lock), lock, owner) {
+	if o.isBlockedBy(inheritedHolds(o.inherited(b), lock), lock, owner) {
 		causes = append(causes, lockerr.ErrInherited)
 	}
 	if o.Once != "" {
@@ -63,24 +62,24 @@ func (o Options) waitersAhead(lock *v1alpha1.DistLock, owner string) []v1alpha1.
 }
 
 // inherited returns the holds that the whole process runs under.
-func inherited(ctx context.Context, b *backend.Backend) enclosing.Holds {
-	if holds := runcontext.From(ctx).Enclosing; holds != nil {
-		return holds
+func (o Options) inherited(b *backend.Backend) enclosing.Holds {
+	if o.Enclosing != nil {
+		return o.Enclosing
 	}
 	return b.Inherited
 }
 
 // outerHolds returns the holds that the caller keeps while it waits, on any lock.
-func outerHolds(ctx context.Context, b *backend.Backend) enclosing.Holds {
-	holds := inherited(ctx, b)
+func (o Options) outerHolds(ctx context.Context, b *backend.Backend) enclosing.Holds {
+	holds := o.inherited(b)
 	for _, h := range hold.Enclosing(ctx) {
 		holds = holds.With(h.Name, h.Token, enclosing.Owner(h.Owner))
 	}
 	return holds
 }
 
-func enclosingHolds(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLock) []v1alpha1.Hold {
-	own := inheritedHolds(inherited(ctx, b), lock)
+func (o Options) enclosingHolds(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLock) []v1alpha1.Hold {
+	own := inheritedHolds(o.inherited(b), lock)
 	for _, h := range hold.Enclosing(ctx) {
 		counted := slices.ContainsFunc(own, func(other v1alpha1.Hold) bool { return other.Owner == h.Owner })
 		if stored := view.HoldOf(lock, h.Owner); stored != nil && !counted {

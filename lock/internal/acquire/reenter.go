@@ -59,7 +59,7 @@ func (t *target) reenter(ctx context.Context) (*hold.Hold, error) {
 		}
 		return nil
 	}
-	ofProcess := inherited(ctx, b)
+	ofProcess := o.inherited(b)
 	if h := reenterOuter(t.view.Latest()); h != nil || len(outer)+len(ofProcess[t.view.Name]) == 0 {
 		return h, nil
 	}

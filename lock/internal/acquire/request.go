@@ -6,7 +6,6 @@
 package acquire
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +16,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -43,7 +41,6 @@ type request struct {
 	progress    *Progress
 	name        string // of the locks, separated by commas
 	owner       string
-	attribution v1alpha1.Attribution
 	targets     []*target
 	sub         *watches.Subscription
 	ticket      *overload.Ticket // set once the request has to wait
@@ -67,9 +64,6 @@ func newRequest(b *backend.Backend, o Options, p *Progress, names ...string) *re
 // run calls obtain, which returns a final outcome, and starts a lease on each target. On failure or panic, it withdraws the request.
 func (r *request) run(ctx context.Context, obtain func(context.Context) outcome) (leases []*lease.Lease, err error) {
 	succeeded := false
-	r.attribution = attribution.FromContext(ctx)
-	r.attribution.Reason = cmp.Or(r.options.Reason, r.attribution.Reason)
-	r.attribution.Link = cmp.Or(r.options.Link, r.attribution.Link)
 	defer func() {
 		r.sub.Close()
 		switch {
@@ -147,8 +141,8 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, v1alpha1.UnconfirmedAnnotation, "true")
 	}
 	backdate(claim, time.Since(o.arrived))
-	lockclaim.Annotate(claim, r.attribution)
-	outerHolds(ctx, b).Annotate(claim)
+	lockclaim.Annotate(claim, r.options.Attribution)
+	r.options.outerHolds(ctx, b).Annotate(claim)
 	if deadline, limited := ctx.Deadline(); limited {
 		protocol.AnnotateWait(claim, time.Until(deadline))
 	}

@@ -109,7 +109,7 @@ func (m Members) Acquire(ctx context.Context, name string, o acquire.Options, p 
 		ctx, cancel = context.WithTimeout(ctx, o.Wait)
 		defer cancel()
 	}
-	r := &request{members: m, name: name, lease: cmp.Or(o.Lease, v1alpha1.DefaultLeaseSeconds*time.Second), onQueued: p.Queued, reason: o.Reason, link: o.Link}
+	r := &request{members: m, name: name, lease: cmp.Or(o.Lease, v1alpha1.DefaultLeaseSeconds*time.Second), onQueued: p.Queued, attribution: o.Attribution}
 	return r.acquire(ctx)
 }
 
@@ -120,7 +120,7 @@ type request struct {
 	lease    time.Duration
 	onQueued func()
 
-	reason, link string
+	attribution v1alpha1.Attribution
 
 	// Only acquire's goroutine uses these.
 	queued           bool      // from then on, the request waits through outages
@@ -168,7 +168,8 @@ func (r *request) acquire(ctx context.Context) (*hold.Hold, error) {
 
 // acquireAt requests the lock in one cluster. The hold joins no session, which could end it late.
 func (r *request) acquireAt(ctx context.Context, member int, noWait bool) result {
-	o := acquire.Options{Mode: new(v1alpha1.Exclusive), Lease: r.lease, NoWait: noWait, Reason: r.reason, Link: r.link}
+	o := acquire.Options{Mode: new(v1alpha1.Exclusive), Lease: r.lease, NoWait: noWait}
+	o.Attribution = r.attribution
 	res := result{member: member}
 	progress := &acquire.Progress{OnQueued: func() {
 		res.waited = true

@@ -14,11 +14,10 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/progress"
-	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/runcontext"
+	"github.com/distlock-dev/distlock/internal/runsettings"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -67,15 +66,13 @@ func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Cl
 			return nil, err
 		}
 	}
-	ctx = attribution.NewContext(ctx, o.Attribution(ctx, c))
-	settings := runcontext.Settings{DefaultLease: defaultLease()}
+	o.settings = runsettings.Settings{DefaultLease: defaultLease(), Attribution: o.Attribution(ctx, c)}
 	if o.reentrant {
 		var err error
-		if settings.Enclosing, err = withOwnHolds(ctx, c, name); err != nil {
+		if o.settings.Enclosing, err = withOwnHolds(ctx, c, name); err != nil {
 			return nil, err
 		}
 	}
-	ctx = runcontext.New(ctx, settings)
 	obtain, subject := o.acquireOne, fmt.Sprintf("DistLock %q is", name)
 	if protocol.IsMultiLock(name) {
 		obtain, subject = o.acquireAll, fmt.Sprintf("DistLocks %q are", name)
@@ -193,7 +190,7 @@ func (o *runOptions) acquireAll(ctx context.Context, c *cli.Cluster, locks *lock
 	if _, err := o.FindLocks(ctx, c, names); isFinal(err) {
 		return nil, err
 	}
-	options, reportAfter, outer := o.lockOptions(), claimant.ResponseWarningDelay, runcontext.From(ctx).Enclosing
+	options, reportAfter, outer := o.lockOptions(), claimant.ResponseWarningDelay, o.settings.Enclosing
 	if outer == nil {
 		outer = enclosing.FromEnv("")
 	}
@@ -240,7 +237,8 @@ func encloses(outer enclosing.Holds, l *v1alpha1.DistLock) bool {
 }
 
 // lockOptions translates the flags for package lock.
-func (o *runOptions) lockOptions() (all []lock.Option) {
+func (o *runOptions) lockOptions() []lock.Option {
+	all := []lock.Option{runsettings.Option[lock.Option](o.settings)}
 	if o.lease > 0 {
 		all = append(all, lock.Lease(o.lease))
 	}

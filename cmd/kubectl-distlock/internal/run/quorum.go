@@ -18,7 +18,6 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
-	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
@@ -133,9 +132,10 @@ func clientsOf(ctx context.Context, p *cli.Plugin, contexts []string, lockName s
 }
 
 func (o *runOptions) runUnderQuorum(ctx context.Context, q *lock.Quorum, name string, scopes []enclosing.Scope, cmd supervisor.Command, s *supervisor.Supervisor) error {
+	o.settings.Attribution = o.Declared()
 	acquire := func(ctx context.Context) (*lock.QuorumHold, error) {
 		defer time.AfterFunc(claimant.ResponseWarningDelay, func() { s.Logf("waiting for %s in a majority of %s", name, strings.Join(o.contexts, ", ")) }).Stop()
-		return q.Acquire(attribution.NewContext(ctx, o.Declared()), name, o.lockOptions()...)
+		return q.Acquire(ctx, name, o.lockOptions()...)
 	}
 	h, err := untilSignal(ctx, s.Signals, untilConnected(o, s.Logf, acquire))
 	if err != nil {

@@ -26,6 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/runsettings"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -42,6 +43,8 @@ type runOptions struct {
 	stopBackground bool // the command's background processes are helpers, so stopping them is no failure
 
 	contexts []string // the clusters of a quorum lock
+
+	settings runsettings.Settings // what the environment and the cluster add to the flags
 
 	renewalFailure atomic.Pointer[error] // the last one
 }
