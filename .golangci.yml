@@ -88,6 +88,7 @@ linters:
           - github.com/distlock-dev/distlock/api
           - github.com/distlock-dev/distlock/internal/grammar
           - github.com/distlock-dev/distlock/internal/lockclaim
+          - github.com/distlock-dev/distlock/internal/printable
           - github.com/distlock-dev/distlock/internal/request
         workload:
           files: ["${config-path}/internal/workload/**", "!$test"]

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 )
@@ -57,7 +58,7 @@ func (c *Client) DoAll(ctx context.Context, names []string, f func(ctx context.C
 func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Context, h *Hold) error, opts ...Option) error {
 	o, _ := resolve(opts) // Acquire reports invalid options
 	if o.Has(lockerr.Shared) || o.Has(lockerr.Permits) {
-		c.config.Log.WarnContext(ctx, "Lead with a Shared hold allows several leaders; remove lock.Shared and lock.Permits", "lock", lockerr.LockName(name))
+		c.config.Log.WarnContext(ctx, "Lead with a Shared hold allows several leaders; remove lock.Shared and lock.Permits", "lock", protocol.PrintableName(name))
 	} else {
 		opts = append(slices.Clip(opts), Exclusive())
 	}

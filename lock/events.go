@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/acquire"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
@@ -119,7 +118,7 @@ func (c *Client) emit(ctx context.Context, e Event, extra ...slog.Attr) {
 func (c *Client) callHook(ctx context.Context, f func(context.Context, Event), e Event) {
 	defer func() {
 		if value := recover(); value != nil {
-			c.config.Log.ErrorContext(ctx, "OnEvent hook panicked", "lock", lockerr.LockName(e.Lock), "panic", value)
+			c.config.Log.ErrorContext(ctx, "OnEvent hook panicked", "lock", protocol.PrintableName(e.Lock), "panic", value)
 		}
 	}()
 	f(ctx, e)
@@ -149,7 +148,7 @@ func (e Event) logLine() (slog.Level, string) {
 }
 
 func (e Event) attributes(namespace string) []slog.Attr {
-	attrs := []slog.Attr{slog.String("namespace", namespace), slog.String("lock", lockerr.LockName(e.Lock))}
+	attrs := []slog.Attr{slog.String("namespace", namespace), slog.String("lock", protocol.PrintableName(e.Lock))}
 	if key, encoded := protocol.OriginalKey(e.Lock); encoded {
 		attrs = append(attrs[:1], slog.String("lock", protocol.ParentOf(e.Lock)), slog.String("key", key))
 	}

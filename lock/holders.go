@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/acquire"
 	"github.com/distlock-dev/distlock/lock/internal/observe"
@@ -80,7 +80,7 @@ func holdersOf(stored v1alpha1.DistLockStatus) (holders []Holder) {
 		a := protocol.AttributionIn(stored, h.Owner)
 		a.EndTime = nil
 		holders = append(holders, Holder{
-			Name: lockerr.HolderName(h), Owner: h.Owner, Token: h.FencingToken, Since: h.AcquireTime.UTC(),
+			Name: attribution.HolderName(h), Owner: h.Owner, Token: h.FencingToken, Since: h.AcquireTime.UTC(),
 			Shared: h.Mode == v1alpha1.Shared, Revoked: h.RevokeTime != nil,
 			Slot: protocol.SlotsOf(stored, h.Owner), Attribution: a,
 		})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -49,7 +50,7 @@ func waitingFor(l *v1alpha1.DistLock, owner string) Waiting {
 	w.Place, w.Waiting = protocol.PositionIn(l.Status, owner)
 	if w.Holders > 0 {
 		first := l.Status.Holders[0]
-		w.HeldBy = lockerr.HolderName(first)
+		w.HeldBy = attribution.HolderName(first)
 		w.Since = first.AcquireTime.Time
 		w.Attribution = protocol.AttributionIn(l.Status, first.Owner)
 	}

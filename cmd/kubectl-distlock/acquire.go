@@ -28,7 +28,6 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/progress"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
-	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -178,7 +177,7 @@ func checkAcquireArguments(cmd *cobra.Command, args []string) error {
 
 // printGrant tells a person what they hold, and how to release it.
 func printGrant(c *cli.Cluster, claim *v1alpha1.LockClaim) {
-	c.Infof("%s is %s (token %d)", lockerr.LockName(claim.Spec.LockName), heldUntil(claim), claim.Status.FencingToken)
+	c.Infof("%s is %s (token %d)", protocol.PrintableName(claim.Spec.LockName), heldUntil(claim), claim.Status.FencingToken)
 	if claim.Status.Slot != "" {
 		c.Infof("your slot is %s", claim.Status.Slot)
 	}

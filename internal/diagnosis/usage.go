@@ -13,8 +13,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
-	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -215,7 +215,7 @@ func (u *Usage) Name(owner string, ref *v1alpha1.ObjectRef) string {
 	if ref != nil && u.members[ref.UID] != "" {
 		return u.members[ref.UID]
 	}
-	return lockerr.RequesterName(owner, ref)
+	return attribution.RequesterName(owner, ref)
 }
 
 // Attribution returns who is behind a holder or waiter. A claim is more current than the lock's copy.

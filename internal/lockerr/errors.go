@@ -64,7 +64,7 @@ func NoLock(namespace, name string) error {
 	if parent := protocol.ParentOf(name); parent != "" {
 		return fmt.Errorf("%w: DistLock %s in namespace %s; for a key of DistLock %s, check that DistLock %[4]s exists and has spec.perKey, "+
 			"or if it is new, run: kubectl distlock create -n %[3]s %[4]s --per-key; %s; otherwise check the name, or create it",
-			ErrNoLock, LockName(name), namespace, parent, otherReading(name))
+			ErrNoLock, protocol.PrintableName(name), namespace, parent, otherReading(name))
 	}
 	return fmt.Errorf("%w: DistLock %s in namespace %s; check the name and namespace, because a second lock would not prevent overlap; "+
 		"if the lock is new, run: kubectl distlock create -n %[3]s %[2]s", ErrNoLock, name, namespace)
@@ -81,12 +81,12 @@ func otherReading(name string) string {
 
 // NotMade returns an error that matches ErrNotMade and ErrNoController.
 func NotMade(name string) error {
-	return &usageError{"the controller has not created DistLock %s; check that it is running", []any{LockName(name)}, []error{ErrNotMade, ErrNoController}}
+	return &usageError{"the controller has not created DistLock %s; check that it is running", []any{protocol.PrintableName(name)}, []error{ErrNotMade, ErrNoController}}
 }
 
 // KeyRejected returns an error that quotes why the controller can't create a key, and matches only what cause matches.
 func KeyRejected(name, rejection string, cause error) error {
-	return &usageError{"the controller can't create DistLock %s: %s", []any{LockName(name), printable.Line(rejection)}, []error{cause}}
+	return &usageError{"the controller can't create DistLock %s: %s", []any{protocol.PrintableName(name), printable.Line(rejection)}, []error{cause}}
 }
 
 // HeldError is the observation that a lock could not be granted. It matches ErrHeld.
@@ -114,7 +114,7 @@ func Held(l *v1alpha1.DistLock, reason error) *HeldError {
 		e.Token = h.FencingToken
 		e.Since = h.AcquireTime.Time
 		e.Attribution = protocol.AttributionIn(l.Status, h.Owner)
-		e.HolderName = HolderName(h)
+		e.HolderName = attribution.HolderName(h)
 		e.paused = protocol.IsPauseHold(h)
 	}
 	return e
@@ -123,17 +123,17 @@ func Held(l *v1alpha1.DistLock, reason error) *HeldError {
 // Error names the lock, its holder and the number of waiters.
 func (e *HeldError) Error() string {
 	if e.paused {
-		return fmt.Sprintf("DistLock %s is paused (kubectl distlock describe shows why); %d waiting", LockName(e.Lock), e.Waiting)
+		return fmt.Sprintf("DistLock %s is paused (kubectl distlock describe shows why); %d waiting", protocol.PrintableName(e.Lock), e.Waiting)
 	}
 	if e.Holder == "" {
-		return fmt.Sprintf("DistLock %s: %v; %d waiting", LockName(e.Lock), cmp.Or(e.Reason, ErrHeld), e.Waiting)
+		return fmt.Sprintf("DistLock %s: %v; %d waiting", protocol.PrintableName(e.Lock), cmp.Or(e.Reason, ErrHeld), e.Waiting)
 	}
 	holder := attribution.StoredSummary(e.Attribution, cmp.Or(e.HolderName, e.Holder), e.Since)
 	if e.Attribution.Reason != "" {
 		holder += ","
 	}
 	return fmt.Sprintf("DistLock %s is held by %s with fencing token %d since %s%s; %d waiting",
-		LockName(e.Lock), holder, e.Token, e.Since.UTC().Format(time.RFC3339), attribution.Details(e.Attribution), e.Waiting)
+		protocol.PrintableName(e.Lock), holder, e.Token, e.Since.UTC().Format(time.RFC3339), attribution.Details(e.Attribution), e.Waiting)
 }
 
 // Is reports whether target is ErrHeld.

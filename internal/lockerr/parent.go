@@ -6,7 +6,7 @@ import "github.com/distlock-dev/distlock/internal/protocol"
 func Parent(name string) error {
 	return &usageError{
 		"DistLock %s: %v: select one with %s, or remove spec.perKey if the lock needs no keys",
-		[]any{LockName(name), protocol.ErrParent, Key},
+		[]any{protocol.PrintableName(name), protocol.ErrParent, Key},
 		[]error{ErrInvalid, protocol.ErrParent},
 	}
 }

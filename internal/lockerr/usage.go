@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // Option is the name of a request option in the Go API.
@@ -48,7 +50,7 @@ func Invalid(format string, args ...any) error { return &usageError{format, args
 func Nested(lock string, token int64, causes ...error) error {
 	return &usageError{
 		"%v: the caller already holds DistLock %s with fencing token %d; to share that hold, add %s, which works if the hold covers all requested locks, the mode and the permits%s",
-		[]any{ErrNested, LockName(lock), token, Reentrant, followUpAdvice(causes)},
+		[]any{ErrNested, protocol.PrintableName(lock), token, Reentrant, followUpAdvice(causes)},
 		append([]error{ErrNested}, causes...),
 	}
 }
@@ -57,7 +59,7 @@ func Nested(lock string, token int64, causes ...error) error {
 func NestedOnce(lock string, token int64, causes ...error) error {
 	return &usageError{
 		"%v: the caller already holds DistLock %s with fencing token %d; a request with %s cannot share that hold, so remove the lock from the enclosing Job, run or code%s",
-		[]any{ErrNested, LockName(lock), token, Once, followUpAdvice(causes)},
+		[]any{ErrNested, protocol.PrintableName(lock), token, Once, followUpAdvice(causes)},
 		append([]error{ErrNested}, causes...),
 	}
 }

@@ -4,8 +4,11 @@ import (
 	"crypto/sha256"
 	"encoding/base32"
 	"encoding/hex"
+	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 const (
@@ -45,4 +48,15 @@ func OriginalKey(name string) (string, bool) {
 		return "", false
 	}
 	return string(key), true
+}
+
+// PrintableName returns a lock name, or comma-separated names, for a message. It decodes encoded keys.
+func PrintableName(names string) string {
+	all := strings.Split(names, ",")
+	for i, name := range all {
+		if key, encoded := OriginalKey(name); encoded {
+			all[i] = fmt.Sprintf("%s (key %s)", ParentOf(name), printable.Quote(key))
+		}
+	}
+	return strings.Join(all, ",")
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -66,7 +65,7 @@ func newGiveUp(lock *v1alpha1.DistLock, outcome v1alpha1.Outcome, cause diagnosi
 	}
 	holder := attribution.Person(protocol.AttributionIn(lock.Status, holds[0].Owner))
 	if holder == "" {
-		holder = lockerr.HolderName(holds[0])
+		holder = attribution.HolderName(holds[0])
 	}
 	if len(holds) > 1 {
 		holder += " and others"

@@ -56,13 +56,13 @@ func (t *target) decideOn(lock *v1alpha1.DistLock, before protocol.State) decisi
 		return decision{next: &next, expired: expired}
 	case errors.Is(denied, protocol.ErrTooManyPermits):
 		denied = lockerr.Invalid("%s: %d: DistLock %s has only %d: request fewer, or %s",
-			lockerr.Permits, w.Permits, lockerr.LockName(lock.Name), *lock.Spec.Permits(), remedy.RaiseCapacity(lock.Spec))
+			lockerr.Permits, w.Permits, protocol.PrintableName(lock.Name), *lock.Spec.Permits(), remedy.RaiseCapacity(lock.Spec))
 	case errors.Is(denied, protocol.ErrParent):
 		denied = lockerr.Parent(lock.Name)
 	case errors.Is(denied, protocol.ErrAtHub):
-		denied = lockerr.Invalid("DistLock %s is managed by hub %s: connect to that cluster to acquire it", lockerr.LockName(lock.Name), lock.Spec.Hub.Name)
+		denied = lockerr.Invalid("DistLock %s is managed by hub %s: connect to that cluster to acquire it", protocol.PrintableName(lock.Name), lock.Spec.Hub.Name)
 	case errors.Is(denied, protocol.ErrDeleted):
-		denied = fmt.Errorf("%w: DistLock %s is being deleted", lockerr.ErrNoLock, lockerr.LockName(lock.Name))
+		denied = fmt.Errorf("%w: DistLock %s is being deleted", lockerr.ErrNoLock, protocol.PrintableName(lock.Name))
 	case protocol.IsContention(denied):
 		state = state.HandOver(now)
 		if state.Differs(before) {
@@ -78,9 +78,9 @@ func (t *target) checkOptions(s protocol.State) error {
 	case protocol.PermitsWithoutCapacity(s.Spec, o.Mode, o.Permits):
 		return lockerr.Invalid("%s: %d: DistLock %s has no spec.capacity: remove %[1]s for an exclusive hold, add %[4]s for an unlimited shared hold, "+
 			"or set a capacity if the lock's other users may run concurrently too",
-			lockerr.Permits, *o.Permits, lockerr.LockName(t.view.Name), lockerr.Shared)
+			lockerr.Permits, *o.Permits, protocol.PrintableName(t.view.Name), lockerr.Shared)
 	case o.Once != "" && !protocol.RecordsWork(s.Spec):
-		return lockerr.Invalid("%s: %s: DistLock %s has no spec.remember: set it to the number of run-once records to keep", lockerr.Once, o.Once, lockerr.LockName(t.view.Name))
+		return lockerr.Invalid("%s: %s: DistLock %s has no spec.remember: set it to the number of run-once records to keep", lockerr.Once, o.Once, protocol.PrintableName(t.view.Name))
 	case s.HasDone(o.Once):
 		return t.alreadyDone()
 	}
@@ -88,5 +88,5 @@ func (t *target) checkOptions(s protocol.State) error {
 }
 
 func (t *target) alreadyDone() error {
-	return fmt.Errorf("%w: DistLock %s has a record of %s", lockerr.ErrAlreadyDone, lockerr.LockName(t.view.Name), t.request.options.Once)
+	return fmt.Errorf("%w: DistLock %s has a record of %s", lockerr.ErrAlreadyDone, protocol.PrintableName(t.view.Name), t.request.options.Once)
 }

@@ -88,7 +88,7 @@ func (m *multi) obtain(ctx context.Context) outcome {
 			return outcomeOf(err)
 		}
 		if err != nil || !t.findGrant(read.Lock) {
-			return outcomeOf(fmt.Errorf("DistLock %s: %w: it ended before the client observed it", lockerr.LockName(t.view.Name), lockerr.ErrLost))
+			return outcomeOf(fmt.Errorf("DistLock %s: %w: it ended before the client observed it", protocol.PrintableName(t.view.Name), lockerr.ErrLost))
 		}
 	}
 	return outcome{state: granted}
@@ -135,9 +135,9 @@ func (m *multi) survey(ctx context.Context, after clock.Instant) outcome {
 		m.progress.BlockedBy(rejected.whyMissing(lockerr.NotMade(rejected.view.Name)))
 	case !missing && m.contended == nil && m.targets[0].view.Rivals() > 1: // probably between two holders
 		m.contended = &now
-		m.progress.BlockedBy(fmt.Errorf("acquiring DistLocks %s: %w", lockerr.LockName(m.name), lockerr.ErrBusy))
+		m.progress.BlockedBy(fmt.Errorf("acquiring DistLocks %s: %w", protocol.PrintableName(m.name), lockerr.ErrBusy))
 	case !missing && (m.contended == nil || now.Observed(*m.contended) > max(controllerDelay, 2*m.interval())):
-		m.progress.BlockedBy(fmt.Errorf("DistLocks %s are free but were not granted: %w", lockerr.LockName(m.name), lockerr.ErrNoController))
+		m.progress.BlockedBy(fmt.Errorf("DistLocks %s are free but were not granted: %w", protocol.PrintableName(m.name), lockerr.ErrNoController))
 	}
 	return outcome{state: pending}
 }

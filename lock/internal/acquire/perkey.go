@@ -103,7 +103,7 @@ func (s *single) explainCreation(ctx context.Context, began time.Time) {
 		return
 	}
 	if answered, rejection := s.newKeys().AnswerSince(began); answered {
-		delayed := fmt.Errorf("creating DistLock %s: %w", lockerr.LockName(s.view.Name), cmp.Or(rejection, lockerr.ErrBusy))
+		delayed := fmt.Errorf("creating DistLock %s: %w", protocol.PrintableName(s.view.Name), cmp.Or(rejection, lockerr.ErrBusy))
 		s.request.progress.BlockedBy(s.whyMissing(delayed))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 )
@@ -116,14 +117,14 @@ func (p *Progress) Explain(ctx context.Context, b *backend.Backend, name string,
 	case p.blocker != nil && (errors.Is(p.blocker, lockerr.ErrHeld) || !b.Requests.Queue.Busy()): // a busy client cannot blame the controller
 		return fmt.Errorf("%w: %w", p.blocker, ctx.Err())
 	case endOf(ctx).Sub(p.contended) < MaxResponseTime:
-		return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), lockerr.ErrBusy, ctx.Err())
+		return fmt.Errorf("acquiring DistLock %s: %w: %w", protocol.PrintableName(name), lockerr.ErrBusy, ctx.Err())
 	}
-	return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), b.Requests.WhyLate(), ctx.Err())
+	return fmt.Errorf("acquiring DistLock %s: %w: %w", protocol.PrintableName(name), b.Requests.WhyLate(), ctx.Err())
 }
 
 // Closed returns the error for a request that Close has canceled.
 func Closed(name string) error {
-	return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), lockerr.ErrClosed, context.Canceled)
+	return fmt.Errorf("acquiring DistLock %s: %w: %w", protocol.PrintableName(name), lockerr.ErrClosed, context.Canceled)
 }
 
 // endOf returns when a context that has ended reached its deadline, or else the current time. Its request can have

@@ -208,7 +208,7 @@ func (r *request) refreshClaim(ctx context.Context) error {
 		r.claim = claim
 	}
 	if c := lockclaim.Condition(r.claim); c != nil && c.Reason == v1alpha1.ReasonTooManyKeys {
-		return fmt.Errorf("DistLock %s: %w: %s", lockerr.LockName(r.name), lockerr.ErrTooManyKeys, c.Message)
+		return fmt.Errorf("DistLock %s: %w: %s", protocol.PrintableName(r.name), lockerr.ErrTooManyKeys, c.Message)
 	}
 	return nil
 }

@@ -166,7 +166,7 @@ func (t *target) leaveToController(ctx context.Context, lock *v1alpha1.DistLock)
 	if r.claim == nil && !t.prefersClaim(lock) {
 		return false
 	}
-	r.progress.BlockedBy(fmt.Errorf("acquiring DistLock %s: %w", lockerr.LockName(lock.Name), lockerr.ErrBusy))
+	r.progress.BlockedBy(fmt.Errorf("acquiring DistLock %s: %w", protocol.PrintableName(lock.Name), lockerr.ErrBusy))
 	if r.claim == nil || t.controllerDeadline.IsZero() {
 		t.controllerDeadline = time.Now().Add(t.view.ControllerWait(ctx, r.options.leaseOn(lock.Spec), 0))
 		return true

@@ -58,5 +58,5 @@ func (t *target) mayIssueToken(lock *v1alpha1.DistLock) bool {
 }
 
 func needsController(key *v1alpha1.DistLock, why string) error {
-	return fmt.Errorf("only the controller can grant the unused DistLock %s, because %s: %w", lockerr.LockName(key.Name), why, lockerr.ErrNoController)
+	return fmt.Errorf("only the controller can grant the unused DistLock %s, because %s: %w", protocol.PrintableName(key.Name), why, lockerr.ErrNoController)
 }

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 )
@@ -70,9 +71,9 @@ func (b *Backend) stopHolders(ctx context.Context) error {
 	case !inUse:
 		return nil
 	case returned:
-		return fmt.Errorf("DistLock %s was not released, so it stays held until its lease expires; call Release before Close: %w", lockerr.LockName(h.Name), ctx.Err())
+		return fmt.Errorf("DistLock %s was not released, so it stays held until its lease expires; call Release before Close: %w", protocol.PrintableName(h.Name), ctx.Err())
 	}
-	return fmt.Errorf("a callback is still running, so DistLock %s stays held until its lease expires: %w", lockerr.LockName(h.Name), ctx.Err())
+	return fmt.Errorf("a callback is still running, so DistLock %s stays held until its lease expires: %w", protocol.PrintableName(h.Name), ctx.Err())
 }
 
 // withoutCallback returns the application's holds, except those of running callbacks.

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
@@ -66,7 +67,7 @@ func (t *turn) Release(ctx context.Context) error {
 		<-t.decided
 		_ = t.releaseLease(t.backend.Lifetime) // the lease keeps retrying
 	})
-	return fmt.Errorf("releasing DistLock %s: %w: %w", lockerr.LockName(t.From.Name), lockerr.ErrNoResponse, context.Cause(ctx))
+	return fmt.Errorf("releasing DistLock %s: %w: %w", protocol.PrintableName(t.From.Name), lockerr.ErrNoResponse, context.Cause(ctx))
 }
 
 func (t *turn) releaseLease(ctx context.Context) error {

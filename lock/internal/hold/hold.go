@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 )
 
@@ -207,7 +208,7 @@ type endError struct {
 }
 
 func (e *endError) Error() string {
-	return fmt.Sprintf("DistLock %s: %v", lockerr.LockName(e.lock), e.cause)
+	return fmt.Sprintf("DistLock %s: %v", protocol.PrintableName(e.lock), e.cause)
 }
 
 func (e *endError) Unwrap() error { return e.cause }

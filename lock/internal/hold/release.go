@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
 )
 
@@ -48,7 +49,7 @@ func (h *Hold) Release(ctx context.Context) error {
 func (h *Hold) ReleaseWithin(ctx context.Context) error {
 	_ = h.End(ErrReleased)
 	if !h.lockRelease(ctx) {
-		return fmt.Errorf("releasing DistLock %s: %w: %w", lockerr.LockName(h.Name), lockerr.ErrNoResponse, context.Cause(ctx))
+		return fmt.Errorf("releasing DistLock %s: %w: %w", protocol.PrintableName(h.Name), lockerr.ErrNoResponse, context.Cause(ctx))
 	}
 	defer func() { <-h.releasing }()
 	if h.isReleased() {

@@ -15,7 +15,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
-	"github.com/distlock-dev/distlock/internal/lockerr"
 )
 
 // A client detects its identity once, when it is created, and derives from it the names of its holds and claims. The
@@ -99,9 +98,9 @@ func (id *Identity) readToken(token string) {
 // Label returns the pod, or else the user and host, as a DNS label.
 func (id Identity) Label() string {
 	if id.pod != "" {
-		return lockerr.Label(id.pod)
+		return attribution.Label(id.pod)
 	}
-	return lockerr.ClientLabel(strings.TrimPrefix(id.name, "client/"))
+	return attribution.ClientLabel(strings.TrimPrefix(id.name, "client/"))
 }
 
 // NewOwner returns a unique name of at most 320 characters for one acquisition.
@@ -126,7 +125,7 @@ func (id Identity) NewClaimName(lock string) string {
 	if id.uid != "" {
 		unique = unique[24:] + "-" + string(id.uid)
 	}
-	return strings.TrimRight(fmt.Sprintf("%.130s", strings.ReplaceAll(lock, ",", "-")), "-.") + lockerr.ClaimantSeparator + id.Label() + "-" + unique
+	return strings.TrimRight(fmt.Sprintf("%.130s", strings.ReplaceAll(lock, ",", "-")), "-.") + attribution.ClaimantSeparator + id.Label() + "-" + unique
 }
 
 // NewClientID returns a unique value for status.lastClient. The hold ownership policies require it to

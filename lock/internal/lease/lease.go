@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
@@ -137,7 +138,7 @@ func (l *Lease) LossIn(lock *v1alpha1.DistLock) error {
 }
 
 // HolderName returns the name under which others see the holder.
-func (l *Lease) HolderName() string { return lockerr.HolderName(l.granted) }
+func (l *Lease) HolderName() string { return attribution.HolderName(l.granted) }
 
 // RenewedAt returns when the last successful renewal was sent.
 func (l *Lease) RenewedAt() clock.Instant {

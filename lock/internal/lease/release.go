@@ -22,7 +22,7 @@ import (
 func (l *Lease) Release(ctx context.Context) error {
 	b := l.backend
 	if b.Renewals.Closed() {
-		return fmt.Errorf("releasing DistLock %s: %w", lockerr.LockName(l.View.Name), lockerr.ErrClosed)
+		return fmt.Errorf("releasing DistLock %s: %w", protocol.PrintableName(l.View.Name), lockerr.ErrClosed)
 	}
 	// The end of the hold has canceled any renewal. Wait for that to return, so that the release does not compete with it.
 	l.renewing <- struct{}{}
@@ -92,7 +92,7 @@ func (l *Lease) release(ctx context.Context) error {
 	}
 	switch {
 	case errors.Is(err, protocol.ErrNotHeld):
-		return fmt.Errorf("DistLock %s: %w: the hold had expired or was removed", lockerr.LockName(l.View.Name), lockerr.ErrNotHeld)
+		return fmt.Errorf("DistLock %s: %w: the hold had expired or was removed", protocol.PrintableName(l.View.Name), lockerr.ErrNotHeld)
 	case err == nil || ctx.Err() == nil:
 		return l.describe("releasing", err)
 	case lockerr.IsContext(err), errors.Is(err, lockerr.ErrNoResponse):

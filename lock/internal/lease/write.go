@@ -117,5 +117,5 @@ func (l *Lease) describe(action string, err error) error {
 	case errors.Is(err, protocol.ErrRevoked):
 		return lockerr.ErrRevoked
 	}
-	return fmt.Errorf("%s DistLock %s: %w", action, lockerr.LockName(l.View.Name), retry.Classify(err))
+	return fmt.Errorf("%s DistLock %s: %w", action, protocol.PrintableName(l.View.Name), retry.Classify(err))
 }

@@ -45,7 +45,7 @@ func Read(ctx context.Context, b *backend.Backend, name string) (*v1alpha1.DistL
 	case b.Open.Err() != nil:
 		return nil, lockerr.ErrClosed
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return nil, fmt.Errorf("reading DistLock %s: %w: %w", lockerr.LockName(name), b.Requests.WhyLate(), ctx.Err())
+		return nil, fmt.Errorf("reading DistLock %s: %w: %w", protocol.PrintableName(name), b.Requests.WhyLate(), ctx.Err())
 	}
 	return nil, cmp.Or(ctx.Err(), retry.Classify(err))
 }

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
@@ -148,7 +149,7 @@ func (m *majority) Verify(ctx context.Context) error {
 	if confirmed >= m.needed {
 		return nil
 	}
-	return fmt.Errorf("DistLock %s: %w: no majority confirmed the hold: %v", lockerr.LockName(m.hold.Name), lockerr.ErrUnavailable, errors.Join(errs...)) //nolint:errorlint // a loss in one cluster must not match
+	return fmt.Errorf("DistLock %s: %w: no majority confirmed the hold: %v", protocol.PrintableName(m.hold.Name), lockerr.ErrUnavailable, errors.Join(errs...)) //nolint:errorlint // a loss in one cluster must not match
 }
 
 // Release implements hold.Backing.

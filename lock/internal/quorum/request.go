@@ -209,7 +209,7 @@ func (r *request) nextMember(ctx context.Context, errs []error) (int, error) {
 	case ctx.Err() != nil:
 		return 0, r.explain(ctx, failed)
 	case permanent > tolerated || noMajorityAtStart:
-		return 0, fmt.Errorf("acquiring DistLock %s failed in %d of %d clusters: %w", lockerr.LockName(r.name), len(failed), len(errs), errors.Join(failed...))
+		return 0, fmt.Errorf("acquiring DistLock %s failed in %d of %d clusters: %w", protocol.PrintableName(r.name), len(failed), len(errs), errors.Join(failed...))
 	case held >= 0:
 		return held, nil
 	}
@@ -231,9 +231,9 @@ func (r *request) explain(ctx context.Context, failed []error) error {
 		return ctx.Err()
 	}
 	if time.Since(r.grantedAfterWait) < acquire.MaxResponseTime {
-		return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(r.name), lockerr.ErrBusy, ctx.Err())
+		return fmt.Errorf("acquiring DistLock %s: %w: %w", protocol.PrintableName(r.name), lockerr.ErrBusy, ctx.Err())
 	}
-	return fmt.Errorf("DistLock %s: %w in a majority of the clusters: %w", lockerr.LockName(r.name), lockerr.ErrUnavailable, errors.Join(append(failed, ctx.Err())...))
+	return fmt.Errorf("DistLock %s: %w in a majority of the clusters: %w", protocol.PrintableName(r.name), lockerr.ErrUnavailable, errors.Join(append(failed, ctx.Err())...))
 }
 
 // waitAt waits in one cluster's queue. It leaves if that cluster is unresponsive, and also, without an

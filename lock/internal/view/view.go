@@ -199,7 +199,7 @@ func (v *View) Read(ctx context.Context, after clock.Instant) (*Snapshot, error)
 	}
 	read, err := v.fetch(ctx, v.conn, retry.RequestTimeout)
 	if err != nil {
-		return nil, fmt.Errorf("reading DistLock %s: %w", lockerr.LockName(v.Name), err)
+		return nil, fmt.Errorf("reading DistLock %s: %w", protocol.PrintableName(v.Name), err)
 	}
 	return read, nil
 }
@@ -276,7 +276,7 @@ func (v *View) Verify(ctx context.Context, owner string, token int64) error {
 		err = fmt.Errorf("%w: %w", v.conn.WhyLate(), ctx.Err())
 	}
 	if err != nil {
-		return fmt.Errorf("reading DistLock %s: %w", lockerr.LockName(v.Name), retry.Classify(err))
+		return fmt.Errorf("reading DistLock %s: %w", protocol.PrintableName(v.Name), retry.Classify(err))
 	}
 	v.Observe(lock)
 	return LossOf(lock, owner, token)

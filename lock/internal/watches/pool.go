@@ -18,6 +18,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/transport"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
@@ -112,7 +113,7 @@ func (p *Pool) Subscribe(ctx context.Context, lock string, w v1alpha1.Waiter) (*
 		p.wideForbidden.Store(true)
 		return p.Subscribe(ctx, lock, w)
 	}
-	return nil, fmt.Errorf("watching DistLock %s: %w", lockerr.LockName(lock), err)
+	return nil, fmt.Errorf("watching DistLock %s: %w", protocol.PrintableName(lock), err)
 }
 
 func (p *Pool) join(t topic, sub *Subscription) {

@@ -7,7 +7,6 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -30,7 +29,7 @@ func HolderNames(u *diagnosis.Usage) []string {
 func MatchesHolder(u *diagnosis.Usage, given string, h v1alpha1.Hold) bool {
 	a := u.Attribution(h.Owner, h.Ref)
 	// The name of a client is displayed as a DNS label. Many names share one, so the label alone must not select a holder.
-	isClientName := given != "" && given == a.DeclaredUser && lockerr.ClientLabel(given) == lockerr.ClientLabel(u.Name(h.Owner, h.Ref))
+	isClientName := given != "" && given == a.DeclaredUser && attribution.ClientLabel(given) == attribution.ClientLabel(u.Name(h.Owner, h.Ref))
 	if attribution.MatchesPerson(given, a) || isClientName {
 		return true
 	}

@@ -19,7 +19,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
-	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 	"github.com/distlock-dev/distlock/lock"
@@ -88,7 +87,7 @@ func (o *runOptions) suggestReentrant(ctx context.Context, c *cli.Cluster, names
 		return
 	}
 	held := own.Spec.LockName
-	c.Infof("you hold %s yourself: %s", lockerr.LockName(held), attribution.Summary(lockclaim.AttributionOf(own), "you", time.Now()))
+	c.Infof("you hold %s yourself: %s", protocol.PrintableName(held), attribution.Summary(lockclaim.AttributionOf(own), "you", time.Now()))
 	if o.once == "" && held == names && !claimant.InPipeline() && !lockclaim.IsRevoked(own) {
 		c.Infof("to run under that hold instead of waiting for it, add --reentrant")
 		return

@@ -8,7 +8,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
-	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
@@ -58,7 +57,7 @@ func (t Timeline) clockTime(at time.Time) string {
 // objectName returns an entry's Holder as one printable line. An application's claim is named after its pod or user.
 func (e Entry) objectName() string {
 	if claim, isClaim := strings.CutPrefix(e.Holder, "LockClaim/"); isClaim {
-		return printable.Line(lockerr.HolderName(v1alpha1.Hold{Ref: &v1alpha1.ObjectRef{Kind: "LockClaim", Name: claim}}))
+		return printable.Line(attribution.HolderName(v1alpha1.Hold{Ref: &v1alpha1.ObjectRef{Kind: "LockClaim", Name: claim}}))
 	}
 	return printable.Line(e.Holder)
 }

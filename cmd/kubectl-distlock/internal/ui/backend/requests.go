@@ -15,7 +15,6 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -52,7 +51,7 @@ func requestsOn(u *diagnosis.Usage, now time.Time) (all []ui.Request) {
 		}
 		known[owner] = true
 		r := ui.Request{Name: u.Name(owner, ref), Owner: owner, Namespace: u.Key.Namespace, Lock: u.Key.Name, Since: since, State: state, Ended: ended}
-		if r.Name == lockerr.RequesterName(owner, ref) {
+		if r.Name == attribution.RequesterName(owner, ref) {
 			r.Object = attribution.NameOf(owner, ref)
 		}
 		all = append(all, r)
