@@ -174,7 +174,7 @@ func (s *Snapshot) markMissing(all Usages) {
 		if u.Lock != nil || !s.HasAllLocks || outsideSnapshot {
 			continue
 		}
-		parent := all[types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}]
+		parent := all[protocol.ParentKey(key)]
 		if parent != nil && parent.Lock != nil {
 			u.future = protocol.LockForKey(parent.Lock, key.Name)
 		}

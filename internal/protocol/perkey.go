@@ -21,6 +21,7 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
@@ -28,6 +29,11 @@ import (
 // ParentOf returns the part of a lock name before the last dot, or "" if there is no dot.
 func ParentOf(name string) string {
 	return name[:max(strings.LastIndexByte(name, '.'), 0)]
+}
+
+// ParentKey is ParentOf for a name with its namespace. A parent is in the namespace of its keys.
+func ParentKey(key types.NamespacedName) types.NamespacedName {
+	return types.NamespacedName{Namespace: key.Namespace, Name: ParentOf(key.Name)}
 }
 
 // TestKeysAnnotation gives keys to a lock that is also granted itself, so that package locktest needs no setup for either

@@ -66,10 +66,6 @@ func NewIndex() *Index {
 	}
 }
 
-func parentOf(key types.NamespacedName) types.NamespacedName {
-	return types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}
-}
-
 // Observe records a change to any lock, and returns the keys that are newly selected for eviction.
 func (x *Index) Observe(l *v1alpha1.DistLock) []types.NamespacedName {
 	key := types.NamespacedName{Namespace: l.Namespace, Name: l.Name}
@@ -137,7 +133,7 @@ func (x *Index) Evicting(key types.NamespacedName) bool {
 
 func (x *Index) add(key types.NamespacedName) {
 	x.keys[key] = nil
-	x.perParent[parentOf(key)]++
+	x.perParent[protocol.ParentKey(key)]++
 	x.perNamespace[key.Namespace]++
 }
 
@@ -150,7 +146,7 @@ func (x *Index) remove(key types.NamespacedName) {
 	delete(x.pending, key)
 	delete(x.excess, key)
 	delete(x.evictions, key)
-	fair.Decrement(x.perParent, parentOf(key))
+	fair.Decrement(x.perParent, protocol.ParentKey(key))
 	fair.Decrement(x.perNamespace, key.Namespace)
 }
 
@@ -182,7 +178,7 @@ func (x *Index) TryAdd(key types.NamespacedName) error {
 		return nil
 	}
 	free, used := x.free(), x.perNamespace[key.Namespace]
-	if !fair.HasShare(max(used, 2*x.perParent[parentOf(key)]), free) {
+	if !fair.HasShare(max(used, 2*x.perParent[protocol.ParentKey(key)]), free) {
 		return fmt.Errorf("its limit of %d per-key locks leaves no more for this lock, whose namespace has %d; "+
 			"retry later, delete keys whose run-once records are obsolete, or raise --max-keys", x.maxKeys(), used)
 	}

@@ -37,14 +37,10 @@ type seriesIndex struct {
 	allNamedKeys int
 }
 
-func parentOf(key types.NamespacedName) types.NamespacedName {
-	return types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}
-}
-
 // assign returns a new lock's series, and whether the lock is a key with a series of its own.
 func (x *seriesIndex) assign(l *v1alpha1.DistLock) (s *series, namedKey bool) {
 	label := types.NamespacedName{Namespace: l.Namespace, Name: l.Name}
-	parent, isKey := parentOf(label), protocol.ParentRef(l) != nil
+	parent, isKey := protocol.ParentKey(label), protocol.ParentRef(l) != nil
 	overflowed := x.byLabel[parent] != nil && x.byLabel[parent].overflowed
 	namedKey = isKey && !overflowed && x.namedKeys[parent] < maxNamedKeysPerParent && x.allNamedKeys < maxNamedKeys
 	if namedKey {
@@ -73,6 +69,6 @@ func (x *seriesIndex) unassign(s *series, namedKey bool) {
 	}
 	if namedKey {
 		x.allNamedKeys--
-		fair.Decrement(x.namedKeys, parentOf(s.label))
+		fair.Decrement(x.namedKeys, protocol.ParentKey(s.label))
 	}
 }

@@ -2,7 +2,6 @@ package objects
 
 import (
 	"math"
-	"strconv"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -67,7 +66,7 @@ func EntryOfClaim(c *v1alpha1.LockClaim) queue.Entry {
 
 // VersionOf parses an object's resourceVersion. A non-numeric version sorts last.
 func VersionOf(o client.Object) int64 {
-	v, err := strconv.ParseInt(o.GetResourceVersion(), 10, 64)
+	v, err := protocol.ParseVersion(o.GetResourceVersion())
 	if err != nil {
 		return math.MaxInt64
 	}

@@ -29,7 +29,7 @@ import (
 
 // readParent returns the lock that would be the parent of a key, or nil if there is none.
 func readParent(ctx context.Context, from client.Reader, key types.NamespacedName) (*v1alpha1.DistLock, error) {
-	name := types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}
+	name := protocol.ParentKey(key)
 	if name.Name == "" {
 		return nil, nil
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"reflect"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -12,6 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 	toolscache "k8s.io/client-go/tools/cache"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // NewInformerFunc is the type of cache.Options.NewInformer.
@@ -66,11 +67,10 @@ func (p *progress) isBehind() bool {
 	return p.interrupted || p.target != ""
 }
 
-// hasReached reports whether a resourceVersion is at least the target. It avoids package resourceversion, which the
-// oldest supported apimachinery lacks, because an application's go mod tidy follows the tests of lock to this package.
+// hasReached reports whether a resourceVersion is at least the target. It is false if either is not a number.
 func hasReached(version, target string) bool {
-	current, currentErr := strconv.ParseInt(version, 10, 64)
-	wanted, wantedErr := strconv.ParseInt(target, 10, 64)
+	current, currentErr := protocol.ParseVersion(version)
+	wanted, wantedErr := protocol.ParseVersion(target)
 	return currentErr == nil && wantedErr == nil && current >= wanted
 }
 

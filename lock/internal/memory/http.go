@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 const lastClientField = "status.lastClient"
@@ -110,7 +111,7 @@ func (c *Cluster) listOrWatch(req *http.Request) (any, error) {
 		candidates = map[string]*entry{name: cmp.Or(c.locks[name], &entry{})}
 	}
 	if query.Has("watch") {
-		from, _ := strconv.ParseInt(query.Get("resourceVersion"), 10, 64)
+		from, _ := protocol.ParseVersion(query.Get("resourceVersion"))
 		return c.watch(req.Context(), selector, candidates, from), nil
 	}
 	found := &v1alpha1.DistLockList{ListMeta: metav1.ListMeta{ResourceVersion: strconv.FormatInt(c.version, 10)}}

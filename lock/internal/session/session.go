@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -182,7 +181,7 @@ func (s *session) list(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	version, err := strconv.ParseInt(locks.ResourceVersion, 10, 64)
+	version, err := protocol.ParseVersion(locks.ResourceVersion)
 	if err != nil {
 		return "", err
 	}
@@ -205,7 +204,7 @@ func (s *session) list(ctx context.Context) (string, error) {
 // observe ends a joined hold if this version of its lock requires it, and returns the resourceVersion. gone
 // means that the lock was deleted or granted to another client; its content is then stale.
 func (s *session) observe(lock *v1alpha1.DistLock, gone bool) int64 {
-	version, err := strconv.ParseInt(lock.ResourceVersion, 10, 64)
+	version, err := protocol.ParseVersion(lock.ResourceVersion)
 	if err != nil {
 		return 0 // protocol.StateOf reports it
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -136,7 +135,7 @@ func (v *View) Observe(l *v1alpha1.DistLock) { v.observe(l, 0) }
 // observe is Observe. For a live read, known is the Version from before the request, and otherwise zero. A read
 // that returns less shows that etcd was restored, so it replaces what was observed before.
 func (v *View) observe(l *v1alpha1.DistLock, known int64) {
-	version, err := strconv.ParseInt(l.ResourceVersion, 10, 64)
+	version, err := protocol.ParseVersion(l.ResourceVersion)
 	if err != nil {
 		return // protocol.StateOf reports it
 	}
@@ -242,8 +241,8 @@ func (v *View) IsStale(lock *v1alpha1.DistLock) bool {
 
 // IsOlder reports whether version a precedes b. It is false if either has no integer resourceVersion.
 func IsOlder(a, b metav1.Object) bool {
-	first, errA := strconv.ParseInt(a.GetResourceVersion(), 10, 64)
-	second, errB := strconv.ParseInt(b.GetResourceVersion(), 10, 64)
+	first, errA := protocol.ParseVersion(a.GetResourceVersion())
+	second, errB := protocol.ParseVersion(b.GetResourceVersion())
 	return errA == nil && errB == nil && first < second
 }
 

@@ -13,7 +13,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -163,10 +162,7 @@ func (s *session) listIn(ctx context.Context, namespace string) (listing, error)
 
 // versionOf returns a resourceVersion as a number, or zero if no token can derive from it.
 func versionOf(resourceVersion string) int64 {
-	version, err := strconv.ParseInt(resourceVersion, 10, 64)
-	if err != nil {
-		return 0
-	}
+	version, _ := protocol.ParseVersion(resourceVersion)
 	return version
 }
 

@@ -32,14 +32,10 @@ func newPlan(locks []*v1alpha1.DistLock, timeToken int64) plan {
 	p := plan{exported: newLockSet(locks), keys: map[types.NamespacedName][]*v1alpha1.DistLock{}, timeToken: timeToken}
 	for name, l := range p.exported {
 		if protocol.ParentRef(l) != nil {
-			p.keys[parentOf(name)] = append(p.keys[parentOf(name)], l)
+			p.keys[protocol.ParentKey(name)] = append(p.keys[protocol.ParentKey(name)], l)
 		}
 	}
 	return p
-}
-
-func parentOf(key types.NamespacedName) types.NamespacedName {
-	return types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}
 }
 
 // exportedStep returns the step for a lock in the file, without what to create.
@@ -91,18 +87,18 @@ func (p plan) keySteps(stored, imported lockSet) (steps []step, orphans int) {
 		if protocol.ParentRef(l) == nil {
 			continue
 		}
-		parent := imported[parentOf(name)]
+		parent := imported[protocol.ParentKey(name)]
 		if parent == nil {
 			orphans++
 			continue
 		}
 		st := p.exportedStep(name, stored)
 		st.isKey = true
-		st.create = protocol.KeyToImport(l, cmp.Or(p.exported[parentOf(name)], parent), parent)
+		st.create = protocol.KeyToImport(l, cmp.Or(p.exported[protocol.ParentKey(name)], parent), parent)
 		steps = append(steps, st)
 	}
 	for name, l := range stored {
-		if token := p.tokenOfOtherKey(name, l, imported[parentOf(name)]); token > 0 {
+		if token := p.tokenOfOtherKey(name, l, imported[protocol.ParentKey(name)]); token > 0 {
 			steps = append(steps, step{name: name, stored: l, isKey: true, token: token})
 		}
 	}
@@ -116,7 +112,7 @@ func (p plan) tokenOfOtherKey(name types.NamespacedName, l, parent *v1alpha1.Dis
 		return 0
 	}
 	isKey := parent.Spec.PerKey || protocol.ParentRef(l) != nil
-	formerParent := cmp.Or(p.exported[parentOf(name)], parent)
+	formerParent := cmp.Or(p.exported[protocol.ParentKey(name)], parent)
 	hasParentsHub := l.Spec.Hub != nil && parent.Spec.Hub != nil && l.Spec.Hub.Name == parent.Spec.Hub.Name
 	leavesHub := hasParentsHub && formerParent.Spec.Hub == nil
 	staysAtHub := l.Spec.Hub != nil && !leavesHub
