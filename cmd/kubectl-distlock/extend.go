@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"syscall"
 	"time"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
@@ -99,7 +99,7 @@ func (o *extendOptions) findAndExtend(ctx context.Context, c *cli.Cluster, args 
 	if err != nil {
 		return err
 	}
-	o.Command = []string{"extend", "--for", shortDuration(o.duration)}
+	o.Command = []string{"extend", "--for", grammar.FormatDuration(o.duration)}
 	claim, err := o.Find(ctx, c, args)
 	switch {
 	case errors.Is(err, claimant.ErrEnded), errors.Is(err, claimant.ErrNoOwnHold), cli.ExitCode(err) == cli.ExitNoLock:
@@ -126,11 +126,6 @@ func (o *extendOptions) findAndExtend(ctx context.Context, c *cli.Cluster, args 
 		result += " (unchanged: extend never shortens a hold)"
 	}
 	return c.Printf("distlock.distlock.dev/%s %s", claim.Spec.LockName, result)
-}
-
-// shortDuration formats a duration as people type it: 3h instead of 3h0m0s.
-func shortDuration(d time.Duration) string {
-	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }
 
 // awaitEndTime returns the claim once the controller has started its time limit, or unchanged if that takes too long.

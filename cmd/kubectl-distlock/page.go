@@ -53,21 +53,11 @@ func (p *page) advice(text string) {
 // wrap writes a text in lines. The first starts with first, the others with indent, and all but the last end with
 // continuation.
 func (p *page) wrap(first, indent, continuation, text string) {
-	line, empty := first, true
-	for _, word := range words(printable.Line(text), continuation != "") {
-		tooLong := columns.Width(line+" "+word+continuation) > pageWidth
-		switch {
-		case empty:
-			line += word
-		case tooLong:
-			p.WriteString(line + continuation + "\n")
-			line = indent + word
-		default:
-			line += " " + word
-		}
-		empty = false
-	}
-	p.WriteString(strings.TrimRight(line, " ") + "\n")
+	width := pageWidth - columns.Width(continuation)
+	all := words(printable.Line(text), continuation != "")
+	lines := columns.Wrap(all, width-columns.Width(first), width-columns.Width(indent))
+	wrapped := first + strings.Join(lines, continuation+"\n"+indent)
+	p.WriteString(strings.TrimRight(wrapped, " ") + "\n")
 }
 
 // words splits a text at its spaces. In a command, it keeps an argument in single quotes whole.

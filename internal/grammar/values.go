@@ -82,6 +82,11 @@ func ParseDuration(text string) (time.Duration, error) {
 	return days + d, nil
 }
 
+// FormatDuration writes a duration as people type it: 3h instead of 3h0m0s.
+func FormatDuration(d time.Duration) string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
+}
+
 // CanonicalAnnotation returns one spelling for all that an annotation of a Job accepts. Invalid
 // values stay invalid. hack/policies/canonical.cel is the same function in CEL.
 func CanonicalAnnotation(key, value string) string {

@@ -34,6 +34,24 @@ func Prefix(line string, width int, widthOf func(character string) int) string {
 	return line
 }
 
+// Wrap joins words into lines. The first line has at most firstWidth columns, and the others at most width. Only a
+// single word can be wider.
+func Wrap(words []string, firstWidth, width int) (lines []string) {
+	for _, word := range words {
+		last := len(lines) - 1
+		limit := width
+		if last == 0 {
+			limit = firstWidth
+		}
+		if last >= 0 && Width(lines[last]+" "+word) <= limit {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, word)
+		}
+	}
+	return lines
+}
+
 // Align returns a line for each row of a table. It pads every cell except the last one of its row.
 func Align(rows [][]string) []string {
 	widths := map[int]int{}

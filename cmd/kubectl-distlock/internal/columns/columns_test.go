@@ -7,6 +7,15 @@ import (
 
 const technologist = "\U0001f469\u200d\U0001f4bb"
 
+// A line is filled up to its width in columns, and a word that is too wide gets its own line.
+func TestWrap_FillsEachLine(t *testing.T) {
+	got := Wrap([]string{"ab", "c", "田中", "de", "unbreakable", "f"}, 4, 7)
+	want := []string{"ab c", "田中 de", "unbreakable", "f"}
+	if !slices.Equal(got, want) {
+		t.Errorf("the lines are %q, want %q", got, want)
+	}
+}
+
 // Cells are padded by their width, not by their number of code points.
 func TestAlign_WideAndComposedCharacters(t *testing.T) {
 	got := Align([][]string{{"Name", "Mode"}, {"田中太郎", "a"}, {technologist, "b"}, {"Rene\u0301", "c"}})

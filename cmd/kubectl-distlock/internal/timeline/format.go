@@ -7,20 +7,15 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/columns"
 	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 // lines wraps a text at an approximate width.
-func lines(s string, most int) (all []string) {
-	for _, word := range printable.Words(s) {
-		if last := len(all) - 1; last >= 0 && len(all[last])+len(word) < most {
-			all[last] += " " + word
-		} else {
-			all = append(all, word)
-		}
-	}
-	return all
+func lines(s string, most int) []string {
+	return columns.Wrap(printable.Words(s), most, most)
 }
 
 // formatDuration writes a duration in a few characters, such as 39m58s or 2h5m.
@@ -33,13 +28,7 @@ func formatDuration(d time.Duration) string {
 	default:
 		d = d.Truncate(time.Minute)
 	}
-	s := d.String()
-	for _, zero := range []string{"m0s", "h0m"} {
-		if strings.HasSuffix(s, zero) {
-			s = s[:len(s)-2]
-		}
-	}
-	return s
+	return grammar.FormatDuration(d)
 }
 
 // clockTime writes a time of day, with the date if the timeline is longer than a day.
