@@ -93,8 +93,8 @@ func TestYield_LostPodIsMarkedAfterFailure(t *testing.T) {
 			t.Errorf("got %v, want %v", err, a.writeErr)
 		}
 	}
-	if len(a.written) != 2 {
-		t.Errorf("%d attempts, want 2", len(a.written))
+	if mark := a.jobs["work"].Annotations[v1alpha1.LostPodAnnotation]; mark != protocol.TokenText(a.hold) {
+		t.Errorf("the mark is %q, want the hold's token", mark)
 	}
 }
 

@@ -44,10 +44,12 @@ func TestRevoke_SparesJobThatHasSucceeded(t *testing.T) {
 	a.resume(job)
 	job.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobSuccessCriteriaMet, Status: corev1.ConditionTrue}}
 	h.RevokeTime = &h.AcquireTime
-	a.writeErr = errors.New("the Job was changed")
 	d := &decision{snapshot: snapshot{lockSnapshot: lockSnapshot{Key: a.key}, requesters: newRequesters()}, Stored: a.lock, Written: true}
 	d.Jobs[job.UID] = job
 	fixture.Must(t, a.reconciler.jobs.applyHold(t.Context(), d, h))
+	if suspended := *a.jobs["work"].Spec.Suspend; suspended || a.isFailed("work") {
+		t.Errorf("the Job is suspended: %t, or failed: %t", suspended, a.isFailed("work"))
+	}
 }
 
 // A client that hands over a recreated lock can issue a token below the one that a Job has yielded. That earlier yield does not
