@@ -235,6 +235,41 @@ func TestGitHub_EndedHoldStopsStep(t *testing.T) {
 	}
 }
 
+// A workflow can set the tracking ID, so that a service outlives the job. The running step is stopped nonetheless. The
+// service of an earlier step survives, and so does another job that has the same value.
+func TestGitHub_OwnTrackingID(t *testing.T) {
+	t.Parallel()
+	needsProc(t)
+	const work = `sh -c 'echo $$ >"$0.pid"; exec sleep 600' `
+	for name, c := range map[string]struct {
+		variables []string
+		prefix    string // of each step
+	}{
+		"for the job":   {variables: []string{"TRACKS=false", "RUNNER_TRACKING_ID=0"}},
+		"for its steps": {prefix: "exec env RUNNER_TRACKING_ID=0 "},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRunner(t)
+			fixture.Must(t, os.WriteFile(filepath.Join(r.dir, "serve"), []byte(work+"service &"), 0o600))
+			fixture.Must(t, os.WriteFile(filepath.Join(r.dir, "deploy"), []byte(work+"foreground; true"), 0o600))
+			r.githubJob(t, c.prefix+"sh serve", append(c.variables, "NEXT_STEP="+c.prefix+"sh deploy")...)
+			r.awaitWorker(t, "service")
+			r.awaitWorker(t, "foreground")
+			r.start(t, []string{"RUNNER_TRACKING_ID=0"}, "sh", "-c", "exec "+work+"neighbor")
+			r.awaitWorker(t, "neighbor")
+			r.admin(t, "kubectl distlock revoke staging")
+			r.expectResult(t, "next", "SIGTERM")
+			r.expectStep(t, "post", 79)
+			for name, want := range map[string]bool{"foreground": false, "service": true, "neighbor": true} {
+				if got := r.workerIsRunning(name); got != want {
+					t.Errorf("the %s is running: got %t, want %t", name, got, want)
+				}
+			}
+		})
+	}
+}
+
 // A step that exits with code 0 at SIGTERM has time to clean up, and the step after it does not do its work.
 func TestGitHub_StoppedStepSucceeds(t *testing.T) {
 	t.Parallel()

@@ -65,13 +65,19 @@ func (r *runner) workerIsRunning(name string) bool {
 func (r *runner) awaitWorkers(t *testing.T) {
 	t.Helper()
 	for name := range isStopped {
-		fixture.Until(t, name+" is running", func() bool { return r.workerIsRunning(name) })
-		t.Cleanup(func() {
-			if r.workerIsRunning(name) {
-				_ = syscall.Kill(r.workerPID(name), syscall.SIGKILL)
-			}
-		})
+		r.awaitWorker(t, name)
 	}
+}
+
+// awaitWorker waits until a worker is running, and kills it at the end of the test.
+func (r *runner) awaitWorker(t *testing.T, name string) {
+	t.Helper()
+	fixture.Until(t, name+" is running", func() bool { return r.workerIsRunning(name) })
+	t.Cleanup(func() {
+		if r.workerIsRunning(name) {
+			_ = syscall.Kill(r.workerPID(name), syscall.SIGKILL)
+		}
+	})
 }
 
 func (r *runner) expectWorkersStopped(t *testing.T) {

@@ -5,7 +5,7 @@ package supervisor
 //
 // Three kinds of process are left alone, together with their descendants: a daemon, which has no parent in the job and
 // is in another session than the runner; a process that gives the mark's variable another value; and one that has the
-// variable Except.
+// variable Except. However, a step of GitHub's own runner is stopped with its descendants even if it has another value.
 type PipelineJob struct {
 	// Mark is an entry of the environment, NAME=VALUE, that only this job has.
 	Mark string

@@ -78,8 +78,7 @@ func (s *JobStop) add(all, roots []processInfo) (tree []processInfo) {
 	seen := map[processID]bool{}
 	for next := slices.Clone(roots); len(next) > 0; next = next[1:] {
 		p := next[0]
-		isLeftAlone := !s.job.isRunner(p) && s.job.markOf(p) == foreign
-		if seen[p.id()] || isLeftAlone {
+		if seen[p.id()] || s.isLeftAlone(p) {
 			continue
 		}
 		seen[p.id()] = true
@@ -90,6 +89,21 @@ func (s *JobStop) add(all, roots []processInfo) (tree []processInfo) {
 	return tree
 }
 
+// isLeftAlone reports whether a root, or the child of a member, is kept out of the job.
+func (s *JobStop) isLeftAlone(p processInfo) bool {
+	if s.job.isRunner(p) {
+		return false
+	}
+	if mark := s.job.markOf(p); mark != replaced {
+		return mark == exempt
+	}
+	if s.members[p.id()] || s.job.isStepWithoutMark(p) {
+		return false
+	}
+	inheritsValue := s.job.markOf(processInfo{pid: p.parent}) == replaced
+	return !inheritsValue
+}
+
 // roots returns the job's running processes that do not belong to it merely through their parent.
 func (j PipelineJob) roots(all []processInfo) (roots []processInfo) {
 	self := readProcess(strconv.Itoa(os.Getpid()))
@@ -98,7 +112,14 @@ func (j PipelineJob) roots(all []processInfo) (roots []processInfo) {
 		roots = append(roots, runner)
 	}
 	for _, p := range all {
-		if !p.mayRun() || p.startTicks() < self.startTicks() || j.markOf(p) != marked {
+		if !p.mayRun() || p.startTicks() < self.startTicks() {
+			continue
+		}
+		mark := j.markOf(p)
+		if mark == replaced && j.isStepWithoutMark(p) {
+			roots = append(roots, p)
+		}
+		if mark != marked {
 			continue
 		}
 		// The parent of a marked process can be a service from before the lock, such as a tunnel.
@@ -121,18 +142,26 @@ func (j PipelineJob) isStep(p processInfo) bool {
 	return p.parent == strconv.Itoa(j.Runner)
 }
 
+// isStepWithoutMark reports whether its parent alone shows that a process is a step of this job. GitHub's runner starts one
+// Runner.Worker for each job. In other runners, one process can start the steps of several jobs.
+func (j PipelineJob) isStepWithoutMark(p processInfo) bool {
+	program, _ := os.ReadFile("/proc/" + p.parent + "/comm") // it is empty after an error
+	return j.isStep(p) && string(program) == "Runner.Worker\n"
+}
+
 // marking is what the environment of a process says about its job.
 type marking int
 
 const (
 	unmarked marking = iota // or it belongs to another user, so that its environment cannot be read
 	marked
-	foreign // it is to be left alone
+	replaced // the mark's variable has another value
+	exempt   // it is this process, or has the variable Except
 )
 
 func (j PipelineJob) markOf(p processInfo) marking {
 	if p.id().pid == os.Getpid() {
-		return foreign
+		return exempt
 	}
 	name, _, _ := strings.Cut(j.Mark, "=")
 	environment, _ := os.ReadFile("/proc/" + p.pid + "/environ")
@@ -141,8 +170,10 @@ func (j PipelineJob) markOf(p processInfo) marking {
 		switch {
 		case entry == j.Mark:
 			found = marked
-		case strings.HasPrefix(entry, name+"="), j.Except != "" && strings.HasPrefix(entry, j.Except+"="):
-			return foreign
+		case strings.HasPrefix(entry, name+"="):
+			found = replaced
+		case j.Except != "" && strings.HasPrefix(entry, j.Except+"="):
+			return exempt
 		}
 	}
 	return found

@@ -14,6 +14,8 @@ const fs = require("node:fs");
 const { join } = require("node:path");
 const { setTimeout: sleep } = require("node:timers/promises");
 
+process.title = "Runner.Worker";
+
 const [action, script] = process.argv.slice(2);
 const { NEXT_STEP, FAILURE_STEP, LAST_STEP, TRACKS } = process.env;
 const trackingID = `github_${process.pid}`;
