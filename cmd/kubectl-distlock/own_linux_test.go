@@ -63,6 +63,52 @@ func TestOwnHold_ScriptsOfOneScheduler(t *testing.T) {
 	expectNoClaims(t, ns)
 }
 
+// The steps of a job release its hold by the lock's name, even if one is a container action or has its own tracking ID.
+// Another leg of a matrix does not, even on the same host.
+func TestOwnHold_StepsAndLegs(t *testing.T) {
+	t.Parallel()
+	const (
+		github          = "GITHUB_ACTIONS=true GITHUB_RUN_ID=7 GITHUB_JOB=deploy RUNNER_NAME=first "
+		step            = github + "RUNNER_TRACKING_ID=github_1"
+		containerAction = github + "GITHUB_WORKSPACE=/github/workspace"
+		untracked       = github + "RUNNER_TRACKING_ID=0"
+		onOtherRunner   = " RUNNER_NAME=second"
+		jenkins         = "BUILD_TAG=jenkins-shop-7 STAGE_NAME=deploy "
+	)
+	for name, c := range map[string]struct {
+		acquirer, releaser string
+		want               int
+	}{
+		"container action":          {acquirer: containerAction, releaser: step},
+		"own tracking ID":           {acquirer: step, releaser: untracked},
+		"leg with container action": {acquirer: containerAction, releaser: containerAction + onOtherRunner, want: cli.ExitUsage},
+		"leg with own tracking ID":  {acquirer: untracked, releaser: untracked + onOtherRunner, want: cli.ExitUsage},
+		"step in Jenkins":           {acquirer: jenkins + "EXECUTOR_NUMBER=0", releaser: jenkins + "EXECUTOR_NUMBER=0"},
+		"leg in Jenkins":            {acquirer: jenkins + "EXECUTOR_NUMBER=0", releaser: jenkins + "EXECUTOR_NUMBER=1", want: cli.ExitUsage},
+	} {
+		t.Run(name, func(t *testing.T) {
+			script := "unset RUNNER_TRACKING_ID; " + c.acquirer + " $plugin acquire ledger && " + c.releaser + " $plugin release ledger"
+			outcomeOfScript(unattended(t, newLedgerNamespace(t), script)).expectExit(t, c.want, "DISTLOCK_CLAIM=")
+		})
+	}
+}
+
+// Scripts that one job runs concurrently are told apart. In Jenkins they are not, because the wrapper of a finished step
+// keeps running during the next one.
+func TestOwnHold_ScriptsOfOneJob(t *testing.T) {
+	t.Parallel()
+	for pipeline, want := range map[string]int{"GITHUB_ACTIONS=true": cli.ExitUsage, "GITLAB_CI=true": cli.ExitUsage, "BUILD_TAG=jenkins-shop-7": 0} {
+		ns := newLedgerNamespace(t)
+		outcomeOfScript(unattended(t, ns, fmt.Sprintf(`export plugin %s; cd %q; mkfifo acquired finish
+			sh -c '$plugin acquire ledger; echo >acquired; read go <finish' &
+			read go <acquired
+			sh -c '$plugin release ledger; echo "while it runs: $?"'
+			echo >finish; wait
+			$plugin release ledger || true`, pipeline, t.TempDir()))).expectExit(t, 0, fmt.Sprint("while it runs: ", want))
+		expectNoClaims(t, ns)
+	}
+}
+
 // A person can use a reservation from elsewhere while its terminal is open. Releasing it there needs a confirmation.
 func TestOwnHold_OtherTerminal(t *testing.T) {
 	t.Parallel()

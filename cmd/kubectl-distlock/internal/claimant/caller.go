@@ -24,6 +24,7 @@ import (
 const (
 	originAnnotation    = "distlock.dev/origin"
 	jobAnnotation       = "distlock.dev/pipeline-job"
+	runnerAnnotation    = "distlock.dev/pipeline-runner"
 	executionAnnotation = "distlock.dev/pipeline-execution"
 	lineageAnnotation   = "distlock.dev/processes"
 	terminalAnnotation  = "distlock.dev/on-terminal"
@@ -44,10 +45,11 @@ type Caller struct {
 	v1alpha1.Attribution
 	origin string // empty if unknown
 	job    string // within a pipeline run
-	// execution tells apart the jobs of a matrix, which can have one name.
-	execution string
-	// processes are those of this command. They are unknown in a pipeline, and for the caller of a stored claim.
-	processes ancestry
+	// runner and execution tell apart the jobs of a matrix, which can have one name. Each is empty if unknown.
+	runner, execution string
+	// processes are those of this command. They are unknown in Jenkins, and for the caller of a stored claim.
+	processes  ancestry
+	onTerminal bool // outside a pipeline
 }
 
 // FindCaller returns the caller of this command.
@@ -61,27 +63,48 @@ func (f *AttributionFlags) Caller(ctx context.Context, c *cli.Cluster) Caller {
 	if run := attribution.PipelineRun(os.Getenv); run != (v1alpha1.Attribution{}) {
 		me.origin = runPrefix + digest(run.Link)
 		me.job = fmt.Sprintf("%.128s", attribution.StorableText(attribution.PipelineJob(os.Getenv)))
-		me.execution = digest(executionID())
+		me.runner = digestIfSet(os.Getenv("RUNNER_NAME"))
+		me.execution = digestIfSet(executionID())
+		if !attribution.InJenkins(os.Getenv) { // there, the wrapper of a finished step is still running during the next one
+			me.processes = ownAncestry()
+		}
 		return me
 	}
 	if id := homeID(); id != "" {
 		me.origin = homePrefix + digest(id)
 	}
 	me.processes = ownAncestry()
+	me.onTerminal = me.processes.hasTerminal()
 	return me
 }
 
-// executionID returns a value that all steps of a pipeline's job share. Where the pipeline sets none, as in Tekton, the
-// jobs usually have their own hosts.
+// executionID returns a value that the steps of a pipeline's job share. Where the pipeline sets none, the jobs usually
+// have their own hosts, or their own executors in Jenkins. It returns "" in a step on GitHub that cannot know the value:
+// a container action has its own host, and a workflow can replace the runner's tracking ID.
 func executionID() string {
+	trackingID, isTracked := os.LookupEnv("RUNNER_TRACKING_ID")
+	isContainerAction := os.Getenv("GITHUB_WORKSPACE") == "/github/workspace"
+	switch {
+	case strings.HasPrefix(trackingID, "github_"):
+		return trackingID
+	case isTracked, isContainerAction:
+		return ""
+	}
 	host, _ := os.Hostname() // the job's name is compared too
-	return cmp.Or(os.Getenv("RUNNER_TRACKING_ID"), os.Getenv("CI_JOB_ID"), host)
+	return cmp.Or(os.Getenv("CI_JOB_ID"), host+"/"+os.Getenv("EXECUTOR_NUMBER"))
 }
 
 // InPipeline reports whether this command is part of a pipeline run.
 func InPipeline() bool { return attribution.PipelineRun(os.Getenv) != (v1alpha1.Attribution{}) }
 
 func digest(text string) string { return fmt.Sprintf("%.12x", sha256.Sum256([]byte(text))) }
+
+func digestIfSet(text string) string {
+	if text == "" {
+		return ""
+	}
+	return digest(text)
+}
 
 // homeID returns a random value that is kept in the user's configuration directory, or "" if that is not writable.
 func homeID() string {
@@ -107,6 +130,7 @@ func (me Caller) Annotate(claim *v1alpha1.LockClaim) {
 	for key, value := range map[string]string{
 		originAnnotation:    me.origin,
 		jobAnnotation:       me.job,
+		runnerAnnotation:    me.runner,
 		executionAnnotation: me.execution,
 		lineageAnnotation:   strings.Join(me.processes.lineage(), ","),
 	} {
@@ -114,7 +138,7 @@ func (me Caller) Annotate(claim *v1alpha1.LockClaim) {
 			metav1.SetMetaDataAnnotation(&claim.ObjectMeta, key, value)
 		}
 	}
-	if me.processes.hasTerminal() {
+	if me.onTerminal {
 		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, terminalAnnotation, "true")
 	}
 }
@@ -124,6 +148,7 @@ func callerOf(claim *v1alpha1.LockClaim) Caller {
 		Attribution: lockclaim.AttributionOf(claim),
 		origin:      claim.Annotations[originAnnotation],
 		job:         claim.Annotations[jobAnnotation],
+		runner:      claim.Annotations[runnerAnnotation],
 		execution:   claim.Annotations[executionAnnotation],
 	}
 }
@@ -177,8 +202,9 @@ func login(userAndHost string) string {
 func (me Caller) isOtherJobs(claim *v1alpha1.LockClaim) bool {
 	creator := callerOf(claim)
 	otherName := creator.job != "" && creator.job != me.job
-	otherExecution := creator.execution != "" && creator.execution != me.execution
-	return otherName || otherExecution
+	otherRunner := creator.runner != "" && creator.runner != me.runner
+	otherExecution := creator.execution != "" && me.execution != "" && creator.execution != me.execution
+	return otherName || otherRunner || otherExecution
 }
 
 // isOtherScripts reports whether one of the caller's claims is from another script or terminal that is still running.
