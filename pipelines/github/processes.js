@@ -31,6 +31,11 @@ function status(pid) {
   return { pid: Number(pid), name, ended: fields[0] === "Z", group: Number(fields[2]), started: Number(fields[19]) };
 }
 
+// isChildOfWorker reports whether the parent is the process that GitHub's own runner starts for each job.
+function isChildOfWorker() {
+  return readOr("", () => status(process.ppid).name) === "Runner.Worker";
+}
+
 // describeJob returns what identifies the processes of the steps after the calling one.
 function describeJob() {
   // In a container job, the parent is outside the container.
@@ -64,4 +69,4 @@ function leftovers(job, isOwn) {
   return found.length > 0 ? found : scan();
 }
 
-module.exports = { describeJob, isRunning, leftovers };
+module.exports = { describeJob, isChildOfWorker, isRunning, leftovers };

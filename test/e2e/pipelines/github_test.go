@@ -218,7 +218,7 @@ func TestGitHub_EndedHoldStopsStep(t *testing.T) {
 	t.Parallel()
 	needsProc(t)
 	for reason, command := range holdEnds {
-		for runner, variable := range map[string]string{"host": "TRACKS=true", "container": "TRACKS=false"} {
+		for runner, variable := range map[string]string{"host": "TRACKS=true", "container": "TRACKS=false", "act": "ACT=true"} {
 			t.Run(reason+"/"+runner, func(t *testing.T) {
 				t.Parallel()
 				r := newRunner(t)

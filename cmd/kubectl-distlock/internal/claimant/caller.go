@@ -82,7 +82,8 @@ func (f *AttributionFlags) Caller(ctx context.Context, c *cli.Cluster) Caller {
 // have their own hosts, or their own executors in Jenkins. It returns "" in a step on GitHub that cannot know the value:
 // a container action has its own host, and a workflow can replace the runner's tracking ID.
 func executionID() string {
-	trackingID, isTracked := os.LookupEnv("RUNNER_TRACKING_ID")
+	trackingID, isSet := os.LookupEnv("RUNNER_TRACKING_ID")
+	isTracked := isSet && os.Getenv("ACT") == "" // act gives every job an empty value
 	isContainerAction := os.Getenv("GITHUB_WORKSPACE") == "/github/workspace"
 	switch {
 	case strings.HasPrefix(trackingID, "github_"):

@@ -5,7 +5,7 @@
 // processes are killed, when the file `cleanup` exists.
 //
 // Variables can add scripts: NEXT_STEP runs after a success, FAILURE_STEP after a failure, and LAST_STEP after the post step.
-// With TRACKS=false, the steps get no tracking ID, as in a container job.
+// With TRACKS=false, the steps get no tracking ID, as in a container job. With ACT=true, they get an empty one, as in act.
 "use strict";
 
 const { spawn } = require("node:child_process");
@@ -14,12 +14,11 @@ const fs = require("node:fs");
 const { join } = require("node:path");
 const { setTimeout: sleep } = require("node:timers/promises");
 
-process.title = "Runner.Worker";
-
 const [action, script] = process.argv.slice(2);
-const { NEXT_STEP, FAILURE_STEP, LAST_STEP, TRACKS } = process.env;
+const { NEXT_STEP, FAILURE_STEP, LAST_STEP, TRACKS, ACT } = process.env;
+process.title = ACT ? "act" : "Runner.Worker";
 const trackingID = `github_${process.pid}`;
-const tracking = TRACKS === "false" ? {} : { RUNNER_TRACKING_ID: trackingID };
+const tracking = TRACKS === "false" ? {} : { RUNNER_TRACKING_ID: ACT ? "" : trackingID };
 const files = { GITHUB_OUTPUT: "output", GITHUB_ENV: "env", GITHUB_STATE: "state", GITHUB_PATH: "path" };
 for (const file of Object.values(files)) fs.writeFileSync(file, "");
 
