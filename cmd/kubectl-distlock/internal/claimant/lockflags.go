@@ -118,13 +118,6 @@ func RejectParent(l *v1alpha1.DistLock) error {
 	return cli.UsageError("%s", lockerr.Message(lockerr.Parent(l.Name), map[lockerr.Option]string{lockerr.Key: "--key"}))
 }
 
-// WarnIfParent warns that holding the parent of per-key locks blocks none of them.
-func WarnIfParent(c *cli.Cluster, l *v1alpha1.DistLock) {
-	if l.Spec.PerKey {
-		c.Infof("warning: holding DistLock %q does not block its per-key locks, such as %[1]s.KEY; to select one of them, pass --key", l.Name)
-	}
-}
-
 // CloseTimeout bounds the final releases and claim deletions.
 const CloseTimeout = 10 * time.Second
 
