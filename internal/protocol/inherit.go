@@ -69,9 +69,25 @@ func (g settingGroup) copy(to, from v1alpha1.DistLockSpec) v1alpha1.DistLockSpec
 
 // digest identifies the group's settings in a spec. Keys store it, so it must not change.
 func (g settingGroup) digest(spec v1alpha1.DistLockSpec) string {
-	settings, _ := json.Marshal(g.copy(v1alpha1.DistLockSpec{}, spec)) //nolint:errchkjson // a spec has only numbers and names
-	sum := sha256.Sum256(settings)
+	sum := sha256.Sum256(g.encode(spec))
 	return hex.EncodeToString(sum[:4])
+}
+
+// encode returns the group's settings in a spec as JSON.
+func (g settingGroup) encode(spec v1alpha1.DistLockSpec) []byte {
+	settings, _ := json.Marshal(g.copy(v1alpha1.DistLockSpec{}, spec)) //nolint:errchkjson // a spec has only numbers and names
+	return settings
+}
+
+// lacksField reports whether a parent's spec has a field of the group that a key's spec does not have.
+func (g settingGroup) lacksField(key, parent v1alpha1.DistLockSpec) bool {
+	ofKey := membersOf(g.encode(key))
+	for field := range membersOf(g.encode(parent)) {
+		if ofKey[field] == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // settingsRecord says where a key's settings come from. Each entry is a digest or one of the following marks.
@@ -81,6 +97,7 @@ const (
 	ownSettings     = "own"     // a user has edited or applied them
 	appliedSettings = "applied" // a user has applied them, and the key has yet to store ownSettings
 	unknownSettings = "unknown" // they count as inherited only if they are the parent's
+	copiedSettings  = "copied"  // the controller has written them, but a user may have removed one
 )
 
 // String returns the record as the value of its annotation.
@@ -99,14 +116,36 @@ func recordOf(key *v1alpha1.DistLock) (r settingsRecord) {
 	if stored := strings.Split(key.Annotations[v1alpha1.InheritedSettingsAnnotation], ","); len(stored) >= len(r) {
 		copy(r[:], stored)
 	} else {
-		r = inheritedRecord(key.Spec)
-		if key.Generation != 1 || wasImported(key) {
-			r[generalSettings] = unknownSettings // a controller that stores no record overwrites the other groups
-		}
+		r = inferRecord(key)
 	}
 	for _, field := range appliedFields(key) {
 		if g, grouped := groupOf(field); grouped && r[g] != ownSettings {
 			r[g] = appliedSettings
+		}
+	}
+	return r
+}
+
+// inferRecord returns the record of a key that stores none. Its field managers show which values a user has written, but
+// not whether a user has removed one.
+func inferRecord(key *v1alpha1.DistLock) settingsRecord {
+	r := inheritedRecord(key.Spec)
+	creator := slices.IndexFunc(key.ManagedFields, func(m metav1.ManagedFieldsEntry) bool {
+		return slices.Contains(managedIn(m, "f:metadata"), "ownerReferences")
+	})
+	switch {
+	case key.Generation == 1 && !wasImported(key):
+		return r
+	case creator < 0 || wasImported(key):
+		r[generalSettings] = unknownSettings // a controller that stores no record overwrites the other groups
+		return r
+	}
+	r[generalSettings] = copiedSettings
+	for _, m := range slices.Delete(slices.Clone(key.ManagedFields), creator, creator+1) {
+		for _, field := range managedIn(m, "f:spec") {
+			if g, grouped := groupOf(field); grouped {
+				r[g] = unknownSettings
+			}
 		}
 	}
 	return r
@@ -128,13 +167,21 @@ const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration"
 func appliedFields(key *v1alpha1.DistLock) []string {
 	fields := namesIn([]byte(key.Annotations[lastAppliedAnnotation]), "spec")
 	for _, m := range key.ManagedFields {
-		if m.Operation != metav1.ManagedFieldsOperationApply || m.FieldsV1 == nil {
-			continue
+		if m.Operation == metav1.ManagedFieldsOperationApply {
+			fields = append(fields, managedIn(m, "f:spec")...)
 		}
-		for _, name := range namesIn(m.FieldsV1.GetRawBytes(), "f:spec") {
-			if field, isField := strings.CutPrefix(name, "f:"); isField {
-				fields = append(fields, field)
-			}
+	}
+	return fields
+}
+
+// managedIn returns the fields that a manager has in one part of an object, such as f:spec.
+func managedIn(m metav1.ManagedFieldsEntry, part string) (fields []string) {
+	if m.FieldsV1 == nil {
+		return nil
+	}
+	for _, name := range namesIn(m.FieldsV1.GetRawBytes(), part) {
+		if field, isField := strings.CutPrefix(name, "f:"); isField {
+			fields = append(fields, field)
 		}
 	}
 	return fields
@@ -142,11 +189,15 @@ func appliedFields(key *v1alpha1.DistLock) []string {
 
 // namesIn returns the names in one member of a JSON object, or nil if that member is not an object.
 func namesIn(object []byte, member string) []string {
-	var outer, inner map[string]json.RawMessage
-	if len(object) == 0 || json.Unmarshal(object, &outer) != nil || json.Unmarshal(outer[member], &inner) != nil {
+	return slices.Collect(maps.Keys(membersOf(membersOf(object)[member])))
+}
+
+// membersOf returns the members of a JSON object, or nil for anything else.
+func membersOf(object []byte) (members map[string]json.RawMessage) {
+	if len(object) == 0 || json.Unmarshal(object, &members) != nil {
 		return nil
 	}
-	return slices.Collect(maps.Keys(inner))
+	return members
 }
 
 // CompactRecord returns the value of v1alpha1.InheritedSettingsAnnotation with which FollowParent needs neither a lock's
@@ -170,6 +221,9 @@ func originsOf(key, parent *v1alpha1.DistLock) settingsRecord {
 		current, inherited := g.digest(key.Spec), g.digest(parent.Spec)
 		isClaimed := r[g] == ownSettings || r[g] == appliedSettings
 		wasEdited := r[g] != current && current != inherited
+		if r[g] == copiedSettings {
+			wasEdited = g.lacksField(key.Spec, parent.Spec)
+		}
 		r[g] = inherited
 		if isClaimed || wasEdited {
 			r[g] = ownSettings
@@ -200,7 +254,7 @@ func FollowParent(key, parent *v1alpha1.DistLock) *v1alpha1.DistLock {
 	next := inherit(key, parent)
 	if mustBeFree(key, next.Spec) {
 		next = key.DeepCopy()
-		setAnnotation(next, v1alpha1.InheritedSettingsAnnotation, recordOf(key).String())
+		setAnnotation(next, v1alpha1.InheritedSettingsAnnotation, recordWhileBehind(key, parent).String())
 		setAnnotation(next, v1alpha1.BehindParentAnnotation, "true")
 	}
 	sameRecord := next.Annotations[v1alpha1.InheritedSettingsAnnotation] == recordOf(key).String()
@@ -209,6 +263,17 @@ func FollowParent(key, parent *v1alpha1.DistLock) *v1alpha1.DistLock {
 		return nil
 	}
 	return next
+}
+
+// recordWhileBehind returns the record of a key that keeps its spec for now. Its digests reveal an edit in the meantime.
+func recordWhileBehind(key, parent *v1alpha1.DistLock) settingsRecord {
+	r := inheritedRecord(key.Spec)
+	for g, origin := range originsOf(key, parent) {
+		if origin == ownSettings {
+			r[g] = ownSettings
+		}
+	}
+	return r
 }
 
 // IsBehindParent reports whether a key lacks a setting that it must inherit.

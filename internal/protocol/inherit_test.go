@@ -91,6 +91,13 @@ func TestFollowParent_OwnSettings(t *testing.T) {
 		return func(l *v1alpha1.DistLock) { setAnnotation(l, lastAppliedAnnotation, manifest) }
 	}
 	withoutRecord := func(l *v1alpha1.DistLock) { l.Annotations = nil }
+	// createdAndEdited gives the fields that the controller still manages, and those that a user's edit has taken over.
+	createdAndEdited := func(edited string) func(*v1alpha1.DistLock) {
+		return func(l *v1alpha1.DistLock) {
+			manage("manager", "Update", `{"f:metadata":{"f:ownerReferences":{}},"f:spec":{".":{},"f:leaseDurationSeconds":{}}}`)(l)
+			l.ManagedFields = append(l.ManagedFields, metav1.ManagedFieldsEntry{Manager: "kubectl-edit", FieldsV1: metav1.NewFieldsV1(edited)})
+		}
+	}
 	ownCapacity := edit(func(s *v1alpha1.DistLockSpec) { s.Capacity = new(int32(2)) })
 	type changes = []func(*v1alpha1.DistLock)
 	for name, c := range map[string]struct {
@@ -122,6 +129,14 @@ func TestFollowParent_OwnSettings(t *testing.T) {
 		"no record, raised by the plugin": {changes: changes{withoutRecord, withCapacity(9), func(l *v1alpha1.DistLock) {
 			l.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "manager"}, {Manager: pluginManager, Subresource: "status"}}
 		}}},
+		"no record, updated by its creator": {changes: changes{withoutRecord, ownCapacity, createdAndEdited(`{"f:metadata":{"f:labels":{}}}`)}},
+		"no record, capacity set by a user": {changes: changes{withoutRecord, ownCapacity, createdAndEdited(`{"f:spec":{"f:capacity":{}}}`)}, keeps: "capacity"},
+		"no record, capacity removed": {keeps: "capacity", changes: changes{
+			withoutRecord, edit(func(s *v1alpha1.DistLockSpec) { s.Capacity = nil }), createdAndEdited(`{}`),
+		}},
+		"no record, timeout set by a user": {keeps: "timeout", changes: changes{
+			withoutRecord, edit(func(s *v1alpha1.DistLockSpec) { s.StartTimeoutSeconds = new(int32(7)) }), createdAndEdited(`{"f:spec":{"f:startTimeoutSeconds":{}}}`),
+		}},
 		"no record, edited":                {changes: changes{withoutRecord, ownCapacity}, keeps: "capacity"},
 		"no record, imported with an edit": {changes: changes{withoutRecord, withCapacity(9), manage(pluginManager, "Update", `{}`)}, keeps: "capacity"},
 	} {
@@ -239,6 +254,23 @@ func TestFollowParent_HeldKey(t *testing.T) {
 				t.Errorf("the free key is %+v", key)
 			}
 		})
+	}
+}
+
+// A key without a record keeps an edit that is made while it waits to be free.
+func TestFollowParent_EditedWhileBehind(t *testing.T) {
+	key := storedKey(withSpec(func(s *v1alpha1.DistLockSpec) { s.Remember = 5 }))
+	key.Annotations = nil
+	key.Generation = 2
+	key.ManagedFields = []metav1.ManagedFieldsEntry{{FieldsV1: metav1.NewFieldsV1(`{"f:metadata":{"f:ownerReferences":{}}}`)}}
+	key.Status.Holders = []v1alpha1.Hold{{Owner: "holder", Mode: v1alpha1.Shared}}
+	if key = followed(t, key, perKeyLock()); !IsMarkedBehind(key) {
+		t.Errorf("the key does not wait: %+v", key)
+	}
+	withCapacity(2)(key)
+	key.Status.Holders = nil
+	if key = followed(t, key, perKeyLock()); *key.Spec.Capacity != 2 || IsMarkedBehind(key) {
+		t.Errorf("the free key is %+v", key)
 	}
 }
 
