@@ -28,7 +28,7 @@ public static class DistLock
     public static Task HoldAsync(string name, int waitSeconds, Func<Hold, Task> work) =>
         RunAsync(name, waitSeconds, new JsonObject(), work);
 
-    /// <summary>Holds a per-key lock. The agent rejects a key that is null, which would otherwise lock the parent.</summary>
+    /// <summary>Holds a per-key lock. The agent rejects a key that is null.</summary>
     public static Task HoldAsync(string name, string key, int waitSeconds, Func<Hold, Task> work) =>
         RunAsync(name, waitSeconds, new JsonObject { ["key"] = key }, work);
 

@@ -17,7 +17,7 @@ enum Key
 const AGENT_TIMEOUT = 30; // how many seconds the agent can take to respond, beyond the requested wait
 
 /**
- * Returns the result of $work. The key cannot be null or false, so that a missing ID does not lock the parent.
+ * Returns the result of $work. The key cannot be null or false, so that a missing ID is an error.
  *
  * @template T
  * @param callable(Hold): T $work

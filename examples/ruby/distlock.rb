@@ -14,7 +14,7 @@ module DistLock
   ERRORS = { 408 => Unavailable, 409 => Busy, 502 => Unavailable, 503 => Unavailable }.freeze
   AGENT_TIMEOUT = 30 # how many seconds the agent can take to respond, beyond the requested wait
 
-  # Returns the block's result. The agent rejects a key that is nil, which would otherwise lock the parent.
+  # Returns the block's result. The agent rejects a key that is nil.
   # Leave the block with next, because return and break skip the check that follows it.
   def self.hold(name, wait_seconds:, key: false)
     fields = { waitSeconds: wait_seconds }
