@@ -630,7 +630,7 @@ public final class DistLock {
     }
   }
 
-  /** Encodes a flat JSON object. A null key is sent, and rejected, because omitting it would lock the parent. */
+  /** Encodes a flat JSON object. A null key is sent, and rejected, because omitting it would request the parent. */
   private static String encode(Map<String, Object> fields) {
     var json = new StringJoiner(",", "{", "}");
     fields.forEach((name, value) -> json.add(quote(name) + ":" + (value instanceof String text ? quote(text) : value)));

@@ -231,7 +231,7 @@ async function requestHold(lock, options, { outer, guessed }, canceled) {
 }
 
 /**
- * Lets the agent reject what JSON would drop: an undefined key would lock the parent, and NaN would select a default.
+ * Lets the agent reject what JSON would drop: an undefined key would request the parent, and NaN would select a default.
  * @param {string} _name @param {unknown} value
  */
 function keepMistakes(_name, value) {

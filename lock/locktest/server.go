@@ -58,8 +58,8 @@ type Server struct {
 }
 
 // New returns a Server that is closed when the test ends. It has the named mutexes, each of which
-// also allows per-key locks. In a cluster, a lock is either a mutex or a parent. For other settings, use [Server.Apply]. Misuse, such as revoking a free lock,
-// fails the test.
+// also allows per-key locks. In a cluster, a lock is either a mutex or a parent. For other
+// settings, use [Server.Apply]. Misuse, such as revoking a free lock, fails the test.
 //
 // For run-once work, apply spec.remember, which a real lock requires. The named locks record such work
 // without it, but the Server then logs a warning.
@@ -78,8 +78,10 @@ func NewServer(locks ...string) *Server {
 		clients: map[*lock.Client]*link{}, holds: sets.New[*lock.Hold](), implicit: sets.New[string](),
 	}
 	for _, name := range locks {
-		s.Apply(name, v1alpha1.DistLockSpec{Remember: 100})
-		cluster.AllowKeys(name)
+		if err := acquire.CheckNames(name); err != nil {
+			s.fail("New: %v", err)
+		}
+		cluster.ApplyWithKeys(name, v1alpha1.DistLockSpec{Remember: 100})
 	}
 	s.implicit.Insert(locks...)
 	return s

@@ -93,13 +93,21 @@ func (c *Cluster) reconcileAll() {
 func (c *Cluster) PauseController(paused bool) { c.transact(func() { c.paused = paused }) }
 
 // Apply creates a lock or replaces its spec.
-func (c *Cluster) Apply(name string, spec v1alpha1.DistLockSpec) {
+func (c *Cluster) Apply(name string, spec v1alpha1.DistLockSpec) { c.applySpec(name, spec, false) }
+
+// ApplyWithKeys is Apply for a lock that has keys until its next Apply. Unlike a parent, it can still be acquired itself.
+func (c *Cluster) ApplyWithKeys(name string, spec v1alpha1.DistLockSpec) { c.applySpec(name, spec, true) }
+
+func (c *Cluster) applySpec(name string, spec v1alpha1.DistLockSpec, withKeys bool) {
 	c.transact(func() {
 		next := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}}
 		if e := c.locks[name]; e != nil {
 			next = e.lock.DeepCopy()
 		}
 		delete(next.Annotations, protocol.TestKeysAnnotation)
+		if withKeys {
+			metav1.SetMetaDataAnnotation(&next.ObjectMeta, protocol.TestKeysAnnotation, "true")
+		}
 		next.Spec = *spec.DeepCopy()
 		next.Spec.LeaseDurationSeconds = cmp.Or(spec.LeaseDurationSeconds, v1alpha1.DefaultLeaseSeconds)
 		c.commit(next)
@@ -108,15 +116,6 @@ func (c *Cluster) Apply(name string, spec v1alpha1.DistLockSpec) {
 				c.dirty.Insert(other)
 			}
 		}
-	})
-}
-
-// AllowKeys gives keys to an existing lock until its next Apply. Unlike a parent, the lock can still be acquired itself.
-func (c *Cluster) AllowKeys(name string) {
-	c.transact(func() {
-		next := c.locks[name].lock.DeepCopy()
-		metav1.SetMetaDataAnnotation(&next.ObjectMeta, protocol.TestKeysAnnotation, "true")
-		c.commit(next)
 	})
 }
 
