@@ -204,3 +204,37 @@ func TestYield_RejectedHolderIsDeleted(t *testing.T) {
 		t.Error("the deleted holder yields")
 	}
 }
+
+// Only the runs that are still waiting fail with an outdated holder, whatever the cache shows.
+func TestFailBacklog_SparesRunsThatMovedOn(t *testing.T) {
+	a := newJobCluster()
+	for _, name := range []string{"holder", "running", "done", "waiting"} {
+		a.arrive(name, time.Minute)
+		a.update(t.Context(), name, makeScheduledRun)
+	}
+	a.resume(a.jobs["running"])
+	done := &a.jobs["done"].Status
+	done.Conditions = append(done.Conditions, batchv1.JobCondition{Type: batchv1.JobSuccessCriteriaMet, Status: corev1.ConditionTrue, Reason: v1alpha1.ReasonAlreadyDone})
+	d := &decision{snapshot: snapshot{lockSnapshot: lockSnapshot{Key: a.key}}, Stored: a.lock}
+	fixture.Must(t, a.reconciler.jobs.failBacklog(t.Context(), d, a.jobs["holder"], protocol.StartVerdict{Answer: protocol.FailAsOutdated}))
+	for name := range a.jobs {
+		if a.isFailed(name) != (name == "waiting") {
+			t.Errorf("%s is failed: %t, but only the waiting run must be", name, a.isFailed(name))
+		}
+	}
+}
+
+// A client that hands over a recreated lock can issue a token below the one that a Job has yielded. That earlier yield does not
+// end the new hold.
+func TestYield_EarlierYieldOfGreaterToken(t *testing.T) {
+	a := newJobCluster()
+	yielded := a.now.UTC().Format(metav1.RFC3339Micro)
+	a.arrive("work", time.Minute, v1alpha1.RevokedTokenAnnotation, "9", v1alpha1.YieldedAnnotation, yielded, v1alpha1.QueuedAtAnnotation, yielded)
+	a.grant("work")
+	a.update(t.Context(), "work", a.resume)
+	s, err := a.reconciler.read(t.Context(), a.key, fromCache)
+	fixture.Must(t, err)
+	if _, effects := protocol.Decide(s.State, s.Observed, a.now); len(effects.Revoked) > 0 {
+		t.Error("the healthy holder is revoked")
+	}
+}

@@ -108,27 +108,3 @@ func TestFindings_DeletedJobWithoutLockStillBlocks(t *testing.T) {
 	a.lock.Status.Holders, a.lock.ResourceVersion = nil, "101"
 	a.wantGranted(t, "running") // its hold lasts until the pod has terminated
 }
-
-// Another replica has suspended a Job that was running without its lock, and a user has deleted it. A replica that has
-// not reconciled the lock in between must still wait for the Job's terminating pod.
-func TestRunningWithoutLock_DeletedWhileDraining(t *testing.T) {
-	for name, remove := range map[string]func(*deletingCluster){
-		"background": func(a *deletingCluster) {
-			last := a.jobs["draining"]
-			delete(a.jobs, "draining")
-			a.watches.OnJobs().Delete(t.Context(), event.DeleteEvent{Object: last}, a.queue)
-		},
-		"foreground": func(a *deletingCluster) {
-			a.update(t.Context(), "draining", func(job *batchv1.Job) { job.DeletionTimestamp = &metav1.Time{Time: a.now} })
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			a := newDeletingCluster()
-			a.arrive("draining", time.Minute)
-			a.update(t.Context(), "draining", func(job *batchv1.Job) { job.Status.Terminating = new(int32(1)) })
-			a.arrive("next", time.Second)
-			remove(a)
-			a.wantGranted(t, "draining")
-		})
-	}
-}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
@@ -17,9 +19,11 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/scope"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // scriptedCluster is a fake client for one lock and its Jobs. A test can deliver watch events between two reads of a
@@ -149,5 +153,122 @@ func TestQueue_DepartingWaitersDoNotBlockNext(t *testing.T) {
 			a.arrive("last", time.Second)
 			a.wantGranted(t, "first")
 		})
+	}
+}
+
+// A waiter from the lock's own namespace times out, however many earlier ones need attention in each reconcile.
+func TestQueue_TimeoutBehindOtherReports(t *testing.T) {
+	a := newJobCluster()
+	for i := range 2 * maxDisallowedReports {
+		a.arrive(fmt.Sprint("unreported-", i), time.Minute)
+	}
+	a.arrive("late", 2*time.Second, v1alpha1.WaitTimeoutAnnotation, "1s")
+	a.wantTimedOut(t, "late")
+}
+
+// One disallowed namespace can't keep the waiter of another from timing out, by having Jobs whose pods don't terminate.
+func TestQueue_DrainingGuestsDoNotDelayTimeout(t *testing.T) {
+	a := newJobCluster()
+	a.pods = make([]corev1.Pod, 1)
+	for i := range maxDisallowedReports {
+		name := fmt.Sprint("draining-", i)
+		a.arriveFrom("guests", name)
+		entry, _ := a.reconciler.replica.Index.Find(a.key, a.jobs[name].UID)
+		a.reconciler.replica.Index.UpdateJob(a.key, entry.Ref(), protocol.JobRecord.ObservePod)
+	}
+	a.arriveFrom("others", "late")
+	a.reconciler.replica.Index.SetReported(a.key, "late", true)
+	a.wantTimedOut(t, "late")
+}
+
+// A namespace that the lock does not allow can't delay a handover with the writes for any number of its Jobs.
+func TestQueue_DisallowedWaitersAreRationed(t *testing.T) {
+	a := newJobCluster()
+	for i := range 20 {
+		name := fmt.Sprint("guest-", i)
+		a.arriveFrom("guests", name)
+		if i < 10 {
+			delete(a.jobs[name].Annotations, v1alpha1.WaitTimeoutAnnotation)
+		}
+		makeScheduledRun(a.jobs[name])
+		a.reconciler.replica.Index.Update(a.key, objects.EntryOfJob(a.jobs[name]))
+		a.reconciler.replica.Index.SetUngrantable(a.key, types.UID(name), queue.Ungrantable{Since: a.now, NextCheck: a.now})
+	}
+	s, err := a.reconciler.read(t.Context(), a.key, fromCache)
+	if got := len(s.Observed.Requests); err != nil || got != maxDisallowedReports {
+		t.Errorf("one reconcile serves %d of them, with error %v; want %d", got, err, maxDisallowedReports)
+	}
+	if s.Observed.MoreWaiting > 0 {
+		t.Error("they count as waiters, which clients must not pass")
+	}
+}
+
+// Jobs that are about to be superseded do not hide the next waiter.
+func TestQueue_SupersededWaitersDoNotHideNext(t *testing.T) {
+	a := newJobCluster()
+	a.lock.Spec.Capacity = new(int32(3))
+	exclusive := string(v1alpha1.Exclusive)
+	for i := range 3 * v1alpha1.MaxQueue {
+		a.arrive(fmt.Sprint("older-", i), time.Minute, v1alpha1.SupersedeAnnotation, "deploy", v1alpha1.ModeAnnotation, exclusive)
+	}
+	a.arrive("newest", 3*time.Second, v1alpha1.SupersedeAnnotation, "deploy")
+	a.arrive("exclusive", 2*time.Second, v1alpha1.ModeAnnotation, exclusive)
+	a.reconciler.replica.Index.SetReported(a.key, "exclusive", true)
+	a.arrive("last", time.Second)
+	a.wantGranted(t, "newest")
+}
+
+// A cached position that contradicts the stored queue does not let its request overtake.
+func TestQueue_OutdatedPosition(t *testing.T) {
+	for _, kind := range []string{"Job", "claim of a member"} {
+		t.Run(kind, func(t *testing.T) {
+			cached, live := newJobCluster(), newJobCluster()
+			cached.reconciler.cluster.Live = live
+			cached.arrive("first", time.Minute)
+			live.arrive("first", time.Minute)
+			second := protocol.JobRef("second", "second")
+			if kind == "Job" {
+				cached.arrive("second", time.Second, v1alpha1.AheadAnnotation, "1h")
+				live.arrive("second", time.Second)
+			} else {
+				second = protocol.ClaimRef("second", "second")
+				live.claim = live.newClaim("second")
+				live.claim.Annotations = map[string]string{v1alpha1.ForAnnotation: "job"}
+				cached.claim = live.claim.DeepCopy()
+				cached.claim.Spec.AheadSeconds = new(int32(3600))
+			}
+			cached.lock.Status.Queue = []v1alpha1.Waiter{{Ref: protocol.JobRef("first", "first")}, {Ref: second}}
+			cached.wantGranted(t, "first")
+		})
+	}
+}
+
+// Neither an entry without a reference, nor a startup claim that is passed over and has ended, stops the controller.
+func TestQueue_EntriesWithoutRequest(t *testing.T) {
+	a := newJobCluster()
+	a.arrive("ended", time.Minute)
+	delete(a.jobs, "ended")
+	a.arrive("next", time.Second)
+	a.lock.Status.Queue = []v1alpha1.Waiter{{Owner: "manual"}}
+	lock, holds := lockSnapshot{Key: a.key, Lock: a.lock}, holdsSnapshot{requesters: newRequesters()}
+	waiters, err := a.reconciler.queue.read(t.Context(), a.reconciler.newReader(a.key), lock, holds, nil, map[types.UID]bool{"ended": true})
+	if err != nil || len(waiters.Requests) != 1 {
+		t.Errorf("got %v with error %v, want only the next waiter", waiters.Requests, err)
+	}
+}
+
+func (a *jobCluster) wantTimedOut(t *testing.T, name string) {
+	t.Helper()
+	s, err := a.reconciler.read(t.Context(), a.key, fromCache)
+	fixture.Must(t, err)
+	if !slices.ContainsFunc(s.Observed.Requests, func(r protocol.Request) bool { return r.Ref.Name == name && r.TimedOut }) {
+		t.Errorf("%s does not time out", name)
+	}
+}
+
+func (a *jobCluster) newClaim(name string) *v1alpha1.LockClaim {
+	return &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: a.key.Namespace, Name: name, UID: types.UID(name), CreationTimestamp: metav1.NewTime(a.now)},
+		Spec:       v1alpha1.LockClaimSpec{LockName: a.key.Name},
 	}
 }

@@ -299,3 +299,48 @@ func TestClaim_TimeoutBehindDisallowedWaiters(t *testing.T) {
 		w.within(10*time.Second, "the last waiter times out", last.ended)
 	})
 }
+
+// A client that has missed its grant joins the queue again once its claim is gone, but does not notice a claim that is
+// marked as lost. So the deletion is retried after a failure.
+func TestClaim_DeletionAfterHoldFailsOnce(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		missed := w.local.holdThroughClaim("missed")
+		w.intercept = func(_ *connection, op operation) error {
+			if op.verb != "delete" {
+				return nil
+			}
+			w.intercept = nil
+			return errConnection
+		}
+		w.within(2*time.Minute, "the claim is deleted", func() bool { return latest(w.local, missed.claim) == nil })
+		w.within(0, "a deletion has failed", func() bool { return w.intercept == nil })
+	})
+}
+
+// A deleted claim has done its work only if it was granted the lock and then marked as done.
+func TestVanishingClaim_WorkIsNotRecorded(t *testing.T) {
+	t.Run("not marked", func(t *testing.T) {
+		withOneReplica(t, func(w *world) {
+			w.withLocks(spec{Remember: 1}, "a")
+			aborting := w.local.start(request{kind: claim, locks: "a", once: "work", duration: time.Hour})
+			w.end(aborting.runs[0])
+			aborting.withdraw()
+			w.local.start(request{kind: claim, locks: "a", once: "work"})
+		})
+	})
+	t.Run("not granted", func(t *testing.T) {
+		withOneReplica(t, func(w *world) {
+			w.withLocks(spec{Remember: 1}, "a")
+			holder := w.local.start(request{kind: program, locks: "a", duration: 5 * time.Second})
+			waiter := w.local.queue(request{kind: claim, locks: "a", once: "work"})
+			w.pause(w.local.replicas[0].process, 10*time.Second)
+			w.within(10*time.Second, "the client hands the lock over", holder.ended)
+			marked := clone(latest(w.local, waiter.object))
+			marked.SetAnnotations(map[string]string{v1alpha1.DoneAnnotation: "true"})
+			must(w.local.update("user", marked, false))
+			waiter.withdraw()
+			w.local.start(request{kind: claim, locks: "a", once: "work"})
+		})
+	})
+}

@@ -1,4 +1,5 @@
-// Package simulation tests the controller by deterministic simulation. It contains only tests.
+// Package simulation tests the controller by deterministic simulation. It contains only tests. The files
+// with the prefix sim_ are the simulator itself, and each other file has the tests of one subject.
 //
 // Two replicas of the real reconciler per cluster run against in-memory API servers, in virtual time,
 // one coroutine at a time. A seed determines the configuration, the workload, every latency and

@@ -12,6 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
 // A member whose tokens are ahead of the hub's blocks no other cluster.
@@ -276,5 +277,50 @@ func TestHub_RenewalWhileWaiterIsUnreadable(t *testing.T) {
 		for _, r := range w.local.replicas {
 			r.options.Cluster.Client = r.options.Cluster.Client.(failingReader).Client
 		}
+	})
+}
+
+// A Job that is running without its lock blocks only its own cluster.
+func TestHub_JobWithoutLockBlocksNoOtherCluster(t *testing.T) {
+	hubScenario(t, spec{}, func(w *world) {
+		w.local.drainWithoutLock(request{kind: job, locks: "a"})
+		w.runFor(15 * time.Second)
+		w.hub.start(request{kind: claim, locks: "a"})
+	})
+}
+
+// A request that arrives while a holder is yielding joins the hub's queue, and stays ahead of later requests.
+func TestHub_WaiterJoinsDuringYield(t *testing.T) {
+	hubScenario(t, withStartTimeout(60), func(w *world) {
+		holder := w.local.submit(request{kind: job, locks: "a", obstacle: badImage})
+		w.runFor(5 * time.Second)
+		first := w.local.submit(request{kind: claim, locks: "a"})
+		w.within(2*time.Minute, "the holder yields", holder.wasRevoked)
+		first.withdraw()
+		w.extraDelay = func(c *connection, _ client.Object) time.Duration {
+			if c.remote { // the hub hands the lock over before the member's next request arrives
+				return 100 * time.Millisecond
+			}
+			return 0
+		}
+		waiter := w.local.submit(request{kind: claim, locks: "a", ahead: 10})
+		later := w.hub.submit(request{kind: claim, locks: "a", ahead: 5})
+		w.within(time.Minute, "the later request starts", later.started)
+		w.within(0, "the waiter has started", waiter.started)
+	})
+}
+
+// If the member has already used the token of a grant, the hub's next token is high enough. So the waiter asks again at
+// once, instead of letting later requests pass.
+func TestHub_UsedTokenIsReplacedWithoutBackoff(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withHubLock(spec{})
+		w.hub.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
+		waiter := w.local.queue(request{kind: claim, locks: "a"})
+		w.local.crashControllers()
+		w.within(10*time.Second, "the hub grants the lock", func() bool { return lockclaim.IsGranted(w.claimAtHubOf(waiter)) })
+		w.local.raise("a", w.claimAtHubOf(waiter).Status.FencingToken)
+		w.startControllers()
+		w.within(15*time.Second, "the waiter starts", waiter.started)
 	})
 }

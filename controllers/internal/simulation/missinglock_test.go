@@ -57,3 +57,15 @@ func TestMissingLock_ClaimNotReportedLost(t *testing.T) {
 		}
 	})
 }
+
+// A waiter for a missing lock in another namespace times out, however many others keep waiting for that lock.
+func TestMissingLock_GuestTimesOutBehindOthers(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{})
+		for range 5 {
+			w.local.queue(request{kind: job, locks: "a", guest: true})
+		}
+		last := w.local.submit(request{kind: job, locks: "a", guest: true, timeout: 5})
+		w.within(30*time.Second, "the Job times out", func() bool { return last.outcome == v1alpha1.ReasonWaitTimeout })
+	})
+}

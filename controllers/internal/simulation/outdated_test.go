@@ -69,3 +69,16 @@ func TestBacklog_ReportedAndCleared(t *testing.T) {
 		w.within(0, "the backlog is gone", func() bool { return !isReported() })
 	})
 }
+
+// A run is not compared with another CronJob that has the name of its own.
+func TestOutdated_RecreatedCronJob(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
+		cron := w.local.createCronJob("cron", "a")
+		run := w.local.queue(request{kind: job, locks: "a", cronJob: cron, failsIfOutdated: true})
+		must(w.local.delete("user", cron))
+		w.local.editCronJob(w.local.createCronJob("cron", "a"), func(s *batchv1.CronJobSpec) { s.Suspend = new(true) })
+		w.within(20*time.Second, "the run starts", run.started)
+	})
+}

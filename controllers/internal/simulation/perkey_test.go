@@ -190,3 +190,27 @@ func TestPerKey_ParentRaisedBehindStalledCache(t *testing.T) {
 		})
 	}
 }
+
+// A free key is kept for the multi-lock request that waits for it, which might not get it back at the limit on keys.
+func TestPerKey_RequestedKeyIsKept(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.keyRetention = 10 * time.Second
+		w.local.createLock("b", spec{})
+		w.withLocks(spec{PerKey: true}, "a")
+		w.local.start(request{kind: claim, locks: "b", duration: time.Hour})
+		w.local.queue(request{kind: claim, locks: "a.1,b"})
+		key := w.local.lock("a.1")
+		w.runFor(30 * time.Second)
+		w.within(0, "the key was never deleted", func() bool { return w.local.lock("a.1") != nil && w.local.lock("a.1").UID == key.UID })
+	})
+}
+
+// A held key is never deleted, even if its retention has passed by the end of the reconcile that finds it in use.
+func TestPerKey_HeldKeyOutlastsRetention(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.keyRetention = -time.Nanosecond // virtual time does not advance between two statements
+		w.withLocks(spec{PerKey: true}, "a")
+		w.local.start(request{kind: claim, locks: "a.1", duration: time.Hour})
+		w.staysWaiting(20*time.Second, w.local.submit(request{kind: claim, locks: "a.1"}))
+	})
+}

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,7 +10,8 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -136,144 +138,6 @@ func (w *world) disturb(runs []*request) {
 	}
 }
 
-// If a CronJob's runs start each pod within the start timeout, DistLock neither fails nor requeues any of them, whatever
-// is deployed meanwhile. With if-outdated: Fail, that holds for the deploys that keep the pod spec.
-func TestRandomSchedules_NoHarmToRunsThatStart(t *testing.T) {
-	forSeeds(t, func(w *world) {
-		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 0, 30, 150)), MaxHoldPolicy: pick(w, "", v1alpha1.MaxHoldFail)}
-		s.Capacity = new(pick[int32](w, 1, 1, 2))
-		timeout := protocol.StartTimeout(s, true)
-		run := w.withDelays(s, request{locks: w.withRandomLocks(s), duration: pick(w, time.Second, time.Second, timeout+time.Minute)})
-		run.deadlineSeconds = pick(w, 0, 0, int64(timeout.Seconds())/2, int64(timeout.Seconds())*4)
-		run.failsIfOutdated = w.chance(0.2)
-		c := w.local.startSchedule("cron", run, pick(w, 1, 1, 3), timeout/2)
-		deploy := c.deploy
-		if run.failsIfOutdated {
-			deploy = c.reschedule
-		}
-		pause := func() { c.pauseHolder(w.randomDuration(3 * timeout)) }
-		restartOften := func() {
-			for range 4 {
-				w.local.replaceControllers()
-				w.runFor(w.randomDuration(timeout))
-			}
-		}
-		w.delayRate = pick(w, 0, 0, 0.05)
-		for range 2 + w.rand.IntN(5) {
-			w.runFor(w.randomDuration(pick(w, 20*time.Second, timeout)))
-			disturb := func() { w.disturb(c.runs) }
-			pick(w, deploy, deploy, disturb, disturb, pause, restartOften, func() { w.local.submit(request{kind: job, locks: run.locks}) })()
-		}
-		w.delayRate = 0
-		c.stopped = true
-		w.within(24*time.Hour, "all runs end", func() bool { return c.active() == 0 })
-		w.settle()
-		for _, r := range c.runs {
-			yielded := r.storedJob().Annotations[v1alpha1.FirstGrantedAnnotation] != ""
-			endedByKubernetes := r.outcome == succeeded || r.outcome == batchv1.JobReasonDeadlineExceeded
-			if yielded || !endedByKubernetes {
-				w.failf("%s has ended as %s; yielded: %t", r.name, r.outcome, yielded)
-			}
-		}
-		for _, version := range w.local.history {
-			l, isLock := version.Object.(*v1alpha1.DistLock)
-			if isLock && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.RevokeTime != nil }) {
-				w.failf("a hold was revoked: %+v", l.Status.Holders)
-			}
-		}
-	})
-}
-
-// withDelays returns a run that meets every kind of fault, each for less than the lock's start timeout. The time of init
-// containers, of scheduling gates, of the Job controller's backoff and, by default, of the wait for a node can be longer.
-func (w *world) withDelays(s spec, run request) request {
-	timeout := protocol.StartTimeout(s, true)
-	inTime := func() time.Duration {
-		longest := timeout - 5*time.Second // the Job controller needs the rest
-		return pick(w, 0, w.randomDuration(longest), longest)
-	}
-	run.jobShape = jobShape{completions: pick[int32](w, 1, 2, 3), parallelism: pick[int32](w, 1, 1, 2), backoffLimit: 20, failures: pick(w, 0, 0, 1)}
-	switch pick(w, "", "Ignore rule", "long backoff") {
-	case "Ignore rule":
-		run.ignoresDisruptions = true
-	case "long backoff":
-		run.pace.backoff = w.randomDuration(maxBackoff - 10*time.Second)
-	}
-	if w.chance(0.4) {
-		run.pace.rejection = inTime
-	}
-	if w.chance(0.3) {
-		run.hasSidecar, run.sidecarStop = true, w.randomDuration(20*time.Second)
-	}
-	hasGates := w.chance(0.4)
-	run.podDelays = func() (delays []delay) {
-		if hasGates {
-			delays = []delay{{schedulingGates, w.randomDuration(2 * timeout)}, {busyScheduler, w.randomDuration(2 * time.Second)}}
-		}
-		if s.StartTimeoutSeconds == nil && w.chance(0.3) {
-			delays = append(delays, delay{noNode, w.randomDuration(2 * timeout)})
-		}
-		if w.chance(0.2) {
-			return append(delays, delay{slowInit, w.randomDuration(2 * timeout)}, delay{badImage, inTime()})
-		}
-		return append(delays, delay{pick(w, badImage, missingSecret, slowPull, noNode), inTime()})
-	}
-	return run
-}
-
-// Once its manifest is correct, each CronJob runs again without any other command. As docs/concepts/guarantees.md
-// states, that takes one start timeout for each broken pod spec, however many runs have it.
-func TestRandomSchedules_CorrectedCronJobRunsAgain(t *testing.T) {
-	forSeeds(t, func(w *world) {
-		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 0, 10, 60, 150)), MaxHoldSeconds: nonZero(pick[int32](w, 0, 0, 0, 100, 400))}
-		s.MaxHoldPolicy = pick(w, "", "", v1alpha1.MaxHoldFail)
-		s.Capacity = new(pick[int32](w, 1, 1, 2))
-		healthy := request{locks: w.withRandomLocks(s), jobShape: jobShape{backoffLimit: 6, ignoresDisruptions: w.chance(0.3)}}
-		var schedules []*schedule
-		for _, name := range pick(w, []string{"x"}, []string{"x"}, []string{"x", "y"}) {
-			c := w.local.startSchedule(name, w.withMistake(s, healthy), pick(w, 1, 1, 3, 10), 2*time.Minute)
-			c.runs = append(c.runs, w.local.submitRuns(w.rand.IntN(c.maxActive), c.next)...)
-			schedules = append(schedules, c)
-		}
-		w.delayRate = pick(w, 0, 0, 0.05)
-		w.lossRate = pick(w, 0, 0, 0.02)
-		for range w.rand.IntN(5) {
-			w.runFor(w.randomDuration(pick(w, 20*time.Second, 4*time.Minute)))
-			victim := pick(w, schedules...)
-			switch pick(w, "disturb", "disturb", "deploy", "waiter", "delete", "unblock") {
-			case "disturb":
-				w.disturb(victim.runs)
-			case "deploy":
-				victim.deploy()
-			case "waiter":
-				w.local.submit(request{kind: job, locks: healthy.locks})
-			case "delete":
-				pick(w, victim.runs...).deleteJob(false)
-			case "unblock":
-				w.workThenLosePod(victim.runs[0])
-			}
-		}
-		w.delayRate = 0
-		w.lossRate = 0
-
-		bound := 4 * time.Minute // an ungrantable request fails, and the next run is due
-		for _, c := range schedules {
-			bound += c.repairTime(protocol.StartTimeout(s, true))
-			c.apply(healthy)
-		}
-		hasRunAgain := func(c *schedule) bool {
-			return slices.ContainsFunc(c.runs, func(r *request) bool { return r.cronJob == c.cron && r.started() })
-		}
-		w.within(bound, "each CronJob runs again", func() bool {
-			return !slices.ContainsFunc(schedules, func(c *schedule) bool { return !hasRunAgain(c) })
-		})
-		for _, c := range schedules {
-			c.stopped = true
-		}
-		w.settle()
-	})
-}
-
 // repairTime returns for how long the unfinished runs can keep the lock after a correction.
 func (s *schedule) repairTime(timeout time.Duration) (total time.Duration) {
 	byPodSpec := map[string]time.Duration{}
@@ -294,24 +158,6 @@ func (s *schedule) repairTime(timeout time.Duration) (total time.Duration) {
 	return total
 }
 
-// withMistake returns a request that never starts.
-func (w *world) withMistake(s spec, r request) request {
-	mistake := pick(w, "pod", "pod", "pod", "lock", "permits", "once")
-	switch {
-	case mistake == "lock":
-		r.locks = strings.Replace(r.locks, "a", "typo", 1)
-	case mistake == "permits":
-		r.permits = 3
-	case mistake == "once" && !protocol.IsMultiLock(r.locks):
-		r.once = "work"
-	case s.StartTimeoutSeconds != nil:
-		r.obstacle = pick(w, badImage, missingSecret, rejectedPod, noNode, slowPull)
-	default:
-		r.obstacle = pick(w, badImage, missingSecret, rejectedPod)
-	}
-	return r
-}
-
 // workThenLosePod lets a broken run work for a few seconds, and then evicts its pod. The replacement is broken again.
 func (w *world) workThenLosePod(r *request) {
 	cause := r.obstacle
@@ -328,46 +174,6 @@ func (w *world) workThenLosePod(r *request) {
 			p.evict()
 		}
 	}
-}
-
-// Obstacles come and go, and deploys change the pod spec. A run fails as outdated only if it has been unable to start
-// for the start timeout, and still is.
-func TestRandomSchedules_NoRunFailsThatCouldStart(t *testing.T) {
-	forSeeds(t, func(w *world) {
-		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 20, 60, 150))}
-		run := request{locks: w.withRandomLocks(s), duration: pick(w, time.Second, 90*time.Second)}
-		run.jobShape = jobShape{backoffLimit: 6, ignoresDisruptions: w.chance(0.3)}
-		run.obstacle = pick(w, "", badImage, missingSecret, rejectedPod, rejectedPod, slowPull, slowInit)
-		timeout := protocol.StartTimeout(s, true)
-		began := time.Now()
-		c := w.local.startSchedule("cron", run, pick(w, 1, 4), min(timeout, time.Minute))
-		deployOrDisturb := func(times int, within time.Duration) {
-			for range times {
-				w.runFor(w.randomDuration(within))
-				pick(w, c.deploy, func() { w.disturb(c.runs) })()
-			}
-		}
-		deployOrDisturb(w.rand.IntN(3), timeout)
-		w.runFor(w.randomDuration(timeout))
-
-		cleared := time.Now()
-		c.next.obstacle = ""
-		w.removeObstacles()
-		deployOrDisturb(4, 30*time.Second)
-		c.stopped = true
-		w.settle()
-
-		counts := slices.Contains([]obstacle{badImage, missingSecret, rejectedPod}, run.obstacle) || (run.obstacle == slowPull && s.StartTimeoutSeconds != nil)
-		for _, r := range c.runs {
-			if r.outcome != v1alpha1.ReasonOutdated {
-				continue
-			}
-			failed := workload.Decision(r.storedJob()).LastTransitionTime.Add(time.Second) // it is truncated
-			if !counts || failed.Sub(began) < timeout || failed.Sub(cleared) > yieldTime {
-				w.failf("%s has failed as outdated after %s, and its obstacle %q lasted %s", r.name, failed.Sub(began), run.obstacle, cleared.Sub(began))
-			}
-		}
-	})
 }
 
 // A lone Forbid CronJob needs no waiter to be repaired. Its run fails only after its pod has terminated.
@@ -484,33 +290,6 @@ func TestRepair_RejectedBacklogDoesNotKeepHold(t *testing.T) {
 	})
 }
 
-// No correction fails a manual run, so the scheduled runs do not move back with one.
-func TestYield_ManualRunLetsScheduledRunPass(t *testing.T) {
-	scenario(t, func(w *world) {
-		w.withLocks(withStartTimeout(60), "a")
-		cron := w.local.createCronJob("cron", "a")
-		w.local.submitRuns(1, request{locks: "a", cronJob: cron, manual: true, obstacle: badImage})
-		corrected := w.local.submit(request{kind: job, locks: "a", cronJob: w.local.editCronJob(cron, changeImage)})
-		w.within(time.Minute+yieldTime, "the corrected run starts", corrected.started)
-		w.removeObstacles()
-	})
-}
-
-// Work under an earlier hold does not keep a stuck Job from yielding.
-func TestYield_AfterWorkUnderEarlierHold(t *testing.T) {
-	scenario(t, func(w *world) {
-		w.withLocks(withStartTimeout(60), "a")
-		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Second, jobShape: jobShape{completions: 2}})
-		holder.obstacle = badImage
-		healthy := w.local.submit(request{kind: job, locks: "a"})
-		w.staysWaiting(2*time.Minute, healthy)
-		w.local.revoke("a")
-		w.within(time.Minute, "it holds the lock again", func() bool { return healthy.ended() && w.local.holds(holder) })
-		w.within(time.Minute+yieldTime, "the next Job starts", w.local.submit(request{kind: job, locks: "a"}).started)
-		w.removeObstacles()
-	})
-}
-
 // A run gets the whole start timeout after its pod's scheduling gates are removed, also from a replica that starts later.
 func TestRepair_NotRightAfterGates(t *testing.T) {
 	for _, next := range []obstacle{slowPull, noNode, busyScheduler} {
@@ -612,110 +391,6 @@ func TestRepair_RecoveredRunsStart(t *testing.T) {
 	})
 }
 
-// Yields do not restart a limit, and the message names it.
-func TestYield_LimitsSurvive(t *testing.T) {
-	for limit, c := range map[string]struct {
-		spec  spec
-		shape jobShape
-	}{
-		"activeDeadlineSeconds (1500)": {shape: jobShape{deadlineSeconds: 1500}},
-		"maxHoldSeconds (1500)":        {spec: spec{MaxHoldSeconds: new(int32(1500)), MaxHoldPolicy: v1alpha1.MaxHoldFail}},
-	} {
-		scenario(t, func(w *world) {
-			w.withLocks(c.spec, "a")
-			run := w.local.submitRuns(1, request{locks: "a", cronJob: w.local.createCronJob("cron", "a"), obstacle: rejectedPod, jobShape: c.shape})[0]
-			for range 3 {
-				w.within(0, "the run has not failed yet", func() bool { return !run.ended() })
-				healthy := w.local.submit(request{kind: job, locks: "a"})
-				w.within(11*time.Minute, "the healthy Job ends", healthy.ended)
-				w.local.replaceControllers()
-			}
-			w.within(time.Minute, "the run has failed", func() bool { return run.failedWith(v1alpha1.ReasonMaxHoldExceeded, limit) })
-		})
-	}
-}
-
-// A Job whose pod has run keeps its lock, even if an Ignore rule hides that pod from its status and from a new replica.
-func TestYield_NotAfterWork(t *testing.T) {
-	for _, restarts := range []bool{false, true} {
-		scenario(t, func(w *world) {
-			w.withLocks(withStartTimeout(60), "a")
-			holder := w.local.submitRuns(1, request{locks: "a", obstacle: badImage, jobShape: jobShape{ignoresDisruptions: true}})[0]
-			w.runFor(20 * time.Second)
-			w.workThenLosePod(holder)
-			w.runFor(30 * time.Second)
-			if restarts {
-				w.local.replaceControllers()
-			}
-			w.staysWaiting(5*time.Minute, w.local.submit(request{kind: job, locks: "a"}))
-			holder.duration = time.Second
-			w.removeObstacles()
-		})
-	}
-}
-
-// The start timeout counts from the end of the last init container.
-func TestYield_AfterLongInitContainer(t *testing.T) {
-	scenario(t, func(w *world) {
-		w.withLocks(withStartTimeout(60), "a")
-		holder := w.local.submitRuns(1, request{locks: "a", obstacle: slowInit})[0]
-		healthy := w.local.submit(request{kind: job, locks: "a"})
-		w.runFor(5 * time.Minute)
-		holder.controller.pods[0].edit("kubelet", func(p *corev1.Pod) {
-			exit := &corev1.ContainerStateTerminated{}
-			exit.FinishedAt.Time = time.Now()
-			p.Status.InitContainerStatuses[0].State = corev1.ContainerState{Terminated: exit}
-		})
-		w.runFor(55 * time.Second)
-		w.within(0, "the holder keeps the lock", func() bool { return !holder.wasRevoked() })
-		w.within(yieldTime, "the healthy Job starts", healthy.started)
-		w.removeObstacles()
-	})
-}
-
-// One lock with strict order keeps a Job from yielding on its other locks.
-func TestYield_StrictOrderOnOtherLock(t *testing.T) {
-	scenario(t, func(w *world) {
-		w.local.createLock("b", withStartTimeout(0))
-		w.withLocks(withStartTimeout(5), "a")
-		w.local.submitRuns(1, request{locks: "a,b", obstacle: badImage})
-		w.staysWaiting(2*time.Minute, w.local.submit(request{kind: job, locks: "a"}))
-		w.removeObstacles()
-	})
-}
-
-// A new replica lets a Job with an Ignore rule yield if it has never had a pod. It counts the start timeout again, because
-// such a Job can have lost a pod a moment ago without any trace.
-func TestYield_IgnoreRuleAfterRestart(t *testing.T) {
-	scenario(t, func(w *world) {
-		w.withLocks(withStartTimeout(60), "a")
-		w.local.submitRuns(1, request{locks: "a", obstacle: rejectedPod, jobShape: jobShape{ignoresDisruptions: true}})
-		healthy := w.local.submit(request{kind: job, locks: "a"})
-		w.runFor(30 * time.Second)
-		w.local.replaceControllers()
-		w.staysWaiting(55*time.Second, healthy)
-		w.within(yieldTime, "the healthy Job starts", healthy.started)
-		w.removeObstacles()
-	})
-}
-
-// One replica can revoke a hold, and the other update its Job. The Job records the yield either way.
-func TestRandomSchedules_ReplicasAgreeOnYield(t *testing.T) {
-	forSeeds(t, func(w *world) {
-		w.withLocks(withStartTimeout(10), "a")
-		w.runFor(w.randomDuration(time.Second))
-		w.slowWrites = true
-		cron := w.local.createCronJob("cron", "a")
-		run := w.local.submitRuns(2, request{locks: "a", cronJob: cron, obstacle: pick(w, badImage, rejectedPod)})[0]
-		mark := pick(w, v1alpha1.FirstGrantedAnnotation, v1alpha1.OutdatedAnnotation)
-		if mark == v1alpha1.OutdatedAnnotation {
-			w.local.editCronJob(cron, changeImage)
-		}
-		w.within(yieldTime, "the run is requeued", run.wasRevoked)
-		w.within(0, "it has "+mark, func() bool { return run.storedJob().Annotations[mark] != "" })
-	})
-}
-
 // The revocation of an outdated run is retried at once if it conflicts with the writes of other holders.
 func TestRepair_BusySemaphore(t *testing.T) {
 	scenario(t, func(w *world) {
@@ -767,4 +442,92 @@ func TestRepair_StaleJobSparesBacklog(t *testing.T) {
 			w.within(time.Minute, r.name+" succeeds", func() bool { return r.outcome == succeeded })
 		}
 	})
+}
+
+// A run that has long been slow to start is repaired as soon as its pod turns out to be broken.
+func TestRepair_SlowPodBreaksLater(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		cron := w.local.createCronJob("cron", "a")
+		run := w.local.queue(request{kind: job, locks: "a", cronJob: cron, obstacle: slowPull})
+		w.local.editCronJob(cron, changeImage)
+		w.runFor(protocol.DefaultStartTimeout + time.Minute)
+		run.controller.pods[0].keepPending(badImage)
+		w.within(yieldTime, "the run fails", func() bool { return run.outcome == v1alpha1.ReasonOutdated })
+	})
+}
+
+// A run whose key can't be created yet has no fault, so a change of its CronJob's lock does not fail it.
+func TestRepair_SparesRunWaitingForKey(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{PerKey: true}, "a")
+		w.intercept = func(_ *connection, op operation) error {
+			if op.verb == "create" {
+				return apierrors.NewForbidden(resourceOf(op.written), op.name, errors.New("exceeded quota"))
+			}
+			return nil
+		}
+		s := w.local.startSchedule("cron", request{locks: "a.1"}, 1, time.Hour)
+		s.apply(request{locks: "a.2"})
+		w.staysWaiting(2*protocol.RepairDelay, s.runs[0])
+		w.intercept = nil
+		w.within(time.Minute, "the run starts", s.runs[0].started)
+	})
+}
+
+// A run that is too far back in the queue to be read loses its access to the lock. It must still fail once its CronJob has been
+// corrected, or no further run would be created.
+func TestRepair_UnreadRunBecomesDisallowed(t *testing.T) {
+	for name, c := range map[string]struct {
+		holder     requestKind
+		guestAhead bool
+		// followerFirst lets the follower update the lock before the leader sees the change.
+		followerFirst bool
+	}{
+		"behind a waiter":             {holder: claim},
+		"the follower has been first": {holder: program, guestAhead: true, followerFirst: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 0, func(w *world) {
+				protocol.Limits.StoredQueue = 1
+				w.singleReplica = !c.followerFirst
+				w.withLocks(spec{AllowedNamespaces: []string{guestNamespace}}, "a")
+				w.local.start(request{kind: c.holder, locks: "a", duration: time.Hour})
+				w.local.queue(request{kind: job, locks: "a", guest: c.guestAhead})
+				cron := w.local.createGuestCronJob("a")
+				run := w.local.queue(request{kind: job, locks: "a", guest: true, cronJob: cron})
+				w.runFor(5 * time.Second)
+				if c.followerFirst {
+					w.pause(w.local.liveReplicas()[0].process, 3*time.Second)
+				}
+				w.local.editSpec("a", func(s *spec) { s.AllowedNamespaces = nil })
+				corrected := clone(cron)
+				corrected.Annotations[v1alpha1.LockAnnotation] = "own"
+				must(w.local.update("user", corrected, false))
+				w.within(protocol.RepairDelay+time.Minute, "the run fails", func() bool { return run.outcome == v1alpha1.ReasonOutdated })
+			})
+		})
+	}
+}
+
+// A multi-lock run that is too far back to be read is also repaired if one of its locks has become too small for it.
+func TestRepair_UnreadMultiLockRunExceedsCapacity(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		protocol.Limits.MultiLock = 2
+		w.withLocks(spec{Capacity: new(int32(2))}, "a", "b")
+		w.local.start(request{kind: claim, locks: "a,b", mode: v1alpha1.Exclusive, duration: time.Hour})
+		w.local.submitRuns(protocol.Limits.MultiLock, request{locks: "a,b"})
+		s := w.local.startSchedule("cron", request{locks: "a,b", permits: 2}, 1, time.Hour)
+		w.runFor(5 * time.Second)
+		w.local.editSpec("a", func(s *spec) { s.Capacity = new(int32(1)) })
+		s.apply(request{locks: "a,b"})
+		w.within(protocol.RepairDelay+time.Minute, "the run fails", func() bool { return s.runs[0].outcome == v1alpha1.ReasonOutdated })
+	})
+}
+
+// createGuestCronJob stores a CronJob in guestNamespace, which requests a lock in lockNamespace.
+func (c *cluster) createGuestCronJob(lock string) *batchv1.CronJob {
+	cron := clone(c.createCronJob("cron", lockNamespace+"/"+lock))
+	cron.ObjectMeta = metav1.ObjectMeta{Namespace: guestNamespace, Name: cron.Name, Annotations: cron.Annotations, ManagedFields: cron.ManagedFields}
+	return must(c.create("user", cron)).(*batchv1.CronJob)
 }

@@ -8,6 +8,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // A handover does not repeat finished work.
@@ -148,4 +149,27 @@ func TestRunOnce_CopiedCronJob(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A Job whose work is already done completes, so that a pipeline continues.
+func TestRunOnce_SkippedJobCompletes(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{Remember: 1}, "a")
+		w.local.complete(request{kind: job, locks: "a", once: "work"})
+		skipped := w.local.submit(request{kind: job, locks: "a", once: "work"})
+		w.within(10*time.Second, "the Job completes", func() bool { return workload.HasCondition(skipped.storedJob(), batchv1.JobComplete) })
+	})
+}
+
+// A finished multi-lock Job that is edited does not record work which it has not done.
+func TestRunOnce_EditedMultiLockJob(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{Remember: 5}, "a", "b")
+		edited := w.local.start(request{kind: job, locks: "a,b", duration: 5 * time.Second})
+		w.local.crashControllers()
+		w.within(time.Minute, "the Job ends", edited.ended)
+		edited.editFinishedJob()
+		w.local.startControllers()
+		w.local.start(request{kind: job, locks: "a", once: "edited"})
+	})
 }

@@ -329,3 +329,25 @@ func TestStartup_WatchesWithManyKeys(t *testing.T) {
 		w.within(2*time.Second, "the last key's waiters leave", func() bool { return len(w.local.list("LockClaim")) == len(w.requests)-len(waiters) })
 	})
 }
+
+// With more starting pods than optional watches, a deleted next waiter still leaves the queue, and a hold still ends when
+// its pod is Ready.
+func TestStartup_BeyondOptionalWatches(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		const optional = 128
+		w.singleReplica = true
+		w.withLocks(spec{Capacity: new(int32(optional / 4))}, "p0", "p1", "p2", "p3")
+		for i := range optional {
+			r := startup(fmt.Sprint("other-", i), time.Hour)
+			r.locks = fmt.Sprint("p", i%4)
+			w.local.submit(r)
+		}
+		w.local.createLock("a", spec{})
+		w.runFor(10 * time.Second)
+		w.local.start(startup("holder", 10*time.Second))
+		deleted := w.local.queue(startup("deleted", time.Second))
+		last := w.local.queue(startup("last", time.Second))
+		deleted.starting.remove(time.Minute, true)
+		w.within(15*time.Second, "the last pod starts", last.started)
+	})
+}

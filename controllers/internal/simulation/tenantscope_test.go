@@ -42,18 +42,6 @@ func TestScope_HolderDoesNotTimeOut(t *testing.T) {
 	})
 }
 
-// Requests that the lock never grants do not keep a client from acquiring the free lock without waiting.
-func TestTryLock_BesideUngrantableWaiters(t *testing.T) {
-	withOneReplica(t, func(w *world) {
-		w.withLocks(spec{Capacity: new(int32(1))}, "a")
-		w.local.submit(request{kind: job, locks: "a", permits: 2})
-		w.local.submit(request{kind: claim, locks: "a", guest: true})
-		if w.runUntil(time.Minute, func() bool { return w.local.lock("a").Status.Waiting > 0 }) {
-			w.failf("the lock shows clients a waiter that they must not pass")
-		}
-	})
-}
-
 // The controller survives an uninstall while another namespace is waiting, and stops no Job.
 func TestUninstall_WithWaiterFromAnotherNamespace(t *testing.T) {
 	withOneReplica(t, func(w *world) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -294,6 +295,120 @@ func TestYield_AlertAfterPodWasDeleted(t *testing.T) {
 		holder.controller.pods[0].delete("user")
 		w.staysWaiting(11*time.Minute, healthy)
 		w.within(0, "the metric shows the holder", func() bool { return w.local.exports(metrics.HolderNotStarted) })
+		w.removeObstacles()
+	})
+}
+
+// No correction fails a manual run, so the scheduled runs do not move back with one.
+func TestYield_ManualRunLetsScheduledRunPass(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(withStartTimeout(60), "a")
+		cron := w.local.createCronJob("cron", "a")
+		w.local.submitRuns(1, request{locks: "a", cronJob: cron, manual: true, obstacle: badImage})
+		corrected := w.local.submit(request{kind: job, locks: "a", cronJob: w.local.editCronJob(cron, changeImage)})
+		w.within(time.Minute+yieldTime, "the corrected run starts", corrected.started)
+		w.removeObstacles()
+	})
+}
+
+// Work under an earlier hold does not keep a stuck Job from yielding.
+func TestYield_AfterWorkUnderEarlierHold(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(withStartTimeout(60), "a")
+		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Second, jobShape: jobShape{completions: 2}})
+		holder.obstacle = badImage
+		healthy := w.local.submit(request{kind: job, locks: "a"})
+		w.staysWaiting(2*time.Minute, healthy)
+		w.local.revoke("a")
+		w.within(time.Minute, "it holds the lock again", func() bool { return healthy.ended() && w.local.holds(holder) })
+		w.within(time.Minute+yieldTime, "the next Job starts", w.local.submit(request{kind: job, locks: "a"}).started)
+		w.removeObstacles()
+	})
+}
+
+// Yields do not restart a limit, and the message names it.
+func TestYield_LimitsSurvive(t *testing.T) {
+	for limit, c := range map[string]struct {
+		spec  spec
+		shape jobShape
+	}{
+		"activeDeadlineSeconds (1500)": {shape: jobShape{deadlineSeconds: 1500}},
+		"maxHoldSeconds (1500)":        {spec: spec{MaxHoldSeconds: new(int32(1500)), MaxHoldPolicy: v1alpha1.MaxHoldFail}},
+	} {
+		scenario(t, func(w *world) {
+			w.withLocks(c.spec, "a")
+			run := w.local.submitRuns(1, request{locks: "a", cronJob: w.local.createCronJob("cron", "a"), obstacle: rejectedPod, jobShape: c.shape})[0]
+			for range 3 {
+				w.within(0, "the run has not failed yet", func() bool { return !run.ended() })
+				healthy := w.local.submit(request{kind: job, locks: "a"})
+				w.within(11*time.Minute, "the healthy Job ends", healthy.ended)
+				w.local.replaceControllers()
+			}
+			w.within(time.Minute, "the run has failed", func() bool { return run.failedWith(v1alpha1.ReasonMaxHoldExceeded, limit) })
+		})
+	}
+}
+
+// A Job whose pod has run keeps its lock, even if an Ignore rule hides that pod from its status and from a new replica.
+func TestYield_NotAfterWork(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		scenario(t, func(w *world) {
+			w.withLocks(withStartTimeout(60), "a")
+			holder := w.local.submitRuns(1, request{locks: "a", obstacle: badImage, jobShape: jobShape{ignoresDisruptions: true}})[0]
+			w.runFor(20 * time.Second)
+			w.workThenLosePod(holder)
+			w.runFor(30 * time.Second)
+			if restarts {
+				w.local.replaceControllers()
+			}
+			w.staysWaiting(5*time.Minute, w.local.submit(request{kind: job, locks: "a"}))
+			holder.duration = time.Second
+			w.removeObstacles()
+		})
+	}
+}
+
+// The start timeout counts from the end of the last init container.
+func TestYield_AfterLongInitContainer(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(withStartTimeout(60), "a")
+		holder := w.local.submitRuns(1, request{locks: "a", obstacle: slowInit})[0]
+		healthy := w.local.submit(request{kind: job, locks: "a"})
+		w.runFor(5 * time.Minute)
+		holder.controller.pods[0].edit("kubelet", func(p *corev1.Pod) {
+			exit := &corev1.ContainerStateTerminated{}
+			exit.FinishedAt.Time = time.Now()
+			p.Status.InitContainerStatuses[0].State = corev1.ContainerState{Terminated: exit}
+		})
+		w.runFor(55 * time.Second)
+		w.within(0, "the holder keeps the lock", func() bool { return !holder.wasRevoked() })
+		w.within(yieldTime, "the healthy Job starts", healthy.started)
+		w.removeObstacles()
+	})
+}
+
+// One lock with strict order keeps a Job from yielding on its other locks.
+func TestYield_StrictOrderOnOtherLock(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.local.createLock("b", withStartTimeout(0))
+		w.withLocks(withStartTimeout(5), "a")
+		w.local.submitRuns(1, request{locks: "a,b", obstacle: badImage})
+		w.staysWaiting(2*time.Minute, w.local.submit(request{kind: job, locks: "a"}))
+		w.removeObstacles()
+	})
+}
+
+// A new replica lets a Job with an Ignore rule yield if it has never had a pod. It counts the start timeout again, because
+// such a Job can have lost a pod a moment ago without any trace.
+func TestYield_IgnoreRuleAfterRestart(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(withStartTimeout(60), "a")
+		w.local.submitRuns(1, request{locks: "a", obstacle: rejectedPod, jobShape: jobShape{ignoresDisruptions: true}})
+		healthy := w.local.submit(request{kind: job, locks: "a"})
+		w.runFor(30 * time.Second)
+		w.local.replaceControllers()
+		w.staysWaiting(55*time.Second, healthy)
+		w.within(yieldTime, "the healthy Job starts", healthy.started)
 		w.removeObstacles()
 	})
 }

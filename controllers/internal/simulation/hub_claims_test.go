@@ -305,53 +305,6 @@ func TestHub_RunIsMovedDuringItsStart(t *testing.T) {
 	})
 }
 
-// A holder whose local lock is deleted keeps the lock at the hub until it has stopped.
-func TestFormerHub_ReleasedAfterHolderStops(t *testing.T) {
-	for _, kind := range boundKinds {
-		t.Run(string(kind), func(t *testing.T) {
-			hubScenario(t, spec{}, func(w *world) {
-				w.local.start(request{kind: kind, locks: "a", duration: 20 * time.Second})
-				next := w.hub.queue(request{kind: claim, locks: "a"})
-				w.local.deleteLock("a")
-				w.within(time.Minute, "the hub's waiter starts", next.started)
-			})
-		})
-	}
-}
-
-// A waiter does not block a hub that its lock no longer uses.
-func TestFormerHub_WaiterLeavesQueue(t *testing.T) {
-	for name, leave := range map[string]func(*cluster){
-		"lock deleted": func(c *cluster) { c.deleteLock("a") },
-		"another hub":  func(c *cluster) { c.editSpec("a", func(s *spec) { s.Hub.Name = "other" }) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			hubScenario(t, spec{}, func(w *world) {
-				w.hub.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
-				w.local.queue(request{kind: claim, locks: "a"})
-				leave(w.local)
-				w.within(20*time.Second, "the hub's waiter starts", w.hub.submit(request{kind: claim, locks: "a"}).started)
-			})
-		})
-	}
-}
-
-// A replica whose cache predates the move of a lock, and which cannot read that lock, leaves the claims at its hub alone.
-func TestFormerHub_MoveBehindStalledWatch(t *testing.T) {
-	simulate(t, 0, func(w *world) {
-		w.addHub()
-		w.withLocks(spec{}, "a")
-		lagging := w.local.replicas[1]
-		lagging.informers["DistLock"].busyUntil = w.now + time.Minute
-		lagging.informers["LockClaim"].busyUntil = w.now + time.Minute
-		lagging.options.Cluster.Live = failingReader{Client: lagging.options.Cluster.Live.(client.Client), name: "a"}
-		w.moveToHub("a")
-		w.hub.start(request{kind: claim, locks: "a", duration: time.Hour})
-		waiter := w.local.queue(request{kind: claim, locks: "a"})
-		w.expectHubClaimKept(waiter, func() { w.runFor(20 * time.Second) })
-	})
-}
-
 // asHubOfMember makes the local cluster the hub of a member that has the given Lease. It returns a claim of that member,
 // which is not stored yet.
 func (w *world) asHubOfMember(lease *coordinationv1.Lease) *v1alpha1.LockClaim {

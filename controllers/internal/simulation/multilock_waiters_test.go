@@ -188,3 +188,14 @@ func TestMultiLock_ServedPastPatientRequest(t *testing.T) {
 		w.within(30*time.Second, "the waiter acquires both locks", both.started)
 	})
 }
+
+// A request whose locks are free only in the caches does not hide a later one.
+func TestMultiLock_PassesRequestBlockedBehindStalledWatch(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{}, "a", "b", "c")
+		w.local.delayWatch("DistLock", 10*time.Minute)
+		w.local.acquireDirectly("client", 600)
+		w.local.queue(request{kind: claim, locks: "a,b,c"})
+		w.local.start(request{kind: claim, locks: "b,c"})
+	})
+}
