@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -117,4 +118,21 @@ func untilNoClaims(t *testing.T, ns string) {
 		<-w.ResultChan()
 		w.Stop()
 	}
+}
+
+// A lock that was never created cannot be acquired.
+func TestAcquire_MissingLock(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	p := newProgram(t, ns)
+	_, acquired := p.Acquire(t.Context(), "nightyl")
+	_, tried := p.TryAcquire(t.Context(), "nightyl")
+	done := p.Do(t.Context(), "nightyl", func(context.Context, *lock.Hold) error { return nil })
+	led := p.Lead(t.Context(), "nightyl", func(context.Context, *lock.Hold) error { return nil })
+	for _, err := range []error{acquired, tried, done, led} {
+		if !errors.Is(err, lock.ErrNoLock) || errors.Is(err, lock.ErrHeld) || !strings.Contains(err.Error(), "nightyl in namespace "+ns) {
+			t.Errorf("got %v", err)
+		}
+	}
+	untilNoClaims(t, ns)
 }

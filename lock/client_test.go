@@ -1,75 +1,214 @@
-package lock
+package lock_test
 
 import (
-	"errors"
-	"path/filepath"
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"runtime/pprof"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"k8s.io/client-go/rest"
-	"k8s.io/client-go/tools/clientcmd"
-	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/lock"
 )
 
-// useContextIn selects a kubeconfig whose current context sets the namespace, unless that is empty.
-func useContextIn(t *testing.T, namespace string) {
+// ownGoroutines are the stacks of those goroutines that run something of this
+// package, its tests' not included.
+func ownGoroutines() []string {
+	var all bytes.Buffer
+	_ = pprof.Lookup("goroutine").WriteTo(&all, 2)
+	var own []string
+	for stack := range strings.SplitSeq(all.String(), "\n\n") {
+		if strings.Contains(stack, "distlock/lock.") || strings.Contains(stack, "distlock/lock/internal/") {
+			own = append(own, stack)
+		}
+	}
+	return own
+}
+
+// untilNoGoroutines waits for goroutines of this package that are on their way out.
+func untilNoGoroutines(t *testing.T) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "kubeconfig")
-	k := clientcmdapi.NewConfig()
-	k.Clusters["c"] = &clientcmdapi.Cluster{Server: "http://127.0.0.1:1"}
-	k.Contexts["c"] = &clientcmdapi.Context{Cluster: "c", Namespace: namespace}
-	k.Contexts["unused"] = &clientcmdapi.Context{Cluster: "c", Namespace: "of-another-context"}
-	k.CurrentContext = "c"
-	fixture.Must(t, clientcmd.WriteToFile(*k, path))
-	t.Setenv("KUBECONFIG", path)
+	defer func() {
+		if t.Failed() {
+			t.Logf("there are:\n%s", strings.Join(ownGoroutines(), "\n\n"))
+		}
+	}()
+	fixture.Until(t, "without goroutines of its own", func() bool { return len(ownGoroutines()) == 0 })
 }
 
-// In a pod, a client does not choose between the pod's namespace and another that its context sets.
-func TestNewClient_ContextInPod(t *testing.T) {
-	t.Setenv("POD_NAMESPACE", "payments")
-	useContextIn(t, "billing")
-	_, err := NewClient(nil)
-	if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), `"payments"`) || !strings.Contains(err.Error(), `"billing"`) {
-		t.Errorf("got %v, want ErrInvalid with both namespaces", err)
+// connections counts the open connections, and their maximum.
+type connections struct {
+	mu         sync.Mutex
+	open, most int
+}
+
+func (c *connections) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
 	}
-	for _, ofContext := range []string{"", "payments"} {
-		useContextIn(t, ofContext)
-		client, err := NewClient(nil)
-		fixture.Must(t, err)
-		if client.config.Namespace != "payments" {
-			t.Errorf("with a context in %q, got the namespace %q", ofContext, client.config.Namespace)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.open++
+	c.most = max(c.most, c.open)
+	return &countedConn{conn, sync.OnceFunc(func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.open--
+	})}, nil
+}
+
+func (c *connections) count() (open, most int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.open, c.most
+}
+
+type countedConn struct {
+	net.Conn
+	closed func()
+}
+
+// Close implements net.Conn.
+func (c *countedConn) Close() error {
+	c.closed()
+	return c.Conn.Close()
+}
+
+// Nothing that a client started outlives Close.
+func TestClose_LeavesNothingRunning(t *testing.T) {
+	ns := namespace(t)
+	spec := v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600} // a late response would cost a connection
+	l, m := lockIn(t, ns, "ledger", spec), lockIn(t, ns, "journal", spec)
+	var conns connections
+	p, q := newProgram(t, ns, func(c *rest.Config) { c.Dial = conns.dial }), newProgram(t, ns)
+	for _, name := range []string{"ledger", "journal"} { // one it waited for, and one it did not
+		if name == "journal" {
+			_, err := p.Acquire(t.Context(), name)
+			fixture.Must(t, err)
+			continue
 		}
-		fixture.Must(t, client.Close(t.Context()))
+		first, err := q.Acquire(t.Context(), name)
+		fixture.Must(t, err)
+		waiting := acquire(t, p, name)
+		p.awaitRequest(t, "WATCH distlocks")
+		enqueue(t, l)
+		fixture.Must(t, first.Release(t.Context()))
+		waiting.hold(t)
+	}
+	holder, err := q.Acquire(t.Context(), "journal", lock.Wait(time.Second)) // it is held
+	if err == nil {
+		t.Fatalf("held twice: %v", holder)
+	}
+	fixture.Must(t, q.Close(t.Context()))
+	fixture.Must(t, p.shutDown(t.Context()))
+	fixture.Must(t, p.Close(t.Context()))
+	untilNoGoroutines(t)
+	if open, most := conns.count(); open != 0 || most != 2 {
+		t.Errorf("%d connections are open, and there were %d", open, most)
+	}
+	for _, l := range []*v1alpha1.DistLock{l, m} {
+		if now := read(t, l); !free(now) {
+			t.Errorf("%s: %+v", l.Name, now.Status)
+		}
+	}
+	untilNoClaims(t, ns)
+}
+
+// A closed client acquires nothing.
+func TestClose_RejectsLaterAcquisitions(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	p := newProgram(t, ns)
+	h, err := p.Acquire(t.Context(), "ledger")
+	fixture.Must(t, err)
+	releaseOnCancel(h)
+	fixture.Must(t, p.Close(t.Context()))
+	if h.Context().Err() == nil || !free(read(t, l)) {
+		t.Errorf("held after Close: %+v", read(t, l).Status)
+	}
+	if h, err := p.Acquire(t.Context(), "ledger"); err == nil {
+		t.Errorf("acquired %s after Close", h.Owner())
+	}
+	if h, err := p.TryAcquire(t.Context(), "ledger"); err == nil {
+		t.Errorf("acquired %s after Close", h.Owner())
+	}
+	fixture.Must(t, h.Release(t.Context()))
+}
+
+// One call is waiting in the queue, and another for a response.
+func TestClose_ConcurrentAcquisition(t *testing.T) {
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	l.Status.Holders = []v1alpha1.Hold{stored("someone", 0)}
+	l.Status.FencingToken = 1
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
+	for _, until := range []string{"WATCH distlocks", "POST lockclaims", "GET distlocks"} {
+		var conns connections
+		p := newProgram(t, ns, func(c *rest.Config) { c.Dial = conns.dial })
+		if until != "WATCH distlocks" {
+			p.behave(lost(until, true))
+		}
+		waiting := acquire(t, p, "ledger")
+		p.awaitRequest(t, until)
+		if until == "POST lockclaims" { // a claim that is stored after Close stays
+			fixture.Until(t, "stored", func() bool {
+				var claims v1alpha1.LockClaimList
+				fixture.Must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
+				return len(claims.Items) == 1
+			})
+		}
+		p.behave(nil)
+		fixture.Must(t, p.Close(t.Context()))
+		if got := waiting.result(t); got.err == nil || !strings.Contains(got.err.Error(), "closed") {
+			t.Errorf("%s: got %v, %v", until, got.Hold, got.err)
+		}
+		untilNoGoroutines(t)
+		if open, _ := conns.count(); open != 0 {
+			t.Errorf("%s: %d connections are open", until, open)
+		}
+		untilNoClaims(t, ns)
 	}
 }
 
-// A client determines its default namespace.
-func TestNewClient_DefaultNamespace(t *testing.T) {
-	useContextIn(t, "of-the-context")
-	for want, c := range map[string]struct {
-		config  *rest.Config
-		options []ClientOption
-		env     string
-	}{
-		"of-the-context": {nil, nil, ""},
-		"named":          {nil, []ClientOption{Namespace("named")}, "of-the-pod"},
-		"of-the-pod":     {&rest.Config{Host: "http://127.0.0.1:1"}, nil, "of-the-pod"},
-	} {
-		t.Setenv("POD_NAMESPACE", c.env)
-		client, err := NewClient(c.config, c.options...)
-		fixture.Must(t, err)
-		if client.config.Namespace != want {
-			t.Errorf("got %q, want %q", client.config.Namespace, want)
+// Close returns in time, however the API server behaves.
+func TestClose_ReturnsInTimeDuringOutage(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		const n = 20
+		p := newProgram(t, ns)
+		holds := make([]*lock.Hold, n)
+		for i := range n {
+			name := fmt.Sprintf("ledger-%d", i)
+			lockIn(t, ns, name, v1alpha1.DistLockSpec{})
+			var err error
+			holds[i], err = p.Acquire(t.Context(), name)
+			fixture.Must(t, err)
+			releaseOnCancel(holds[i])
 		}
-		if err := client.Close(t.Context()); err != nil {
-			t.Error(err)
+		p.behave(unreachable)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		began := time.Now()
+		wantIs(t, p.Close(ctx), context.DeadlineExceeded)
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("it took %s", took)
 		}
-	}
-	missing := filepath.Join(t.TempDir(), "none")
-	t.Setenv("KUBECONFIG", missing)
-	if _, err := NewClient(nil, Namespace("named")); err == nil || !strings.Contains(err.Error(), "no kubeconfig found: looked for "+missing) {
-		t.Errorf("without a kubeconfig: %v", err)
-	}
+		for _, h := range holds {
+			if h.Context().Err() == nil {
+				t.Errorf("%s is still reported as held", h.Name())
+			}
+		}
+		p.behave(nil)
+		fixture.Must(t, p.Close(t.Context())) // what is left
+	})
 }

@@ -3,6 +3,7 @@ package lock_test
 import (
 	"net/http"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -122,5 +123,48 @@ func TestContention_ControllerOutageDelaysOnlyOneAcquisition(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// If fifty clients race for a free lock, exactly one acquires it.
+func TestContention_OneOfFiftyWins(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	const n = 50
+	all := make([]*program, n)
+	for i := range all {
+		all[i] = newProgram(t, ns)
+	}
+	start := make(chan struct{})
+	var trying sync.WaitGroup
+	var mu sync.Mutex
+	var won []*lock.Hold
+	for _, p := range all {
+		trying.Go(func() {
+			<-start
+			h, err := p.TryAcquire(t.Context(), "ledger")
+			if err != nil {
+				wantIs(t, err, lock.ErrHeld)
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			won = append(won, h)
+		})
+	}
+	close(start)
+	trying.Wait()
+	if now := read(t, l); len(won) != 1 || now.Status.Holders[0].Owner != won[0].Owner() {
+		t.Fatalf("%d won: %+v", len(won), now.Status)
+	}
+	asked, most := 0, 0
+	for _, p := range all {
+		k := len(p.taken())
+		asked, most = asked+k, max(most, k)
+	}
+	t.Logf("%d requests in all, at most %d by one", asked, most)
+	if most > 3 { // a read, a write that conflicts, and a read
+		t.Errorf("%d requests by one", most)
 	}
 }

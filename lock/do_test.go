@@ -157,24 +157,131 @@ func revoke(t *testing.T, l *v1alpha1.DistLock) {
 	})
 }
 
-// A revoked holder learns of the revocation when it renews.
-func TestRevoke_NoticedOnRenewal(t *testing.T) {
+// Lead campaigns again after it loses the lock.
+func TestLead_CampaignsAfterLoss(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
+	p := newProgram(t, ns)
+	var tokens []int64
+	err := p.Lead(t.Context(), "leader", func(ctx context.Context, h *lock.Hold) error {
+		tokens = append(tokens, h.Token())
+		switch len(tokens) {
+		case 1: // lost, and f noticed
+			takeAway(t, l) //nolint:contextcheck // it is the test that does
+			wantIs(t, h.Check(ctx), lock.ErrLost)
+			return context.Cause(ctx)
+		case 2: // lost, and f did not notice
+			takeAway(t, l) //nolint:contextcheck // it is the test that does
+			return nil
+		case 3: // revoked
+			revoke(t, l) //nolint:contextcheck // it is the test that does
+			wantIs(t, h.Check(ctx), lock.ErrRevoked)
+			return nil
+		}
+		return errOwn
+	})
+	if !errors.Is(err, errOwn) || errors.Is(err, lock.ErrLost) {
+		t.Errorf("got %v", err)
+	}
+	if len(tokens) != 4 || tokens[0] >= tokens[1] || tokens[1] >= tokens[2] || tokens[2] >= tokens[3] {
+		t.Errorf("led with the tokens %d", tokens)
+	}
+	fixture.Await(t, admin, l, "free", free)
+}
+
+// f may return such an error about another lock.
+func TestLead_ReturnsCallbackError(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
+	p := newProgram(t, ns)
+	for _, want := range []error{lock.ErrLost, lock.ErrRevoked, lock.ErrHeld} {
+		terms := 0
+		err := p.Lead(t.Context(), "leader", func(context.Context, *lock.Hold) error {
+			terms++
+			if terms > 1 {
+				return errOwn
+			}
+			return want
+		})
+		if callback, ok := errors.AsType[*lock.CallbackError](err); ok {
+			err = callback.Err
+		}
+		if terms != 1 || !errors.Is(err, want) {
+			t.Errorf("led %d times when f returned %v, and got %v", terms, want, err)
+		}
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := p.Lead(ctx, "leader", func(context.Context, *lock.Hold) error { return nil }); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// A partitioned leader leads again when it can.
+func TestLead_RecoversFromPartition(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
-		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
-		clock := &lock.Clock{}
-		h, err := newProgramWith(t, ns, clock).Acquire(t.Context(), "ledger")
-		fixture.Must(t, err)
-		revoke(t, l)
-		clock.Jump(5*time.Second, 5*time.Second) // a renewal is due
+		lockIn(t, ns, "leader", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+		p := newProgram(t, ns)
+		terms := make(chan *lock.Hold)
+		ended := make(chan error, 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go func() {
+			ended <- p.Lead(ctx, "leader", func(ctx context.Context, h *lock.Hold) error {
+				terms <- h
+				<-ctx.Done()
+				return context.Cause(ctx)
+			})
+		}()
+		first := <-terms
+		p.behave(refuses)
 		select {
-		case <-h.Lost():
+		case <-first.Lost():
 		case <-time.After(waitTimeout):
-			t.Fatal("it never learned of it")
+			t.Fatal("it leads on without the API server")
 		}
-		wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
-		wantIs(t, h.Check(t.Context()), lock.ErrRevoked)
-		fixture.Must(t, h.Release(t.Context()))
-		fixture.Await(t, admin, l, "free", free)
+		p.taken()
+		p.awaitRequests(t, "GET distlocks", 4) // it releases, and then campaigns
+		p.behave(nil)
+		select {
+		case second := <-terms:
+			if second.Token() <= first.Token() {
+				t.Errorf("token %d after %d", second.Token(), first.Token())
+			}
+		case err := <-ended:
+			t.Fatalf("it gave up: %v", err)
+		case <-time.After(waitTimeout):
+			t.Fatal("it does not lead again")
+		}
+		cancel()
+		wantIs(t, <-ended, context.Canceled)
+	})
+}
+
+// The resource rejects the late write of a callback that ignores its context.
+func TestToken_RejectsCallbackThatIgnoresContext(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		var resource register
+		err := p.Do(t.Context(), "ledger", func(ctx context.Context, h *lock.Hold) error {
+			fixture.Must(t, resource.write(h.Token()))
+			p.behave(unreachable)
+			next, err := q.Acquire(t.Context(), "ledger") //nolint:contextcheck // another program does
+			fixture.Must(t, err)
+			fixture.Must(t, resource.write(next.Token()))
+			p.behave(nil)
+			if ctx.Err() == nil {
+				t.Error("the context is still active during the next hold")
+			}
+			return resource.write(h.Token())
+		})
+		if !errors.Is(err, errStaleToken) || !errors.Is(err, lock.ErrLost) || len(resource.written) != 2 {
+			t.Errorf("got %v, written with %d", err, resource.written)
+		}
 	})
 }

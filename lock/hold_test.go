@@ -176,3 +176,26 @@ func TestRelease_KeepsOtherHoldOfSameOwner(t *testing.T) {
 		}
 	})
 }
+
+// A late release does not affect another holder.
+func TestRelease_LateDoesNotAffectNextHolder(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+		clock := &lock.Clock{}
+		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
+		h, err := p.Acquire(t.Context(), "ledger")
+		fixture.Must(t, err)
+		_, err = q.TryAcquire(t.Context(), "ledger")
+		wantHeldBy(t, err, h)
+		clock.Jump(66*time.Second, 0)
+		next, err := q.TryAcquire(t.Context(), "ledger")
+		fixture.Must(t, err)
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
+		now := read(t, l)
+		if len(now.Status.Holders) != 1 || now.Status.Holders[0].Owner != next.Owner() || now.Status.Holders[0].FencingToken != next.Token() {
+			t.Errorf("got %+v", now.Status)
+		}
+		fixture.Must(t, next.Check(t.Context()))
+	})
+}

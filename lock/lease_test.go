@@ -2,7 +2,9 @@ package lock_test
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"syscall"
 	"testing"
 	"time"
 
@@ -250,21 +252,114 @@ func TestLease_ObserverAddsMargin(t *testing.T) {
 	})
 }
 
-// A bound hold has no lease, and never ends by time.
-func TestSession_BoundHoldNeverExpires(t *testing.T) {
+// A killed holder's lock is free after its lease has expired.
+func TestLease_HolderKilled_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+	a := startProgram(t, ns, controlPlane.Kubeconfig(), &register{})
+	token := a.token()
+	a.signal(syscall.SIGKILL)
+	killed := time.Now()
+	next := acquire(t, newProgram(t, ns), "ledger").result(t) // it has to see the hold for a lease
+	fixture.Must(t, next.err)
+	t.Logf("killed with a lease of 3s, the next one was in after %s", next.at.Sub(killed))
+	if next.Token() <= token {
+		t.Errorf("token %d after %d", next.Token(), token)
+	}
+	if took := next.at.Sub(killed); took < 3*time.Second || took > 15*time.Second {
+		t.Errorf("the next one was in after %s", took)
+	}
+}
+
+// A holder that is stopped past its lease cannot write after the next holder.
+func TestLease_HolderStoppedPastExpiry_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+	var resource register
+	a := startProgram(t, ns, controlPlane.Kubeconfig(), &resource)
+	token := a.token()
+	a.tell("write!")
+	a.says("200")
+	a.signal(syscall.SIGSTOP)
+	q := newProgram(t, ns)
+	next, err := q.Acquire(t.Context(), "ledger", lock.Lease(fixture.SteadyLease))
+	fixture.Must(t, err)
+	fixture.Must(t, resource.write(next.Token()))
+	a.tell("write") // the step that it was about to take
+	a.signal(syscall.SIGCONT)
+	if said := a.says("2", "409", "stopped"); said != "stopped" && said != "409" {
+		t.Errorf("it could write concurrently with the next holder: %s", said)
+	}
+	a.says("ended DistLock ledger: the hold was lost")
+	a.tell("write")
+	a.says("stopped")
+	a.tell("write!")
+	a.says("409")
+	if len(resource.written) != 2 || resource.written[0] != token || resource.written[1] != next.Token() {
+		t.Errorf("written with %d, the holders had %d and %d", resource.written, token, next.Token())
+	}
+	fixture.Must(t, next.Check(t.Context()))
+}
+
+// The controller is down, so the waiter relies on its own observation.
+func TestLease_PartitionedHolderStopsFirst(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		fixture.Must(t, err)
+		stopped := make(chan time.Time, 1)
+		context.AfterFunc(h.Context(), func() { stopped <- time.Now() })
+		waiting := acquire(t, q, "ledger", lock.Lease(6*time.Second))
+		q.awaitRequest(t, "WATCH distlocks")
+		p.behave(unreachable)
+		cut := time.Now()
+		next := waiting.result(t)
+		fixture.Must(t, next.err)
+		select {
+		case at := <-stopped:
+			t.Logf("the partitioned holder stopped after %s, and the next one started after %s", at.Sub(cut), next.at.Sub(cut))
+			if at.Sub(cut) > 3*time.Second {
+				t.Errorf("it stopped %s after the partition, with a lease of 3s", at.Sub(cut))
+			}
+		default:
+			t.Error("the next holder has started, but the partitioned one has not stopped")
+		}
+		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
+		if next.Token() <= h.Token() {
+			t.Errorf("token %d after %d", next.Token(), h.Token())
+		}
+		// The lease and margin, as seen by reads a third of a lease apart, twice.
+		if took := next.at.Sub(cut); took > 8*time.Second {
+			t.Errorf("the next one was in after %s", took)
+		}
+		p.behave(nil)
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
+		fixture.Must(t, next.Check(t.Context()))
+	})
+}
+
+// 60 programs with a lease of 15 seconds would renew one lock twelve times a second, and keep
+// each other from it.
+func TestLease_LongerWithManySharedHolds(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-		l.Status.Holders = []v1alpha1.Hold{stored("job/a/1", 0)}
 		l.Status.FencingToken = 1
-		fixture.Must(t, admin.Status().Update(t.Context(), l))
-		clock := &lock.Clock{}
-		p := newProgramWith(t, ns, clock)
-		for range 2 {
-			if _, err := p.TryAcquire(t.Context(), "ledger"); err == nil {
-				t.Fatal("it was expired")
-			}
-			clock.Jump(24*time.Hour, 24*time.Hour)
+		for i := range 60 {
+			h := stored(fmt.Sprint("other-", i), 3600)
+			h.Mode = v1alpha1.Shared
+			l.Status.Holders = append(l.Status.Holders, h)
 		}
+		fixture.Must(t, admin.Status().Update(t.Context(), l))
+		h, err := newProgram(t, ns).Acquire(t.Context(), "ledger", lock.Shared())
+		fixture.Must(t, err)
+		if got := read(t, l).Status.Holders[60]; got.Owner != h.Owner() || *got.LeaseDurationSeconds != 90 {
+			t.Errorf("%s has %d seconds, want 90 for %s", got.Owner, *got.LeaseDurationSeconds, h.Owner())
+		}
+		fixture.Must(t, h.Release(t.Context()))
 	})
 }

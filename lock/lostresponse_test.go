@@ -4,10 +4,18 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -223,4 +231,108 @@ func TestLostResponse_NoOpReleaseIsNotCountedAsSuccess(t *testing.T) {
 		p.once("GET distlocks", refuses)
 		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 	})
+}
+
+// A holder continues if the response to a renewal is lost.
+func TestLostResponse_RenewalKeepsHold_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", steady)
+	proxy := startProxy(t)
+	var resource register
+	a := startProgram(t, ns, proxy.kubeconfig(t), &resource)
+	token := a.token()
+	for range 2 { // and again
+		proxy.eatAnAnswer()
+		<-proxy.eaten // and stored
+		last := read(t, l).Status.Holders[0].RenewTime
+		fixture.Await(t, admin, l, "renewed again", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
+		a.tell("write")
+		a.says("200")
+	}
+	if h := read(t, l).Status.Holders[0]; h.FencingToken != token {
+		t.Errorf("held with token %d, and the program has %d", h.FencingToken, token)
+	}
+	a.tell("release")
+	fixture.Await(t, admin, l, "free", free)
+	<-a.Done()
+	if a.ExitCode() != 0 {
+		t.Errorf("it ended with %d", a.ExitCode())
+	}
+}
+
+// A process whose acquisition response is lost ends up with one hold.
+func TestLostResponse_ProcessGetsOneHold(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	proxy := startProxy(t)
+	proxy.eatAnAnswer()
+	token := startProgram(t, ns, proxy.kubeconfig(t), &register{}).token()
+	<-proxy.eaten
+	if s := read(t, l).Status; len(s.Holders) != 1 || s.Holders[0].FencingToken != token || s.FencingToken != token {
+		t.Errorf("the program has token %d; stored: %+v", token, s)
+	}
+}
+
+func startProxy(t *testing.T) *responseDroppingProxy {
+	t.Helper()
+	config := controlPlane.Config()
+	target, err := url.Parse(config.Host)
+	fixture.Must(t, err)
+	transport, err := rest.TransportFor(config)
+	fixture.Must(t, err)
+	p := &responseDroppingProxy{eaten: make(chan struct{}, 10)}
+	server := httptest.NewServer(&httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) },
+		Transport: roundTripper(func(req *http.Request) (*http.Response, error) {
+			answer, err := transport.RoundTrip(req)
+			if err == nil && described(req) == "PUT distlocks/status" && p.eats() {
+				_ = answer.Body.Close()
+				p.eaten <- struct{}{}
+				panic(http.ErrAbortHandler)
+			}
+			return answer, err
+		}),
+		FlushInterval: -1,
+	})
+	t.Cleanup(func() {
+		server.CloseClientConnections()
+		server.Close()
+	})
+	p.url = server.URL
+	return p
+}
+
+// responseDroppingProxy is a proxy that stores a client's status writes, and closes the connection instead of responding.
+type responseDroppingProxy struct {
+	url    string
+	mu     sync.Mutex
+	hungry bool
+	eaten  chan struct{}
+}
+
+func (p *responseDroppingProxy) eatAnAnswer() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.hungry = true
+}
+
+func (p *responseDroppingProxy) eats() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	hungry := p.hungry
+	p.hungry = false
+	return hungry
+}
+
+func (p *responseDroppingProxy) kubeconfig(t *testing.T) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "kubeconfig")
+	k := clientcmdapi.NewConfig()
+	k.Clusters["proxy"] = &clientcmdapi.Cluster{Server: p.url}
+	k.Contexts["proxy"] = &clientcmdapi.Context{Cluster: "proxy"}
+	k.CurrentContext = "proxy"
+	fixture.Must(t, clientcmd.WriteToFile(*k, path))
+	return path
 }

@@ -92,47 +92,6 @@ func TestOptions_LeaseDuration(t *testing.T) {
 	})
 }
 
-// A lock that was never created cannot be acquired.
-func TestAcquire_MissingLock(t *testing.T) {
-	t.Parallel()
-	ns := namespace(t)
-	p := newProgram(t, ns)
-	_, acquired := p.Acquire(t.Context(), "nightyl")
-	_, tried := p.TryAcquire(t.Context(), "nightyl")
-	done := p.Do(t.Context(), "nightyl", func(context.Context, *lock.Hold) error { return nil })
-	led := p.Lead(t.Context(), "nightyl", func(context.Context, *lock.Hold) error { return nil })
-	for _, err := range []error{acquired, tried, done, led} {
-		if !errors.Is(err, lock.ErrNoLock) || errors.Is(err, lock.ErrHeld) || !strings.Contains(err.Error(), "nightyl in namespace "+ns) {
-			t.Errorf("got %v", err)
-		}
-	}
-	untilNoClaims(t, ns)
-}
-
-// A waiter gets ErrNoLock if the lock is deleted.
-func TestWait_LockDeleted(t *testing.T) {
-	t.Parallel()
-	onVirtualTime(t, func(t *testing.T, ns string) {
-		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
-		holder, waiter := newProgram(t, ns), newProgram(t, ns)
-		h, err := holder.Acquire(t.Context(), "ledger")
-		fixture.Must(t, err)
-		waiting := acquire(t, waiter, "ledger")
-		waiter.awaitRequest(t, "WATCH distlocks")
-		// The lock must be released and deleted in one step, because a held lock can't be deleted and a free one would
-		// be acquired.
-		heldUp, letGo := held()
-		waiter.behave(heldUp)
-		fixture.Must(t, h.Release(t.Context()))
-		fixture.Must(t, admin.Delete(t.Context(), l))
-		letGo()
-		if got := waiting.result(t); !errors.Is(got.err, lock.ErrNoLock) {
-			t.Errorf("got %v", got.err)
-		}
-		untilNoClaims(t, ns)
-	})
-}
-
 // Otherwise every request with permits would be granted.
 func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
 	ns := namespace(t)
@@ -176,5 +135,70 @@ func TestSemaphore_PermitsExceedCapacity(t *testing.T) {
 		t.Errorf("while it waits: %v", got.err)
 	}
 	fixture.Must(t, h.Release(t.Context()))
+	untilNoClaims(t, ns)
+}
+
+// Readers share the lock, and a writer excludes all others.
+func TestMode_ReadersShareAndWriterExcludes(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "table", v1alpha1.DistLockSpec{})
+	a, b, c := newProgram(t, ns), newProgram(t, ns), newProgram(t, ns)
+	first, err := a.TryAcquire(t.Context(), "table", lock.Shared())
+	fixture.Must(t, err)
+	second, err := b.TryAcquire(t.Context(), "table", lock.Shared())
+	fixture.Must(t, err)
+	if first.Token() >= second.Token() {
+		t.Errorf("token %d after %d", second.Token(), first.Token())
+	}
+	_, err = c.TryAcquire(t.Context(), "table")
+	wantHeldBy(t, err, first)
+	fixture.Must(t, first.Release(t.Context()))
+	_, err = c.TryAcquire(t.Context(), "table", lock.Exclusive())
+	wantHeldBy(t, err, second)
+	fixture.Must(t, second.Release(t.Context()))
+	alone, err := c.TryAcquire(t.Context(), "table")
+	fixture.Must(t, err)
+	_, err = a.TryAcquire(t.Context(), "table", lock.Shared())
+	wantHeldBy(t, err, alone)
+	fixture.Must(t, alone.Release(t.Context()))
+	fixture.Await(t, admin, l, "free", free)
+}
+
+// Holders share a semaphore according to their permits.
+func TestSemaphore_SharedByPermits(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "pool", v1alpha1.DistLockSpec{Capacity: new(int32(3))})
+	startController(t, ns)
+	a, b, c := newProgram(t, ns), newProgram(t, ns), newProgram(t, ns)
+	two, err := a.Acquire(t.Context(), "pool", lock.Permits(2))
+	fixture.Must(t, err)
+	one, err := b.Acquire(t.Context(), "pool") // with a capacity: Shared, one permit
+	fixture.Must(t, err)
+	_, err = c.TryAcquire(t.Context(), "pool")
+	wantHeldBy(t, err, two)
+	waiting := acquire(t, c, "pool", lock.Permits(2))
+	fixture.Await(t, admin, l, "queued", queued(1))
+	behind := acquire(t, b, "pool")
+	fixture.Await(t, admin, l, "queued", queued(2))
+	fixture.Must(t, one.Release(t.Context())) // one permit is free; the head wants two
+	waiting.stillWaits(t)
+	behind.stillWaits(t)
+	fixture.Must(t, two.Release(t.Context())) // both fit now, and are granted in that write
+	x, y := waiting.hold(t), behind.hold(t)
+	if x.Token() != y.Token() || x.Token() <= two.Token() {
+		t.Errorf("tokens %d and %d after %d", x.Token(), y.Token(), two.Token())
+	}
+	if now := read(t, l); len(now.Status.Holders) != 2 {
+		t.Errorf("holders: %+v", now.Status.Holders)
+	}
+	alone := acquire(t, a, "pool", lock.Exclusive())
+	fixture.Await(t, admin, l, "queued", queued(1))
+	fixture.Must(t, x.Release(t.Context()))
+	alone.stillWaits(t)
+	fixture.Must(t, y.Release(t.Context()))
+	fixture.Must(t, alone.hold(t).Release(t.Context()))
+	fixture.Await(t, admin, l, "free", free)
 	untilNoClaims(t, ns)
 }

@@ -4,17 +4,18 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 
@@ -89,37 +90,6 @@ func asHolder(t *testing.T, ns string) func(*rest.Config) {
 }
 
 const expired = `{"type":"ERROR","object":{"kind":"Status","apiVersion":"v1","status":"Failure","message":"too old","reason":"Expired","code":410}}` + "\n"
-
-// With an hour's lease no safety net catches the waiter: only its watch does.
-func TestWatch_RestartedWhenExpired(t *testing.T) {
-	t.Parallel()
-	for name, answer := range map[string]handler{
-		"in the watch": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
-			a := answered(req, http.StatusOK, http.Header{"Content-Type": []string{"application/json"}})
-			a.Body = io.NopCloser(strings.NewReader(expired))
-			return a, nil
-		},
-		"before the watch": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
-			return answered(req, http.StatusGone, nil), nil
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			onVirtualTime(t, func(t *testing.T, ns string) {
-				l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-				p, q := newProgram(t, ns), newProgram(t, ns)
-				h, err := p.Acquire(t.Context(), "ledger")
-				fixture.Must(t, err)
-				q.once("WATCH distlocks", answer)
-				waiting := acquire(t, q, "ledger")
-				q.awaitRequests(t, "WATCH distlocks", 2)
-				enqueue(t, l)
-				fixture.Must(t, h.Release(t.Context()))
-				fixture.Must(t, waiting.hold(t).Release(t.Context()))
-			})
-		})
-	}
-}
 
 // An API server that has just started has not loaded its RBAC rules yet.
 func TestOutage_WaiterSurvives(t *testing.T) {
@@ -209,28 +179,6 @@ func refusesFor(numbers map[string][]int) handler {
 	}
 }
 
-// A waiter gives up when it loses its permissions.
-func TestWait_PermissionRemoved(t *testing.T) {
-	t.Parallel()
-	onVirtualTime(t, func(t *testing.T, ns string) {
-		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
-		clock := &lock.Clock{}
-		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
-		_, err := p.Acquire(t.Context(), "ledger")
-		fixture.Must(t, err)
-		waiting := acquire(t, q, "ledger")
-		q.awaitRequests(t, "GET distlocks", 2)
-		q.behave(forbids)
-		fixture.Until(t, "given up", func() bool {
-			clock.Jump(10*time.Millisecond, 0)
-			return len(waiting.done) > 0
-		})
-		if got := waiting.result(t); !apierrors.IsForbidden(got.err) {
-			t.Errorf("got %v", got.err)
-		}
-	})
-}
-
 // A holder stops at its own deadline while etcd is stalled.
 func TestOutage_EtcdStalls_Slow(t *testing.T) {
 	ns := namespace(t)
@@ -268,21 +216,63 @@ func TestOutage_EtcdStalls_Slow(t *testing.T) {
 	fixture.Must(t, next.Check(t.Context()))
 }
 
-// The lock was written before the API server started, which remembers no watch from then.
-func TestRequestCount_NoPollingDuringLongHold_Slow(t *testing.T) {
-	ns := controlPlane.Namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 12})
-	l.Status.Holders, l.Status.FencingToken = []v1alpha1.Hold{stored("job", 0)}, 1
-	fixture.Must(t, admin.Status().Update(t.Context(), l))
-	lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
-	controlPlane.APIServer.Stop()
-	fixture.Must(t, controlPlane.APIServer.Start(t.Context()))
-	p := newProgram(t, ns)
-	waiting := acquire(t, p, "ledger")
-	p.awaitRequests(t, "GET distlocks", 7)                       // one to try, one after the watch began, then one in a quarter of the lease and more
-	if asked := p.taken(); count(asked, "WATCH distlocks") > 3 { // what has just started may end some
-		t.Errorf("it waits with %q", asked)
+// rbacDenial is the response of an API server that has not loaded its RBAC rules, or whose rules deny the request.
+const rbacDenial = `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Forbidden","code":403,` +
+	`"message":"distlocks.distlock.dev is forbidden: User \"app\" cannot get resource \"distlocks\""}`
+
+// restarting refuses connections, then denies every request, and then works.
+func restarting(down, denying time.Duration) handler {
+	began := time.Now()
+	return func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+		switch since := time.Since(began); {
+		case since < down:
+			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+		case since < down+denying:
+			denial := answered(req, http.StatusForbidden, http.Header{"Content-Type": {"application/json"}})
+			denial.Body = io.NopCloser(strings.NewReader(rbacDenial))
+			return denial, nil
+		}
+		return next.RoundTrip(req)
 	}
-	waiting.cancel()
-	waiting.result(t)
+}
+
+// Calls that wait through an outage also wait through the denials of the starting API server. A lack of permission is
+// reported at once, or soon after the outage.
+func TestOutage_StartingServerDenies(t *testing.T) {
+	t.Parallel()
+	work := func(context.Context, *lock.Hold) error { return nil }
+	calls := map[string]func(context.Context, *program) error{
+		"Do with Wait": func(ctx context.Context, p *program) error { return p.Do(ctx, "ledger", work, lock.Wait(time.Minute)) },
+		"Lead":         func(ctx context.Context, p *program) error { return p.Lead(ctx, "ledger", work) },
+		"Lead with Wait": func(ctx context.Context, p *program) error {
+			return p.Lead(ctx, "ledger", work, lock.Wait(time.Minute))
+		},
+	}
+	for name, c := range map[string]struct {
+		down, denying, within time.Duration
+		denied                bool
+	}{
+		"a restart":                     {down: 3 * time.Second, denying: 4 * time.Second, within: 12 * time.Second},
+		"no permission":                 {denying: time.Hour, denied: true},
+		"no permission after a restart": {down: 3 * time.Second, denying: time.Hour, within: 20 * time.Second, denied: true},
+	} {
+		for callName, call := range calls {
+			t.Run(name+"/"+callName, func(t *testing.T) {
+				t.Parallel()
+				onVirtualTime(t, func(t *testing.T, ns string) {
+					lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+					p := newProgram(t, ns)
+					p.behave(restarting(c.down, c.denying))
+					began := time.Now()
+					err := call(t.Context(), p)
+					if took := time.Since(began); (err != nil) != c.denied || took > c.within {
+						t.Fatalf("got %v after %s", err, took)
+					}
+					if c.denied && !strings.Contains(err.Error(), "bind the ClusterRole") {
+						t.Errorf("the error has no remedy: %v", err)
+					}
+				})
+			})
+		}
+	}
 }

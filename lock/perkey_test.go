@@ -9,9 +9,17 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -185,4 +193,129 @@ func TestPerKey_MisspelledParent(t *testing.T) {
 		t.Errorf("permits: got %v", err)
 	}
 	untilNoClaims(t, ns)
+}
+
+// At the limit, a new key is rejected until an idle key is evicted.
+func TestPerKey_LimitReached(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns, func(r *controllers.Reconciler) { r.MaxKeys = 2 })
+	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
+	p := newProgram(t, ns).Client
+	first := holdOn(t, p, "orders.1")
+	holdOn(t, p, "orders.2", lock.Shared())
+	lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
+	lockIn(t, ns, "another", v1alpha1.DistLockSpec{})
+	fixture.Must(t, holdOn(t, p, "another,other").Release(t.Context())) // the controller has seen the keys by now
+	for _, names := range [][]string{{"orders.3"}, {"other", "orders.3"}} {
+		_, err := p.AcquireAll(t.Context(), names, lock.Wait(time.Minute))
+		if !errors.Is(err, lock.ErrTooManyKeys) || !strings.Contains(err.Error(), "--max-keys") {
+			t.Fatalf("%q: %v", names, err)
+		}
+	}
+	holdOn(t, p, "orders.2", lock.Shared())
+	fixture.Must(t, first.Release(t.Context()))
+	fixture.Until(t, "admitted", func() bool { return p.Do(t.Context(), "orders.3", nothing) == nil })
+}
+
+// An idle key is deleted after the configured retention.
+func TestPerKey_Retention(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns, func(r *controllers.Reconciler) { r.KeyRetention = time.Second })
+	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
+	p := newProgram(t, ns).Client
+	first := holdOn(t, p, "orders.1")
+	fixture.Must(t, first.Release(t.Context()))
+	fixture.Until(t, "deleted", func() bool {
+		return apierrors.IsNotFound(admin.Get(t.Context(), types.NamespacedName{Namespace: ns, Name: "orders.1"}, &v1alpha1.DistLock{}))
+	})
+	wantEqual(t, "greater token", holdOn(t, p, "orders.1").Token() > first.Token(), true)
+}
+
+// A quota that allows no more keys is named in the error, with the remedy.
+func TestPerKey_QuotaReached(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
+	full := corev1.ResourceList{"count/distlocks.distlock.dev": resource.MustParse("1")}
+	quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "distlock"}, Spec: corev1.ResourceQuotaSpec{Hard: full}}
+	fixture.Must(t, admin.Create(t.Context(), quota))
+	quota.Status = corev1.ResourceQuotaStatus{Hard: full, Used: full} // as the quota controller would
+	fixture.Must(t, admin.Status().Update(t.Context(), quota))
+	fixture.Until(t, "the quota is enforced", func() bool {
+		probe := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "probe"}}
+		err := admin.Create(t.Context(), probe, client.DryRunAll)
+		return err != nil && strings.Contains(err.Error(), "exceeded quota")
+	})
+	err := newProgram(t, ns).Do(t.Context(), "orders.1", nothing, lock.Wait(time.Minute))
+	if !errors.Is(err, lock.ErrTooManyKeys) || !strings.Contains(err.Error(), "exceeded quota: distlock") || !strings.Contains(err.Error(), "raise the ResourceQuota") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// createHeldKey creates a key that another client holds, in place of the controller.
+func createHeldKey(t *testing.T, parent *v1alpha1.DistLock, name string) {
+	t.Helper()
+	key := protocol.LockForKey(parent, name)
+	fixture.Must(t, admin.Create(t.Context(), key))
+	s, err := protocol.StateOf(key)
+	fixture.Must(t, err)
+	s, err = s.Grant(protocol.NewWaiter(key.Spec, "other", nil, nil, new(int32(3600)), nil), time.Now())
+	fixture.Must(t, err)
+	key.Status = s.Status
+	fixture.Must(t, admin.Status().Update(t.Context(), key))
+}
+
+// A timeout quotes the rejection in the claim only while the key is missing, and matches what it would without the quote.
+func TestPerKey_RejectionInTimeout(t *testing.T) {
+	t.Parallel()
+	const rejection = "the label team is required"
+	for name, c := range map[string]struct {
+		locks         []string
+		created       string // after the rejection
+		want, wantNot error
+		wantQuote     bool
+	}{
+		"missing":                 {locks: []string{"orders.1"}, want: lock.ErrNotMade, wantNot: lock.ErrBusy, wantQuote: true},
+		"other key answered":      {locks: []string{"orders.1"}, created: "orders.2", want: lock.ErrBusy, wantNot: lock.ErrNotMade, wantQuote: true},
+		"created":                 {locks: []string{"orders.1"}, created: "orders.1", want: lock.ErrHeld, wantNot: lock.ErrNotMade},
+		"multi-lock, two missing": {locks: []string{"orders.1", "orders.3"}, want: lock.ErrNotMade, wantNot: lock.ErrBusy, wantQuote: true},
+		"multi-lock, created":     {locks: []string{"orders.1", "orders.3"}, created: "orders.1", want: lock.ErrHeld, wantNot: lock.ErrNotMade},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onVirtualTime(t, func(t *testing.T, ns string) {
+				parent := lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
+				p := newProgram(t, ns)
+				result, other := make(chan error, 1), make(chan error, 1)
+				go func() {
+					_, err := p.AcquireAll(t.Context(), c.locks, lock.Wait(30*time.Second))
+					result <- err
+				}()
+				<-time.After(time.Second)
+				var claims v1alpha1.LockClaimList
+				fixture.Must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
+				claim := &claims.Items[0]
+				lockclaim.SetCondition(claim, metav1.ConditionFalse, v1alpha1.ReasonLockNotFound, lockclaim.KeyRejectionMessage("orders.1", rejection))
+				fixture.Must(t, admin.Status().Update(t.Context(), claim))
+				go func() {
+					_, err := p.Acquire(t.Context(), "orders.2", lock.Wait(25*time.Second))
+					other <- err
+				}()
+				<-time.After(5 * time.Second)
+				if c.created != "" {
+					createHeldKey(t, parent, c.created)
+				}
+				if err := <-other; err == nil || strings.Contains(err.Error(), rejection) {
+					t.Errorf("the request for another key: %v", err)
+				}
+				err := <-result
+				if !errors.Is(err, c.want) || errors.Is(err, c.wantNot) || strings.Contains(err.Error(), rejection) != c.wantQuote {
+					t.Errorf("got %v", err)
+				}
+			})
+		})
+	}
 }

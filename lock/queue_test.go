@@ -2,9 +2,10 @@ package lock_test
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
-	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -87,49 +88,6 @@ func TestOwner_RecreatedPodIsDistinct(t *testing.T) {
 	fixture.Must(t, next.err)
 	if next.Token() <= first.Token() || next.Owner() == first.Owner() {
 		t.Errorf("%s with token %d after %s with token %d", next.Owner(), next.Token(), first.Owner(), first.Token())
-	}
-}
-
-// If fifty clients race for a free lock, exactly one acquires it.
-func TestContention_OneOfFiftyWins(t *testing.T) {
-	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	const n = 50
-	all := make([]*program, n)
-	for i := range all {
-		all[i] = newProgram(t, ns)
-	}
-	start := make(chan struct{})
-	var trying sync.WaitGroup
-	var mu sync.Mutex
-	var won []*lock.Hold
-	for _, p := range all {
-		trying.Go(func() {
-			<-start
-			h, err := p.TryAcquire(t.Context(), "ledger")
-			if err != nil {
-				wantIs(t, err, lock.ErrHeld)
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			won = append(won, h)
-		})
-	}
-	close(start)
-	trying.Wait()
-	if now := read(t, l); len(won) != 1 || now.Status.Holders[0].Owner != won[0].Owner() {
-		t.Fatalf("%d won: %+v", len(won), now.Status)
-	}
-	asked, most := 0, 0
-	for _, p := range all {
-		k := len(p.taken())
-		asked, most = asked+k, max(most, k)
-	}
-	t.Logf("%d requests in all, at most %d by one", asked, most)
-	if most > 3 { // a read, a write that conflicts, and a read
-		t.Errorf("%d requests by one", most)
 	}
 }
 
@@ -247,5 +205,79 @@ func TestClaim_OrphanIsGrantedOnlyOnce_Slow(t *testing.T) {
 			dead.behave(nil)
 			gone.result(t)
 		})
+	}
+}
+
+// No request overtakes the stored queue.
+func TestQueue_NotOvertaken(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "table", v1alpha1.DistLockSpec{})
+	startController(t, ns)
+	reader, writer, late := newProgram(t, ns), newProgram(t, ns), newProgram(t, ns)
+	reading, err := reader.Acquire(t.Context(), "table", lock.Shared())
+	fixture.Must(t, err)
+	writing := acquire(t, writer, "table")
+	fixture.Await(t, admin, l, "queued", queued(1))
+	_, err = late.TryAcquire(t.Context(), "table", lock.Shared()) // it would fit with the first
+	var held *lock.HeldError
+	if !errors.As(err, &held) || held.Waiting != 1 {
+		t.Fatalf("got %v", err)
+	}
+	behind := acquire(t, late, "table", lock.Shared())
+	fixture.Await(t, admin, l, "queued", queued(2))
+	fixture.Must(t, reading.Release(t.Context()))
+	w := writing.hold(t)
+	behind.stillWaits(t)
+	fixture.Must(t, w.Release(t.Context()))
+	r := behind.hold(t)
+	if r.Token() <= w.Token() || w.Token() <= reading.Token() {
+		t.Errorf("tokens %d, %d, %d", reading.Token(), w.Token(), r.Token())
+	}
+	fixture.Must(t, r.Release(t.Context()))
+}
+
+// Where a lock is free although others wait, it is given to them, also by a client that is not
+// in the queue itself.
+func TestQueue_FreeLockIsGrantedToFirstWaiter(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		l.Status.Queue = []v1alpha1.Waiter{{Owner: "claim/first", Mode: v1alpha1.Exclusive, Permits: 1, LeaseDurationSeconds: new(int32(15))}}
+		fixture.Must(t, admin.Status().Update(t.Context(), l))
+		p := newProgram(t, ns)
+		_, err := p.TryAcquire(t.Context(), "ledger")
+		if !errors.Is(err, lock.ErrHeld) {
+			t.Fatalf("got %v", err)
+		}
+		now := read(t, l)
+		if len(now.Status.Holders) != 1 || now.Status.Holders[0].Owner != "claim/first" || len(now.Status.Queue) != 0 {
+			t.Errorf("got %+v, want it handed to the head of the queue", now.Status)
+		}
+	})
+}
+
+// A waiter outside a pod is killed, so nothing shows that it is gone.
+func TestQueue_KilledWaiterGrantedOnce_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+	startController(t, ns)
+	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger", lock.Lease(time.Minute))
+	fixture.Must(t, err)
+	a := startProgram(t, ns, controlPlane.Kubeconfig(), &register{})
+	fixture.Await(t, admin, l, "queued", queued(1))
+	a.signal(syscall.SIGKILL)
+	<-a.Done()
+	fixture.Must(t, h.Release(t.Context()))
+	granted := fixture.Await(t, admin, l, "granted", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted != h.Owner() })
+	now := fixture.Await(t, admin, l, "free", free)
+	if now.Status.FencingToken != granted.Status.FencingToken {
+		t.Errorf("granted again: %+v", now.Status)
+	}
+	var claims v1alpha1.LockClaimList
+	fixture.Must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
+	if len(claims.Items) != 0 {
+		t.Errorf("left: %+v", claims.Items)
 	}
 }

@@ -241,3 +241,22 @@ func allocated() int64 {
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)
 }
+
+// The lock was written before the API server started, which remembers no watch from then.
+func TestRequestCount_NoPollingDuringLongHold_Slow(t *testing.T) {
+	ns := controlPlane.Namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 12})
+	l.Status.Holders, l.Status.FencingToken = []v1alpha1.Hold{stored("job", 0)}, 1
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
+	lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
+	controlPlane.APIServer.Stop()
+	fixture.Must(t, controlPlane.APIServer.Start(t.Context()))
+	p := newProgram(t, ns)
+	waiting := acquire(t, p, "ledger")
+	p.awaitRequests(t, "GET distlocks", 7)                       // one to try, one after the watch began, then one in a quarter of the lease and more
+	if asked := p.taken(); count(asked, "WATCH distlocks") > 3 { // what has just started may end some
+		t.Errorf("it waits with %q", asked)
+	}
+	waiting.cancel()
+	waiting.result(t)
+}

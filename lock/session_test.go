@@ -364,3 +364,22 @@ func TestSession_AcquiresInOneWriteAndLosesHoldsTogether(t *testing.T) {
 		}
 	})
 }
+
+// A bound hold has no lease, and never ends by time.
+func TestSession_BoundHoldNeverExpires(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		l.Status.Holders = []v1alpha1.Hold{stored("job/a/1", 0)}
+		l.Status.FencingToken = 1
+		fixture.Must(t, admin.Status().Update(t.Context(), l))
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		for range 2 {
+			if _, err := p.TryAcquire(t.Context(), "ledger"); err == nil {
+				t.Fatal("it was expired")
+			}
+			clock.Jump(24*time.Hour, 24*time.Hour)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package lock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -173,4 +174,12 @@ func edit(t *testing.T, l *v1alpha1.DistLock, change func(*v1alpha1.DistLockStat
 
 func listFrom(version string) *metav1.ListOptions {
 	return &metav1.ListOptions{ResourceVersion: version}
+}
+
+func wantHeldBy(t *testing.T, err error, h *lock.Hold) {
+	t.Helper()
+	var held *lock.HeldError
+	if !errors.Is(err, lock.ErrHeld) || !errors.As(err, &held) || held.Holder != h.Owner() || held.Token != h.Token() {
+		t.Errorf("got %v, want held by %s with token %d", err, h.Owner(), h.Token())
+	}
 }

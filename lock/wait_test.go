@@ -1,6 +1,7 @@
 package lock_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -341,4 +343,93 @@ func TestWait_WokenDespiteUnansweredRelease(t *testing.T) {
 	}
 	p.behave(nil)
 	fixture.Must(t, hold.Release(t.Context()))
+}
+
+// Where there is a controller, it grants the lock in order. If all that wait took the lock
+// themselves, they would get in each other's way, and in the controller's.
+func TestWait_FallsBackToDirectAcquisition(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
+		first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
+		fixture.Must(t, err)
+		p := newProgram(t, ns)
+		reads := make(chan bool, 100) // whether it shows the lock free
+		p.behave(only("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			answer, err := next.RoundTrip(req)
+			if err != nil {
+				return nil, err
+			}
+			body, err := io.ReadAll(answer.Body)
+			answer.Body = io.NopCloser(bytes.NewReader(body))
+			reads <- !bytes.Contains(body, []byte(`"holders"`))
+			return answer, err
+		}))
+		waiting := acquire(t, p, "ledger")
+		<-reads // to try
+		<-reads // after the watch began
+		p.taken()
+		fixture.Must(t, first.Release(t.Context()))
+		h := waiting.hold(t)
+		writes, free := count(p.taken(), "PUT distlocks/status"), 0
+		for len(reads) > 0 {
+			if <-reads {
+				free++
+			}
+		}
+		if free != 2 || writes != 1 {
+			t.Errorf("%d reads and %d writes when it was free, want 2 and 1", free, writes)
+		}
+		if now := read(t, l); now.Status.Holders[0].Owner != h.Owner() {
+			t.Errorf("holders: %+v", now.Status.Holders)
+		}
+		fixture.Must(t, h.Release(t.Context()))
+		untilNoClaims(t, ns)
+	})
+}
+
+// A waiter gets ErrNoLock if the lock is deleted.
+func TestWait_LockDeleted(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+		holder, waiter := newProgram(t, ns), newProgram(t, ns)
+		h, err := holder.Acquire(t.Context(), "ledger")
+		fixture.Must(t, err)
+		waiting := acquire(t, waiter, "ledger")
+		waiter.awaitRequest(t, "WATCH distlocks")
+		// The lock must be released and deleted in one step, because a held lock can't be deleted and a free one would
+		// be acquired.
+		heldUp, letGo := held()
+		waiter.behave(heldUp)
+		fixture.Must(t, h.Release(t.Context()))
+		fixture.Must(t, admin.Delete(t.Context(), l))
+		letGo()
+		if got := waiting.result(t); !errors.Is(got.err, lock.ErrNoLock) {
+			t.Errorf("got %v", got.err)
+		}
+		untilNoClaims(t, ns)
+	})
+}
+
+// A waiter gives up when it loses its permissions.
+func TestWait_PermissionRemoved(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+		clock := &lock.Clock{}
+		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
+		_, err := p.Acquire(t.Context(), "ledger")
+		fixture.Must(t, err)
+		waiting := acquire(t, q, "ledger")
+		q.awaitRequests(t, "GET distlocks", 2)
+		q.behave(forbids)
+		fixture.Until(t, "given up", func() bool {
+			clock.Jump(10*time.Millisecond, 0)
+			return len(waiting.done) > 0
+		})
+		if got := waiting.result(t); !apierrors.IsForbidden(got.err) {
+			t.Errorf("got %v", got.err)
+		}
+	})
 }

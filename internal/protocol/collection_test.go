@@ -50,3 +50,12 @@ func TestCanCollect_BehindOlderRequest(t *testing.T) {
 		}
 	}
 }
+
+// A multi-lock request without a timeout is in no hurry, and keeps no lock from other waiters at first.
+func TestCollectionDelay_NoTimeout(t *testing.T) {
+	claim := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: "a,b"}}
+	protocol.AnnotateWait(claim, 0)
+	if got := protocol.CollectionDelay(request.FromClaim(claim)); got != 5*time.Minute {
+		t.Errorf("got %s, want the longest delay", got)
+	}
+}

@@ -306,3 +306,19 @@ func TestGrant_NotOnOutgoingLock(t *testing.T) {
 		}
 	}
 }
+
+// A client admits its callers by the free permits. Too many would overload the lock.
+func TestFreePermits_HeldSemaphore(t *testing.T) {
+	for name, c := range map[string]struct {
+		holder v1alpha1.Waiter
+		want   int
+	}{
+		"shared holder":    {holder: shared("a", 2), want: 3},
+		"exclusive holder": {holder: exclusive("a"), want: 0},
+	} {
+		s := lockWith(semaphore(5), holdOf(protocol.Request{Waiter: c.holder}))
+		if got := s.FreePermits(); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}

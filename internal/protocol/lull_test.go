@@ -122,3 +122,15 @@ func TestRenewalsAhead_Table(t *testing.T) {
 		}
 	}
 }
+
+// A change to a Job's hold is no renewal, and does not end the lull that a leased holder needs.
+func TestLull_BoundHoldIsNoRenewal(t *testing.T) {
+	leased := v1alpha1.Hold{Owner: "client", Mode: v1alpha1.Shared, LeaseDurationSeconds: new(int32(60))}
+	job := v1alpha1.Hold{Owner: "job", Mode: v1alpha1.Shared}
+	ages := map[string]time.Duration{leased.Owner: protocol.RenewalInterval(time.Minute) + time.Second, job.Owner: time.Millisecond}
+	unchanged := func(owner string) time.Duration { return ages[owner] }
+	lull := protocol.Lull{Began: noon, Took: 100 * time.Millisecond, Holds: []v1alpha1.Hold{leased, job}}
+	if lull.Left(noon.Add(protocol.LongestLull(lull.Took)-time.Millisecond), unchanged) == 0 {
+		t.Error("the lull has ended before the renewal that is due")
+	}
+}

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -209,36 +208,6 @@ func TestBusyLock_ReleaseWithoutClaim_Slow(t *testing.T) {
 	})
 }
 
-// Once a key exists, its requests no longer take turns to create claims, however quickly they arrive.
-func TestNewKeys_HotKeyLeavesTheLimit(t *testing.T) {
-	const interval, requests = 20 * time.Millisecond, 400
-	slowWrites := locktest.Latency{Lag: time.Millisecond, Write: func() time.Duration { return 30 * time.Millisecond }}
-	simulate(t, "try-locks of a held mutex", func(t *testing.T, s *locktest.Server) {
-		s.SetLatency(slowWrites)
-		c := s.Client()
-		results := every(interval, requests, func() error {
-			return c.TryDo(t.Context(), "a.hot", workFor(20*time.Second), lock.Wait(2*time.Second))
-		})
-		wantNoErrors(t, results.errorsExcept(lock.ErrHeld))
-		if median := results.percentile(50); median > 100*time.Millisecond {
-			t.Errorf("the median try-lock of a held lock took %s", median)
-		}
-	})
-	for name, key := range map[string]string{"existing semaphore": "a.old", "new semaphore": "a.hot"} {
-		simulate(t, name, func(t *testing.T, s *locktest.Server) {
-			s.Apply("a", v1alpha1.DistLockSpec{PerKey: true, Capacity: new(int32(50))})
-			s.SetLatency(slowWrites)
-			c := s.Client()
-			fixture.Must(t, c.Do(t.Context(), "a.old", nothing))
-			results := every(interval, requests, func() error { return c.Do(t.Context(), key, nothing, lock.Wait(time.Minute)) })
-			wantNoErrors(t, results.errorsExcept(nil))
-			if median := results.percentile(50); median > 500*time.Millisecond {
-				t.Errorf("the median call took %s, and the longest %s", median, results.percentile(100))
-			}
-		})
-	}
-}
-
 // A direct release whose request is lost must switch to its claim once the next attempt finds the lock busy.
 func TestBusyLock_HedgedReleaseSwitchesToClaim(t *testing.T) {
 	simulate(t, "lost request", func(t *testing.T, s *locktest.Server) {
@@ -298,20 +267,6 @@ func rejectKeys(next http.RoundTripper, req *http.Request) (*http.Response, erro
 	body, err := json.Marshal(claim)
 	response.Body = io.NopCloser(bytes.NewReader(body))
 	return response, err
-}
-
-// At the key limit or a quota, each request learns that, and does not blame the controller after its whole timeout.
-func TestNewKeys_RejectionReachesAllRequests(t *testing.T) {
-	simulate(t, "five per second", func(t *testing.T, s *locktest.Server) {
-		s.StopController()
-		c := faultyClient(t, s, rejectKeys)
-		var orders atomic.Int64
-		results := every(200*time.Millisecond, 100, func() error {
-			return c.Do(t.Context(), lock.Key("a", strconv.FormatInt(orders.Add(1), 10)), nothing, lock.Wait(10*time.Second))
-		})
-		t.Logf("the median call took %s", results.percentile(50))
-		wantNoErrors(t, results.errorsExcept(lock.ErrTooManyKeys))
-	})
 }
 
 // Without a controller, a request gets a free permit although the semaphore was full for a moment.

@@ -3,7 +3,6 @@ package locktest_test
 import (
 	"context"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -245,66 +244,6 @@ func TestMutex_ShortQueue(t *testing.T) {
 		share := r.PerSecond * (saleWork + write).Seconds()
 		if r.Err != nil || share < 0.85 {
 			t.Errorf("%.0f%% of one section per work and write, and error %v", 100*share, r.Err)
-		}
-	})
-}
-
-// Excess requests for new keys wait in the client, and fail with ErrBusy. A stopped controller is still blamed.
-func TestNewKeys_Excess(t *testing.T) {
-	const requests = 200
-	request := func(t *testing.T, c *lock.Client) []error {
-		keys := make([]string, requests)
-		for i := range keys {
-			keys[i] = lock.Key("a", strings.Repeat("k", i+1))
-		}
-		return concurrently(keys, func(key string) error {
-			advance(time.Duration(slices.Index(keys, key)) * time.Microsecond) // only on virtual time can all deadlines be equal
-			return c.Do(t.Context(), key, nothing, lock.Wait(time.Second))
-		})
-	}
-	simulate(t, "slow controller", func(t *testing.T, s *locktest.Server) {
-		l := newSale(t, s, "mutex", 1)
-		s.SetLatency(locktest.Latency{Lag: 200 * time.Millisecond})
-		errs := request(t, l.clients()[0])
-		wantBusy(t, errs)
-		if served, claims := requests-len(errs), int(l.claims.Load()); served == 0 || claims > served+20 {
-			t.Errorf("%d claims for %d served requests", claims, served)
-		}
-	})
-	simulate(t, "stopped controller", func(t *testing.T, s *locktest.Server) {
-		s.StopController()
-		for _, err := range request(t, s.Client()) {
-			wantIs(t, err, lock.ErrNotMade)
-		}
-	})
-}
-
-// A client's requests for one new key keep their order while they wait behind other keys.
-func TestNewKeys_OrderOfOneKey(t *testing.T) {
-	simulate(t, "behind other keys", func(t *testing.T, s *locktest.Server) {
-		c := newSale(t, s, "mutex", 1).clients()[0]
-		restart := s.StopController()
-		var calls sync.WaitGroup
-		for i := range 20 {
-			calls.Go(func() {
-				_ = c.Do(t.Context(), lock.Key("a", strings.Repeat("k", i+1)), nothing, lock.Wait(time.Minute))
-			})
-		}
-		var order []int
-		for i := range 5 {
-			advance(100 * time.Millisecond)
-			calls.Go(func() {
-				fixture.Must(t, c.Do(t.Context(), "a.ordered", func(context.Context, *lock.Hold) error {
-					order = append(order, i)
-					return nil
-				}, lock.Wait(time.Minute)))
-			})
-		}
-		advance(100 * time.Millisecond)
-		restart()
-		calls.Wait()
-		if len(order) != 5 || !slices.IsSorted(order) {
-			t.Errorf("served in the order %v", order)
 		}
 	})
 }

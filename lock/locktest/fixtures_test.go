@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"regexp"
 	"runtime/pprof"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -178,4 +179,17 @@ func eachKind(t *testing.T, test func(*testing.T, *locktest.Server, holder)) {
 	for _, kind := range kinds {
 		simulate(t, kind, func(t *testing.T, s *locktest.Server) { test(t, s, newHolder(t, kind, s, (*locktest.Server).Client)) })
 	}
+}
+
+func wantRecorded(t *testing.T, s *locktest.Server, want bool) {
+	t.Helper()
+	if got := slices.Contains(s.Status("a").Done, "work"); got != want || s.Held("a") {
+		t.Errorf("recorded: %v, want %v; held: %v", got, want, s.Held("a"))
+	}
+}
+
+// hangUntilAborted is a network that neither serves a request nor responds to it.
+func hangUntilAborted(req *http.Request) (*http.Response, error) {
+	<-req.Context().Done()
+	return nil, context.Cause(req.Context())
 }

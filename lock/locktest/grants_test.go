@@ -4,9 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -165,16 +163,11 @@ func TestGrant_OptionsThatImplyExclusive(t *testing.T) {
 	}
 }
 
-// Run-once work that has waited for a busy semaphore is recorded, and the next waiter does not repeat it.
-func TestRunOnce_AfterWaitForBusyLock(t *testing.T) {
+// A later grant to the same owner does not continue a hold, because others can have held the lock in between.
+func TestCheck_OwnerGrantedAgain(t *testing.T) {
 	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
-		s.Apply("a", v1alpha1.DistLockSpec{Capacity: new(int32(10)), Remember: 5})
-		readers := acquireEach(t, s.Client(), slices.Repeat([]string{"a"}, bystanders))
-		first := background(func() error { return s.Client().Do(t.Context(), "a", nothing, lock.Once("invoice")) })
-		synctest.Wait()
-		second := startWaiter(t.Context(), s.Client(), "a", lock.Once("invoice"))
-		wantNoErrors(t, concurrently(readers, func(h *lock.Hold) error { return h.Release(t.Context()) }))
-		fixture.Must(t, <-first)
-		wantIs(t, second.result(t), lock.ErrAlreadyDone)
+		h := s.Hold("a")
+		grantAgain(t, s)
+		wantIs(t, h.Check(t.Context()), lock.ErrLost)
 	})
 }

@@ -171,3 +171,19 @@ func TestHolders_Details(t *testing.T) {
 		}
 	})
 }
+
+// An observer without the permission to read the lock learns that, instead of waiting for changes forever.
+func TestObserve_Forbidden(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		c, w := wiredClient(t, s)
+		w.fail(deniedByRBAC)
+		ctx := within(t, time.Minute)
+		var failure error
+		for _, err := range c.Observe(ctx, "a") {
+			failure = err
+		}
+		if failure == nil || ctx.Err() != nil {
+			t.Errorf("got %v, want the denial", failure)
+		}
+	})
+}

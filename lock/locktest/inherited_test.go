@@ -89,3 +89,18 @@ func TestInherited_OtherEntriesAreEdited(t *testing.T) {
 		fixture.Must(t, inner.Check(t.Context()))
 	})
 }
+
+// An inherited hold lasts exactly as long as the stored hold that it has reentered.
+func TestInherited_EndsWithItsHold(t *testing.T) {
+	simulate(t, "the lock is deleted", func(t *testing.T, s *locktest.Server) {
+		inner := startWaiter(t.Context(), s.Client(), "a", under("a", s.Hold("a").Token()), lock.Reentrant()).granted(t)
+		fixture.Must(t, inner.Check(t.Context()))
+		s.Delete("a")
+		wantIs(t, inner.Check(t.Context()), lock.ErrLost)
+	})
+	simulate(t, "its Job is granted the lock again", func(t *testing.T, s *locktest.Server) {
+		inner := startWaiter(t.Context(), s.Client(), "a", under("a", s.Hold("a").Token()), lock.Reentrant()).granted(t)
+		grantAgain(t, s)
+		wantIs(t, inner.Check(t.Context()), lock.ErrLost)
+	})
+}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
@@ -75,50 +74,6 @@ func wantBusy(t *testing.T, errs []error) {
 	}
 }
 
-// A renewal does not wait for the claim deletion that precedes joining a session.
-func TestSession_ClaimDeletionThrottled(t *testing.T) {
-	simulate(t, "429", func(t *testing.T, s *locktest.Server) {
-		c, w := wiredClient(t, s, lock.Sessions("sessions"))
-		acquireEach(t, c, []string{"b"})
-		advance(20 * time.Second) // the session is open
-		w.failIf(func(req *http.Request) network {
-			return map[string]network{http.MethodDelete: respond(http.StatusTooManyRequests, 1)}[req.Method]
-		})
-		h := acquireEach(t, c, []string{"a.throttled"})[0]
-		advance(time.Minute)
-		fixture.Must(t, causeOf(h))
-		w.fail(nil)
-		advance(10 * time.Second)
-		acquireEach(t, c, []string{"a.prompt"})
-		advance(6 * time.Second) // one renewal
-		for _, name := range []string{"a.throttled", "a.prompt"} {
-			if !protocol.InSession(s.Status(name).Holders[0]) {
-				t.Errorf("%s has not joined the session", name)
-			}
-		}
-	})
-}
-
-// A burst of slow releases delays no renewal, and is not reported as an outage.
-func TestRelease_Burst(t *testing.T) {
-	simulate(t, "session", func(t *testing.T, s *locktest.Server) {
-		c, w := wiredClient(t, s, lock.Sessions("sessions"))
-		names := createLocks(s, "l", 801)
-		holds := acquireEach(t, c, names)
-		advance(20 * time.Second)
-		w.delay(2500 * time.Millisecond)
-		errs := concurrently(holds[1:], func(h *lock.Hold) error { return h.Release(t.Context()) })
-		advance(time.Minute)
-		fixture.Must(t, causeOf(holds[0]))
-		wantBusy(t, errs)
-		for _, name := range names[1:] {
-			if s.Held(name) {
-				t.Fatalf("%s was never released", name)
-			}
-		}
-	})
-}
-
 // Renewals that are due together do not wait for each other.
 func TestRenewal_SimultaneousRenewalsRunConcurrently(t *testing.T) {
 	simulate(t, "slow", func(t *testing.T, s *locktest.Server) {
@@ -127,51 +82,6 @@ func TestRenewal_SimultaneousRenewalsRunConcurrently(t *testing.T) {
 		w.delay(2500 * time.Millisecond)
 		advance(20 * time.Second)
 		wantNoErrors(t, concurrently(holds, causeOf))
-	})
-}
-
-// Calls wait in the client's own queue until their timeout, and then report that.
-func TestAcquire_Burst(t *testing.T) {
-	simulate(t, "enough time", func(t *testing.T, s *locktest.Server) {
-		c, w := wiredClient(t, s)
-		w.delay(300 * time.Millisecond)
-		wantNoErrors(t, concurrently(createLocks(s, "l", crowdSize), func(name string) error { return c.Do(t.Context(), name, nothing) }))
-	})
-	simulate(t, "too little time", func(t *testing.T, s *locktest.Server) {
-		c, w := wiredClient(t, s)
-		w.delay(300 * time.Millisecond)
-		names := createLocks(s, "l", 300)
-		for i := range 100 {
-			names = append(names, fmt.Sprint("a.new", i))
-		}
-		wantBusy(t, concurrently(names, func(name string) error { return c.Do(t.Context(), name, nothing, lock.Wait(4*time.Second)) }))
-	})
-	simulate(t, "outage", func(t *testing.T, s *locktest.Server) {
-		c, w := wiredClient(t, s)
-		fixture.Must(t, c.Do(t.Context(), "a", nothing))
-		w.fail(outages["silent"])
-		began := time.Now()
-		errs := concurrently(createLocks(s, "l", 500), func(name string) error { return c.Do(t.Context(), name, nothing) })
-		if len(errs) != 500 || errors.Is(errors.Join(errs...), lock.ErrBusy) || time.Since(began) > 20*time.Second {
-			t.Errorf("%d errors after %s", len(errs), time.Since(began))
-		}
-	})
-}
-
-// A canceled request gives up its grant ahead of the client's other requests.
-func TestWithdrawal_DuringBurst(t *testing.T) {
-	simulate(t, "queued", func(t *testing.T, s *locktest.Server) {
-		c, w := wiredClient(t, s)
-		s.Hold("a")
-		w.delay(300 * time.Millisecond)
-		background(func() error { return c.Do(t.Context(), "a", nothing, lock.Wait(3*time.Second)) })
-		advance(2 * time.Second)
-		names := createLocks(s, "l", 1000)
-		go concurrently(names, func(name string) error { return c.Do(t.Context(), name, nothing) })
-		advance(2 * time.Second)
-		if len(s.Status("a").Queue) > 0 {
-			t.Error("the canceled request is still queued")
-		}
 	})
 }
 

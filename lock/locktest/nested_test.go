@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/runsettings"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
@@ -135,5 +137,95 @@ func TestNested_EnvironmentOnlyWhileHeld(t *testing.T) {
 		advance(5 * time.Second)
 		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
 		wantIs(t, c.Do(t.Context(), "a", nothing, lock.Reentrant(), lock.Wait(time.Second)), lock.ErrHeld, context.DeadlineExceeded)
+	})
+}
+
+// under returns the option for a request from a process that runs under a hold of a lock, such as that of its Job.
+func under(name string, token int64) lock.Option {
+	return runsettings.Option[lock.Option](runsettings.Settings{Enclosing: enclosing.Holds{}.With(name, token, "")})
+}
+
+// A nested request that another holder's release can serve is not mistaken for a deadlock.
+func TestNested_NoFalseDeadlock(t *testing.T) {
+	for name, start := range map[string]func(*testing.T, *locktest.Server, *lock.Hold) *waiter{
+		"a writer queues behind it": func(t *testing.T, s *locktest.Server, own *lock.Hold) *waiter {
+			nested := startWaiter(own.Context(), s.Client(), "a")
+			startWaiter(t.Context(), s.Client(), "a", lock.Exclusive())
+			return nested
+		},
+		"it overtakes a writer": func(t *testing.T, s *locktest.Server, own *lock.Hold) *waiter {
+			startWaiter(t.Context(), s.Client(), "a", lock.Exclusive())
+			return startWaiter(own.Context(), s.Client(), "a", lock.Ahead(time.Minute))
+		},
+		"it has reentered its Job's hold": func(t *testing.T, s *locktest.Server, own *lock.Hold) *waiter {
+			c := s.Client()
+			inner := startWaiter(t.Context(), c, "a", under("a", own.Token()), lock.Reentrant()).granted(t)
+			return startWaiter(inner.Context(), c, "a", under("a", own.Token()))
+		},
+		"its Job's hold has ended": func(t *testing.T, s *locktest.Server, own *lock.Hold) *waiter {
+			fixture.Must(t, own.Release(t.Context()))
+			return startWaiter(t.Context(), s.Client(), "a", under("a", own.Token()), lock.Exclusive())
+		},
+	} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			withPermits(s, 2)
+			other := s.Hold("a")
+			nested := start(t, s, s.Hold("a"))
+			advance(10 * time.Second)
+			fixture.Must(t, other.Release(t.Context()))
+			nested.granted(t)
+		})
+	}
+}
+
+// A hold encloses only requests for the same lock in the same cluster. Others get their own hold.
+func TestNested_OtherLock(t *testing.T) {
+	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
+		elsewhere := newHolder(t, h.kind, locktest.New(t, "a", "b", "sessions"), (*locktest.Server).Client)
+		outer, err := elsewhere.acquire(t.Context())
+		fixture.Must(t, err)
+		inner, err := h.acquire(outer.Context(), lock.Reentrant())
+		fixture.Must(t, err)
+		advance(time.Second)
+		if !s.Held("a") {
+			t.Error("the lock in the other cluster is not held")
+		}
+		var other *waiter
+		if h.quorum != nil {
+			other = startWaiter(inner.Context(), h.quorum, "a.1", lock.Reentrant())
+		} else {
+			other = startWaiter(inner.Context(), h.clients[0], "a.1", lock.Reentrant(), lock.LocalTurns(time.Second))
+		}
+		other.granted(t)
+		if !s.Held("a.1") {
+			t.Error("the other lock is not held")
+		}
+	})
+}
+
+// A client that has not seen the enclosing hold yet still recognizes it.
+func TestNested_HoldOfAnotherClient(t *testing.T) {
+	for name, hasSeenLock := range map[string]bool{"unknown lock": false, "outdated lock": true} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			c := s.Client()
+			if hasSeenLock {
+				fixture.Must(t, c.Do(t.Context(), "a", nothing))
+			}
+			outer := s.Hold("a")
+			wantIs(t, c.Do(outer.Context(), "a", nothing, lock.LocalTurns(time.Second), lock.Wait(time.Minute)), lock.ErrNested)
+			fixture.Must(t, c.Do(outer.Context(), "a", nothing, lock.Reentrant(), lock.Wait(time.Minute)))
+		})
+	}
+}
+
+// grantAgain ends the hold of the lock a, and grants the lock to the same owner with the next token.
+func grantAgain(t *testing.T, s *locktest.Server) {
+	t.Helper()
+	again := s.Status("a").Holders[0]
+	again.FencingToken++
+	editStatus(t, s, func(status *v1alpha1.DistLockStatus) { status.Holders = nil })
+	editStatus(t, s, func(status *v1alpha1.DistLockStatus) {
+		status.Holders = []v1alpha1.Hold{again}
+		status.FencingToken = again.FencingToken
 	})
 }

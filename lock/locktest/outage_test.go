@@ -108,21 +108,6 @@ func TestOutage_LongerThanLastObservation(t *testing.T) {
 	})
 }
 
-// A call with a canceled context sends no request.
-func TestAcquire_CanceledContext(t *testing.T) {
-	eachOutage(t, func(t *testing.T, _ *locktest.Server, h holder, board *switchboard) {
-		fixture.Must(t, h.cycle(t.Context()))
-		advance(time.Minute)
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		before, err := board.requests.Load(), h.cycle(ctx)
-		advance(time.Minute)
-		if !errors.Is(err, context.Canceled) || errors.Is(err, lock.ErrHeld) || board.requests.Load() != before {
-			t.Errorf("%d requests: %v", board.requests.Load()-before, err)
-		}
-	})
-}
-
 // The error blames the controller only if it is stopped.
 func TestOutage_ControllerBlamedOnlyIfStopped(t *testing.T) {
 	simulate(t, "stopped", func(t *testing.T, s *locktest.Server) {

@@ -2,10 +2,10 @@ package locktest_test
 
 import (
 	"context"
-	"net/http"
 	"testing"
 	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
@@ -92,106 +92,30 @@ func TestOutside_FreeShortlyBeforeTimeout(t *testing.T) {
 	})
 }
 
-// Of simultaneous callers, only one runs, whether or not the key exists.
-func TestTryDo_SimultaneousCallers(t *testing.T) {
-	simulate(t, "three clients", func(t *testing.T, s *locktest.Server) {
-		l := newSale(t, s, "mutex", 3)
-		for _, key := range []string{"new", "existing"} {
-			errs := concurrently(l.holders, func(h holder) error {
-				return h.clients[0].TryDo(t.Context(), "a.key", func(context.Context, *lock.Hold) error { advance(saleWork); return nil })
-			})
-			if len(errs) != 2 {
-				t.Fatalf("%d callers ran on the %s key", 3-len(errs), key)
-			}
-			for _, err := range errs {
-				wantIs(t, err, lock.ErrHeld)
-			}
-			advance(5 * time.Second)
-		}
+// A request that acquires the lock while it waits outside the queue gets that hold, and does not wait for itself.
+func TestOutside_GrantedWhileCountIsHigh(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		h := s.Hold("a")
+		s.StopController()
+		editStatus(t, s, func(status *v1alpha1.DistLockStatus) { status.Waiting = 100 })
+		request := startWaiter(t.Context(), s.Client(), "a", lock.Wait(3*time.Second))
+		fixture.Must(t, h.Release(t.Context()))
+		request.granted(t)
 	})
 }
 
-// A request that loses every race for a free lock does not blame the API server.
-func TestTimeout_OnlyConflicts(t *testing.T) {
-	for _, kind := range []string{"mutex", "turn"} {
-		simulate(t, kind, func(t *testing.T, s *locktest.Server) {
-			c, w := wiredClient(t, s)
-			w.delay(10 * time.Millisecond)
-			w.failIf(func(req *http.Request) network {
-				return map[string]network{http.MethodPut: respond(http.StatusConflict, 0)}[req.Method]
-			})
-			_, err := holder{kind: kind, clients: []*lock.Client{c}}.acquire(t.Context(), lock.Wait(10*time.Second))
-			wantIs(t, err, lock.ErrBusy, lock.ErrUnavailable, context.DeadlineExceeded)
-		})
-	}
-}
-
-// The time that a request needs to withdraw its last write does not turn the conflicts before it into an outage.
-func TestTimeout_WriteAfterConflicts(t *testing.T) {
-	for _, kind := range []string{"mutex", "turn"} {
-		simulate(t, kind, func(t *testing.T, s *locktest.Server) {
-			c, w := wiredClient(t, s)
-			silentFrom := time.Now().Add(100 * time.Millisecond)
-			w.failIf(func(req *http.Request) network {
-				switch {
-				case req.Method != http.MethodPut:
-					return nil
-				case time.Now().Before(silentFrom):
-					return respond(http.StatusConflict, 0)
-				}
-				return outages["silent"]
-			})
-			_, err := holder{kind: kind, clients: []*lock.Client{c}}.acquire(t.Context(), lock.Wait(1400*time.Millisecond))
-			wantIs(t, err, lock.ErrBusy)
-			w.fail(nil)
-		})
-	}
-}
-
-// Callers that time out at any point of a handover get ErrHeld or ErrBusy.
-func TestTimeout_DuringHandover(t *testing.T) {
-	for _, kind := range []string{"mutex", "turn"} {
-		simulate(t, kind, func(t *testing.T, s *locktest.Server) {
-			l := fastWrites.newSale(t, s, kind, 3) // a single slow write can outlast these timeouts
-			for i := range 300 {
-				l.calls.Go(func() { l.call(i, lock.Wait(60*time.Millisecond+l.upTo(200*time.Millisecond))) })
-				advance(l.upTo(60 * time.Millisecond))
-			}
-			l.calls.Wait()
-			if l.failed.Load() == 0 {
-				t.Error("no call has timed out")
-			}
-		})
-	}
-}
-
-// A quorum request that times out while members have yet to respond leaves no hold behind. With the race detector, this
-// also covers the goroutine that handles the late responses.
-func TestTimeout_DuringQuorumRound(t *testing.T) {
-	const latency = 5 * time.Millisecond
-	slow := func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
-		advance(latency)
-		return next.RoundTrip(req)
-	}
-	for attempt := range 150 {
-		timeout := time.Duration(2+attempt%3) * latency // it ends just as the responses arrive
-		simulate(t, timeout.String(), func(t *testing.T, s *locktest.Server) {
-			members := []*locktest.Server{s, locktest.New(t, "a"), locktest.New(t, "a")}
-			var clients []*lock.Client
-			for _, member := range members {
-				clients = append(clients, faultyClient(t, member, slow))
-			}
-			quorum, err := lock.NewQuorum(clients...)
-			fixture.Must(t, err)
-			if h, err := quorum.Acquire(t.Context(), "a", lock.Wait(timeout)); err == nil {
-				fixture.Must(t, h.Release(t.Context()))
-			}
-			advance(5 * time.Second)
-			for i, member := range members {
-				if holders := member.Status("a").Holders; len(holders) > 0 {
-					t.Errorf("member %d is still held: %v", i, holders)
-				}
-			}
-		})
-	}
+// A request that has waited outside the queue of a busy lock is served once the queue is short.
+func TestOutside_BusyLockWithRoom(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		u := newUnluckyClient(t, s)
+		restart := s.StopController()
+		editStatus(t, s, func(status *v1alpha1.DistLockStatus) { status.Waiting = 100 })
+		_, err := u.Holders(t.Context(), "a")
+		fixture.Must(t, err)
+		request := startWaiter(t.Context(), u.Client, "a", lock.Wait(4500*time.Millisecond))
+		advance(1700 * time.Millisecond)
+		editStatus(t, s, func(status *v1alpha1.DistLockStatus) { status.Waiting = 0 })
+		restart()
+		request.granted(t)
+	})
 }

@@ -1,7 +1,11 @@
 package locktest_test
 
 import (
+	"context"
+	"net/http"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -25,5 +29,204 @@ func TestQuorum_StoresGreatestToken(t *testing.T) {
 			t.Errorf("the holder has the token %d, and a cluster of its majority has %d", h.Token(), stored)
 		}
 		fixture.Must(t, h.Release(t.Context()))
+	})
+}
+
+// clusters are the members of a quorum.
+type clusters [3]*locktest.Server
+
+func newClusters(t *testing.T, first *locktest.Server) clusters {
+	return clusters{first, locktest.New(t, "a"), locktest.New(t, "a")}
+}
+
+// member is a client of one of the clusters, and its network.
+type member struct {
+	*lock.Client
+	*wire
+}
+
+// connect returns a quorum of new clients.
+func (c clusters) connect(t *testing.T, opts ...lock.ClientOption) (_ *lock.Quorum, members [3]member) {
+	t.Helper()
+	for i, s := range c {
+		members[i].Client, members[i].wire = wiredClient(t, s, opts...)
+	}
+	q, err := lock.NewQuorum(members[0].Client, members[1].Client, members[2].Client)
+	fixture.Must(t, err)
+	return q, members
+}
+
+func (c clusters) request(t *testing.T) *waiter {
+	t.Helper()
+	q, _ := c.connect(t)
+	return startWaiter(t.Context(), q, "a")
+}
+
+// A quorum hold acquires the clusters that it has missed or lost, so it survives one outage after another.
+func TestQuorum_SuccessiveOutages(t *testing.T) {
+	for name, exclude := range map[string]func(*testing.T, clusters) (restore func()){
+		"the last cluster is down at first": func(_ *testing.T, c clusters) func() { return c[2].Outage() },
+		"the first cluster is held at first": func(t *testing.T, c clusters) func() {
+			h := c[0].Hold("a")
+			return func() { fixture.Must(t, h.Release(t.Context())) }
+		},
+	} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			c := newClusters(t, s)
+			restore := exclude(t, c)
+			q, members := c.connect(t)
+			members[1].delay(10 * time.Millisecond) // the excluded cluster fails before the majority is complete
+			h := startWaiter(t.Context(), q, "a").granted(t)
+			for _, i := range []int{1, 0, 2} {
+				restore()
+				advance(30 * time.Second)
+				restore = c[i].Outage()
+				advance(30 * time.Second)
+			}
+			fixture.Must(t, context.Cause(h.Context()))
+		})
+	}
+}
+
+// A quorum holder is told to stop at its next renewal after a revocation in one cluster, or a loss in two.
+func TestQuorum_HolderStops(t *testing.T) {
+	simulate(t, "revoked", func(t *testing.T, s *locktest.Server) {
+		c := newClusters(t, s)
+		h := c.request(t).granted(t)
+		c[2].Revoke("a")
+		advance(5 * time.Second)
+		wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
+	})
+	simulate(t, "lost", func(t *testing.T, s *locktest.Server) {
+		c := newClusters(t, s)
+		h := c.request(t).granted(t)
+		c[1].Expire("a")
+		c[2].Expire("a")
+		advance(5 * time.Second)
+		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
+	})
+}
+
+// One cluster's confirmation is not enough for Check.
+func TestQuorum_CheckNeedsMajority(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		q, members := newClusters(t, s).connect(t)
+		h := startWaiter(t.Context(), q, "a").granted(t)
+		members[1].fail(outages["silent"])
+		members[2].fail(outages["silent"])
+		wantIs(t, h.Check(within(t, 2*time.Second)), lock.ErrUnavailable)
+	})
+}
+
+// A quorum does not use a token that only a minority has stored, because the next majority could issue a smaller one.
+func TestQuorum_TokenIsNotStoredAtFirst(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		c := newClusters(t, s)
+		s.Apply("a", v1alpha1.DistLockSpec{MinFencingToken: 1000})
+		c[2].Outage()
+		q, members := c.connect(t)
+		members[1].failInTurn(http.MethodPut, nil, respond(http.StatusInternalServerError, 0))
+		h := startWaiter(t.Context(), q, "a").granted(t)
+		if stored := c[1].Status("a").FencingToken; h.Token() < 1000 || stored < h.Token() {
+			t.Errorf("the holder has the token %d, and a cluster of its majority has %d", h.Token(), stored)
+		}
+	})
+}
+
+// A waiter keeps its position in the first cluster's queue while the lock is not free in the others.
+func TestQuorum_WaiterKeepsPosition(t *testing.T) {
+	for name, spec := range map[string]v1alpha1.DistLockSpec{"held": {}, "in cooldown": {MinHoldSeconds: 50}} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			c := newClusters(t, s)
+			for _, cluster := range c {
+				cluster.Apply("a", spec)
+			}
+			h := c.request(t).granted(t)
+			first := c.request(t)
+			startWaiter(t.Context(), s.Client(), "a")
+			advance(10 * time.Second)
+			fixture.Must(t, h.Release(t.Context()))
+			first.granted(t)
+			if !s.Held("a") || len(s.Status("a").Queue) != 1 {
+				t.Errorf("the later request has overtaken it: %+v", s.Status("a"))
+			}
+		})
+	}
+}
+
+// A waiter outlasts outages, and queues in a cluster that responds.
+func TestQuorum_WaiterInOutage(t *testing.T) {
+	simulate(t, "all clusters", func(t *testing.T, s *locktest.Server) {
+		c := newClusters(t, s)
+		h := c.request(t).granted(t)
+		q, members := c.connect(t)
+		request := startWaiter(t.Context(), q, "a")
+		for _, m := range members {
+			m.fail(outages["refused"])
+		}
+		advance(30 * time.Second)
+		for _, m := range members {
+			m.fail(nil)
+		}
+		fixture.Must(t, h.Release(t.Context()))
+		request.granted(t)
+	})
+	simulate(t, "the cluster in which it waits", func(t *testing.T, s *locktest.Server) {
+		c := newClusters(t, s)
+		h := c.request(t).granted(t)
+		first := c.request(t)
+		s.Outage()
+		advance(30 * time.Second)
+		c.request(t)
+		fixture.Must(t, h.Release(t.Context()))
+		first.granted(t)
+	})
+	simulate(t, "one is silent, and another one held", func(t *testing.T, s *locktest.Server) {
+		c := newClusters(t, s)
+		h := c[1].Hold("a")
+		q, members := c.connect(t)
+		members[2].fail(outages["silent"])
+		request := startWaiter(t.Context(), q, "a")
+		advance(20 * time.Second)
+		fixture.Must(t, h.Release(t.Context()))
+		request.granted(t)
+	})
+}
+
+// A quorum request that can never be granted fails.
+func TestQuorum_FailsInsteadOfBlocking(t *testing.T) {
+	simulate(t, "its caller holds the lock in one cluster", func(t *testing.T, s *locktest.Server) {
+		q, members := newClusters(t, s).connect(t)
+		members[0].delay(100 * time.Millisecond)
+		wantIs(t, startWaiter(s.Hold("a").Context(), q, "a").result(t), lock.ErrNested)
+	})
+	simulate(t, "its clients are closed", func(t *testing.T, s *locktest.Server) {
+		c := newClusters(t, s)
+		c.request(t).granted(t)
+		q, members := c.connect(t)
+		request := startWaiter(t.Context(), q, "a")
+		for _, m := range slices.Backward(members[:]) {
+			fixture.Must(t, m.Close(t.Context()))
+		}
+		wantIs(t, request.result(t), lock.ErrClosed)
+	})
+}
+
+// A callback does not start if Close has released its majority since the grant.
+func TestQuorum_ClosedBeforeCallback(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		var members [3]member
+		var q *lock.Quorum
+		q, members = newClusters(t, s).connect(t, lock.OnEvent(func(ctx context.Context, e lock.Event) {
+			if e.Kind == lock.EventAcquired {
+				_ = members[1].Close(ctx)
+				_ = members[2].Close(ctx)
+			}
+		}))
+		err := q.Do(t.Context(), "a", func(context.Context, *lock.QuorumHold) error {
+			t.Error("the callback has started")
+			return nil
+		})
+		wantIs(t, err, lock.ErrClosed)
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/load"
@@ -186,33 +185,6 @@ func TestBusyLock_TimeoutWithoutController(t *testing.T) {
 			t.Errorf("the queue has %v", queue)
 		}
 	})
-}
-
-// A write without a response is no outage if the client has seen the API server store another one meanwhile.
-func TestAcquire_SlowWriteBesideOthers(t *testing.T) {
-	for name, c := range map[string]struct {
-		othersWrite bool
-		want        error
-	}{
-		"saturated": {othersWrite: true, want: lock.ErrBusy},
-		"silent":    {want: lockerr.ErrNoResponse},
-	} {
-		simulate(t, name, func(t *testing.T, s *locktest.Server) {
-			withPermits(s, 10)
-			client, w := wiredClient(t, s)
-			w.failIf(func(req *http.Request) network {
-				return map[string]network{http.MethodPut: outages["silent"]}[req.Method]
-			})
-			result := background(func() error { return client.Do(t.Context(), "a", nothing, lock.Wait(4*time.Second)) })
-			advance(time.Second)
-			if c.othersWrite {
-				s.Hold("a")
-			}
-			wantIs(t, client.TryDo(within(t, time.Second), "a", nothing), lock.ErrUnavailable) // it reads the lock
-			wantIs(t, <-result, c.want)
-			w.fail(nil)
-		})
-	}
 }
 
 // A request gives up while one slow write of the controller is granting it. The permit is free soon after that write.

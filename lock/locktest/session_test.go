@@ -1,12 +1,16 @@
 package locktest_test
 
 import (
+	"bytes"
+	"context"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
@@ -91,5 +95,51 @@ func TestSession_SilentWatch(t *testing.T) {
 		s.Outage()()
 		startWaiter(t.Context(), s.Client(), "a").granted(t)
 		wantIs(t, causeOf(h), lock.ErrLost)
+	})
+}
+
+// A hold limit on the session's parent ends no hold. The session opens once the limit is removed.
+func TestSession_ParentWithMaxHold(t *testing.T) {
+	simulate(t, "maxHoldSeconds", func(t *testing.T, s *locktest.Server) {
+		s.Apply("sessions", v1alpha1.DistLockSpec{PerKey: true, MaxHoldSeconds: new(int32(30))})
+		var logged bytes.Buffer
+		c := s.Client(lock.Sessions("sessions"), lock.Logger(slog.New(slog.NewTextHandler(&logged, nil))))
+		fixture.Must(t, c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error { advance(5 * time.Minute); return nil }))
+		s.Apply("sessions", v1alpha1.DistLockSpec{PerKey: true})
+		fixture.Must(t, c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error {
+			advance(2 * time.Minute)
+			if !protocol.InSession(s.Status("a").Holders[0]) {
+				t.Error("there is no session after the limit was removed")
+			}
+			return nil
+		}))
+		fixture.Must(t, c.Close(t.Context()))
+		if !strings.Contains(logged.String(), "spec.maxHoldSeconds") {
+			t.Errorf("logged %q", &logged)
+		}
+	})
+}
+
+// A renewal does not wait for the claim deletion that precedes joining a session.
+func TestSession_ClaimDeletionThrottled(t *testing.T) {
+	simulate(t, "429", func(t *testing.T, s *locktest.Server) {
+		c, w := wiredClient(t, s, lock.Sessions("sessions"))
+		acquireEach(t, c, []string{"b"})
+		advance(20 * time.Second) // the session is open
+		w.failIf(func(req *http.Request) network {
+			return map[string]network{http.MethodDelete: respond(http.StatusTooManyRequests, 1)}[req.Method]
+		})
+		h := acquireEach(t, c, []string{"a.throttled"})[0]
+		advance(time.Minute)
+		fixture.Must(t, causeOf(h))
+		w.fail(nil)
+		advance(10 * time.Second)
+		acquireEach(t, c, []string{"a.prompt"})
+		advance(6 * time.Second) // one renewal
+		for _, name := range []string{"a.throttled", "a.prompt"} {
+			if !protocol.InSession(s.Status(name).Holders[0]) {
+				t.Errorf("%s has not joined the session", name)
+			}
+		}
 	})
 }

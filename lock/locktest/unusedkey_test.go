@@ -224,3 +224,15 @@ func TestUnusedKey_OrdinaryKeysReadParentOnce(t *testing.T) {
 		}
 	})
 }
+
+// If a policy keeps a client from raising an unused key to the token of its parent, the controller grants the key.
+func TestUnusedKey_PolicyDeniesRaise(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		createLateKey(t, s)
+		c, w := wiredClient(t, s)
+		w.failMethod(http.MethodPut, deniedByPolicy)
+		h := startWaiter(t.Context(), c, "a.1").granted(t)
+		w.fail(nil)
+		wantInherited(t, h, nil)
+	})
+}

@@ -109,3 +109,17 @@ func TestWatch_OnlyNamedLocksAllowed(t *testing.T) {
 		last.granted(t)
 	})
 }
+
+// A waiter with a long lease rarely polls. It replaces a watch that has failed, so that it does not leave its grant unused.
+func TestWatch_ReplacedAfterFailure(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		h := s.Hold("a")
+		c, w := wiredClient(t, s)
+		w.failWatches(watchExpired)
+		request := startWaiter(t.Context(), c, "a", lock.Lease(time.Hour))
+		w.fail(nil)
+		advance(time.Minute)
+		fixture.Must(t, h.Release(t.Context()))
+		request.granted(t)
+	})
+}

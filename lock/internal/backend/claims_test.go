@@ -1,7 +1,9 @@
 package backend
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"k8s.io/client-go/rest"
 
@@ -22,6 +24,30 @@ func TestWaitingClaims_LastRequestEndsBeforeRenewal(t *testing.T) {
 		if delay := b.Claims.renewIfDue(t.Context()); delay <= 0 {
 			t.Errorf("the next renewal is due after %s", delay)
 		}
+		fixture.Must(t, b.Close(t.Context()))
+	})
+}
+
+// A client does not leak a goroutine with each wait.
+func TestWaitingClaims_RenewalsEndWithLastRequest(t *testing.T) {
+	withIdleBackend(t, func(t *testing.T, b *Backend) {
+		_, remove := b.Claims.Add("claim", b.Now())
+		remove()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if !b.tasks.wait(ctx) {
+			t.Error("the renewals are still running")
+		}
+	})
+}
+
+func withIdleBackend(t *testing.T, test func(*testing.T, *Backend)) {
+	t.Helper()
+	virtualtime.Run(t, func(t *testing.T) {
+		config := &rest.Config{Host: "http://backend.invalid", Transport: memory.New()}
+		b, err := New(Config{REST: config, Namespace: memory.Namespace, Now: clock.Now})
+		fixture.Must(t, err)
+		test(t, b)
 		fixture.Must(t, b.Close(t.Context()))
 	})
 }

@@ -143,3 +143,55 @@ func TestSession_ClaimIsDeletedFirst(t *testing.T) {
 		}
 	})
 }
+
+// A Shared waiter that joins an open watch learns of a grant that was stored just before, instead of leaving it unused.
+func TestSubscribe_GrantBeforeJoining(t *testing.T) {
+	withRig(t, func(r *rig) {
+		waiter := v1alpha1.Waiter{Owner: "owner", Mode: v1alpha1.Shared}
+		first, err := r.backend.Watches.Subscribe(r.t.Context(), "a", waiter)
+		r.must(err)
+		defer first.Close()
+		r.runFor(moment)
+		r.grant(waiter.Owner, waiter.Mode)
+		r.runFor(moment)
+		second, err := r.backend.Watches.Subscribe(r.t.Context(), "a", waiter)
+		r.must(err)
+		defer second.Close()
+		r.runFor(moment)
+		learns := !second.Complete() // it then reads the lock
+		for len(second.Versions()) > 0 {
+			lock := <-second.Versions()
+			learns = learns || len(lock.Status.Holders) > 0
+		}
+		if !learns {
+			t.Error("the waiter misses its grant")
+		}
+	})
+}
+
+// An Exclusive waiter that joins an open watch after its grant reads the lock, because that watch never repeats the grant.
+func TestSubscribe_ExclusiveGrantBeforeJoining(t *testing.T) {
+	withRig(t, func(r *rig) {
+		first, err := r.backend.Watches.Subscribe(r.t.Context(), "a", v1alpha1.Waiter{Owner: "first", Mode: v1alpha1.Exclusive})
+		r.must(err)
+		defer first.Close()
+		r.runFor(moment)
+		v := r.backend.View("a")
+		read, err := v.Read(r.t.Context(), r.now())
+		r.must(err)
+		s, err := protocol.StateOf(read.Lock)
+		r.must(err)
+		waiter := v1alpha1.Waiter{Owner: "second", Mode: v1alpha1.Exclusive, Client: r.backend.ID, LeaseDurationSeconds: new(int32(15))}
+		s, err = s.Grant(waiter, time.Now())
+		r.must(err)
+		_, err = v.Write(r.t.Context(), r.backend.Requests, read.Lock, s.Status, time.Second)
+		r.must(err)
+		r.runFor(moment)
+		second, err := r.backend.Watches.Subscribe(r.t.Context(), "a", waiter)
+		r.must(err)
+		defer second.Close()
+		if second.Complete() && len(second.Versions()) == 0 {
+			t.Error("the waiter misses its grant")
+		}
+	})
+}

@@ -210,3 +210,18 @@ func TestNewKeys_OldRequestEndsLate(t *testing.T) {
 		}
 	})
 }
+
+// Successive requests for one key that is never created do not hold up another key.
+func TestNewKeys_StuckKeyCountsOnce(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		g := NewNewKeys()
+		for range initialCreations {
+			g.Join("stuck", time.Time{}).Queued()
+		}
+		select {
+		case <-g.Join("other", time.Time{}).MayQueue():
+		default:
+			t.Error("the other key is held back")
+		}
+	})
+}

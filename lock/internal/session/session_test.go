@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -145,5 +146,16 @@ func TestManager_SessionTooShort(t *testing.T) {
 			r.t.Errorf("a hold may join a session that ends in %s", r.session.Remaining())
 		}
 		r.down.Store(false)
+	})
+}
+
+// The heartbeat's lock can be deleted before the session starts. That must not crash the process.
+func TestSession_HeartbeatDeletedBeforeStart(t *testing.T) {
+	withSession(t, func(r *rig) {
+		heartbeat := r.session.heartbeat
+		heartbeat.View.ObserveMissing(heartbeat.View.Version())
+		if _, err := start(r.t.Context(), r.backend, heartbeat); !errors.Is(err, lockerr.ErrLost) {
+			r.t.Errorf("got %v, want %v", err, lockerr.ErrLost)
+		}
 	})
 }

@@ -2,7 +2,6 @@ package locktest_test
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
@@ -92,28 +90,6 @@ func TestRevoke_StopsAllRenewals(t *testing.T) {
 	})
 }
 
-// A hold limit on the session's parent ends no hold. The session opens once the limit is removed.
-func TestSession_ParentWithMaxHold(t *testing.T) {
-	simulate(t, "maxHoldSeconds", func(t *testing.T, s *locktest.Server) {
-		s.Apply("sessions", v1alpha1.DistLockSpec{PerKey: true, MaxHoldSeconds: new(int32(30))})
-		var logged bytes.Buffer
-		c := s.Client(lock.Sessions("sessions"), lock.Logger(slog.New(slog.NewTextHandler(&logged, nil))))
-		fixture.Must(t, c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error { advance(5 * time.Minute); return nil }))
-		s.Apply("sessions", v1alpha1.DistLockSpec{PerKey: true})
-		fixture.Must(t, c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error {
-			advance(2 * time.Minute)
-			if !protocol.InSession(s.Status("a").Holders[0]) {
-				t.Error("there is no session after the limit was removed")
-			}
-			return nil
-		}))
-		fixture.Must(t, c.Close(t.Context()))
-		if !strings.Contains(logged.String(), "spec.maxHoldSeconds") {
-			t.Errorf("logged %q", &logged)
-		}
-	})
-}
-
 // Hooks and the logger see waits, failed renewals and losses.
 func TestHooks_WaitsFailuresAndLosses(t *testing.T) {
 	simulate(t, "partition", func(t *testing.T, s *locktest.Server) {
@@ -144,18 +120,6 @@ func TestHooks_WaitsFailuresAndLosses(t *testing.T) {
 				t.Errorf("the log lacks %s", want)
 			}
 		}
-	})
-}
-
-// The callback sees a loss as soon as the hold does.
-func TestDo_CallbackSeesLossImmediately(t *testing.T) {
-	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
-		name := cmp.Or(map[string]string{"multi": "b.outer"}[h.kind], "a")
-		wantIs(t, h.do(t.Context(), func(ctx context.Context) error {
-			s.Revoke(name) //nolint:contextcheck // acts as an administrator
-			wantIs(t, context.Cause(ctx), lock.ErrRevoked)
-			return nil
-		}), lock.ErrRevoked)
 	})
 }
 

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"k8s.io/client-go/rest"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -33,70 +37,6 @@ func (r *register) write(token int64) error {
 	r.highest = token
 	r.written = append(r.written, token)
 	return nil
-}
-
-// The controller is down, so the waiter relies on its own observation.
-func TestLease_PartitionedHolderStopsFirst(t *testing.T) {
-	t.Parallel()
-	onVirtualTime(t, func(t *testing.T, ns string) {
-		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
-		p, q := newProgram(t, ns), newProgram(t, ns)
-		h, err := p.Acquire(t.Context(), "ledger")
-		fixture.Must(t, err)
-		stopped := make(chan time.Time, 1)
-		context.AfterFunc(h.Context(), func() { stopped <- time.Now() })
-		waiting := acquire(t, q, "ledger", lock.Lease(6*time.Second))
-		q.awaitRequest(t, "WATCH distlocks")
-		p.behave(unreachable)
-		cut := time.Now()
-		next := waiting.result(t)
-		fixture.Must(t, next.err)
-		select {
-		case at := <-stopped:
-			t.Logf("the partitioned holder stopped after %s, and the next one started after %s", at.Sub(cut), next.at.Sub(cut))
-			if at.Sub(cut) > 3*time.Second {
-				t.Errorf("it stopped %s after the partition, with a lease of 3s", at.Sub(cut))
-			}
-		default:
-			t.Error("the next holder has started, but the partitioned one has not stopped")
-		}
-		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
-		if next.Token() <= h.Token() {
-			t.Errorf("token %d after %d", next.Token(), h.Token())
-		}
-		// The lease and margin, as seen by reads a third of a lease apart, twice.
-		if took := next.at.Sub(cut); took > 8*time.Second {
-			t.Errorf("the next one was in after %s", took)
-		}
-		p.behave(nil)
-		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
-		fixture.Must(t, next.Check(t.Context()))
-	})
-}
-
-// The resource rejects the late write of a callback that ignores its context.
-func TestToken_RejectsCallbackThatIgnoresContext(t *testing.T) {
-	t.Parallel()
-	onVirtualTime(t, func(t *testing.T, ns string) {
-		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
-		p, q := newProgram(t, ns), newProgram(t, ns)
-		var resource register
-		err := p.Do(t.Context(), "ledger", func(ctx context.Context, h *lock.Hold) error {
-			fixture.Must(t, resource.write(h.Token()))
-			p.behave(unreachable)
-			next, err := q.Acquire(t.Context(), "ledger") //nolint:contextcheck // another program does
-			fixture.Must(t, err)
-			fixture.Must(t, resource.write(next.Token()))
-			p.behave(nil)
-			if ctx.Err() == nil {
-				t.Error("the context is still active during the next hold")
-			}
-			return resource.write(h.Token())
-		})
-		if !errors.Is(err, errStaleToken) || !errors.Is(err, lock.ErrLost) || len(resource.written) != 2 {
-			t.Errorf("got %v, written with %d", err, resource.written)
-		}
-	})
 }
 
 // All of the process's requests hang, except for renewals.
@@ -142,29 +82,6 @@ func renewsWhileAsking(t *testing.T, ask func(context.Context, *program, *lock.H
 		}
 		cancel()
 		asking.Wait()
-	})
-}
-
-// A late release does not affect another holder.
-func TestRelease_LateDoesNotAffectNextHolder(t *testing.T) {
-	t.Parallel()
-	onVirtualTime(t, func(t *testing.T, ns string) {
-		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
-		clock := &lock.Clock{}
-		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
-		h, err := p.Acquire(t.Context(), "ledger")
-		fixture.Must(t, err)
-		_, err = q.TryAcquire(t.Context(), "ledger")
-		wantHeldBy(t, err, h)
-		clock.Jump(66*time.Second, 0)
-		next, err := q.TryAcquire(t.Context(), "ledger")
-		fixture.Must(t, err)
-		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
-		now := read(t, l)
-		if len(now.Status.Holders) != 1 || now.Status.Holders[0].Owner != next.Owner() || now.Status.Holders[0].FencingToken != next.Token() {
-			t.Errorf("got %+v", now.Status)
-		}
-		fixture.Must(t, next.Check(t.Context()))
 	})
 }
 
@@ -360,5 +277,180 @@ func TestRenewal_ErrorsWhileAwaitingResponse(t *testing.T) {
 			return h.Context().Err() != nil || l.Status.Holders[0].RenewTime.After(before.Time)
 		})
 		fixture.Must(t, context.Cause(h.Context()))
+	})
+}
+
+// The API server accepts one request in three, and responds to the others with Retry-After.
+func TestRenewal_Throttled(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		const n = 10
+		p := newProgram(t, ns)
+		var locks []*v1alpha1.DistLock
+		var holds []*lock.Hold
+		for i := range n {
+			l := lockIn(t, ns, fmt.Sprintf("ledger-%d", i), v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
+			h, err := p.Acquire(t.Context(), l.Name)
+			fixture.Must(t, err)
+			locks, holds = append(locks, read(t, l)), append(holds, h)
+		}
+		var mu sync.Mutex
+		asked := map[string]int{}
+		p.behave(func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			what := req.Method + req.URL.Path
+			mu.Lock()
+			asked[what]++
+			takes := asked[what]%3 == 0
+			mu.Unlock()
+			if takes {
+				return next.RoundTrip(req)
+			}
+			return answered(req, http.StatusTooManyRequests, http.Header{"Retry-After": []string{"1"}}), nil
+		})
+		for i, l := range locks {
+			for range 2 {
+				last := l.Status.Holders[0].RenewTime
+				l = fixture.Await(t, admin, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
+			}
+			if holds[i].Context().Err() != nil {
+				t.Errorf("%s: %v", l.Name, context.Cause(holds[i].Context()))
+			}
+		}
+	})
+}
+
+// A proxy or load balancer responds, because the API server behind it is unavailable.
+func TestRenewal_ResponseFromProxy(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		fixture.Must(t, err)
+		last := read(t, l).Status.Holders[0].RenewTime
+		p.once("PUT distlocks/status", func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
+			return answered(req, http.StatusNotFound, http.Header{"Content-Type": []string{"text/html"}}), nil
+		})
+		fixture.Await(t, admin, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
+		if h.Context().Err() != nil {
+			t.Error(context.Cause(h.Context()))
+		}
+	})
+}
+
+// unresponsiveNetwork is a network whose next connection opens but never responds.
+type unresponsiveNetwork struct {
+	mu    sync.Mutex
+	next  bool
+	conns []net.Conn
+}
+
+func (d *unresponsiveNetwork) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.next {
+		d.next = false
+		here, there := net.Pipe()
+		go func() { _, _ = io.Copy(io.Discard, there) }()
+		return here, nil
+	}
+	conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
+	d.conns = append(d.conns, conn)
+	return conn, err
+}
+
+// cut closes all connections.
+func (d *unresponsiveNetwork) cut() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.next = true
+	for _, c := range d.conns {
+		_ = c.Close()
+	}
+}
+
+// After the connection was cut, requests go one at a time. The first one has an hour, and
+// the second one has some seconds.
+func TestRenewal_NotBlockedBySlowRequest(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	lockIn(t, ns, "long", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+	lockIn(t, ns, "short", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
+	var network unresponsiveNetwork
+	clock := &lock.Clock{}
+	p := newProgramWith(t, ns, clock, func(c *rest.Config) { c.Dial = network.dial })
+	long, err := p.Acquire(t.Context(), "long")
+	fixture.Must(t, err)
+	short, err := p.Acquire(t.Context(), "short")
+	fixture.Must(t, err)
+	renews(t, short, clock)
+	network.cut()
+	released := make(chan error, 1)
+	go func() { released <- long.Release(t.Context()) }()
+	renews(t, short, clock)
+	renews(t, short, clock)
+	if short.Context().Err() != nil {
+		t.Error(context.Cause(short.Context()))
+	}
+	fixture.Must(t, <-released)
+}
+
+// Renewals that are due together are all in flight at once, on one connection per hundred.
+func TestRenewal_BurstOpensMoreConnections(t *testing.T) {
+	t.Parallel()
+	const n = 150
+	ns, clock := controlPlane.Namespace(t), &lock.Clock{}
+	var dials atomic.Int32
+	p := newProgramWith(t, ns, clock, func(c *rest.Config) {
+		c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			dials.Add(1)
+			return (&net.Dialer{}).DialContext(ctx, network, address)
+		}
+	})
+	for i := range n {
+		holdOn(t, p.Client, lockIn(t, ns, fmt.Sprint("ledger-", i), v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}).Name)
+	}
+	sent, proceed := make(chan struct{}, 100*n), make(chan struct{})
+	defer close(proceed)
+	began := time.Now()
+	p.behave(func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+		response, err := next.RoundTrip(req)
+		sent <- struct{}{}
+		<-proceed
+		return response, err
+	})
+	clock.Jump(20*time.Minute, 20*time.Minute)
+	for range n {
+		<-sent
+	}
+	// Each five seconds without a response replace the connections. One more is for the acquisitions.
+	if most := 1 + 2*int32(1+time.Since(began)/(5*time.Second)); dials.Load() < 3 || dials.Load() > most {
+		t.Errorf("%d connections, want 3 to %d", dials.Load(), most)
+	}
+}
+
+// Renewals back off after a conflict. Otherwise failing retries would occupy the API server until the leases expired.
+func TestRenewal_BacksOffOnConflict(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		h, err := p.Acquire(t.Context(), "ledger")
+		fixture.Must(t, err)
+		p.taken()
+		p.behave(only("PUT distlocks/status", func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
+			return answered(req, http.StatusConflict, nil), nil
+		}))
+		began := time.Now()
+		clock.Jump(5*time.Second, 5*time.Second) // a renewal is due
+		p.awaitRequests(t, "PUT distlocks/status", 6)
+		if took := time.Since(began); took < 1500*time.Millisecond {
+			t.Errorf("it tried 6 times within %s", took)
+		}
+		clock.Jump(10*time.Second, 10*time.Second)
+		wantLost(t, h, 10*time.Second)
+		p.behave(nil)
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 	})
 }

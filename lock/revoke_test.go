@@ -1,11 +1,8 @@
 package lock_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
-	"net/http"
 	"testing"
 	"time"
 
@@ -13,6 +10,28 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
+
+// A revoked holder learns of the revocation when it renews.
+func TestRevoke_NoticedOnRenewal(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
+		clock := &lock.Clock{}
+		h, err := newProgramWith(t, ns, clock).Acquire(t.Context(), "ledger")
+		fixture.Must(t, err)
+		revoke(t, l)
+		clock.Jump(5*time.Second, 5*time.Second) // a renewal is due
+		select {
+		case <-h.Lost():
+		case <-time.After(waitTimeout):
+			t.Fatal("it never learned of it")
+		}
+		wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
+		wantIs(t, h.Check(t.Context()), lock.ErrRevoked)
+		fixture.Must(t, h.Release(t.Context()))
+		fixture.Await(t, admin, l, "free", free)
+	})
+}
 
 // The holder's watch from its wait is still open, and its next renewal is due in 20 seconds.
 func TestRevoke_FormerWaiterNotifiedImmediately_Slow(t *testing.T) {
@@ -37,49 +56,6 @@ func TestRevoke_FormerWaiterNotifiedImmediately_Slow(t *testing.T) {
 	}
 	fixture.Must(t, h.Release(t.Context()))
 	untilNoClaims(t, ns)
-}
-
-// Where there is a controller, it grants the lock in order. If all that wait took the lock
-// themselves, they would get in each other's way, and in the controller's.
-func TestWait_FallsBackToDirectAcquisition(t *testing.T) {
-	t.Parallel()
-	onVirtualTime(t, func(t *testing.T, ns string) {
-		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
-		first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-		fixture.Must(t, err)
-		p := newProgram(t, ns)
-		reads := make(chan bool, 100) // whether it shows the lock free
-		p.behave(only("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
-			answer, err := next.RoundTrip(req)
-			if err != nil {
-				return nil, err
-			}
-			body, err := io.ReadAll(answer.Body)
-			answer.Body = io.NopCloser(bytes.NewReader(body))
-			reads <- !bytes.Contains(body, []byte(`"holders"`))
-			return answer, err
-		}))
-		waiting := acquire(t, p, "ledger")
-		<-reads // to try
-		<-reads // after the watch began
-		p.taken()
-		fixture.Must(t, first.Release(t.Context()))
-		h := waiting.hold(t)
-		writes, free := count(p.taken(), "PUT distlocks/status"), 0
-		for len(reads) > 0 {
-			if <-reads {
-				free++
-			}
-		}
-		if free != 2 || writes != 1 {
-			t.Errorf("%d reads and %d writes when it was free, want 2 and 1", free, writes)
-		}
-		if now := read(t, l); now.Status.Holders[0].Owner != h.Owner() {
-			t.Errorf("holders: %+v", now.Status.Holders)
-		}
-		fixture.Must(t, h.Release(t.Context()))
-		untilNoClaims(t, ns)
-	})
 }
 
 // No controller is running, so the waiter acquires the lock with its own write.
