@@ -130,6 +130,6 @@ func (r *runner) withoutExtender(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	script := "#!/bin/sh\ncase \"$*\" in *' --stop-'*) echo unknown flag >&2; exit 64; esac\nexec '" + env.BuildPlugin(t) + "' \"$@\"\n"
-	fixture.Must(t, os.WriteFile(filepath.Join(dir, "kubectl-distlock"), []byte(script), 0o700)) //nolint:gosec // it is a program
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "kubectl-distlock"), []byte(script), 0o700))
 	return "PATH=" + dir + ":" + os.Getenv("PATH")
 }
