@@ -57,7 +57,7 @@ func TestChart_Subchart(t *testing.T) {
 			{"enabled: false", "", ":"},
 			{"image: {tag: 20260115}", `distlock:20260115"`, "Error:"},
 			{"image: {tag: 1.10}", "put it in quotes", "kind:"},
-			{"metrics: null, health: null", "containerPort: 8443", "Error:"},
+			{"metrics: null, health: null, priorityLevel: null", "containerPort: 8443", "Error:"},
 			{"serviceMonitor: {enabled: true}", "bearerTokenFile", "distlock-metrics-scraper"},
 			{"serviceMonitor: {enabled: true, tokenSecret: true}", "credentials: {name: distlock-metrics-scraper", "bearerTokenFile"},
 		} {
