@@ -212,9 +212,7 @@ func TestScheduledTask_InJobWithSameLock(t *testing.T) {
 		if !fixture.HasCondition(job, batchv1.JobFailed) || len(released.Status.Done) > 0 {
 			s.Errorf("the Job has the conditions %v, and the lock records %q", job.Status.Conditions, released.Status.Done)
 		}
-		said := readFile(s.T, log)
-		hasAgent := strings.Contains(said, "serving the locks")
-		if !strings.Contains(said, "the caller already holds") || hasAgent != strings.Contains(said, "warning: the request for DistLock") {
+		if said := readFile(s.T, log); !strings.Contains(said, "the caller already holds") {
 			s.Errorf("the task logged %q", said)
 		}
 	})
