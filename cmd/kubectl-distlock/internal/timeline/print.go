@@ -167,7 +167,7 @@ func (t Timeline) bar(e Entry, length int) string {
 }
 
 func (t Timeline) column(at time.Time, length int) int {
-	return min(int((t.x(at)-chartLeft)/chartWidth*float64(length)), length-1)
+	return min(int(t.fraction(at)*float64(length)), length-1)
 }
 
 // JSON prints a timeline as JSON. Control characters are escaped, so it is safe for terminals.

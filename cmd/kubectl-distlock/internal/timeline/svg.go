@@ -15,16 +15,32 @@ import (
 
 // The dimensions of the picture, in pixels.
 const (
-	pictureWidth = 960
-	chartLeft    = 250
-	chartWidth   = 500
-	chartTop     = 70
-	rowHeight    = 24
-	barHeight    = 14
-	lineHeight   = 19
-	nameLength   = 34  // in terminal columns
-	lineLength   = 130 // in characters
+	margin     = 16
+	rowPadding = 5
+	barHeight  = 14
+	lineHeight = 19
 )
+
+// layout is the arrangement of a picture. Text that is too long continues on the next line, because names often differ only
+// at their end.
+type layout struct {
+	width, chartLeft, chartWidth        int // in pixels
+	nameLength, titleLength, lineLength int // in terminal columns
+	ticks                               int // the most lines of the axis
+	// stacked puts the name, the bars and the durations of a row below each other.
+	stacked bool
+}
+
+var (
+	wide   = layout{width: 960, chartLeft: 250, chartWidth: 500, nameLength: 30, titleLength: 90, lineLength: 130, ticks: 8}
+	narrow = layout{width: 360, chartLeft: 32, chartWidth: 296, nameLength: 44, titleLength: 33, lineLength: 44, ticks: 3, stacked: true}
+)
+
+// picture is a timeline in a layout.
+type picture struct {
+	Timeline
+	layout
+}
 
 // style has light and dark colors. Its class names start with distlock, because the picture can be inlined in a page.
 const style = `<style>
@@ -41,55 +57,61 @@ const style = `<style>
 
 // SVG draws a timeline as a self-contained image without scripts, for a file or an HTML page. Each row has a text
 // description.
-func (t Timeline) SVG(w io.Writer) error {
-	var b bytes.Buffer
-	answer := lines(t.Answer+" "+t.Incomplete, lineLength)
-	bottom := chartTop + rowHeight*max(len(t.Entries), 1)
-	height := bottom + lineHeight*len(answer) + 40
+func (t Timeline) SVG(w io.Writer) error { return picture{t, wide}.draw(w) }
+
+// NarrowSVG is SVG for the screen of a phone.
+func (t Timeline) NarrowSVG(w io.Writer) error { return picture{t, narrow}.draw(w) }
+
+func (t picture) draw(w io.Writer) error {
+	var heading, rows, b bytes.Buffer
 	title := fmt.Sprintf("Timeline of DistLock %s in namespace %s", printable.Line(t.Lock), printable.Line(t.Namespace))
-	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" role="group" aria-label="%s">`+"\n",
-		pictureWidth, height, pictureWidth, height, escape(title))
-	fmt.Fprintf(&b, "<title>%s</title>\n%s", escape(title), style)
-	fmt.Fprintf(&b, `<rect class="distlock-page" width="%d" height="%d" rx="6"/>`+"\n", pictureWidth, height)
-	label(&b, 16, 28, "distlock-title", title)
-	for i, line := range answer {
-		label(&b, 16, 50+i*lineHeight, "", line)
+	top := paragraph(&heading, 12, "distlock-title", title, t.titleLength)
+	top = paragraph(&heading, top+3, "", t.Answer+" "+t.Incomplete, t.lineLength)
+	top += 36 // for the labels of the axis
+	if t.stacked {
+		top += lineHeight
 	}
-	fmt.Fprintf(&b, `<g transform="translate(0 %d)">`+"\n", lineHeight*len(answer))
-	t.drawAxis(&b, bottom)
+	bottom := top
 	if len(t.Entries) == 0 {
-		label(&b, 16, chartTop+17, "distlock-faint", "No holds or waits are recorded.")
+		bottom = paragraph(&rows, top, "distlock-faint", "No holds or waits are recorded.", t.lineLength)
 	}
-	for i, e := range t.Entries {
-		t.drawRow(&b, chartTop+i*rowHeight, e)
+	for _, e := range t.Entries {
+		bottom = t.drawRow(&rows, bottom, e)
 	}
-	drawLegend(&b, bottom+18)
-	b.WriteString("</g>\n</svg>\n")
+	t.drawAxis(&heading, top, bottom)
+	height := t.drawLegend(&rows, bottom+18) + 10
+	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" role="group" aria-label="%s">`+"\n",
+		t.width, height, t.width, height, escape(title))
+	fmt.Fprintf(&b, "<title>%s</title>\n%s", escape(title), style)
+	fmt.Fprintf(&b, `<rect class="distlock-page" width="%d" height="%d" rx="6"/>`+"\n", t.width, height)
+	fmt.Fprintf(&b, "%s%s</svg>\n", &heading, &rows)
 	_, err := w.Write(b.Bytes())
 	return err
 }
 
 // drawAxis draws a line for each full minute, hour or day, with its time above it.
-func (t Timeline) drawAxis(b *bytes.Buffer, bottom int) {
-	step, format := tick(t.To.Sub(t.From))
+func (t picture) drawAxis(b *bytes.Buffer, top, bottom int) {
+	step, format := tick(t.To.Sub(t.From), time.Duration(t.ticks))
 	_, offset := t.To.Zone()
 	zone := time.Duration(offset) * time.Second
 	for at := t.From.Add(zone).Truncate(step).Add(step - zone); at.Before(t.To); at = at.Add(step) {
 		x := t.x(at)
-		fmt.Fprintf(b, `<line class="distlock-line" x1="%.1f" x2="%.1f" y1="%d" y2="%d"/>`+"\n", x, x, chartTop-6, bottom)
+		fmt.Fprintf(b, `<line class="distlock-line" x1="%.1f" x2="%.1f" y1="%d" y2="%d"/>`+"\n", x, x, top-6, bottom)
 		fmt.Fprintf(b, `<text class="distlock-text distlock-faint" text-anchor="middle" x="%.1f" y="%d">%s</text>`+"\n",
-			x, chartTop-12, at.In(t.To.Location()).Format(format))
+			x, top-12, at.In(t.To.Location()).Format(format))
 	}
 	days := t.To.Format("Jan 2, 2006, MST")
 	if first := t.From.In(t.To.Location()).Format("Jan 2"); first != t.To.Format("Jan 2") {
 		days = first + " to " + days
 	}
-	label(b, 16, chartTop-12, "distlock-faint", days)
+	if t.stacked {
+		top -= lineHeight
+	}
+	label(b, margin, top-12, "distlock-faint", days)
 }
 
-// tick returns the interval and the time format of the axis lines.
-func tick(length time.Duration) (step time.Duration, format string) {
-	const most = 8
+// tick returns the interval and the time format of the axis lines, of which there are no more than most.
+func tick(length, most time.Duration) (step time.Duration, format string) {
 	for _, step := range []time.Duration{
 		time.Second, 5 * time.Second, 15 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute, 30 * time.Minute,
 		time.Hour, 2 * time.Hour, 3 * time.Hour, 6 * time.Hour, 12 * time.Hour,
@@ -109,24 +131,37 @@ func tick(length time.Duration) (step time.Duration, format string) {
 }
 
 // x returns the horizontal position of a time, clamped to the chart.
-func (t Timeline) x(at time.Time) float64 {
-	part := float64(at.Sub(t.From)) / float64(max(t.To.Sub(t.From), 1))
-	return chartLeft + chartWidth*min(max(part, 0), 1)
+func (t picture) x(at time.Time) float64 {
+	return float64(t.chartLeft) + float64(t.chartWidth)*t.fraction(at)
 }
 
-// drawRow draws the wait and the hold of an entry, with its name and how long they were.
-func (t Timeline) drawRow(b *bytes.Buffer, top int, e Entry) {
+// fraction returns the part of the timeline that precedes a time, from 0 to 1.
+func (t Timeline) fraction(at time.Time) float64 {
+	part := float64(at.Sub(t.From)) / float64(max(t.To.Sub(t.From), 1))
+	return min(max(part, 0), 1)
+}
+
+// drawRow draws the wait and the hold of an entry, with its name and how long they were. It returns the bottom of the row.
+func (t picture) drawRow(b *bytes.Buffer, top int, e Entry) int {
 	sentence := escape(t.Sentence(e))
 	fmt.Fprintf(b, `<g role="img" aria-label="%s"><title>%s</title>`+"\n", sentence, sentence)
-	label(b, 16, top+17, "", columns.Shorten(t.rowName(e), nameLength))
+	bottom := paragraph(b, top, "", t.rowName(e), t.nameLength)
+	if t.stacked {
+		top = bottom
+	}
 	if !e.WaitingSince.IsZero() {
 		t.drawBar(b, top, "distlock-wait", e.WaitingSince, firstNonZero(e.HeldSince, e.end(t.To)))
 	}
 	if !e.HeldSince.IsZero() {
 		t.drawBar(b, top, classOf(e), e.HeldSince, firstNonZero(e.Until, t.To))
 	}
-	label(b, chartLeft+chartWidth+12, top+17, "distlock-faint", t.describeDurations(e))
+	if t.stacked {
+		bottom = paragraph(b, top+lineHeight, "distlock-faint", t.describeDurations(e), t.lineLength) + rowPadding
+	} else {
+		label(b, t.chartLeft+t.chartWidth+12, top+17, "distlock-faint", t.describeDurations(e))
+	}
 	b.WriteString("</g>\n")
+	return bottom + rowPadding
 }
 
 func classOf(e Entry) string {
@@ -185,21 +220,54 @@ func (t Timeline) describeDurations(e Entry) string {
 	return held
 }
 
-func (t Timeline) drawBar(b *bytes.Buffer, top int, class string, from, to time.Time) {
+func (t picture) drawBar(b *bytes.Buffer, top int, class string, from, to time.Time) {
 	x := t.x(from)
-	fmt.Fprintf(b, `<rect class="%s" x="%.1f" y="%d" width="%.1f" height="%d"/>`+"\n", class, x, top+5, max(t.x(to)-x, 1.5), barHeight)
+	fmt.Fprintf(b, `<rect class="%s" x="%.1f" y="%d" width="%.1f" height="%d"/>`+"\n", class, x, top+rowPadding, max(t.x(to)-x, 1.5), barHeight)
 }
 
-func drawLegend(b *bytes.Buffer, top int) {
-	x := chartLeft
+// drawLegend returns the bottom of the legend.
+func (t picture) drawLegend(b *bytes.Buffer, top int) int {
+	x := t.chartLeft
 	for _, part := range []struct {
 		class, text string
 		width       int
-	}{{"distlock-wait", "waited", 84}, {"distlock-hold", "held", 70}, {"distlock-lost", "failed, expired, revoked or unguarded", 290}, {"distlock-gap", "not recorded", 0}} {
+	}{{"distlock-wait", "waited", 84}, {"distlock-hold", "held", 70}, {"distlock-lost", "failed, expired, revoked or unguarded", 290}, {"distlock-gap", "not recorded", 110}} {
+		if x+part.width > t.width {
+			x = t.chartLeft
+			top += lineHeight
+		}
 		fmt.Fprintf(b, `<rect class="%s" x="%d" y="%d" width="12" height="12"/>`+"\n", part.class, x, top)
 		label(b, x+18, top+11, "distlock-faint", part.text)
 		x += part.width
 	}
+	return top + 12
+}
+
+// paragraph draws text in lines of up to length columns, and returns its bottom.
+func paragraph(b *bytes.Buffer, top int, class, text string, length int) int {
+	for _, words := range lines(text, length) {
+		for _, line := range breakWord(words, length) {
+			label(b, margin, top+17, class, line)
+			top += lineHeight
+		}
+	}
+	return top
+}
+
+// breakWord splits a word that exceeds a width, after a hyphen if possible.
+func breakWord(word string, width int) (parts []string) {
+	for columns.Width(word) > width {
+		part := columns.Prefix(word, width, columns.Width)
+		if hyphen := strings.LastIndex(part, "-"); hyphen > 0 {
+			part = part[:hyphen+1]
+		}
+		if part == "" { // one character is wider than the line
+			break
+		}
+		parts = append(parts, part)
+		word = word[len(part):]
+	}
+	return append(parts, word)
 }
 
 func label(b *bytes.Buffer, x, y int, class, text string) {
