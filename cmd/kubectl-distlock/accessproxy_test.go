@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -10,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
@@ -61,9 +64,36 @@ func newBufferingProxy(t *testing.T, sendsHeader bool) *bufferingProxy {
 // kubeconfig returns the path of a kubeconfig for the proxy.
 func (p *bufferingProxy) kubeconfig(t *testing.T, user *clientcmdapi.AuthInfo) string {
 	t.Helper()
+	return kubeconfigOfProxy(t, p.URL, user)
+}
+
+// newBookmarkDropper starts a proxy that forwards requests as the administrator, and drops the bookmarks of watches. It returns
+// the path of its kubeconfig, and its requests.
+func newBookmarkDropper(t *testing.T) (string, *requestLog) {
+	t.Helper()
+	server, err := url.Parse(testEnv.Config().Host)
+	fixture.Must(t, err)
+	transport, err := rest.TransportFor(testEnv.Config())
+	fixture.Must(t, err)
+	requests := &requestLog{}
+	p := httptest.NewTLSServer(&httputil.ReverseProxy{
+		Transport: requests.wrap(transport), ErrorLog: log.New(io.Discard, "", 0),
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(server)
+			query := r.Out.URL.Query()
+			query.Del("allowWatchBookmarks")
+			r.Out.URL.RawQuery = query.Encode()
+		},
+	})
+	t.Cleanup(p.Close)
+	return kubeconfigOfProxy(t, p.URL, &clientcmdapi.AuthInfo{Token: "any"}), requests
+}
+
+func kubeconfigOfProxy(t *testing.T, server string, user *clientcmdapi.AuthInfo) string {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 	fixture.Must(t, clientcmd.WriteToFile(clientcmdapi.Config{
-		Clusters:       map[string]*clientcmdapi.Cluster{"proxy": {Server: p.URL, InsecureSkipTLSVerify: true}},
+		Clusters:       map[string]*clientcmdapi.Cluster{"proxy": {Server: server, InsecureSkipTLSVerify: true}},
 		AuthInfos:      map[string]*clientcmdapi.AuthInfo{"proxy": user},
 		Contexts:       map[string]*clientcmdapi.Context{"proxy": {Cluster: "proxy", AuthInfo: "proxy"}},
 		CurrentContext: "proxy",
@@ -115,4 +145,92 @@ func TestBufferingProxy_UIBeginsWithList(t *testing.T) {
 	defer cancel()
 	b := backend.New(ctx, c, nil, "", ns)
 	fixture.Until(t, "the view has the lock", func() bool { return len(b.View(ui.Query{}).Locks) == 1 })
+}
+
+// tunnelFaults are the ways in which a tunnel breaks without an error response.
+var tunnelFaults = map[string]func(*proxy){"closes": (*proxy).hangUp, "hangs": (*proxy).disconnect}
+
+// outageNoticeLimit is how long an outage may go unreported.
+const outageNoticeLimit = 15 * time.Second
+
+// watchingCommand is a subcommand that waits for lock ledger. It has begun when it prints begun, and prints want after release.
+type watchingCommand struct{ line, begun, want string }
+
+var watchingCommands = []watchingCommand{
+	{line: "acquire ledger", begun: "waiting for ledger", want: "export DISTLOCK_NAME=ledger"},
+	{line: "wait ledger --done=schema-42", begun: "waiting until", want: "schema-42 has succeeded"},
+	{line: "list --watch", begun: "LockClaim/first", want: "Free"},
+}
+
+// start runs the command in a new namespace until it is waiting. It returns its standard output and error as one stream, and a
+// function that releases the lock and records the work.
+func (c watchingCommand) start(t *testing.T, flags ...string) (output *lineReader, release func()) {
+	t.Helper()
+	ns := ledgerWithRemember(t)
+	holder := claimOn(t, ns, "first", "ledger")
+	l := untilHeld(t, ns)
+	cmd := process(t, ns, append(strings.Fields(c.line), flags...)...)
+	r, w := io.Pipe()
+	cmd.Stdout = w
+	cmd.Stderr = w
+	fixture.Must(t, cmd.Start())
+	t.Cleanup(func() {
+		_ = r.Close()
+		_ = cmd.Wait() // the test's context has killed it
+	})
+	output = newLineReader(r)
+	output.until(t, c.begun)
+	return output, func() {
+		fixture.Must(t, admin.Status().Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"status": {"done": ["schema-42"]}}`))))
+		fixture.Must(t, admin.Delete(t.Context(), holder))
+	}
+}
+
+// Behind a broken tunnel, a subcommand says that it is not up to date, does not spin, and catches up afterwards.
+func TestBrokenTunnel_SubcommandsReportAndRecover_Slow(t *testing.T) {
+	t.Parallel()
+	for _, c := range watchingCommands {
+		for fault, breakTunnel := range tunnelFaults {
+			t.Run(strings.Fields(c.line)[0]+" "+fault, func(t *testing.T) {
+				t.Parallel()
+				tunnel := newProxy(t, testEnv.Config().Host)
+				output, release := c.start(t, "--server", tunnel.url)
+				breakTunnel(tunnel)
+				broken := time.Now()
+				output.until(t, "not up to date, and still trying: the ")
+				if took := time.Since(broken); took > outageNoticeLimit {
+					t.Errorf("it was silent for %s", took)
+				}
+				if n := tunnel.connections(); n > 60 { // acquire sends up to four requests at once, each of which is repeated every second
+					t.Errorf("it opened %d connections in %s", n, time.Since(broken))
+				}
+				release()
+				tunnel.reconnect()
+				output.until(t, c.want)
+			})
+		}
+	}
+}
+
+// Without bookmarks, a subcommand reports no outage in an idle cluster, and notices the next change.
+func TestBookmarkDropper_SubcommandsStayCurrent_Slow(t *testing.T) {
+	t.Parallel()
+	for _, c := range watchingCommands {
+		t.Run(strings.Fields(c.line)[0], func(t *testing.T) {
+			t.Parallel()
+			kubeconfig, requests := newBookmarkDropper(t)
+			output, release := c.start(t, "--kubeconfig", kubeconfig)
+			before := len(requests.with())
+			began := time.Now()
+			fixture.Until(t, "it has polled or renewed its watch", func() bool { return len(requests.with()) >= before+3 })
+			release()
+			output.until(t, c.want)
+			if n := len(requests.with("watch=true")); n > 3+int(time.Since(began).Seconds()) {
+				t.Errorf("it opened %d watches in %s", n, time.Since(began))
+			}
+			if said := strings.Join(output.seen, "\n"); strings.Contains(said, "not up to date") {
+				t.Errorf("it printed:\n%s", said)
+			}
+		})
+	}
 }

@@ -25,7 +25,7 @@ func untilEvent(t *testing.T, ns, object, reason, text string) (e *corev1.Event)
 	t.Helper()
 	ctx, cancel := context.WithTimeoutCause(t.Context(), waitTimeout, fmt.Errorf("no %s event about %s contains %q", reason, object, text))
 	defer cancel()
-	fixture.Must(t, (&cli.Cluster{WithWatch: admin}).Follow(ctx, &corev1.EventList{}, func(found runtime.Object) bool {
+	fixture.Must(t, (&cli.Cluster{WithWatch: admin}).FollowInBackground(ctx, &corev1.EventList{}, func(found runtime.Object) bool {
 		e, _ = found.(*corev1.Event)
 		return e != nil && strings.Contains(e.Message, text)
 	}, client.InNamespace(ns), client.MatchingFields{"involvedObject.name": object, "reason": reason}))

@@ -170,7 +170,7 @@ func (o *listOptions) printChanges(ctx context.Context, c *cli.Cluster, printer 
 		}
 	}
 	var failed error
-	err := c.FollowWithoutPolling(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
+	err := c.FollowAll(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
 		l, there := found.(*v1alpha1.DistLock)
 		if !there || printedVersion[l.UID] == l.ResourceVersion {
 			return false

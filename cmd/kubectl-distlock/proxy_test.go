@@ -18,6 +18,8 @@ type proxy struct {
 
 	mu           sync.Mutex
 	disconnected bool
+	hangsUp      bool // it closes each new connection
+	accepted     int
 	conns        []net.Conn
 }
 
@@ -56,7 +58,36 @@ func (p *proxy) close() {
 	}
 }
 
+// hangUp closes every connection until reconnect, as a tunnel does that has lost its other end.
+func (p *proxy) hangUp() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.hangsUp = true
+	for _, c := range p.conns {
+		_ = c.Close()
+	}
+}
+
+// connections returns the number of connections so far.
+func (p *proxy) connections() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.accepted
+}
+
+// admit counts a connection, and reports whether to forward it.
+func (p *proxy) admit() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.accepted++
+	return !p.hangsUp
+}
+
 func (p *proxy) connect(from net.Conn, to string) {
+	if !p.admit() {
+		_ = from.Close()
+		return
+	}
 	server, err := net.Dial("tcp", to)
 	if err != nil {
 		_ = from.Close()
@@ -102,6 +133,7 @@ func (p *proxy) reconnect() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.disconnected = false
+	p.hangsUp = false
 	for _, c := range p.conns {
 		_ = c.Close()
 	}

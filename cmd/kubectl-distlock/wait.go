@@ -1,31 +1,20 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
-	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/apimachinery/pkg/watch"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
-)
-
-const (
-	// recordRetryDelay is the least time between two reads of the lock, as during an outage or without permission to
-	// watch. Jitter can double it.
-	recordRetryDelay = 2 * time.Second
-	// recordWatchTime is how long one watch lasts, so that one on a dead connection is replaced.
-	recordWatchTime = time.Minute
 )
 
 type waitOptions struct {
@@ -100,91 +89,19 @@ func succeeded(work []string) string {
 	return strings.Join(work, " and ") + " have succeeded"
 }
 
-// awaitRecord returns nil once the lock has shown every record. After one successful read it retries every error, because a
-// restarting API server can deny a request or miss the lock.
+// awaitRecord returns nil once the lock has shown every record.
 func (o *waitOptions) awaitRecord(ctx context.Context, c *cli.Cluster, name string) error {
-	var wasRead, failing bool
-	for {
-		l, err := readLockInTime(ctx, c, name)
-		switch {
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case err == nil:
-			if err := checkKeepsRecords(l); err != nil || o.observe(l) {
-				return err
-			}
-			if !wasRead || failing {
-				c.Infof("waiting until DistLock %s records that %s", name, succeeded(o.pending))
-			}
-			wasRead = true
-			if o.watchForRecord(ctx, c, name, l.ResourceVersion) {
-				return nil
-			}
-		case !wasRead && isFinalAnswer(err):
-			return err
-		case !failing:
-			c.Infof("cannot read DistLock %s, and still waiting for %s: %v", name, strings.Join(o.pending, " and "), err)
-		}
-		failing = err != nil
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(wait.Jitter(recordRetryDelay, 1)):
-		}
-	}
-}
-
-// isFinalAnswer reports whether a read has failed for another reason than an outage.
-func isFinalAnswer(err error) bool {
-	return cli.ExitCode(err) != cli.ExitFailed || !inspect.IsTransient(err)
-}
-
-// readLockInTime reads a lock. It returns in time even if the client's API discovery, which takes no context, hangs.
-func readLockInTime(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1.DistLock, error) {
-	ctx, cancel := context.WithTimeout(ctx, claimant.ResponseTimeout)
-	defer cancel()
-	var l *v1alpha1.DistLock
-	read := make(chan error, 1)
-	go func() {
-		var err error
-		l, err = c.LockToAcquire(ctx, name)
-		read <- err
-	}()
-	select {
-	case err := <-read:
-		return l, err
-	case <-ctx.Done():
-		return nil, c.WhyLate()
-	}
-}
-
-// watchForRecord reports whether one watch has shown the last record. version is the resource version of the last read. It
-// leaves every error, and every change that the watch has missed, to the next read.
-func (o *waitOptions) watchForRecord(ctx context.Context, c *cli.Cluster, name, version string) bool {
-	ctx, lag, stop := c.DetectLag(ctx, version, func(ctx context.Context) (string, error) {
-		l := &v1alpha1.DistLock{}
-		err := c.Get(ctx, c.Key(name), l)
-		return l.ResourceVersion, client.IgnoreNotFound(err)
-	})
-	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, recordWatchTime)
-	defer cancel()
-	w, err := c.Watch(ctx, &v1alpha1.DistLockList{}, c.NameSelector(name)) // it begins with the current version
-	if err != nil {
-		return false
-	}
-	defer w.Stop()
-	for e := range w.ResultChan() {
-		l, isLock := e.Object.(*v1alpha1.DistLock)
-		if !isLock || e.Type == watch.Deleted || checkKeepsRecords(l) != nil {
-			return false
-		}
-		lag.Observe(l.ResourceVersion)
-		if o.observe(l) {
+	var refusal error
+	announce := sync.OnceFunc(func() { c.Infof("waiting until DistLock %s records that %s", name, succeeded(o.pending)) })
+	err := c.FollowLockToAcquire(ctx, name, func(l *v1alpha1.DistLock) bool {
+		refusal = checkKeepsRecords(l)
+		if refusal != nil || o.observe(l) {
 			return true
 		}
-	}
-	return false
+		announce()
+		return false
+	})
+	return cmp.Or(refusal, err)
 }
 
 // observe notes the records in a version of the lock, and reports whether all have been seen.

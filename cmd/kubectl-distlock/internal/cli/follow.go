@@ -6,31 +6,95 @@ import (
 	"slices"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
-	watchtools "k8s.io/client-go/tools/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/watches"
+	"github.com/distlock-dev/distlock/internal/retry"
 )
 
-// displayInterval is how often a lock is polled if it is only displayed.
-const displayInterval = 15 * time.Second
+const (
+	// displayInterval is how often a lock is polled if it is only displayed.
+	displayInterval = 15 * time.Second
+	// watchPeriod is how long the watch on one object lasts, so that one on a dead connection is replaced.
+	watchPeriod = time.Minute
+	// longListTimeout limits a list of any number of objects, as the API server does by default.
+	longListTimeout = time.Minute
+)
 
 // Follow calls done for the one object that where selects and for each later change, and with nil if the object does not
 // exist. It returns when done reports true, Persist gives up, or ctx ends. It also polls, and reads the object again when a
-// watch ends or lags, so a version can be repeated or left out.
+// watch ends or lags, so a version can be repeated or left out. It tells the user while it can't read the object.
 func (c *Cluster) Follow(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
-	return follower{cluster: c, kind: list, where: where, done: done, polling: new(waitPolling())}.persist(ctx)
+	f := c.newFollower(list, done, where...)
+	f.polling = new(waitPolling())
+	return f.run(ctx, Persist)
 }
 
-// FollowWithoutPolling is Follow for any number of objects, or for many callers, whose polls would be expensive.
+// FollowWithoutPolling is Follow for many callers, whose polls would be expensive.
 func (c *Cluster) FollowWithoutPolling(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
-	return follower{cluster: c, kind: list, where: where, done: done}.persist(ctx)
+	return c.newFollower(list, done, where...).run(ctx, Persist)
+}
+
+// FollowInBackground is FollowWithoutPolling for a caller that does not depend on the result. It prints nothing.
+func (c *Cluster) FollowInBackground(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
+	f := c.newFollower(list, done, where...)
+	f.notice = nil
+	return f.run(ctx, Persist)
+}
+
+// FollowAll is Follow for any number of objects. Instead of polling, it uses short watches.
+func (c *Cluster) FollowAll(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
+	f := c.newFollower(list, done, where...)
+	f.period = watches.LivePeriod
+	f.timeout = longListTimeout
+	return f.run(ctx, Persist)
+}
+
+// FollowLockToAcquire is Follow for the result of LockToAcquire, and needs only the permission to get the lock. After one
+// successful read it retries every error, because a restarting API server can deny a request or miss the lock.
+func (c *Cluster) FollowLockToAcquire(ctx context.Context, name string, done func(*v1alpha1.DistLock) bool) error {
+	wasRead := false
+	f := c.newFollower(&v1alpha1.DistLockList{}, func(found runtime.Object) bool {
+		wasRead = true
+		l, there := found.(*v1alpha1.DistLock)
+		if !there {
+			c.Infof("DistLock %s was deleted; waiting until it is created again", name)
+		}
+		return there && done(l)
+	}, c.NameSelector(name))
+	f.read = func(ctx context.Context) ([]runtime.Object, string, error) {
+		l, err := c.lockToAcquireInTime(ctx, name)
+		return []runtime.Object{l}, "", err // the version of an idle lock can be too old for a watch
+	}
+	if !c.isOwnCluster() { // thousands of pods can be waiting
+		f.polling = new(waitPolling())
+	}
+	return f.run(ctx, func(ctx context.Context, follow func(context.Context) error) error {
+		return retrySlowly(ctx, follow, func(err error) bool { return wasRead || IsOutage(err) })
+	})
+}
+
+// lockToAcquireInTime returns when ctx ends, even if the client's API discovery, which takes no context, hangs.
+func (c *Cluster) lockToAcquireInTime(ctx context.Context, name string) (*v1alpha1.DistLock, error) {
+	var l *v1alpha1.DistLock
+	read := make(chan error, 1)
+	go func() {
+		var err error
+		l, err = c.LockToAcquire(ctx, name)
+		read <- err
+	}()
+	select {
+	case err := <-read:
+		return l, err
+	case <-ctx.Done():
+		return nil, c.WhyLate()
+	}
 }
 
 // FollowLock calls show for a lock and for each change, until ctx ends. It only polls if the user may not watch.
@@ -41,10 +105,9 @@ func (c *Cluster) FollowLock(ctx context.Context, name string, show func(*v1alph
 		}
 		return false
 	}
-	f := follower{
-		cluster: c, kind: &v1alpha1.DistLockList{}, where: []client.ListOption{c.NameSelector(name)},
-		done: showFound, polling: &wait.Backoff{Duration: displayInterval},
-	}
+	f := c.newFollower(&v1alpha1.DistLockList{}, showFound, c.NameSelector(name))
+	f.polling = &wait.Backoff{Duration: displayInterval}
+	f.notice = nil // the caller's own wait reports an outage
 	_ = RetryUntilResponse(ctx, f.follow)
 	_ = wait.PollUntilContextCancel(ctx, displayInterval, true, func(ctx context.Context) (bool, error) {
 		if l, err := c.Lock(ctx, name); err == nil {
@@ -60,18 +123,32 @@ type follower struct {
 	kind    client.ObjectList
 	where   []client.ListOption
 	done    func(runtime.Object) bool
+	// read returns the objects, or a single nil if there are none, and the resource version from which to watch.
+	read    func(context.Context) ([]runtime.Object, string, error)
+	timeout time.Duration // of each read
+	period  time.Duration // of each watch
 	polling *wait.Backoff // nil unless where selects one object
+	notice  *outageNotice // nil to print nothing
 }
 
-func (f follower) persist(ctx context.Context) error {
-	err := Persist(ctx, f.follow)
+func (c *Cluster) newFollower(kind client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) follower {
+	f := follower{cluster: c, kind: kind, where: where, done: done, timeout: retry.RequestTimeout, period: watchPeriod}
+	f.notice = &outageNotice{cluster: c}
+	f.read = f.list
+	return f
+}
+
+// run follows the objects, and leaves it to repeat to start again after an error.
+func (f follower) run(ctx context.Context, repeat func(context.Context, func(context.Context) error) error) error {
+	defer f.notice.stop()
+	err := repeat(ctx, f.follow)
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	return err
 }
 
-// follow returns nil when done reports true, and an error when a request fails or a watch ends.
+// follow returns nil when done reports true, and an error when a request fails or a watch is interrupted.
 func (f follower) follow(ctx context.Context) error {
 	for {
 		if err := f.listThenWatch(ctx); !errors.Is(err, errWatchLags) {
@@ -81,7 +158,7 @@ func (f follower) follow(ctx context.Context) error {
 }
 
 func (f follower) listThenWatch(ctx context.Context) error {
-	found, listVersion, err := f.list(ctx)
+	found, listVersion, err := f.readAndReport(ctx)
 	if err != nil {
 		return err
 	}
@@ -103,7 +180,16 @@ func (f follower) listThenWatch(ctx context.Context) error {
 	return err
 }
 
-// list returns the objects, or a single nil if there are none, and the resource version of the list.
+func (f follower) readAndReport(ctx context.Context) (found []runtime.Object, version string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	defer cancel()
+	err = f.notice.observe(ctx, func() error {
+		found, version, err = f.read(ctx)
+		return err
+	})
+	return found, version, err
+}
+
 func (f follower) list(ctx context.Context) ([]runtime.Object, string, error) {
 	list := f.kind.DeepCopyObject().(client.ObjectList)
 	if err := f.cluster.List(ctx, list, f.where...); err != nil {
@@ -117,7 +203,7 @@ func (f follower) list(ctx context.Context) ([]runtime.Object, string, error) {
 }
 
 func (f follower) readVersion(ctx context.Context) (string, error) {
-	found, _, err := f.list(ctx)
+	found, _, err := f.readAndReport(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -133,20 +219,11 @@ func versionOf(found runtime.Object) string {
 }
 
 func (f follower) watch(ctx context.Context, listVersion string, done func(runtime.Object) bool) error {
-	since := &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: listVersion}}
-	w, err := f.cluster.Watch(ctx, f.kind.DeepCopyObject().(client.ObjectList), append(slices.Clone(f.where), since)...)
-	if err != nil {
-		return err
-	}
-	_, err = watchtools.UntilWithoutRetry(ctx, w, func(e watch.Event) (bool, error) {
-		switch e.Type {
-		case watch.Error:
-			return false, apierrors.FromObject(e.Object)
-		case watch.Deleted:
-			return done(nil), nil
-		default:
-			return done(e.Object), nil
+	handle := func(change watch.EventType, object client.Object) bool {
+		if change == watch.Deleted {
+			return done(nil)
 		}
-	})
-	return err
+		return done(object)
+	}
+	return watches.Series{Client: f.cluster.WithWatch, Kind: f.kind, Where: f.where, Period: f.period, Handle: handle}.Run(ctx, listVersion)
 }

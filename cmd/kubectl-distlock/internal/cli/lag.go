@@ -14,7 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/retry"
 )
 
-// errWatchLags is the cause with which a LagDetector ends a watch.
+// errWatchLags is the cause with which a lagDetector ends a watch.
 var errWatchLags = errors.New("the watch has not delivered a change")
 
 // waitPolling returns the delays between the polls of a request that is waiting. The longest is about that of package lock.
@@ -22,28 +22,23 @@ func waitPolling() wait.Backoff {
 	return wait.Backoff{Duration: time.Second, Factor: 2, Jitter: 0.3, Steps: math.MaxInt, Cap: 4 * time.Second}
 }
 
-// LagDetector polls one object while its watch is silent, because a proxy can hold back the events of a watch without ending
+// lagDetector polls one object while its watch is silent, because a proxy can hold back the events of a watch without ending
 // it. Polls are only compared, so the caller never sees the versions of the object out of order.
-type LagDetector struct {
+type lagDetector struct {
 	mu      sync.Mutex
 	version string // the last resource version that the caller has seen, or empty if the object does not exist
 }
 
-// DetectLag returns a context for a watch that continues from a resource version. The context ends when read returns a version
-// that Observe has not received. Both versions are empty for a missing object. Call stop when the watch has ended.
-//
-// A pod never polls its own cluster, because it uses no proxy, and thousands of pods can be waiting.
-func (c *Cluster) DetectLag(ctx context.Context, version string, read func(context.Context) (string, error)) (_ context.Context, _ *LagDetector, stop func()) {
-	inClusterHost := "https://" + net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"))
-	if c.Config.Host == inClusterHost {
-		return ctx, &LagDetector{}, func() {}
-	}
-	return detectLag(ctx, version, waitPolling(), read)
+// isOwnCluster reports whether this is a pod that connects to its own cluster. It then uses no proxy.
+func (c *Cluster) isOwnCluster() bool {
+	return c.Config.Host == "https://"+net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"))
 }
 
-func detectLag(ctx context.Context, version string, delays wait.Backoff, read func(context.Context) (string, error)) (_ context.Context, _ *LagDetector, stop func()) {
+// detectLag returns a context for a watch that continues from a resource version. The context ends when read returns a version
+// that Observe has not received. Both versions are empty for a missing object. Call stop when the watch has ended.
+func detectLag(ctx context.Context, version string, delays wait.Backoff, read func(context.Context) (string, error)) (_ context.Context, _ *lagDetector, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	d := &LagDetector{version: version}
+	d := &lagDetector{version: version}
 	go func() {
 		for ctx.Err() == nil {
 			before := d.observed()
@@ -58,20 +53,20 @@ func detectLag(ctx context.Context, version string, delays wait.Backoff, read fu
 }
 
 // Observe records the resource version that the watch has delivered.
-func (d *LagDetector) Observe(version string) {
+func (d *lagDetector) Observe(version string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.version = version
 }
 
-func (d *LagDetector) observed() string {
+func (d *lagDetector) observed() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.version
 }
 
 // hasMissedChange is false after a failed read, which says nothing about the watch.
-func (d *LagDetector) hasMissedChange(ctx context.Context, read func(context.Context) (string, error)) bool {
+func (d *lagDetector) hasMissedChange(ctx context.Context, read func(context.Context) (string, error)) bool {
 	ctx, cancel := context.WithTimeout(ctx, retry.RequestTimeout)
 	defer cancel()
 	version, err := read(ctx)

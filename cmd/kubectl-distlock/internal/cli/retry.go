@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/wait"
+
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/retry"
 )
@@ -46,4 +48,21 @@ func retryAfter(ctx context.Context, err error, ask func(context.Context) error)
 		err = ask(ctx)
 	}
 	return err
+}
+
+// slowRetryDelay is the least time between two attempts of retrySlowly. Jitter can double it.
+const slowRetryDelay = 2 * time.Second
+
+// retrySlowly repeats a request that thousands of pods can be sending, for as long as its error is temporary.
+func retrySlowly(ctx context.Context, ask func(context.Context) error, isTemporary func(error) bool) error {
+	for {
+		err := ask(ctx)
+		if err == nil || !isTemporary(err) {
+			return err
+		}
+		retry.Sleep(ctx, wait.Jitter(slowRetryDelay, 1))
+		if ctx.Err() != nil {
+			return err
+		}
+	}
 }

@@ -348,7 +348,7 @@ func outcomeOf(result supervisor.Result, failure, incomplete, released error) er
 // watchHold checks the hold as soon as a watch shows it removed or revoked. Without the watch, the
 // hold notices at its next renewal, which can be late with a long lease.
 func watchHold(ctx context.Context, c *cli.Cluster, h *lock.Hold, name string) {
-	_ = c.FollowWithoutPolling(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
+	_ = c.FollowInBackground(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
 		l, exists := found.(*v1alpha1.DistLock)
 		holds := exists && slices.ContainsFunc(l.Status.Holders, func(shown v1alpha1.Hold) bool {
 			return shown.Owner == h.Owner() && shown.FencingToken == h.Token() && shown.RevokeTime == nil
