@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# lint-clients.sh [-update]: lints and type-checks the Python, Node and Java clients, with their examples and tests.
+# lint-clients.sh [-update]: lints and type-checks the Python, Node and Java clients, with their examples and tests,
+# and the web UI's page.
 # -update rewrites the files that are generated from the Node client. `make lint-clients` installs the tools.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -48,5 +49,9 @@ cp examples/orders-node/*.mjs "$output/project"
 ln -s "$PWD/$modules/@types" "$output/project/node_modules/@types"
 "${tsc[@]}" --noEmit "$output"/project/*.mjs
 NODE_PATH=$modules "$modules/.bin/eslint" --config hack/tools/node/eslint.config.cjs clients/node/distlock.mjs examples/node examples/orders-node "$drivers"
+
+page=cmd/kubectl-distlock/internal/ui/page
+"$modules/.bin/tsc" --strict --allowJs --checkJs --noEmit --target es2022 --module preserve --lib es2022,dom,dom.iterable $page/*.js
+NODE_PATH=$modules "$modules/.bin/eslint" --config hack/tools/node/eslint.config.cjs $page
 
 javac -Xlint:all -Werror --release 17 -d "$output" clients/java/*.java examples/java/*.java "$drivers"/*.java

@@ -9,10 +9,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/printers"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
@@ -55,7 +53,7 @@ The lock stores the first %d waiters. Later positions are computed from creation
 }
 
 func (o *describeOptions) run(ctx context.Context, c *cli.Cluster, names []string) error {
-	if !slices.ContainsFunc(names, workloadArgument.MatchString) {
+	if !slices.ContainsFunc(names, inspect.WorkloadArgument.MatchString) {
 		return o.describeLocks(ctx, c, names)
 	}
 	if *o.OutputFormat != "" {
@@ -67,7 +65,7 @@ func (o *describeOptions) run(ctx context.Context, c *cli.Cluster, names []strin
 			_ = c.Printf("")
 		}
 		first = false
-		if workloadArgument.MatchString(name) {
+		if inspect.WorkloadArgument.MatchString(name) {
 			return describeWorkload(ctx, c, name)
 		}
 		return o.describeLocks(ctx, c, []string{name})
@@ -87,13 +85,10 @@ func (o *describeOptions) describeLocks(ctx context.Context, c *cli.Cluster, nam
 		pointToWorkload(ctx, c, "describe", names, failed)
 		return failed
 	}
-	snapshot := &diagnosis.Snapshot{Locks: diagnosis.Pointers(locks.Items), Namespace: c.Namespace}
-	if err := c.Inspector().AddUsers(ctx, snapshot); err != nil {
+	usages, err := c.Inspector().Usages(ctx, diagnosis.Pointers(locks.Items)...)
+	if err != nil {
 		return err
 	}
-	c.Inspector().AddKeptLocks(ctx, snapshot)
-	c.Inspector().TryAddPods(ctx, snapshot)
-	usages := snapshot.Usages()
 	if printer != nil {
 		for _, l := range diagnosis.Pointers(locks.Items) {
 			queue, _ := usages.Of(l).Queue()
@@ -122,7 +117,7 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 	if u.Pause() != nil {
 		p.field("State", inspect.State(u))
 	}
-	describeProblems(p, c, slices.Concat(report.Problems, u.Warnings(), u.HoldersOfParent()))
+	describeProblems(p, c, inspect.Findings(u, report))
 	if protocol.IsMarkedBehind(u.Lock) {
 		p.field("Blocked", protocol.ErrBehindParent.Error())
 	}
@@ -146,12 +141,7 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 
 // busyKeys counts the per-key locks of a parent that have a holder or a waiter, and names the first few.
 func busyKeys(ctx context.Context, c *cli.Cluster, parent *v1alpha1.DistLock) string {
-	isBusy := func(o metav1.Object) bool {
-		l := o.(*v1alpha1.DistLock)
-		isKey := protocol.ParentRef(l) != nil && protocol.ParentOf(l.Name) == parent.Name
-		return isKey && len(l.Status.Holders)+len(l.Status.Queue) > 0
-	}
-	keys, err := inspect.List[*v1alpha1.DistLock](ctx, c, &v1alpha1.DistLockList{}, isBusy, client.InNamespace(parent.Namespace))
+	keys, err := c.Inspector().BusyKeys(ctx, parent)
 	if err != nil {
 		return fmt.Sprintf("cannot be read: %v", err)
 	}
@@ -205,7 +195,7 @@ func introduce(a v1alpha1.Attribution, object string) (name string, notes []stri
 func describeOutlook(p *page, u *diagnosis.Usage, report inspect.Report) {
 	queue, others := u.Queue()
 	for _, h := range u.Lock.Status.Holders {
-		endsOnTime := u.Attribution(h.Owner, h.Ref).EndTime != nil && h.RevokeTime == nil && !u.IsStartup(h) && !protocol.IsPauseHold(h)
+		endsOnTime := u.Attribution(h.Owner, h.Ref).EndTime != nil && h.RevokeTime == nil && !u.IsStartup(h) && !protocol.IsPauseHold(h) && !u.IsClaimGone(h)
 		switch {
 		case report.Outlook[h.Owner] == "" || endsOnTime:
 		case len(queue)+len(others) > 0:
@@ -222,7 +212,7 @@ func describeQueue(p *page, u *diagnosis.Usage) {
 	add := func(position string, x diagnosis.Waiter) {
 		name, notes := introduce(u.Attribution(x.Owner, x.Ref), u.Name(x.Owner, x.Ref))
 		if x.Note != "" {
-			notes = append(notes, x.Note)
+			notes = append(notes, u.NoteOn(x))
 		}
 		cells := []string{position, name, inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Arrival())}
 		rows = append(rows, row{cells, strings.Join(notes, "; ")})
@@ -233,7 +223,7 @@ func describeQueue(p *page, u *diagnosis.Usage) {
 	for _, x := range others {
 		add("-", x)
 	}
-	p.table("Queue", fmt.Sprintf("%d waiting", len(rows)), []string{"Position", "Waiter", "Mode", "Waited"}, rows)
+	p.table("Queue", inspect.QueueTitle(u, slices.Concat(queue, others)), []string{"Position", "Waiter", "Mode", "Waited"}, rows)
 }
 
 func describeEvents(ctx context.Context, c *cli.Cluster, p *page, l *v1alpha1.DistLock) {

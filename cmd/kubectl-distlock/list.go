@@ -99,6 +99,7 @@ func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer pr
 	if err := cmp.Or(c.QuietInspector().AddUsers(ctx, s), c.QuietInspector().AddPods(ctx, s)); err != nil {
 		c.Infof("can't check for problems: %v", err)
 	}
+	c.QuietInspector().AddGoneClaims(ctx, s)
 	if !complete && !o.AllNamespaces {
 		c.QuietInspector().AddKeptLocks(ctx, s)
 	}

@@ -3,17 +3,21 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/go-logr/logr"
 	batchv1 "k8s.io/api/batch/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -64,6 +68,7 @@ func runController(ctx context.Context, e *env.Env) error {
 		return err
 	}
 	config.Wrap(controllerRequests.wrap)
+	config.Wrap(failInStoppedNamespaces)
 	mgr, err := inprocess.NewManager(ctx, config, inprocess.Options{})
 	if err != nil {
 		return err
@@ -74,6 +79,48 @@ func runController(ctx context.Context, e *env.Env) error {
 		}
 	}()
 	return nil
+}
+
+// stoppedNamespaces has the names of the namespaces in which the controller's requests fail.
+var stoppedNamespaces sync.Map
+
+// stopController makes the controller act as if it were down, in only one namespace.
+func stopController(t *testing.T, ns string) (restart func()) {
+	t.Helper()
+	stoppedNamespaces.Store(ns, true)
+	restart = func() { stoppedNamespaces.Delete(ns) }
+	t.Cleanup(restart)
+	return restart
+}
+
+func failInStoppedNamespaces(next http.RoundTripper) http.RoundTripper {
+	return roundTripper(func(r *http.Request) (*http.Response, error) {
+		_, rest, _ := strings.Cut(r.URL.Path, "/namespaces/")
+		ns, _, _ := strings.Cut(rest, "/")
+		if _, stopped := stoppedNamespaces.Load(ns); stopped {
+			return nil, errors.New("the test has stopped the controller")
+		}
+		return next.RoundTrip(r)
+	})
+}
+
+// viewerOf returns a user who has only DistLock's viewer role, in some namespaces.
+func viewerOf(t *testing.T, namespaces ...string) string {
+	t.Helper()
+	user := "viewer-of-" + strings.Join(namespaces, "-")
+	for _, ns := range namespaces {
+		grant(t, user, ns, "distlock-viewer-role")
+	}
+	return user
+}
+
+// grant binds a ClusterRole that includes listing locks, and waits until that has taken effect.
+func grant(t *testing.T, user, ns, role string) {
+	t.Helper()
+	fixture.Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
+		ObjectMeta: metaName(ns, user), Subjects: []rbacv1.Subject{{Kind: "User", Name: user}}, RoleRef: rbacv1.RoleRef{Kind: "ClusterRole", Name: role},
+	}))
+	fixture.Until(t, user+" can list locks", func() bool { return distlock(t, ns, "list", "-o", "name", "--as", user).code == 0 })
 }
 
 // result is the exit code and output of a command line.

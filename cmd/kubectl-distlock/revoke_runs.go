@@ -32,7 +32,7 @@ func (o *revokeOptions) deletionFlags() (given []string) {
 // deleteRuns deletes the runs of a CronJob that the flags select. They keep its old template, so fixing it does not help them.
 func (o *revokeOptions) deleteRuns(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, args []string) error {
 	flags, owner := o.deletionFlags(), strings.Join(args, "")
-	parts := workloadArgument.FindStringSubmatch(owner)
+	parts := inspect.WorkloadArgument.FindStringSubmatch(owner)
 	namesCronJob := len(parts) == 3 && parts[1] != ""
 	switch {
 	case len(flags) > 1:

@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
@@ -66,7 +67,7 @@ func (o *timelineOptions) renderer(t timeline.Timeline) func(io.Writer) error {
 }
 
 func (o *timelineOptions) run(ctx context.Context, c *cli.Cluster, names []string) error {
-	if workloadArgument.MatchString(names[0]) {
+	if inspect.WorkloadArgument.MatchString(names[0]) {
 		return o.explainWorkload(ctx, c, names)
 	}
 	l, err := c.Lock(ctx, names[0])

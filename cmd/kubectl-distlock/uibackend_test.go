@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -27,7 +28,7 @@ func awaitResponse(t *testing.T, b *backend.Backend, j *batchv1.Job, want string
 	for last := ""; ; {
 		changed := b.Changed()
 		if d, err := b.Details(t.Context(), j.Namespace, "ledger", protocol.JobOwner(j.Name, j.UID)); err == nil {
-			if last = d.Answer; strings.Contains(last, want) {
+			if last = fmt.Sprint(d.Workload, d.Answer); strings.Contains(last, want) {
 				return
 			}
 		}
@@ -50,7 +51,7 @@ func TestUI_BackendReportsLatestJobState(t *testing.T) {
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	fixture.Await(t, admin, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, "with the first turn", func(h *v1alpha1.LockHistory) bool { return len(h.Turns) > 0 })
 	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
-	awaitResponse(t, b, first, "Job/first is waiting at position 1 of 1; the lock is held by Job/second")
+	awaitResponse(t, b, first, "{Position 1 of 1} {Held By Job/second")
 	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
 	awaitResponse(t, b, first, "has held the lock since")
 	fixture.Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))

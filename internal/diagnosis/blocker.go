@@ -125,6 +125,8 @@ type Holder struct {
 	// Job and Claim are the object behind the hold, or nil if it is gone.
 	Job   *batchv1.Job
 	Claim *v1alpha1.LockClaim
+	// ClaimDeleted reports whether the hold is bound to a claim that is known not to exist.
+	ClaimDeleted bool
 	// Pods are pods of the Job that have not terminated. Healthy ones may be left out. For a startup claim, it is
 	// the pod, if that was read.
 	Pods []corev1.Pod
@@ -140,6 +142,7 @@ type Holder struct {
 func (h Holder) Blocker(now time.Time) Blocker {
 	b := Blocker{Reason: ForHolder}
 	switch {
+	case h.ClaimDeleted: // only the controller has yet to act, which Usage.Overdue reports
 	case lockclaim.IsPause(h.Claim):
 		b.Reason = ForPause
 	case h.awaitsOtherLocks():

@@ -1,6 +1,11 @@
 package diagnosis
 
 import (
+	"cmp"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -42,6 +47,63 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 		}
 	}
 	return queue, unqueued
+}
+
+// NoteOn returns the Note of a waiter. For a multi-lock request, it adds those of its other locks that are known to block it.
+func (u *Usage) NoteOn(w Waiter) string {
+	if !w.MultiLock || w.Rejected || w.Note == "" {
+		return w.Note
+	}
+	job, claim := u.jobs[w.Ref.UID], u.claims[w.Ref.UID]
+	var locks []types.NamespacedName
+	switch {
+	case job != nil:
+		locks = workload.LocksNamedBy(job)
+	case claim != nil:
+		locks = protocol.LockKeys(claim.Spec.LockName, claim.Namespace)
+	}
+	note := w.Note
+	for _, key := range locks {
+		other := u.others[key]
+		if key == u.Key || other == nil {
+			continue
+		}
+		var r protocol.Request // the default mode depends on the lock
+		if job != nil {
+			r = protocol.JobRequest(other.state().Spec, job)
+		} else {
+			r = protocol.ClaimRequest(other.state().Spec, claim)
+		}
+		if why := other.whyBlocks(r); why != "" {
+			note += "; DistLock " + key.Name + why
+		}
+	}
+	return note
+}
+
+// whyBlocks continues the name of a lock with why a multi-lock request can't have it. It returns "" if no reason is known.
+func (u *Usage) whyBlocks(r protocol.Request) string {
+	s := u.situation()
+	_, holds := s.State.Hold(r.Owner)
+	switch {
+	case u.Missing != "":
+		return " does not exist"
+	case u.Lock == nil || holds:
+		return ""
+	}
+	holders := u.Lock.Status.Holders
+	switch wait := s.Explain(r); {
+	case wait.Cause == CauseFree:
+		return ""
+	case wait.Cause == CauseHeld && len(holders) > 0:
+		names := make([]string, len(holders))
+		for i, h := range holders {
+			names[i] = cmp.Or(attribution.Person(u.Attribution(h.Owner, h.Ref)), u.Name(h.Owner, h.Ref))
+		}
+		return " is held by " + Summarize(names)
+	default:
+		return ": " + wait.Text
+	}
 }
 
 // IsAwaitedKey reports whether a key has waiters, but no stored queue. That is all that shows if its update from its parent

@@ -30,7 +30,8 @@ type Summary struct {
 	*Usage
 	State    State
 	Problems []Problem
-	// Waiting is the number of waiters. Unlike status.waiting, it includes those without a queue position that were read.
+	// Waiting is the number of waiters. Unlike status.waiting, it includes those without a queue position that were read,
+	// and no pause.
 	Waiting int
 	// WaitingSince is when the longest wait began, or zero if no waiter was read.
 	WaitingSince time.Time
@@ -52,6 +53,10 @@ func (u *Usage) Summary(now time.Time) Summary {
 	queue, unqueued := u.Queue()
 	s.Waiting = max(len(queue)+len(unqueued), int(u.Lock.Status.Waiting))
 	for _, w := range slices.Concat(queue, unqueued) {
+		if u.IsPause(w.Waiter) {
+			s.Waiting--
+			continue
+		}
 		if !w.Since.IsZero() && (s.WaitingSince.IsZero() || w.Arrival().Before(s.WaitingSince)) {
 			s.WaitingSince = w.Arrival()
 		}
@@ -90,7 +95,7 @@ func (u *Usage) stuckHolders(now time.Time) (found []Problem) {
 		if h.Ref == nil || protocol.NamespaceOf(h.Ref, "") != "" {
 			continue
 		}
-		holder := Holder{Lock: u.Key, Hold: h, Held: now.Sub(h.AcquireTime.Time), Claim: u.claims[h.Ref.UID]}
+		holder := Holder{Lock: u.Key, Hold: h, Held: now.Sub(h.AcquireTime.Time), Claim: u.claims[h.Ref.UID], ClaimDeleted: u.IsClaimGone(h)}
 		if i := slices.IndexFunc(u.Jobs, func(j *batchv1.Job) bool { return j.UID == h.Ref.UID }); i >= 0 {
 			holder.Job = u.Jobs[i]
 		}

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -38,6 +39,10 @@ type Snapshot struct {
 	Namespace   string
 	// MissesJobs reports whether some Jobs could not be read.
 	MissesJobs bool
+	// HasClaimsOf are the namespaces whose claims for Locks were all read. The empty name stands for all namespaces.
+	HasClaimsOf sets.Set[string]
+	// GoneClaims are those of MissingClaims whose holds have outlasted them by ReleaseTime.
+	GoneClaims sets.Set[types.UID]
 }
 
 // Usage is a lock together with the objects that name it.
@@ -62,6 +67,10 @@ type Usage struct {
 	pods    map[types.UID][]corev1.Pod // as in Snapshot, by Job; nil if they were not read
 	runs    []*batchv1.Job             // as in Snapshot
 	cycle   []string                   // the steps of the wait cycle that includes this lock
+
+	jobs       map[types.UID]*batchv1.Job // Jobs by UID
+	goneClaims sets.Set[types.UID]        // as in Snapshot
+	others     Usages                     // of the same snapshot
 }
 
 // Usages has a Usage for every lock that exists or is named.
@@ -105,7 +114,7 @@ func (s *Snapshot) Usages() Usages {
 	each := func(locks, from string, add func(*Usage)) {
 		for _, key := range protocol.LockKeys(locks, from) {
 			if all[key] == nil {
-				all[key] = &Usage{Key: key, MissesJobs: s.MissesJobs, pods: pods, runs: s.Runs}
+				all[key] = &Usage{Key: key, MissesJobs: s.MissesJobs, pods: pods, runs: s.Runs, goneClaims: s.GoneClaims, others: all}
 			}
 			add(all[key])
 		}
@@ -142,9 +151,13 @@ func (s *Snapshot) podsByJob() map[types.UID][]corev1.Pod {
 func (u *Usage) addJob(j *batchv1.Job) {
 	if workload.IsUnguarded(j) {
 		u.Unguarded = append(u.Unguarded, j)
-	} else {
-		u.Jobs = append(u.Jobs, j)
+		return
 	}
+	u.Jobs = append(u.Jobs, j)
+	if u.jobs == nil {
+		u.jobs = map[types.UID]*batchv1.Job{}
+	}
+	u.jobs[j.UID] = j
 }
 
 func (u *Usage) addClaim(c *v1alpha1.LockClaim) {
@@ -264,6 +277,14 @@ func (u *Usage) Pause() *v1alpha1.LockClaim {
 		}
 	}
 	return nil
+}
+
+// IsPause reports whether an entry of the queue is a pause, which does not count as a waiter.
+func (u *Usage) IsPause(w v1alpha1.Waiter) bool {
+	if w.Ref != nil && u.claims[w.Ref.UID] != nil {
+		return lockclaim.IsPause(u.claims[w.Ref.UID])
+	}
+	return protocol.IsPauseHold(v1alpha1.Hold{Ref: w.Ref})
 }
 
 // Pointers returns a pointer to each item of a list.

@@ -151,7 +151,7 @@ func (o *observer) inspector() plugintest.Inspector {
 
 // describe returns what kubectl distlock describe shows for a Job.
 func (o *observer) describe(r *request) plugintest.Explanation {
-	return must(o.inspector().ExplainJob(o.cluster.world.ctx, r.storedJob()))
+	return must(o.inspector().ExplainWorkload(o.cluster.world.ctx, r.storedJob()))
 }
 
 func (r *request) storedJob() *batchv1.Job { return latest(r.cluster, r.controller.job) }

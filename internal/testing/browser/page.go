@@ -12,16 +12,22 @@ import (
 	"github.com/go-rod/rod/lib/proto"
 )
 
+// Widths of the viewport, in pixels.
+const (
+	PhoneWidth   = 390
+	defaultWidth = 1280
+)
+
 // Page is a browser tab. Its methods fail the test on an error.
 type Page struct {
 	rod   *rod.Page
 	width int // zero until Resize
 }
 
-// Open opens a URL in a new tab.
+// Open opens a URL in a new tab. That has a window of its own, so that all pages of parallel tests are visible.
 func (b *Browser) Open(t *testing.T, url string) *Page {
 	t.Helper()
-	page, err := b.rod.Page(proto.TargetCreateTarget{URL: url})
+	page, err := b.rod.Page(proto.TargetCreateTarget{URL: url, NewWindow: true})
 	fail(t, err)
 	return &Page{rod: page}
 }
@@ -60,6 +66,26 @@ func (p *Page) Press(t *testing.T, key input.Key) {
 	fail(t, p.rod.Keyboard.Type(key))
 }
 
+// Click presses and releases the mouse button at the center of an element. count is 2 for the second half of a double click.
+func (p *Page) Click(t *testing.T, selector string, count int) {
+	t.Helper()
+	center := p.Eval(t, fmt.Sprintf(`{
+		const element = document.querySelector(%q);
+		element.scrollIntoView({ block: "nearest" });
+		const box = element.getBoundingClientRect();
+		[box.x + box.width / 2, box.y + box.height / 2];
+	}`, selector)).([]any)
+	fail(t, p.rod.Mouse.MoveTo(proto.Point{X: center[0].(float64), Y: center[1].(float64)}))
+	fail(t, p.rod.Mouse.Click(proto.InputMouseButtonLeft, count))
+}
+
+// Navigate enters a URL in the address bar.
+func (p *Page) Navigate(t *testing.T, url string) {
+	t.Helper()
+	_, err := proto.PageNavigate{URL: url}.Call(p.rod.Timeout(operationTimeout))
+	fail(t, err)
+}
+
 // Type inserts text into the focused element.
 func (p *Page) Type(t *testing.T, text string) {
 	t.Helper()
@@ -69,19 +95,22 @@ func (p *Page) Type(t *testing.T, text string) {
 // Screenshot writes a PNG of the page in a color scheme, "light" or "dark".
 func (p *Page) Screenshot(t *testing.T, file, scheme string) {
 	t.Helper()
-	p.Resize(t, cmp.Or(p.width, 1280))
+	p.Resize(t, cmp.Or(p.width, defaultWidth))
 	fail(t, proto.EmulationSetEmulatedMedia{Features: []*proto.EmulationMediaFeature{{Name: "prefers-color-scheme", Value: scheme}}}.Call(p.rod))
 	png, err := p.rod.Screenshot(false, nil)
 	fail(t, err)
 	fail(t, os.WriteFile(file, png, 0o600))
 }
 
-// Capture saves a light and a dark screenshot if DISTLOCK_TEST_PICTURES names a directory.
+// Capture saves light and dark screenshots, at the page's width and at that of a phone, if DISTLOCK_TEST_PICTURES names a directory.
 func (p *Page) Capture(t *testing.T, name string) {
 	t.Helper()
 	if directory := os.Getenv("DISTLOCK_TEST_PICTURES"); directory != "" {
-		for _, scheme := range []string{"light", "dark"} {
-			p.Screenshot(t, filepath.Join(directory, name+"-"+scheme+".png"), scheme)
+		for _, width := range []int{PhoneWidth, cmp.Or(p.width, defaultWidth)} {
+			p.Resize(t, width)
+			for _, scheme := range []string{"light", "dark"} {
+				p.Screenshot(t, filepath.Join(directory, fmt.Sprintf("%s-%d-%s.png", name, width, scheme)), scheme)
+			}
 		}
 	}
 }

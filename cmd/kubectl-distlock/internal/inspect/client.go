@@ -119,6 +119,7 @@ func (c Client) Snapshot(ctx context.Context, namespace string) (*diagnosis.Snap
 		return nil, err
 	}
 	err = c.AddUsers(ctx, s)
+	c.AddGoneClaims(ctx, s)
 	c.TryAddPods(ctx, s)
 	return s, err
 }
@@ -236,6 +237,7 @@ func (c Client) addAllGuests(ctx context.Context, s *diagnosis.Snapshot) (comple
 	s.Runs = append(s.Runs, all.Runs...)
 	s.CronJobs = append(s.CronJobs, all.CronJobs...)
 	s.Claims = append(s.Claims, all.Claims...)
+	s.HasClaimsOf = s.HasClaimsOf.Union(all.HasClaimsOf)
 	return true, nil
 }
 
@@ -250,20 +252,32 @@ func removeUsers(s *diagnosis.Snapshot, match func(from, lock string) bool) {
 
 func (c Client) addNamespace(ctx context.Context, s *diagnosis.Snapshot, namespace string) error {
 	in := client.InNamespace(namespace)
-	jobs, jobsErr := List[*batchv1.Job](ctx, c, &batchv1.JobList{}, func(j metav1.Object) bool { return NamesLock(j) || isRun(j) }, in)
+	jobs, jobsErr := List[*batchv1.Job](ctx, c, &batchv1.JobList{}, BelongsInSnapshot, in)
+	crons, cronsErr := List[*batchv1.CronJob](ctx, c, &batchv1.CronJobList{}, NamesLock, in)
+	claims, claimsErr := List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, nil, in)
+	AddJobs(s, jobs)
+	s.CronJobs = append(s.CronJobs, crons...)
+	s.Claims = append(s.Claims, claims...)
+	s.MissesJobs = s.MissesJobs || jobsErr != nil
+	if claimsErr == nil {
+		s.HasClaimsOf = s.HasClaimsOf.Union(sets.New(namespace))
+	}
+	return cmp.Or(c.tolerate("Jobs", jobsErr), c.tolerate("CronJobs", cronsErr), c.tolerate("LockClaims", claimsErr))
+}
+
+// BelongsInSnapshot reports whether a Job names a lock, or is a run of a CronJob.
+func BelongsInSnapshot(job metav1.Object) bool { return NamesLock(job) || isRun(job) }
+
+// AddJobs adds Jobs to those of a snapshot, to its runs, or to both.
+func AddJobs(s *diagnosis.Snapshot, jobs []*batchv1.Job) {
 	for _, j := range jobs {
+		if NamesLock(j) {
+			s.Jobs = append(s.Jobs, j)
+		}
 		if isRun(j) {
 			s.Runs = append(s.Runs, j)
 		}
 	}
-	jobs = slices.DeleteFunc(jobs, func(j *batchv1.Job) bool { return !NamesLock(j) })
-	crons, cronsErr := List[*batchv1.CronJob](ctx, c, &batchv1.CronJobList{}, NamesLock, in)
-	claims, claimsErr := List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, nil, in)
-	s.Jobs = append(s.Jobs, jobs...)
-	s.CronJobs = append(s.CronJobs, crons...)
-	s.Claims = append(s.Claims, claims...)
-	s.MissesJobs = s.MissesJobs || jobsErr != nil
-	return cmp.Or(c.tolerate("Jobs", jobsErr), c.tolerate("CronJobs", cronsErr), c.tolerate("LockClaims", claimsErr))
 }
 
 func isRun(job metav1.Object) bool { return request.CronJobOf(job) != nil }
@@ -273,11 +287,18 @@ func (c Client) NotFound(ctx context.Context, lock types.NamespacedName) error {
 	if apierrors.IsNotFound(c.Get(ctx, types.NamespacedName{Name: lock.Namespace}, &corev1.Namespace{})) {
 		return fmt.Errorf("namespace %q does not exist: select another with -n", lock.Namespace)
 	}
+	ancestors := c.Ancestors(ctx, lock)
+	if len(ancestors) > 0 && protocol.LockForKey(ancestors[0], lock.Name) != nil {
+		return &NotFoundError{Lock: lock, Remedy: IdleKey}
+	}
 	var list v1alpha1.DistLockList
 	_ = c.List(ctx, &list, client.InNamespace(lock.Namespace), client.Limit(500)) // the suggestion is optional
-	existing := append(c.Ancestors(ctx, lock), diagnosis.Pointers(list.Items)...) // the list can be incomplete
+	existing := append(ancestors, diagnosis.Pointers(list.Items)...)              // the list can be incomplete
 	return &NotFoundError{Lock: lock, Remedy: diagnosis.MissingLockRemedy(lock.Name, existing)}
 }
+
+// IdleKey is the Remedy of a NotFoundError for a key whose parent exists. Nothing needs to be done.
+const IdleKey = "It is a per-key lock, which the controller creates when it is requested, and deletes when it is idle"
 
 // NotFoundError means that a lock does not exist, although its namespace might.
 type NotFoundError struct {

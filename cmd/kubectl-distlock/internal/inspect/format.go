@@ -66,7 +66,10 @@ func HoldersAs(u *diagnosis.Usage, describe func(v1alpha1.Hold) string) string {
 		return None
 	}
 	s := describe(holds[0])
-	if holds[0].RevokeTime != nil {
+	switch {
+	case u.IsClaimGone(holds[0]):
+		s += " (claim is gone)"
+	case holds[0].RevokeTime != nil:
 		s += " (revoked)"
 	}
 	if more := len(holds) - 1; more > 0 {
@@ -94,6 +97,8 @@ func State(u *diagnosis.Usage) string {
 	case len(l.Status.Holders) > 0:
 		holders := HoldersAs(u, func(h v1alpha1.Hold) string { return Identify(u, h) })
 		return fmt.Sprintf("held by %s, acquired %s ago%s", holders, Age(l.Status.Holders[0].AcquireTime.Time), attribution.Details(FirstAttribution(u)))
+	case l.Spec.PerKey:
+		return "a parent, so only its keys are granted"
 	case l.Spec.Hub != nil:
 		return "not held in this cluster; hub " + l.Spec.Hub.Name + " grants it"
 	case l.Status.ClosedSeconds > 0:

@@ -58,6 +58,9 @@ func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
 			continue
 		}
 		blocker = c.withForecast(ctx, u, holder, u.WithWaitingPods(blocker))
+		if u.IsClaimGone(h) {
+			blocker.Detail = diagnosis.ClaimGoneText
+		}
 		awaited, outlook := explainHold(holder, blocker)
 		r.WaitingFor[h.Owner] = cmp.Or(attribution.Person(u.Attribution(h.Owner, h.Ref)), name) + awaited
 		r.Outlook[h.Owner] = outlook
@@ -102,7 +105,7 @@ func (c Client) explainRejection(ctx context.Context, u *diagnosis.Usage, proble
 }
 
 func looksHealthy(u *diagnosis.Usage, h v1alpha1.Hold) bool {
-	return h.RevokeTime == nil && !u.IsStartup(h) && (!protocol.IsJob(h.Ref) || slices.ContainsFunc(u.Jobs, func(j *batchv1.Job) bool {
+	return h.RevokeTime == nil && !u.IsStartup(h) && !u.IsClaimGone(h) && (!protocol.IsJob(h.Ref) || slices.ContainsFunc(u.Jobs, func(j *batchv1.Job) bool {
 		return j.UID == h.Ref.UID && j.Status.Active > 0 && ptr.Deref(j.Status.Ready, 0) == j.Status.Active && !u.CountsEndedPod(j)
 	}))
 }
@@ -171,7 +174,9 @@ func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) 
 		claim := &v1alpha1.LockClaim{}
 		err := c.Get(ctx, key, claim)
 		if claim.UID != h.Ref.UID {
-			return holder, client.IgnoreNotFound(err)
+			err = client.IgnoreNotFound(err)
+			holder.ClaimDeleted = err == nil && diagnosis.IsBoundToClaim(h)
+			return holder, err
 		}
 		holder.Claim = claim
 		holder.Pods, err = c.startupPod(ctx, claim)
@@ -244,6 +249,9 @@ func explainHold(h diagnosis.Holder, b diagnosis.Blocker) (awaited, outlook stri
 		return " to resume the lock", "the hold ends when the lock is resumed"
 	case b.Detail != "":
 		detail := strings.TrimSuffix(b.Detail, ".") + podStates(h.Pods)
+		return ": " + detail, detail
+	case h.ClaimDeleted:
+		const detail = "the claim was deleted, and the controller has yet to release the lock"
 		return ": " + detail, detail
 	case isStartup:
 		return " to become Ready or stop", "the hold ends when pod " + startup.Pod + " is Ready or has stopped, or at the end time"

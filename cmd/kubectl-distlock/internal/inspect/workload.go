@@ -3,30 +3,45 @@ package inspect
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
+// WorkloadArgument matches a Job or CronJob in kubectl's notation. The first group is empty for a Job, and the second is the name.
+var WorkloadArgument = regexp.MustCompile(`^(?i:jobs?|(cronjobs?|cj))(?i:(?:\.v1)?\.batch)?/(.*)$`)
+
+// Limits of an Explanation.
+const (
+	shownRuns    = 10
+	shownHolders = 5
+)
+
 // Explanation says why a Job or CronJob is or is not running.
 type Explanation struct {
-	// Status is the answer in one sentence.
-	Status string
+	// Fields name the workload. The last one is the answer in one sentence.
+	Fields []Setting
 	// Locks describes each lock for the Job, or for the CronJob's oldest unfinished run, or else its next one. It is empty
 	// for a Job that has ended.
 	Locks []LockExplanation
-	// Runs are the existing runs of a CronJob, oldest first.
-	Runs []*batchv1.Job
+	// Runs are the latest existing runs of a CronJob, oldest first. AllRuns also counts the earlier ones.
+	Runs    []Run
+	AllRuns int
 	// Problems includes the warnings.
 	Problems []diagnosis.Problem
 }
@@ -35,39 +50,64 @@ type Explanation struct {
 type LockExplanation struct {
 	Usage *diagnosis.Usage
 	diagnosis.Place
-	// Outlook is as in Report.
-	Outlook map[string]string
+	// Fields have the Job's position and the holders, as far as they are known.
+	Fields []Setting
+	// Advice is empty unless the lock is paused. Other remedies are part of a problem.
+	Advice string
 }
 
-// ExplainJob explains the state of a Job.
-func (c Client) ExplainJob(ctx context.Context, job *batchv1.Job) (Explanation, error) {
-	e := Explanation{Status: JobStatus(job)}
-	if !NamesLock(job) || !workload.IsActive(job) {
-		return e, nil
-	}
-	s, err := c.snapshotFor(ctx, job)
+// Run is a Job of a CronJob.
+type Run struct {
+	Job *batchv1.Job
+	// State is a word such as Waiting, with the reason of an outcome.
+	State string
+}
+
+// ExplainWorkload explains the state of a Job, or of a CronJob and its runs.
+func (c Client) ExplainWorkload(ctx context.Context, object client.Object) (Explanation, error) {
+	s, err := c.snapshotFor(ctx, object)
 	if err != nil {
-		return e, err
+		return Explanation{}, err
+	}
+	return c.ExplainFrom(ctx, s, object)
+}
+
+// ExplainFrom is ExplainWorkload for a caller that has read the workload's locks, and the objects that name them.
+func (c Client) ExplainFrom(ctx context.Context, s *diagnosis.Snapshot, object client.Object) (Explanation, error) {
+	if cron, isCronJob := object.(*batchv1.CronJob); isCronJob {
+		return c.explainCronJob(ctx, s, cron)
+	}
+	return c.explainJob(ctx, s, object.(*batchv1.Job)), nil
+}
+
+func (c Client) explainJob(ctx context.Context, s *diagnosis.Snapshot, job *batchv1.Job) Explanation {
+	e := Explanation{Fields: []Setting{{"Job", job.Name}, {"Namespace", job.Namespace}, {"Status", JobStatus(job)}}}
+	if !usesLocks(job) {
+		return e
 	}
 	if !slices.ContainsFunc(s.Jobs, func(j *batchv1.Job) bool { return j.UID == job.UID }) {
 		s.Jobs = append(s.Jobs, job)
 	}
 	c.explainLocks(ctx, &e, s.Usages(), job, job)
-	return e, nil
+	return e
 }
 
-// ExplainCronJob explains the state of a CronJob and its runs.
-func (c Client) ExplainCronJob(ctx context.Context, cron *batchv1.CronJob) (e Explanation, err error) {
-	s, err := c.snapshotFor(ctx, cron)
-	if err != nil {
-		return e, err
-	}
+func usesLocks(job *batchv1.Job) bool { return NamesLock(job) && workload.IsActive(job) }
+
+func (c Client) explainCronJob(ctx context.Context, s *diagnosis.Snapshot, cron *batchv1.CronJob) (e Explanation, err error) {
 	if !slices.ContainsFunc(s.CronJobs, func(other *batchv1.CronJob) bool { return other.UID == cron.UID }) {
 		s.CronJobs = append(s.CronJobs, cron)
 	}
-	e.Runs = workload.RunsOf(cron, s.Runs)
-	active := slices.DeleteFunc(slices.Clone(e.Runs), func(j *batchv1.Job) bool { return !workload.IsActive(j) })
-	e.Status = cronJobStatus(cron, active)
+	runs := workload.RunsOf(cron, s.Runs)
+	e.AllRuns = len(runs)
+	for _, j := range runs[max(len(runs)-shownRuns, 0):] {
+		e.Runs = append(e.Runs, Run{j, c.runState(ctx, j)})
+	}
+	e.Fields = []Setting{
+		{"CronJob", cron.Name}, {"Schedule", cron.Spec.Schedule}, {"Namespace", cron.Namespace},
+		{"Last Success", lastSuccess(cron)}, {"Status", CronJobStatus(cron, runs)},
+	}
+	active := activeRuns(runs)
 	e.Problems, err = c.RunsNotCreated(ctx, cron.Namespace, []*batchv1.CronJob{cron})
 	if err := c.tolerate("events", err); err != nil {
 		return e, err
@@ -90,8 +130,40 @@ func (c Client) ExplainCronJob(ctx context.Context, cron *batchv1.CronJob) (e Ex
 	return e, nil
 }
 
-// snapshotFor reads the namespace of a workload and that of its lock.
+func activeRuns(runs []*batchv1.Job) []*batchv1.Job {
+	return slices.DeleteFunc(slices.Clone(runs), func(j *batchv1.Job) bool { return !workload.IsActive(j) })
+}
+
+// lastSuccess says when a scheduled or manual run of a CronJob last completed.
+func lastSuccess(cron *batchv1.CronJob) string {
+	at := cron.Status.LastSuccessfulTime
+	if at == nil {
+		return None
+	}
+	return Age(at.Time) + " ago, at " + attribution.Clock(at.Time, time.Now())
+}
+
+func (c Client) runState(ctx context.Context, j *batchv1.Job) string {
+	switch outcome := workload.Decision(j); {
+	case outcome != nil && (outcome.Type == batchv1.JobFailed || outcome.Type == batchv1.JobFailureTarget):
+		return strings.TrimSuffix("Failed: "+outcome.Reason, ": ")
+	case outcome != nil:
+		return strings.TrimSuffix("Complete: "+outcome.Reason, ": ")
+	case j.DeletionTimestamp != nil:
+		return "Terminating"
+	case workload.IsWaiting(j):
+		return "Waiting"
+	case c.IsPending(ctx, j):
+		return "Pending"
+	}
+	return "Running"
+}
+
+// snapshotFor reads the namespace of a workload and that of its lock. It reads nothing for a Job that no lock can delay.
 func (c Client) snapshotFor(ctx context.Context, object metav1.Object) (*diagnosis.Snapshot, error) {
+	if job, isJob := object.(*batchv1.Job); isJob && !usesLocks(job) {
+		return &diagnosis.Snapshot{}, nil
+	}
 	locks := workload.LocksNamedBy(object)
 	if len(locks) == 0 || locks[0].Namespace == object.GetNamespace() {
 		return c.Snapshot(ctx, object.GetNamespace())
@@ -101,6 +173,9 @@ func (c Client) snapshotFor(ctx context.Context, object metav1.Object) (*diagnos
 	if err != nil {
 		return nil, err
 	}
+	if l := (&v1alpha1.DistLock{}); !s.HasAllLocks && c.Get(ctx, locks[0], l) == nil { // its owner may share only that lock
+		s.Locks = append(s.Locks, l)
+	}
 	removeUsers(s, func(from, _ string) bool { return from == object.GetNamespace() }) // it may have some of them as guests
 	return s, c.addNamespace(ctx, s, object.GetNamespace())
 }
@@ -109,11 +184,38 @@ func (c Client) explainLocks(ctx context.Context, e *Explanation, usages diagnos
 	for _, key := range workload.LocksNamedBy(job) {
 		u := usages[key]
 		report := c.Diagnose(ctx, u.For(object))
-		wait := u.PlaceOf(job)
-		wait.Text = attribution.Localize(wait.Text, time.Now(), time.Now())
-		e.Locks = append(e.Locks, LockExplanation{u, wait, report.Outlook})
+		e.Locks = append(e.Locks, explainPlace(u, u.PlaceOf(job), report))
 		e.Problems = diagnosis.Distinct(slices.Concat(e.Problems, report.Problems, report.Warnings))
 	}
+}
+
+func explainPlace(u *diagnosis.Usage, place diagnosis.Place, report Report) LockExplanation {
+	l := LockExplanation{Usage: u, Place: place}
+	l.Text = attribution.Localize(place.Text, time.Now(), time.Now())
+	if place.Cause == diagnosis.CauseHubRejected { // a warning has the hub's response
+		l.Text = "its hub rejects the request"
+	}
+	if place.Position > 0 {
+		l.Fields = append(l.Fields, Setting{"Position", fmt.Sprintf("%d of %d", place.Position, place.Waiters)})
+	}
+	if u.Lock == nil {
+		return l
+	}
+	holds := u.Lock.Status.Holders
+	for _, h := range holds[:min(len(holds), shownHolders)] {
+		holder := fmt.Sprintf("%s, acquired %s ago", Identify(u, h), Age(h.AcquireTime.Time))
+		l.Fields = append(l.Fields, Setting{"Held By", strings.TrimSuffix(holder+": "+report.Outlook[h.Owner], ": ")})
+	}
+	if more := len(holds) - shownHolders; more > 0 {
+		l.Fields = append(l.Fields, Setting{"Held By", fmt.Sprintf("%d more", more)})
+	}
+	if limit := u.Lock.Spec.MaxHoldSeconds; limit != nil {
+		l.Fields = append(l.Fields, Setting{"Max Hold", fmt.Sprintf("%ds, after which a hold is revoked", *limit)})
+	}
+	if place.Cause == diagnosis.CausePaused {
+		l.Advice = remedy.Resume.Text(u.Key.Namespace, u.Key.Name)
+	}
+	return l
 }
 
 // JobStatus says in one sentence what a Job is doing.
@@ -137,6 +239,15 @@ func JobStatus(job *batchv1.Job) string {
 	return "Started under " + locks
 }
 
+// Waited says how long a Job that has started had waited for its lock.
+func Waited(job *batchv1.Job) string {
+	waited := job.Status.StartTime.Sub(request.FromJob(job).Since)
+	if waited < time.Second {
+		return "it did not wait"
+	}
+	return "it waited " + duration.HumanDuration(waited)
+}
+
 func waitText(r request.Request, locks string) string {
 	text := fmt.Sprintf("Waiting for %s, queued %s ago", locks, Age(r.Since))
 	if r.Timeout > 0 {
@@ -158,7 +269,9 @@ func outcomeText(c *batchv1.JobCondition) string {
 	return strings.TrimSuffix(text+": "+message, ": ")
 }
 
-func cronJobStatus(cron *batchv1.CronJob, active []*batchv1.Job) string {
+// CronJobStatus says what a CronJob is doing. runs are its existing runs, oldest first.
+func CronJobStatus(cron *batchv1.CronJob, runs []*batchv1.Job) string {
+	active := activeRuns(runs)
 	var parts []string
 	if !NamesLock(cron) {
 		parts = append(parts, "Requests no lock, so DistLock does not delay its new runs")

@@ -2,8 +2,8 @@
 // View, and the Details of one lock.
 //
 // The browser gets the secret from the fragment of the start URL, which it sends to no server and which the page
-// removes from the address bar. Each data request carries the secret in a header. A cookie would be sent to every port
-// of this machine, on which other users may listen.
+// removes from the address bar. The tabs share it through the local storage of this port. Each data request carries the
+// secret in a header. A cookie would be sent to every port of this machine, on which other users may listen.
 package ui
 
 import (
@@ -16,7 +16,6 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
-	"slices"
 	"strconv"
 	"time"
 
@@ -26,8 +25,8 @@ import (
 const (
 	// minUpdateInterval is the minimum time between updates, so that a busy cluster costs little.
 	minUpdateInterval = 300 * time.Millisecond
-	// heartbeatInterval is the interval of empty lines, with which the page detects a dead connection.
-	heartbeatInterval = 5 * time.Second
+	// heartbeatInterval is the longest pause between updates, each of which tells the page how old its data is.
+	heartbeatInterval = time.Second
 	// requestTimeout limits how long the browser may take to send a request.
 	requestTimeout = 10 * time.Second
 	// shutdownTimeout is how long a revocation in progress can delay the shutdown.
@@ -78,7 +77,7 @@ func (s *Server) handler(stopping context.Context) http.Handler {
 	return guard(mux)
 }
 
-// view streams a View whenever it changes, one per line.
+// view streams updates, one per line.
 func (s *Server) view(stopping context.Context, w http.ResponseWriter, r *http.Request) {
 	from, err := strconv.Atoi(r.FormValue("from"))
 	if err != nil || from < 0 {
@@ -90,22 +89,44 @@ func (s *Server) view(stopping context.Context, w http.ResponseWriter, r *http.R
 	var sent []byte
 	for {
 		changed := s.Source.Changed()
-		line, err := json.Marshal(s.Source.View(q))
-		if err != nil || bytes.Equal(line, sent) {
-			line = nil
-		} else {
-			sent = line
+		v := s.Source.View(q)
+		encoded, err := json.Marshal(v)
+		if err != nil {
+			return
 		}
-		if !send(w, line) || !wait(stopping, r, minUpdateInterval, nil) || !wait(stopping, r, heartbeatInterval, changed) {
+		next := newUpdate(v.Freshness)
+		if !bytes.Equal(encoded, sent) {
+			next.View = encoded
+			sent = encoded
+		}
+		if !send(w, next) || !wait(stopping, r, minUpdateInterval, nil) || !wait(stopping, r, heartbeatInterval, changed) {
 			return
 		}
 	}
 }
 
-// send writes a line, which may be empty, and reports whether the client is still connected.
-func send(w http.ResponseWriter, line []byte) bool {
-	_, err := w.Write(append(slices.Clip(line), '\n'))
-	return err == nil && http.NewResponseController(w).Flush() == nil
+// update is a line in the stream of views. It has durations instead of times, because the browser can have another clock.
+type update struct {
+	View       json.RawMessage `json:"view,omitempty"` // only if it has changed
+	Age        *int64          `json:"age"`            // in milliseconds; nil until the data has been read
+	CurrentFor int64           `json:"currentFor"`     // in milliseconds
+	Failure    string          `json:"failure"`
+}
+
+func newUpdate(f Freshness) update {
+	u := update{CurrentFor: f.CurrentFor().Milliseconds()}
+	if !f.Confirmed.IsZero() {
+		u.Age = new(f.Age().Milliseconds())
+	}
+	if f.Failure != nil {
+		u.Failure = f.Failure.Error()
+	}
+	return u
+}
+
+// send writes a line, and reports whether the client is still connected.
+func send(w http.ResponseWriter, u update) bool {
+	return json.NewEncoder(w).Encode(u) == nil && http.NewResponseController(w).Flush() == nil
 }
 
 // wait waits for a timeout or a change. It reports whether the request is still active.

@@ -18,7 +18,7 @@ type Source interface {
 	Changed() <-chan struct{}
 	// View returns the locks and requests that match a query.
 	View(q Query) View
-	// Details describes one lock. If owner is a current or former waiter or holder, it also explains that owner's wait.
+	// Details describes one lock. If owner is that of a Request, it also explains that request.
 	Details(ctx context.Context, namespace, lock, owner string) (*Details, error)
 	// Revoke revokes a hold. It returns a message about what happens next, or that the outcome is unknown. After an error,
 	// nothing was revoked.
@@ -27,7 +27,7 @@ type Source interface {
 
 // Query selects the content of a View.
 type Query struct {
-	// Search is a substring of the name of a lock, a holder or a waiter.
+	// Search is a part of what the page shows as the name of a lock, a holder, a waiter or a CronJob.
 	Search string
 	// Show is "all", "held", or "waited" for locks with waiters.
 	Show string
@@ -37,10 +37,12 @@ type Query struct {
 
 // View is the overview of the locks.
 type View struct {
+	// Freshness is that of the oldest data in the view.
+	Freshness Freshness `json:"-"`
+
 	Server       string    `json:"server"`       // the URL of the API server
 	Namespace    string    `json:"namespace"`    // empty for all namespaces
 	Reading      bool      `json:"reading"`      // the locks have not been listed yet
-	Old          *Old      `json:"old"`          // nil if the data is current
 	Missing      []string  `json:"missing"`      // permission errors
 	Problems     []Problem `json:"problems"`     // the first few
 	MoreProblems int       `json:"moreProblems"` // the number of the others
@@ -60,12 +62,6 @@ type Problem struct {
 	Lock      string `json:"lock"`
 	Exists    bool   `json:"exists"` // whether the lock has a page
 	Text      string `json:"text"`
-}
-
-// Old describes since when the data has been stale, and why.
-type Old struct {
-	Since time.Time `json:"since"`
-	Why   string    `json:"why"`
 }
 
 // Lock is a row in the list of locks.
@@ -94,7 +90,7 @@ type Attribution struct {
 	Clickable bool `json:"clickable"`
 }
 
-// Request is a waiter, a holder or a former holder.
+// Request is a waiter, a holder, a finished Job or a CronJob.
 type Request struct {
 	Name      string    `json:"name"` // such as Job/nightly
 	Owner     string    `json:"owner"`
@@ -103,44 +99,61 @@ type Request struct {
 	State     string    `json:"state"`
 	Since     time.Time `json:"since"`
 	Ended     bool      `json:"ended"` // whether it is a finished Job
-	// Object is its name in a timeline, which records a claim and not the pod behind it. It is empty for a member's claim.
-	Object string `json:"-"`
+	RunOf     string    `json:"runOf"` // such as CronJob/nightly; empty unless it is a run
+
+	Attribution Attribution `json:"attribution"`
 }
 
 // Details describes one lock.
 type Details struct {
-	Namespace   string              `json:"namespace"`
-	Name        string              `json:"name"`
-	State       string              `json:"state"`
-	Answer      string              `json:"answer"` // why the selected owner is waiting; empty without a selection
-	Holders     []Holder            `json:"holders"`
-	NoRevoke    string              `json:"noRevoke"`    // why the user can't revoke a hold; empty if the user can
-	Queue       []Waiter            `json:"queue"`       // the first waiters, and the selected owner
-	Waiting     int                 `json:"waiting"`     // the total number of waiters
-	Picture     string              `json:"picture"`     // the timeline as an SVG
-	Turns       []string            `json:"turns"`       // the timeline as sentences
-	NotRecorded []string            `json:"notRecorded"` // why the timeline may be incomplete
-	Events      []Event             `json:"events"`
-	Settings    []inspect.Setting   `json:"settings"`
-	CronJobs    []inspect.Setting   `json:"cronJobs"` // with their schedules
-	Problems    []diagnosis.Problem `json:"problems"`
-	Paused      bool                `json:"paused"`
-	Missing     []string            `json:"missing"` // what could not be read, and why
+	Namespace     string              `json:"namespace"`
+	Name          string              `json:"name"`
+	Workload      *Workload           `json:"workload"` // the selected Job or CronJob, if any
+	Absent        string              `json:"absent"`   // why only Workload and Missing are set; empty if the lock was read
+	State         string              `json:"state"`
+	Blocked       string              `json:"blocked"` // why a key is not granted although it may be free
+	IsParent      bool                `json:"isParent"`
+	BusyKeys      []Lock              `json:"busyKeys"` // the first ones
+	AllBusyKeys   int                 `json:"allBusyKeys"`
+	Answer        string              `json:"answer"` // why the selected owner is waiting; empty without a selection
+	Holders       []Holder            `json:"holders"`
+	NoRevoke      string              `json:"noRevoke"`      // why the user can't revoke a hold; empty if the user can
+	Queue         []Waiter            `json:"queue"`         // the first waiters, and the selected owner
+	QueueTitle    string              `json:"queueTitle"`    // such as "2 waiting"
+	MoreWaiting   int                 `json:"moreWaiting"`   // the number of waiters that Queue leaves out
+	Picture       string              `json:"picture"`       // the timeline as an SVG
+	NarrowPicture string              `json:"narrowPicture"` // the same for a phone
+	Turns         []string            `json:"turns"`         // the timeline as sentences
+	NotRecorded   []string            `json:"notRecorded"`   // why the timeline may be incomplete
+	Events        []Event             `json:"events"`
+	Settings      []inspect.Setting   `json:"settings"`
+	CronJobs      []inspect.Setting   `json:"cronJobs"` // with their schedules
+	Problems      []diagnosis.Problem `json:"problems"`
+	Paused        bool                `json:"paused"`
+	Missing       []string            `json:"missing"` // what could not be read, and why
+}
+
+// Workload has what describe says about a Job or CronJob.
+type Workload struct {
+	Fields  []inspect.Setting `json:"fields"`
+	Runs    []Request         `json:"runs"` // the latest ones of a CronJob, newest first
+	AllRuns int               `json:"allRuns"`
 }
 
 // Holder is a current hold.
 type Holder struct {
-	Name     string    `json:"name"`
-	Summary  string    `json:"summary"` // such as "anna, until 17:00, load test", or the name
-	Person   string    `json:"person"`  // or the name
-	Owner    string    `json:"owner"`
-	Mode     string    `json:"mode"`
-	Token    string    `json:"token"`
-	Since    time.Time `json:"since"`
-	Revoked  bool      `json:"revoked"`
-	IsJob    bool      `json:"isJob"`
-	Outlook  string    `json:"outlook"`  // what has to happen before the hold ends
-	Revoking string    `json:"revoking"` // what happens if the hold is revoked
+	Name      string    `json:"name"`
+	Summary   string    `json:"summary"` // such as "anna, until 17:00, load test", or the name
+	Person    string    `json:"person"`  // or the name
+	Owner     string    `json:"owner"`
+	Mode      string    `json:"mode"`
+	Token     string    `json:"token"`
+	Since     time.Time `json:"since"`
+	Revoked   bool      `json:"revoked"`
+	ClaimGone bool      `json:"claimGone"`
+	IsJob     bool      `json:"isJob"`
+	Outlook   string    `json:"outlook"`  // what has to happen before the hold ends
+	Revoking  string    `json:"revoking"` // what happens if the hold is revoked
 
 	Attribution Attribution `json:"attribution"`
 }

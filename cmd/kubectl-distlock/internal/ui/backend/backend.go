@@ -7,20 +7,19 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
@@ -35,35 +34,70 @@ type Backend struct {
 	server, namespace                   string
 	locks, claims, jobs, cronJobs, pods *watched
 
-	mu      sync.Mutex
-	changed chan struct{}
+	mu           sync.Mutex
+	changed      chan struct{}
+	missingSince map[types.UID]time.Time // see goneClaims
 }
 
 // New watches a namespace, or all if it is empty, until ctx ends. server is the URL to display.
 func New(ctx context.Context, c client.WithWatch, clock inspect.Clock, server, namespace string) *Backend {
 	b := &Backend{client: c, clock: clock, server: server, namespace: namespace, changed: make(chan struct{})}
 	all := func(metav1.Object) bool { return true }
-	b.locks = b.watch(ctx, &v1alpha1.DistLock{}, &v1alpha1.DistLockList{}, all)
-	b.claims = b.watch(ctx, &v1alpha1.LockClaim{}, &v1alpha1.LockClaimList{}, all)
-	b.jobs = b.watch(ctx, &batchv1.Job{}, &batchv1.JobList{}, inspect.NamesLock)
-	b.cronJobs = b.watch(ctx, &batchv1.CronJob{}, &batchv1.CronJobList{}, inspect.NamesLock)
-	b.pods = b.watch(ctx, &corev1.Pod{}, &corev1.PodList{}, all, client.HasLabels{v1alpha1.GatedLabel}, inspect.NotTerminated)
+	b.locks = b.watch(ctx, &v1alpha1.DistLockList{}, all)
+	b.claims = b.watch(ctx, &v1alpha1.LockClaimList{}, all)
+	b.jobs = b.watch(ctx, &batchv1.JobList{}, inspect.BelongsInSnapshot)
+	b.cronJobs = b.watch(ctx, &batchv1.CronJobList{}, inspect.NamesLock)
+	b.pods = b.watch(ctx, &corev1.PodList{}, all, client.HasLabels{v1alpha1.GatedLabel}, inspect.NotTerminated)
 	return b
 }
 
+// covers reports whether the watches include a namespace.
+func (b *Backend) covers(namespace string) bool { return b.namespace == "" || b.namespace == namespace }
+
 func (b *Backend) snapshot() *diagnosis.Snapshot {
-	return &diagnosis.Snapshot{
-		Namespace: b.namespace, HasAllLocks: b.locks.isCurrent(), MissesJobs: !b.jobs.isCurrent(),
+	locks, claims := b.locks.state(), b.claims.state()
+	s := &diagnosis.Snapshot{
+		Namespace: b.namespace, HasAllLocks: locks.IsCurrent(), MissesJobs: !b.jobs.state().IsCurrent(), HasPods: b.pods.state().IsCurrent(),
 		Locks: objectsOf[*v1alpha1.DistLock](b.locks), Claims: objectsOf[*v1alpha1.LockClaim](b.claims),
-		Jobs: objectsOf[*batchv1.Job](b.jobs), CronJobs: objectsOf[*batchv1.CronJob](b.cronJobs),
-		Pods: objectsOf[*corev1.Pod](b.pods), HasPods: b.pods.isCurrent(),
+		CronJobs: objectsOf[*batchv1.CronJob](b.cronJobs), Pods: objectsOf[*corev1.Pod](b.pods),
 	}
+	inspect.AddJobs(s, objectsOf[*batchv1.Job](b.jobs))
+	if !claims.Confirmed.IsZero() {
+		s.HasClaimsOf = sets.New(b.namespace)
+	}
+	s.GoneClaims = b.goneClaims(s, earlier(locks.Confirmed, claims.Confirmed))
+	return s
 }
 
-// inspector returns a client that collects its warnings as sentences.
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// inspector returns a client that collects its distinct warnings as sentences.
 func (b *Backend) inspector(warnings *[]string) inspect.Client {
 	*warnings = []string{}
-	return inspect.Client{Client: b.client, Clock: b.clock, Warn: func(format string, args ...any) { *warnings = append(*warnings, fmt.Sprintf(format, args...)+".") }}
+	warn := func(format string, args ...any) {
+		for i, arg := range args {
+			if err, isError := arg.(error); isError && !apierrors.IsForbidden(err) {
+				args[i] = inspect.ExplainOutage(err)
+			}
+		}
+		if sentence := fmt.Sprintf(format, args...) + "."; !slices.Contains(*warnings, sentence) {
+			*warnings = append(*warnings, sentence)
+		}
+	}
+	return inspect.Client{Client: b.client, Clock: b.now, Warn: warn}
+}
+
+// now returns the API server's time, or zero while the data is not current. Old data would make healthy locks look overdue.
+func (b *Backend) now() time.Time {
+	if f, _ := b.freshness(); !f.IsCurrent() {
+		return time.Time{}
+	}
+	return b.clock.Now()
 }
 
 // Changed returns a channel that is closed with the next change.
@@ -82,19 +116,22 @@ func (b *Backend) change() {
 
 // View returns the locks and the requests that match a query.
 func (b *Backend) View(q ui.Query) ui.View {
-	search := strings.ToLower(timeline.DisplayName(strings.TrimSpace(q.Search)))
+	freshness, missing := b.freshness() // before the data, which is then at least as recent
+	query := newSearch(q.Search)
 	snapshot := b.snapshot()
 	usages := snapshot.Usages()
 	found := filter(snapshot.Locks, func(l *v1alpha1.DistLock) bool {
-		return strings.Contains(l.Namespace+"/"+l.Name, search) || matchesKey(l, q.Search)
+		return query.matchesLock(usages[client.ObjectKeyFromObject(l)], b.namespace == "")
 	})
-	now := b.clock.Now()
+	now := b.now()
 	all := usages.Overview(found, now)
 	held := filter(all, isHeld)
 	waited := filter(all, func(s diagnosis.Summary) bool { return s.Waiting > 0 })
 	v := ui.View{Server: b.server, Namespace: b.namespace, All: len(found), Held: len(held), Waited: len(waited), Locks: []ui.Lock{}, Requests: []ui.Request{}}
-	v.Reading, v.Old, v.Missing = b.trouble()
-	if !v.Reading && v.Old == nil {
+	v.Freshness = freshness
+	v.Missing = missing
+	v.Reading = b.locks.state().Confirmed.IsZero()
+	if freshness.IsCurrent() {
 		v.Problems, v.MoreProblems = problems(usages, now)
 	}
 	v.Zone = time.Now().Format("MST")
@@ -111,40 +148,37 @@ func (b *Backend) View(q ui.Query) ui.View {
 	for _, s := range shown[v.From:min(v.From+ui.PageSize, len(shown))] {
 		v.Locks = append(v.Locks, lockRow(s))
 	}
-	if search != "" {
-		requests := matchingRequests(usages, search, now)
+	if query.text != "" {
+		requests := matchingRequests(snapshot, usages, query, now)
 		v.Found = len(requests)
-		v.Requests = append(v.Requests, requests[:min(len(requests), ui.PageSize)]...)
+		for _, r := range requests[:min(len(requests), ui.PageSize)] {
+			v.Requests = append(v.Requests, r.row())
+		}
 	}
 	return v
 }
 
-// matchesKey reports whether a search is part of a per-key lock's original key, or all of a hashed one.
-func matchesKey(l *v1alpha1.DistLock, search string) bool {
-	if key, encoded := protocol.OriginalKey(l.Name); encoded {
-		return strings.Contains(strings.ToLower(key), strings.ToLower(search))
-	}
-	return protocol.KeyName(protocol.ParentOf(l.Name), search) == l.Name
-}
-
-// trouble returns why the view is incomplete or stale.
-func (b *Backend) trouble() (reading bool, old *ui.Old, missing []string) {
+// freshness returns that of the oldest kind in a view, and says which kinds are omitted. Pods only add diagnoses, which the
+// snapshot leaves out unless they are current.
+func (b *Backend) freshness() (oldest ui.Freshness, missing []string) {
+	oldest = b.locks.state()
 	missing = []string{}
-	for what, w := range map[string]*watched{"DistLocks": b.locks, "LockClaims": b.claims, "Jobs": b.jobs, "CronJobs": b.cronJobs} {
-		listed, since, err := w.state()
-		if w == b.locks && !listed {
-			reading = true
+	for _, kind := range []struct {
+		name string
+		*watched
+	}{{"CronJobs", b.cronJobs}, {"Jobs", b.jobs}, {"LockClaims", b.claims}} {
+		f := kind.state()
+		if isDenied(f.Failure) {
+			missing = append(missing, fmt.Sprintf("%s are omitted: %v", kind.name, inspect.Explain(f.Failure)))
+			continue
 		}
-		switch {
-		case err == nil:
-		case apierrors.IsForbidden(err), meta.IsNoMatchError(err):
-			missing = append(missing, fmt.Sprintf("%s are omitted: %v", what, inspect.Explain(err)))
-		case old == nil || since.Before(old.Since):
-			old = &ui.Old{Since: since, Why: inspect.Explain(err).Error()}
-		}
+		oldest.Confirmed = earlier(oldest.Confirmed, f.Confirmed)
+		oldest.Failure = cmp.Or(oldest.Failure, f.Failure)
 	}
-	slices.Sort(missing)
-	return reading, old, missing
+	if oldest.Failure != nil {
+		oldest.Failure = inspect.ExplainOutage(oldest.Failure)
+	}
+	return oldest, missing
 }
 
 // problems returns the first few problems, for the top of the page, and the number of the others.
@@ -168,7 +202,7 @@ func problems(usages diagnosis.Usages, now time.Time) (shown []ui.Problem, more 
 
 // objectsOf returns the watched objects, sorted by namespace and name.
 func objectsOf[T client.Object](w *watched) []T {
-	stored := w.List()
+	stored := w.list()
 	all := make([]T, 0, len(stored))
 	for _, o := range stored {
 		all = append(all, o.(T))

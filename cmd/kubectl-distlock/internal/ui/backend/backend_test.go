@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,22 +9,28 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/tools/cache"
+	"k8s.io/apimachinery/pkg/watch"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // storedBoard returns a Backend that shows what is put into it, without an API server.
 func storedBoard() *Backend {
 	b := &Backend{server: "https://cluster.example.com", namespace: "billing", changed: make(chan struct{})}
 	for _, w := range []**watched{&b.locks, &b.claims, &b.jobs, &b.cronJobs, &b.pods} {
-		*w = &watched{Store: cache.NewStore(cache.MetaNamespaceKeyFunc), changed: b.change, match: func(metav1.Object) bool { return true }}
+		*w = newWatched(b.change, func(metav1.Object) bool { return true })
+		(*w).store()
 	}
 	return b
 }
+
+// store replaces the objects. They stay current for the rest of the test.
+func (w *watched) store(objects ...client.Object) { w.replace(objects, time.Now().Add(time.Hour)) }
+
+func (w *watched) add(o client.Object) { w.handle(watch.Added, o) }
 
 func gated(ns, name string) *batchv1.Job {
 	return &batchv1.Job{ObjectMeta: metav1.ObjectMeta{
@@ -67,7 +72,7 @@ func TestBackend_NoController(t *testing.T) {
 	recordResult.Status.Conditions = []metav1.Condition{{Type: v1alpha1.GrantedCondition, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonWaiting}}
 	for name, c := range map[string]struct {
 		status v1alpha1.DistLockStatus
-		object any
+		object client.Object
 		want   string // empty if there is no sign of a missing controller
 	}{
 		"unqueued Job":                 {v1alpha1.DistLockStatus{}, job(), "Job/nightly has not been queued"},
@@ -89,8 +94,8 @@ func TestBackend_NoController(t *testing.T) {
 			if _, is := c.object.(*v1alpha1.LockClaim); is {
 				into = b.claims
 			}
-			fixture.Must(t, errors.Join(b.pods.Replace(nil, ""), b.jobs.Replace(nil, ""), into.Replace([]any{c.object}, "")))
-			fixture.Must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}, Status: c.status}}, ""))
+			into.store(c.object)
+			b.locks.store(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}, Status: c.status})
 			said := fmt.Sprint(b.View(ui.Query{}).Problems)
 			if c.want == "" && strings.Contains(said, "controller") || !strings.Contains(said, c.want) {
 				t.Errorf("got %q, want %q", said, c.want)
@@ -106,8 +111,9 @@ func TestBackend_PerKeyWaiterGetsNoCreateHint(t *testing.T) {
 	j := gated("billing", "nightly")
 	j.UID, j.Spec.Suspend, j.Annotations[v1alpha1.LockAnnotation] = "x", new(true), "orders.4711"
 	orders := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "orders", ResourceVersion: "7"}, Spec: v1alpha1.DistLockSpec{PerKey: true}}
-	fixture.Must(t, errors.Join(b.jobs.Replace([]any{j}, ""), b.locks.Replace([]any{orders}, "")))
-	if found := b.View(ui.Query{Search: "nightly"}).Requests; len(found) != 1 || !strings.Contains(found[0].State, "for the controller to create this per-key lock") {
+	b.jobs.store(j)
+	b.locks.store(orders)
+	if found := b.View(ui.Query{Search: "nightly"}).Requests; len(found) != 1 || !strings.Contains(found[0].State, "the controller creates this per-key lock") {
 		t.Errorf("found %+v", found)
 	}
 }
@@ -118,9 +124,9 @@ func TestBackend_MultiLockWaiter(t *testing.T) {
 	b := storedBoard()
 	j := gated("billing", "nightly")
 	j.UID, j.Spec.Suspend, j.Annotations[v1alpha1.LockAnnotation] = "x", new(true), "ledger,tape"
-	fixture.Must(t, b.jobs.Add(j))
+	b.jobs.add(j)
 	for _, name := range []string{"idle", "ledger", "tape"} {
-		fixture.Must(t, b.locks.Add(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: name}}))
+		b.locks.add(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: name}})
 	}
 	for show, want := range map[string]string{"": "ledger:1 tape:1 idle:0", "waited": "ledger:1 tape:1"} {
 		v := b.View(ui.Query{Show: show})
@@ -142,7 +148,8 @@ func TestBackend_ProblemsFirst(t *testing.T) {
 	stuck := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{
 		Namespace: "billing", Name: "stuck", DeletionTimestamp: new(metav1.NewTime(time.Now().Add(-time.Hour))), Finalizers: []string{"example.com/audit"},
 	}}
-	fixture.Must(t, errors.Join(b.locks.Add(busy), b.locks.Add(stuck)))
+	b.locks.add(busy)
+	b.locks.add(stuck)
 	if got := b.View(ui.Query{}).Locks; len(got) != 2 || got[0].Name != "stuck" {
 		t.Errorf("got %+v, want stuck first", got)
 	}
@@ -152,8 +159,8 @@ func TestBackend_ProblemsFirst(t *testing.T) {
 func TestBackend_MissingLockAndRunningWithoutLock(t *testing.T) {
 	b, typo, rogue := storedBoard(), gated("billing", "typo"), gated("billing", "rogue")
 	typo.Spec.Suspend, typo.Annotations[v1alpha1.LockAnnotation], rogue.Labels = new(true), "ledgr", nil
-	fixture.Must(t, b.jobs.Replace([]any{typo, rogue}, ""))
-	fixture.Must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}}, ""))
+	b.jobs.store(typo, rogue)
+	b.locks.store(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}})
 	shown := fmt.Sprint(b.View(ui.Query{}).Problems)
 	for _, want := range []string{"Job/typo. Did you mean ledger?", "without holding DistLock billing/ledger: Job/rogue"} {
 		if !strings.Contains(shown, want) {
@@ -167,7 +174,7 @@ func TestBackend_PerKeySearch(t *testing.T) {
 	t.Parallel()
 	b, hashed := storedBoard(), strings.Repeat("Long:", 30)
 	for _, key := range []string{"pi_3MtwBw", "user:42", hashed} {
-		fixture.Must(t, b.locks.Add(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: protocol.KeyName("orders", key)}}))
+		b.locks.add(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: protocol.KeyName("orders", key)}})
 	}
 	for search, key := range map[string]string{"user:42": "user:42", "3mtw": "pi_3MtwBw", hashed: hashed} {
 		if found := b.View(ui.Query{Search: search}).Locks; len(found) != 1 || found[0].Name != protocol.KeyName("orders", key) {

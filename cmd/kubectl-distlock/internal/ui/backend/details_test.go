@@ -3,7 +3,6 @@ package backend
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -34,7 +33,7 @@ func (emptyCluster) List(context.Context, client.ObjectList, ...client.ListOptio
 func withWaitingJobs(tb testing.TB, count int) *Backend {
 	tb.Helper()
 	first := time.Now().Add(-12 * time.Hour)
-	jobs := make([]any, count)
+	jobs := make([]client.Object, count)
 	for i := range jobs {
 		j := gated("billing", fmt.Sprint("job-", i))
 		j.UID = types.UID(j.Name)
@@ -45,7 +44,8 @@ func withWaitingJobs(tb testing.TB, count int) *Backend {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger", CreationTimestamp: metav1.NewTime(first)}}
 	b := storedBoard()
 	b.client = emptyCluster{}
-	fixture.Must(tb, errors.Join(b.jobs.Replace(jobs, ""), b.locks.Replace([]any{l}, "")))
+	b.jobs.store(jobs...)
+	b.locks.store(l)
 	return b
 }
 

@@ -2,7 +2,6 @@ package backend
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
@@ -23,7 +23,7 @@ import (
 )
 
 // storedLocks are as a watch shows them. A third is held, and some Jobs wait for each tenth.
-func storedLocks(n int) (locks, jobs []any) {
+func storedLocks(n int) (locks, jobs []client.Object) {
 	for i := range n {
 		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: fmt.Sprintf("lock-%04d", i), UID: types.UID(fmt.Sprint(i))}}
 		for k := range (i + 1) % 10 / 9 * (2 + i%7) {
@@ -59,7 +59,8 @@ func TestPage_SearchScopeAndNoController_Slow(t *testing.T) {
 	b := storedBoard()
 	waits := gated("billing", "nightly-1")
 	waits.UID, waits.Spec.Suspend, waits.CreationTimestamp = "x", new(true), metav1.NewTime(time.Now().Add(-time.Hour))
-	fixture.Must(t, errors.Join(b.jobs.Replace([]any{waits}, ""), b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}}, "")))
+	b.jobs.store(waits)
+	b.locks.store(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}})
 	chromium := browser.Start(t)
 	p := openBoard(t, chromium, b)
 	p.AwaitText(t, "The controller is not serving DistLock billing/ledger", "kubectl get pods")
@@ -68,11 +69,10 @@ func TestPage_SearchScopeAndNoController_Slow(t *testing.T) {
 	p.AwaitText(t, "Found 1 request and 0 locks in namespace billing.", "is waiting at position 1 of 1; the lock is free; the controller is not serving this lock")
 	p.Capture(t, "no-controller")
 	p.Type(t, "-elsewhere")
-	p.AwaitText(t, "No lock, holder or waiter in namespace billing matches", "kubectl distlock ui -A", "For a deleted Job, see the timeline of its lock")
+	p.AwaitText(t, "No lock, holder, waiter or CronJob in namespace billing matches", "kubectl distlock ui -A", "For a deleted Job, see the timeline of its lock")
 	p.Capture(t, "nothing-found")
 	all := storedBoard()
 	all.namespace = ""
-	fixture.Must(t, all.locks.Replace(nil, ""))
 	p = openBoard(t, chromium, all)
 	p.AwaitText(t, "There are no locks in any namespace")
 	p.Until(t, "!document.body.innerText.includes('ui -A')")
@@ -81,23 +81,29 @@ func TestPage_SearchScopeAndNoController_Slow(t *testing.T) {
 // The locks are faked, because an API server would need minutes for so many.
 func TestPage_FiveThousandChangingLocks_Slow(t *testing.T) {
 	b := storedBoard()
+	b.locks.replace(nil, time.Time{})
 	p := openBoard(t, browser.Start(t), b)
 	p.AwaitText(t, "Loading locks")
 	for _, n := range []int{0, 10, 5000} {
 		locks, jobs := storedLocks(n)
-		fixture.Must(t, errors.Join(b.jobs.Replace(jobs, ""), b.locks.Replace(locks, "")))
+		b.jobs.store(jobs...)
+		b.locks.store(locks...)
 		p.Until(t, fmt.Sprintf("document.querySelector('#all').textContent.replace(',', '') === '%d'", n))
 		p.Capture(t, fmt.Sprint(n))
 	}
 	go func() { // a thousand holders renew their leases each second
 		locks, _ := storedLocks(5000)
 		_ = wait.PollUntilContextCancel(t.Context(), time.Millisecond, true, func(context.Context) (bool, error) {
-			return false, b.locks.Update(locks[rand.IntN(len(locks))])
+			b.locks.add(locks[rand.IntN(len(locks))])
+			return false, nil
 		})
 	}()
 	p.AwaitText(t, "1 to 100 of 5,000")
-	p.Eval(t, "[...document.querySelectorAll('nav a')].find((a) => a.innerText === 'Next').click()")
+	p.Click(t, "nav a", 1)
 	p.AwaitText(t, "101 to 200 of 5,000", "lock-1008") // every tenth lock is stuck, and those come first
+	if top := p.Eval(t, "scrollY"); top != 0.0 {
+		t.Errorf("the next page is shown from pixel %v", top)
+	}
 	begun := time.Now()
 	p.Eval(t, "document.querySelector('#search').focus()")
 	p.Type(t, "export-4998-1")
@@ -128,7 +134,8 @@ func TestPage_StatesAndAttributions_Slow(t *testing.T) {
 		Spec:       v1alpha1.LockClaimSpec{LockName: "warehouse", LeaseDurationSeconds: new(int32(15))},
 	}
 	b := storedBoard()
-	fixture.Must(t, errors.Join(b.jobs.Replace(nil, ""), b.pods.Replace(nil, ""), b.claims.Replace([]any{waiter}, ""), b.locks.Replace([]any{staging, builders, stuck, cooling, free}, "")))
+	b.claims.store(waiter)
+	b.locks.store(staging, builders, stuck, cooling, free)
 	p := openBoard(t, browser.Start(t), b)
 	p.AwaitText(t, "anna@example.com, until ", ", load test", "<b>bold</b>", "javascript:alert(1)", "1/4 permits", "Cooldown", "Free", "42m")
 	p.Until(t, "/^warehouse\\s+Stuck/.test(document.querySelector('.locks tbody tr').innerText)")

@@ -8,7 +8,8 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	"k8s.io/apimachinery/pkg/util/duration"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
@@ -20,101 +21,118 @@ import (
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
-// matchingRequests returns the waiters, holders and former holders whose names match a search. They are sorted newest
-// first, with finished Jobs last.
-func matchingRequests(usages diagnosis.Usages, search string, now time.Time) (found []ui.Request) {
+// requester is a row in the results of a search. Its State is set only by row, because few of them are shown.
+type requester struct {
+	ui.Request
+	// object is its name in a timeline, which records a claim and not the pod behind it. It is empty for a member's claim.
+	object string
+	state  func() string
+}
+
+func (r requester) row() ui.Request {
+	r.State = r.state()
+	return r.Request
+}
+
+// matchingRequests returns the requesters that match a search. CronJobs come first, and finished Jobs last. The order is
+// otherwise newest first.
+func matchingRequests(s *diagnosis.Snapshot, usages diagnosis.Usages, query search, now time.Time) (found []requester) {
 	for _, u := range usages {
-		for _, r := range requestsOn(u, now) {
-			if strings.Contains(strings.ToLower(r.Name+" "+r.Object+" "+r.Owner), search) {
-				found = append(found, r)
-			}
-		}
+		found = append(found, filter(append(requestsOn(u, now), cronJobsOn(u, s.Runs)...), query.matchesRequest)...)
 	}
-	slices.SortFunc(found, func(a, b ui.Request) int {
-		if a.Ended != b.Ended {
-			return cmp.Compare(fmt.Sprint(a.Ended), fmt.Sprint(b.Ended))
-		}
-		return cmp.Or(b.Since.Compare(a.Since), cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Lock, b.Lock))
+	slices.SortFunc(found, func(a, b requester) int {
+		return cmp.Or(
+			trueFirst(strings.HasPrefix(a.Owner, cronJobOwnerPrefix), strings.HasPrefix(b.Owner, cronJobOwnerPrefix)),
+			trueFirst(!a.Ended, !b.Ended), b.Since.Compare(a.Since), cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Lock, b.Lock),
+		)
 	})
 	return found
 }
 
-// requestsOn returns the holders, waiters and finished Jobs of a lock.
-func requestsOn(u *diagnosis.Usage, now time.Time) (all []ui.Request) {
-	known, stalled := map[string]bool{}, u.Overdue(now) != ""
-	add := func(owner string, ref *v1alpha1.ObjectRef, since time.Time, state string, ended bool) {
-		if stalled && !ended {
-			state += "; the controller is not serving this lock"
+// requestsOn returns the holders, waiters and other Jobs of a lock.
+func requestsOn(u *diagnosis.Usage, now time.Time) (all []requester) {
+	stalled := ""
+	if u.Overdue(now) != "" {
+		stalled = "; the controller is not serving this lock"
+	}
+	index := map[string]int{}
+	add := func(owner string, ref *v1alpha1.ObjectRef, since time.Time, state func() string) {
+		r := requester{state: state, Request: ui.Request{
+			Name: inspect.Identify(u, v1alpha1.Hold{Owner: owner, Ref: ref}), Owner: owner, Namespace: u.Key.Namespace, Lock: u.Key.Name,
+			Since: since, Attribution: attributionOf(u.Attribution(owner, ref)),
+		}}
+		if u.Name(owner, ref) == attribution.RequesterName(owner, ref) {
+			r.object = attribution.NameOf(owner, ref)
 		}
-		if known[owner] {
-			return
-		}
-		known[owner] = true
-		r := ui.Request{Name: u.Name(owner, ref), Owner: owner, Namespace: u.Key.Namespace, Lock: u.Key.Name, Since: since, State: state, Ended: ended}
-		if r.Name == attribution.RequesterName(owner, ref) {
-			r.Object = attribution.NameOf(owner, ref)
-		}
+		index[owner] = len(all)
 		all = append(all, r)
 	}
 	if u.Lock != nil {
 		for _, h := range u.Lock.Status.Holders {
-			add(h.Owner, h.Ref, h.AcquireTime.Time, "holds the lock"+afterWaiting(u.Jobs, h), false)
+			add(h.Owner, h.Ref, h.AcquireTime.Time, func() string { return "holds the lock" + stalled })
 		}
 		queue, unqueued := u.Queue()
-		state := inspect.State(u)
 		for i, w := range queue {
-			add(w.Owner, w.Ref, w.Arrival(), fmt.Sprintf("is waiting at position %d of %d; the lock is %s", i+1, len(queue), state), false)
+			add(w.Owner, w.Ref, w.Arrival(), func() string {
+				return fmt.Sprintf("is waiting at position %d of %d; the lock is %s%s", i+1, len(queue), inspect.State(u), stalled)
+			})
 		}
 		for _, w := range unqueued {
-			add(w.Owner, w.Ref, w.Arrival(), "is not queued: "+w.Note, false)
+			add(w.Owner, w.Ref, w.Arrival(), func() string { return "is not queued: " + u.NoteOn(w) + stalled })
 		}
 	}
 	for _, j := range slices.Concat(u.Jobs, u.Unguarded) {
-		r, outcome := protocol.JobRequest(v1alpha1.DistLockSpec{}, j), workload.FinalCondition(j)
-		if outcome != nil {
-			r.Since = outcome.LastTransitionTime.Time
+		r := protocol.JobRequest(v1alpha1.DistLockSpec{}, j)
+		if _, known := index[r.Owner]; !known {
+			add(r.Owner, r.Ref, r.Since, func() string { return jobStatus(u, j) })
+			if outcome := workload.FinalCondition(j); outcome != nil {
+				all[index[r.Owner]].Since = outcome.LastTransitionTime.Time
+				all[index[r.Owner]].Ended = true
+			}
 		}
-		add(r.Owner, r.Ref, r.Since, jobState(u, j), outcome != nil)
+		if cron := request.CronJobOf(j); cron != nil {
+			all[index[r.Owner]].RunOf = u.ObjectName("CronJob", &metav1.ObjectMeta{Namespace: j.Namespace, Name: cron.Name})
+		}
 	}
 	return all
 }
 
-// afterWaiting describes how long a hold's Job waited.
-func afterWaiting(jobs []*batchv1.Job, h v1alpha1.Hold) string {
-	i := slices.IndexFunc(jobs, func(j *batchv1.Job) bool { return h.Ref != nil && j.UID == h.Ref.UID })
-	if i < 0 {
-		return ""
-	}
-	return " after waiting " + duration.HumanDuration(max(h.AcquireTime.Sub(request.FromJob(jobs[i]).Since), 0))
-}
-
-// jobState describes a Job that neither holds its lock nor is queued.
-func jobState(u *diagnosis.Usage, j *batchv1.Job) string {
+// jobStatus describes a Job that neither holds its lock nor is queued.
+func jobStatus(u *diagnosis.Usage, j *batchv1.Job) string {
+	lockIsAbsent := u.Missing != "" || u.OnDemand
 	switch {
-	case workload.IsUnguarded(j):
-		return "was admitted without the gate, so the lock does not protect it"
-	case workload.FinalCondition(j) != nil:
-		return finishedState(j)
-	case j.DeletionTimestamp != nil:
-		return "is being deleted"
-	case !workload.IsWaiting(j):
-		return "has started"
-	case u.OnDemand:
-		return "is waiting for the controller to create this per-key lock"
-	case u.Missing != "":
-		return fmt.Sprintf("is waiting for DistLock %s, which does not exist. %s", u.Key, u.Missing)
+	case workload.IsWaiting(j) && lockIsAbsent:
+		return inspect.JobStatus(j) + ": " + u.PlaceOf(j).Text
+	case workload.FinalCondition(j) != nil && j.Status.StartTime != nil && !workload.IsUnguarded(j):
+		return inspect.JobStatus(j) + "; " + inspect.Waited(j)
 	}
-	return "is waiting for a lock that is not visible here"
+	return inspect.JobStatus(j)
 }
 
-func finishedState(j *batchv1.Job) string {
-	switch outcome := workload.FinalCondition(j); {
-	case protocol.EndingOf(outcome.Reason).IsWithoutGrant():
-		return "did not start: " + outcome.Message
-	case j.Status.StartTime == nil:
-		return "finished without starting"
-	case j.Status.StartTime.Sub(request.FromJob(j).Since) < time.Second:
-		return "has finished; it did not wait"
+// cronJobsOn returns the CronJobs that name a lock. runs are as in a snapshot.
+func cronJobsOn(u *diagnosis.Usage, runs []*batchv1.Job) (all []requester) {
+	for _, cron := range u.CronJobs {
+		name := u.ObjectName("CronJob", cron)
+		r := requester{
+			Request: ui.Request{Name: name, Owner: ownerOf(cron), Namespace: u.Key.Namespace, Lock: u.Key.Name},
+			object:  name,
+			state:   func() string { return inspect.CronJobStatus(cron, workload.RunsOf(cron, runs)) },
+		}
+		if last := cron.Status.LastScheduleTime; last != nil {
+			r.Since = last.Time
+		}
+		all = append(all, r)
 	}
-	return "has finished; it waited " + duration.HumanDuration(j.Status.StartTime.Sub(request.FromJob(j).Since))
+	return all
+}
+
+// cronJobOwnerPrefix begins the text by which the page selects a CronJob. No lock stores such an owner.
+const cronJobOwnerPrefix = "cronjob/"
+
+// ownerOf returns the text by which the page selects a Job or CronJob.
+func ownerOf(o client.Object) string {
+	if _, isCronJob := o.(*batchv1.CronJob); isCronJob {
+		return cronJobOwnerPrefix + o.GetName() + "/" + string(o.GetUID())
+	}
+	return protocol.JobOwner(o.GetName(), o.GetUID())
 }

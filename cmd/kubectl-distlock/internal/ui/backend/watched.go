@@ -2,113 +2,156 @@ package backend
 
 import (
 	"context"
+	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/go-logr/logr"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/client-go/tools/cache"
-	"k8s.io/klog/v2"
+	"k8s.io/client-go/tools/pager"
+	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/watches"
+	"github.com/distlock-dev/distlock/internal/retry"
 )
 
-// retryBackoff is the backoff after a failed list or watch.
-var retryBackoff = wait.Backoff{Duration: time.Second, Factor: 1.5, Steps: 5, Jitter: 0.1}
+// pageTimeout limits the request for one page of a list.
+const pageTimeout = 30 * time.Second
 
 // watched caches the objects of one kind.
 type watched struct {
-	cache.Store
 	changed func()
 	match   func(metav1.Object) bool
 
-	mu     sync.Mutex
-	listed bool      // the initial list has completed
-	failed error     // the error of the last request
-	since  time.Time // the first error since the last success
+	mu        sync.Mutex
+	objects   map[client.ObjectKey]client.Object
+	freshness ui.Freshness
+}
+
+func newWatched(changed func(), match func(metav1.Object) bool) *watched {
+	return &watched{changed: changed, match: match, objects: map[client.ObjectKey]client.Object{}}
 }
 
 // watch keeps the objects that match until ctx ends. It signals each change, including a change in
 // the API server's availability.
-func (b *Backend) watch(ctx context.Context, kind client.Object, list client.ObjectList, match func(metav1.Object) bool, where ...client.ListOption) *watched {
-	w := &watched{Store: cache.NewStore(cache.MetaNamespaceKeyFunc), changed: b.change, match: match}
-	c, in := b.client, (&client.ListOptions{Namespace: b.namespace}).ApplyOptions(where)
-	discard := logr.Discard()
-	reflector := cache.NewReflectorWithOptions(listFirst{&cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
-			found := list.DeepCopyObject().(client.ObjectList)
-			err := c.List(ctx, found, in, &client.ListOptions{Raw: &o, Limit: o.Limit, Continue: o.Continue})
-			w.recordResult(err)
-			return found, err
-		},
-		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-			found, err := c.Watch(ctx, list.DeepCopyObject().(client.ObjectList), in, &client.ListOptions{Raw: &o})
-			w.recordResult(err)
-			return found, err
-		},
-	}}, kind, w, cache.ReflectorOptions{Backoff: &retryBackoff, Logger: &discard})
-	go reflector.RunWithContext(klog.NewContext(ctx, discard))
+func (b *Backend) watch(ctx context.Context, kind client.ObjectList, match func(metav1.Object) bool, where ...client.ListOption) *watched {
+	w := newWatched(b.change, match)
+	go w.run(ctx, watches.Series{
+		Client: b.client, Kind: kind, Where: append(where, client.InNamespace(b.namespace)), Period: watches.LivePeriod,
+		Handle: w.handle, Confirm: w.confirm,
+	})
 	return w
 }
 
-// listFirst makes a reflector begin with a list. It would otherwise stream the existing objects through a watch, and wait for
-// the bookmark that ends them, which some access proxies drop.
-type listFirst struct{ *cache.ListWatch }
-
-// IsWatchListSemanticsUnSupported is called by the reflector.
-func (listFirst) IsWatchListSemanticsUnSupported() bool { return true }
-
-func (w *watched) recordResult(err error) {
-	w.mu.Lock()
-	if err != nil && w.failed == nil {
-		w.since = time.Now()
+// run lists the objects again whenever their watches fail. A list confirms the data too, so a user who may not watch, or
+// whose proxy holds back events, gets it by polling.
+func (w *watched) run(ctx context.Context, series watches.Series) {
+	backoff := wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 0.1, Steps: math.MaxInt, Cap: 2 * time.Second}
+	nextDelay := backoff.DelayWithReset(clock.RealClock{}, time.Minute)
+	for ctx.Err() == nil {
+		requested := time.Now()
+		objects, version, err := list(ctx, series)
+		took := time.Since(requested)
+		if err == nil {
+			w.replace(objects, requested)
+			err = series.Run(ctx, version)
+		} else {
+			w.fail(err)
+		}
+		if isDenied(err) {
+			retry.Sleep(ctx, watches.LivePeriod) // permissions rarely change
+		} else {
+			retry.Sleep(ctx, max(nextDelay(), retry.After(err), min(took, watches.LivePeriod)))
+		}
 	}
-	changed := (err == nil) != (w.failed == nil)
-	w.failed = err
-	w.mu.Unlock()
-	if changed {
-		w.changed()
+}
+
+// list returns the objects of a series, and the resource version from which to watch them.
+func list(ctx context.Context, series watches.Series) (objects []client.Object, version string, err error) {
+	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+		ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+		defer cancel()
+		page := series.Kind.DeepCopyObject().(client.ObjectList)
+		err := series.Client.List(ctx, page, append(slices.Clone(series.Where), client.Limit(o.Limit), client.Continue(o.Continue))...)
+		version = page.GetResourceVersion()
+		return page, err
+	})
+	all, _, err := pages.ListWithAlloc(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, "", err
 	}
+	err = meta.EachListItemWithAlloc(all, func(o runtime.Object) error {
+		objects = append(objects, o.(client.Object))
+		return nil
+	})
+	return objects, version, err
 }
 
-// state returns whether the objects are known, and the error of the last request.
-func (w *watched) state() (listed bool, since time.Time, failed error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.listed, w.since, w.failed
-}
+// isDenied reports whether an error means that the user can't read a kind at all.
+func isDenied(err error) bool { return apierrors.IsForbidden(err) || meta.IsNoMatchError(err) }
 
-func (w *watched) isCurrent() bool {
-	listed, _, err := w.state()
-	return listed && err == nil
-}
-
-// Add implements cache.Store.
-func (w *watched) Add(o any) error { return w.Update(o) }
-
-// Update replaces an object.
-func (w *watched) Update(o any) error {
-	defer w.changed()
-	if !w.match(o.(metav1.Object)) {
-		return w.Store.Delete(o)
-	}
-	return w.Store.Update(o)
-}
-
-// Delete removes an object.
-func (w *watched) Delete(o any) error {
-	defer w.changed()
-	return w.Store.Delete(o)
-}
-
-// Replace implements cache.Store.
-func (w *watched) Replace(all []any, version string) error {
+// replace stores the result of a list.
+func (w *watched) replace(all []client.Object, requested time.Time) {
 	defer w.changed()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.listed = true
-	return w.Store.Replace(slices.DeleteFunc(all, func(o any) bool { return !w.match(o.(metav1.Object)) }), version)
+	clear(w.objects)
+	for _, o := range all {
+		if w.match(o) {
+			w.objects[client.ObjectKeyFromObject(o)] = o
+		}
+	}
+	w.freshness = ui.Freshness{Confirmed: requested}
+}
+
+// fail records a failed list. The page says that a denied kind is omitted, so its objects are dropped.
+func (w *watched) fail(err error) {
+	defer w.changed()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.freshness.Failure = err
+	if isDenied(err) {
+		clear(w.objects)
+		w.freshness.Confirmed = time.Time{}
+	}
+}
+
+// handle implements watches.Series.Handle.
+func (w *watched) handle(change watch.EventType, o client.Object) bool {
+	defer w.changed()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if change == watch.Deleted || !w.match(o) {
+		delete(w.objects, client.ObjectKeyFromObject(o))
+	} else {
+		w.objects[client.ObjectKeyFromObject(o)] = o
+	}
+	return false
+}
+
+// confirm implements watches.Series.Confirm.
+func (w *watched) confirm(at time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.freshness.Confirmed = at
+}
+
+func (w *watched) state() ui.Freshness {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.freshness
+}
+
+func (w *watched) list() []client.Object {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Collect(maps.Values(w.objects))
 }

@@ -1,26 +1,32 @@
-// The details of one lock, and the revocation dialog.
+// The details of one lock, and of the selected request.
 
-import { attributionOf, el, fill, plain, since, table } from "./dom.js";
-import { ask } from "./server.js";
+import { linkTo } from "./address.js";
+import { confirmRevocation } from "./confirm.js";
+import { attributionOf, breakable, byId, el, fill, plain, since, table } from "./dom.js";
+import { ask, notResponding, Refusal } from "./server.js";
+
+/** @import { Address } from "./address.js" */
+/** @import { Child } from "./dom.js" */
+/** @import { Details, Setting, Workload } from "../view.d.ts" */
 
 const again = 2_000; // milliseconds; pods and events change although the lock does not
 
-const byId = (id) => document.getElementById(id);
-
-let asked = {}; // namespace, lock and owner
-let close = "#"; // the target of the Close link
-let opener; // the link that gets the focus after closing
-let timer;
+let asked = { namespace: "", lock: "", owner: "" };
+/** @type {Element | null} */
+let opener = null; // the link that gets the focus after closing
+let timer = 0;
 let said = ""; // the result of the last revocation
 
-// showDetails shows a lock, or none, and keeps it up to date.
-export function showDetails({ namespace, lock, owner = "" }, linkToClose) {
-  close = linkToClose;
+/**
+ * showDetails shows a lock, or none, and keeps it up to date.
+ * @param {Address} address
+ */
+export function showDetails({ namespace = "", lock = "", owner = "" }) {
   if (namespace === asked.namespace && lock === asked.lock && owner === asked.owner) return;
-  if (lock) opener = document.activeElement;
+  const place = byId("details");
+  if (lock && !place.contains(document.activeElement)) opener = document.activeElement;
   asked = { namespace, lock, owner };
   said = "";
-  const place = byId("details");
   place.hidden = !lock;
   document.title = lock ? plain(`${lock} - DistLock`) : "DistLock";
   if (lock) {
@@ -29,7 +35,7 @@ export function showDetails({ namespace, lock, owner = "" }, linkToClose) {
     place.focus({ preventScroll: true });
     place.scrollTop = 0;
     if (place.getBoundingClientRect().top < 0) place.scrollIntoView(); // in a narrow window, it takes the place of the list
-  } else opener?.focus();
+  } else if (opener instanceof HTMLElement) opener.focus();
   read();
 }
 
@@ -38,8 +44,7 @@ async function read() {
   const now = asked;
   if (!now.lock) return;
   if (!document.hidden) {
-    const parts = await ask(`lock?${new URLSearchParams(now)}`).then((answer) => answer.json()).then(draw)
-      .catch((error) => [el("p", { class: "problem sentence" }, error.message)]);
+    const parts = await ask(`lock?${new URLSearchParams(now)}`).then((details) => draw(/** @type {Details} */ (details)), drawFailure);
     if (now !== asked) return; // the selection has changed
     fill(byId("details"), heading(), el("p", { role: "status" }, said), parts);
   }
@@ -47,21 +52,69 @@ async function read() {
   timer = setTimeout(read, again);
 }
 
+/** @param {unknown} error */
+function drawFailure(error) {
+  return el("p", { class: "problem sentence" }, error instanceof Refusal ? error.message : `This lock cannot be shown, because ${notResponding}.`);
+}
+
 function heading() {
+  const close = linkTo({ namespace: "", lock: "", owner: "" });
   return el("header", {}, el("h2", {}, asked.lock), el("span", { class: "faint" }, `in namespace ${asked.namespace}`), el("a", { href: close }, "Close"));
 }
 
+/**
+ * @param {Details} d
+ * @returns {Child}
+ */
 function draw(d) {
-  return [
+  const summary = [
+    d.workload ? drawWorkload(d.workload) : undefined,
     d.answer ? el("p", { class: "answer" }, d.answer) : undefined,
-    d.holders.length === 0 || d.paused ? el("p", { class: d.paused && "answer" }, `The lock is ${d.state}.`) : undefined,
     d.problems.map((p) => el("p", { class: "problem" }, `${p.message}. ${p.remedy}`)),
     d.missing.map((what) => el("p", { class: "problem sentence" }, what)),
+    d.workload?.runs.length ? drawRuns(d.workload) : undefined,
+  ];
+  return [summary, d.absent ? el("p", {}, d.absent) : drawLock(d)];
+}
+
+/** @param {Workload} w */
+const drawWorkload = (w) => el("div", { class: "answer" }, definitions(w.fields));
+
+/** @param {Workload} w */
+function drawRuns(w) {
+  const rows = w.runs.map((run) =>
+    el("tr", { "data-key": run.owner },
+      el("th", { scope: "row" }, el("a", { href: linkTo({ owner: run.owner }) }, breakable(run.name))),
+      el("td", {}, run.state),
+      el("td", { class: "time" }, since(run.since))));
+  const caption = w.allRuns > rows.length ? `The latest ${rows.length} of ${w.allRuns.toLocaleString()} runs` : "Runs";
+  return table("runs", caption, { Name: "", State: "", Age: "time" }, rows);
+}
+
+/** @param {Details} d */
+function drawBusyKeys(d) {
+  if (d.allBusyKeys === 0) return el("p", {}, "No key is held or waited for.");
+  const rows = d.busyKeys.map((l) =>
+    el("tr", { "data-key": l.name },
+      el("th", { scope: "row" }, el("a", { href: linkTo({ lock: l.name, owner: "" }) }, breakable(l.name)), l.key ? el("span", { class: "faint" }, ` key ${l.key}`) : undefined),
+      el("td", {}, breakable(l.holder)),
+      el("td", { class: "number" }, l.waiting > 0 ? l.waiting.toLocaleString() : "")));
+  const caption = d.allBusyKeys > rows.length ? `The first ${rows.length} of ${d.allBusyKeys.toLocaleString()} busy keys` : "Busy keys";
+  return table("keys", caption, { Lock: "", Holder: "", Waiting: "number" }, rows);
+}
+
+/** @param {Details} d */
+function drawLock(d) {
+  return [
+    d.holders.length === 0 || d.paused ? el("p", { class: d.paused && "answer" }, `The lock is ${d.state}.`) : undefined,
+    d.blocked ? el("p", { class: "problem" }, `It is blocked: ${d.blocked}.`) : undefined,
+    d.isParent ? drawBusyKeys(d) : undefined,
     d.holders.length > 0 ? drawHolders(d) : undefined,
-    d.waiting > 0 ? drawQueue(d) : el("p", {}, "No waiters."),
-    d.holders.length > 0 ? drawAdvice(d) : undefined,
+    d.queue.length > 0 ? drawQueue(d) : undefined,
+    d.queue.length === 0 && !d.isParent ? el("p", {}, "No waiters.") : undefined,
+    d.holders.some((h) => !h.claimGone) ? drawAdvice(d) : undefined,
     el("h3", {}, "Timeline"),
-    el("div", { class: "picture" }, el("img", { src: pictureOf(d.picture), alt: "Timeline chart. A text version follows." })),
+    el("div", { class: "picture" }, drawPicture("wide", d.picture), drawPicture("narrow", d.narrowPicture)),
     d.notRecorded.map((what) => el("p", { class: "faint" }, what)),
     el("details", {}, el("summary", {}, "Text version"), el("ul", {}, d.turns.map((turn) => el("li", {}, turn)))),
     d.cronJobs.length > 0 ? [el("h3", {}, "Used by"), definitions(d.cronJobs)] : undefined,
@@ -71,23 +124,35 @@ function draw(d) {
   ];
 }
 
+/** @param {Setting[]} all */
 const definitions = (all) => el("dl", {}, all.map((s) => [el("dt", {}, s.name), el("dd", {}, s.value)]));
 
-// marked returns the attributes of the selected row.
+/**
+ * marked returns the attributes of the selected row.
+ * @param {boolean} is
+ */
 const marked = (is) => (is ? { class: "chosen", "aria-current": "true" } : {});
 
-let picture = {}; // the one that is shown
+/** @type {Map<string, { svg: string, url: string }>} */
+const pictures = new Map(); // the ones that are shown, by layout
 
-// pictureOf returns an address for an SVG. As an image, that can neither run anything nor change the page.
-function pictureOf(svg) {
-  if (svg !== picture.svg) {
-    const old = picture.url;
+/**
+ * drawPicture shows an SVG as an image, which can neither run anything nor change the page. The style selects one layout.
+ * @param {"wide" | "narrow"} layout
+ * @param {string} svg
+ */
+function drawPicture(layout, svg) {
+  let picture = pictures.get(layout);
+  if (picture?.svg !== svg) {
+    const old = picture?.url;
     if (old) setTimeout(() => URL.revokeObjectURL(old), 10_000); // it is shown until the new one is there
     picture = { svg, url: URL.createObjectURL(new Blob([svg], { type: "image/svg+xml" })) };
+    pictures.set(layout, picture);
   }
-  return picture.url;
+  return el("img", { class: layout, src: picture.url, alt: "Timeline chart. A text version follows." });
 }
 
+/** @param {Details} d */
 function drawHolders(d) {
   const rows = d.holders.map((h) =>
     el("li", { "data-key": h.owner + h.token, ...marked(h.owner === asked.owner) },
@@ -95,11 +160,12 @@ function drawHolders(d) {
       attributionOf(h.attribution),
       el("p", {}, "Held for ", since(h.since), `${h.person === h.name ? "" : ` as ${h.name}`}, with token ${h.token}. ${h.mode}.`),
       h.outlook ? el("p", { class: "sentence" }, `${h.outlook}.`) : undefined,
-      h.revoked || d.noRevoke ? undefined
+      h.revoked || h.claimGone || d.noRevoke ? undefined
         : el("button", { type: "button", class: "danger", "data-owner": h.owner, "data-token": h.token, "data-name": h.person, "data-effect": h.revoking, "data-job": h.isJob && "true" }, `Revoke the hold of ${h.person}`)));
   return [el("h3", {}, "Holders"), el("ul", { class: "holders" }, rows), d.noRevoke ? el("p", { class: "faint" }, d.noRevoke) : undefined];
 }
 
+/** @param {Details} d */
 function drawQueue(d) {
   const rows = d.queue.map((w) =>
     el("tr", { "data-key": w.owner, ...marked(w.owner === asked.owner) },
@@ -107,10 +173,11 @@ function drawQueue(d) {
       el("th", { scope: "row" }, w.name, attributionOf(w.attribution), w.note ? el("p", { class: "faint" }, w.note) : undefined),
       el("td", {}, w.mode),
       el("td", { class: "time" }, w.since ? since(w.since) : "")));
-  const more = d.waiting > d.queue.length ? el("p", {}, `${(d.waiting - d.queue.length).toLocaleString()} more are waiting. Search for a name to see its position.`) : undefined;
-  return [table("queue", `${d.waiting.toLocaleString()} waiting`, { Position: "number", Waiter: "", Mode: "mode", Waiting: "time" }, rows), more];
+  const more = d.moreWaiting > 0 ? el("p", {}, `${d.moreWaiting.toLocaleString()} more are waiting. Search for a name to see its position.`) : undefined;
+  return [table("queue", d.queueTitle, { Position: "number", Waiter: "", Mode: "mode", Waiting: "time" }, rows), more];
 }
 
+/** @param {Details} d */
 function drawAdvice(d) {
   return el("details", {}, el("summary", {}, "Troubleshooting"),
     el("ol", {},
@@ -119,37 +186,29 @@ function drawAdvice(d) {
       el("li", {}, "If a pod does not terminate, check its grace period, finalizers and node. The lock stays held because the pod might still write.")));
 }
 
+/** @param {Details} d */
 function drawEvents(d) {
   return el("ul", { class: "events" }, d.events.map((e) =>
     el("li", { class: [e.asked && "chosen", e.warning && "warning"].filter(Boolean).join(" ") || undefined },
       since(e.time), " ", el("strong", {}, e.reason), ` ${e.about}: ${e.message}`)));
 }
 
-let hold; // the hold in the confirmation dialog
-
-byId("details").addEventListener("click", ({ target }) => {
-  const button = target.closest("button[data-owner]");
-  if (!button) return;
-  const { owner, token, name, effect, job } = button.dataset;
-  hold = { namespace: asked.namespace, lock: asked.lock, owner, token };
-  byId("question").textContent = plain(`Revoke the hold of ${name} on ${asked.lock}?`);
-  byId("effect").textContent = effect;
-  byId("fail").hidden = !job;
-  byId("confirm").showModal();
+byId("details").addEventListener("click", ({ target, detail }) => {
+  const button = target instanceof Element && target.closest("button[data-owner]");
+  if (!(button instanceof HTMLElement) || detail > 1) return; // the first click may have closed the dialog
+  const { owner = "", token = "", name, effect = "", job } = button.dataset;
+  const hold = { namespace: asked.namespace, lock: asked.lock, owner, token };
+  confirmRevocation({ question: `Revoke the hold of ${name} on ${asked.lock}?`, effect, isJob: Boolean(job) }, (fail) => revoke({ ...hold, fail }));
 });
 
-byId("keep").addEventListener("click", () => byId("confirm").close());
-
-byId("revoke").addEventListener("click", () => revoke(false));
-byId("fail").addEventListener("click", () => revoke(true));
-
-async function revoke(fail) {
-  byId("confirm").close();
+/** @param {{ namespace: string, lock: string, owner: string, token: string, fail: boolean }} hold */
+async function revoke(hold) {
   try {
-    said = (await (await ask("revoke", { method: "POST", body: JSON.stringify({ ...hold, fail }) })).json()).next;
+    const response = /** @type {{ next: string }} */ (await ask("revoke", { method: "POST", body: JSON.stringify(hold) }));
+    said = response.next;
   } catch (error) {
-    said = error.status ? `Nothing was revoked: ${error.message}`
-      : `kubectl distlock ui did not respond, so the hold may have been revoked. The current state is shown below. (${error.message})`;
+    said = error instanceof Refusal ? `Nothing was revoked: ${error.message}`
+      : "kubectl distlock ui did not respond, so the hold may have been revoked. The current state is shown below.";
   }
   const now = said;
   setTimeout(() => {

@@ -1,0 +1,70 @@
+package backend
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// search matches what the page shows, ignoring case. It matches a hidden name only if the user has clearly typed one, because
+// a short text such as db is part of many UIDs.
+type search struct {
+	typed string
+	// text is in lowercase, and has a kind in the page's spelling.
+	text string
+}
+
+func newSearch(typed string) search {
+	typed = strings.TrimSpace(typed)
+	text := timeline.DisplayName(typed)
+	if parts := inspect.WorkloadArgument.FindStringSubmatch(typed); parts != nil && parts[1] != "" {
+		text = "CronJob/" + parts[2]
+	}
+	return search{typed: typed, text: strings.ToLower(text)}
+}
+
+func (s search) isIn(texts ...string) bool {
+	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(text), s.text) })
+}
+
+// isQualified reports whether the search has a kind or a namespace.
+func (s search) isQualified() bool { return strings.Contains(s.text, "/") }
+
+func (s search) matchesLock(u *diagnosis.Usage, showsNamespace bool) bool {
+	name := u.Key.Name
+	if showsNamespace || s.isQualified() {
+		name = u.Key.String()
+	}
+	if s.isIn(name) || s.matchesKey(u.Lock) {
+		return true
+	}
+	return len(u.Lock.Status.Holders) > 0 && s.isIn(inspect.Holders(u))
+}
+
+// matchesKey reports whether a search is part of a per-key lock's original key, or all of a hashed one.
+func (s search) matchesKey(l *v1alpha1.DistLock) bool {
+	if key, encoded := protocol.OriginalKey(l.Name); encoded {
+		return strings.Contains(strings.ToLower(key), strings.ToLower(s.typed))
+	}
+	return protocol.KeyName(protocol.ParentOf(l.Name), s.typed) == l.Name
+}
+
+func (s search) matchesRequest(r requester) bool {
+	if s.isIn(r.Name, r.RunOf, r.Attribution.User, r.Attribution.DeclaredUser) {
+		return true
+	}
+	return s.isQualified() && (s.typed == r.Owner || s.isIn(r.object, withoutNamespace(r.object), withoutNamespace(r.RunOf)))
+}
+
+// withoutNamespace turns KIND/NAMESPACE/NAME into KIND/NAME.
+func withoutNamespace(name string) string {
+	if parts := strings.Split(name, "/"); len(parts) == 3 {
+		return parts[0] + "/" + parts[2]
+	}
+	return name
+}

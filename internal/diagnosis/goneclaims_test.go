@@ -1,0 +1,64 @@
+package diagnosis
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// heldByUnreadClaim returns a snapshot of namespace billing, in which a claim that it lacks holds a lock.
+func heldByUnreadClaim() *Snapshot {
+	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}
+	l.Status.Holders = []v1alpha1.Hold{{Owner: protocol.ClaimOwner("x"), Ref: protocol.ClaimRef("mine", "x")}}
+	return &Snapshot{Namespace: "billing", Locks: []*v1alpha1.DistLock{l}, HasClaimsOf: sets.New("billing"), HasPods: true}
+}
+
+// A claim is missing only if it would have been read, and if its deletion alone ends the hold.
+func TestMissingClaims_OnlyWithEvidence(t *testing.T) {
+	fromGuest := func(s *Snapshot) { protocol.MarkRef(s.Locks[0].Status.Holders[0].Ref, false, "guest") }
+	withClaim := func(uid types.UID) func(*Snapshot) {
+		return func(s *Snapshot) {
+			s.Claims = []*v1alpha1.LockClaim{{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "mine", UID: uid}}}
+		}
+	}
+	for name, c := range map[string]struct {
+		change func(*Snapshot)
+		want   bool
+	}{
+		"deleted":                {change: func(*Snapshot) {}, want: true},
+		"replaced":               {change: withClaim("y"), want: true},
+		"existing":               {change: withClaim("x")},
+		"claims were not read":   {change: func(s *Snapshot) { s.HasClaimsOf = nil }},
+		"in an unread namespace": {change: fromGuest},
+		"with a lease":           {change: func(s *Snapshot) { s.Locks[0].Status.Holders[0].LeaseDurationSeconds = new(int32(15)) }},
+		"a hub lock":             {change: func(s *Snapshot) { s.Locks[0].Spec.Hub = &v1alpha1.Hub{Name: "central"} }},
+		"all namespaces are read": {want: true, change: func(s *Snapshot) {
+			fromGuest(s)
+			s.HasClaimsOf = sets.New(metav1.NamespaceAll)
+		}},
+	} {
+		s := heldByUnreadClaim()
+		c.change(s)
+		if got := s.MissingClaims(); (len(got) > 0) != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+// A revoked hold whose claim is gone is blamed on the controller, without advice to delete the claim.
+func TestProblems_RevokedClaimIsGone(t *testing.T) {
+	s := heldByUnreadClaim()
+	s.Locks[0].Status.Holders[0].RevokeTime = new(metav1.NewMicroTime(time.Now().Add(-time.Hour)))
+	s.GoneClaims = sets.New[types.UID]("x")
+	if got := fmt.Sprint(s.Usages().Problems(time.Now())); !strings.Contains(got, ClaimGoneText) || strings.Contains(got, "kubectl delete") {
+		t.Errorf("got %s", got)
+	}
+}
