@@ -211,8 +211,8 @@ func describeQueue(p *page, u *diagnosis.Usage) {
 	rows := make([]row, 0, len(queue)+len(others))
 	add := func(position string, x diagnosis.Waiter) {
 		name, notes := introduce(u.Attribution(x.Owner, x.Ref), u.Name(x.Owner, x.Ref))
-		if x.Note != "" {
-			notes = append(notes, u.NoteOn(x))
+		if note := u.NoteOn(x); note != "" {
+			notes = append(notes, note)
 		}
 		cells := []string{position, name, inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Arrival())}
 		rows = append(rows, row{cells, strings.Join(notes, "; ")})

@@ -49,8 +49,11 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 	return queue, unqueued
 }
 
-// NoteOn returns the Note of a waiter. For a multi-lock request, it adds those of its other locks that are known to block it.
+// NoteOn returns the Note of a waiter, or marks a pause. For a multi-lock request, it adds those of its other locks that are known to block it.
 func (u *Usage) NoteOn(w Waiter) string {
+	if u.IsPause(w.Waiter) {
+		return cmp.Or(w.Note, "a pause, which gets the lock when its holders have finished")
+	}
 	if !w.MultiLock || w.Rejected || w.Note == "" {
 		return w.Note
 	}

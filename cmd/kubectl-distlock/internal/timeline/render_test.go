@@ -149,3 +149,29 @@ func TestText_FitsWidth(t *testing.T) {
 		}
 	}
 }
+
+// In both layouts, the title is complete, and rows whose names differ only at their end can be told apart.
+func TestRender_SVGKeepsLongNames(t *testing.T) {
+	all := Timeline{Namespace: "billing-of-the-european-customers", Lock: strings.Repeat("reconciliation-", 7) + "eu", From: start, To: after(time.Hour)}
+	for _, run := range []string{"29985301", "29985302"} {
+		all.Entries = append(all.Entries, Entry{Holder: "Job/nightly-customer-invoice-reconciliation-eu-" + run, State: Waiting, WaitingSince: start})
+	}
+	for l, render := range map[layout]func(io.Writer) error{wide: all.SVG, narrow: all.NarrowSVG} {
+		var picture struct {
+			Labels []string `xml:"text"`
+			Rows   []string `xml:"g>text"`
+		}
+		fixture.Must(t, xml.Unmarshal([]byte(printed(t, render)), &picture))
+		drawn := strings.Join(append(picture.Labels, picture.Rows...), "")
+		for _, want := range []string{all.Lock, all.Namespace, all.Entries[0].Holder, all.Entries[1].Holder} {
+			if !strings.Contains(drawn, want) {
+				t.Errorf("at %d pixels, the labels lack %s: %s", l.width, want, drawn)
+			}
+		}
+		for _, line := range picture.Labels {
+			if len(line) > max(l.titleLength, len("failed, expired, revoked or unguarded")) {
+				t.Errorf("at %d pixels, this does not fit: %s", l.width, line)
+			}
+		}
+	}
+}

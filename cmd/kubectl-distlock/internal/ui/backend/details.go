@@ -23,6 +23,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 const (
@@ -118,6 +120,9 @@ func (b *Backend) addHistory(ctx context.Context, c inspect.Client, d *ui.Detail
 	case isCronJob:
 		t = t.ExplainCronJob(strings.TrimPrefix(u.ObjectName("CronJob", cron), "CronJob/"))
 		d.Answer = strings.ReplaceAll(t.Answer, "\n", " ")
+		if slices.ContainsFunc(workload.RunsOf(cron, u.Jobs), func(j *batchv1.Job) bool { return !request.IsScheduledRun(j) }) {
+			d.Answer += " Manual runs are not counted."
+		}
 	case owner != "":
 		t, selected = explainTo(d, t, requestsOn(u, b.now()), owner)
 	}

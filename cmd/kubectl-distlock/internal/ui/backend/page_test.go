@@ -133,8 +133,13 @@ func TestPage_StatesAndAttributions_Slow(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "next", CreationTimestamp: metav1.NewTime(time.Now().Add(-42 * time.Minute))},
 		Spec:       v1alpha1.LockClaimSpec{LockName: "warehouse", LeaseDurationSeconds: new(int32(15))},
 	}
+	revoked := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "warehouse-x7k2pq9d", UID: "x"}}
+	revoked.Spec.LockName = "warehouse"
+	revoked.Status.FencingToken = 1
+	staging.Status.Holders[0].LeaseDurationSeconds = new(int32(15)) // so these holds need no claim
+	builders.Status.Holders[0].LeaseDurationSeconds = new(int32(15))
 	b := storedBoard()
-	b.claims.store(waiter)
+	b.claims.store(waiter, revoked)
 	b.locks.store(staging, builders, stuck, cooling, free)
 	p := openBoard(t, browser.Start(t), b)
 	p.AwaitText(t, "anna@example.com, until ", ", load test", "<b>bold</b>", "javascript:alert(1)", "1/4 permits", "Cooldown", "Free", "42m")

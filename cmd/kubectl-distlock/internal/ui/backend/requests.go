@@ -103,8 +103,8 @@ func jobStatus(u *diagnosis.Usage, j *batchv1.Job) string {
 	switch {
 	case workload.IsWaiting(j) && lockIsAbsent:
 		return inspect.JobStatus(j) + ": " + u.PlaceOf(j).Text
-	case workload.FinalCondition(j) != nil && j.Status.StartTime != nil && !workload.IsUnguarded(j):
-		return inspect.JobStatus(j) + "; " + inspect.Waited(j)
+	case workload.StateOf(j).Succeeded && j.Status.StartTime != nil && !workload.IsUnguarded(j):
+		return "has finished; " + inspect.Waited(j)
 	}
 	return inspect.JobStatus(j)
 }

@@ -47,7 +47,7 @@ export function el(name, attributes, ...children) {
 }
 
 // breakable returns children that let a long name wrap after its separators, instead of within a word.
-export const breakable = (text = "") => text.split(/(?<=[/@.:_])(?=\p{L})/u).map((part) => [part, el("wbr", {})]);
+export const breakable = (text = "") => text.split(/(?<=[/@.:_])(?=\p{L})|(?<=\p{L}\.)(?=\d)/u).map((part) => [part, el("wbr", {})]);
 
 /**
  * fill updates an element's children in place, and matches them by data-key. That preserves the focus, the selection

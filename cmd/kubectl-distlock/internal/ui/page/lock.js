@@ -167,12 +167,16 @@ function drawHolders(d) {
 
 /** @param {Details} d */
 function drawQueue(d) {
-  const rows = d.queue.map((w) =>
-    el("tr", { "data-key": w.owner, ...marked(w.owner === asked.owner) },
+  const rows = d.queue.flatMap((w) => {
+    const row = el("tr", { "data-key": w.owner, ...marked(w.owner === asked.owner) },
       el("td", { class: "number" }, w.place || "-"),
-      el("th", { scope: "row" }, w.name, attributionOf(w.attribution), w.note ? el("p", { class: "faint" }, w.note) : undefined),
+      el("th", { scope: "row" }, breakable(w.name)),
       el("td", {}, w.mode),
-      el("td", { class: "time" }, w.since ? since(w.since) : "")));
+      el("td", { class: "time" }, w.since ? since(w.since) : ""));
+    const notes = [attributionOf(w.attribution), w.note ? el("p", { class: "faint" }, w.note) : undefined];
+    if (!notes.some(Boolean)) return [row];
+    return [row, el("tr", { "data-key": `notes on ${w.owner}`, class: "notes" }, el("td", {}), el("td", { colspan: "3" }, notes))];
+  });
   const more = d.moreWaiting > 0 ? el("p", {}, `${d.moreWaiting.toLocaleString()} more are waiting. Search for a name to see its position.`) : undefined;
   return [table("queue", d.queueTitle, { Position: "number", Waiter: "", Mode: "mode", Waiting: "time" }, rows), more];
 }
