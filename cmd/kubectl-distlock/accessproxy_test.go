@@ -134,7 +134,17 @@ func TestBufferingProxy_SubcommandsPoll(t *testing.T) {
 	}
 }
 
-// The web UI shows the existing locks without a bookmark, or any other event of a watch.
+// list --watch shows a change, although its watch delivers nothing.
+func TestBufferingProxy_ListReadsAgain(t *testing.T) {
+	t.Parallel()
+	proxy := newBufferingProxy(t, true)
+	output, release := watchingList.start(t, "--kubeconfig", proxy.kubeconfig(t, &clientcmdapi.AuthInfo{Token: "any"}))
+	<-proxy.watched
+	release()
+	output.until(t, watchingList.want)
+}
+
+// The web UI shows existing and later locks without a bookmark, or any other event of a watch.
 func TestBufferingProxy_UIBeginsWithList(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
@@ -145,6 +155,8 @@ func TestBufferingProxy_UIBeginsWithList(t *testing.T) {
 	defer cancel()
 	b := backend.New(ctx, c, nil, "", ns)
 	fixture.Until(t, "the view has the lock", func() bool { return len(b.View(ui.Query{}).Locks) == 1 })
+	lockIn(t, ns, "backup")
+	fixture.Until(t, "the view has a later lock", func() bool { return len(b.View(ui.Query{}).Locks) == 2 })
 }
 
 // tunnelFaults are the ways in which a tunnel breaks without an error response.
@@ -156,10 +168,12 @@ const outageNoticeLimit = 15 * time.Second
 // watchingCommand is a subcommand that waits for lock ledger. It has begun when it prints begun, and prints want after release.
 type watchingCommand struct{ line, begun, want string }
 
+var watchingList = watchingCommand{line: "list --watch", begun: "LockClaim/first", want: "Free"}
+
 var watchingCommands = []watchingCommand{
 	{line: "acquire ledger", begun: "waiting for ledger", want: "export DISTLOCK_NAME=ledger"},
 	{line: "wait ledger --done=schema-42", begun: "waiting until", want: "schema-42 has succeeded"},
-	{line: "list --watch", begun: "LockClaim/first", want: "Free"},
+	watchingList,
 }
 
 // start runs the command in a new namespace until it is waiting. It returns its standard output and error as one stream, and a
