@@ -710,7 +710,7 @@ func withScene(t *testing.T, script func(s *scene)) {
 
 // expectInCronJob checks that doctor and describe cronjob/cron report a finding.
 func (s *scene) expectInCronJob(cron *batchv1.CronJob, reason string) {
-	described := must(s.user.inspector().ExplainCronJob(s.ctx, cron)).Problems
+	described := must(s.user.inspector().ExplainWorkload(s.ctx, cron)).Problems
 	if !s.user.reports(reason) || !slices.ContainsFunc(described, func(p diagnosis.Problem) bool { return p.Reason == reason }) {
 		s.failf("want %s, but describe reports %v, and the rest is:\n%s", reason, described, s.user.said())
 	}
