@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -268,4 +269,41 @@ func TestAcquire_ClaimNameHasPodUID(t *testing.T) {
 	if !strings.HasSuffix(name, "-"+uid) || len(validation.IsDNS1123Subdomain(name)) > 0 {
 		t.Errorf("a claim named %q", name)
 	}
+}
+
+// The time counts from the grant, however long the wait was.
+func TestAcquire_ForCountsFromGrant(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "5s", "--claim", "first").expectSuccess(t)
+	first := lockclaim.HoldEnd(claimNamed(t, ns, "first"))
+	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "second").expectSuccess(t)
+	second := claimNamed(t, ns, "second")
+	if end := lockclaim.HoldEnd(second); first.IsZero() || end.Before(first.Add(time.Hour)) || lockclaim.RenewalPeriod(second) != 0 {
+		t.Errorf("the holds end at %v and %v, and the second has the annotations %v", first, end, second.Annotations)
+	}
+	untilEvent(t, ns, "ledger", "LeaseExpired", "LockClaim first reached its end time")
+}
+
+func TestReservation_WarnsIfLongerThanMaxHold(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.MaxHoldSeconds = new(int32(600)) })
+	distlock(t, ns, "acquire", "ledger", "--for", "1h").expectExit(t, 0, "revokes a hold after 10m")
+	distlock(t, ns, "extend", "ledger", "--for", "2h").expectExit(t, 0, "revokes a hold after 10m")
+}
+
+// If its claim can't be updated, a waiter warns that the claim would outlive it, and still gets the lock.
+func TestAcquire_UpdatesRejected(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	first := acquire(t, ns, "ledger", "first")
+	deny(t, ns, "UPDATE", "lockclaims", func() error {
+		return admin.Update(t.Context(), claimNamed(t, ns, "first"), client.DryRunAll)
+	})
+	waiter, messages := startWithMessages(t, process(t, ns, "acquire", "ledger"))
+	untilLock(t, ns, "ledger", "waited for", waiting(1))
+	messages.until(t, "if this process is killed")
+	distlock(t, ns, "release", first).expectSuccess(t)
+	waiter.awaitExit(t, 0)
 }

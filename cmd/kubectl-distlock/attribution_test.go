@@ -104,3 +104,19 @@ func TestAttribution_HiddenFromOtherNamespaces(t *testing.T) {
 		t.Error(said)
 	}
 }
+
+// Text that only describes a hold never fails an acquisition.
+func TestAttribution_UnusableText(t *testing.T) {
+	ns := newLedgerNamespace(t)
+	inWorkflow(t, "\xff\u0085"+strings.Repeat("j", 5000))
+	for _, text := range []string{strings.Repeat("é", 10_000), "\xff\x7f\u0085\ufffe\x1b[2J\n", "https://user:secret@example.com", "https://example.com/" + strings.Repeat("x", 400)} {
+		for _, name := range []string{"GITHUB_TRIGGERING_ACTOR", "GITHUB_WORKFLOW", "GITHUB_SERVER_URL"} {
+			t.Setenv(name, text)
+		}
+		distlock(t, ns, "acquire", "ledger", "-o", "yaml").expectSuccess(t)
+		distlock(t, ns, "release", "ledger").expectSuccess(t)
+		distlock(t, ns, "acquire", "ledger", "-o", "yaml", "--reason", text, "--link", text).expectExit(t, 0, "warning: --link: ignored")
+		distlock(t, ns, "release", "ledger").expectSuccess(t)
+		distlock(t, ns, "run", "ledger", "--reason", text, "--link", text, "--", "true").expectSuccess(t)
+	}
+}

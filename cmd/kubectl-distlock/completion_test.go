@@ -42,3 +42,14 @@ func TestCompletion_Names(t *testing.T) {
 		}
 	}
 }
+
+func TestCompletion_OnlyOwnLocks(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	lockIn(t, ns, "legal")
+	as(t, "anna", ns, "acquire", "ledger").expectSuccess(t)
+	as(t, "bob", ns, "acquire", "legal").expectSuccess(t)
+	if out := as(t, "bob", ns, "__complete", "release", "le").out; !strings.HasPrefix(out, "legal\n:") {
+		t.Errorf("completes to %q", out)
+	}
+}

@@ -2,15 +2,12 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
@@ -83,49 +80,6 @@ func TestDescribe_JobWithMissingLock(t *testing.T) {
 		t.Errorf("the finished Job has the annotations %v", job.Annotations)
 	}
 	untilPageHas(t, ns, "Status: Completed", "describe", "job/typo")
-}
-
-// --backlog deletes all runs of a CronJob, and no other Job.
-func TestRevoke_Backlog(t *testing.T) {
-	t.Parallel()
-	ns := newLedgerNamespace(t)
-	cron := cronJobOn(t, ns, "sync", "ledger")
-	for i := range 3 {
-		jobOn(t, ns, fmt.Sprint("sync-", i), "ledger", "true", 0, runOf(cron), func(j *batchv1.Job) {
-			j.Spec.Template.Spec.SchedulingGates = []corev1.PodSchedulingGate{{Name: "example.com/never"}}
-		})
-	}
-	jobOn(t, ns, "backup", "ledger", "true", 0)
-	distlock(t, ns, "revoke", "ledger", "job/sync-0", "--backlog").expectExit(t, cli.ExitUsage, "must be a CronJob")
-	distlock(t, ns, "revoke", "ledger", "cronjob/snyc", "--backlog").expectExit(t, cli.ExitFailed, "found no run")
-	distlock(t, ns, "revoke", "ledger", "cronjob/sync", "--backlog", "--dry-run=server").expectExit(t, 0, "job.batch/sync-2: deleted")
-
-	distlock(t, ns, "revoke", "ledger", "cronjob/sync", "--backlog").expectExit(t, 0, "sync-0", "sync-1", "sync-2")
-	untilJob(t, ns, "backup", "finished", jobHasEnded)
-	var jobs batchv1.JobList
-	fixture.Must(t, admin.List(t.Context(), &jobs, client.InNamespace(ns)))
-	if len(jobs.Items) != 1 {
-		t.Errorf("the remaining Jobs are %v", cli.NamesIn(&jobs))
-	}
-}
-
-// The backlog can be deleted even if its lock does not exist, and a slot's name leads to its lock.
-func TestRevoke_BacklogOfMissingLock(t *testing.T) {
-	t.Parallel()
-	ns := newLedgerNamespace(t)
-	lockIn(t, ns, "devices", func(l *v1alpha1.DistLock) {
-		l.Spec.Slots = []string{"pixel"}
-		l.Spec.MaxHoldSeconds = new(int32(60))
-	})
-	cron := cronJobOn(t, ns, "sync", "devices")
-	jobOn(t, ns, "sync-0", "pixel", "true", 0, runOf(cron))
-	jobOn(t, ns, "sync-1", "pixel", "true", 0, runOf(cron), onSchedule)
-	untilPageHas(t, ns, "A slot can't be requested by name: request devices", "describe", "job/sync-0")
-	untilPageHas(t, ns, "pixel cronjob/sync --waiting", "describe", "cronjob/sync")
-	distlock(t, ns, "revoke", "pixel", "cronjob/sync", "--waiting").expectExit(t, 0, "job.batch/sync-1: deleted")
-	distlock(t, ns, "revoke", "pxiel", "cronjob/sync", "--backlog").expectExit(t, cli.ExitNoLock)
-	distlock(t, ns, "revoke", "pixel", "cronjob/sync", "--backlog").expectExit(t, 0, "job.batch/sync-0: deleted")
-	untilPageHas(t, ns, "Max Hold: 60s", "describe", "cronjob/sync")
 }
 
 // A manual run from before its CronJob got a lock is reported.

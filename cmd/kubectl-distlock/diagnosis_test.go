@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -17,7 +16,6 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // untilEvent waits for an event about the named object whose message contains a text.
@@ -119,44 +117,5 @@ func TestDiagnosis_CrossNamespaceNames(t *testing.T) {
 	distlock(t, ns, "revoke", "ledger", "Job/"+other+"/backup", "--fail").expectSuccess(t)
 	if h := untilHeld(t, ns).Status.Holders[0]; h.RevokeTime != nil || protocol.NamespaceOf(h.Ref, ns) != ns {
 		t.Errorf("the remaining hold is %+v", h)
-	}
-}
-
-// A hung Job can be failed instead of requeued.
-func TestRevoke_FailHungJob(t *testing.T) {
-	t.Parallel()
-	ns := newLedgerNamespace(t)
-	lockIn(t, ns, "limited", func(l *v1alpha1.DistLock) {
-		l.Spec.MaxHoldSeconds, l.Spec.MaxHoldPolicy = new(int32(2)), v1alpha1.MaxHoldFail
-	})
-	jobOn(t, ns, "overdue", "limited", "trap 'exit 0' TERM; sleep 3600 & wait", 5)
-	jobOn(t, ns, "hung", "ledger", ignoreSIGTERMScript, 3600)
-	untilRuns(t, ns, "hung")
-	claimOn(t, ns, "next", "ledger")
-	distlock(t, ns, "revoke", "ledger", "hung", "--fail", "--now").expectExit(t, 0, "requested that the controller fail Job/hung")
-	for name, reason := range map[string]string{"hung": v1alpha1.ReasonRevoked, "overdue": v1alpha1.ReasonMaxHoldExceeded} {
-		if c := workload.FinalCondition(untilJob(t, ns, name, "finished", jobHasEnded)); c.Type != batchv1.JobFailed || c.Reason != reason {
-			t.Errorf("%s ended with %+v", name, c)
-		}
-	}
-	untilClaim(t, ns, "next", v1alpha1.ReasonGranted)
-	distlock(t, ns, "revoke", "ledger", "--fail").expectExit(t, cli.ExitUsage, "LockClaim/next is not a Job")
-}
-
-// Every subcommand escapes text that comes from the cluster.
-func TestPlugin_EscapesClusterText(t *testing.T) {
-	t.Parallel()
-	ns := testEnv.Namespace(t)
-	l := lockIn(t, ns, "ledger")
-	held, err := protocol.State{Version: 1}.Grant(protocol.NewWaiter(l.Spec, "a\x1b[2J\u202e\u009b\nforged", nil, nil, new(int32(3600)), nil), time.Now())
-	fixture.Must(t, err)
-	l.Status = held.Status
-	fixture.Must(t, admin.Status().Update(t.Context(), l))
-	jobOn(t, ns, "next", "ledger", "true", 0)
-	for _, command := range []string{"list -o wide", "describe ledger", "waiting", "timeline ledger", "acquire ledger --no-wait", "revoke ledger"} {
-		r := distlock(t, ns, strings.Fields(command)...)
-		if all := r.out + r.err; strings.ContainsAny(all, "\x1b\u202e\u009b") || strings.Contains(r.out, "\nforged") || !strings.Contains(all, `\u202e`) {
-			t.Errorf("%s prints %q", command, all)
-		}
 	}
 }

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -24,6 +26,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
@@ -276,4 +280,125 @@ func ledgerWithRemember(t *testing.T) string {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.Remember = 5 })
 	return ns
+}
+
+// Every subcommand has help text with examples.
+func TestPlugin_HelpHasExamples(t *testing.T) {
+	streams, _, _, _ := genericiooptions.NewTestIOStreams()
+	root := rootCommand(newPlugin(streams))
+	for _, cmd := range root.Commands() {
+		if cmd.Short == "" || cmd.Example == "" || !strings.HasSuffix(cmd.Example, strings.TrimSpace(cmd.Example)) {
+			t.Errorf("%s: Short %q, Example %q", cmd.Name(), cmd.Short, cmd.Example)
+		}
+		for line := range strings.SplitSeq(cmd.Long+"\n"+cmd.Example, "\n") {
+			if len(line) > 125 {
+				t.Errorf("%s: a line of %d characters: %s", cmd.Name(), len(line), line)
+			}
+		}
+	}
+	distlock(t, "default", "acquire", "--help").expectExit(t, 0, "kubectl distlock acquire NAME", "trap", "--no-wait", "--context")
+	distlock(t, "default", "describe", "--help").expectExit(t, 0, fmt.Sprintf("stores the first %d waiters", v1alpha1.MaxQueue))
+}
+
+// Without a subcommand, the plugin prints an introductory example.
+func TestPlugin_NoSubcommand(t *testing.T) {
+	r := distlock(t, "default").expectExit(t, 0, "kubectl distlock create staging", "Use a lock:\n  acquire ")
+	if lines := strings.Count(r.out, "\n"); lines > 45 || strings.Contains(r.out, "--certificate-authority") {
+		t.Errorf("%d lines do not fit on a screen:\n%s", lines, r.out)
+	}
+	distlock(t, "default", "list", "--help").expectExit(t, 0, "--certificate-authority")
+}
+
+// The plugin recognizes the subcommand names of other tools.
+func TestPlugin_Aliases(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	claim := strings.TrimSpace(distlock(t, ns, "lock", "ledger", "-o", "name").expectSuccess(t).out)
+	distlock(t, ns, "status").expectExit(t, 0, "NAME", "LockClaim/ledger-")
+	distlock(t, ns, "status", "ledger").expectExit(t, 0, "NAME", "LockClaim/ledger-")
+	distlock(t, ns, "unlock", claim).expectSuccess(t)
+	awaitFree(t, ns)
+	if r := distlock(t, ns, "lock", "ledger", "--no-such-flag").expectExit(t, cli.ExitUsage); r.out != "(exit 64)\n" {
+		t.Errorf("eval gets %q", r.out)
+	}
+	for wrong, right := range map[string]string{
+		"new": "create", "exec": "run", "show": "describe", "queue": "waiting", "force-unlock": "revoke", "lsit": "list",
+	} {
+		r := distlock(t, ns, wrong).expectExit(t, cli.ExitUsage, "Did you mean this?\n\t"+right)
+		if strings.HasSuffix(r.err, "\n\n") || strings.Contains(r.err, "\n;") {
+			t.Errorf("%s: printed %q", wrong, r.err)
+		}
+	}
+}
+
+// Unrecognized input is a usage error.
+func TestPlugin_UsageErrors(t *testing.T) {
+	for _, line := range []string{"no-such-verb", "list --no-such-flag", "list name -A", "list a b --watch", "list a -l b=c", "describe", "acquire", "acquire a b",
+		"acquire a --wait soon", "acquire a --wait 1s --no-wait", "acquire a --shared --exclusive", "list -o nonsense", "release a b", "revoke"} {
+		distlock(t, "default", strings.Split(line, " ")...).expectExit(t, cli.ExitUsage, "error: ")
+	}
+}
+
+// The plugin fails if the cluster is unreachable.
+func TestPlugin_UnreachableCluster(t *testing.T) {
+	server := plainHTTPServer(t)
+	distlock(t, "default", "--server", server, "list").expectExit(t, cli.ExitFailed, "cannot be reached", server)
+}
+
+// plainHTTPServer returns the URL of a plain HTTP server that is not an API server.
+func plainHTTPServer(t *testing.T) string {
+	t.Helper()
+	server := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(server.Close)
+	return strings.Replace(server.URL, "http:", "https:", 1)
+}
+
+// Without a kubeconfig, no request is sent.
+func TestKubeconfig_Missing(t *testing.T) {
+	missing, empty := filepath.Join(t.TempDir(), "missing"), filepath.Join(t.TempDir(), "empty")
+	fixture.Must(t, os.WriteFile(empty, nil, 0o600))
+	for name, c := range map[string]struct {
+		environment, flag string
+		said              []string
+	}{
+		"KUBECONFIG":                      {missing, "", []string{"no kubeconfig found", missing, "KUBECONFIG", "--kubeconfig"}},
+		"several in KUBECONFIG":           {missing + string(os.PathListSeparator) + missing + "2", "", []string{"no kubeconfig found", missing + ", " + missing + "2"}},
+		"--kubeconfig":                    {empty, missing, []string{"no kubeconfig found", missing}},
+		"there, and it names no cluster":  {empty, "", []string{empty, "--context"}},
+		"given, and it names no cluster ": {missing, empty, []string{empty, "--context"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("KUBECONFIG", c.environment)
+			streams, _, _, _ := genericiooptions.NewTestIOStreams()
+			p := newPlugin(streams)
+			*p.KubectlFlags.KubeConfig = c.flag
+			_, err := p.Connect()
+			if err == nil {
+				t.Fatal("found a cluster")
+			}
+			for _, want := range c.said {
+				if !strings.Contains(err.Error(), want) {
+					t.Errorf("does not contain %q: %v", want, err)
+				}
+			}
+		})
+	}
+}
+
+// Every subcommand escapes text that comes from the cluster.
+func TestPlugin_EscapesClusterText(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	l := lockIn(t, ns, "ledger")
+	held, err := protocol.State{Version: 1}.Grant(protocol.NewWaiter(l.Spec, "a\x1b[2J\u202e\u009b\nforged", nil, nil, new(int32(3600)), nil), time.Now())
+	fixture.Must(t, err)
+	l.Status = held.Status
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
+	jobOn(t, ns, "next", "ledger", "true", 0)
+	for _, command := range []string{"list -o wide", "describe ledger", "waiting", "timeline ledger", "acquire ledger --no-wait", "revoke ledger"} {
+		r := distlock(t, ns, strings.Fields(command)...)
+		if all := r.out + r.err; strings.ContainsAny(all, "\x1b\u202e\u009b") || strings.Contains(r.out, "\nforged") || !strings.Contains(all, `\u202e`) {
+			t.Errorf("%s prints %q", command, all)
+		}
+	}
 }

@@ -4,23 +4,12 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
-
-	"k8s.io/client-go/rest"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 var paritySeeds = flag.Uint64("parity.seeds", 24, "the number of random requests that are given to both run and acquire")
@@ -98,59 +87,4 @@ func TestRunAndAcquire_SameResult(t *testing.T) {
 			}
 		})
 	}
-}
-
-// With --no-wait, a request whose priority does not overtake the queue leaves it without waiting for a timeout.
-func TestRun_NoWaitWithTooLowPriority(t *testing.T) {
-	t.Parallel()
-	ns := parityCase{others: []v1alpha1.Mode{v1alpha1.Shared}}.arrange(t)
-	claimOn(t, ns, "writer", "ledger", func(c *v1alpha1.LockClaim) { c.Spec.AheadSeconds = new(int32(3600)) })
-	untilLock(t, ns, "ledger", "with the writer", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
-	began := time.Now()
-	distlock(t, ns, "run", "ledger", "--shared", "--no-wait", "--ahead=1m", "--", "true").expectExit(t, cli.ExitHeld)
-	if took := time.Since(began); took >= claimant.ResponseTimeout {
-		t.Errorf("run waited for %s", took)
-	}
-}
-
-// With --wait, acquire waits for an outage at startup to end, as run does.
-func TestAcquire_WaitDuringOutage(t *testing.T) {
-	t.Parallel()
-	suite.NeedControlPlane(t)
-	down := newProxy(t, testEnv.Config().Host)
-	down.close()
-	ns := newLedgerNamespace(t)
-	distlock(t, ns, "acquire", "ledger", "--server", down.url, "--wait", "100ms").expectExit(t, cli.ExitFailed, "cannot be reached")
-	r, messages := startWithMessages(t, process(t, ns, "acquire", "ledger", "--server", down.url, "--wait", "10m"))
-	messages.until(t, "waiting for ledger")
-	newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(down.url, "https://"))
-	r.awaitExit(t, 0)
-}
-
-// A restarting API server ends its watches, and briefly denies requests. A waiting acquire keeps waiting.
-func TestAcquire_SurvivesBriefDenials(t *testing.T) {
-	t.Parallel()
-	ns, first := heldLedger(t)
-	target, err := url.Parse(testEnv.Config().Host)
-	fixture.Must(t, err)
-	forward := httputil.NewSingleHostReverseProxy(target)
-	forward.Transport, err = rest.TransportFor(testEnv.Config())
-	fixture.Must(t, err)
-	var denials atomic.Int32
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		followsClaim := strings.HasSuffix(r.URL.Path, "/lockclaims") && r.URL.Query().Has("fieldSelector")
-		if followsClaim && denials.Add(-1) >= 0 {
-			http.Error(w, "the authorizer has not synced", http.StatusForbidden)
-			return
-		}
-		forward.ServeHTTP(w, r)
-	}))
-	t.Cleanup(server.Close)
-	r, messages := startWithMessages(t, process(t, ns, "acquire", "ledger", "--server", server.URL))
-	messages.until(t, "waiting for ledger")
-	denials.Store(3)
-	server.CloseClientConnections()
-	fixture.Until(t, "a request was denied", func() bool { return denials.Load() < 3 })
-	fixture.Must(t, admin.Delete(t.Context(), first))
-	r.awaitExit(t, 0)
 }

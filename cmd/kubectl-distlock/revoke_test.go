@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // A revoked Job hands the lock over to the next waiter.
@@ -163,4 +165,68 @@ func TestRevoke_NowWithOrphanedPod(t *testing.T) {
 	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "the Job was deleted and left its pod first-")
 	distlock(t, ns, "revoke", "ledger", "--now").expectExit(t, 0, "grace period reduced to 1 s")
 	untilLock(t, ns, "ledger", "held by the second", heldBy("second"))
+}
+
+// --backlog deletes all runs of a CronJob, and no other Job.
+func TestRevoke_Backlog(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	cron := cronJobOn(t, ns, "sync", "ledger")
+	for i := range 3 {
+		jobOn(t, ns, fmt.Sprint("sync-", i), "ledger", "true", 0, runOf(cron), func(j *batchv1.Job) {
+			j.Spec.Template.Spec.SchedulingGates = []corev1.PodSchedulingGate{{Name: "example.com/never"}}
+		})
+	}
+	jobOn(t, ns, "backup", "ledger", "true", 0)
+	distlock(t, ns, "revoke", "ledger", "job/sync-0", "--backlog").expectExit(t, cli.ExitUsage, "must be a CronJob")
+	distlock(t, ns, "revoke", "ledger", "cronjob/snyc", "--backlog").expectExit(t, cli.ExitFailed, "found no run")
+	distlock(t, ns, "revoke", "ledger", "cronjob/sync", "--backlog", "--dry-run=server").expectExit(t, 0, "job.batch/sync-2: deleted")
+
+	distlock(t, ns, "revoke", "ledger", "cronjob/sync", "--backlog").expectExit(t, 0, "sync-0", "sync-1", "sync-2")
+	untilJob(t, ns, "backup", "finished", jobHasEnded)
+	var jobs batchv1.JobList
+	fixture.Must(t, admin.List(t.Context(), &jobs, client.InNamespace(ns)))
+	if len(jobs.Items) != 1 {
+		t.Errorf("the remaining Jobs are %v", cli.NamesIn(&jobs))
+	}
+}
+
+// The backlog can be deleted even if its lock does not exist, and a slot's name leads to its lock.
+func TestRevoke_BacklogOfMissingLock(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	lockIn(t, ns, "devices", func(l *v1alpha1.DistLock) {
+		l.Spec.Slots = []string{"pixel"}
+		l.Spec.MaxHoldSeconds = new(int32(60))
+	})
+	cron := cronJobOn(t, ns, "sync", "devices")
+	jobOn(t, ns, "sync-0", "pixel", "true", 0, runOf(cron))
+	jobOn(t, ns, "sync-1", "pixel", "true", 0, runOf(cron), onSchedule)
+	untilPageHas(t, ns, "A slot can't be requested by name: request devices", "describe", "job/sync-0")
+	untilPageHas(t, ns, "pixel cronjob/sync --waiting", "describe", "cronjob/sync")
+	distlock(t, ns, "revoke", "pixel", "cronjob/sync", "--waiting").expectExit(t, 0, "job.batch/sync-1: deleted")
+	distlock(t, ns, "revoke", "pxiel", "cronjob/sync", "--backlog").expectExit(t, cli.ExitNoLock)
+	distlock(t, ns, "revoke", "pixel", "cronjob/sync", "--backlog").expectExit(t, 0, "job.batch/sync-0: deleted")
+	untilPageHas(t, ns, "Max Hold: 60s", "describe", "cronjob/sync")
+}
+
+// A hung Job can be failed instead of requeued.
+func TestRevoke_FailHungJob(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	lockIn(t, ns, "limited", func(l *v1alpha1.DistLock) {
+		l.Spec.MaxHoldSeconds, l.Spec.MaxHoldPolicy = new(int32(2)), v1alpha1.MaxHoldFail
+	})
+	jobOn(t, ns, "overdue", "limited", "trap 'exit 0' TERM; sleep 3600 & wait", 5)
+	jobOn(t, ns, "hung", "ledger", ignoreSIGTERMScript, 3600)
+	untilRuns(t, ns, "hung")
+	claimOn(t, ns, "next", "ledger")
+	distlock(t, ns, "revoke", "ledger", "hung", "--fail", "--now").expectExit(t, 0, "requested that the controller fail Job/hung")
+	for name, reason := range map[string]string{"hung": v1alpha1.ReasonRevoked, "overdue": v1alpha1.ReasonMaxHoldExceeded} {
+		if c := workload.FinalCondition(untilJob(t, ns, name, "finished", jobHasEnded)); c.Type != batchv1.JobFailed || c.Reason != reason {
+			t.Errorf("%s ended with %+v", name, c)
+		}
+	}
+	untilClaim(t, ns, "next", v1alpha1.ReasonGranted)
+	distlock(t, ns, "revoke", "ledger", "--fail").expectExit(t, cli.ExitUsage, "LockClaim/next is not a Job")
 }

@@ -287,18 +287,6 @@ func TestRun_FrozenPastLease_Slow(t *testing.T) {
 	awaitFree(t, ns)
 }
 
-// Processes that the command leaves running are stopped before the release.
-func TestRun_StopsBackgroundProcesses(t *testing.T) {
-	t.Parallel()
-	ns := newLedgerNamespace(t)
-	r := startRun(t, ns, `trap '' TERM; sh -c 'while :; do sleep 0.1; done' & `+printGroup+`exit 5`, "--grace", "1s")
-	group := r.group(t)
-	untilLock(t, ns, "ledger", "granted and no more held", func(l *v1alpha1.DistLock) bool { return l.Status.FencingToken > 0 && untilNoHolders(l) })
-	expectNoProcesses(t, group, "after the hold")
-	r.awaitExit(t, 5)
-	awaitFree(t, ns)
-}
-
 // The controller deletes the claim of a killed process when its lease expires.
 func TestRun_KillingPluginKillsCommand_Slow(t *testing.T) {
 	t.Parallel()

@@ -7,19 +7,16 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/go-rod/rod/lib/input"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -88,41 +85,6 @@ func TestUI_KeyboardOnly_Slow(t *testing.T) {
 	fixture.Must(t, u.Process.Signal(syscall.SIGINT))
 	u.awaitExit(t, 0)
 	p.AwaitText(t, "Not up to date", "kubectl distlock ui is not responding")
-}
-
-// The page leads with the person, and says once how a revoked reservation ends.
-func TestUI_RevokeReservation_Slow(t *testing.T) {
-	ns := newLedgerNamespace(t)
-	as(t, "anna", ns, "acquire", "ledger", "--for", "2h", "--reason", "load test", "--link", ticketURL).expectSuccess(t)
-	p, _ := openUI(t, ns)
-	p.AwaitText(t, "anna, until ", ", load test")
-	p.Eval(t, "document.querySelector('.locks a').click()")
-	p.AwaitText(t, "anna (authenticated)", "hold ends on release, or in ")
-	p.Capture(t, "reservation")
-	for _, button := range []string{"Revoke the hold of anna", "Revoke"} {
-		tabTo(t, p, button)
-		p.Press(t, input.Enter)
-	}
-	p.AwaitText(t, "kubectl delete -n "+ns+" lockclaim ledger-", "was revoked and ends when")
-	p.Until(t, "document.querySelector('.holders').innerText.split('ends').length === 2")
-	p.Capture(t, "revoked")
-}
-
-// The page can fail a hung Job.
-func TestUI_FailHungJob_Slow(t *testing.T) {
-	ns := newLedgerNamespace(t)
-	jobOn(t, ns, "hung", "ledger", ignoreSIGTERMScript, 1)
-	untilRuns(t, ns, "hung")
-	p, _ := openUI(t, ns)
-	p.AwaitText(t, "Job/hung")
-	p.Eval(t, "document.querySelector('.locks a').click()")
-	p.AwaitText(t, "Held for", "; pods: hung-")
-	for _, button := range []string{"Revoke the hold of Job/hung", "Revoke and fail the Job"} {
-		tabTo(t, p, button)
-		p.Press(t, input.Enter)
-	}
-	p.AwaitText(t, "Revoked the hold of Job/hung")
-	untilJob(t, ns, "hung", "failed", jobHasEnded)
 }
 
 // The page says what became of a CronJob's runs.
@@ -202,51 +164,6 @@ func TestUI_SecretNotInBrowserArguments(t *testing.T) {
 	}
 }
 
-// A user without permission to revoke sees the reason.
-func TestUI_RevokeForbidden_Slow(t *testing.T) {
-	ns := newLedgerNamespace(t)
-	viewer := "viewer-of-" + ns
-	fixture.Must(t, admin.Create(t.Context(), &rbacv1.Role{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "viewer"},
-		Rules:      []rbacv1.PolicyRule{{APIGroups: []string{"distlock.dev"}, Resources: []string{"distlocks"}, Verbs: []string{"get", "list", "watch"}}},
-	}))
-	fixture.Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "viewer"},
-		Subjects:   []rbacv1.Subject{{Kind: "User", Name: viewer}}, RoleRef: rbacv1.RoleRef{Kind: "Role", Name: "viewer"},
-	}))
-	jobOn(t, ns, "first", "ledger", ignoreSIGTERMScript, 1)
-	untilRuns(t, ns, "first")
-	p, _ := openUI(t, ns, "--as", viewer)
-	p.AwaitText(t, "Jobs are omitted", "LockClaims are omitted", "Job/first")
-	p.Eval(t, "document.querySelector('.locks a').click()")
-	p.AwaitText(t, "Revoking requires the permission update on distlocks/status", "Events are omitted")
-	if p.Eval(t, "document.querySelectorAll('#details button').length") != 0.0 {
-		t.Error("there is a button")
-	}
-}
-
-// Without a response, the page does not claim that nothing was revoked.
-func TestUI_RevokeWithoutResponse_Slow(t *testing.T) {
-	ns := newLedgerNamespace(t)
-	claimOn(t, ns, "patient", "ledger")
-	p, _ := openUI(t, ns)
-	p.AwaitText(t, "LockClaim/patient")
-	p.Eval(t, "document.querySelector('.locks a').click()")
-	p.AwaitText(t, "Revoke the hold of LockClaim/patient")
-	p.Eval(t, `{
-		const real = window.fetch;
-		window.fetch = async (path, options) => {
-			const answer = await real(path, options);
-			if (path === "revoke") throw new TypeError("Failed to fetch");
-			return answer;
-		};
-		document.querySelector("button[data-owner]").click();
-		document.querySelector("#revoke").click();
-	}`)
-	p.AwaitText(t, "may have been revoked", "LockClaim/patient (revoked)")
-	p.Capture(t, "answer-lost")
-}
-
 // The page renders names as text.
 func TestUI_EscapesNames_Slow(t *testing.T) {
 	const odd = `<script>document.title="odd"</script><img src=x onerror="document.title='odd'">'"&amp;` + typedText + "\u202e"
@@ -269,23 +186,6 @@ func TestUI_EscapesNames_Slow(t *testing.T) {
 	if n := p.Eval(t, "document.querySelectorAll('[onerror], script:not([src=\"page.js\"])').length"); n != 0.0 {
 		t.Errorf("names created %v elements", n)
 	}
-}
-
-// The page is marked as stale until the API server returns.
-func TestUI_StaleDuringOutage_Slow(t *testing.T) {
-	ns := newLedgerNamespace(t)
-	way := newProxy(t, testEnv.Config().Host)
-	way.close()
-	p, _ := openUI(t, ns, "--server", way.url)
-	p.AwaitText(t, "The locks cannot be read", "connection refused", "Not up to date")
-	way = newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(way.url, "https://"))
-	p.AwaitText(t, "ledger", "Live")
-	way.close()
-	p.AwaitText(t, "Not up to date", "Last updated ", "connection refused", "ledger")
-	lockIn(t, ns, "backup")
-	newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(way.url, "https://"))
-	p.AwaitText(t, "Live", "backup")
-	p.Until(t, "!document.body.innerText.includes('Last updated')")
 }
 
 // brokenWords is the format of a script that lists the words that span two lines. Its argument selects an element.
@@ -342,20 +242,6 @@ func expectNoText(t *testing.T, p *browser.Page, texts ...string) {
 	}
 }
 
-// recordSightings makes expectNeverShown fail if the page shows a text at any later time.
-func recordSightings(t *testing.T, p *browser.Page, text string) (expectNeverShown func()) {
-	t.Helper()
-	p.Eval(t, fmt.Sprintf(`window.sighting = "";
-		new MutationObserver(() => { if (document.body.innerText.includes(%q)) window.sighting ||= document.body.innerText })
-			.observe(document.body, { subtree: true, childList: true, characterData: true })`, text))
-	return func() {
-		t.Helper()
-		if shown := p.Eval(t, "window.sighting"); shown != "" {
-			t.Errorf("the page has shown %q:\n%s", text, shown)
-		}
-	}
-}
-
 // searchFor enters a search, and waits for its result.
 func searchFor(t *testing.T, p *browser.Page, search string, want ...string) {
 	t.Helper()
@@ -370,121 +256,6 @@ func openLink(t *testing.T, p *browser.Page, text string) {
 	link := fmt.Sprintf("[...document.querySelectorAll('main a')].find((a) => a.innerText.startsWith(%q))", text)
 	p.Until(t, link)
 	p.Eval(t, link+".click()")
-}
-
-// expectStale waits for the warning about an outage that began at a time. Its age must cover the whole outage.
-func expectStale(t *testing.T, p *browser.Page, began time.Time) {
-	t.Helper()
-	p.AwaitText(t, "Not up to date", "Last updated ")
-	if took := time.Since(began); took > outageNoticeLimit {
-		t.Errorf("the page was Live for %s", took)
-	}
-	updated := p.Eval(t, "Date.parse(document.querySelector('[role=alert] time').dateTime)").(float64)
-	if after := time.UnixMilli(int64(updated)).Sub(began); after > time.Second {
-		t.Errorf("the page claims an update %s after the outage began", after)
-	}
-	expectNoText(t, p, "Failed to fetch", "aborted", "EOF", "deadline exceeded", "/apis/")
-}
-
-// The page is Live only while something confirms its data.
-func TestUI_Freshness_Slow(t *testing.T) {
-	cases := map[string]func(*testing.T, *browser.Browser){
-		"the process is frozen": func(t *testing.T, b *browser.Browser) {
-			p, u := openUIIn(t, b, newLedgerNamespace(t))
-			p.AwaitText(t, "ledger", "Live")
-			fixture.Must(t, u.Process.Signal(syscall.SIGSTOP))
-			expectStale(t, p, time.Now())
-			p.AwaitText(t, "kubectl distlock ui is not responding")
-			p.Capture(t, "frozen")
-			fixture.Must(t, u.Process.Signal(syscall.SIGCONT))
-			p.AwaitText(t, "Live")
-		},
-		"the cluster is idle, without bookmarks": func(t *testing.T, b *browser.Browser) {
-			ns := newLedgerNamespace(t)
-			kubeconfig, requests := newBookmarkDropper(t)
-			p, _ := openUIIn(t, b, ns, "--kubeconfig", kubeconfig)
-			p.AwaitText(t, "ledger", "Live")
-			expectNeverShown := recordSightings(t, p, "Not up to date")
-			fixture.Until(t, "the first data would be too old", func() bool { return len(requests.with("/distlocks?", "watch=true")) > 4 })
-			expectNeverShown()
-			if lists := requests.with("/distlocks?", "limit="); len(lists) != 1 {
-				t.Errorf("it listed the locks %d times", len(lists))
-			}
-			lockIn(t, ns, "backup")
-			p.AwaitText(t, "backup")
-		},
-	}
-	for fault, breakTunnel := range tunnelFaults {
-		cases["the tunnel "+fault] = func(t *testing.T, b *browser.Browser) {
-			ns := newLedgerNamespace(t)
-			lockIn(t, ns, "backup")
-			first := claimOn(t, ns, "first", "ledger")
-			tunnel := newProxy(t, testEnv.Config().Host)
-			p, _ := openUIIn(t, b, ns, "--server", tunnel.url)
-			p.AwaitText(t, "LockClaim/first", "Live")
-			breakTunnel(tunnel)
-			broken := time.Now()
-			fixture.Must(t, admin.Delete(t.Context(), first))
-			claimOn(t, ns, "second", "backup")
-			expectStale(t, p, broken)
-			if n := tunnel.connections(); n > 100 { // each of five kinds is requested once a second
-				t.Errorf("it opened %d connections in %s", n, time.Since(broken))
-			}
-			p.Capture(t, "tunnel-"+fault)
-			tunnel.reconnect()
-			p.AwaitText(t, "Live", "LockClaim/second")
-			expectNoText(t, p, "LockClaim/first", "Last updated")
-		}
-	}
-	uiCases(t, cases)
-}
-
-// A viewer learns that a released lock is held only because the controller is down. Normal releases are never reported.
-func TestUI_ClaimIsGone_Slow(t *testing.T) {
-	const gone = "its claim is gone, and the controller has not responded"
-	uiCases(t, map[string]func(*testing.T, *browser.Browser){
-		"the controller is down": func(t *testing.T, b *browser.Browser) {
-			ns := newLedgerNamespace(t)
-			viewer := viewerOf(t, ns)
-			as(t, "anna", ns, "acquire", "ledger", "--for", "2h", "--claim", "mine").expectSuccess(t)
-			jobOn(t, ns, "next", "ledger", "true", 0)
-			untilLock(t, ns, "ledger", "waited for", waiting(1))
-			p, _ := openUIIn(t, b, ns, "--as", viewer)
-			p.Resize(t, 1280) // the list stays beside the lock
-			openLink(t, p, "ledger")
-			p.AwaitText(t, "Held for")
-			restart := stopController(t, ns)
-			as(t, "anna", ns, "release", "lockclaim/mine").expectSuccess(t)
-			distlock(t, ns, "list", "--as", viewer).expectExit(t, 0, "Stuck", "(claim is gone)", "anna still holds it, but "+gone)
-			distlock(t, ns, "describe", "ledger", "--as", viewer).expectExit(t, 0, "anna still holds it, but "+gone)
-			p.AwaitText(t, "Stuck", "(claim is gone)", "anna still holds it, but "+gone, "Its claim is gone")
-			expectNoText(t, p, "when the claim is deleted", "kubectl delete")
-			p.Capture(t, "claim-gone")
-			restart()
-			p.Until(t, "!document.body.innerText.includes('claim is gone')")
-		},
-		"quick releases, and a holder in a hidden namespace": func(t *testing.T, b *browser.Browser) {
-			ns, other := newLedgerNamespace(t), testEnv.Namespace(t)
-			viewer := viewerOf(t, ns)
-			lockIn(t, ns, "shared", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{other} })
-			claimOn(t, other, "guest", ns+"/shared")
-			untilLock(t, ns, "shared", "held", heldBy("guest"))
-			p, _ := openUIIn(t, b, ns, "--as", viewer)
-			p.Resize(t, 1280)
-			openLink(t, p, "shared")
-			p.AwaitText(t, "Held for")
-			expectNeverShown := recordSightings(t, p, "claim is gone")
-			for began, i := time.Now(), 0; time.Since(began) < 12*time.Second; i++ { // long enough for a report
-				claim := claimOn(t, ns, fmt.Sprint("quick-", i), "ledger")
-				untilLock(t, ns, "ledger", "held", heldBy(claim.Name))
-				fixture.Must(t, admin.Delete(t.Context(), claim))
-				if r := distlock(t, ns, "list", "--as", viewer).expectSuccess(t); strings.Contains(r.out+r.err, "claim is gone") {
-					t.Fatalf("list prints:\n%s%s", r.out, r.err)
-				}
-			}
-			expectNeverShown()
-		},
-	})
 }
 
 func withKeysEnabled(l *v1alpha1.DistLock) { l.Spec.PerKey = true }
@@ -599,73 +370,6 @@ func TestUI_AnswersAsDescribe_Slow(t *testing.T) {
 			}
 			if out := distlock(t, ns, "list").out; !regexp.MustCompile(`<none> +1 +\d`).MatchString(out) { // the permits, the waiters and their wait
 				t.Errorf("list prints:\n%s", out)
-			}
-		},
-	})
-}
-
-// The page neither acts by accident nor locks its user out.
-func TestUI_Accidents_Slow(t *testing.T) {
-	const isOpen = "document.querySelector('dialog').open"
-	uiCases(t, map[string]func(*testing.T, *browser.Browser){
-		"a double click, and going back": func(t *testing.T, b *browser.Browser) {
-			ns := newLedgerNamespace(t)
-			jobOn(t, ns, "working", "ledger", "sleep 3600", 0)
-			untilRuns(t, ns, "working")
-			p, _ := openUIIn(t, b, ns)
-			p.Resize(t, browser.PhoneWidth)
-			openLink(t, p, "ledger")
-			p.AwaitText(t, "Revoke the hold of Job/working")
-			p.Click(t, "button[data-owner]", 1)
-			p.Click(t, "#fail", 2)
-			if p.Eval(t, isOpen) != true {
-				t.Fatal("the second click has confirmed the revocation")
-			}
-			if broken := p.Eval(t, fmt.Sprintf(brokenWords, ".buttons")); broken != "" {
-				t.Errorf("broken across lines: %s", broken)
-			}
-			p.Capture(t, "dialog")
-			p.Eval(t, "history.back()")
-			p.Until(t, "!"+isOpen)
-			if h := untilHeld(t, ns).Status.Holders[0]; h.RevokeTime != nil {
-				t.Fatal("the hold was revoked")
-			}
-			openLink(t, p, "ledger")
-			p.AwaitText(t, "Revoke the hold of Job/working")
-			p.Click(t, "button[data-owner]", 1)
-			fixture.Until(t, "a separate click counts", func() bool {
-				p.Click(t, "#fail", 1)
-				return p.Eval(t, isOpen) == false
-			})
-			untilJob(t, ns, "working", "failed", jobHasEnded)
-		},
-		"a new tab, and a restart": func(t *testing.T, b *browser.Browser) {
-			ns := newLedgerNamespace(t)
-			u := start(t, process(t, ns, "ui", "--no-browser"))
-			oldURL := u.until(t, "http://127.0.0.1:")
-			p := b.Open(t, oldURL)
-			p.AwaitText(t, "ledger", "Live")
-			tab := b.Open(t, fmt.Sprint(p.Eval(t, "document.querySelector('.locks a').href")))
-			tab.AwaitText(t, "The lock is free", "Live")
-
-			fixture.Must(t, u.Process.Signal(syscall.SIGINT))
-			u.awaitExit(t, 0)
-			tab.AwaitText(t, "Not up to date", "This lock cannot be shown")
-			expectNoText(t, tab, "Failed to fetch")
-			tab.Capture(t, "exited")
-			address, err := url.Parse(oldURL)
-			fixture.Must(t, err)
-			newURL := start(t, process(t, ns, "ui", "--no-browser", "--port", address.Port())).until(t, "http://127.0.0.1:")
-			p.AwaitText(t, "open the complete URL")
-			p.Navigate(t, newURL)
-			p.AwaitText(t, "Live")
-			tab.AwaitText(t, "Live", "The lock is free")
-			b.Open(t, oldURL).AwaitText(t, "ledger", "Live") // and it does not replace the new secret
-			_, secret, _ := strings.Cut(newURL, "#secret=")
-			for _, page := range []*browser.Page{p, tab} {
-				if now := fmt.Sprint(page.Eval(t, "location.href + document.cookie + document.documentElement.outerHTML")); strings.Contains(now, secret) {
-					t.Errorf("the page shows the secret: %s", now)
-				}
 			}
 		},
 	})

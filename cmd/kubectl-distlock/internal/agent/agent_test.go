@@ -1,15 +1,25 @@
 package agent
 
 import (
+	"bufio"
 	"context"
+	"encoding/json"
+	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"sigs.k8s.io/yaml"
+
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
+	"github.com/distlock-dev/distlock/lock/locktest"
 )
 
 // Otherwise any local process could exhaust the connections.
@@ -45,3 +55,112 @@ func TestRequest_Incomplete_Slow(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// At ten times a lock's capacity, the excess gets 409 without joining the queue, and the rest is served.
+func TestAgent_Overload(t *testing.T) {
+	serve(t, func(s *served) {
+		const body, work, period = `{"waitSeconds": 2}`, 50 * time.Millisecond, 6 * time.Second
+		var granted atomic.Int64
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		for began := time.Now(); time.Since(began) < period; <-time.After(work / 10) {
+			calls.Go(func() {
+				conn := s.dial(fmt.Sprintf("POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
+				defer func() { _ = conn.Close() }()
+				switch response, err := http.ReadResponse(bufio.NewReader(conn), nil); { //nolint:bodyclose // the connection is the hold
+				case err != nil:
+					s.t.Error(err)
+				case response.StatusCode == http.StatusOK:
+					granted.Add(1)
+					<-time.After(work)
+				case response.StatusCode != http.StatusConflict:
+					s.t.Errorf("status %d", response.StatusCode)
+				}
+			})
+		}
+		waiting := s.Status("a").Waiting
+		if granted.Load() < int64(period/work)*8/10 || time.Duration(waiting)*work > 2*time.Second {
+			s.t.Errorf("%d sections in %s, and %d waiters", granted.Load(), period, waiting)
+		}
+	})
+}
+
+// served is an agent on an in-memory cluster and network, on virtual time.
+type served struct {
+	*locktest.Server
+	t       *testing.T
+	backlog chan net.Conn
+	closed  chan struct{}
+}
+
+func (s *served) Addr() net.Addr { return &net.UnixAddr{} }
+func (s *served) Close() error   { close(s.closed); return nil }
+
+func (s *served) Accept() (net.Conn, error) {
+	select {
+	case c := <-s.backlog:
+		return c, nil
+	case <-s.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func serve(t *testing.T, test func(*served)) {
+	t.Parallel()
+	virtualtime.Run(t, func(t *testing.T) {
+		s := &served{locktest.New(t, "a", "b"), t, make(chan net.Conn, 2*maxConnections), make(chan struct{})}
+		ended := make(chan error)
+		go func() { ended <- (&Agent{Locks: s.Client(), Logf: t.Logf}).Serve(t.Context(), s) }()
+		t.Cleanup(func() {
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+		})
+		test(s)
+	})
+}
+
+func (s *served) dial(sent string) net.Conn {
+	client, server := net.Pipe()
+	s.t.Cleanup(func() { _ = client.Close() })
+	s.backlog <- server
+	go func() { _, _ = io.WriteString(client, sent) }()
+	return client
+}
+
+// want sends a request, checks its status against the expected one and the OpenAPI file, and returns
+// the first line. The connection stays open.
+func (s *served) want(status int, route, body string) line {
+	s.t.Helper()
+	return s.wantOn(s.dial(fmt.Sprintf("%s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", route, len(body), body)), status, route)
+}
+
+func (s *served) wantOn(conn net.Conn, status int, route string) (first line) {
+	s.t.Helper()
+	_ = conn.SetReadDeadline(time.Now().Add(time.Hour))
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil) //nolint:bodyclose // the connection is the hold
+	if err != nil {
+		s.t.Fatalf("%s: %v", route, err)
+	}
+	text, _ := bufio.NewReader(response.Body).ReadBytes('\n')
+	go func() { _, _ = io.Copy(io.Discard, conn) }()
+	if response.StatusCode != status {
+		s.t.Fatalf("%s: %d %s, want %d", route, response.StatusCode, text, status)
+	}
+	type operation struct{ Responses map[int]any }
+	var spec struct {
+		Paths map[string]struct{ Post, Delete operation }
+	}
+	_ = yaml.Unmarshal(openapi, &spec)
+	documented := spec.Paths["/v1/holds/{id}"].Delete
+	if strings.HasPrefix(route, "POST") {
+		documented = spec.Paths["/v1/locks/{name}"].Post
+	}
+	if documented.Responses[status] == nil {
+		s.t.Errorf("%s: status %d is not documented", route, status)
+	}
+	_ = json.Unmarshal(text, &first)
+	return first
+}
+
+const partialBody = "POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\n{}"

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"slices"
@@ -78,6 +79,42 @@ func TestRelease_RetriedAfter502(t *testing.T) {
 			s.want(204, release, "")
 			if !slices.Contains(s.Status("a").Done, work) {
 				s.t.Errorf("%s is not recorded", work)
+			}
+		}
+	})
+}
+
+// A release either records run-once work or fails.
+func TestRunOnce_ReleaseRecordsOrFails(t *testing.T) {
+	serve(t, func(s *served) {
+		for i, done := range [][2]string{{"?done=true"}, {"?done"}, {"", `{"done":true}`}, {"", "\uFEFF{\"done\": true}\r\n"}} {
+			once := fmt.Sprintf(`{"once":"w%d"}`, i)
+			s.want(204, "DELETE /v1/holds/"+s.want(200, "POST /v1/locks/a", once).ID, `{"done":false}`)
+			release := "DELETE /v1/holds/" + s.want(200, "POST /v1/locks/a", once).ID
+			for _, typo := range [][2]string{{"?Done=true"}, {"?done="}, {"?done=true;"}, {"", "done=true"}, {"", `{"done":"true"}`}, {"", `{"Done":true}`}} {
+				s.want(400, release+typo[0], typo[1])
+			}
+			s.want(204, release+done[0], done[1])
+			s.want(204, "POST /v1/locks/a", once)
+		}
+		s.want(204, "DELETE /v1/holds/"+s.want(200, "POST /v1/locks/a", "").ID+"?cache=1", "ignored without once")
+	})
+}
+
+// Idle connections do not delay a release.
+func TestRelease_NotDelayedByIdleConnections(t *testing.T) {
+	serve(t, func(s *served) {
+		s.want(200, "POST /v1/locks/b", "")
+		for _, sent := range []string{"", partialBody, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"} {
+			h := s.want(200, "POST /v1/locks/a", "")
+			for range maxConnections {
+				go func() { _, _ = io.Copy(io.Discard, s.dial(sent)) }()
+			}
+			synctest.Wait()
+			began := time.Now()
+			s.want(204, "DELETE /v1/holds/"+h.ID, "")
+			if time.Since(began) > time.Second || !s.Held("b") {
+				s.t.Errorf("%q: released after %s; other hold kept: %v", sent, time.Since(began), s.Held("b"))
 			}
 		}
 	})

@@ -92,3 +92,8 @@ func TestRequest_ReasonAndLink(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+// A request with a partial body times out.
+func TestRequest_PartialBodyTimesOut(t *testing.T) {
+	serve(t, func(s *served) { s.wantOn(s.dial(partialBody), 408, "POST") })
+}

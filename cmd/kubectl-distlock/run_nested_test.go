@@ -9,7 +9,6 @@ import (
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/lock"
 )
 
 // A nested run fails immediately, or shares the enclosing hold if it is reentrant.
@@ -59,23 +58,6 @@ func TestNested_AcquireWarns(t *testing.T) {
 	fixture.Must(t, r.Process.Signal(syscall.SIGTERM))
 	r.awaitExit(t, cli.ExitSignal+int(syscall.SIGTERM))
 	awaitFree(t, ns)
-}
-
-// All subcommands map a key to the same lock name.
-func TestPerKey_SameMappingInAllSubcommands(t *testing.T) {
-	t.Parallel()
-	ns := testEnv.Namespace(t)
-	distlock(t, ns, "create", "orders", "--per-key").expectSuccess(t)
-	for _, key := range []string{"4711", "Ann.Lee,Jr/2@example.com", ""} {
-		for _, args := range [][]string{{"key", "orders", key}, {"run", "orders", "--key", key, "--", "printenv", "DISTLOCK_NAME"}, {"acquire", "orders", "--key", key}} {
-			if out := distlock(t, ns, args...).expectSuccess(t).out; !strings.Contains(out, lock.Key("orders", key)+"\n") {
-				t.Errorf("%q printed %q", args, out)
-			}
-		}
-	}
-	distlock(t, ns, "key", "orders", "").expectExit(t, 0, "the key is empty")
-	distlock(t, newLedgerNamespace(t), "run", "ledger", "--key=", "--", "true").expectExit(t, cli.ExitNoLock, "the key is empty", "set spec.perKey")
-	distlock(t, ns, "key", strings.Repeat("a", 250), "user:42").expectExit(t, cli.ExitUsage, "at most 180")
 }
 
 // A hold with the same lock name and token in another namespace does not enclose a nested run.

@@ -4,6 +4,8 @@ package main
 
 import (
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -107,4 +109,46 @@ func groupOf(t *testing.T, process string) int {
 	group, err := syscall.Getpgid(pid)
 	fixture.Must(t, err)
 	return group
+}
+
+// Stopping a background process is a failure, unless it is declared to be a helper.
+func TestRun_StoppedBackgroundProcess(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	const leavesSleep = "mkfifo $0; (exec sleep 3600 3>$0) & : <$0; "
+	run := func(script string, flags ...string) result {
+		args := slices.Concat([]string{"run", "ledger"}, flags, []string{"--", "sh", "-c", script, filepath.Join(t.TempDir(), "started")})
+		cmd := process(t, ns, args...)
+		cmd.Stderr = nil
+		return outcomeOfScript(cmd)
+	}
+	run(leavesSleep, "--grace=1s").expectExit(t, cli.ExitFailed, "(sleep)", "--stop-background")
+	run(leavesSleep+"exit 3", "--grace=100ms").expectExit(t, 3)
+	run(leavesSleep, "--grace=100ms", "--stop-background").expectSuccess(t)
+	run("(sleep 0.3; echo uploaded) &", "--grace=1h").expectExit(t, 0, "uploaded")
+	run("true", "--once=backup", "--stop-background").expectExit(t, cli.ExitUsage, "stop-background")
+	awaitFree(t, ns)
+}
+
+// A signal ends the wait for background processes, and is no success.
+func TestRun_InterruptedWhileAwaitingBackgroundProcess(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	r, messages := startWithMessages(t, process(t, ns, "run", "ledger", "--grace", "1h", "--", "sh", "-c", "sleep 3600 &"))
+	messages.until(t, "background processes to finish")
+	fixture.Must(t, r.Process.Signal(syscall.SIGINT))
+	r.awaitExit(t, cli.ExitSignal+int(syscall.SIGINT))
+	awaitFree(t, ns)
+}
+
+// Processes that the command leaves running are stopped before the release.
+func TestRun_StopsBackgroundProcesses(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	r := startRun(t, ns, `trap '' TERM; sh -c 'while :; do sleep 0.1; done' & `+printGroup+`exit 5`, "--grace", "1s")
+	group := r.group(t)
+	untilLock(t, ns, "ledger", "granted and no more held", func(l *v1alpha1.DistLock) bool { return l.Status.FencingToken > 0 && untilNoHolders(l) })
+	expectNoProcesses(t, group, "after the hold")
+	r.awaitExit(t, 5)
+	awaitFree(t, ns)
 }

@@ -1,0 +1,161 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/browser"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// The page is marked as stale until the API server returns.
+func TestUI_StaleDuringOutage_Slow(t *testing.T) {
+	ns := newLedgerNamespace(t)
+	way := newProxy(t, testEnv.Config().Host)
+	way.close()
+	p, _ := openUI(t, ns, "--server", way.url)
+	p.AwaitText(t, "The locks cannot be read", "connection refused", "Not up to date")
+	way = newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(way.url, "https://"))
+	p.AwaitText(t, "ledger", "Live")
+	way.close()
+	p.AwaitText(t, "Not up to date", "Last updated ", "connection refused", "ledger")
+	lockIn(t, ns, "backup")
+	newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(way.url, "https://"))
+	p.AwaitText(t, "Live", "backup")
+	p.Until(t, "!document.body.innerText.includes('Last updated')")
+}
+
+// The page is Live only while something confirms its data.
+func TestUI_Freshness_Slow(t *testing.T) {
+	cases := map[string]func(*testing.T, *browser.Browser){
+		"the process is frozen": func(t *testing.T, b *browser.Browser) {
+			p, u := openUIIn(t, b, newLedgerNamespace(t))
+			p.AwaitText(t, "ledger", "Live")
+			fixture.Must(t, u.Process.Signal(syscall.SIGSTOP))
+			expectStale(t, p, time.Now())
+			p.AwaitText(t, "kubectl distlock ui is not responding")
+			p.Capture(t, "frozen")
+			fixture.Must(t, u.Process.Signal(syscall.SIGCONT))
+			p.AwaitText(t, "Live")
+		},
+		"the cluster is idle, without bookmarks": func(t *testing.T, b *browser.Browser) {
+			ns := newLedgerNamespace(t)
+			kubeconfig, requests := newBookmarkDropper(t)
+			p, _ := openUIIn(t, b, ns, "--kubeconfig", kubeconfig)
+			p.AwaitText(t, "ledger", "Live")
+			expectNeverShown := recordSightings(t, p, "Not up to date")
+			fixture.Until(t, "the first data would be too old", func() bool { return len(requests.with("/distlocks?", "watch=true")) > 4 })
+			expectNeverShown()
+			if lists := requests.with("/distlocks?", "limit="); len(lists) != 1 {
+				t.Errorf("it listed the locks %d times", len(lists))
+			}
+			lockIn(t, ns, "backup")
+			p.AwaitText(t, "backup")
+		},
+	}
+	for fault, breakTunnel := range tunnelFaults {
+		cases["the tunnel "+fault] = func(t *testing.T, b *browser.Browser) {
+			ns := newLedgerNamespace(t)
+			lockIn(t, ns, "backup")
+			first := claimOn(t, ns, "first", "ledger")
+			tunnel := newProxy(t, testEnv.Config().Host)
+			p, _ := openUIIn(t, b, ns, "--server", tunnel.url)
+			p.AwaitText(t, "LockClaim/first", "Live")
+			breakTunnel(tunnel)
+			broken := time.Now()
+			fixture.Must(t, admin.Delete(t.Context(), first))
+			claimOn(t, ns, "second", "backup")
+			expectStale(t, p, broken)
+			if n := tunnel.connections(); n > 100 { // each of five kinds is requested once a second
+				t.Errorf("it opened %d connections in %s", n, time.Since(broken))
+			}
+			p.Capture(t, "tunnel-"+fault)
+			tunnel.reconnect()
+			p.AwaitText(t, "Live", "LockClaim/second")
+			expectNoText(t, p, "LockClaim/first", "Last updated")
+		}
+	}
+	uiCases(t, cases)
+}
+
+// A viewer learns that a released lock is held only because the controller is down. Normal releases are never reported.
+func TestUI_ClaimIsGone_Slow(t *testing.T) {
+	const gone = "its claim is gone, and the controller has not responded"
+	uiCases(t, map[string]func(*testing.T, *browser.Browser){
+		"the controller is down": func(t *testing.T, b *browser.Browser) {
+			ns := newLedgerNamespace(t)
+			viewer := viewerOf(t, ns)
+			as(t, "anna", ns, "acquire", "ledger", "--for", "2h", "--claim", "mine").expectSuccess(t)
+			jobOn(t, ns, "next", "ledger", "true", 0)
+			untilLock(t, ns, "ledger", "waited for", waiting(1))
+			p, _ := openUIIn(t, b, ns, "--as", viewer)
+			p.Resize(t, 1280) // the list stays beside the lock
+			openLink(t, p, "ledger")
+			p.AwaitText(t, "Held for")
+			restart := stopController(t, ns)
+			as(t, "anna", ns, "release", "lockclaim/mine").expectSuccess(t)
+			distlock(t, ns, "list", "--as", viewer).expectExit(t, 0, "Stuck", "(claim is gone)", "anna still holds it, but "+gone)
+			distlock(t, ns, "describe", "ledger", "--as", viewer).expectExit(t, 0, "anna still holds it, but "+gone)
+			p.AwaitText(t, "Stuck", "(claim is gone)", "anna still holds it, but "+gone, "Its claim is gone")
+			expectNoText(t, p, "when the claim is deleted", "kubectl delete")
+			p.Capture(t, "claim-gone")
+			restart()
+			p.Until(t, "!document.body.innerText.includes('claim is gone')")
+		},
+		"quick releases, and a holder in a hidden namespace": func(t *testing.T, b *browser.Browser) {
+			ns, other := newLedgerNamespace(t), testEnv.Namespace(t)
+			viewer := viewerOf(t, ns)
+			lockIn(t, ns, "shared", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{other} })
+			claimOn(t, other, "guest", ns+"/shared")
+			untilLock(t, ns, "shared", "held", heldBy("guest"))
+			p, _ := openUIIn(t, b, ns, "--as", viewer)
+			p.Resize(t, 1280)
+			openLink(t, p, "shared")
+			p.AwaitText(t, "Held for")
+			expectNeverShown := recordSightings(t, p, "claim is gone")
+			for began, i := time.Now(), 0; time.Since(began) < 12*time.Second; i++ { // long enough for a report
+				claim := claimOn(t, ns, fmt.Sprint("quick-", i), "ledger")
+				untilLock(t, ns, "ledger", "held", heldBy(claim.Name))
+				fixture.Must(t, admin.Delete(t.Context(), claim))
+				if r := distlock(t, ns, "list", "--as", viewer).expectSuccess(t); strings.Contains(r.out+r.err, "claim is gone") {
+					t.Fatalf("list prints:\n%s%s", r.out, r.err)
+				}
+			}
+			expectNeverShown()
+		},
+	})
+}
+
+// recordSightings makes expectNeverShown fail if the page shows a text at any later time.
+func recordSightings(t *testing.T, p *browser.Page, text string) (expectNeverShown func()) {
+	t.Helper()
+	p.Eval(t, fmt.Sprintf(`window.sighting = "";
+		new MutationObserver(() => { if (document.body.innerText.includes(%q)) window.sighting ||= document.body.innerText })
+			.observe(document.body, { subtree: true, childList: true, characterData: true })`, text))
+	return func() {
+		t.Helper()
+		if shown := p.Eval(t, "window.sighting"); shown != "" {
+			t.Errorf("the page has shown %q:\n%s", text, shown)
+		}
+	}
+}
+
+// expectStale waits for the warning about an outage that began at a time. Its age must cover the whole outage.
+func expectStale(t *testing.T, p *browser.Page, began time.Time) {
+	t.Helper()
+	p.AwaitText(t, "Not up to date", "Last updated ")
+	if took := time.Since(began); took > outageNoticeLimit {
+		t.Errorf("the page was Live for %s", took)
+	}
+	updated := p.Eval(t, "Date.parse(document.querySelector('[role=alert] time').dateTime)").(float64)
+	if after := time.UnixMilli(int64(updated)).Sub(began); after > time.Second {
+		t.Errorf("the page claims an update %s after the outage began", after)
+	}
+	expectNoText(t, p, "Failed to fetch", "aborted", "EOF", "deadline exceeded", "/apis/")
+}
