@@ -26,6 +26,8 @@ func TestAgent_SidecarJobCompletes(t *testing.T) {
 	sidecars[0].Image = s.controller().Spec.Template.Spec.Containers[0].Image
 	work := s.pod("kubectl-distlock", "agent", "--check")
 	work.ServiceAccountName, work.InitContainers = "holder", sidecars
+	work.AutomountServiceAccountToken = j.Spec.Template.Spec.AutomountServiceAccountToken
+	work.Volumes = append(work.Volumes, j.Spec.Template.Spec.Volumes...)
 	j.Namespace, j.Spec.Template.Spec = s.ns, work
 	fixture.Must(s, c.Create(t.Context(), j))
 	j = fixture.Await(s, c, j, "complete", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
