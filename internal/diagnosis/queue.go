@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/types"
 
@@ -65,7 +66,7 @@ func (u *Usage) NoteOn(w Waiter) string {
 	case claim != nil:
 		locks = protocol.LockKeys(claim.Spec.LockName, claim.Namespace)
 	}
-	note := w.Note
+	notes := []string{w.Note}
 	for _, key := range locks {
 		other := u.others[key]
 		if key == u.Key || other == nil {
@@ -78,10 +79,10 @@ func (u *Usage) NoteOn(w Waiter) string {
 			r = protocol.ClaimRequest(other.state().Spec, claim)
 		}
 		if why := other.whyBlocks(r); why != "" {
-			note += "; DistLock " + key.Name + why
+			notes = append(notes, "DistLock "+key.Name+why)
 		}
 	}
-	return note
+	return strings.Join(notes, "; ")
 }
 
 // whyBlocks continues the name of a lock with why a multi-lock request can't have it. It returns "" if no reason is known.

@@ -96,7 +96,9 @@ func (c *Cluster) PauseController(paused bool) { c.transact(func() { c.paused = 
 func (c *Cluster) Apply(name string, spec v1alpha1.DistLockSpec) { c.applySpec(name, spec, false) }
 
 // ApplyWithKeys is Apply for a lock that has keys until its next Apply. Unlike a parent, it can still be acquired itself.
-func (c *Cluster) ApplyWithKeys(name string, spec v1alpha1.DistLockSpec) { c.applySpec(name, spec, true) }
+func (c *Cluster) ApplyWithKeys(name string, spec v1alpha1.DistLockSpec) {
+	c.applySpec(name, spec, true)
+}
 
 func (c *Cluster) applySpec(name string, spec v1alpha1.DistLockSpec, withKeys bool) {
 	c.transact(func() {

@@ -293,7 +293,7 @@ func (c Client) NotFound(ctx context.Context, lock types.NamespacedName) error {
 	}
 	var list v1alpha1.DistLockList
 	_ = c.List(ctx, &list, client.InNamespace(lock.Namespace), client.Limit(500)) // the suggestion is optional
-	existing := append(ancestors, diagnosis.Pointers(list.Items)...)              // the list can be incomplete
+	existing := slices.Concat(ancestors, diagnosis.Pointers(list.Items))          // the list can be incomplete
 	return &NotFoundError{Lock: lock, Remedy: diagnosis.MissingLockRemedy(lock.Name, existing)}
 }
 

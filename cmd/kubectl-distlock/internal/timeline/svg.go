@@ -91,7 +91,7 @@ func (t picture) draw(w io.Writer) error {
 
 // drawAxis draws a line for each full minute, hour or day, with its time above it.
 func (t picture) drawAxis(b *bytes.Buffer, top, bottom int) {
-	step, format := tick(t.To.Sub(t.From), time.Duration(t.ticks))
+	step, format := tick(t.To.Sub(t.From), t.ticks)
 	_, offset := t.To.Zone()
 	zone := time.Duration(offset) * time.Second
 	for at := t.From.Add(zone).Truncate(step).Add(step - zone); at.Before(t.To); at = at.Add(step) {
@@ -111,13 +111,13 @@ func (t picture) drawAxis(b *bytes.Buffer, top, bottom int) {
 }
 
 // tick returns the interval and the time format of the axis lines, of which there are no more than most.
-func tick(length, most time.Duration) (step time.Duration, format string) {
+func tick(length time.Duration, most int) (step time.Duration, format string) {
 	for _, step := range []time.Duration{
 		time.Second, 5 * time.Second, 15 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute, 30 * time.Minute,
 		time.Hour, 2 * time.Hour, 3 * time.Hour, 6 * time.Hour, 12 * time.Hour,
 	} {
 		switch {
-		case length > most*step:
+		case length > time.Duration(most)*step:
 		case step < time.Minute:
 			return step, time.TimeOnly
 		case length > 24*time.Hour:
@@ -127,7 +127,7 @@ func tick(length, most time.Duration) (step time.Duration, format string) {
 		}
 	}
 	const day = 24 * time.Hour
-	return (length / most).Truncate(day) + day, "Jan 2"
+	return (length / time.Duration(most)).Truncate(day) + day, "Jan 2"
 }
 
 // x returns the horizontal position of a time, clamped to the chart.

@@ -22,7 +22,7 @@ type search struct {
 func newSearch(typed string) search {
 	typed = strings.TrimSpace(typed)
 	text := timeline.DisplayName(typed)
-	if parts := inspect.WorkloadArgument.FindStringSubmatch(typed); parts != nil && parts[1] != "" {
+	if parts := inspect.WorkloadArgument.FindStringSubmatch(typed); len(parts) > 0 && parts[1] != "" {
 		text = "CronJob/" + parts[2]
 	}
 	return search{typed: typed, text: strings.ToLower(text)}
