@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -76,6 +77,36 @@ func TestWait_SeveralRecords(t *testing.T) {
 	distlock(t, ns, append(wait, "--timeout=2s")...).expectExit(t, cli.ExitTimedOut, "no record of schema-42 ")
 	distlock(t, ns, "run", "migrations", "--once=schema-42", "--", "true").expectSuccess(t)
 	distlock(t, ns, wait...).expectExit(t, 0, "schema-42 and seed-7 have succeeded")
+}
+
+// A deleted lock is reported once, and not as an outage. The wait continues on the lock that replaces it.
+func TestWait_LockIsDeleted_Slow(t *testing.T) {
+	t.Parallel()
+	for _, verbs := range []string{"get", "get,watch"} {
+		t.Run(verbs, func(t *testing.T) {
+			t.Parallel()
+			s := newStartupSite(t)
+			l := lockIn(t, s.ns, "ledger", rememberWork)
+			wait := []string{"wait", "ledger", "--done=schema-42", "--kubeconfig", s.pod("web-0").kubeconfig}
+			testEnv.Shell(t, t.TempDir(), s.ns, "kubectl create role reader --resource=distlocks --resource-name=ledger --verb="+verbs+
+				"; kubectl create rolebinding reader --role=reader --serviceaccount="+s.ns+":shop")
+			fixture.Until(t, "the role is in effect", func() bool { return distlock(t, s.ns, append(wait, "--timeout=1s")...).code == cli.ExitTimedOut })
+			watches := len(s.requests.with("watch=true"))
+			exited := make(chan result, 1)
+			go func() { exited <- distlockUntil(t.Context(), s.ns, append(wait, "--timeout=50s")...) }()
+			fixture.Until(t, "it is waiting", func() bool { return len(s.requests.with("watch=true")) > watches })
+			fixture.Must(t, admin.Delete(t.Context(), l))
+			fixture.AwaitGone(t, admin, l)
+			reads := len(s.requests.with("/distlocks/ledger"))
+			fixture.Until(t, "an outage would have been reported", func() bool { return len(s.requests.with("/distlocks/ledger")) >= reads+4 })
+			l = lockIn(t, s.ns, "ledger", rememberWork)
+			fixture.Must(t, admin.Status().Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"status": {"done": ["schema-42"]}}`))))
+			said := (<-exited).expectSuccess(t).err
+			if strings.Count(said, "waiting until it is created again") != 1 || strings.Contains(said, "up to date") {
+				t.Errorf("it printed:\n%s", said)
+			}
+		})
+	}
 }
 
 func TestWait_Errors(t *testing.T) {

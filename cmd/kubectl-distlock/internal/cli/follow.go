@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -57,26 +58,31 @@ func (c *Cluster) FollowAll(ctx context.Context, list client.ObjectList, done fu
 }
 
 // FollowLockToAcquire is Follow for the result of LockToAcquire, and needs only the permission to get the lock. After one
-// successful read it retries every error, because a restarting API server can deny a request or miss the lock.
+// successful read it outlasts a missing lock and every error, because a restarting API server can deny a request or miss the lock.
 func (c *Cluster) FollowLockToAcquire(ctx context.Context, name string, done func(*v1alpha1.DistLock) bool) error {
-	wasRead := false
+	var wasRead atomic.Bool // polls run concurrently
+	wasThere := false
 	f := c.newFollower(&v1alpha1.DistLockList{}, func(found runtime.Object) bool {
-		wasRead = true
+		wasRead.Store(true)
 		l, there := found.(*v1alpha1.DistLock)
-		if !there {
-			c.Infof("DistLock %s was deleted; waiting until it is created again", name)
+		if wasThere && !there {
+			c.Infof("DistLock %s no longer exists; waiting until it is created again", name)
 		}
+		wasThere = there
 		return there && done(l)
 	}, c.NameSelector(name))
 	f.read = func(ctx context.Context) ([]runtime.Object, string, error) {
 		l, err := c.lockToAcquireInTime(ctx, name)
+		if wasRead.Load() && ExitCode(err) == ExitNoLock { // a response, and so no outage
+			return []runtime.Object{nil}, "", nil
+		}
 		return []runtime.Object{l}, "", err // the version of an idle lock can be too old for a watch
 	}
 	if !c.isOwnCluster() { // thousands of pods can be waiting
 		f.polling = new(waitPolling())
 	}
 	return f.run(ctx, func(ctx context.Context, follow func(context.Context) error) error {
-		return retrySlowly(ctx, follow, func(err error) bool { return wasRead || IsOutage(err) })
+		return retrySlowly(ctx, follow, func(err error) bool { return wasRead.Load() || IsOutage(err) })
 	})
 }
 
