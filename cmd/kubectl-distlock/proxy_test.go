@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,6 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui/backend"
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -218,6 +220,26 @@ func newBookmarkDropper(t *testing.T) (string, *requestLog) {
 	})
 	t.Cleanup(p.Close)
 	return kubeconfigOfProxy(t, p.URL, &clientcmdapi.AuthInfo{Token: "any"}), requests
+}
+
+// newEventStaller starts a proxy that forwards requests as the administrator. While stalls is set, it holds back the requests
+// for events, as an overloaded etcd of their own does. It returns the path of its kubeconfig.
+func newEventStaller(t *testing.T, stalls *atomic.Bool) string {
+	t.Helper()
+	server, err := url.Parse(testEnv.Config().Host)
+	fixture.Must(t, err)
+	forward := httputil.NewSingleHostReverseProxy(server)
+	forward.ErrorLog = log.New(io.Discard, "", 0)
+	forward.Transport, err = rest.TransportFor(testEnv.Config())
+	fixture.Must(t, err)
+	p := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for strings.HasSuffix(r.URL.Path, "/events") && stalls.Load() && r.Context().Err() == nil {
+			retry.Sleep(r.Context(), 100*time.Millisecond)
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	t.Cleanup(p.Close)
+	return kubeconfigOfProxy(t, p.URL, &clientcmdapi.AuthInfo{Token: "any"})
 }
 
 func kubeconfigOfProxy(t *testing.T, server string, user *clientcmdapi.AuthInfo) string {

@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -43,6 +44,45 @@ func TestUI_Freshness_Slow(t *testing.T) {
 			p.Capture(t, "frozen")
 			fixture.Must(t, u.Process.Signal(syscall.SIGCONT))
 			p.AwaitText(t, "Live")
+		},
+		"only the details are slow": func(t *testing.T, b *browser.Browser) {
+			ns := newLedgerNamespace(t)
+			first := claimOn(t, ns, "first", "ledger")
+			var stalls atomic.Bool
+			p, _ := openUIIn(t, b, ns, "--kubeconfig", newEventStaller(t, &stalls))
+			openLink(t, p, "ledger")
+			p.AwaitText(t, "Revoke the hold of LockClaim/first", "Live")
+			stalls.Store(true)
+			stalled := time.Now()
+			fixture.Must(t, admin.Delete(t.Context(), first))
+			claimOn(t, ns, "second", "ledger")
+			expectStale(t, p, stalled)
+			p.AwaitText(t, "The details of this lock are slow to load")
+			p.Capture(t, "slow-details")
+			stalls.Store(false)
+			p.AwaitText(t, "Revoke the hold of LockClaim/second", "Live")
+		},
+		"the tab returns from the background": func(t *testing.T, b *browser.Browser) {
+			const setHidden = `Object.defineProperty(document, "hidden", { value: %t, configurable: true });
+				document.dispatchEvent(new Event("visibilitychange"));
+				window.changed = Date.now()`
+			ns := newLedgerNamespace(t)
+			first := claimOn(t, ns, "first", "ledger")
+			var stalls atomic.Bool
+			p, _ := openUIIn(t, b, ns, "--kubeconfig", newEventStaller(t, &stalls))
+			openLink(t, p, "ledger")
+			p.AwaitText(t, "Revoke the hold of LockClaim/first", "Live")
+			p.Eval(t, fmt.Sprintf(setHidden, true))
+			p.AwaitText(t, "Not up to date")
+			fixture.Must(t, admin.Delete(t.Context(), first))
+			claimOn(t, ns, "second", "ledger")
+			p.Until(t, fmt.Sprint("Date.now() - window.changed > ", outageNoticeLimit.Milliseconds()))
+			stalls.Store(true) // so that the list is back before the details
+			p.Eval(t, fmt.Sprintf(setHidden, false))
+			p.Until(t, "document.querySelector('.locks').textContent.includes('second')")
+			expectNoText(t, p, "Live")
+			stalls.Store(false)
+			p.AwaitText(t, "Revoke the hold of LockClaim/second", "Live")
 		},
 		"the cluster is idle, without bookmarks": func(t *testing.T, b *browser.Browser) {
 			ns := newLedgerNamespace(t)

@@ -7,6 +7,7 @@ import { notResponding, Refusal } from "./server.js";
 
 const firstDataTimeout = 10_000; // milliseconds for which the page is only connecting
 const lateUpdate = 3_000; // milliseconds without an update, after which the server is blamed
+const maxDetailsAge = 14_000; // milliseconds; it allows for two slow responses, and the pause between them
 
 const serverIsDown = `${notResponding}. If it has exited, restart it and open the new URL.`;
 
@@ -16,6 +17,9 @@ let connectingUntil = lastHeard + firstDataTimeout;
 let currentUntil = 0;
 /** @type {number | undefined} */
 let confirmed;
+let returningUntil = 0;
+/** @type {number | undefined} */
+let detailsRequested; // undefined unless the details of a lock are shown
 
 let failure = "";
 
@@ -28,9 +32,18 @@ export function recordUpdate(update) {
   if (confirmed !== undefined || failure) connectingUntil = 0;
 }
 
-/** recordReturn gives the server time for an update. A hidden tab gets none. */
+/**
+ * recordDetails records when the details that are shown were requested. No update confirms them, because they are polled.
+ * @param {number | undefined} requested
+ */
+export function recordDetails(requested) {
+  detailsRequested = requested;
+}
+
+/** recordReturn gives the server time for an update and for the details. A hidden tab gets neither. */
 export function recordReturn() {
-  connectingUntil = Math.max(connectingUntil, Date.now() + lateUpdate);
+  returningUntil = Date.now() + lateUpdate;
+  connectingUntil = Math.max(connectingUntil, returningUntil);
 }
 
 /** @param {unknown} error */
@@ -46,7 +59,11 @@ export function recordLoss(error) {
  */
 export function freshness() {
   const now = Date.now();
-  if (now < currentUntil) return { label: "Live" };
+  if (now < currentUntil) {
+    if (now - (detailsRequested ?? now) < maxDetailsAge) return { label: "Live" };
+    if (now < returningUntil) return { label: "Connecting" };
+    return { label: "Not up to date", why: "The details of this lock are slow to load.", confirmed: detailsRequested };
+  }
   if (now < connectingUntil) return { label: "Connecting" };
   const isSilent = now - lastHeard > lateUpdate;
   const wasReported = currentUntil === 0 && failure !== "";

@@ -3,6 +3,7 @@
 import { linkTo } from "./address.js";
 import { confirmRevocation } from "./confirm.js";
 import { attributionOf, breakable, byId, el, fill, plain, since, table } from "./dom.js";
+import { recordDetails } from "./freshness.js";
 import { ask, notResponding, Refusal } from "./server.js";
 
 /** @import { Address } from "./address.js" */
@@ -27,6 +28,7 @@ export function showDetails({ namespace = "", lock = "", owner = "" }) {
   if (lock && !place.contains(document.activeElement)) opener = document.activeElement;
   asked = { namespace, lock, owner };
   said = "";
+  recordDetails(undefined);
   place.hidden = !lock;
   document.title = lock ? plain(`${lock} - DistLock`) : "DistLock";
   if (lock) {
@@ -44,13 +46,17 @@ async function read() {
   const now = asked;
   if (!now.lock) return;
   if (!document.hidden) {
+    const requested = Date.now();
     const parts = await ask(`lock?${new URLSearchParams(now)}`).then((details) => draw(/** @type {Details} */ (details)), drawFailure);
     if (now !== asked) return; // the selection has changed
     fill(byId("details"), heading(), el("p", { role: "status" }, said), parts);
+    recordDetails(requested);
   }
   clearTimeout(timer);
   timer = setTimeout(read, again);
 }
+
+document.addEventListener("visibilitychange", read);
 
 /** @param {unknown} error */
 function drawFailure(error) {
