@@ -78,26 +78,29 @@ func scheduledBy(cron *batchv1.CronJob) func(*batchv1.Job) {
 	}
 }
 
-// missRuns gives the new CronJob poll a run that succeeds, one that fails, two that are skipped and one that times out.
+// missRuns gives the new CronJob poll two runs that are skipped, one that times out, one that succeeds and one that fails.
+// The skipped runs come first, because only the history has them, and only its first two writes are prompt.
 func missRuns(t *testing.T, ns string) {
 	t.Helper()
 	cron := cronJobOn(t, ns, "poll", "ledger")
 	annotated := func(key, value string) func(*batchv1.Job) {
 		return func(j *batchv1.Job) { j.Annotations[key] = value }
 	}
-	for minute, script := range []string{"true", "false"} {
-		name := runName(cron, int64(minute))
-		jobOn(t, ns, name, "ledger", script, 0, scheduledBy(cron), func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) })
-		untilJob(t, ns, name, "finished", jobHasEnded)
-	}
-	jobOn(t, ns, "backup", "ledger", "sleep 3600", 0)
-	untilRuns(t, ns, "backup")
-	for _, name := range []string{runName(cron, 2), runName(cron, 3)} {
+	finished := filepath.Join(t.TempDir(), "finished")
+	jobOn(t, ns, "backup", "ledger", "until [ -e "+finished+" ]; do sleep 0.1; done", 0)
+	untilHeld(t, ns)
+	for _, name := range []string{runName(cron, 0), runName(cron, 1)} {
 		jobOn(t, ns, name, "ledger", "true", 0, scheduledBy(cron), annotated(v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld))
 		fixture.AwaitGone(t, admin, &batchv1.Job{ObjectMeta: metaName(ns, name)})
 	}
-	jobOn(t, ns, runName(cron, 4), "ledger", "true", 0, scheduledBy(cron), annotated(v1alpha1.WaitTimeoutAnnotation, "1s"))
-	untilJob(t, ns, runName(cron, 4), "finished", jobHasEnded)
+	jobOn(t, ns, runName(cron, 2), "ledger", "true", 0, scheduledBy(cron), annotated(v1alpha1.WaitTimeoutAnnotation, "1s"))
+	untilJob(t, ns, runName(cron, 2), "finished", jobHasEnded)
+	fixture.Must(t, os.WriteFile(finished, nil, 0o600))
+	for i, script := range []string{"true", "false"} {
+		name := runName(cron, int64(3+i))
+		jobOn(t, ns, name, "ledger", script, 0, scheduledBy(cron), func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) })
+		untilJob(t, ns, name, "finished", jobHasEnded)
+	}
 }
 
 // The fate of each run outlasts its Job and its events. The history's third write takes a minute.
