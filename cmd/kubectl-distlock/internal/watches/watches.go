@@ -59,8 +59,10 @@ func (s Series) Run(ctx context.Context, version string) (err error) {
 
 // watchOnce returns the resource version from which the next watch continues.
 func (s Series) watchOnce(ctx context.Context, version string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.Period+lateness)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	overdue := time.AfterFunc(s.Period+lateness, func() { cancel(ErrInterrupted) })
+	defer overdue.Stop()
 	requested := time.Now()
 	options := &metav1.ListOptions{ResourceVersion: version, AllowWatchBookmarks: true, TimeoutSeconds: new(int64(s.Period.Seconds()))}
 	w, err := s.Client.Watch(ctx, s.Kind.DeepCopyObject().(client.ObjectList), append(slices.Clone(s.Where), &client.ListOptions{Raw: options})...)
@@ -69,6 +71,7 @@ func (s Series) watchOnce(ctx context.Context, version string) (string, error) {
 	}
 	defer w.Stop()
 	opened := time.Now()
+	overdue.Reset(s.Period + lateness) // a slow API server begins the period late
 	for e := range w.ResultChan() {
 		if ctx.Err() != nil { // client-go can report that as an error of the API server
 			break
