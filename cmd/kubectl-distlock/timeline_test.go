@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -83,6 +84,7 @@ func scheduledBy(cron *batchv1.CronJob) func(*batchv1.Job) {
 func missRuns(t *testing.T, ns string) {
 	t.Helper()
 	cron := cronJobOn(t, ns, "poll", "ledger")
+	fixture.Must(t, admin.Patch(t.Context(), cron, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"failedJobsHistoryLimit": 2}}`))))
 	annotated := func(key, value string) func(*batchv1.Job) {
 		return func(j *batchv1.Job) { j.Annotations[key] = value }
 	}
