@@ -28,6 +28,8 @@ func TestAgent_SidecarJobCompletes(t *testing.T) {
 	work.ServiceAccountName, work.InitContainers = "holder", sidecars
 	work.AutomountServiceAccountToken = j.Spec.Template.Spec.AutomountServiceAccountToken
 	work.Volumes = append(work.Volumes, j.Spec.Template.Spec.Volumes...)
+	probe := &work.Containers[0]
+	probe.VolumeMounts = append(probe.VolumeMounts, sidecars[0].VolumeMounts...) // unlike an application, the plugin needs a token
 	j.Namespace, j.Spec.Template.Spec = s.ns, work
 	fixture.Must(s, c.Create(t.Context(), j))
 	j = fixture.Await(s, c, j, "complete", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
