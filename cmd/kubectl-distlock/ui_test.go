@@ -279,6 +279,9 @@ func TestUI_AnswersAsDescribe_Slow(t *testing.T) {
 			p.AwaitText(t, "Job/by-hand: Waiting for DistLock ledger", "Held By", "Runs", "Manual runs are not counted")
 			p.Capture(t, "cronjob")
 			searchFor(t, p, "cronjob/yearly", "Found 1 request", "Suspended, so no run is scheduled. No run is waiting or running")
+			openLink(t, p, "CronJob/yearly")
+			p.AwaitText(t, "CronJob/yearly", "Text version")
+			p.Until(t, "document.querySelector('#details').textContent.includes('LockClaim/holder has held')") // the lock's timeline
 			searchFor(t, p, "cj/poll", "CronJob/poll")
 			openLink(t, p, "CronJob/poll")
 			p.AwaitText(t, "1 was skipped", "while LockClaim/holder held the lock")
@@ -294,7 +297,8 @@ func TestUI_AnswersAsDescribe_Slow(t *testing.T) {
 			tenant := "tenant-of-" + billing
 			grant(t, tenant, billing, "view")
 			p, _ := openUIIn(t, b, billing, "--as", tenant)
-			searchFor(t, p, "export")
+			p.AwaitText(t, "There are no locks in namespace "+billing+", but there are requests for locks")
+			expectNoText(t, p, "Create one")
 			openLink(t, p, "Job/"+billing+"/export")
 			p.AwaitText(t, "you can't read it, so its holder and queue are unknown", "The lock cannot be read")
 			expectNoText(t, p, "does not exist", "LockClaim/migration")

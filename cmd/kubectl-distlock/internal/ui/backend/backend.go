@@ -148,7 +148,7 @@ func (b *Backend) View(q ui.Query) ui.View {
 	for _, s := range shown[v.From:min(v.From+ui.PageSize, len(shown))] {
 		v.Locks = append(v.Locks, lockRow(s))
 	}
-	if query.text != "" {
+	if query.text != "" || len(snapshot.Locks) == 0 { // a namespace without locks can request those of others
 		requests := matchingRequests(snapshot, usages, query, now)
 		v.Found = len(requests)
 		for _, r := range requests[:min(len(requests), ui.PageSize)] {

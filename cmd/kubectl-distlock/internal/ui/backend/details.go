@@ -118,8 +118,11 @@ func (b *Backend) addHistory(ctx context.Context, c inspect.Client, d *ui.Detail
 	var selected string
 	switch cron, isCronJob := object.(*batchv1.CronJob); {
 	case isCronJob:
-		t = t.ExplainCronJob(strings.TrimPrefix(u.ObjectName("CronJob", cron), "CronJob/"))
-		d.Answer = strings.ReplaceAll(t.Answer, "\n", " ")
+		ofCronJob := t.ExplainCronJob(strings.TrimPrefix(u.ObjectName("CronJob", cron), "CronJob/"))
+		d.Answer = strings.ReplaceAll(ofCronJob.Answer, "\n", " ")
+		if len(ofCronJob.Entries) > 0 { // an empty chart would say that the lock has no holds or waits
+			t = ofCronJob
+		}
 		if slices.ContainsFunc(workload.RunsOf(cron, u.Jobs), func(j *batchv1.Job) bool { return !request.IsScheduledRun(j) }) {
 			d.Answer += " Manual runs are not counted."
 		}

@@ -25,7 +25,7 @@ function draw() {
   byId("where").textContent = plain(`${many ? "All namespaces" : `Namespace ${view.namespace}`} · ${view.server} · Times in ${view.zone}`);
   for (const [id, n] of Object.entries(counts())) byId(id).textContent = n.toLocaleString();
   const now = shown();
-  fill(byId("requests"), now.search && view.found > 0 ? drawRequests(now) : undefined);
+  fill(byId("requests"), view.found > 0 ? drawRequests(now) : undefined);
   fill(byId("locks"), view.locks.length > 0 ? drawLocks(many, now) : undefined, drawPager(now));
   drawTrouble();
 }
@@ -39,6 +39,7 @@ function summary(search) {
   const one = view.namespace !== "";
   const where = one ? `in namespace ${view.namespace}` : "in any namespace";
   const elsewhere = one ? " To see all namespaces, start kubectl distlock ui -A." : "";
+  if (!search && view.found > 0) return `There are no locks ${where}, but there are requests for locks.${elsewhere}`;
   if (!search) return view.all === 0 ? `There are no locks ${where}. Create one with kubectl distlock create NAME${one ? ` -n ${view.namespace}` : ""}.${elsewhere}` : "";
   if (view.all + view.found > 0) return `Found ${count(view.found, "request", "requests")} and ${count(view.all, "lock", "locks")}${one ? ` ${where}` : ""}.`;
   return `No lock, holder, waiter or CronJob ${where} matches.${elsewhere} For a deleted Job, see the timeline of its lock. A Job or CronJob that requests no lock is not listed.`;
