@@ -214,7 +214,7 @@ func CompactRecord(l *v1alpha1.DistLock) string {
 }
 
 // originsOf returns a key's record with each group judged as the key's own or as inherited, and with the parent's digests.
-// Settings that have changed to those of the parent still count as inherited, whoever has copied them.
+// Settings that have changed to those of the parent still count as inherited, regardless of which writer has copied them.
 func originsOf(key, parent *v1alpha1.DistLock) settingsRecord {
 	r := recordOf(key)
 	for g := range settingGroups {

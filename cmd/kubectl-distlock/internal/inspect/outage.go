@@ -20,7 +20,7 @@ func ExplainOutage(err error) error {
 	if plugin, failed := errors.AsType[*credentials.PluginError](err); failed {
 		return plugin
 	}
-	if timeout, is := errors.AsType[net.Error](err); errors.Is(err, context.DeadlineExceeded) || is && timeout.Timeout() {
+	if timeout, is := errors.AsType[net.Error](err); errors.Is(err, context.DeadlineExceeded) || (is && timeout.Timeout()) {
 		return ErrNoResponse
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {

@@ -35,7 +35,7 @@ func (j PipelineJob) Terminate() *JobStop {
 	}
 	for _, p := range roots {
 		isFatal := p.handled&(1<<(syscall.SIGTERM-1)) == 0
-		s.hasFailed = s.hasFailed || isFatal && j.isStep(p)
+		s.hasFailed = s.hasFailed || (isFatal && j.isStep(p))
 	}
 	return s
 }
