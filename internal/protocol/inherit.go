@@ -176,10 +176,11 @@ func appliedFields(key *v1alpha1.DistLock) []string {
 
 // managedIn returns the fields that a manager has in one part of an object, such as f:spec.
 func managedIn(m metav1.ManagedFieldsEntry, part string) (fields []string) {
-	if m.FieldsV1 == nil {
+	managed, err := json.Marshal(m.FieldsV1) // the oldest supported apimachinery lacks GetRawBytes
+	if err != nil {
 		return nil
 	}
-	for _, name := range namesIn(m.FieldsV1.GetRawBytes(), part) {
+	for _, name := range namesIn(managed, part) {
 		if field, isField := strings.CutPrefix(name, "f:"); isField {
 			fields = append(fields, field)
 		}
