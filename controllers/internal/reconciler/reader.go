@@ -14,6 +14,7 @@ import (
 	"reflect"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/clock"
@@ -93,9 +94,12 @@ func (in *reader) get(ctx context.Context, key types.NamespacedName, o client.Ob
 			return err
 		}
 		in.lagging = true
-		in.recheckAfter(PollInterval) // the watch may not report the next change either
 	}
-	return in.live.Get(ctx, key, o)
+	err := in.live.Get(ctx, key, o)
+	if _, isJob := o.(*batchv1.Job); isJob && err == nil {
+		in.recheckAfter(PollInterval) // the watch may not report the Job's end either
+	}
+	return err
 }
 
 // find reads a referenced object, and reports whether it exists. After a cache miss it uses a live read. If that finds
