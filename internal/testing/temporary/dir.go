@@ -21,7 +21,7 @@ type Dir struct {
 	lock *os.File
 }
 
-// locks keeps the lock files reachable. The garbage collector would close, and so unlock, them.
+// locks keeps the open directories reachable. The garbage collector would close, and so unlock, them.
 var locks sync.Map
 
 // pendingPrefix is the name prefix of a directory that is not locked yet.
@@ -74,7 +74,7 @@ func removeOrphans(prefix string) {
 
 // lockDir locks a directory until the file is closed or this process exits.
 func lockDir(dir string) (*os.File, error) {
-	file, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	file, err := os.Open(dir)
 	if err != nil {
 		return nil, err
 	}

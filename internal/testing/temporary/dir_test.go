@@ -1,9 +1,11 @@
 package temporary
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync"
 	"testing"
 	"weak"
 
@@ -36,6 +38,25 @@ func TestDir_RemovedOnlyIfOwnerDied(t *testing.T) {
 	}
 }
 
+// A search for orphans adds no file to a directory, which would fail its owner's concurrent Remove.
+func TestDir_RemoveDuringSearchForOrphans(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	ctx, stop := context.WithCancel(t.Context())
+	var search sync.WaitGroup
+	defer search.Wait()
+	defer stop()
+	search.Go(func() {
+		for ctx.Err() == nil {
+			removeOrphans("ours-")
+		}
+	})
+	for range 500 {
+		dir, err := New("ours-")
+		fixture.Must(t, err)
+		fixture.Must(t, dir.Remove())
+	}
+}
+
 // A directory stays locked after its last reference is dropped.
 func TestDir_SurvivesGarbageCollection(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
@@ -44,6 +65,6 @@ func TestDir_SurvivesGarbageCollection(t *testing.T) {
 	lock := weak.Make(dir.lock)
 	runtime.GC()
 	if lock.Value() == nil {
-		t.Error("the lock file was collected, so another process can sweep the directory")
+		t.Error("the open directory was collected, so another process can sweep the directory")
 	}
 }
