@@ -155,6 +155,11 @@ func (p *testPod) untilClaim(what string, matches func(*v1alpha1.LockClaim) bool
 	return fixture.AwaitAny(p.site, admin, p.Namespace, what, func(c *v1alpha1.LockClaim) bool { return strings.HasSuffix(c.Name, "-"+string(p.UID)) && matches(c) })
 }
 
+// claimWatches returns how many watches the pod has opened on its claim.
+func (p *testPod) claimWatches() int {
+	return len(p.site.requests.with("/lockclaims?", string(p.UID), "watch=true"))
+}
+
 func hasStatus(c *v1alpha1.LockClaim) bool { return len(c.Status.Conditions) > 0 }
 
 // bindRole carries out the remedy for a missing RoleBinding in a termination message.
@@ -251,7 +256,7 @@ func TestUntilReady_Lifecycle(t *testing.T) {
 }
 
 // A handover costs the same with many waiting pods as with few: the controller watches only the stored queue's pods,
-// and the other waiters neither send nor receive anything.
+// and the other waiters only renew the watches of their own claims, once a minute.
 func TestUntilReady_RequestCount(t *testing.T) {
 	t.Parallel()
 	const waiters, maxRequests = 3 * v1alpha1.MaxQueue, 14
@@ -266,14 +271,19 @@ func TestUntilReady_RequestCount(t *testing.T) {
 		granted = <-holder.init(ctx)
 		return granted.code == 0
 	})
+	began := time.Now()
+	pods := make([]*testPod, waiters)
 	exits := make([]<-chan result, waiters)
 	for i := range exits {
 		p := s.pod(fmt.Sprint("web-", i))
+		pods[i] = p
 		exits[i] = p.init(ctx)
 		p.untilClaim("waiting", hasStatus)
 	}
 	untilLock(t, s.ns, "ledger", "awaited by all", func(l *v1alpha1.DistLock) bool { return l.Status.Waiting == waiters })
-	fixture.Until(t, "all watch their claims", func() bool { return len(s.requests.with("/lockclaims?", "web-", "watch=true")) == waiters })
+	for _, p := range pods {
+		fixture.Until(t, p.Name+" watches its claim", func() bool { return p.claimWatches() > 0 })
+	}
 
 	inNamespace := "/namespaces/" + s.ns + "/"
 	for i := range v1alpha1.MaxQueue {
@@ -292,8 +302,15 @@ func TestUntilReady_RequestCount(t *testing.T) {
 	if len(handover) > maxRequests {
 		t.Errorf("the controller sent %d requests, want at most %d", len(handover), maxRequests)
 	}
-	if sent := slices.Concat(s.requests.with()[byPods:], s.requests.with("/distlocks", "watch=true")); len(sent) > 0 {
+	isWatch := func(request string) bool { return strings.Contains(request, "watch=true") }
+	others := slices.DeleteFunc(s.requests.with()[byPods:], isWatch)
+	if sent := slices.Concat(others, s.requests.with("/distlocks", "watch=true")); len(sent) > 0 {
 		t.Errorf("the pods sent %q", sent)
+	}
+	for _, p := range pods {
+		if watches, took := p.claimWatches(), time.Since(began); watches > 1+int(took/time.Minute) {
+			t.Errorf("%s opened %d watches in %s", p.Name, watches, took)
+		}
 	}
 	if watched := controllerRequests.with(inNamespace+"pods", fmt.Sprint("web-", waiters-1)); len(watched) > 0 {
 		t.Errorf("the controller read the last waiter's pod: %q", watched)
