@@ -67,6 +67,22 @@ func TestRejectedKey_ErrorQuotesPolicy(t *testing.T) {
 	calls.Wait()
 }
 
+// run waits with a second claim after its first attempt. It still quotes the policy if that claim gets no response in time.
+func TestRejectedKey_RunKeepsFirstRejection(t *testing.T) {
+	t.Parallel()
+	ns := withRejectedKeys(t)
+	exited := make(chan result, 1)
+	go func() { exited <- distlockUntil(t.Context(), ns, "run", "orders.1", "--wait=10s", "--", "true") }()
+	fixture.AwaitAny(t, admin, ns, "rejected", func(c *v1alpha1.LockClaim) bool { return lockclaim.QuotesKeyRejection(c) })
+	stopController(t, ns)
+
+	r := (<-exited).expectExit(t, cli.ExitTimedOut)
+	_, final, _ := strings.Cut(r.err, "error: ")
+	if !strings.Contains(final, keyRejection) || strings.Contains(r.err, "has not created") {
+		t.Errorf("run printed:\n%s", r.err)
+	}
+}
+
 // An application keeps waiting for a rejected key. Its claim and doctor quote the policy until the key exists.
 func TestRejectedKey_QuotedUntilCreated(t *testing.T) {
 	t.Parallel()

@@ -43,6 +43,9 @@ var (
 // ErrInherited is the cause of an ErrNested if the hold of the process's own Job or run is enough to block the request.
 var ErrInherited = errors.New("the process runs under the lock")
 
+// ErrKeyRejected is a cause of an error that quotes why the controller can't create a per-key lock.
+var ErrKeyRejected = errors.New("the per-key lock was rejected")
+
 // IsLoss reports whether err means that a hold has ended or must end.
 func IsLoss(err error) bool { return errors.Is(err, ErrLost) || errors.Is(err, ErrRevoked) }
 
@@ -84,9 +87,9 @@ func NotMade(name string) error {
 	return &usageError{"the controller has not created DistLock %s; check that it is running", []any{protocol.PrintableName(name)}, []error{ErrNotMade, ErrNoController}}
 }
 
-// KeyRejected returns an error that quotes why the controller can't create a key, and matches only what cause matches.
+// KeyRejected returns an error that quotes why the controller can't create a key, and matches ErrKeyRejected and what cause matches.
 func KeyRejected(name, rejection string, cause error) error {
-	return &usageError{"the controller can't create DistLock %s: %s", []any{protocol.PrintableName(name), printable.Line(rejection)}, []error{cause}}
+	return &usageError{"the controller can't create DistLock %s: %s", []any{protocol.PrintableName(name), printable.Line(rejection)}, []error{ErrKeyRejected, cause}}
 }
 
 // HeldError is the observation that a lock could not be granted. It matches ErrHeld.

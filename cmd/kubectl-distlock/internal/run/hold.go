@@ -154,10 +154,11 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 	}
 	w := progress.Start(ctx, c.Plugin)
 	defer w.Stop()
+	rejected := errors.Is(err, lockerr.ErrKeyRejected)
 	switch {
-	case notCreated:
+	case notCreated && !rejected:
 		w.Report(progress.WaitStatus{Target: name, Note: "the controller has not created the lock yet"})
-	case outage:
+	case rejected, outage:
 		w.Report(progress.WaitStatus{Target: name, Note: err.Error()})
 	}
 	report := lock.OnWait(func(now lock.Waiting) {
@@ -165,6 +166,9 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 	})
 	h, waitErr := locks.Acquire(ctx, name, append(o.lockOptions(), report)...)
 	if errors.Is(waitErr, lockerr.ErrNoResponse) && o.Wait > 0 && o.Wait < preflightTimeout { // too short to observe the lock again
+		return nil, err
+	}
+	if rejected && errors.Is(waitErr, lock.ErrNotMade) && !errors.Is(waitErr, lockerr.ErrKeyRejected) { // the new claim does not quote it yet
 		return nil, err
 	}
 	return h, waitErr
