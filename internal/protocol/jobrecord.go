@@ -28,6 +28,9 @@ type JobRecord struct {
 	Gone bool
 	// FoundDeleted reports whether the Job was already being deleted when the watch first showed it.
 	FoundDeleted bool
+	// DeletedWithHold reports whether a verdict has found the Job deleted while it held the lock. Unlike Gone, it outlasts
+	// the earlier versions that a lagging watch delivers afterwards.
+	DeletedWithHold bool
 	// ListedAllPods reports whether a live list has shown every pod that the deleted Job can get.
 	ListedAllPods bool
 	// Evidence is what is known beyond Seen.
@@ -119,11 +122,13 @@ func (r JobRecord) AfterHold() JobRecord {
 
 // AfterEarlierHold returns the record of a deleted Job, if the hold that Seen shows it to be resumed for has ended. The
 // watch may have shown that version only after the end of the hold, whose grace period must not begin again. That does
-// not apply to a Job that was requeued since, or of whose pods more is known.
+// not apply to a Job that was requeued since. Neither does it if more is known of the Job's pods, because the Job may have
+// created them after its hold, unless it was already deleted by then.
 func (r JobRecord) AfterEarlierHold() JobRecord {
 	token, err := strconv.ParseInt(r.Seen.Token, 10, 64)
 	requeued := err != nil || r.Seen.RevokedToken >= token
-	if requeued || r.Evidence != NoEvidence {
+	podsAreOfHold := r.Evidence == PodsLeft && r.DeletedWithHold
+	if requeued || (r.Evidence != NoEvidence && !podsAreOfHold) {
 		return r
 	}
 	return r.With(HoldEnded)
@@ -134,6 +139,9 @@ func (r JobRecord) AfterEarlierHold() JobRecord {
 func (r JobRecord) AfterVerdict(a Answer, j JobState, h *v1alpha1.Hold, pods LivePods, now time.Time) JobRecord {
 	if a == Recheck && !j.CanStart() {
 		r = r.StartGrace(now)
+	}
+	if j.Deleted && h != nil {
+		r.DeletedWithHold = true
 	}
 	if j.Deleted && r.isFull(pods) {
 		r.ListedAllPods = true

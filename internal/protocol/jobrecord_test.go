@@ -72,18 +72,33 @@ func TestJobRecord_StartOfGrace(t *testing.T) {
 // The end of a hold spares a deleted Job a second grace period only if nothing suggests that it has run since.
 func TestJobRecord_AfterEarlierHold(t *testing.T) {
 	for name, c := range map[string]struct {
-		revokedToken int64
-		evidence     protocol.PodEvidence
-		want         protocol.Answer
+		revokedToken    int64
+		evidence        protocol.PodEvidence
+		deletedWithHold bool
+		want            protocol.Answer
 	}{
-		"resumed for the hold":           {want: protocol.Ended},
-		"requeued after an earlier hold": {revokedToken: 6, want: protocol.Ended},
-		"resumed after its revocation":   {revokedToken: 7, want: protocol.Recheck},
-		"with a pod":                     {evidence: protocol.PodsLeft, want: protocol.Recheck},
+		"resumed for the hold":            {want: protocol.Ended},
+		"requeued after an earlier hold":  {revokedToken: 6, want: protocol.Ended},
+		"resumed after its revocation":    {revokedToken: 7, want: protocol.Recheck},
+		"with a pod":                      {evidence: protocol.PodsLeft, want: protocol.Recheck},
+		"with a pod, deleted as a holder": {evidence: protocol.PodsLeft, deletedWithHold: true, want: protocol.Ended},
+		"deleted with a later hold":       {revokedToken: 7, evidence: protocol.PodsLeft, deletedWithHold: true, want: protocol.Recheck},
 	} {
 		r := protocol.JobRecord{Seen: protocol.JobState{Token: "7", RevokedToken: c.revokedToken}, Watched: true, Gone: true, Evidence: c.evidence}
+		r.DeletedWithHold = c.deletedWithHold
 		if got := r.AfterEarlierHold().Verdict(protocol.DeletedJob(), nil, protocol.LivePods{Listed: true}, time.Time{}).Answer; got != c.want {
 			t.Errorf("%s: got the answer %d, want %d", name, got, c.want)
 		}
+	}
+}
+
+// A Job that was deleted only after its hold had ended keeps its grace period, because it may have been creating pods without a hold.
+func TestJobRecord_DeletedAfterHold(t *testing.T) {
+	running := protocol.JobState{Token: "7", Started: true}
+	r := protocol.JobRecord{}.Observe(running).AfterVerdict(protocol.Blocks, running, &v1alpha1.Hold{}, protocol.LivePods{}, noon)
+	r = r.AfterHold().With(protocol.PodsLeft)
+	r = r.AfterVerdict(protocol.Recheck, protocol.DeletedJob(), nil, protocol.LivePods{}, noon)
+	if got := r.AfterEarlierHold().Verdict(protocol.DeletedJob(), nil, protocol.LivePods{Listed: true}, noon).Answer; got != protocol.Recheck {
+		t.Errorf("got the answer %d, want %d", got, protocol.Recheck)
 	}
 }

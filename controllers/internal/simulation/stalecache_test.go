@@ -303,3 +303,25 @@ func TestStaleCache_LateEventsOfDeletedHolder(t *testing.T) {
 		w.expectFreeLock(1)
 	})
 }
+
+// A live read shows a replica that a holder was deleted. Its watch then shows the Job's start, and the deletion only after
+// the hold has ended. The Job gets no second grace period, in which the replicas would keep rewriting the queue.
+func TestStaleCache_LateStartAfterLiveReadOfDeletion(t *testing.T) {
+	for name, podDelay := range map[string]time.Duration{"with a pod": 0, "before its first pod": time.Minute} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				w.withLocks(spec{}, "a")
+				watch := w.local.replicas[0].informers["Job"]
+				holder := w.local.submit(request{kind: job, locks: "a", duration: 100 * time.Second})
+				holder.controller.behindUntil = w.now + podDelay
+				watch.busyUntil = w.now + 30*time.Second
+				w.runFor(2 * time.Second)
+				waiter := w.local.queue(request{kind: claim, locks: "a", duration: time.Minute})
+				watch.busyUntil = w.now + 3*time.Minute
+				holder.deleteJob(true)
+				w.within(2*time.Minute, "the waiter starts", waiter.started)
+				w.staysQuiet()
+			})
+		})
+	}
+}
