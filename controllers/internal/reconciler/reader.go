@@ -14,7 +14,6 @@ import (
 	"reflect"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/clock"
@@ -94,12 +93,9 @@ func (in *reader) get(ctx context.Context, key types.NamespacedName, o client.Ob
 			return err
 		}
 		in.lagging = true
+		in.recheckAfter(PollInterval) // the watch may not report the next change either
 	}
-	err := in.live.Get(ctx, key, o)
-	if _, isJob := o.(*batchv1.Job); isJob && err == nil {
-		in.recheckAfter(PollInterval) // the watch may not report the Job's end either
-	}
-	return err
+	return in.live.Get(ctx, key, o)
 }
 
 // find reads a referenced object, and reports whether it exists. After a cache miss it uses a live read. If that finds

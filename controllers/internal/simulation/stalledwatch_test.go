@@ -151,3 +151,21 @@ func TestStalledJobWatch_StartedJobEnds(t *testing.T) {
 		w.within(20*time.Second, "the claim is granted", last.started)
 	})
 }
+
+// The watches on Jobs and pods stop after they have shown a Job's pod, but not its start. The Job is then deleted, and the
+// replica notices the end of that pod anyway.
+func TestStalledJobWatch_PodOfDeletedJobEnds(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
+		holder := w.local.queue(request{kind: job, locks: "a", duration: 2 * time.Minute})
+		last := w.local.queue(request{kind: claim, locks: "a"})
+		w.local.delayWatch("Job", time.Hour)
+		w.within(time.Minute, "the Job starts", holder.started)
+		w.runFor(time.Second)
+		w.local.delayWatch("Pod", time.Hour)
+		holder.deleteJob(true)
+		w.runFor(2 * time.Minute)
+		w.within(20*time.Second, "the claim is granted", last.started)
+	})
+}
