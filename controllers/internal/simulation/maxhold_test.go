@@ -84,12 +84,14 @@ func TestMaxHold_RanUnderEarlierHold(t *testing.T) {
 	})
 }
 
-// Neither does it fail a Job whose start under its current hold is rejected.
+// Neither does it fail a Job whose start under its current hold is rejected, although its status counts a pod of the earlier hold.
 func TestMaxHold_NotResumed(t *testing.T) {
 	simulate(t, 0, func(w *world) {
 		s := &scene{world: w}
 		w.withLocks(spec{MaxHoldSeconds: new(int32(30))}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour, jobShape: jobShape{backoffLimit: 6}})
+		holder.controller.pods[0].delete("user")
+		w.within(20*time.Second, "the pod counts as failed", func() bool { return holder.storedJob().Status.Failed == 1 })
 		next := w.local.queue(request{kind: claim, locks: "a", duration: 5 * time.Second})
 		w.local.revoke("a")
 		w.within(time.Minute, "the claim is granted", next.started)

@@ -161,6 +161,22 @@ func TestRunOnce_SkippedJobCompletes(t *testing.T) {
 	})
 }
 
+// Skipping a Job that is not a scheduled run needs no list of CronJobs, so a slow list delays neither that Job nor the lock.
+func TestRunOnce_SkippedJobIgnoresCronJobs(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{Remember: 1}, "a")
+		w.local.complete(request{kind: job, locks: "a", once: "work"})
+		w.intercept = func(_ *connection, op operation) error {
+			if op.verb == "list" && op.kind == "CronJob" {
+				w.sleep(3 * time.Second)
+			}
+			return nil
+		}
+		skipped := w.local.submit(request{kind: job, locks: "a", once: "work"})
+		w.within(2*time.Second, "the Job completes", func() bool { return workload.HasCondition(skipped.storedJob(), batchv1.JobComplete) })
+	})
+}
+
 // A finished multi-lock Job that is edited does not record work which it has not done.
 func TestRunOnce_EditedMultiLockJob(t *testing.T) {
 	withOneReplica(t, func(w *world) {
