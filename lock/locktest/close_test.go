@@ -241,3 +241,47 @@ func TestClose_WaitsForTurnOfCallback(t *testing.T) {
 		}
 	})
 }
+
+// Close lets a hold that a running callback has acquired expire, even if the validity that it had at the call has passed.
+func TestClose_HoldOfCallbackOutlastsContext(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, s *locktest.Server) {
+		c := s.Client()
+		did := background(func() error {
+			return c.Do(t.Context(), "a", func(ctx context.Context, _ *lock.Hold) error {
+				_, err := c.Acquire(ctx, "b")
+				advance(2 * time.Minute)
+				return err
+			})
+		})
+		advance(time.Second)
+		wantIs(t, c.Close(within(t, time.Minute)), context.DeadlineExceeded)
+		advance(5 * time.Second)
+		if !s.Held("b") {
+			t.Error("Close released the lock while the callback was running")
+		}
+		advance(15 * time.Second)
+		if s.Held("b") {
+			t.Error("the lease did not expire")
+		}
+		wantIs(t, <-did, lock.ErrClosed)
+	})
+}
+
+// Close ends a session whose holds are released, so that its heartbeat does not remain until its lease expires.
+func TestClose_ReleasesHeartbeat(t *testing.T) {
+	simulate(t, "session", func(t *testing.T, s *locktest.Server) {
+		c := s.Client(lock.Sessions("sessions"))
+		h, err := c.Acquire(t.Context(), "a")
+		fixture.Must(t, err)
+		advance(21 * time.Second)
+		stored := s.Status("a").Holders[0]
+		if !protocol.InSession(stored) || !s.Held(stored.Ref.Name) {
+			t.Fatalf("the hold has not joined a session: %+v", stored)
+		}
+		fixture.Must(t, h.Release(t.Context()))
+		fixture.Must(t, c.Close(t.Context()))
+		if s.Held(stored.Ref.Name) {
+			t.Error("the heartbeat is still held")
+		}
+	})
+}
