@@ -18,6 +18,7 @@ const showField = /** @type {RadioNodeList} */ (form.elements.namedItem("show"))
 
 /** @type {View} */
 let view; // the last one; undefined until the first update
+let searched = ""; // the search that view answers; the address can already have the next one
 let following = { path: "", stop: new AbortController() };
 
 function draw() {
@@ -33,7 +34,7 @@ function draw() {
 /** @returns {Record<string, number>} the number of locks for each value of show */
 const counts = () => ({ all: view.all, held: view.held, waited: view.waited });
 
-/** @param {string | undefined} search */
+/** @param {string} search */
 function summary(search) {
   if (view.reading) return freshness().why ? "The locks cannot be read." : "Loading locks…";
   const one = view.namespace !== "";
@@ -133,7 +134,7 @@ function drawTrouble() {
   fill(byId("stale"), why ? el("p", {}, age, cause) : undefined);
   fill(byId("problems"), view?.missing.map((what) => el("p", {}, what)), view?.problems?.length ? drawProblems(view.problems) : undefined);
   fill(byId("live"), label);
-  fill(byId("found"), view ? summary(shown().search) : undefined);
+  fill(byId("found"), view ? summary(searched) : undefined);
   document.body.classList.toggle("old", Boolean(why));
   document.body.classList.toggle("live", label === "Live");
 }
@@ -154,8 +155,12 @@ function update() {
   follow(path, following.stop.signal, (next) => {
     recordUpdate(next);
     view = next.view ?? view;
-    if (next.view) draw();
-    else drawTrouble();
+    if (next.view) {
+      searched = now.search ?? "";
+      draw();
+    } else {
+      drawTrouble();
+    }
   }, (error) => {
     recordLoss(error);
     drawTrouble();
