@@ -39,7 +39,8 @@ func TestUI_Freshness_Slow(t *testing.T) {
 			p, u := openUIIn(t, b, newLedgerNamespace(t))
 			p.AwaitText(t, "ledger", "Live")
 			fixture.Must(t, u.Process.Signal(syscall.SIGSTOP))
-			expectStale(t, p, time.Now())
+			expectStale := recordOutage(t, p)
+			expectStale()
 			p.AwaitText(t, "kubectl distlock ui is not responding")
 			p.Capture(t, "frozen")
 			fixture.Must(t, u.Process.Signal(syscall.SIGCONT))
@@ -53,10 +54,10 @@ func TestUI_Freshness_Slow(t *testing.T) {
 			openLink(t, p, "ledger")
 			p.AwaitText(t, "Revoke the hold of LockClaim/first", "Live")
 			stalls.Store(true)
-			stalled := time.Now()
+			expectStale := recordOutage(t, p)
 			fixture.Must(t, admin.Delete(t.Context(), first))
 			claimOn(t, ns, "second", "ledger")
-			expectStale(t, p, stalled)
+			expectStale()
 			p.AwaitText(t, "The details of this lock are slow to load")
 			p.Capture(t, "slow-details")
 			stalls.Store(false)
@@ -109,10 +110,13 @@ func TestUI_Freshness_Slow(t *testing.T) {
 			p.AwaitText(t, "LockClaim/first", "Live")
 			breakTunnel(tunnel)
 			broken := time.Now()
+			expectStale := recordOutage(t, p)
 			fixture.Must(t, admin.Delete(t.Context(), first))
 			claimOn(t, ns, "second", "backup")
-			expectStale(t, p, broken)
-			if n := tunnel.connections(); n > 100 { // each of five kinds is requested once a second
+			expectStale()
+			n := tunnel.connections()
+			periods := max(1, time.Since(broken).Seconds()/outageNoticeLimit.Seconds())
+			if float64(n) > 100*periods { // each of five kinds is requested once a second
 				t.Errorf("it opened %d connections in %s", n, time.Since(broken))
 			}
 			p.Capture(t, "tunnel-"+fault)
@@ -186,16 +190,29 @@ func recordSightings(t *testing.T, p *browser.Page, text string) (expectNeverSho
 	}
 }
 
-// expectStale waits for the warning about an outage that began at a time. Its age must cover the whole outage.
-func expectStale(t *testing.T, p *browser.Page, began time.Time) {
+// recordOutage is called when an outage has begun. expectStale checks that the page has warned about it in time, with an age
+// that covers the whole outage. The page takes that measurement, because the test can be late to look.
+func recordOutage(t *testing.T, p *browser.Page) (expectStale func()) {
 	t.Helper()
-	p.AwaitText(t, "Not up to date", "Last updated ")
-	if took := time.Since(began); took > outageNoticeLimit {
-		t.Errorf("the page was Live for %s", took)
+	began := time.Now()
+	p.Eval(t, fmt.Sprintf(`window.outage = new Promise((resolve) => {
+			const lastUpdate = () => document.querySelector("[role=alert] time")?.dateTime;
+			const report = () => resolve({ text: document.body.innerText, updated: Date.parse(lastUpdate()) });
+			new MutationObserver(() => lastUpdate() && report()).observe(document.body, { subtree: true, childList: true });
+			setTimeout(report, %d - Date.now());
+		});
+		undefined`, began.Add(outageNoticeLimit).UnixMilli()))
+	return func() {
+		t.Helper()
+		seen := p.Eval(t, "window.outage").(map[string]any)
+		text := fmt.Sprint(seen["text"])
+		if !strings.Contains(text, "Not up to date") || !strings.Contains(text, "Last updated ") {
+			t.Fatalf("%s after the outage began, the page showed:\n%s", outageNoticeLimit, text)
+		}
+		updated := time.UnixMilli(int64(seen["updated"].(float64)))
+		if after := updated.Sub(began); after > time.Second {
+			t.Errorf("the page claims an update %s after the outage began", after)
+		}
+		expectNoText(t, p, "Failed to fetch", "aborted", "EOF", "deadline exceeded", "/apis/")
 	}
-	updated := p.Eval(t, "Date.parse(document.querySelector('[role=alert] time').dateTime)").(float64)
-	if after := time.UnixMilli(int64(updated)).Sub(began); after > time.Second {
-		t.Errorf("the page claims an update %s after the outage began", after)
-	}
-	expectNoText(t, p, "Failed to fetch", "aborted", "EOF", "deadline exceeded", "/apis/")
 }
