@@ -392,13 +392,17 @@ func TestUI_ChartOnPhone_Slow(t *testing.T) {
 	openLink(t, p, lock)
 	p.AwaitText(t, "4 waiting")
 	const chart = "[...document.querySelectorAll('.picture img')].find((img) => img.checkVisibility())"
-	p.Until(t, chart+".naturalWidth > 0")
+	// Each update loads a new picture, which has no size meanwhile. So one script both checks and measures it.
+	p.Until(t, `((img) => img.naturalWidth > 0 && (window.measured = {
+		right: Math.max(document.documentElement.scrollWidth, img.getBoundingClientRect().right),
+		scale: img.width / img.naturalWidth,
+	}))(`+chart+")")
 	p.Eval(t, chart+".scrollIntoView()")
 	p.Capture(t, "chart")
-	if right := p.Eval(t, "Math.max(document.documentElement.scrollWidth, "+chart+".getBoundingClientRect().right)").(float64); right > browser.PhoneWidth {
+	if right := p.Eval(t, "window.measured.right").(float64); right > browser.PhoneWidth {
 		t.Errorf("the page is %v pixels wide", right)
 	}
-	if scale := p.Eval(t, chart+".width / "+chart+".naturalWidth").(float64); scale < 0.9 {
+	if scale := p.Eval(t, "window.measured.scale").(float64); scale < 0.9 {
 		t.Errorf("the chart's text has %.2f of its size", scale)
 	}
 	svg := distlock(t, ns, "timeline", lock, "-o", "svg").expectSuccess(t).out
