@@ -115,16 +115,17 @@ func groupOf(t *testing.T, process string) int {
 func TestRun_StoppedBackgroundProcess(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
-	const leavesSleep = "mkfifo $0; (exec sleep 3600 3>$0) & : <$0; "
+	// The script ends only after cat has started and opened the pipe. Its second read then blocks forever.
+	const leavesCat = "mkfifo $0; cat $0 $0 & : >$0; "
 	run := func(script string, flags ...string) result {
 		args := slices.Concat([]string{"run", "ledger"}, flags, []string{"--", "sh", "-c", script, filepath.Join(t.TempDir(), "started")})
 		cmd := process(t, ns, args...)
 		cmd.Stderr = nil
 		return outcomeOfScript(cmd)
 	}
-	run(leavesSleep, "--grace=1s").expectExit(t, cli.ExitFailed, "(sleep)", "--stop-background")
-	run(leavesSleep+"exit 3", "--grace=100ms").expectExit(t, 3)
-	run(leavesSleep, "--grace=100ms", "--stop-background").expectSuccess(t)
+	run(leavesCat, "--grace=1s").expectExit(t, cli.ExitFailed, "(cat)", "--stop-background")
+	run(leavesCat+"exit 3", "--grace=100ms").expectExit(t, 3)
+	run(leavesCat, "--grace=100ms", "--stop-background").expectSuccess(t)
 	run("(sleep 0.3; echo uploaded) &", "--grace=1h").expectExit(t, 0, "uploaded")
 	run("true", "--once=backup", "--stop-background").expectExit(t, cli.ExitUsage, "stop-background")
 	awaitFree(t, ns)
