@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/testing/browser"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -166,14 +167,33 @@ func TestUI_ClaimIsGone_Slow(t *testing.T) {
 			for began, i := time.Now(), 0; time.Since(began) < 12*time.Second; i++ { // long enough for a report
 				claim := claimOn(t, ns, fmt.Sprint("quick-", i), "ledger")
 				untilLock(t, ns, "ledger", "held", heldBy(claim.Name))
-				fixture.Must(t, admin.Delete(t.Context(), claim))
-				if r := distlock(t, ns, "list", "--as", viewer).expectSuccess(t); strings.Contains(r.out+r.err, "claim is gone") {
+				r, took := listDuringRelease(t, claim, viewer)
+				if took >= diagnosis.ReleaseTime {
+					t.Logf("starting again, because a release that takes %s may be reported", took)
+					lockIn(t, ns, fmt.Sprint("marker-", i))
+					p.AwaitText(t, fmt.Sprint("marker-", i)) // so the page has seen the release
+					p.Until(t, "!document.body.innerText.includes('claim is gone')")
+					expectNeverShown = recordSightings(t, p, "claim is gone")
+					began = time.Now()
+				} else if strings.Contains(r.out+r.err, "claim is gone") {
 					t.Fatalf("list prints:\n%s%s", r.out, r.err)
 				}
 			}
 			expectNeverShown()
 		},
 	})
+}
+
+// listDuringRelease deletes the claim that holds ledger, and runs list at once. It also returns how long the release took at most.
+func listDuringRelease(t *testing.T, claim *v1alpha1.LockClaim, user string) (result, time.Duration) {
+	t.Helper()
+	began := time.Now()
+	fixture.Must(t, admin.Delete(t.Context(), claim))
+	listed := make(chan result, 1)
+	go func() { listed <- distlockUntil(t.Context(), claim.Namespace, "list", "--as", user) }()
+	untilLock(t, claim.Namespace, "ledger", "free", isFree)
+	took := time.Since(began)
+	return (<-listed).expectSuccess(t), took
 }
 
 // recordSightings makes expectNeverShown fail if the page shows a text at any later time.
