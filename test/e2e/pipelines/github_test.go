@@ -290,15 +290,16 @@ func TestGitHub_OutageStopsStep(t *testing.T) {
 	needsProc(t)
 	r := newRunner(t)
 	link, kubeconfig := r.link(t)
-	r.githubJob(t, `trap '' TERM; echo exit 0 >start.result; sleep 600`, kubeconfig, "INPUT_TTL="+shortTTL)
-	r.expectStep(t, "start", 0)
+	r.githubJob(t, `trap '' TERM; echo $$ >step.pid; exec sleep 600`, kubeconfig, "INPUT_TTL="+shortTTL)
+	r.awaitWorker(t, "step")
 	outage, restore := context.WithCancel(t.Context())
 	defer restore()
 	link.Inject(outage, faults.LinkFault{LosesRequests: true})
 	r.untilFree(t)
-	if result := r.read(t, "script.result"); result != "exit SIGKILL" {
-		t.Errorf("when the lock was free, the step had the result %q", result)
+	if r.workerIsRunning("step") {
+		t.Error("the step was still running when the lock was free")
 	}
+	r.expectResult(t, "script", "SIGKILL")
 	restore()
 	r.expectStep(t, "post", 79)
 	r.expectLog(t, "could not be extended")
