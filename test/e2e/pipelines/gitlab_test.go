@@ -55,8 +55,10 @@ func TestGitLab_ScriptWaitsForItsChildren(t *testing.T) {
 
 // Only the job's shell is signaled, so its background process must notice.
 func TestGitLab_JobCanceledOrKilled(t *testing.T) {
+	t.Parallel()
 	for name, signal := range map[string]syscall.Signal{"canceled": syscall.SIGTERM, "killed": syscall.SIGKILL} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			r := newRunner(t)
 			expectExit(t, r.gitlabJob(t, "distlock-acquire", shortTTL), 0)
 			expectExit(t, r.gitlabJob(t, ".distlock", shortTTL, saveToken), 0)

@@ -21,8 +21,9 @@ import (
 
 const (
 	waitTimeout = 2 * time.Minute
-	// shortTTL replaces the default time after which a killed runner's hold ends.
-	shortTTL = "12s"
+	// shortTTL replaces the default time after which a killed runner's hold ends. A job is stopped if an extension is late
+	// by just under half of it, so a shorter one does not survive a busy machine.
+	shortTTL = "30s"
 	// injectionInput is an input that would run commands if it were evaluated as shell text.
 	injectionInput = `--help "; $(touch injected) ` + "`touch injected`"
 )
