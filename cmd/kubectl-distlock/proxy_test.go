@@ -226,6 +226,13 @@ func newBookmarkDropper(t *testing.T) (string, *requestLog) {
 // for events, as an overloaded etcd of their own does. It returns the path of its kubeconfig.
 func newEventStaller(t *testing.T, stalls *atomic.Bool) string {
 	t.Helper()
+	return newStaller(t, func(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/events") && stalls.Load() })
+}
+
+// newStaller starts a proxy that forwards requests as the administrator, but holds back each one for as long as isStalled
+// reports true. It returns the path of its kubeconfig.
+func newStaller(t *testing.T, isStalled func(*http.Request) bool) string {
+	t.Helper()
 	server, err := url.Parse(testEnv.Config().Host)
 	fixture.Must(t, err)
 	forward := httputil.NewSingleHostReverseProxy(server)
@@ -233,7 +240,7 @@ func newEventStaller(t *testing.T, stalls *atomic.Bool) string {
 	forward.Transport, err = rest.TransportFor(testEnv.Config())
 	fixture.Must(t, err)
 	p := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		for strings.HasSuffix(r.URL.Path, "/events") && stalls.Load() && r.Context().Err() == nil {
+		for isStalled(r) && r.Context().Err() == nil {
 			retry.Sleep(r.Context(), 100*time.Millisecond)
 		}
 		forward.ServeHTTP(w, r)

@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"errors"
+	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -79,6 +81,25 @@ func TestRejectedKey_RunKeepsFirstRejection(t *testing.T) {
 	r := (<-exited).expectExit(t, cli.ExitTimedOut)
 	_, final, _ := strings.Cut(r.err, "error: ")
 	if !strings.Contains(final, keyRejection) || strings.Contains(r.err, "has not created") {
+		t.Errorf("run printed:\n%s", r.err)
+	}
+}
+
+// run also quotes the policy if its first attempt has left so little of --wait that the next read gets no response in time.
+func TestRejectedKey_RunHasNoTimeForSecondAttempt(t *testing.T) {
+	t.Parallel()
+	ns := withRejectedKeys(t)
+	var hasWithdrawn atomic.Bool
+	var laterReads atomic.Int32
+	kubeconfig := newStaller(t, func(r *http.Request) bool {
+		if r.Method == http.MethodDelete {
+			hasWithdrawn.Store(true)
+		}
+		isLaterRead := hasWithdrawn.Load() && r.Method == http.MethodGet
+		return isLaterRead && laterReads.Add(1) > 1 // the first one completes the withdrawal
+	})
+	r := distlock(t, ns, "run", "orders.1", "--wait=10s", "--kubeconfig", kubeconfig, "--", "true").expectExit(t, cli.ExitTimedOut)
+	if _, final, _ := strings.Cut(r.err, "error: "); !strings.Contains(final, keyRejection) {
 		t.Errorf("run printed:\n%s", r.err)
 	}
 }

@@ -164,14 +164,21 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 	report := lock.OnWait(func(now lock.Waiting) {
 		w.Report(progress.WithPauseReason(ctx, c, progress.WaitStatusOf(name, now), name))
 	})
+	isShort := o.Wait > 0 && o.timeLeft(ctx) < preflightTimeout
 	h, waitErr := locks.Acquire(ctx, name, append(o.lockOptions(), report)...)
-	if errors.Is(waitErr, lockerr.ErrNoResponse) && o.Wait > 0 && o.Wait < preflightTimeout { // too short to observe the lock again
+	if errors.Is(waitErr, lockerr.ErrNoResponse) && isShort { // too short to observe the lock again
 		return nil, err
 	}
 	if rejected && errors.Is(waitErr, lock.ErrNotMade) && !errors.Is(waitErr, lockerr.ErrKeyRejected) { // the new claim does not quote it yet
 		return nil, err
 	}
 	return h, waitErr
+}
+
+// timeLeft returns how long a further attempt can take if --wait is set. ctx has the deadline of all attempts.
+func (o *runOptions) timeLeft(ctx context.Context) time.Duration {
+	deadline, _ := ctx.Deadline()
+	return min(o.Wait, time.Until(deadline))
 }
 
 // tryToOvertake lets the controller apply the request's priority. It returns lock.ErrHeld as soon as the controller has
