@@ -122,8 +122,11 @@ func TestUI_Freshness_Slow(t *testing.T) {
 			}
 			p.Capture(t, "tunnel-"+fault)
 			tunnel.reconnect()
-			p.AwaitText(t, "Live", "LockClaim/second")
-			expectNoText(t, p, "LockClaim/first", "Last updated")
+			// One script both checks and keeps the text, because a list that has hung can be too old again before its first watch ends.
+			p.Until(t, `(window.shown = document.body.innerText).includes("Live") && window.shown.includes("LockClaim/second")`)
+			if shown := fmt.Sprint(p.Eval(t, "window.shown")); strings.Contains(shown, "LockClaim/first") || strings.Contains(shown, "Last updated") {
+				t.Errorf("after the outage, the page showed:\n%s", shown)
+			}
 		}
 	}
 	uiCases(t, cases)
