@@ -160,6 +160,11 @@ func (p *testPod) claimWatches() int {
 	return len(p.site.requests.with("/lockclaims?", string(p.UID), "watch=true"))
 }
 
+// listsOwnClaim reports whether a line of a requestLog selects the pod's claim.
+func (p *testPod) listsOwnClaim(request string) bool {
+	return strings.HasPrefix(request, "GET ") && strings.Contains(request, "/lockclaims?") && strings.Contains(request, string(p.UID))
+}
+
 func hasStatus(c *v1alpha1.LockClaim) bool { return len(c.Status.Conditions) > 0 }
 
 // bindRole carries out the remedy for a missing RoleBinding in a termination message.
@@ -304,13 +309,21 @@ func TestUntilReady_RequestCount(t *testing.T) {
 	}
 	isWatch := func(request string) bool { return strings.Contains(request, "watch=true") }
 	others := slices.DeleteFunc(s.requests.with()[byPods:], isWatch)
-	if sent := slices.Concat(others, s.requests.with("/distlocks", "watch=true")); len(sent) > 0 {
-		t.Errorf("the pods sent %q", sent)
-	}
 	for _, p := range pods {
-		if watches, took := p.claimWatches(), time.Since(began); watches > 1+int(took/time.Minute) {
+		watches := p.claimWatches()
+		took := time.Since(began)
+		renewals := int(took / time.Minute)
+		if watches > 1+renewals {
 			t.Errorf("%s opened %d watches in %s", p.Name, watches, took)
 		}
+		for range renewals { // a renewal begins with a list if the previous watch has opened late
+			if i := slices.IndexFunc(others, p.listsOwnClaim); i >= 0 {
+				others = slices.Delete(others, i, i+1)
+			}
+		}
+	}
+	if sent := slices.Concat(others, s.requests.with("/distlocks", "watch=true")); len(sent) > 0 {
+		t.Errorf("the pods sent %q", sent)
 	}
 	if watched := controllerRequests.with(inNamespace+"pods", fmt.Sprint("web-", waiters-1)); len(watched) > 0 {
 		t.Errorf("the controller read the last waiter's pod: %q", watched)

@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -92,11 +93,14 @@ func TestUI_Freshness_Slow(t *testing.T) {
 			p, _ := openUIIn(t, b, ns, "--kubeconfig", kubeconfig)
 			p.AwaitText(t, "ledger", "Live")
 			expectNeverShown := recordSightings(t, p, "Not up to date")
-			fixture.Until(t, "the first data would be too old", func() bool { return len(requests.with("/distlocks?", "watch=true")) > 4 })
+			// A watch that opens or ends late is followed by another list.
+			fixture.Until(t, "only watches have confirmed the locks for longer than a list does", func() bool {
+				const watches = 5
+				sent := requests.with("/distlocks?")
+				isList := func(request string) bool { return !strings.Contains(request, "watch=true") }
+				return len(sent) > watches && !slices.ContainsFunc(sent[len(sent)-watches:], isList)
+			})
 			expectNeverShown()
-			if lists := requests.with("/distlocks?", "limit="); len(lists) != 1 {
-				t.Errorf("it listed the locks %d times", len(lists))
-			}
 			lockIn(t, ns, "backup")
 			p.AwaitText(t, "backup")
 		},
