@@ -307,6 +307,16 @@ func TestUI_AnswersAsDescribe_Slow(t *testing.T) {
 			p.AwaitText(t, "1 of 1", "LockClaim/migration, acquired", "Held for")
 			p.Capture(t, "other-namespace")
 		},
+		"a search is cleared": func(t *testing.T, b *browser.Browser) {
+			ns := newLedgerNamespace(t)
+			claimOn(t, ns, "holder", "ledger")
+			p, _ := openUIIn(t, b, ns)
+			searchFor(t, p, "holder", "Found 1 request")
+			expectNeverShown := recordSightings(t, p, "There are no locks")
+			searchFor(t, p, "")
+			p.Until(t, "!document.querySelector('.requests')")
+			expectNeverShown()
+		},
 		"a deleted key": func(t *testing.T, b *browser.Browser) {
 			ns := testEnv.Namespace(t)
 			lockIn(t, ns, "orders", withKeysEnabled)
