@@ -74,14 +74,17 @@ func TestRejectedKey_RunKeepsFirstRejection(t *testing.T) {
 	t.Parallel()
 	ns := withRejectedKeys(t)
 	exited := make(chan result, 1)
-	go func() { exited <- distlockUntil(t.Context(), ns, "run", "orders.1", "--wait=10s", "--", "true") }()
-	fixture.AwaitAny(t, admin, ns, "rejected", func(c *v1alpha1.LockClaim) bool { return lockclaim.QuotesKeyRejection(c) })
+	go func() { exited <- distlockUntil(t.Context(), ns, "run", "orders.1", "--wait=20s", "--", "true") }()
+	fixture.AwaitAny(t, admin, ns, "rejected", lockclaim.QuotesKeyRejection)
 	stopController(t, ns)
 
 	r := (<-exited).expectExit(t, cli.ExitTimedOut)
-	_, final, _ := strings.Cut(r.err, "error: ")
+	progress, final, _ := strings.Cut(r.err, "error: ")
 	if !strings.Contains(final, keyRejection) || strings.Contains(r.err, "has not created") {
 		t.Errorf("run printed:\n%s", r.err)
+	}
+	if !strings.Contains(progress, keyRejection) || strings.Contains(progress, "deadline") {
+		t.Errorf("while it was waiting, run printed:\n%s", progress)
 	}
 }
 

@@ -146,33 +146,39 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 		}
 		o.suggestReentrant(ctx, c, name)
 	}
-	notCreated := errors.Is(err, lock.ErrNotMade)
 	outage := errors.Is(err, lock.ErrUnavailable) && o.Wait > 0
-	temporary := notCreated || outage || errors.Is(err, lock.ErrHeld)
+	temporary := outage || errors.Is(err, lock.ErrNotMade) || errors.Is(err, lock.ErrHeld)
 	if o.NoWait || ctx.Err() != nil || !temporary {
 		return h, err
 	}
+	return o.waitForLock(ctx, c, locks, name, err)
+}
+
+// waitForLock queues for a lock after a try-lock has failed. It returns that first error if it explains a timeout better.
+func (o *runOptions) waitForLock(ctx context.Context, c *cli.Cluster, locks *lock.Client, name string, first error) (*lock.Hold, error) {
 	w := progress.Start(ctx, c.Plugin)
 	defer w.Stop()
-	rejected := errors.Is(err, lockerr.ErrKeyRejected)
+	rejected := errors.Is(first, lockerr.ErrKeyRejected)
 	switch {
-	case notCreated && !rejected:
+	case rejected: // without the deadline of the first attempt, because the wait continues
+		w.Report(progress.WaitStatus{Target: name, Note: lockerr.Message(first, flagNames)})
+	case errors.Is(first, lock.ErrNotMade):
 		w.Report(progress.WaitStatus{Target: name, Note: "the controller has not created the lock yet"})
-	case rejected, outage:
-		w.Report(progress.WaitStatus{Target: name, Note: err.Error()})
+	case errors.Is(first, lock.ErrUnavailable) && o.Wait > 0:
+		w.Report(progress.WaitStatus{Target: name, Note: first.Error()})
 	}
 	report := lock.OnWait(func(now lock.Waiting) {
 		w.Report(progress.WithPauseReason(ctx, c, progress.WaitStatusOf(name, now), name))
 	})
 	isShort := o.Wait > 0 && o.timeLeft(ctx) < preflightTimeout
-	h, waitErr := locks.Acquire(ctx, name, append(o.lockOptions(), report)...)
-	if errors.Is(waitErr, lockerr.ErrNoResponse) && isShort { // too short to observe the lock again
-		return nil, err
+	h, err := locks.Acquire(ctx, name, append(o.lockOptions(), report)...)
+	if errors.Is(err, lockerr.ErrNoResponse) && isShort { // too short to observe the lock again
+		return nil, first
 	}
-	if rejected && errors.Is(waitErr, lock.ErrNotMade) && !errors.Is(waitErr, lockerr.ErrKeyRejected) { // the new claim does not quote it yet
-		return nil, err
+	if rejected && errors.Is(err, lock.ErrNotMade) && !errors.Is(err, lockerr.ErrKeyRejected) { // the new claim does not quote it yet
+		return nil, first
 	}
-	return h, waitErr
+	return h, err
 }
 
 // timeLeft returns how long a further attempt can take if --wait is set. ctx has the deadline of all attempts.
