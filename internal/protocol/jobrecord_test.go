@@ -92,6 +92,14 @@ func TestJobRecord_AfterEarlierHold(t *testing.T) {
 	}
 }
 
+// The end of a deleted Job's hold does not replace the evidence that its pods have ended, so that the Job can be forgotten.
+func TestJobRecord_EarlierHoldKeepsEndOfPods(t *testing.T) {
+	r := protocol.JobRecord{Seen: protocol.JobState{Token: "7"}, Watched: true, Gone: true, DeletedWithHold: true, Evidence: protocol.PodsEnded}
+	if r.AfterEarlierHold().MayHavePods() {
+		t.Error("the Job may have pods again")
+	}
+}
+
 // A Job that was deleted only after its hold had ended keeps its grace period, because it may have been creating pods without a hold.
 func TestJobRecord_DeletedAfterHold(t *testing.T) {
 	running := protocol.JobState{Token: "7", Started: true}
