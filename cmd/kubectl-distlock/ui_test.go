@@ -281,7 +281,8 @@ func TestUI_AnswersAsDescribe_Slow(t *testing.T) {
 			searchFor(t, p, "cronjob/yearly", "Found 1 request", "Suspended, so no run is scheduled. No run is waiting or running")
 			openLink(t, p, "CronJob/yearly")
 			p.AwaitText(t, "CronJob/yearly", "Text version")
-			p.Until(t, "document.querySelector('#details').textContent.includes('LockClaim/holder has held')") // the lock's timeline
+			// This is the lock's timeline. It has a wait if the grant came in a later second than the claim.
+			p.Until(t, "/LockClaim.holder (waited for [^,]+, and )?has held/.test(document.querySelector('#details').textContent)")
 			searchFor(t, p, "cj/poll", "CronJob/poll")
 			openLink(t, p, "CronJob/poll")
 			p.AwaitText(t, "1 was skipped", "while LockClaim/holder held the lock")
