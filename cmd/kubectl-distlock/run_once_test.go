@@ -39,7 +39,7 @@ func TestRunOnce_SucceededWorkIsSkipped(t *testing.T) {
 func TestRunOnce_BackgroundProcess(t *testing.T) {
 	t.Parallel()
 	ns := ledgerWithRemember(t)
-	stopped := startRun(t, ns, "sleep 3600 &", "--once", "backup", "--grace", "100ms")
+	stopped := startRun(t, ns, unfinishedUpload, "--once", "backup", "--grace", "100ms")
 	stopped.awaitExit(t, cli.ExitFailed)
 	if !strings.Contains(stopped.errs.String(), "stopped background processes") {
 		t.Errorf("reported %q", stopped.errs)
@@ -80,10 +80,10 @@ func TestRunOnce_InterruptedCommandExitsWithZero(t *testing.T) {
 func TestRunOnce_BackgroundProcessOutlastsGrace(t *testing.T) {
 	t.Parallel()
 	ns := ledgerWithRemember(t)
-	r := startRun(t, ns, `sleep 600 & until grep -q sleep /proc/$!/comm; do :; done`, "--once", "schema-42", "--grace", "100ms")
+	r := startRun(t, ns, `tail -f /dev/null & until grep -q tail /proc/$!/comm; do :; done`, "--once", "schema-42", "--grace", "100ms")
 	r.awaitExit(t, cli.ExitFailed)
 	said := r.errs.String()
-	for _, want := range []string{"stopping its remaining processes: sleep", "background processes (sleep) outlasted --grace 100ms: the success was not recorded"} {
+	for _, want := range []string{"stopping its remaining processes: tail", "background processes (tail) outlasted --grace 100ms: the success was not recorded"} {
 		if !strings.Contains(said, want) || strings.Contains(said, "interrupted") {
 			t.Errorf("reported %q, want %q and no interruption", said, want)
 		}

@@ -5,11 +5,13 @@ package main
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -70,4 +72,22 @@ func TestRun_PID1ForwardsSignals(t *testing.T) {
 		t.Errorf("printed %q", out)
 	}
 	awaitFree(t, ns)
+}
+
+// As PID 1, run waits for background processes and names those that it stops. It fails for them only with --once.
+func TestRun_PID1StopsBackgroundProcess(t *testing.T) {
+	t.Parallel()
+	ns := ledgerWithRemember(t)
+	run := func(script string, flags ...string) result {
+		args := slices.Concat([]string{"run", "ledger"}, flags, []string{"--", "sh", "-c", script})
+		cmd := runAsPID1(t, process(t, ns, args...))
+		cmd.Stderr = nil
+		return outcomeOfScript(cmd)
+	}
+	const leavesTail = "tail -f /dev/null & until grep -q tail /proc/$!/comm; do :; done; "
+	run(leavesTail, "--grace=100ms").expectExit(t, 0, "might be incomplete: tail")
+	run(leavesTail+"exit 3", "--grace=100ms").expectExit(t, 3)
+	run("(sleep 0.3; echo uploaded) &", "--grace=1h").expectExit(t, 0, "uploaded")
+	run(leavesTail, "--grace=100ms", "--once=backup").expectExit(t, cli.ExitFailed, "(tail)")
+	wantNotRecorded(t, ns)
 }

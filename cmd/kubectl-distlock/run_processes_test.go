@@ -131,11 +131,46 @@ func TestRun_StoppedBackgroundProcess(t *testing.T) {
 	awaitFree(t, ns)
 }
 
+// unfinishedUpload is a script that leaves work behind, which continues after a sleep.
+const unfinishedUpload = "(sleep 3600; echo uploaded) &"
+
+// The sleep of a heartbeat loop that the script has killed neither delays run nor fails it, even if it ignores SIGTERM.
+func TestRun_OnlySleepRemains(t *testing.T) {
+	t.Parallel()
+	const killsHeartbeat = `trap '' TERM; while :; do sh -c 'echo "beat $$"; exec sleep 3600'; done & read go; kill -KILL $!; `
+	ns := ledgerWithRemember(t)
+	for _, c := range []struct {
+		end   string
+		flags []string
+		code  int
+	}{
+		{end: "exit 0"},
+		{end: "exit 3", code: 3},
+		{end: "exit 0", flags: []string{"--once=booking"}},
+	} {
+		r := startRun(t, ns, killsHeartbeat+c.end, append(c.flags, "--grace=1h")...)
+		group := groupOf(t, strings.TrimPrefix(r.until(t, "beat "), "beat "))
+		fixture.Must(t, r.stdin.Close())
+		r.awaitExit(t, c.code)
+		expectNoProcesses(t, group, "after run")
+	}
+	untilLock(t, ns, "ledger", "recorded", func(l *v1alpha1.DistLock) bool { return len(l.Status.Done) == 1 })
+}
+
+// A sleep is work while a shell is waiting for it, so it is neither cut short nor stopped silently.
+func TestRun_SleepOfUnfinishedWork(t *testing.T) {
+	t.Parallel()
+	r := startRun(t, newLedgerNamespace(t), unfinishedUpload, "--grace=1s")
+	if out := r.awaitExit(t, cli.ExitFailed); out != "" {
+		t.Errorf("printed %q", out)
+	}
+}
+
 // A signal ends the wait for background processes, and is no success.
 func TestRun_InterruptedWhileAwaitingBackgroundProcess(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
-	r, messages := startWithMessages(t, process(t, ns, "run", "ledger", "--grace", "1h", "--", "sh", "-c", "sleep 3600 &"))
+	r, messages := startWithMessages(t, process(t, ns, "run", "ledger", "--grace", "1h", "--", "sh", "-c", unfinishedUpload))
 	messages.until(t, "background processes to finish")
 	fixture.Must(t, r.Process.Signal(syscall.SIGINT))
 	r.awaitExit(t, cli.ExitSignal+int(syscall.SIGINT))

@@ -118,7 +118,8 @@ DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT.
 Signals are forwarded to the command. On Linux, the command stops its own children after SIGTERM,
 unless it is a shell. If the hold is lost or revoked, the command receives SIGTERM, and all its
 processes receive SIGKILL before the lease ends. Background processes that outlive the command get
---grace to finish. They are then stopped, and run fails unless you pass --stop-background. A daemon
+--grace to finish. They are then stopped, and run fails unless it is PID 1 or you pass
+--stop-background. On Linux, if only sleep remains, run stops it at once and does not fail. A daemon
 whose parent is a shell or has exited keeps running.
 run needs permission to signal the command, so put sudo before run.
 
@@ -312,6 +313,8 @@ func (o *runOptions) whyIncomplete(result supervisor.Result, failure error) erro
 	case o.once != "":
 		return o.whyUnrecorded(result, failure)
 	case result.Stopped == "", o.stopBackground:
+		return nil
+	case supervisor.UnderInit(): // without run, the end of the container would kill those processes too
 		return nil
 	}
 	return fmt.Errorf("the command exited with code 0, but its background processes (%s) did not finish in time\n"+

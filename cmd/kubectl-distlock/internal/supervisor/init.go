@@ -16,6 +16,9 @@ const underInitEnv = "DISTLOCK_UNDER_INIT"
 // underInit reports whether RunAsInit has started this process, which therefore ends its container when it exits.
 var underInit = takeEnv(underInitEnv) != ""
 
+// UnderInit reports whether RunAsInit has started this process, so that its container ends with it.
+func UnderInit() bool { return underInit }
+
 // takeEnv removes a variable, so that no command inherits it, and returns its value.
 func takeEnv(name string) string {
 	value := os.Getenv(name)

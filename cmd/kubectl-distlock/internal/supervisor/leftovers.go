@@ -11,7 +11,8 @@ import (
 )
 
 // A process that outlives the command can still be doing its work, as a compressor behind a process
-// substitution is. It therefore gets time to finish under the hold.
+// substitution is. It therefore gets time to finish under the hold. The exception is sleep, which a heartbeat loop leaves
+// behind when it is killed. It does no work, so it is not awaited unless another process remains that could continue after it.
 
 // leftoverPoll is the polling interval for such processes, and the delay before they are reported.
 const leftoverPoll = 250 * time.Millisecond
@@ -26,6 +27,9 @@ type leftovers struct {
 
 // awaitLeftovers stops the processes once their time is up. It does not wait if the command was interrupted.
 func (s *Supervisor) awaitLeftovers() {
+	if killIfOnlySleep(append(s.otherGroups(), s.commandGroup()...)) {
+		return
+	}
 	if s.interrupted != 0 || s.status.Signaled() {
 		s.clearLeftovers()
 		return

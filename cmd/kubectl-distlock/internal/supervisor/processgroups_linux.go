@@ -81,6 +81,22 @@ func programsIn(groups []int) (names []string) {
 	return names
 }
 
+// killIfOnlySleep kills the running members of the groups if all of them are the program sleep, and reports whether it has.
+// It signals no group, so a process that has started since the scan is unaffected. SIGTERM could be ignored, because sleep
+// inherits that from a script's trap.
+func killIfOnlySleep(groups []int) bool {
+	members := slices.DeleteFunc(processes(), func(p processInfo) bool { return !slices.Contains(groups, p.group) || !p.mayRun() })
+	for _, p := range members {
+		if programOf(p.id().pid) != "sleep" || isDenied(p.id().pid) {
+			return false
+		}
+	}
+	for _, p := range members {
+		p.signal(syscall.SIGKILL)
+	}
+	return len(members) > 0
+}
+
 // deniedMember returns a running member of the groups that this process may not signal.
 func deniedMember(groups []int) (pid int, found bool) {
 	if !seesProcesses() {

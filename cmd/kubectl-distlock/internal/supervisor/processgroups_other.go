@@ -21,6 +21,9 @@ func programsIn([]int) []string { return nil }
 // programOf finds no name: that of another process cannot be read.
 func programOf(int) string { return "" }
 
+// killIfOnlySleep kills nothing: the names of other processes cannot be read.
+func killIfOnlySleep([]int) bool { return false }
+
 // deniedMember finds none: the members of a group cannot be listed.
 func deniedMember([]int) (int, bool) { return 0, false }
 

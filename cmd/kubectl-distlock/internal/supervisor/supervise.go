@@ -90,8 +90,8 @@ type Result struct {
 	Code int
 	// Interrupted is the first terminating signal that was forwarded to the running command, or 0.
 	Interrupted syscall.Signal
-	// Stopped names the processes that outlived the command and had to be stopped. It is empty if there were none, or if they
-	// ended in time after a forwarded SIGTERM.
+	// Stopped names the processes that outlived the command and had to be stopped. It is empty if there were none, if only
+	// sleep remained, or if they ended in time after a forwarded SIGTERM.
 	Stopped string
 	// Denied reports that SIGTERM or SIGKILL could not be sent to one of the processes, which belongs to another user.
 	Denied bool
