@@ -72,11 +72,11 @@ process is running under, the code is %d.`, cli.ExitNoLock, cli.ExitHeld, cli.Ex
 		Example: cli.Examples(`
 			# Reserve an environment for two hours
 			kubectl distlock acquire staging --for 2h --reason "load test"
-			# Release the lock when the script exits, and fail at the end unless it is still held
+			# Release the lock when the script exits, and fail unless it was held until then
 			lock=$(kubectl distlock acquire ledger) || exit
 			eval "$lock"
-			trap 'kubectl distlock release "$DISTLOCK_CLAIM"' EXIT
-			./settle.sh && kubectl distlock extend "$DISTLOCK_CLAIM" --for 5s
+			trap 'kubectl distlock release "$DISTLOCK_CLAIM" || exit $?' EXIT
+			./settle.sh
 			# Wait up to ten minutes for two permits of a semaphore
 			kubectl distlock acquire builders --wait 10m --permits 2
 			# Fail if the lock is held
@@ -133,7 +133,7 @@ func (o *acquireOptions) acquireAndPrint(ctx context.Context, c *cli.Cluster, ar
 	if err = cmp.Or(err, context.Cause(ctx)); err == nil && o.tokenFile != "" {
 		err = os.WriteFile(o.tokenFile, strconv.AppendInt(nil, claim.Status.FencingToken, 10), 0o644)
 	}
-	forPerson := !o.hasFormat && printers.IsTerminal(c.Stdout)
+	forPerson := o.isForPerson(c)
 	if err == nil && !forPerson {
 		err = printer.PrintObj(claim, c.Out)
 	}
@@ -145,6 +145,11 @@ func (o *acquireOptions) acquireAndPrint(ctx context.Context, c *cli.Cluster, ar
 		printGrant(c, claim)
 	}
 	return nil
+}
+
+// isForPerson reports whether acquire describes its grant in words, instead of printing the claim.
+func (o *acquireOptions) isForPerson(c *cli.Cluster) bool {
+	return !o.hasFormat && printers.IsTerminal(c.Stdout)
 }
 
 // checkLocks rejects a request that the locks can never grant. With --wait, it waits for an outage to end, as run does.
@@ -181,7 +186,7 @@ func printGrant(c *cli.Cluster, claim *v1alpha1.LockClaim) {
 	if claim.Status.Slot != "" {
 		c.Infof("your slot is %s", claim.Status.Slot)
 	}
-	c.Infof("to release it: %s", c.Suggest("release", claim.Spec.LockName))
+	c.Infof("to release it: %s", claimant.ReleaseCommand(c, claim))
 }
 
 // errLapsed means that a claim is gone after it could not be renewed, as during an outage.
@@ -207,6 +212,9 @@ func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names stri
 	template := o.newClaim(c, names)
 	o.Caller(ctx, c).Annotate(template)
 	enclosing.FromEnv("").Annotate(template)
+	if o.isForPerson(c) {
+		claimant.MarkOnTerminal(template)
+	}
 	inTime, cancel := o.withTimeout(ctx, c, names)
 	defer cancel()
 	for {
@@ -344,12 +352,12 @@ func warnIfOwnHold(ctx context.Context, c *cli.Cluster, names string) {
 		return
 	}
 	held := own.Spec.LockName
-	remedy := "to keep it longer instead, run: " + c.Suggest("extend", held, "--for", "1h")
+	remedy := "to keep it longer instead, run: " + c.Suggest("extend", "lockclaim/"+own.Name, "--for", "1h")
 	switch {
 	case lockclaim.IsRevoked(own):
-		remedy = "it was revoked, so stop its work and run: " + c.Suggest("release", held)
+		remedy = "it was revoked, so stop its work and run: " + claimant.ReleaseCommand(c, own)
 	case lockclaim.HoldFor(own) == 0: // extend would give it an end
-		remedy = "it has no end time, so cancel this request and keep using that hold"
+		remedy = "it has no end time, so once its work has stopped, run: " + claimant.ReleaseCommand(c, own)
 	}
 	c.Infof("warning: you already hold DistLock %q, and this request waits behind that hold; %s", held, remedy)
 }

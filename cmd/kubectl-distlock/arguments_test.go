@@ -65,7 +65,7 @@ func TestArguments_PrintedNamesAccepted(t *testing.T) {
 		distlock(t, ns, "run", name, "--", "sh", "-c", `echo "has <$DISTLOCK_NAME>"`).expectExit(t, 0, "has <ledger>")
 		claim := strings.TrimSpace(distlock(t, ns, "acquire", name, "-o", "name").expectSuccess(t).out)
 		distlock(t, ns, "revoke", name, claim).expectExit(t, 0, "revoked")
-		distlock(t, ns, "release", claim).expectExit(t, 0)
+		distlock(t, ns, "release", claim).expectExit(t, cli.ExitLost, "was revoked")
 		awaitFree(t, ns)
 	}
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)

@@ -78,8 +78,8 @@ func TestAttribution_ShownForRun(t *testing.T) {
 func TestAttribution_KeptInHistory(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
-	distlock(t, ns, "acquire", "ledger", "--reason", hostileReason).expectSuccess(t)
-	distlock(t, ns, "release", "ledger").expectSuccess(t)
+	distlock(t, ns, "acquire", "ledger", "--reason", hostileReason, "--claim", "mine").expectSuccess(t)
+	distlock(t, ns, "release", "lockclaim/mine").expectSuccess(t)
 	if l := untilLock(t, ns, "ledger", "free", isFree); len(l.Status.Attributions) > 0 {
 		t.Errorf("a free lock has %v", l.Status.Attributions)
 	}
@@ -91,12 +91,12 @@ func TestAttribution_HiddenFromOtherNamespaces(t *testing.T) {
 	t.Parallel()
 	ns, guest := testEnv.Namespace(t), testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{guest} })
-	distlock(t, ns, "acquire", "ledger", "--reason", "secret").expectSuccess(t)
+	distlock(t, ns, "acquire", "ledger", "--reason", "secret", "--claim", "mine").expectSuccess(t)
 	claimOn(t, guest, "guest", ns+"/ledger", func(c *v1alpha1.LockClaim) { lockclaim.Annotate(c, v1alpha1.Attribution{Reason: "secret"}) })
 	said := fmt.Sprint(untilClaim(t, guest, "guest", v1alpha1.ReasonWaiting).Status)
 	jobOn(t, guest, "guest", ns+"/ledger", "true", 0)
 	said += untilEvent(t, guest, "guest", "WaitingForLock", "").Message
-	distlock(t, ns, "release", "ledger").expectSuccess(t)
+	distlock(t, ns, "release", "lockclaim/mine").expectSuccess(t)
 	untilClaim(t, guest, "guest", v1alpha1.ReasonGranted)
 	jobOn(t, ns, "local", "ledger", "true", 0)
 	said += untilEvent(t, ns, "local", "WaitingForLock", "").Message + fmt.Sprint(untilHeld(t, ns).Status)
@@ -113,10 +113,10 @@ func TestAttribution_UnusableText(t *testing.T) {
 		for _, name := range []string{"GITHUB_TRIGGERING_ACTOR", "GITHUB_WORKFLOW", "GITHUB_SERVER_URL"} {
 			t.Setenv(name, text)
 		}
-		distlock(t, ns, "acquire", "ledger", "-o", "yaml").expectSuccess(t)
-		distlock(t, ns, "release", "ledger").expectSuccess(t)
-		distlock(t, ns, "acquire", "ledger", "-o", "yaml", "--reason", text, "--link", text).expectExit(t, 0, "warning: --link: ignored")
-		distlock(t, ns, "release", "ledger").expectSuccess(t)
+		distlock(t, ns, "acquire", "ledger", "--claim", "mine", "-o", "yaml").expectSuccess(t)
+		distlock(t, ns, "release", "lockclaim/mine").expectSuccess(t)
+		distlock(t, ns, "acquire", "ledger", "--claim", "mine", "-o", "yaml", "--reason", text, "--link", text).expectExit(t, 0, "warning: --link: ignored")
+		distlock(t, ns, "release", "lockclaim/mine").expectSuccess(t)
 		distlock(t, ns, "run", "ledger", "--reason", text, "--link", text, "--", "true").expectSuccess(t)
 	}
 }

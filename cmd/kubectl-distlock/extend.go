@@ -40,16 +40,19 @@ type extendOptions struct {
 }
 
 func extendCommand(p *cli.Plugin) *cobra.Command {
-	o := &extendOptions{Target: claimant.Target{Limits: true}}
+	o := &extendOptions{Target: claimant.Target{Shortens: hasNoEndTime}}
 	cmd := &cobra.Command{
 		Use:        "extend [NAME]",
 		SuggestFor: []string{"renew", "refresh", "prolong"},
 		Short:      "Extend your hold of a lock",
-		Long: fmt.Sprintf(`Move the end of a hold from acquire to the given time from now, unless it is already later. A hold
-without an end time gets one. NAME is as for release.
+		Long: fmt.Sprintf(`Move the end of a hold from acquire to the given time from now, unless it is already later. NAME is
+the lock, or a claim as for release.
+
+A hold without an end time gets one, which shortens it. Given only the lock's name, extend then asks on
+a terminal, and otherwise exits with code %d.
 
 Exit codes: %d if the hold has ended or was revoked. If NAME is the value that acquire printed,
-code 0 proves that the lock was held throughout. For a hub lock, that requires a reachable hub.`, cli.ExitLost),
+code 0 proves that the lock was held throughout. For a hub lock, that requires a reachable hub.`, cli.ExitUsage, cli.ExitLost),
 		Example: cli.Examples(`
 			# Keep the lock for one more hour from now
 			kubectl distlock extend staging --for 1h
@@ -66,6 +69,8 @@ code 0 proves that the lock was held throughout. For a hub lock, that requires a
 	cli.Restrict(cmd, "while-pid", "must be a process ID", func() bool { return o.whilePID > 0 })
 	return cmd
 }
+
+func hasNoEndTime(claim *v1alpha1.LockClaim) bool { return lockclaim.HoldFor(claim) == 0 }
 
 // addHoldFor registers the flag --for of acquire and extend.
 func addHoldFor(cmd *cobra.Command, d *time.Duration, usage string) {
@@ -111,7 +116,7 @@ func (o *extendOptions) findAndExtend(ctx context.Context, c *cli.Cluster, args 
 	case o.whilePID != 0:
 		return o.keepExtending(ctx, c, server, claim)
 	}
-	if err := claimant.Announce(ctx, c, claim, args, "Change"); err != nil {
+	if err := claimant.Announce(ctx, c, claim, "Change"); err != nil {
 		return err
 	}
 	if err := o.checkStillHeld(ctx, c, claim); err != nil {
@@ -146,27 +151,20 @@ func awaitEndTime(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim
 	return claim
 }
 
-// checkStillHeld verifies that the claim has an unrevoked hold on each of its locks. It reads the locks, because the
-// claim's status can lag, for example while the controller is down.
+// checkStillHeld verifies that the claim has a hold to extend, and warns if a lock would revoke it before its new end.
 func (o *extendOptions) checkStillHeld(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) error {
 	if claim.Status.FencingToken == 0 {
 		return cli.ExitWith(cli.ExitLost, "LockClaim %q has not been granted, so it has no hold to extend", claim.Name)
 	}
-	release := c.Suggest("release", "lockclaim/"+claim.Name)
-	for _, name := range protocol.LockNames(claim.Spec.LockName) {
-		l, err := c.Lock(ctx, name)
-		if err != nil {
-			return err
-		}
-		h, holds := protocol.State{Status: l.Status}.Hold(protocol.ClaimOwner(claim.UID))
-		switch {
-		case !holds || h.FencingToken != claim.Status.FencingToken:
-			return cli.ExitWith(cli.ExitLost, "LockClaim %q has lost DistLock %q: stop the work, then run %s", claim.Name, name, release)
-		case h.RevokeTime != nil:
-			return cli.ExitWith(cli.ExitLost, "the hold of DistLock %q was revoked: stop the work, then run %s", name, release)
-		case l.Spec.Hub != nil:
-			c.Infof("warning: the hold of DistLock %q was checked only in this cluster, and not at its hub", name)
-		}
+	locks, err := claimant.CheckHeld(ctx, c, claim)
+	if cli.ExitCode(err) == cli.ExitLost {
+		return fmt.Errorf("%w: stop the work, then run %s", err, claimant.ReleaseCommand(c, claim))
+	}
+	if err != nil {
+		return err
+	}
+	for _, l := range locks {
+		h, _ := protocol.State{Status: l.Status}.Hold(protocol.ClaimOwner(claim.UID))
 		warnIfRevokedEarlier(c, l, time.Since(h.AcquireTime.Time)+o.duration)
 	}
 	return nil

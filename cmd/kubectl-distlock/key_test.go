@@ -136,7 +136,7 @@ func TestPerKey_DrainsForSlots(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	parent := lockIn(t, ns, "phones", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, Capacity: ptr.To[int32](3)}))
-	distlock(t, ns, "acquire", "phones.lab").expectSuccess(t)
+	claim := acquire(t, ns, "phones.lab", "mine")
 	fixture.Must(t, admin.Patch(t.Context(), parent, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"capacity":null,"slots":["left"]}}`))))
 	const why = "has the new settings of its parent"
 	untilPageHas(t, ns, why, "describe", "phones.lab")
@@ -144,7 +144,7 @@ func TestPerKey_DrainsForSlots(t *testing.T) {
 		t.Errorf("got %v, want ErrHeld with the reason", err)
 	}
 	distlock(t, ns, "run", "phones.lab", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "new settings of its parent")
-	distlock(t, ns, "release", "phones.lab").expectSuccess(t)
+	distlock(t, ns, "release", claim).expectSuccess(t)
 	distlock(t, ns, "run", "phones.lab", "--", "sh", "-c", `test "$DISTLOCK_SLOT" = left`).expectSuccess(t)
 }
 

@@ -66,7 +66,7 @@ func rootCommand(p *cli.Plugin) *cobra.Command {
 			kubectl distlock create staging
 			kubectl distlock acquire staging --for 2h --reason "load test"
 			kubectl distlock run staging --reentrant -- ./deploy.sh
-			kubectl distlock release staging`),
+			kubectl distlock release staging   # on a terminal; for a script, see acquire --help`),
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl distlock"},
 		Version:       versionText(),
 		SilenceErrors: true,

@@ -53,11 +53,11 @@ func (c modelCommand) want() int {
 	case c.verb == "extend":
 		return codeUnless(!c.typo && own && !c.lock.revoked, cli.ExitLost)
 	case c.verb == "release by claim":
-		return codeUnless(!c.typo && !free, cli.ExitLost)
+		return codeUnless(!c.typo && !free && !c.lock.revoked, cli.ExitLost)
 	case c.typo:
 		return cli.ExitNoLock
 	case c.verb == "release":
-		return codeUnless(own, cli.ExitUsage)
+		return cli.ExitUsage // there is no terminal
 	case c.verb == "run --reentrant":
 		shares := own && !c.lock.revoked && !c.by.inPipeline // another job of a matrix may have acquired it
 		return codeUnless(free || shares, cli.ExitHeld)
@@ -84,22 +84,25 @@ func (c modelCommand) args(step int) []string {
 	return append([]string{"--as", c.by.user, "--as-group", "system:masters"}, args...)
 }
 
-// apply changes the model after the command has succeeded, and checks what it has printed.
+// apply changes the model after the command has taken effect, and checks what it has printed.
 func (c modelCommand) apply(t *testing.T, step int, r result) {
 	t.Helper()
 	l := c.lock
 	switch c.verb {
 	case "acquire":
 		l.holder, l.claim = c.by, fmt.Sprint("step-", step)
+		if !c.by.inPipeline {
+			markOnTerminal(t, l.ns, l.claim)
+		}
 	case "extend":
 		if left := time.Until(lockclaim.HoldEnd(claimNamed(t, l.ns, l.claim))); left < 2*time.Hour-waitTimeout {
 			t.Fatalf("%s are left", left)
 		}
 	case "run", "run --reentrant":
 		r.expectExit(t, 0, "ran")
-	case "release", "release by claim", "revoke":
+	case "release by claim", "revoke":
 		if l.holder != nil && l.holder != c.by {
-			r.expectExit(t, 0, l.holder.name)
+			r.expectExit(t, r.code, l.holder.name)
 		}
 		if c.verb == "revoke" {
 			l.revoked = l.holder != nil
@@ -123,7 +126,7 @@ func TestModel_RandomCommands(t *testing.T) {
 	const seed, steps = 54, 150
 	random := rand.New(rand.NewPCG(seed, 0))
 	actors := []*actor{{name: "anna", user: "anna"}, {name: "bob", user: "bob"}, {name: "release-bot", user: "anna", inPipeline: true}}
-	verbs := []string{"acquire", "acquire", "extend", "run", "run --reentrant", "release", "release", "release by claim", "revoke"}
+	verbs := []string{"acquire", "acquire", "extend", "run", "run --reentrant", "release", "release by claim", "release by claim", "revoke"}
 	here, there := testEnv.Namespace(t), testEnv.Namespace(t)
 	locks := []*modelLock{{ns: here, name: "staging"}, {ns: here, name: "preview"}, {ns: there, name: "staging"}}
 	for _, l := range locks {
@@ -141,6 +144,9 @@ func TestModel_RandomCommands(t *testing.T) {
 		r := distlock(t, c.lock.ns, c.args(step)...).expectExit(t, c.want())
 		if r.code == 0 {
 			succeeded.Insert(c.verb)
+		}
+		releasedRevoked := c.verb == "release by claim" && !c.typo && c.lock.revoked
+		if r.code == 0 || releasedRevoked {
 			c.apply(t, step, r)
 		}
 		for _, l := range locks {
@@ -150,7 +156,7 @@ func TestModel_RandomCommands(t *testing.T) {
 			}
 		}
 	}
-	if !succeeded.HasAll(verbs...) {
+	if !succeeded.Equal(sets.New(verbs...).Delete("release")) {
 		t.Errorf("only these commands ever succeeded: %v", sets.List(succeeded))
 	}
 }

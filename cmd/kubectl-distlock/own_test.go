@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -15,6 +16,19 @@ import (
 func as(t *testing.T, user, ns string, args ...string) result {
 	t.Helper()
 	return distlock(t, ns, append([]string{"--as", user, "--as-group", "system:masters"}, args...)...)
+}
+
+// reserve acquires locks as a person does at a terminal.
+func reserve(t *testing.T, ns, locks, claim string, flags ...string) {
+	t.Helper()
+	distlock(t, ns, append([]string{"acquire", locks, "--claim", claim}, flags...)...).expectSuccess(t)
+	markOnTerminal(t, ns, claim)
+}
+
+func markOnTerminal(t *testing.T, ns, claim string) {
+	t.Helper()
+	patch := client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"annotations": {"distlock.dev/on-terminal": "true"}}}`))
+	fixture.Must(t, admin.Patch(t.Context(), claimNamed(t, ns, claim), patch))
 }
 
 // inWorkflow makes the following commands run in a job of a GitHub workflow run.
@@ -52,10 +66,11 @@ func TestPerKey_ReserveByKey(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	distlock(t, ns, "create", "env", "--per-key", "--remember", "5").expectSuccess(t)
 	distlock(t, ns, "describe", "env").expectExit(t, 0, "keeps 5 records")
-	distlock(t, ns, "acquire", "env", "--key", "PR-42", "--for", "1h").expectSuccess(t)
+	distlock(t, ns, "acquire", "env", "--key", "PR-42", "--for", "1h", "--claim", "mine").expectSuccess(t)
 	distlock(t, ns, "list").expectExit(t, 0, `"PR-42"`)
 	distlock(t, ns, "extend", "env", "--key", "PR-42", "--for", "2h").expectSuccess(t)
-	distlock(t, ns, "release", "env", "--key", "PR-42").expectSuccess(t)
+	distlock(t, ns, "release", "env", "--key", "PR-42").expectExit(t, cli.ExitUsage, "release lockclaim/mine")
+	distlock(t, ns, "release", "lockclaim/mine").expectSuccess(t)
 	expectNoClaims(t, ns)
 }
 
@@ -68,6 +83,6 @@ func TestOwnHold_Revoked(t *testing.T) {
 	fixture.Await(t, admin, claimNamed(t, ns, "mine"), "revoked", func(c *v1alpha1.LockClaim) bool {
 		return meta.IsStatusConditionFalse(c.Status.Conditions, v1alpha1.GrantedCondition)
 	})
-	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "kubectl distlock release ledger")
-	distlock(t, ns, "acquire", "ledger", "--wait", "3s").expectExit(t, cli.ExitTimedOut, "kubectl distlock release ledger")
+	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "kubectl distlock release lockclaim/mine")
+	distlock(t, ns, "acquire", "ledger", "--wait", "3s").expectExit(t, cli.ExitTimedOut, "kubectl distlock release lockclaim/mine")
 }

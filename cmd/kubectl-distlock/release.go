@@ -29,19 +29,21 @@ func releaseCommand(p *cli.Plugin) *cobra.Command {
 		Short:   "Release a lock that you acquired",
 		Long: fmt.Sprintf(`Release a lock that you acquired with acquire, or withdraw your waiting request.
 
-NAME is the lock. In a script, pass $DISTLOCK_CLAIM, which is also the default: it never matches a
-later hold, and releasing it twice is safe. To release another user's hold, pass lockclaim/NAME.
-release then names that user, and asks first on a terminal.
+A script must name its claim: pass $DISTLOCK_CLAIM, which is also the default, or lockclaim/NAME. A lock's
+name is enough if that variable has a claim of the lock. Otherwise release shows your hold and asks on a
+terminal, and fails without one, because the hold can be that of another script.
 
-A lock's name does not select the hold of another job of a pipeline or, on Linux, of another script or
-terminal that is still running. release then fails, or asks on a terminal.
+To release another user's hold, pass lockclaim/NAME. release then names that user, and asks first on a
+terminal.
 
-Exit codes: %d you do not hold the lock, %d lock not found, %d the hold had already ended. Code 0 does
-not prove that the lock was held throughout: $DISTLOCK_CLAIM also returns 0 after a revocation or deletion.`, cli.ExitUsage, cli.ExitNoLock, cli.ExitLost),
+Exit codes: %d you do not hold the lock or must name the claim, %d lock not found, %d the hold was revoked or
+had already ended, even by an earlier release. With $DISTLOCK_CLAIM, code 0 proves that the lock was held
+throughout. For a hub lock, that requires a reachable hub.`, cli.ExitUsage, cli.ExitNoLock, cli.ExitLost),
 		Example: cli.Examples(`
+			# On a terminal
 			kubectl distlock release staging
-			# In a script
-			kubectl distlock release "$DISTLOCK_CLAIM"
+			# In a script, after acquire has succeeded
+			trap 'kubectl distlock release "$DISTLOCK_CLAIM" || exit $?' EXIT
 			# Release the hold of a colleague or a crashed script, by the name that describe shows
 			kubectl distlock release lockclaim/staging-x7k2pq9d`),
 		Args:              cli.CheckArguments,
@@ -54,25 +56,30 @@ not prove that the lock was held throughout: $DISTLOCK_CLAIM also returns 0 afte
 
 func (o *releaseOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
 	o.Command = []string{"release"}
-	o.Ends = true
+	o.Shortens = func(*v1alpha1.LockClaim) bool { return true }
 	claim, err := o.Find(ctx, c, args)
 	if errors.Is(err, claimant.ErrEnded) {
-		c.Infof("%v: nothing to release", err)
 		warnIfStillHeld(ctx, c, args)
-		return nil
+		return cli.ExitWith(cli.ExitLost, "%w. Unless you have already released it, another holder may have overlapped", err)
 	}
 	if err != nil {
 		return err
 	}
-	if err := claimant.Announce(ctx, c, claim, args, "Release"); err != nil {
+	if err := claimant.Announce(ctx, c, claim, "Release"); err != nil {
 		return err
+	}
+	var notHeld error
+	if claim.Status.FencingToken != 0 { // the deletion would hide how the hold has ended
+		_, notHeld = claimant.CheckHeld(ctx, c, claim)
 	}
 	if err := claimant.DeleteClaim(ctx, c, claim); err != nil {
 		return err
 	}
 	switch {
-	case lockclaim.IsLost(claim):
-		return cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted, but had already lost DistLock %q: another holder may have overlapped", claim.Name, claim.Spec.LockName)
+	case cli.ExitCode(notHeld) == cli.ExitLost:
+		return fmt.Errorf("%w, so the work may have run without the lock. The claim is now deleted", notHeld)
+	case notHeld != nil:
+		return fmt.Errorf("released DistLock %q, but cannot tell whether it was held throughout: %w", claim.Spec.LockName, notHeld)
 	case lockclaim.IsWaiting(claim):
 		c.Infof("withdrew the waiting request for DistLock %q", claim.Spec.LockName)
 	case printers.IsTerminal(c.Stdout):
@@ -86,8 +93,8 @@ func warnIfStillHeld(ctx context.Context, c *cli.Cluster, args []string) {
 	if len(args) > 0 {
 		return
 	}
-	own, _, _ := claimant.OwnHolds(ctx, c, os.Getenv(v1alpha1.LockNameEnv)) // the warning is optional
+	own, _ := claimant.OwnHolds(ctx, c, os.Getenv(v1alpha1.LockNameEnv)) // the warning is optional
 	for _, claim := range own {
-		c.Infof("warning: you have a later hold of DistLock %q; to release it, run: %s", claim.Spec.LockName, c.Suggest("release", "lockclaim/"+claim.Name))
+		c.Infof("warning: you have a later hold of DistLock %q; once its work has stopped, run: %s", claim.Spec.LockName, claimant.ReleaseCommand(c, claim))
 	}
 }

@@ -121,6 +121,8 @@ func TestReservation_SuccessorIsNotSelected(t *testing.T) {
 	}
 	script(successor, deploy).expectSuccess(t)
 	script(successor, "run db -- $plugin "+deploy).expectSuccess(t)
+	markOnTerminal(t, ns, "ledger")
+	script(late, deploy).expectExit(t, cli.ExitLost, "later")
 	script(lateElsewhere, deploy).expectSuccess(t)
 	otherClaim, _, _ := strings.Cut(distlock(t, ns, "acquire", "db").expectSuccess(t).out, "\n")
 	script(otherClaim, deploy).expectSuccess(t)

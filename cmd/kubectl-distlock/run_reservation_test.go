@@ -18,14 +18,14 @@ import (
 func TestRun_UnderOwnReservation(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
-	distlock(t, ns, "acquire", "ledger", "--for", "9m", "--claim", "mine").expectSuccess(t)
+	reserve(t, ns, "ledger", "mine", "--for", "9m")
 	token := fmt.Sprintln(claimNamed(t, ns, "mine").Status.FencingToken)
 	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "you hold ledger yourself", "add --reentrant")
 	distlock(t, ns, "run", "ledger", "--reentrant", "--", "printenv", v1alpha1.TokenEnv).expectExit(t, 0, token, "the reservation ends in")
 	as(t, "bob", ns, "run", "ledger", "--reentrant", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld)
 	r := startRun(t, ns, ignoresSIGTERM, "--reentrant")
 	r.group(t)
-	distlock(t, ns, "release", "ledger").expectSuccess(t)
+	distlock(t, ns, "release", "lockclaim/mine").expectSuccess(t)
 	r.awaitExit(t, cli.ExitLost)
 }
 
@@ -34,7 +34,7 @@ func TestRun_UnderPartOfReservation(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
 	lockIn(t, ns, "legal")
-	distlock(t, ns, "acquire", "ledger,legal", "--for", "9m").expectSuccess(t)
+	reserve(t, ns, "ledger,legal", "mine", "--for", "9m")
 	distlock(t, ns, "run", "ledger", "--reentrant", "--", "true").expectExit(t, 0, "extend ledger,legal --for 1h")
 }
 
@@ -43,13 +43,13 @@ func TestRun_UnderPartOfRevokedReservation(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
 	lockIn(t, ns, "legal")
-	distlock(t, ns, "acquire", "ledger,legal", "--for", "1h").expectSuccess(t)
+	reserve(t, ns, "ledger,legal", "mine", "--for", "1h")
 	r := startRun(t, ns, "echo 1; exec sleep 600", "--reentrant")
 	r.until(t, "1")
 	distlock(t, ns, "revoke", "legal").expectSuccess(t)
 	r.awaitExit(t, cli.ExitLost)
-	distlock(t, ns, "run", "ledger", "--reentrant", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "was revoked", "release ledger,legal")
-	distlock(t, ns, "release", "ledger,legal").expectSuccess(t)
+	distlock(t, ns, "run", "ledger", "--reentrant", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "was revoked", "release lockclaim/mine")
+	distlock(t, ns, "release", "lockclaim/mine").expectExit(t, cli.ExitLost)
 	distlock(t, ns, "run", "ledger", "--reentrant", "--", "true").expectSuccess(t)
 }
 
@@ -57,7 +57,7 @@ func TestRun_UnderPartOfRevokedReservation(t *testing.T) {
 func TestRun_StopsBeforeReservationEnds_Slow(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
-	distlock(t, ns, "acquire", "ledger", "--for", "25s", "--claim", "mine").expectSuccess(t)
+	reserve(t, ns, "ledger", "mine", "--for", "25s")
 	first := lockclaim.HoldEnd(claimNamed(t, ns, "mine"))
 	r := startRun(t, ns, `trap '' TERM; while :; do date +%s%N; sleep 0.05; done`, "--reentrant")
 	r.until(t, "1")
@@ -76,7 +76,7 @@ func TestRun_ReentrantSelectsSlot(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "preview", func(l *v1alpha1.DistLock) { l.Spec.Slots = []string{"one", "two", "three"} })
-	distlock(t, ns, "acquire", "preview").expectSuccess(t)
+	reserve(t, ns, "preview", "first")
 	second := distlock(t, ns, "acquire", "preview", "--claim", "second").expectSuccess(t).out
 	deploy := func(exports string) result {
 		cmd := process(t, ns, "run", "preview", "--reentrant", "--", "printenv", v1alpha1.SlotEnv)
@@ -86,6 +86,8 @@ func TestRun_ReentrantSelectsSlot(t *testing.T) {
 	}
 	deploy(second).expectExit(t, 0, "two\n")
 	onlyClaim, _, _ := strings.Cut(second, "\n")
+	deploy("").expectExit(t, 0, "one\n") // the second is a script's
+	markOnTerminal(t, ns, "second")
 	deploy("").expectExit(t, cli.ExitUsage, "you have 2 holds", onlyClaim)
 	deploy(onlyClaim).expectExit(t, 0, "two\n")
 

@@ -81,7 +81,7 @@ func TestTerminal_AcquirePrintsReleaseHint(t *testing.T) {
 	cmd := pluginScript(t, ns, `$plugin lock ledger; echo done`)
 	_, screen := onTerminal(t, cmd)
 	_, release, _ := strings.Cut(screen.until(t, "kubectl distlock release "), "kubectl distlock ")
-	if seen := strings.Join(screen.seen, "\n"); !strings.HasPrefix(release, "release ledger ") || strings.Contains(seen, "export") {
+	if seen := strings.Join(screen.seen, "\n"); !strings.HasPrefix(release, "release lockclaim/ledger-") || strings.Contains(seen, "export") {
 		t.Errorf("printed %q", seen)
 	}
 	fixture.Must(t, cmd.Wait())

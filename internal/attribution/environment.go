@@ -24,11 +24,6 @@ func PipelineJob(getenv func(string) string) string {
 	return cmp.Or(getenv("GITHUB_JOB"), getenv("CI_JOB_NAME"), getenv("STAGE_NAME"))
 }
 
-// InJenkins reports whether the environment is that of a Jenkins build.
-func InJenkins(getenv func(string) string) bool {
-	return strings.HasPrefix(getenv("BUILD_TAG"), "jenkins-")
-}
-
 // PipelineRun returns the pipeline run that the environment describes, or the zero value.
 func PipelineRun(getenv func(string) string) v1alpha1.Attribution {
 	words := func(all ...string) string { return strings.Join(printable.Words(strings.Join(all, " ")), " ") }
@@ -43,7 +38,7 @@ func PipelineRun(getenv func(string) string) v1alpha1.Attribution {
 		return v1alpha1.Attribution{
 			DeclaredUser: getenv("GITLAB_USER_LOGIN"), Reason: words(getenv("CI_PROJECT_PATH"), getenv("CI_COMMIT_REF_NAME")), Link: getenv("CI_PIPELINE_URL"),
 		}
-	case InJenkins(getenv):
+	case strings.HasPrefix(getenv("BUILD_TAG"), "jenkins-"):
 		return v1alpha1.Attribution{ // BUILD_USER_ID requires the plugin build-user-vars
 			DeclaredUser: cmp.Or(getenv("BUILD_USER_ID"), getenv("CHANGE_AUTHOR"), getenv("BUILD_TAG")),
 			Reason:       words(getenv("JOB_NAME"), getenv("BUILD_DISPLAY_NAME")), Link: getenv("BUILD_URL"),

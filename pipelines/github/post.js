@@ -37,7 +37,7 @@ async function post() {
     if (running) print(`The lock stays held until these processes have ended, and for at most its ttl after the job: ${running.join(", ")}\n`);
   });
   if (stopReason) fail(exitLost, "The job was stopped, because its hold of the lock was revoked, lost or about to end. This step's log has the reason.");
-  else if (heldCode !== 0) fail(heldCode, "The lock is not known to have been held throughout, so another holder may have overlapped.");
+  else if (heldCode !== 0 || code === exitLost) fail(heldCode || code, "The lock is not known to have been held throughout, so another holder may have overlapped.");
   else if (code) fail(code, "The lock was not released. The hold ends when its ttl has elapsed.");
 }
 

@@ -131,14 +131,14 @@ func TestGitHub_KilledRunner(t *testing.T) {
 func TestGitHub_CanceledWhileWaiting(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)
-	r.admin(t, "kubectl distlock acquire staging")
+	r.admin(t, "kubectl distlock acquire staging --claim person")
 	worker := r.githubJob(t, "")
 	r.untilWaiting(t, 1)
 	fixture.Must(t, syscall.Kill(worker.PID(), syscall.SIGUSR2))
 	r.expectStep(t, "main", 130)
 	r.expectStep(t, "post", 0)
 	r.untilWaiting(t, 0)
-	r.admin(t, "kubectl distlock release staging") // it fails unless the person still has the hold
+	r.admin(t, "kubectl distlock release lockclaim/person") // it fails unless the person still has the hold
 }
 
 // The command of a canceled step outlives the post step. Each variant shows only one sign of belonging to the job. The hold

@@ -10,6 +10,9 @@ import (
 
 const guidePage = "docs/tasks/environments.md"
 
+// exportClaim names the holder's claim. It stands in for the confirmation of a person, because the tests have no terminal.
+const exportClaim = `export DISTLOCK_CLAIM="$(kubectl get distlock staging -o jsonpath='{.metadata.namespace}/{.status.holders[0].ref.name}/{.status.holders[0].ref.uid}')"` + "\n"
+
 // A person, a pipeline and a run of the CronJob hold the lock one after the other.
 func TestGuide_SharedEnvironment(t *testing.T) {
 	t.Parallel()
@@ -21,7 +24,7 @@ func TestGuide_SharedEnvironment(t *testing.T) {
 	r.untilWaiting(t, 1)
 	r.admin(t, "kubectl create job reset-now --from=cronjob/reset")
 	r.untilWaiting(t, 2)
-	r.admin(t, env.Commands(t, guidePage, "finish"))
+	r.admin(t, exportClaim+env.Commands(t, guidePage, "finish"))
 	expectExit(t, pipeline, 0)
 	if suspended := r.admin(t, "kubectl get job reset-now -o jsonpath={.spec.suspend}"); suspended != "true" {
 		t.Errorf("the Job has spec.suspend %s while the pipeline holds the lock", suspended)
@@ -50,6 +53,6 @@ func TestGuide_KilledWaiter(t *testing.T) {
 	r.admin(t, `kubectl wait lockclaim/killed --timeout=1m --for=jsonpath='{.metadata.annotations.distlock\.dev/unconfirmed}'=true`)
 	killed.Kill()
 	r.untilLock(t, "with the first alone", func(s v1alpha1.DistLockStatus) bool { return len(s.Queue) == 1 && s.Queue[0].Owner == first.Owner })
-	r.admin(t, "kubectl distlock release staging")
+	r.admin(t, exportClaim+"kubectl distlock release staging")
 	expectExit(t, alive, 0)
 }

@@ -1,7 +1,6 @@
 package claimant
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -16,18 +15,16 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 // The annotations with which acquire records its Caller, in addition to the attribution. A stored claim can lack any of them.
 const (
-	originAnnotation    = "distlock.dev/origin"
-	jobAnnotation       = "distlock.dev/pipeline-job"
-	runnerAnnotation    = "distlock.dev/pipeline-runner"
-	executionAnnotation = "distlock.dev/pipeline-execution"
-	lineageAnnotation   = "distlock.dev/processes"
-	terminalAnnotation  = "distlock.dev/on-terminal"
+	originAnnotation   = "distlock.dev/origin"
+	jobAnnotation      = "distlock.dev/pipeline-job"
+	terminalAnnotation = "distlock.dev/on-terminal"
 )
 
 // The kinds of origin.
@@ -44,12 +41,7 @@ const callerTimeout = 10 * time.Second
 type Caller struct {
 	v1alpha1.Attribution
 	origin string // empty if unknown
-	job    string // within a pipeline run
-	// runner and execution tell apart the jobs of a matrix, which can have one name. Each is empty if unknown.
-	runner, execution string
-	// processes are those of this command. They are unknown in Jenkins, and for the caller of a stored claim.
-	processes  ancestry
-	onTerminal bool // outside a pipeline
+	job    string // within a pipeline run; only for display, because the legs of a matrix have one name
 }
 
 // FindCaller returns the caller of this command.
@@ -63,49 +55,18 @@ func (f *AttributionFlags) Caller(ctx context.Context, c *cli.Cluster) Caller {
 	if run := attribution.PipelineRun(os.Getenv); run != (v1alpha1.Attribution{}) {
 		me.origin = runPrefix + digest(run.Link)
 		me.job = fmt.Sprintf("%.128s", attribution.StorableText(attribution.PipelineJob(os.Getenv)))
-		me.runner = digestIfSet(os.Getenv("RUNNER_NAME"))
-		me.execution = digestIfSet(executionID())
-		if !attribution.InJenkins(os.Getenv) { // there, the wrapper of a finished step is still running during the next one
-			me.processes = ownAncestry()
-		}
 		return me
 	}
 	if id := homeID(); id != "" {
 		me.origin = homePrefix + digest(id)
 	}
-	me.processes = ownAncestry()
-	me.onTerminal = me.processes.hasTerminal()
 	return me
-}
-
-// executionID returns a value that the steps of a pipeline's job share. Where the pipeline sets none, the jobs usually
-// have their own hosts, or their own executors in Jenkins. It returns "" in a step on GitHub that cannot know the value:
-// a container action has its own host, and a workflow can replace the runner's tracking ID.
-func executionID() string {
-	trackingID, isSet := os.LookupEnv("RUNNER_TRACKING_ID")
-	isTracked := isSet && os.Getenv("ACT") == "" // act gives every job an empty value
-	isContainerAction := os.Getenv("GITHUB_WORKSPACE") == "/github/workspace"
-	switch {
-	case strings.HasPrefix(trackingID, "github_"):
-		return trackingID
-	case isTracked, isContainerAction:
-		return ""
-	}
-	host, _ := os.Hostname() // the job's name is compared too
-	return cmp.Or(os.Getenv("CI_JOB_ID"), host+"/"+os.Getenv("EXECUTOR_NUMBER"))
 }
 
 // InPipeline reports whether this command is part of a pipeline run.
 func InPipeline() bool { return attribution.PipelineRun(os.Getenv) != (v1alpha1.Attribution{}) }
 
 func digest(text string) string { return fmt.Sprintf("%.12x", sha256.Sum256([]byte(text))) }
-
-func digestIfSet(text string) string {
-	if text == "" {
-		return ""
-	}
-	return digest(text)
-}
 
 // homeID returns a random value that is kept in the user's configuration directory, or "" if that is not writable.
 func homeID() string {
@@ -128,20 +89,16 @@ func homeID() string {
 // Annotate records the caller in a new claim.
 func (me Caller) Annotate(claim *v1alpha1.LockClaim) {
 	lockclaim.Annotate(claim, me.Attribution)
-	for key, value := range map[string]string{
-		originAnnotation:    me.origin,
-		jobAnnotation:       me.job,
-		runnerAnnotation:    me.runner,
-		executionAnnotation: me.execution,
-		lineageAnnotation:   strings.Join(me.processes.lineage(), ","),
-	} {
+	for key, value := range map[string]string{originAnnotation: me.origin, jobAnnotation: me.job} {
 		if value != "" {
 			metav1.SetMetaDataAnnotation(&claim.ObjectMeta, key, value)
 		}
 	}
-	if me.onTerminal {
-		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, terminalAnnotation, "true")
-	}
+}
+
+// MarkOnTerminal records in a new claim that acquire will not print it, because its output is a terminal.
+func MarkOnTerminal(claim *v1alpha1.LockClaim) {
+	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, terminalAnnotation, "true")
 }
 
 func callerOf(claim *v1alpha1.LockClaim) Caller {
@@ -149,8 +106,6 @@ func callerOf(claim *v1alpha1.LockClaim) Caller {
 		Attribution: lockclaim.AttributionOf(claim),
 		origin:      claim.Annotations[originAnnotation],
 		job:         claim.Annotations[jobAnnotation],
-		runner:      claim.Annotations[runnerAnnotation],
-		execution:   claim.Annotations[executionAnnotation],
 	}
 }
 
@@ -199,30 +154,13 @@ func login(userAndHost string) string {
 	return userAndHost[:max(strings.LastIndexByte(userAndHost, '@'), 0)]
 }
 
-// isOtherJobs reports whether one of the caller's claims is from another job of the same pipeline run.
-func (me Caller) isOtherJobs(claim *v1alpha1.LockClaim) bool {
-	creator := callerOf(claim)
-	otherName := creator.job != "" && creator.job != me.job
-	otherRunner := creator.runner != "" && creator.runner != me.runner
-	otherExecution := creator.execution != "" && me.execution != "" && creator.execution != me.execution
-	return otherName || otherRunner || otherExecution
+// MayShare reports whether run --reentrant may work under one of the caller's claims. A script was given its claim, and
+// must pass it on, because another of the user's scripts can hold the lock too. A person at a terminal was given none.
+func MayShare(claim *v1alpha1.LockClaim) bool {
+	return isInEnv(claim) || claim.Annotations[terminalAnnotation] != ""
 }
 
-// isOtherScripts reports whether one of the caller's claims is from another script or terminal that is still running.
-func (me Caller) isOtherScripts(claim *v1alpha1.LockClaim) bool {
-	return me.processes.isOutside(strings.SplitN(claim.Annotations[lineageAnnotation], ",", maxLineage))
-}
-
-// mayEnd reports whether a lock's name is enough to release one of the caller's claims.
-func (me Caller) mayEnd(claim *v1alpha1.LockClaim) bool {
-	return !me.isOtherJobs(claim) && !me.isOtherScripts(claim)
-}
-
-// mayShare reports whether a lock's name is enough to work under one of the caller's claims. A person can reserve a lock
-// in one terminal, and use it from elsewhere.
-func (me Caller) mayShare(claim *v1alpha1.LockClaim) bool {
-	return me.mayEnd(claim) || claim.Annotations[terminalAnnotation] != ""
-}
+func isInEnv(claim *v1alpha1.LockClaim) bool { return Handle(claim) == os.Getenv(enclosing.ClaimEnv) }
 
 // Describe says whose claim it is, as in `anna, until 17:00, load test [user anna (authenticated), …]`.
 func Describe(claim *v1alpha1.LockClaim) string {

@@ -1,23 +1,10 @@
 package claimant
 
 import (
-	"os"
-	"strings"
 	"testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
-
-// act gives every job an empty tracking ID, so its jobs are told apart by their hosts.
-func TestExecutionID_Act(t *testing.T) {
-	t.Setenv("ACT", "true")
-	t.Setenv("RUNNER_TRACKING_ID", "")
-	t.Setenv("CI_JOB_ID", "")
-	host, err := os.Hostname()
-	if got := executionID(); err != nil || !strings.Contains(got, host) {
-		t.Errorf("got %q, want the host %q (error %v)", got, host, err)
-	}
-}
 
 func TestCaller_SameOrDifferent(t *testing.T) {
 	caller := func(user, declared, origin string) Caller {

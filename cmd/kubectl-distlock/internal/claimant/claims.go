@@ -37,6 +37,12 @@ func DeleteCommand(c *cli.Cluster, claim *v1alpha1.LockClaim) string {
 	return c.Qualify(fmt.Sprintf("kubectl delete -n %s lockclaim %s", claim.Namespace, claim.Name))
 }
 
+// ReleaseCommand returns the command that releases a claim from acquire. It names the claim, so that it also works in a
+// script, and cannot end a later hold.
+func ReleaseCommand(c *cli.Cluster, claim *v1alpha1.LockClaim) string {
+	return c.Suggest("release", "lockclaim/"+claim.Name)
+}
+
 // CreateClaim creates a claim exactly once, despite lost responses (rule: lost replies). It continues after ctx ends,
 // so that the caller can delete a claim that was created.
 func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
@@ -60,7 +66,7 @@ func findOwnClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim
 	found, err := ReadClaim(ctx, c, claim.Name)
 	if err == nil && found.Annotations[AttemptAnnotation] != claim.Annotations[AttemptAnnotation] {
 		err = cli.ExitWith(cli.ExitFailed, "--claim: LockClaim %q already exists: choose another name, or, once the work under that claim has stopped, run %s",
-			claim.Name, c.Suggest("release", "lockclaim/"+claim.Name))
+			claim.Name, ReleaseCommand(c, claim))
 	}
 	return found, err
 }

@@ -39,17 +39,17 @@ func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) (enclosing.
 	if claimant.InPipeline() {
 		return nil, nil
 	}
-	own, concurrent, _ := claimant.OwnHolds(ctx, c, names) // after an error, the request queues as any other
+	own, _ := claimant.OwnHolds(ctx, c, names) // after an error, the request queues as any other
 	for _, claim := range own {
 		if lockclaim.IsRevoked(claim) {
-			c.Infof("you hold DistLock %q, but it was revoked, so stop its work and run: %s", claim.Spec.LockName, c.Suggest("release", claim.Spec.LockName))
+			c.Infof("you hold DistLock %q, but it was revoked, so stop its work and run: %s", claim.Spec.LockName, claimant.ReleaseCommand(c, claim))
 		}
 	}
 	outer := enclosing.FromEnv("")
-	if len(own)+len(concurrent) == 0 || enclosesAll(ctx, c, outer, names) {
+	if len(own) == 0 || enclosesAll(ctx, c, outer, names) {
 		return nil, nil
 	}
-	own, err := claimant.SelectToShare(ctx, c, own, concurrent, names)
+	own, err := claimant.SelectToShare(ctx, c, own, names)
 	for _, claim := range own {
 		outer = outer.With(claim.Spec.LockName, claim.Status.FencingToken, enclosing.Owner(protocol.ClaimOwner(claim.UID)))
 	}
@@ -88,11 +88,12 @@ func (o *runOptions) suggestReentrant(ctx context.Context, c *cli.Cluster, names
 	}
 	held := own.Spec.LockName
 	c.Infof("you hold %s yourself: %s", protocol.PrintableName(held), attribution.Summary(lockclaim.AttributionOf(own), "you", time.Now()))
-	if o.once == "" && held == names && !claimant.InPipeline() && !lockclaim.IsRevoked(own) {
+	shareable := claimant.MayShare(own) && !claimant.InPipeline() && !lockclaim.IsRevoked(own)
+	if o.once == "" && held == names && shareable {
 		c.Infof("to run under that hold instead of waiting for it, add --reentrant")
 		return
 	}
-	c.Infof("to release that hold instead of waiting for it, stop its work and run: %s", c.Suggest("release", held))
+	c.Infof("to release that hold instead of waiting for it, stop its work and run: %s", claimant.ReleaseCommand(c, own))
 }
 
 // reservation follows the end time of the claim that a reentrant command runs under. It is safe for concurrent use.
