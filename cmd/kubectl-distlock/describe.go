@@ -122,7 +122,7 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 		p.field("Blocked", protocol.ErrBehindParent.Error())
 	}
 	if u.Lock.Spec.PerKey {
-		p.field("Busy Keys", busyKeys(ctx, c, u.Lock))
+		describeKeys(ctx, c, p, u.Lock)
 	}
 	describeHolders(p, u)
 	describeOutlook(p, u, report)
@@ -139,20 +139,29 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 	return err
 }
 
-// busyKeys counts the per-key locks of a parent that have a holder or a waiter, and names the first few.
-func busyKeys(ctx context.Context, c *cli.Cluster, parent *v1alpha1.DistLock) string {
-	keys, err := c.Inspector().BusyKeys(ctx, parent)
-	if err != nil {
-		return fmt.Sprintf("cannot be read: %v", err)
+// describeKeys counts the keys of a parent that have a holder or a waiter, and names the first few. It names all keys that
+// do not follow the parent, because a user must repeat a change for each of them.
+func describeKeys(ctx context.Context, c *cli.Cluster, p *page, parent *v1alpha1.DistLock) {
+	busy, detached, err := c.Inspector().NotableKeys(ctx, parent)
+	switch {
+	case err != nil:
+		p.field("Busy Keys", fmt.Sprintf("cannot be read: %v", err))
+	case len(busy) == 0:
+		p.field("Busy Keys", cli.None)
+	default:
+		p.field("Busy Keys", fmt.Sprintf("%d (%s)", len(busy), diagnosis.Summarize(lockNames(busy))))
 	}
-	if len(keys) == 0 {
-		return cli.None
+	if len(detached) > 0 {
+		p.field("Detached Keys", strings.Join(lockNames(detached), ", "))
 	}
-	names := make([]string, len(keys))
-	for i, l := range keys {
+}
+
+func lockNames(locks []*v1alpha1.DistLock) []string {
+	names := make([]string, len(locks))
+	for i, l := range locks {
 		names[i] = l.Name
 	}
-	return fmt.Sprintf("%d (%s)", len(names), diagnosis.Summarize(names))
+	return names
 }
 
 func describeProblems(p *page, c *cli.Cluster, problems []diagnosis.Problem) {

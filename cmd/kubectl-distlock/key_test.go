@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -104,31 +105,41 @@ func TestPerKey_DescribeParent(t *testing.T) {
 	untilPageHas(t, ns, "Busy Keys: 4 (orders.a, orders.b, orders.c and 1 more)", "describe", "orders")
 }
 
-// A busy key follows its parent, unless a user has created, edited or applied it. An apply counts even with the inherited value.
+// A busy key follows its parent until a user detaches it, with the command in the rejection of an edit. describe and doctor
+// then name it, and the manual's commands reattach it.
 func TestPerKey_KeysFollowParent(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
-	parent := lockIn(t, ns, "tables", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, Capacity: ptr.To[int32](3), MaxHoldSeconds: ptr.To[int32](600)}))
-	lockIn(t, ns, "tables.created", withCapacity(3))
-	for _, key := range []string{"applied", "server-side", "edited", "generated"} {
-		distlock(t, ns, "acquire", "tables", "--key", key).expectSuccess(t)
+	parent := lockIn(t, ns, "orders", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, Capacity: ptr.To[int32](3)}))
+	lockIn(t, ns, "orders.created", withCapacity(3))
+	for _, key := range []string{"vip", "generated"} {
+		distlock(t, ns, "acquire", "orders", "--key", key).expectSuccess(t)
 	}
-	const manifest = `{"apiVersion": "distlock.dev/v1alpha1", "kind": "DistLock", "metadata": {"name": "tables.%s"}, "spec": {"capacity": 3}}`
-	for _, command := range []string{
-		"echo '" + fmt.Sprintf(manifest, "applied") + "' | kubectl apply -f -",
-		"echo '" + fmt.Sprintf(manifest, "server-side") + "' | kubectl apply --server-side -f -",
-		`kubectl patch distlock tables.edited --type=merge -p '{"spec": {"maxHoldSeconds": null}}'`,
-	} {
-		testEnv.Shell(t, t.TempDir(), ns, command)
+	key := untilLock(t, ns, "orders.vip", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	rejection := admin.Patch(t.Context(), key, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"capacity":2}}`)))
+	_, detach, found := strings.Cut(fmt.Sprint(rejection), "first detach it: ")
+	if !found {
+		t.Fatalf("the edit got %v", rejection)
 	}
+	testEnv.Shell(t, t.TempDir(), ns, detach)
+	const manifest = `{"apiVersion": "distlock.dev/v1alpha1", "kind": "DistLock", "metadata": {"name": "orders.vip"}, "spec": {"capacity": 2}}`
+	testEnv.Shell(t, t.TempDir(), ns, "echo '"+manifest+"' | kubectl apply --server-side --force-conflicts -f -")
+
 	fixture.Must(t, admin.Patch(t.Context(), parent, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"capacity":1,"allowedNamespaces":["billing"]}}`))))
-	for key, want := range map[string]int32{"created": 3, "applied": 3, "server-side": 3, "edited": 3, "generated": 1} {
-		l := untilLock(t, ns, "tables."+key, "updated", func(l *v1alpha1.DistLock) bool { return key == "created" || len(l.Spec.AllowedNamespaces) > 0 })
-		if *l.Spec.Capacity != want {
-			t.Errorf("the %s key has the capacity %d, want %d", key, *l.Spec.Capacity, want)
-		}
+	hasCapacity := func(name string, want int32) {
+		untilLock(t, ns, name, fmt.Sprint("at capacity ", want), func(l *v1alpha1.DistLock) bool { return *l.Spec.Capacity == want })
 	}
-	distlock(t, ns, "run", "tables", "--key", "generated", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld)
+	hasCapacity("orders.generated", 1)
+	hasCapacity("orders.vip", 2)
+	hasCapacity("orders.created", 3)
+	distlock(t, ns, "run", "orders", "--key", "generated", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld)
+	distlock(t, ns, "run", "orders", "--key", "vip", "--no-wait", "--", "true").expectSuccess(t)
+	untilPageHas(t, ns, "Detached Keys: orders.created, orders.vip", "describe", "orders")
+	untilPageHas(t, ns, "orders.vip does not follow its parent", "doctor")
+
+	testEnv.Shell(t, t.TempDir(), ns, env.Commands(t, "docs/tasks/per-key.md", "reattach"))
+	hasCapacity("orders.vip", 1)
+	distlock(t, ns, "run", "orders", "--key", "vip", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld)
 }
 
 // A key that must be free to get its parent's slots grants nothing until then, not even to a client that writes its own grants.

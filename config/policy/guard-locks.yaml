@@ -41,7 +41,7 @@ spec:
     messageExpression: >
       'metadata.annotations[' + variables.hookAnnotations[0] + ']: this lock is a hook, so each release would delete it and discard '
       + (variables.hasRecords ? 'its run-once records' : 'the run-once records of its keys')
-      + '; create the lock outside the release, or render it only if it is missing. To delete it anyway, first remove the hook annotation:'
+      + '; create the lock outside the release. To delete it anyway, first remove the hook annotation:'
       + ' kubectl annotate -n ' + request.namespace + ' distlock ' + oldObject.metadata.name + ' ' + variables.hookAnnotations.map(k, k + '-').join(' ')
     reason: Forbidden
 ---

@@ -57,25 +57,29 @@ func LockForKey(parent *v1alpha1.DistLock, name string) *v1alpha1.DistLock {
 	if token := parent.Status.FencingToken; token > before.Version && spec.Hub == nil {
 		spec.MinFencingToken = max(spec.MinFencingToken, token+1)
 	}
-	annotations := map[string]string{v1alpha1.InheritedSettingsAnnotation: inheritedRecord(spec).String()}
-	if spec.Hub != nil {
-		annotations[v1alpha1.InheritedHubAnnotation] = spec.Hub.Name
-	}
-	return &v1alpha1.DistLock{
-		ObjectMeta: metav1.ObjectMeta{Namespace: parent.Namespace, Name: name, Annotations: annotations, OwnerReferences: []metav1.OwnerReference{{
+	key := &v1alpha1.DistLock{
+		ObjectMeta: metav1.ObjectMeta{Namespace: parent.Namespace, Name: name, OwnerReferences: []metav1.OwnerReference{{
 			APIVersion: v1alpha1.GroupVersion.String(), Kind: "DistLock", Name: parent.Name, UID: parent.UID, Controller: new(true),
 		}}},
 		Spec: spec,
 	}
+	markAsCopy(key)
+	return key
 }
 
-// ParentRef returns the parent of a per-key lock, or nil for a lock that a user created.
+// ParentRef returns the parent of a per-key lock, or nil for a lock that a user has created or detached.
 func ParentRef(l *v1alpha1.DistLock) *metav1.OwnerReference {
 	owner := metav1.GetControllerOfNoCopy(l)
 	if owner == nil || owner.Kind != "DistLock" || owner.Name != ParentOf(l.Name) {
 		return nil
 	}
 	return owner
+}
+
+// IsDetachedKey reports whether a lock has the name of one of a parent's keys, but no owner. It follows nothing.
+func IsDetachedKey(l, parent *v1alpha1.DistLock) bool {
+	isNamedAsKey := l.Namespace == parent.Namespace && ParentOf(l.Name) == parent.Name
+	return parent.Spec.PerKey && isNamedAsKey && ParentRef(l) == nil
 }
 
 // IsUnusedKey reports whether a lock is a per-key lock that has yet to issue its first token. A writer must apply

@@ -121,7 +121,7 @@ func TestPerKey_FollowsParentToHub(t *testing.T) {
 		}, "new"},
 		"own hub":        {func(l *v1alpha1.DistLock) { l.Spec.Hub.Name = "own" }, "own"},
 		"no parent":      {func(l *v1alpha1.DistLock) { l.OwnerReferences = nil }, "old"},
-		"earlier parent": {func(l *v1alpha1.DistLock) { l.OwnerReferences[0].UID = "0" }, "old"},
+		"earlier parent": {func(l *v1alpha1.DistLock) { l.OwnerReferences[0].UID = "0" }, "new"},
 	} {
 		key := LockForKey(atHub("old"), "orders.4711")
 		key.Generation = 2

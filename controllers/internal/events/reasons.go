@@ -25,6 +25,7 @@ const (
 	Paused             = "LockPaused"
 	Resumed            = "LockResumed"
 	HubUnavailable     = "HubUnavailable"
+	KeyDetached        = "KeyDetached"
 	HubAvailable       = "HubAvailable"
 	Adopted            = "TakenIn"
 	AdoptionFailed     = "NotTakenIn"

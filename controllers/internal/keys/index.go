@@ -103,6 +103,13 @@ func (x *Index) Forget(key types.NamespacedName) []types.NamespacedName {
 	return x.evict(backlogEvictions)
 }
 
+// HasKeys reports whether any key of a parent with this name exists or is being created.
+func (x *Index) HasKeys(parent types.NamespacedName) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.perParent[parent] > 0
+}
+
 // evict selects idle keys while there is pressure and fewer than limit evictions are pending.
 func (x *Index) evict(limit int) (evicted []types.NamespacedName) {
 	for len(x.keys)-len(x.evictions) > min(pressureThreshold, x.maxKeys()/2) && len(x.idle) > 0 && len(x.evictions) < limit {

@@ -22,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/keys"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
@@ -31,10 +32,11 @@ import (
 
 // keyWriter creates, updates and deletes per-key locks.
 type keyWriter struct {
-	cluster *Cluster
-	keys    *keys.Index
-	index   *queue.Index
-	tracker *tracker.Tracker
+	cluster  *Cluster
+	keys     *keys.Index
+	index    *queue.Index
+	tracker  *tracker.Tracker
+	reporter *report.Reporter
 }
 
 // createKey creates a requested per-key lock and returns its snapshot. It returns ErrStale if the new lock is already

@@ -39,6 +39,9 @@ func (w *keyWriter) deleteIfIdle(ctx context.Context, d *decision) (time.Duratio
 	if left := w.keys.RetentionOf(d.Key) - w.tracker.IdleFor(d.Stored.UID); left > 0 {
 		return left, nil
 	}
+	if !protocol.IsKnownCopy(d.Stored) { // its settings may be a user's, and followParent has yet to detach it
+		return 0, nil
+	}
 	if err := w.saveTokenInParent(ctx, types.NamespacedName{Namespace: d.Key.Namespace, Name: parent.Name}, state.TokenToKeep()); err != nil {
 		return 0, err
 	}

@@ -17,7 +17,6 @@ import (
 	"fmt"
 	"slices"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
@@ -74,7 +73,7 @@ func (w *keyWriter) followParent(ctx context.Context, s snapshot, decided protoc
 		log.FromContext(ctx).Error(err, "can't update a per-key lock from its parent; retrying soon", "lock", s.Key.String())
 		s.recheckAfter(PollInterval)
 		s.State.BehindParent = protocol.IsBehindParent(s.Lock, parent)
-		if s.State.BehindParent { // otherwise only the key's annotations are outdated, which delays no request
+		if s.State.BehindParent { // otherwise only the key's metadata is outdated, which delays no request
 			s.UpdateRejection = err
 		}
 		return s, nil
@@ -91,14 +90,14 @@ func (w *keyWriter) update(ctx context.Context, next *v1alpha1.DistLock) error {
 		return err
 	}
 	stored.ResourceVersion = next.ResourceVersion
-	stored.Spec = next.Spec
-	for _, name := range protocol.InheritanceAnnotations {
-		delete(stored.Annotations, name)
-		if value := next.Annotations[name]; value != "" {
-			metav1.SetMetaDataAnnotation(&stored.ObjectMeta, name, value)
-		}
+	protocol.ApplyInheritance(stored, next)
+	if err := w.cluster.Client.Update(ctx, stored); err != nil {
+		return err
 	}
-	return w.cluster.Client.Update(ctx, stored)
+	if protocol.ParentRef(stored) == nil {
+		w.reporter.KeyDetached(stored)
+	}
+	return nil
 }
 
 // checkParents marks the keys of a multi-lock request that are behind their parents, which their own reconciles then
@@ -143,7 +142,7 @@ func (w *Watches) enqueueExistingKeys(q workQueue, parent *v1alpha1.DistLock) {
 		return
 	}
 	for i := range locks.Items {
-		if owner := protocol.ParentRef(&locks.Items[i]); owner != nil && owner.UID == parent.UID {
+		if owner := protocol.ParentRef(&locks.Items[i]); owner != nil && owner.Name == parent.Name {
 			enqueue(q, client.ObjectKeyFromObject(&locks.Items[i]))
 		}
 	}

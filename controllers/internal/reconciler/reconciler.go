@@ -115,7 +115,7 @@ func New(o Options) *Reconciler {
 		jobs: jobs, claims: claims, requests: requests, reporter: reporter,
 		groups:         &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
 		multiLockPlans: &multiLockWriter{cluster: c, reported: replica.Reported, jobs: jobs, claims: claims, requests: requests},
-		keys:           &keyWriter{cluster: c, keys: replica.Keys, index: replica.Index, tracker: replica.Tracker},
+		keys:           &keyWriter{cluster: c, keys: replica.Keys, index: replica.Index, tracker: replica.Tracker, reporter: reporter},
 		hubs:           &hubWriter{cluster: c, server: o.Server, hubs: o.Hubs, tracker: replica.Tracker, requests: requests},
 		blockers:       &blockerTracker{cluster: c, server: o.Server, tracker: replica.Tracker, pods: replica.Pods},
 	}

@@ -83,7 +83,8 @@ func (w *Watches) OnLocks() handler.EventHandler {
 		if newParent || edited {
 			w.enqueueRequestedKeys(q, now)
 		}
-		if edited {
+		recreated := newParent && w.Replica.Keys.HasKeys(client.ObjectKeyFromObject(now))
+		if edited || recreated {
 			w.enqueueExistingKeys(q, now)
 		}
 		w.enqueueMultiLockPeers(q, now)

@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // reportBlocker reports a persistent blocker once: on the lock, on the next Job, and on a holder that can't run.
@@ -52,6 +53,13 @@ func (r *Reporter) WriteRejected(lock *v1alpha1.DistLock, err error) {
 	if r.Reported.MarkIfNew(lock.UID, events.WriteRejected, diagnosis.TimeText(r.Clock.Now().Truncate(diagnosis.RejectionInterval))) {
 		r.Events.Eventf(lock, nil, corev1.EventTypeWarning, events.WriteRejected, "Update", "%v", err)
 	}
+}
+
+// KeyDetached records that a key has lost its owner, because it was stored with its own settings.
+func (r *Reporter) KeyDetached(key *v1alpha1.DistLock) {
+	r.Events.Eventf(key, nil, corev1.EventTypeWarning, events.KeyDetached, "Update",
+		"DistLock %s has its own settings, so it no longer follows DistLock %s, and is not deleted when it is idle. %s",
+		key.Name, protocol.ParentOf(key.Name), remedy.ReattachKey.Text())
 }
 
 // ReportPauseChange records an event when a lock is paused or resumed, and reports whether it did.

@@ -153,22 +153,6 @@ func TestPerKey_FollowsLoweredCapacity(t *testing.T) {
 	})
 }
 
-// A key that a user has edited keeps its capacity, even after the parent has had the same one. It still follows the parent's
-// namespaces.
-func TestPerKey_EditedKeyKeepsSettings(t *testing.T) {
-	scenario(t, func(w *world) {
-		w.withLocks(spec{PerKey: true, Capacity: new(int32(3))}, "a")
-		w.local.start(request{kind: claim, locks: "a.1", duration: 2 * time.Minute})
-		w.local.editSpec("a.1", func(s *spec) { s.Capacity = new(int32(2)) })
-		for _, capacity := range []int32{2, 1} {
-			w.runFor(time.Second)
-			w.local.editSpec("a", func(s *spec) { s.Capacity, s.AllowedNamespaces = &capacity, []string{guestNamespace} })
-		}
-		w.runFor(time.Second)
-		w.local.start(request{kind: claim, locks: "a.1", guest: true})
-	})
-}
-
 // A key gets slots only when it is free. Until then it grants nothing although it has room, not even directly by a client.
 func TestPerKey_DrainsForSlots(t *testing.T) {
 	for _, locks := range []string{"a.1", "b,a.1"} {
@@ -203,7 +187,7 @@ func TestPerKey_DrainIsUndone(t *testing.T) {
 	})
 }
 
-// An edited key keeps serving if a policy only keeps the controller from recording that edit.
+// An edited key keeps serving if a policy only keeps the controller from detaching it.
 func TestPerKey_RecordIsForbidden(t *testing.T) {
 	for _, locks := range []string{"a.1", "a.1,b"} {
 		simulate(t, 0, func(w *world) {

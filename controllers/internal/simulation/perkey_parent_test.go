@@ -111,7 +111,7 @@ func TestPerKey_MissingLockBecomesParent(t *testing.T) {
 	})
 }
 
-// A holder keeps its hold when its lock becomes a parent, and doctor names it. It hands the lock over to nobody.
+// A stored parent can have a holder, which keeps its hold, and which doctor names. It hands the lock over to nobody.
 func TestPerKey_HolderOfNewParent(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		s := &scene{world: w}
@@ -163,5 +163,63 @@ func TestPerKey_JobRunsWithoutParent(t *testing.T) {
 		intruder.editJob(func(j *batchv1.Job) { j.Spec.Suspend = new(false) })
 		w.within(10*time.Second, "the Job is suspended", func() bool { return *intruder.storedJob().Spec.Suspend })
 		w.within(0, "the parent has no holder", func() bool { return len(w.local.lock("a").Status.Holders) == 0 })
+	})
+}
+
+// A key that was stored with a user's settings loses only its owner, and is kept. Its unedited sibling is deleted as idle.
+func TestPerKey_EditedKeyIsDetached(t *testing.T) {
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{PerKey: true, Capacity: new(int32(3))}, "a")
+		w.local.complete(request{kind: claim, locks: "a.edited"})
+		w.local.complete(request{kind: claim, locks: "a.plain"})
+		token := w.local.lock("a.edited").Status.FencingToken
+		w.local.editSpec("a.edited", func(s *spec) { s.Capacity = new(int32(1)) })
+		w.local.editSpec("a", func(s *spec) { s.Capacity = new(int32(5)) })
+		w.within(2*time.Hour, "the unedited key is deleted", func() bool { return w.local.lock("a.plain") == nil })
+		w.runFor(time.Hour)
+		key := w.local.lock("a.edited")
+		if key == nil || len(key.OwnerReferences) > 0 || *key.Spec.Capacity != 1 || key.Status.FencingToken != token {
+			w.failf("the edited key is %+v", key)
+		}
+	})
+}
+
+// While a policy keeps the controller from detaching an edited key, that key is granted with its own settings, and is not
+// deleted as idle.
+func TestPerKey_DetachingIsRejected(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{PerKey: true, Capacity: new(int32(3))}, "a")
+		w.local.complete(request{kind: claim, locks: "a.1"})
+		w.intercept = func(_ *connection, op operation) error {
+			if op.verb == "update" && op.kind == "DistLock" {
+				return invalid(errors.New("denied by a policy"))
+			}
+			return nil
+		}
+		w.local.editSpec("a.1", func(s *spec) { s.Capacity = new(int32(1)) })
+		w.local.complete(request{kind: claim, locks: "a.1"})
+		w.runFor(90 * time.Minute)
+		w.intercept = nil
+		w.within(time.Minute, "the key is detached", func() bool {
+			key := w.local.lock("a.1")
+			return key != nil && len(key.OwnerReferences) == 0 && *key.Spec.Capacity == 1
+		})
+	})
+}
+
+// A key that an application holds has no request, and still follows a recreated parent at once, because clients read only the key.
+func TestPerKey_RecreatedParent(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{PerKey: true, Capacity: new(int32(3))}, "a")
+		w.local.complete(request{kind: claim, locks: "a.1"})
+		holder := w.local.start(request{kind: kind, locks: "a.1", duration: time.Minute})
+		w.runFor(time.Second)
+		w.local.recreate("a")
+		w.within(time.Second, "the key has its new owner", func() bool {
+			return w.local.lock("a.1").OwnerReferences[0].UID == w.local.lock("a").UID
+		})
+		w.local.editSpec("a", func(s *spec) { s.Capacity = new(int32(1)) })
+		w.staysWaiting(30*time.Second, w.local.submit(request{kind: claim, locks: "a.1"}))
+		w.within(time.Minute, "the holder has succeeded", func() bool { return holder.outcome == succeeded })
 	})
 }

@@ -39,7 +39,8 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 	c.Problems = append(c.Problems, notCreated...)
 	d.checkQuotas(ctx, c)
 	d.checkFormerUsers(ctx, c)
-	for _, u := range snapshot.Usages().Sorted() {
+	usages := snapshot.Usages()
+	for _, u := range usages.Sorted() {
 		if !d.AllNamespaces && u.Key.Namespace != d.Namespace {
 			if u.IsNamedFrom(d.Namespace) {
 				c.skipf("DistLock %s is in another namespace", u.Key)
@@ -58,6 +59,7 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 			checkDelay(c, u, report, now)
 			checkClaims(c, u, now)
 			c.Warnings = append(c.Warnings, u.HoldersOfParent()...)
+			c.Warnings = append(c.Warnings, usages.DetachedKeyWarnings(u)...)
 			skipped, err := inspector.SkippedRuns(ctx, u)
 			c.read("the history of DistLock "+u.Key.String(), err)
 			c.Problems = append(c.Problems, skipped.Problems...)

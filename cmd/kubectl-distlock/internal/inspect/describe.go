@@ -38,10 +38,21 @@ func IsBusyKey(parent, l *v1alpha1.DistLock) bool {
 	return isKey && len(l.Status.Holders)+len(l.Status.Queue) > 0
 }
 
-// BusyKeys reads the locks for which IsBusyKey holds.
-func (c Client) BusyKeys(ctx context.Context, parent *v1alpha1.DistLock) ([]*v1alpha1.DistLock, error) {
-	isBusy := func(o metav1.Object) bool { return IsBusyKey(parent, o.(*v1alpha1.DistLock)) }
-	return List[*v1alpha1.DistLock](ctx, c, &v1alpha1.DistLockList{}, isBusy, client.InNamespace(parent.Namespace))
+// NotableKeys reads the busy keys of a parent, and its keys without an owner, in one list.
+func (c Client) NotableKeys(ctx context.Context, parent *v1alpha1.DistLock) (busy, detached []*v1alpha1.DistLock, err error) {
+	isNotable := func(o metav1.Object) bool {
+		l := o.(*v1alpha1.DistLock)
+		return IsBusyKey(parent, l) || protocol.IsDetachedKey(l, parent)
+	}
+	keys, err := List[*v1alpha1.DistLock](ctx, c, &v1alpha1.DistLockList{}, isNotable, client.InNamespace(parent.Namespace))
+	for _, l := range keys {
+		if IsBusyKey(parent, l) {
+			busy = append(busy, l)
+		} else {
+			detached = append(detached, l)
+		}
+	}
+	return busy, detached, err
 }
 
 // QueueTitle counts the rows of a lock's queue, such as "2 waiting".

@@ -91,7 +91,7 @@ func (b *Backend) addBusyKeys(ctx context.Context, c inspect.Client, d *ui.Detai
 	keys := filter(objectsOf[*v1alpha1.DistLock](b.locks), func(l *v1alpha1.DistLock) bool { return inspect.IsBusyKey(parent, l) })
 	if !b.covers(parent.Namespace) {
 		var err error
-		if keys, err = c.BusyKeys(ctx, parent); err != nil {
+		if keys, _, err = c.NotableKeys(ctx, parent); err != nil {
 			c.Warn("the busy keys cannot be read: %v", err)
 			return
 		}

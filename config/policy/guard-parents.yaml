@@ -1,0 +1,55 @@
+# A key that its parent owns has its parent's settings. An edit would be lost when the controller next updates the key, or
+# deletes it as idle. A parent is never granted, so a lock that is in use cannot become one.
+#
+# Both rejections are Forbidden. After Invalid, a forced apply would delete and recreate the lock.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: distlock-guard-parents
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Exact
+    resourceRules:
+    - apiGroups: [distlock.dev]
+      apiVersions: ["*"]
+      operations: [UPDATE]
+      resources: [distlocks]
+  matchConditions:
+  - name: not-the-controller
+    expression: > # generated: not-the-controller
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  variables:
+  - name: name
+    expression: string(dyn(object).metadata.name)
+  - name: parents
+    expression: >
+      dyn(object).metadata.?ownerReferences.orValue([]).filter(o, o.kind == 'DistLock' && o.?controller.orValue(false)
+        && variables.name.startsWith(o.name + '.') && !variables.name.substring(size(o.name) + 1).contains('.'))
+  - name: addsPerKey
+    expression: dyn(object).?spec.?perKey.orValue(false) && !dyn(oldObject).?spec.?perKey.orValue(false)
+  - name: holders
+    expression: dyn(oldObject).?status.?holders.orValue([]).size()
+  - name: waiters
+    expression: int(dyn(oldObject).?status.?waiting.orValue(0))
+  validations:
+  - expression: variables.parents.size() == 0 || dyn(object).?spec == dyn(oldObject).?spec
+    messageExpression: >
+      'spec: ' + variables.name + ' is a key of DistLock ' + string(variables.parents[0].name) + ', and has its settings. To change all keys, edit that lock.'
+      + ' To give this key its own settings, first detach it: kubectl patch -n ' + request.namespace + ' distlock ' + variables.name
+      + ' --type=merge -p \'{"metadata":{"ownerReferences":null}}\''
+    reason: Forbidden
+  - expression: "!variables.addsPerKey || variables.holders + variables.waiters == 0"
+    messageExpression: >
+      'spec.perKey: true: the lock is in use (holders: ' + string(variables.holders) + ', waiters: ' + string(variables.waiters)
+      + '), and a lock with perKey is never granted. Create a separate lock for the keys, or first stop everything that requests this one.'
+      + ' To see what does: kubectl distlock describe -n ' + request.namespace + ' ' + variables.name
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: distlock-guard-parents
+spec:
+  policyName: distlock-guard-parents
+  validationActions: [Deny]

@@ -1,0 +1,91 @@
+package upgrade
+
+import (
+	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+func patchLock(t *testing.T, c client.Client, namespace, name, patch string) {
+	t.Helper()
+	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
+	fixture.Must(t, c.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(patch))))
+}
+
+func isDetached(l *v1alpha1.DistLock) bool { return protocol.ParentRef(l) == nil }
+
+func ownedWithCapacity(capacity int32) func(*v1alpha1.DistLock) bool {
+	return func(l *v1alpha1.DistLock) bool { return !isDetached(l) && *l.Spec.Capacity == capacity }
+}
+
+func ownedWithSlots(l *v1alpha1.DistLock) bool {
+	return !isDetached(l) && len(l.Spec.Slots) > 0 && !protocol.IsMarkedBehind(l)
+}
+
+// holdKeys creates a claim for each key, with the key's name, and waits for its grant.
+func (s *releasedCluster) holdKeys(names ...string) {
+	for _, name := range names {
+		s.Create(&v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: v1alpha1.LockClaimSpec{LockName: name}})
+		s.AwaitLock(name, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	}
+}
+
+// An upgrade, a rollback and another upgrade detach the keys that a user has edited under the previous release, and no others.
+// Each version changes the other keys, and one of them is behind its parent throughout.
+func TestRollback_Keys(t *testing.T) {
+	s := newReleasedCluster(t)
+	patch := func(name, spec string) { patchLock(t, s.admin, s.namespace, name, `{"spec": `+spec+`}`) }
+	stopOld := s.startController(t, "released", s.manager)
+	for _, name := range []string{"orders", "phones"} {
+		s.CreateLock(name, fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, Capacity: new(int32(3))}))
+	}
+	s.holdKeys("orders.old", "orders.edited", "phones.lab")
+	patch("orders.edited", `{"capacity": 1}`)
+
+	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
+	stopNew := s.startController(t, "new", env.BuildController(t))
+	s.AwaitLock("orders.edited", "detached", isDetached)
+	patch("orders", `{"capacity": 4}`)
+	s.AwaitLock("orders.old", "following during the rollout", ownedWithCapacity(4))
+	stopOld()
+	s.holdKeys("orders.new", "orders.edited-later")
+	patch("orders", `{"capacity": 5}`)
+	patch("phones", `{"capacity": 5}`)
+	for _, name := range []string{"orders.old", "orders.new", "orders.edited-later", "phones.lab"} {
+		s.AwaitLock(name, "following after the upgrade", ownedWithCapacity(5))
+	}
+	patch("phones", `{"capacity": null, "slots": ["pixel"]}`)
+	s.AwaitLock("phones.lab", "behind its parent", protocol.IsMarkedBehind)
+	stopNew()
+
+	patch("orders", `{"capacity": 6, "maxHoldSeconds": 9000}`) // while no controller is running
+	fixture.Must(t, s.Install(t.Context(), s.tree))
+	stopOld = s.startController(t, "old", s.manager)
+	runScript(t, s.documentedShell(t), s.forGate(env.Commands(t, "docs/operations/upgrade.md", "prune")))
+	edited := s.AwaitLock("orders.edited-later", "following after the rollback", ownedWithCapacity(6))
+	fixture.Until(t, "the policy of the newer version is gone", func() bool {
+		return s.admin.Patch(t.Context(), edited, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"capacity": 2}}`))) == nil
+	})
+	stopOld()
+
+	patch("orders", `{"capacity": 7}`)
+	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
+	defer s.startController(t, "again", env.BuildController(t))()
+	for _, name := range []string{"orders.old", "orders.new"} {
+		s.AwaitLock(name, "following after the second upgrade", ownedWithCapacity(7))
+	}
+	fixture.Must(t, s.admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "phones.lab"}}))
+	s.AwaitLock("phones.lab", "following once it is free", ownedWithSlots)
+	for name, capacity := range map[string]int32{"orders.edited": 1, "orders.edited-later": 2} {
+		if l := s.AwaitLock(name, "detached", isDetached); *l.Spec.Capacity != capacity || len(l.Status.Holders) != 1 {
+			t.Errorf("%s has %+v and %+v", name, l.Spec, l.Status)
+		}
+	}
+}
