@@ -1,7 +1,6 @@
 lock:
+  # Create this DistLock before you install the chart, outside the release.
   name: database
-  # Set this to false, and manage the lock separately, if the chart is rendered without cluster access (Argo CD, helm template).
-  create: true
 migration:
   image: busybox:1.37
   # The command runs for every release, so it must skip the migrations that the database already has.

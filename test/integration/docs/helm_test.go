@@ -43,7 +43,7 @@ func TestLeaderChart_Reinstall_Slow(t *testing.T) {
 	helm("install", "app", chart)
 }
 
-// The example chart's lock survives an uninstall, and the next installation still migrates its empty database.
+// The example chart uses the documented lock, which survives an uninstall, and the next installation still migrates its empty database.
 func TestMigrationChart_Reinstall_Slow(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
@@ -51,6 +51,7 @@ func TestMigrationChart_Reinstall_Slow(t *testing.T) {
 	install := []string{"install", "app", path(t, "examples/helm-migration"), "--set=migration.command={touch," + database + "}"}
 	ns := namespace(t)
 	helm := helmIn(t, ns)
+	shell(t, ns, env.Commands(t, "docs/tasks/integrations.md", "lock"))
 	helm(install...)
 	awaitOutput(t, ns, "kubectl get distlock database -o jsonpath={.status.holders}", "")
 	helm("uninstall", "app")

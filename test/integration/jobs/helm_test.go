@@ -32,6 +32,7 @@ func withEachHelm(t *testing.T, test func(t *testing.T, ns string, deploy func(a
 // The example chart migrates for every release, and never after a rollback.
 func TestHelm_ExampleChartMigratesEachRelease_Slow(t *testing.T) {
 	withEachHelm(t, func(t *testing.T, ns string, deploy func(...string) error) {
+		fixture.In(t, admin, ns).CreateLock("database")
 		log := filepath.Join(t.TempDir(), "log")
 		migrate := func(version int, flags ...string) error {
 			return deploy(append(flags, filepath.Join(env.Root(t), "examples", "helm-migration"),
@@ -54,8 +55,8 @@ func TestHelm_ExampleChartMigratesEachRelease_Slow(t *testing.T) {
 	})
 }
 
-// The example chart's lock is a hook. With a record, the chart still upgrades, uninstalls and installs again. A chart that renders the
-// lock for every release fails instead of discarding the record.
+// A chart whose lock is a hook fails instead of discarding a record. Without that template, it upgrades, uninstalls and installs
+// again, and the stored lock keeps the record.
 func TestHelm_HookKeepsRecords_Slow(t *testing.T) {
 	for _, program := range []string{"helm", "helm4"} {
 		t.Run(program, func(t *testing.T) {
@@ -65,22 +66,23 @@ func TestHelm_HookKeepsRecords_Slow(t *testing.T) {
 			awaitFree := func() {
 				fixture.AwaitAny(t, admin, ns, "free", func(l *v1alpha1.DistLock) bool { return l.Name == "database" && len(l.Status.Holders) == 0 })
 			}
+			const hook = `# A lock that is a hook
+{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: database, annotations: {helm.sh/hook: "pre-install,pre-upgrade", helm.sh/hook-weight: "-1"}}}`
+			fixture.Must(t, os.WriteFile(filepath.Join(dir, "chart", "templates", "lock.yaml"), []byte(hook), 0o600))
 			testEnv.Shell(t, dir, ns, setup+"helm install app ./chart")
 			awaitFree()
-			testEnv.Shell(t, dir, ns, setup+`
+			testEnv.Shell(t, dir, ns, `
 				kubectl patch distlock database --type=merge -p '{"spec": {"remember": 10}}'
-				kubectl patch distlock database --type=merge --subresource=status -p '{"status": {"done": ["seed"]}}'
-				helm upgrade app ./chart
-				helm uninstall app
-				helm install app ./chart`)
-			awaitFree()
-
-			const alwaysRendered = `# The lock, without its lookup
-{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: database, annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-weight: "-1"}}}`
-			fixture.Must(t, os.WriteFile(filepath.Join(dir, "chart", "templates", "lock.yaml"), []byte(alwaysRendered), 0o600))
+				kubectl patch distlock database --type=merge --subresource=status -p '{"status": {"done": ["seed"]}}'`)
 			if out, err := testEnv.TryShell(t.Context(), t, dir, ns, setup+"helm upgrade app ./chart"); err == nil || !strings.Contains(out, "this lock is a hook") {
 				t.Errorf("error %v: %s", err, out)
 			}
+
+			testEnv.Shell(t, dir, ns, setup+`
+				rm chart/templates/lock.yaml
+				helm upgrade app ./chart
+				helm uninstall app
+				helm install app ./chart`)
 			if got := testEnv.Shell(t, dir, ns, "kubectl get distlock database -o jsonpath={.status.done[0]}"); got != "seed" {
 				t.Errorf("the lock has the record %q, want seed", got)
 			}
