@@ -56,6 +56,7 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 		c.Warnings = append(c.Warnings, report.Warnings...)
 		c.Warnings = append(c.Warnings, u.SharedOnceNames()...)
 		if u.Lock != nil {
+			checkHook(c, u.Lock)
 			checkDelay(c, u, report, now)
 			checkClaims(c, u, now)
 			c.Warnings = append(c.Warnings, u.HoldersOfParent()...)
