@@ -38,6 +38,7 @@ rules:
   verbs:
   - list
   - patch
+  - watch
 - apiGroups:
   - batch
   resources:

@@ -11,3 +11,4 @@ spec:
     count/distlocks.distlock.dev: "200"
     count/lockclaims.distlock.dev: "500"
     count/jobs.batch: "1000" # includes waiting and finished Jobs
+    count/cronjobs.batch: "500"

@@ -5,6 +5,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -78,6 +79,34 @@ func TestRunOnce_TwoCronJobsShareScheduledTime(t *testing.T) {
 	setPhase(t, podOf(t, run("next-day", utc, "2026-01-02T02:00:00Z")), corev1.PodSucceeded)
 	setPhase(t, podOf(t, run("by-hand", utc, "")), corev1.PodSucceeded)
 	untilFree(t, ns, "invoices")
+}
+
+// The skipped run of a copied CronJob fails. That of a CronJob which declares that the work is shared is deleted.
+func TestRunOnce_SharedNameNeedsDeclaration(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	lockIn(t, ns, "disks", v1alpha1.DistLockSpec{Remember: 10})
+	annotate := func(cronJob, annotations string) {
+		patchObject(t, &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: cronJob}}, `{"metadata": {"annotations": {`+annotations+`}}}`)
+	}
+	const backup = `"distlock.dev/lock": "disks", "distlock.dev/once": "backup"`
+	photos, mail, declared := fromCronJob(t, ns, "photos"), fromCronJob(t, ns, "mail"), fromCronJob(t, ns, "declared")
+	annotate("photos", backup)
+	annotate("declared", backup+`, "distlock.dev/if-done": "Skip"`)
+	startController(t, ns)
+	annotate("mail", backup)
+	run := func(name string, of func(*batchv1.Job)) *batchv1.Job {
+		scheduled := withRequest(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z")
+		return jobOn(t, ns, name, "disks", of, scheduled, withRequest(v1alpha1.OnceAnnotation, "backup"))
+	}
+	setPhase(t, podOf(t, run("photos", photos)), corev1.PodSucceeded)
+	fixture.AwaitGone(t, admin, run("declared", declared))
+	run("mail", mail)
+	untilJob(t, ns, "mail", "failed", func(j *batchv1.Job) bool {
+		failed := workload.Condition(j, batchv1.JobFailed)
+		return failed != nil && failed.Reason == v1alpha1.ReasonOnceNameShared
+	})
+	untilFree(t, ns, "disks")
 }
 
 // A run-once Job is notified if its lock has no remember setting.

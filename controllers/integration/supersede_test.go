@@ -6,9 +6,11 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // A superseded scheduled run is deleted and reported on its CronJob.
@@ -23,6 +25,33 @@ func TestSupersede_ScheduledRunIsDeleted(t *testing.T) {
 	fixture.AwaitGone(t, admin, tick)
 	setPhase(t, pod, corev1.PodSucceeded)
 	setPhase(t, podOf(t, manual), corev1.PodSucceeded)
+	untilFree(t, ns, "ledger")
+}
+
+// A scheduled run fails if a run of another CronJob supersedes it, unless its own CronJob declares that the work is shared.
+func TestSupersede_RunOfAnotherCronJob(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	orders, blue, green := fromCronJob(t, ns, "orders"), fromCronJob(t, ns, "blue"), fromCronJob(t, ns, "green")
+	patchObject(t, &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "blue"}},
+		`{"metadata": {"annotations": {"distlock.dev/lock": "ledger", "distlock.dev/supersede": "sync", "distlock.dev/if-done": "Skip"}}}`)
+	startController(t, ns)
+	pod := podOf(t, jobOn(t, ns, "holder", "ledger"))
+	run := func(name string, of func(*batchv1.Job)) *batchv1.Job {
+		scheduled := withRequest(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z")
+		return jobOn(t, ns, name, "ledger", of, scheduled, withRequest(v1alpha1.SupersedeAnnotation, "sync"))
+	}
+	run("orders", orders)
+	declared := run("blue", blue)
+	untilJob(t, ns, "orders", "failed", func(j *batchv1.Job) bool {
+		failed := workload.Condition(j, batchv1.JobFailed)
+		return failed != nil && failed.Reason == v1alpha1.ReasonSuperseded
+	})
+	newest := run("green", green)
+	fixture.AwaitGone(t, admin, declared)
+	setPhase(t, pod, corev1.PodSucceeded)
+	setPhase(t, podOf(t, newest), corev1.PodSucceeded)
 	untilFree(t, ns, "ledger")
 }
 

@@ -25,7 +25,7 @@ import (
 // The maximum sizes of cached objects, in bytes of JSON, without escaping. A lock's status is kept
 // whole, so its limit follows from the schema.
 const (
-	MaxCachedObject = 24 << 10 // a Job, pod or claim
+	MaxCachedObject = 24 << 10 // a Job, CronJob, pod or claim
 	MaxCachedLock   = 864 << 10
 )
 
@@ -63,6 +63,7 @@ var (
 		v1alpha1.YieldedAnnotation, v1alpha1.FirstGrantedAnnotation, v1alpha1.OutdatedAnnotation, v1alpha1.LostPodAnnotation,
 		v1alpha1.YieldCauseAnnotation, v1alpha1.EarlierPodsAnnotation, v1alpha1.MaxHoldAnnotation,
 		batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
+	cronJobAnnotations  = []string{v1alpha1.LockAnnotation, v1alpha1.OnceAnnotation, v1alpha1.IfDoneAnnotation}
 	templateAnnotations = []string{v1alpha1.TokenAnnotation, v1alpha1.LockAnnotation}
 	claimAnnotations    = []string{
 		v1alpha1.RenewedAnnotation, v1alpha1.DoneAnnotation, v1alpha1.ForAnnotation, v1alpha1.SlotCountAnnotation, v1alpha1.PauseAnnotation,
@@ -92,6 +93,8 @@ func (s *stripper) strip(o any) {
 	switch o := o.(type) {
 	case *batchv1.Job:
 		s.job(o)
+	case *batchv1.CronJob:
+		s.cronJob(o)
 	case *v1alpha1.LockClaim:
 		s.claim(o)
 	case *v1alpha1.DistLock:
@@ -166,6 +169,14 @@ func decisiveConditions(job *batchv1.Job) (kept []batchv1.JobCondition) {
 		}
 	}
 	return kept
+}
+
+func (s *stripper) cronJob(cron *batchv1.CronJob) {
+	ofRuns := s.annotations(cron.Spec.JobTemplate.Annotations, cronJobAnnotations)
+	cron.Spec = batchv1.CronJobSpec{Suspend: cron.Spec.Suspend}
+	cron.Spec.JobTemplate.Annotations = ofRuns
+	cron.Status = batchv1.CronJobStatus{}
+	cron.ObjectMeta = s.metadata(cron, cronJobAnnotations)
 }
 
 func (s *stripper) pod(pod *corev1.Pod) {

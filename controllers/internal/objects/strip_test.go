@@ -162,6 +162,9 @@ func TestCache_TrimmedObjectIsEquivalent(t *testing.T) {
 		}
 		return says
 	})
+	expectSameFacts(t, func(c *batchv1.CronJob) map[string]any {
+		return map[string]any{"lock": workload.LocksNamedBy(c), "work": workload.ScheduledWorkName(c), "shared": workload.SharesWork(c)}
+	})
 	expectSameFacts(t, func(p *corev1.Pod) map[string]any {
 		return map[string]any{"ended": workload.IsTerminal(p), "lock": request.LockOf(p)}
 	})
@@ -215,7 +218,7 @@ func expectSameFacts[T any, O interface {
 // fuzzFuncs returns fuzz functions that pick from a few meaningful values, so that every derived fact varies.
 func fuzzFuncs() []any {
 	annotations := append(slices.Clone(v1alpha1.RequestAnnotations), v1alpha1.TokenAnnotation, v1alpha1.QueuedAtAnnotation, v1alpha1.RevokedTokenAnnotation,
-		v1alpha1.MaxHoldAnnotation)
+		v1alpha1.MaxHoldAnnotation, v1alpha1.IfDoneAnnotation)
 	return []any{
 		func(m *metav1.ObjectMeta, c randfill.Continue) {
 			c.FillNoCustom(m)

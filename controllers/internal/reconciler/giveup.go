@@ -65,6 +65,7 @@ func (s *queueScan) addTimedOut(ctx context.Context) error {
 
 // requestWriter ends or withdraws the request of a Job or claim.
 type requestWriter struct {
+	cache   client.Reader
 	live    client.Reader
 	index   *queue.Index
 	metrics *metrics.Collector
@@ -123,16 +124,7 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 		timeout := fmt.Sprintf("%.0f seconds", request.FromClaim(claim).Timeout.Seconds())
 		err = w.claims.setNotGranted(ctx, claim, reason, giveUpMessage(d, req, reason, claim.Spec.LockName, timeout))
 	} else {
-		timeout := job.Annotations[v1alpha1.WaitTimeoutAnnotation]
-		message := giveUpMessage(d, req, reason, request.LockOf(job), timeout)
-		if cause := workload.YieldCause(job); cause != "" && reason == v1alpha1.ReasonWaitTimeout {
-			message = fmt.Sprintf("reached its wait-timeout of %s after it had yielded DistLock %s, because %s", timeout, request.LockOf(job), cause)
-		}
-		if reason == v1alpha1.ReasonAlreadyDone {
-			reason, message = checkRecordIsOwn(ctx, w.live, job, message)
-		}
-		w.announceGiveUp(d, req, reason)
-		err = w.jobs.endWaiting(ctx, d, job, reason, message)
+		reason, err = w.endJob(ctx, d, req, job, reason)
 	}
 	if err != nil {
 		return err
@@ -143,6 +135,26 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 		w.onSkip(d.Stored, workload.CronJobName(job, d.Key.Namespace), job.CreationTimestamp.Time)
 	}
 	return nil
+}
+
+// endJob ends the Job of a request that has given up. It returns the Job's final reason, which can differ from the given one.
+func (w *requestWriter) endJob(ctx context.Context, d *decision, req protocol.Request, job *batchv1.Job, reason string) (string, error) {
+	timeout := job.Annotations[v1alpha1.WaitTimeoutAnnotation]
+	message := giveUpMessage(d, req, reason, request.LockOf(job), timeout)
+	if cause := workload.YieldCause(job); cause != "" && reason == v1alpha1.ReasonWaitTimeout {
+		message = fmt.Sprintf("reached its wait-timeout of %s after it had yielded DistLock %s, because %s", timeout, request.LockOf(job), cause)
+	}
+	if reason == v1alpha1.ReasonAlreadyDone {
+		failure, err := explainSharedOnceName(ctx, w.cache, d, job)
+		if err != nil {
+			return "", err
+		}
+		if failure != "" {
+			reason, message = v1alpha1.ReasonOnceNameShared, failure
+		}
+	}
+	w.announceGiveUp(d, req, reason)
+	return reason, w.jobs.endWaiting(ctx, d, job, reason, message)
 }
 
 // announceGiveUp must precede the write that ends a Job, because the watch can show that write before it returns.

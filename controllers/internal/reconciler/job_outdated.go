@@ -4,7 +4,7 @@ package reconciler
 // created, so a correction of the CronJob never reaches the runs that are already waiting, its backlog. Each of them
 // would block the lock with the old fault before a corrected run could start (rule: repair).
 //
-// protocol.StartFacts decides which outdated runs fail. This file reads the CronJob for it, which is not watched, and
+// protocol.StartFacts decides which outdated runs fail. This file reads the CronJob for it, whose spec is not cached, and
 // fails the runs: just before one would be resumed, when one gives up as a waiter, and when a holder with their pod
 // spec is stuck. The cache keeps only some fields of a Job, so the comparison reads the whole run from the API server.
 

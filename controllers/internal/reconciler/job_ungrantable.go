@@ -23,7 +23,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
-// cronJobPollInterval is how often the CronJob of a run that can't be granted is read. CronJobs are not watched.
+// cronJobPollInterval is how often the CronJob of a run that can't be granted is read. No change of a CronJob enqueues a lock.
 const cronJobPollInterval = 30 * time.Second
 
 // addUngrantableRuns adds the runs whose CronJob is due for a check, regardless of their position.

@@ -99,7 +99,7 @@ func New(o Options) *Reconciler {
 	multiLocks := &multiLockReader{index: replica.Index, pods: replica.Pods}
 	jobs := &jobWriter{cluster: c, server: o.Server, index: replica.Index, tracker: replica.Tracker, patcher: patcher, reporter: reporter}
 	claims := &claimWriter{cluster: c, server: o.Server, replica: replica, metrics: o.Metrics, reporter: reporter}
-	requests := &requestWriter{live: c.Live, index: replica.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip, onGiveUp: o.OnGiveUp}
+	requests := &requestWriter{cache: c.Client, live: c.Live, index: replica.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip, onGiveUp: o.OnGiveUp}
 	return &Reconciler{
 		cluster: c, replica: replica, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
 		hubWorkers: newHubWorkers(), writeDelays: newWriteDelays(c, replica.Tracker),
@@ -113,7 +113,7 @@ func New(o Options) *Reconciler {
 		starts:     &jobStartReader{index: replica.Index, tracker: replica.Tracker},
 
 		jobs: jobs, claims: claims, requests: requests, reporter: reporter,
-		groups:         &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
+		groups:         &groupWriter{cache: c.Client, events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
 		multiLockPlans: &multiLockWriter{cluster: c, reported: replica.Reported, jobs: jobs, claims: claims, requests: requests},
 		keys:           &keyWriter{cluster: c, keys: replica.Keys, index: replica.Index, tracker: replica.Tracker, reporter: reporter},
 		hubs:           &hubWriter{cluster: c, server: o.Server, hubs: o.Hubs, tracker: replica.Tracker, requests: requests},

@@ -8,16 +8,20 @@ import (
 	"context"
 	"maps"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	clientevents "k8s.io/client-go/tools/events"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -56,6 +60,7 @@ func (s *snapshot) ownersInUnknownGroups() (owners []string) {
 
 // groupWriter carries out supersessions.
 type groupWriter struct {
+	cache    client.Reader
 	events   clientevents.EventRecorder
 	patcher  *JobPatcher
 	jobs     *jobWriter
@@ -93,11 +98,24 @@ func (w *groupWriter) supersede(ctx context.Context, d *decision, p protocol.Sup
 		job := d.Jobs[req.Ref.UID]
 		by := "by Job " + p.Newest.GetName() + " while waiting for DistLock " + request.LockOf(job)
 		w.requests.announceGiveUp(d, req, v1alpha1.ReasonSuperseded)
-		if err := w.jobs.endWaiting(ctx, d, job, v1alpha1.ReasonSuperseded, "superseded "+by); err != nil {
+		if err := w.endWaiter(ctx, d, job, p.Newest, "superseded "+by); err != nil {
 			return err
 		}
 		w.requests.recordGiveUp(d, req, v1alpha1.ReasonSuperseded)
 		w.events.Eventf(job, d.view().LockSeenFrom(job.Namespace), corev1.EventTypeNormal, events.Superseded, "Supersede", "Superseded %s", by)
 	}
 	return nil
+}
+
+// endWaiter ends a waiting Job that a newer one has superseded.
+func (w *groupWriter) endWaiter(ctx context.Context, d *decision, job *batchv1.Job, successor metav1.Object, message string) error {
+	losesWork, err := supersessionLosesWork(ctx, w.cache, job, successor)
+	if err != nil {
+		return err
+	}
+	if !losesWork {
+		return w.jobs.endWaiting(ctx, d, job, v1alpha1.ReasonSuperseded, message)
+	}
+	message += ". That Job belongs to another CronJob. " + remedy.ShareOrRename.Text(v1alpha1.SupersedeAnnotation)
+	return w.jobs.end(ctx, job, batchv1.JobFailureTarget, v1alpha1.ReasonSuperseded, message)
 }

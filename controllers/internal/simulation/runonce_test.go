@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -107,48 +108,88 @@ func TestRunOnce_SuccessRacesRevoke(t *testing.T) {
 	}
 }
 
-// A run whose scheduled time another CronJob has recorded fails if that CronJob does other work. Otherwise it is deleted, as it
-// is if the CronJobs can't be listed. The lock keeps serving in each case.
-func TestRunOnce_CopiedCronJob(t *testing.T) {
-	otherWork := func(s *batchv1.CronJobSpec) { s.JobTemplate.Spec.Template.Spec.Containers[0].Args = []string{"backup"} }
+// A run whose scheduled time is recorded fails if another CronJob could have written the record, unless its own CronJob
+// declares that the work is shared. Otherwise it is deleted. The lock keeps serving in each case.
+func TestRunOnce_SharedName(t *testing.T) {
+	const (
+		named   = `and CronJob other also has distlock.dev/once: "nightly". If the CronJobs do the same work, annotate each with distlock.dev/if-done: Skip. Otherwise`
+		unnamed = "and a CronJob in another namespace also has"
+	)
 	for name, c := range map[string]struct {
-		editOriginal           func(*batchv1.CronJobSpec)
-		hub, unlistable, fails bool
+		own, other cronJobShape
+		hub        bool
+		failure    string
 	}{
-		"other work":          {editOriginal: otherWork, fails: true},
-		"other work at a hub": {editOriginal: otherWork, hub: true, fails: true},
-		"no list":             {editOriginal: otherWork, unlistable: true},
-		"another tag":         {editOriginal: func(s *batchv1.CronJobSpec) { s.JobTemplate.Spec.Template.Spec.Containers[0].Image += ":2" }},
+		"a copy":                       {failure: named},
+		"a copy at a hub":              {hub: true, failure: named},
+		"a copy with a short name":     {other: cronJobShape{lock: "a"}, failure: named},
+		"a request in the jobTemplate": {other: cronJobShape{inTemplate: true}, failure: named},
+		"only the other is declared":   {other: cronJobShape{ifDone: "Skip"}, failure: named},
+		"a copy in a guest namespace":  {other: cronJobShape{namespace: guestNamespace}, failure: unnamed},
+		"a guest with the same name":   {other: cronJobShape{namespace: guestNamespace, name: "own"}, failure: unnamed},
+		"the run is the guest":         {own: cronJobShape{namespace: guestNamespace}, failure: unnamed},
+		"declared":                     {own: cronJobShape{ifDone: "Skip"}},
+		"declared in another spelling": {own: cronJobShape{ifDone: " skip"}},
+		"declared at a hub":            {own: cronJobShape{ifDone: "Skip"}, hub: true},
+		"the other is suspended":       {other: cronJobShape{suspended: true}},
+		"another run-once name":        {other: cronJobShape{once: "weekly"}},
+		"another lock":                 {other: cronJobShape{lock: "b"}},
+		"another namespace's own lock": {other: cronJobShape{namespace: guestNamespace, lock: "a"}},
+		"a namespace without access":   {other: cronJobShape{namespace: "outsider"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			scenario(t, func(w *world) {
 				if c.hub {
 					w.withHubLock(spec{Remember: 10})
 				} else {
-					w.withLocks(spec{Remember: 10}, "a")
+					w.withLocks(spec{Remember: 10, AllowedNamespaces: []string{guestNamespace}}, "a")
 				}
-				nightly := func(name string) *batchv1.CronJob {
-					cron := clone(w.local.createCronJob(name, "a"))
-					cron.Annotations[v1alpha1.OnceAnnotation] = "nightly"
-					return must(w.local.update("user", cron, false)).(*batchv1.CronJob)
-				}
-				run := request{kind: job, locks: "a", once: "nightly", scheduledTime: 3600}
-				run.cronJob = w.local.editCronJob(nightly("original"), c.editOriginal)
+				own, other := c.own, c.other
+				own.name, own.once = "own", "nightly"
+				other.name, other.once = cmp.Or(other.name, "other"), cmp.Or(other.once, "nightly")
+				w.local.createShapedCronJob(other)
+				run := request{kind: job, locks: "a", once: "nightly", scheduledTime: 3600, guest: own.namespace == guestNamespace}
+				run.cronJob = w.local.createShapedCronJob(own)
 				w.local.complete(run)
-				if c.unlistable {
-					w.unlistable = "CronJob"
-				}
-				run.cronJob = nightly("copy")
 				second := w.local.submit(run)
 				w.local.start(request{kind: job, locks: "a"})
-				w.within(30*time.Second, "the second run ends", second.ended)
-				failed, deleted := second.outcome == v1alpha1.ReasonOnceNameShared, latest(w.local, second.object.(*batchv1.Job)) == nil
-				if second.started() || failed != c.fails || deleted == c.fails {
-					w.failf("the outcome is %q, and the run was deleted: %t", second.outcome, deleted)
-				}
+				w.expectDiscarded(second, v1alpha1.ReasonOnceNameShared, c.failure)
 			})
 		})
 	}
+}
+
+// The same CronJob in another cluster is no reason to fail.
+func TestRunOnce_SameCronJobAtHub(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{Remember: 10})
+		run := request{kind: job, locks: "a", once: "nightly", scheduledTime: 3600}
+		run.cronJob = w.hub.createShapedCronJob(cronJobShape{name: "at-hub", once: "nightly"})
+		w.hub.complete(run)
+		run.cronJob = w.local.createShapedCronJob(cronJobShape{name: "in-member", once: "nightly"})
+		w.expectDiscarded(w.local.submit(run), "", "")
+	})
+}
+
+// The controller follows changes of the CronJobs, and sends no request for them when it skips a run.
+func TestRunOnce_SkipUsesCachedCronJobs(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		other := w.local.createShapedCronJob(cronJobShape{name: "other", once: "nightly"})
+		run := request{kind: job, locks: "a", once: "nightly", scheduledTime: 3600}
+		run.cronJob = w.local.createShapedCronJob(cronJobShape{name: "own", once: "nightly"})
+		w.local.complete(run)
+		w.intercept = func(_ *connection, op operation) error {
+			if op.kind == "CronJob" {
+				w.failf("a skip has sent the request %+v", op)
+			}
+			return nil
+		}
+		w.expectDiscarded(w.local.submit(run), v1alpha1.ReasonOnceNameShared, "CronJob other")
+		w.local.editCronJob(other, func(s *batchv1.CronJobSpec) { s.Suspend = new(true) })
+		w.runFor(time.Second)
+		w.expectDiscarded(w.local.submit(run), "", "")
+	})
 }
 
 // A Job whose work is already done completes, so that a pipeline continues.
@@ -161,17 +202,13 @@ func TestRunOnce_SkippedJobCompletes(t *testing.T) {
 	})
 }
 
-// Skipping a Job that is not a scheduled run needs no list of CronJobs, so a slow list delays neither that Job nor the lock.
+// A Job without a scheduled time completes, even if CronJobs share its run-once name.
 func TestRunOnce_SkippedJobIgnoresCronJobs(t *testing.T) {
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{Remember: 1}, "a")
+		w.local.createShapedCronJob(cronJobShape{name: "first", once: "work"})
+		w.local.createShapedCronJob(cronJobShape{name: "second", once: "work"})
 		w.local.complete(request{kind: job, locks: "a", once: "work"})
-		w.intercept = func(_ *connection, op operation) error {
-			if op.verb == "list" && op.kind == "CronJob" {
-				w.sleep(3 * time.Second)
-			}
-			return nil
-		}
 		skipped := w.local.submit(request{kind: job, locks: "a", once: "work"})
 		w.within(2*time.Second, "the Job completes", func() bool { return workload.HasCondition(skipped.storedJob(), batchv1.JobComplete) })
 	})

@@ -92,7 +92,7 @@ func selectableFields(o client.Object) fields.Set {
 	case *corev1.Pod:
 		return fields.Set{"metadata.name": o.Name, "status.phase": string(o.Status.Phase), reconciler.StuckIndex: strings.Join(reconciler.StuckPodOf(o), "")}
 	case *batchv1.CronJob:
-		return fields.Set{metav1.ObjectNameField: o.Name}
+		return fields.Set{metav1.ObjectNameField: o.Name, reconciler.OnceIndex: strings.Join(reconciler.OnceKeysOf(o), "")}
 	case *v1alpha1.LockClaim:
 		return fields.Set{"spec.lockName": o.Spec.LockName}
 	case *v1alpha1.DistLock:

@@ -1,7 +1,9 @@
 package simulation
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -9,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // obstacle is why a Job's pods never start a regular container.
@@ -137,6 +140,51 @@ func (c *cluster) createCronJob(name, locks string) *batchv1.CronJob {
 	cron.Spec.JobTemplate.Spec.Template.Spec.Containers = []corev1.Container{{Name: "main", Image: "first"}}
 	cron.ManagedFields = managedNow(cronJobFields)
 	return must(c.create("user", cron)).(*batchv1.CronJob)
+}
+
+// cronJobShape describes a CronJob that may share a run-once name with others.
+type cronJobShape struct {
+	namespace, name    string
+	lock, once, ifDone string
+	inTemplate         bool // the lock and the run-once name are in the jobTemplate
+	suspended          bool
+}
+
+// createShapedCronJob stores a CronJob. By default, it is in lockNamespace, and requests the lock a.
+func (c *cluster) createShapedCronJob(s cronJobShape) *batchv1.CronJob {
+	cron := &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: cmp.Or(s.namespace, lockNamespace), Name: s.name}}
+	cron.Spec.Suspend = &s.suspended
+	cron.Spec.JobTemplate.Spec.Template.Spec.Containers = []corev1.Container{{Name: "main", Image: "first"}}
+	requester := &cron.ObjectMeta
+	if s.inTemplate {
+		requester = &cron.Spec.JobTemplate.ObjectMeta
+	}
+	metav1.SetMetaDataAnnotation(requester, v1alpha1.LockAnnotation, cmp.Or(s.lock, lockNamespace+"/a"))
+	if s.once != "" {
+		metav1.SetMetaDataAnnotation(requester, v1alpha1.OnceAnnotation, s.once)
+	}
+	if s.ifDone != "" {
+		metav1.SetMetaDataAnnotation(&cron.ObjectMeta, v1alpha1.IfDoneAnnotation, s.ifDone)
+	}
+	return must(c.create("user", cron)).(*batchv1.CronJob)
+}
+
+// expectDiscarded checks that a scheduled run ends without starting. It must fail with a reason and a message that contains
+// a text, or be deleted if that text is empty.
+func (w *world) expectDiscarded(run *request, reason, text string) {
+	w.within(30*time.Second, "the run ends", run.ended)
+	stored := latest(run.cluster, run.object.(*batchv1.Job))
+	switch {
+	case run.started():
+		w.failf("%s has started", run.name)
+	case text == "" && stored != nil:
+		w.failf("%s was not deleted: %+v", run.name, stored.Status.Conditions)
+	case text == "":
+	case stored == nil:
+		w.failf("%s was deleted", run.name)
+	case run.outcome != reason || !strings.Contains(workload.Decision(stored).Message, text):
+		w.failf("%s has %+v, want %s with %q", run.name, stored.Status.Conditions, reason, text)
+	}
 }
 
 func (c *cluster) editCronJob(cron *batchv1.CronJob, edit func(*batchv1.CronJobSpec)) *batchv1.CronJob {

@@ -72,6 +72,7 @@ func (c *cluster) startReplica() *replica {
 	r.watch(c, "LockClaim", r.watches.OnClaims())
 	r.watch(c, "Job", r.watches.OnJobs())
 	r.watch(c, "Pod", r.watches.OnPods())
+	r.watch(c, "CronJob", handler.Funcs{})
 	if w.hub != nil && c != w.hub {
 		r.join(w.hub)
 	}

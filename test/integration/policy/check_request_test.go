@@ -179,6 +179,39 @@ func TestCheckRequest_CronJobUpdate(t *testing.T) {
 	expect(t, author.Update(t.Context(), cron), "spec.jobTemplate."+rejectionOf("mode", "together", "must be Exclusive or Shared"))
 }
 
+// Only a CronJob's own metadata can have if-done, whose one value is Skip. No rejection makes a forced apply delete anything.
+func TestCheckRequest_IfDone(t *testing.T) {
+	const misplaced = "metadata.annotations[distlock.dev/if-done]: is not supported here; set distlock.dev/if-done only in the metadata.annotations of the CronJob itself"
+	declared := func(value string, edits ...edit) *batchv1.CronJob {
+		cron := newCronJob("default", edits...)
+		metav1.SetMetaDataAnnotation(&cron.ObjectMeta, v1alpha1.IfDoneAnnotation, value)
+		return cron
+	}
+	onJob, onPods := annotate(v1alpha1.IfDoneAnnotation, "Skip"), annotatePods(v1alpha1.IfDoneAnnotation, "Skip")
+	for name, c := range map[string]struct {
+		object client.Object
+		want   string
+	}{
+		"on a CronJob":      {object: declared("Skip", locked)},
+		"in another case":   {object: declared(" skip", locked)},
+		"another value":     {object: declared("true", locked), want: rejectionOf("if-done", "true", "must be Skip")},
+		"no value":          {object: declared("", locked), want: rejectionOf("if-done", "", "must be Skip")},
+		"without a lock":    {object: declared("Skip"), want: "metadata.annotations[distlock.dev/lock]: missing"},
+		"in a jobTemplate":  {object: newCronJob("default", locked, onJob), want: "spec.jobTemplate." + misplaced},
+		"repeated there":    {object: declared("Skip", locked, onJob), want: "spec.jobTemplate." + misplaced},
+		"in a pod template": {object: declared("Skip", locked, onPods), want: "spec.jobTemplate.spec.template." + misplaced},
+		"on a Job":          {object: newJob("default", locked, onJob), want: misplaced},
+	} {
+		t.Run(name, func(t *testing.T) {
+			err := author.Create(t.Context(), c.object, client.DryRunAll)
+			expectFrom(t, err, "denied request: ", c.want)
+			if deletes(err) {
+				t.Errorf("a forced apply would delete the object: %v", err)
+			}
+		})
+	}
+}
+
 // A Boolean is no name for work, neither in a new object nor in an update. The message says how to avoid repeating the work.
 func TestCheckRequest_BooleanOnceName(t *testing.T) {
 	cron := newCronJob(newNamespace(t), locked, annotate(v1alpha1.OnceAnnotation, "true-up"))

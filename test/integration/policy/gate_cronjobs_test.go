@@ -3,6 +3,7 @@ package policy
 import (
 	"context"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -111,6 +112,27 @@ func TestGateJobs_ManualRunIsNotRunOnce(t *testing.T) {
 	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	if work := request.FromJob(job).Work; work != "" {
 		t.Errorf("the run would be recorded as %q", work)
+	}
+}
+
+// The gate does not copy if-done, whether a CronJob is created with it or gets it later. It therefore reaches no run.
+func TestGateCronJobs_IfDoneIsNotCopied(t *testing.T) {
+	requested := annotations{"lock": "a", "once": "report"}
+	cron := newCronJob(newNamespace(t))
+	cron.Annotations = prefixed(requested)
+	cron.Annotations["distlock.dev/if-done"] = "Skip"
+	fixture.Must(t, author.Create(t.Context(), cron))
+	created := cron.Spec.JobTemplate.DeepCopy()
+	delete(cron.Annotations, "distlock.dev/if-done")
+	fixture.Must(t, author.Update(t.Context(), cron))
+	withoutAnnotation := cron.Spec.JobTemplate.DeepCopy()
+	cron.Annotations["distlock.dev/if-done"] = "Skip"
+	fixture.Must(t, author.Update(t.Context(), cron))
+	if !reflect.DeepEqual(created, withoutAnnotation) || !reflect.DeepEqual(created, &cron.Spec.JobTemplate) {
+		t.Errorf("the jobTemplate was %+v, then %+v, and then %+v", created, withoutAnnotation, cron.Spec.JobTemplate)
+	}
+	if got := runOf(t, cron); !maps.Equal(got, requested) {
+		t.Errorf("the run requests %v", got)
 	}
 }
 

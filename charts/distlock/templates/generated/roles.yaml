@@ -142,6 +142,7 @@ rules:
   verbs:
   - list
   - patch
+  - watch
 - apiGroups:
   - batch
   resources:

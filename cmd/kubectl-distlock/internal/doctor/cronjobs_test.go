@@ -35,16 +35,16 @@ func TestLocks_CronJobNoLongerRequestsLock(t *testing.T) {
 	})
 }
 
-// createOnceCronJob creates a CronJob that requests a lock with a run-once name, and runs a command.
-func (p brokenCluster) createOnceCronJob(name, lock, once, command string) *batchv1.CronJob {
+// createOnceCronJob creates a CronJob that requests a lock with a run-once name.
+func (p brokenCluster) createOnceCronJob(name, lock, once string) *batchv1.CronJob {
 	cron := &batchv1.CronJob{ObjectMeta: p.named(name, v1alpha1.LockAnnotation, lock, v1alpha1.OnceAnnotation, once)}
 	cron.Spec.Schedule = "0 3 1 1 *"
-	cron.Spec.JobTemplate.Spec = fixture.Job(p.namespace, name, lock, command).Spec
+	cron.Spec.JobTemplate.Spec = fixture.Job(p.namespace, name, lock, "true").Spec
 	fixture.Must(p, p.Create(p.Context(), cron))
 	return cron
 }
 
-// A copy of a CronJob that keeps its run-once name loses its runs to the original. Its neighbors lose nothing.
+// A copy of a CronJob that keeps its run-once name gets a warning, which either remedy removes. Its neighbors get none.
 func TestLocks_CronJobsShareOnceName(t *testing.T) {
 	suite.NeedControlPlane(t)
 	p := &brokenCluster{T: t, Client: cluster.Client(), config: cluster.Config(), namespace: cluster.Namespace(t)}
@@ -52,26 +52,49 @@ func TestLocks_CronJobsShareOnceName(t *testing.T) {
 		lock := &v1alpha1.DistLock{ObjectMeta: p.named(name), Spec: v1alpha1.DistLockSpec{Remember: 10, PerKey: name == "regions"}}
 		fixture.Must(t, p.Create(t.Context(), lock))
 	}
-	p.createOnceCronJob("invoices", "ledger", "invoices", "invoices")
-	p.createOnceCronJob("identical", "ledger", "invoices", "invoices")
-	p.createOnceCronJob("other-name", "ledger", "refunds", "refunds")
-	p.createOnceCronJob("other-lock", "reports", "invoices", "reports")
-	retired := p.createOnceCronJob("retired", "ledger", "refunds", "retired")
+	original := p.createOnceCronJob("invoices", "ledger", "invoices")
+	p.createOnceCronJob("other-name", "ledger", "refunds")
+	p.createOnceCronJob("other-lock", "reports", "invoices")
+	retired := p.createOnceCronJob("retired", "ledger", "refunds")
 	fixture.Must(t, p.patch(retired, `{"spec": {"suspend": true}}`))
 	if report := p.report(t.Context()); strings.Contains(report, diagnosis.OnceNameShared) {
 		t.Fatalf("no work is lost, but doctor reports:\n%s", report)
 	}
 
-	copied := p.createOnceCronJob("payments", "ledger", "invoices", "payments")
-	p.shows("OnceNameShared (warning): CronJob/identical, CronJob/invoices, CronJob/payments", "only one of them runs for each scheduled time")
-	p.follow(remedy.RenameOnce, func() error {
+	copied := p.createOnceCronJob("payments", "ledger", "invoices")
+	p.shows("OnceNameShared (warning): CronJob/invoices, CronJob/payments", "only one of them runs for each scheduled time")
+	p.follow(remedy.ShareOrRename, func() error {
 		return p.patch(copied, `{"metadata": {"annotations": {"distlock.dev/once": "payments"}}}`)
 	})
 
+	const declaration = `{"metadata": {"annotations": {"distlock.dev/if-done": "Skip"}}}`
+	duplicate := p.createOnceCronJob("invoices-green", "ledger", "invoices")
+	fixture.Must(t, p.patch(duplicate, declaration))
+	p.shows("Skipped runs of CronJob/invoices fail")
+	p.follow(remedy.ShareOrRename, func() error { return p.patch(original, declaration) })
+
 	// A key does not exist between runs.
-	p.createOnceCronJob("key", "regions.eu", "close", "close")
-	p.createOnceCronJob("key-copy", "regions.eu", "close", "export")
+	p.createOnceCronJob("key", "regions.eu", "close")
+	p.createOnceCronJob("key-copy", "regions.eu", "close")
 	p.shows("OnceNameShared (warning): CronJob/key, CronJob/key-copy")
+}
+
+// The lock's namespace sees a copy in a guest namespace. A guest sees only its own CronJobs.
+func TestLocks_GuestsShareOnceName(t *testing.T) {
+	suite.NeedControlPlane(t)
+	host := &brokenCluster{T: t, Client: cluster.Client(), config: cluster.Config(), namespace: cluster.Namespace(t)}
+	guest := &brokenCluster{T: t, Client: cluster.Client(), config: cluster.Config(), namespace: cluster.Namespace(t)}
+	lock := &v1alpha1.DistLock{ObjectMeta: host.named("disks"), Spec: v1alpha1.DistLockSpec{Remember: 10, AllowedNamespaces: []string{guest.namespace}}}
+	fixture.Must(t, host.Create(t.Context(), lock))
+	host.createOnceCronJob("photos", "disks", "backup")
+	guest.createOnceCronJob("mail", host.namespace+"/disks", "backup")
+	host.shows("OnceNameShared (warning)", "CronJob/photos", "CronJob/"+guest.namespace+"/mail")
+
+	guest.createOnceCronJob("wiki", host.namespace+"/disks", "backup")
+	guest.shows("OnceNameShared (warning)", "CronJob/"+guest.namespace+"/wiki")
+	if report := guest.report(t.Context()); strings.Contains(report, "photos") {
+		t.Errorf("the guest sees a CronJob of another namespace:\n%s", report)
+	}
 }
 
 // If something other than a full quota rejects the runs of a CronJob, the advice does not mention quotas.

@@ -45,6 +45,7 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 			if u.IsNamedFrom(d.Namespace) {
 				c.skipf("DistLock %s is in another namespace", u.Key)
 				c.Problems = append(c.Problems, u.ReportedProblems()...)
+				c.Warnings = append(c.Warnings, u.SharedOnceNames()...)
 			}
 			continue
 		}
