@@ -135,7 +135,7 @@ func TestPerKey_KeysFollowParent(t *testing.T) {
 	distlock(t, ns, "run", "orders", "--key", "generated", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld)
 	distlock(t, ns, "run", "orders", "--key", "vip", "--no-wait", "--", "true").expectSuccess(t)
 	untilPageHas(t, ns, "Detached Keys: orders.created, orders.vip", "describe", "orders")
-	untilPageHas(t, ns, "orders.vip does not follow its parent", "doctor")
+	distlock(t, ns, "doctor").expectExit(t, cli.ExitFailed, "orders.vip does not follow its parent") // it finds no Deployment here
 
 	testEnv.Shell(t, t.TempDir(), ns, env.Commands(t, "docs/tasks/per-key.md", "reattach"))
 	hasCapacity("orders.vip", 1)

@@ -30,7 +30,7 @@ func FindCommands(path, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	found := regexp.MustCompile("(?s)<!-- " + name + ": run by [a-z0-9/]+ -->\n```sh\n(.*?)```").FindSubmatch(text)
+	found := regexp.MustCompile("(?s)<!-- " + name + ": run by [a-z0-9/-]+ -->\n```sh\n(.*?)```").FindSubmatch(text)
 	if found == nil {
 		return "", fmt.Errorf("%s has no commands marked %q", path, name)
 	}
