@@ -254,7 +254,7 @@ func TestUntilReady_Lifecycle(t *testing.T) {
 	})
 
 	lockIn(t, s.ns, "other")
-	paused := distlock(t, s.ns, "pause", "--all", "--reason", "upgrade").expectExit(t, 0, `pods start under DistLock "ledger"`, "resume ledger")
+	paused := distlock(t, s.ns, "pause", "--all", "--reason", "upgrade", "--no-wait").expectExit(t, 0, `pods start under DistLock "ledger"`, "resume ledger")
 	if strings.Contains(paused.err, `"other"`) {
 		t.Errorf("pause warns about a lock that no pod has used: %s", paused.err)
 	}

@@ -1,14 +1,33 @@
 package main
 
 import (
+	"io"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/progress"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
+
+// expectPauses checks the reasons of the pauses of the lock ledger, in alphabetical order, and returns the pauses.
+func expectPauses(t *testing.T, ns string, want ...string) []*v1alpha1.LockClaim {
+	t.Helper()
+	byLock, err := clusterIn(ns, io.Discard).Pauses(t.Context())
+	fixture.Must(t, err)
+	var got []string
+	for _, pause := range byLock["ledger"] {
+		got = append(got, lockclaim.PauseReason(pause))
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		t.Fatalf("the lock has the pauses %q, want %q", got, want)
+	}
+	return byLock["ledger"]
+}
 
 // During a pause, current holders finish and nothing new starts.
 func TestPause_HoldersFinishAndNothingStarts(t *testing.T) {
@@ -17,8 +36,7 @@ func TestPause_HoldersFinishAndNothingStarts(t *testing.T) {
 	lockIn(t, ns, "ledger", withCapacity(3))
 	first := claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
-	distlock(t, ns, "pause", "ledger", "--reason", "draft").expectExit(t, 0, "still held by LockClaim/first")
-	distlock(t, ns, "pause", "ledger", "--reason", "upgrade", "--for", "2h").expectExit(t, 0, "paused until")
+	distlock(t, ns, "pause", "ledger", "--reason", "upgrade", "--for", "2h", "--no-wait").expectExit(t, 0, "still held by LockClaim/first", "paused until")
 	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, `"upgrade"`)
 	jobOn(t, ns, "next", "ledger", "true", 0)
 	untilEvent(t, ns, "next", "LockPaused", `"upgrade"`)
@@ -47,6 +65,8 @@ func TestPause_RejectedIfIneffective(t *testing.T) {
 	distlock(t, ns, "pause", "ledger").expectExit(t, cli.ExitUsage, "--reason")
 	distlock(t, ns, "pause", "ledger", "--reason", "x", "--for", "5s").expectExit(t, cli.ExitUsage, "--for", "1m")
 	distlock(t, ns, "pause", "ledger,far", "--reason", "x").expectExit(t, cli.ExitUsage, "with spaces")
+	distlock(t, ns, "pause", "ledger", "--reason", "x", "--wait", "-1s").expectExit(t, cli.ExitUsage, "--wait", "negative")
+	distlock(t, ns, "pause", "ledger", "--reason", "x", "--wait", "1m", "--no-wait").expectExit(t, cli.ExitUsage, "use only one")
 	expectNoClaims(t, ns)
 	distlock(t, ns, "pause", "orders.7", "--reason", "x").expectSuccess(t)
 }
@@ -65,8 +85,8 @@ func TestPause_SeveralLocks(t *testing.T) {
 	distlock(t, ns, "resume", "a", "missing", "z").expectExit(t, cli.ExitNoLock, "/a resumed", "/z resumed")
 	expectNoClaims(t, ns)
 
-	distlock(t, ns, "pause", "a", "orders.7", "--reason", "earlier").expectSuccess(t)
-	distlock(t, ns, "pause", "--all", "--reason", "upgrade").expectExit(t, cli.ExitUsage, `"orders" is not paused`, `"earlier"`)
+	distlock(t, ns, "pause", "orders.7", "--reason", "earlier").expectSuccess(t)
+	distlock(t, ns, "pause", "--all", "--reason", "upgrade").expectExit(t, cli.ExitUsage, `"orders" is not paused`)
 	for _, name := range []string{"a", "z"} {
 		distlock(t, ns, "acquire", name, "--no-wait").expectExit(t, cli.ExitHeld, `"upgrade"`)
 	}

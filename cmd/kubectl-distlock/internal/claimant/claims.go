@@ -79,13 +79,25 @@ func ReadClaim(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1.Lock
 
 // DeleteClaim deletes a claim by UID. It continues after ctx ends.
 func DeleteClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) error {
+	_, err := DeleteClaimOnce(ctx, c, claim)
+	return err
+}
+
+// DeleteClaimOnce is DeleteClaim, and also reports whether the claim was already gone. After a lost response, it assumes
+// that its own request has deleted the claim.
+func DeleteClaimOnce(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (wasGone bool, _ error) {
+	attempts := 0
 	err := persist(context.WithoutCancel(ctx), func(ctx context.Context) error {
+		attempts++
 		return c.Delete(ctx, claim, client.Preconditions{UID: &claim.UID})
 	})
-	if err == nil || apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
-		return nil
+	switch {
+	case err == nil:
+		return false, nil
+	case apierrors.IsNotFound(err), apierrors.IsConflict(err):
+		return attempts == 1, nil
 	}
-	return fmt.Errorf("LockClaim %q was not deleted and keeps its lock or queue position: %w; run %s",
+	return false, fmt.Errorf("LockClaim %q was not deleted and keeps its lock or queue position: %w; run %s",
 		claim.Name, err, DeleteCommand(c, claim))
 }
 
