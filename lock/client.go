@@ -120,6 +120,7 @@ func (c *Client) checkOneNamespace(loader clientcmd.ClientConfig) error {
 // hold had when Close was called. To shut down without that wait, call Release first.
 //
 // If ctx ends before a holder has stopped, that hold is left to expire and Close returns an error.
-// Other holds are released even if ctx is already canceled. If ctx has no deadline, Close waits ten
-// seconds for an unavailable API server. Calling it again retries the failed releases.
+// If ctx is already canceled, as by a signal, Close still waits and releases, but waits no longer than
+// the holds are valid at the call. If ctx has no deadline, Close waits ten seconds for an unavailable
+// API server. Calling it again retries the failed releases.
 func (c *Client) Close(ctx context.Context) error { return c.backend.Close(ctx) }

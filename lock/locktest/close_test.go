@@ -285,3 +285,83 @@ func TestClose_ReleasesHeartbeat(t *testing.T) {
 		}
 	})
 }
+
+func canceledContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	return ctx
+}
+
+// With a context that a signal has canceled, Close waits for a callback that stops in time, and releases its lock at once.
+func TestClose_CanceledContextWaitsForCallback(t *testing.T) {
+	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
+		did := background(func() error {
+			return h.do(t.Context(), func(ctx context.Context) error {
+				<-ctx.Done()
+				advance(3 * time.Second)
+				if !s.Held("a") {
+					t.Error("the lock was free while the callback was running")
+				}
+				return nil
+			})
+		})
+		advance(21 * time.Second) // long enough to join a session
+		fixture.Must(t, h.clients[0].Close(canceledContext(t)))
+		if s.Held("a") {
+			t.Error("the lock is still held")
+		}
+		wantIs(t, <-did, lock.ErrClosed)
+	})
+}
+
+// A callback that hangs delays Close only for its hold's validity, and not at all if the context is past its deadline. Its
+// hold is left to expire.
+func TestClose_EndedContextLimitsWait(t *testing.T) {
+	for name, c := range map[string]struct {
+		ended       func(*testing.T) context.Context
+		least, most time.Duration
+	}{
+		"canceled":          {ended: canceledContext, least: 5 * time.Second, most: 15 * time.Second},
+		"past its deadline": {ended: func(t *testing.T) context.Context { return within(t, 0) }, most: time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
+				did := slowToStop(t, h)
+				ctx, began := c.ended(t), time.Now()
+				wantIs(t, h.clients[0].Close(ctx), ctx.Err())
+				if took := time.Since(began); took < c.least || took > c.most || !s.Held("a") {
+					t.Errorf("Close took %s; held: %t", took, s.Held("a"))
+				}
+				wantIs(t, <-did, lock.ErrClosed, lock.ErrLost)
+			})
+		})
+	}
+}
+
+// With a canceled context, Close frees the holds that nobody releases when their validity has passed. It logs that wait
+// once, and logs nothing about a holder that releases promptly.
+func TestClose_CanceledContextWithUnreleasedHolds(t *testing.T) {
+	for name, c := range map[string]struct {
+		releases bool
+		logs     int
+	}{"unreleased": {logs: 1}, "released": {releases: true}} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			var logged bytes.Buffer
+			client := s.Client(lock.Logger(slog.New(slog.NewTextHandler(&logged, nil))))
+			var promised time.Time
+			for _, h := range acquireEach(t, client, []string{"a", "b"}) {
+				promised = h.ValidUntil()
+				if c.releases {
+					context.AfterFunc(h.Context(), func() { _ = h.Release(t.Context()) })
+				}
+			}
+			fixture.Must(t, client.Close(canceledContext(t)))
+			if early := time.Now().Before(promised); early != c.releases || s.Held("a") || s.Held("b") {
+				t.Errorf("Close returned %s after the validity; held: %t, %t", time.Since(promised), s.Held("a"), s.Held("b"))
+			}
+			if got := strings.Count(logged.String(), "Close is waiting"); got != c.logs {
+				t.Errorf("logged %q", &logged)
+			}
+		})
+	}
+}

@@ -54,12 +54,10 @@ func (b *Backend) stopHolders(ctx context.Context) error {
 	for h := range b.inUse() {
 		h.Interrupt(lockerr.ErrClosed)
 	}
-	waiting := ctx
-	if ctx.Err() != nil { // holders that the same signal canceled are about to stop
-		var cancel context.CancelFunc
-		waiting, cancel = context.WithTimeout(context.WithoutCancel(ctx), retry.Grace/2)
-		defer cancel()
-	}
+	waiting, cancel := b.holdersDeadline(ctx)
+	defer cancel()
+	notice := time.AfterFunc(retry.Grace, func() { b.logUnreleased(ctx) })
+	defer notice.Stop()
 	returned := b.callbacks.wait(waiting)
 	for _, h := range acquired {
 		valid, cancel := context.WithDeadline(waiting, h.ValidUntil())
@@ -74,6 +72,29 @@ func (b *Backend) stopHolders(ctx context.Context) error {
 		return fmt.Errorf("DistLock %s was not released, so it stays held until its lease expires; call Release before Close: %w", protocol.PrintableName(h.Name), ctx.Err())
 	}
 	return fmt.Errorf("a callback is still running, so DistLock %s stays held until its lease expires: %w", protocol.PrintableName(h.Name), ctx.Err())
+}
+
+// holdersDeadline returns the context that limits the wait for the holders. If ctx is already canceled, the cause is
+// typically the signal that has also told the holders to stop, so it sets no time limit. The validity of the holds
+// then limits the wait, so that a callback that hangs cannot keep the process alive.
+func (b *Backend) holdersDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Err() == nil {
+		return context.WithCancel(ctx)
+	}
+	var valid time.Duration
+	if errors.Is(ctx.Err(), context.Canceled) {
+		for h := range b.inUse() {
+			valid = max(valid, time.Until(h.ValidUntil()))
+		}
+	}
+	return context.WithTimeout(context.WithoutCancel(ctx), max(valid, retry.Grace/2))
+}
+
+// logUnreleased explains a slow shutdown.
+func (b *Backend) logUnreleased(ctx context.Context) {
+	if h, inUse := b.inUse().PopAny(); inUse {
+		b.Log.InfoContext(ctx, "Close is waiting for a hold that has not been released", "lock", h.Name)
+	}
 }
 
 // withoutCallback returns the application's holds, except those of running callbacks.
