@@ -5,6 +5,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/acquire"
@@ -59,7 +60,7 @@ func Ahead(d time.Duration) Option {
 
 // Once names work that must succeed only once on this lock, which needs spec.remember. The name
 // has at most 100 letters, digits, hyphens, underscores, plus signs and dots, and begins and ends with a
-// letter or digit.
+// letter or digit. A Boolean such as "true" is invalid, because unrelated work would share that name.
 //
 // If the work has already succeeded, Do returns nil without calling its function, and Acquire
 // returns [ErrAlreadyDone]. Do records success if its function returns nil before the function's context
@@ -72,6 +73,9 @@ func Once(work string) Option {
 	return func(o *options) error {
 		if !protocol.IsWorkName(work) {
 			return lockerr.Invalid("%s: %q: %s", lockerr.Once, work, protocol.WorkNameRule)
+		}
+		if grammar.IsBoolean(work) {
+			return lockerr.Invalid("%s: %q: %s", lockerr.Once, work, grammar.NotBooleanRule)
 		}
 		o.Once = work
 		return nil

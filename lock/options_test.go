@@ -29,6 +29,7 @@ func TestOptions_Invalid(t *testing.T) {
 			"a short lease":           {[]lock.Option{lock.Lease(2 * time.Second)}, "lock.Lease: 2s"},
 			"a long lease":            {[]lock.Option{lock.Lease(time.Hour + time.Second)}, "lock.Lease: 1h0m1s"},
 			"half a second of lease":  {[]lock.Option{lock.Lease(3500 * time.Millisecond)}, "lock.Lease: 3.5s"},
+			"a switch for a name":     {[]lock.Option{lock.Once("True")}, `lock.Once: "True": is not a switch`},
 			"no permits":              {[]lock.Option{lock.Permits(0)}, "lock.Permits: 0"},
 			"too many permits":        {[]lock.Option{lock.Permits(1_000_001)}, "lock.Permits: 1000001"},
 			"permits of an exclusive": {[]lock.Option{lock.Permits(2), lock.Exclusive()}, "lock.Exclusive"},

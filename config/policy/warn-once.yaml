@@ -21,10 +21,6 @@ spec:
     expression: >
       [dyn(object == null ? oldObject : object)].exists(o, has(o.spec.once) || has(o.spec.jobTemplate)
         && [o.metadata.?annotations, o.spec.jobTemplate.?metadata.?annotations].exists(m, 'distlock.dev/once' in m.orValue({})))
-  variables:
-  - name: booleans
-    expression: > # generated: booleans
-      ['true', 'false', 'yes', 'no', 'on', 'off']
   validations:
   - expression: >
       request.operation == 'DELETE' || dyn(object).spec.?successfulJobsHistoryLimit.orValue(3) > 0
@@ -41,10 +37,6 @@ spec:
   - expression: object == null || object.metadata.?annotations[?'distlock.dev/done'].orValue('true').lowerAscii() in ['true', 'false']
     message: >-
       metadata.annotations[distlock.dev/done]: this value is ignored; set it to "true" to record the work
-  - expression: request.operation != 'CREATE' || !(dyn(object).spec.?once.orValue('').lowerAscii() in variables.booleans)
-    messageExpression: >
-      'spec.once: ' + strings.quote(string(dyn(object).spec.once)) + ' is the name of the work, not a switch, so all requests with'
-      + ' this value count as the same work; recreate the LockClaim with a unique name, such as schema-42'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +36,12 @@ var (
 
 // Booleans are the words that suggest a switch where a name is expected.
 var Booleans = []string{"true", "false", "yes", "no", "on", "off"}
+
+// NotBooleanRule explains in error messages why the name of new run-once work must not be one of the Booleans.
+const NotBooleanRule = "is not a switch; name the work, such as schema-42"
+
+// IsBoolean reports whether name is one of the Booleans, in any case.
+func IsBoolean(name string) bool { return slices.Contains(Booleans, strings.ToLower(name)) }
 
 // IsWorkName reports whether name is valid for run-once work.
 func IsWorkName(name string) bool { return workName.MatchString(name) }

@@ -82,15 +82,6 @@ func TestWarnWorkloads_OtherLockInPodTemplate(t *testing.T) {
 	}
 }
 
-// Using a claim's once as a switch causes a warning.
-func TestWarnWorkloads_OnceSetToTrue(t *testing.T) {
-	for name, want := range map[string]string{"true": "not a switch", "False": "not a switch", "schema-42": ""} {
-		claim := newClaim("default", "once", nil)
-		claim.Spec.Once = name
-		expectWarningOnCreate(t, want, claim)
-	}
-}
-
 // Run-once work causes a warning on a Job that succeeds with its first pod.
 func TestWarnWorkloads_RunOnceWithoutCompletions(t *testing.T) {
 	once := annotate(v1alpha1.OnceAnnotation, "schema-42")
