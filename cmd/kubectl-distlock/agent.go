@@ -38,7 +38,10 @@ as its connection stays open. For the API, see
 `+remedy.Manual+`tasks/agent.md
 
 Outside a pod, and in a pod with hostNetwork, TCP clients must send the secret in %s.
-A Unix socket needs no secret, because only your user can open it.`, agent.SecretEnv),
+A Unix socket needs no secret, because only your user can open it.
+
+After SIGTERM or Ctrl-C, the agent grants nothing new, and exits once its clients have released their
+locks. A second signal tells those clients to stop, and releases their locks within 15 seconds.`, agent.SecretEnv),
 		Example: cli.Examples(`
 			export DISTLOCK_AGENT_SECRET=$(openssl rand -hex 16)
 			kubectl distlock agent
@@ -61,7 +64,7 @@ func (o *agentOptions) run(ctx context.Context, c *cli.Cluster, _ []string) erro
 	if o.check {
 		return o.checkReady(ctx)
 	}
-	ctx, stop := cli.CancelOnSignal(ctx)
+	ctx, second, stop := cli.CancelOnTwoSignals(ctx)
 	defer stop()
 	listener, secret, err := o.listen(ctx)
 	if err != nil {
@@ -77,7 +80,7 @@ func (o *agentOptions) run(ctx context.Context, c *cli.Cluster, _ []string) erro
 	}
 	err = c.Printf("serving the locks of namespace %q on %s", c.Namespace, address)
 	if err == nil {
-		err = (&agent.Agent{Locks: locks, Secret: secret, Logf: c.Infof}).Serve(ctx, listener)
+		err = (&agent.Agent{Locks: locks, Secret: secret, Logf: c.Infof, StopHolders: second.Done()}).Serve(ctx, listener)
 	}
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimant.CloseTimeout)
 	defer cancel()

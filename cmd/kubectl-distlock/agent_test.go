@@ -14,12 +14,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/agent"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -196,6 +198,7 @@ func TestAgent_InvalidRequest(t *testing.T) {
 		{"ledger", `{"permits": 2}`, http.StatusBadRequest, "permits: 2: DistLock ledger has no spec.capacity"},
 		{"ledger", `{"permits": 2, "mode": "Exclusive"}`, http.StatusBadRequest, "permits cannot be combined with mode Exclusive"},
 		{"ledger", `{"once": "a b"}`, http.StatusBadRequest, `once: \"a b\": `},
+		{"ledger", `{"once": "true"}`, http.StatusBadRequest, `once: \"true\": is not a switch`},
 		{"ledger", `{"once": "schema-42"}`, http.StatusBadRequest, "once: schema-42: DistLock ledger has no spec.remember: set it"},
 		{"ledger,other", `{"permits": 2}`, http.StatusBadRequest, "permits is not supported for a multi-lock"},
 		{"ledger,other", `{"waitSeconds": 0}`, http.StatusBadRequest, "waitSeconds: 0: a multi-lock acquisition must wait"},
@@ -235,7 +238,33 @@ func TestAgent_RunOnce(t *testing.T) {
 	a.expectNoLeftovers(t, ns)
 }
 
-// On shutdown, the agent lets its clients stop before it releases their locks.
+// After a signal, even a duplicated one, the agent rejects its waiters, and exits once its holder has recorded its work.
+func TestAgent_SignalKeepsHold(t *testing.T) {
+	t.Parallel()
+	ns := ledgerWithRemember(t)
+	a := startAgent(t, ns)
+	held := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600, "once": "day-1"}`)
+	id := held.hold(t).ID
+	waits := a.sendAsync(t, http.MethodPost, "/v1/locks/ledger", "")
+	untilLock(t, ns, "ledger", "waited for", waiting(1))
+	fixture.Must(t, a.Process.Signal(syscall.SIGTERM))
+	fixture.Must(t, a.Process.Signal(syscall.SIGHUP))
+	(<-waits).expectLine(t, http.StatusServiceUnavailable, "the agent is shutting down")
+	for range 2 {
+		if line := held.until(t, "validForSeconds"); strings.Contains(line, "lost") {
+			t.Fatalf("the holder received %s", line)
+		}
+	}
+	if status := a.send(t, http.MethodDelete, "/v1/holds/"+id+"?done=true", "").status; status != http.StatusNoContent {
+		t.Errorf("recording the work: status %d", status)
+	}
+	a.awaitExit(t, 0)
+	if l := untilLock(t, ns, "ledger", "free", isFree); len(l.Status.Done) != 1 {
+		t.Errorf("the work is not recorded: %+v", l.Status)
+	}
+}
+
+// After a second signal, the agent lets its clients stop before it releases their locks.
 func TestAgent_GracefulShutdown_Slow(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
@@ -250,6 +279,8 @@ func TestAgent_GracefulShutdown_Slow(t *testing.T) {
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	fixture.Must(t, a.Process.Signal(syscall.SIGTERM))
 	(<-waits).expectLine(t, http.StatusServiceUnavailable, "the agent is shutting down")
+	faults.Pause(t.Context(), time.Second) // an earlier signal would be a duplicate
+	fixture.Must(t, a.Process.Signal(syscall.SIGTERM))
 	held.until(t, `{"validForSeconds":14,"lost":"the agent is shutting down"}`)
 	if status := a.send(t, http.MethodDelete, "/v1/holds/"+works.ID+"?done=true", "").status; status != http.StatusNoContent {
 		t.Errorf("saying that the work is done: %d", status)

@@ -66,7 +66,7 @@ func serveTestAgent(ctx context.Context, p *cli.Plugin, port int, args []string)
 	if err := p.Printf("serving in-memory locks for tests on %s", listener.Addr()); err != nil {
 		return err
 	}
-	served := &agent.Agent{Locks: server.Client(), Secret: os.Getenv(agent.SecretEnv), Logf: p.Infof, TestCluster: server}
+	served := &agent.Agent{Locks: server.Client(), Secret: os.Getenv(agent.SecretEnv), Logf: p.Infof, TestCluster: server, StopHolders: ctx.Done()}
 	return served.Serve(ctx, listener)
 }
 

@@ -91,6 +91,7 @@ var exampleScenarios = []scenario{
 	}},
 	{name: "AgentStopping", spec: endless, holds: 1, play: func(s *scene) {
 		holder := s.holder()
+		s.shutDownAgent()
 		s.agent.signal(syscall.SIGTERM) // the API server still confirms the hold, so only the stream reports this
 		outcome := ""
 		fixture.Until(s.T, "the check fails", func() bool {

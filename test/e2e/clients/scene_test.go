@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -61,6 +62,15 @@ func (s *scene) serve(kubeconfig string, args ...string) {
 	s.agent = start(s.T, append([]string{plugin}, args...), secret, "KUBECONFIG="+kubeconfig)
 	words := strings.Fields(s.agent.expect("serving"))
 	s.address = words[len(words)-1]
+}
+
+// shutDownAgent sends the first signal to an agent whose lock is held. It returns when another would count as the second.
+func (s *scene) shutDownAgent() {
+	s.Helper()
+	waiter := s.waiter()
+	s.agent.signal(syscall.SIGTERM)
+	waiter.expect("Unavailable the agent is shutting down")
+	faults.Pause(s.Context(), time.Second)
 }
 
 // expire asks the agent to end a hold as lost, and returns the status.

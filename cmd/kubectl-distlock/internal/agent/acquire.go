@@ -7,6 +7,9 @@ import (
 	"strconv"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -50,6 +53,8 @@ func (a *Agent) acquire(w http.ResponseWriter, r *http.Request, body []byte) {
 		reject(w, http.StatusBadRequest, `?%.100s: query parameters are not supported: send a body such as {"waitSeconds": 60}`, r.URL.RawQuery)
 	case err != nil:
 		reject(w, http.StatusBadRequest, "%v", err)
+	case a.stopping.Err() != nil && a.reenters(req): // the enclosing hold already delays the shutdown
+		a.serveRequest(r.Context(), w, req)
 	case a.stopping.Err() != nil:
 		reject(w, http.StatusServiceUnavailable, "%s", shuttingDown)
 	case !a.capacity.TryAcquire(1):
@@ -59,6 +64,21 @@ func (a *Agent) acquire(w http.ResponseWriter, r *http.Request, body []byte) {
 		defer a.capacity.Release(1)
 		a.serveRequest(r.Context(), w, req)
 	}
+}
+
+// reenters reports whether a request only shares locks that its enclosing holds have. A holder needs that to finish its
+// work, so a shutdown allows it.
+func (a *Agent) reenters(req request) bool {
+	return ptr.Deref(req.reentrant, false) && a.enclosingLocks(req).HasAll(req.names...)
+}
+
+// enclosingLocks returns the locks of the holds around a request.
+func (a *Agent) enclosingLocks(req request) sets.Set[string] {
+	outer, found := a.holds.Load(ptr.Deref(req.within, ""))
+	if !found {
+		return nil
+	}
+	return outer.(*held).locks
 }
 
 //nolint:contextcheck // the request also depends on the enclosing hold and on the agent
@@ -74,11 +94,13 @@ func (a *Agent) serveRequest(connected context.Context, w http.ResponseWriter, r
 	waiting, cancel := context.WithCancel(scope)
 	defer cancel()
 	defer context.AfterFunc(connected, cancel)()
-	defer context.AfterFunc(a.stopping, cancel)()
+	if !a.reenters(req) {
+		defer context.AfterFunc(a.stopping, cancel)()
+	}
 	h, err := req.acquire(waiting, a.Locks)
 	switch {
 	case err == nil:
-		a.hold(connected, w, newHeld(h, req))
+		a.hold(connected, w, newHeld(h, req, a.enclosingLocks(req)))
 	case errors.Is(err, lock.ErrAlreadyDone):
 		w.WriteHeader(http.StatusNoContent)
 	case a.stopping.Err() != nil:
@@ -137,7 +159,7 @@ func (a *Agent) stream(connected context.Context, w http.ResponseWriter, h *held
 			send(line{ValidForSeconds: h.validFor()})
 			continue
 		case <-connected.Done():
-		case <-a.stopping.Done():
+		case <-a.StopHolders:
 			send(line{Lost: shuttingDown, ValidForSeconds: min(h.validFor(), stopTimeout.Seconds())})
 			waitFor(connected, stopTimeout+time.Second) // allow for the line's delivery
 		case <-h.Context().Done():

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/net/netutil"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/distlock-dev/distlock/internal/retry"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -29,9 +30,12 @@ const (
 	maxLocks = 900
 	// readTimeout is how long a client can take to send a request, including its body.
 	readTimeout = 10 * time.Second
-	// stopTimeout is how long clients have to stop during shutdown. Together with the releases, it fits
-	// a pod's default grace period of 30 seconds.
+	// quietDraining is how long a shutdown waits for holders before it says so. An earlier second signal would count as the first.
+	quietDraining = time.Second
+	// stopTimeout is how long holders have to stop once Agent.StopHolders is closed.
 	stopTimeout = 14 * time.Second
+	// closeTimeout is stopTimeout plus the time for the last requests of those holders.
+	closeTimeout = stopTimeout + 2*time.Second
 )
 
 //go:embed openapi.yaml
@@ -46,6 +50,9 @@ type Agent struct {
 	Logf func(format string, args ...any)
 	// TestCluster enables POST /test/expire/NAME. It is nil for a real cluster.
 	TestCluster TestCluster
+	// StopHolders is closed to tell the holders to stop. Close it no earlier than the context of Serve ends. If it is nil,
+	// only its client ends a healthy hold.
+	StopHolders <-chan struct{}
 
 	holds       sync.Map            // of *held, by ID
 	capacity    *semaphore.Weighted // one per holder or waiter
@@ -53,8 +60,9 @@ type Agent struct {
 	stopping    context.Context
 }
 
-// Serve serves requests until ctx ends. It then asks the holders to stop, and returns when they have
-// disconnected or timed out. Until then, they can record run-once work. Close Locks afterwards.
+// Serve serves requests until ctx ends. It then grants nothing new, but keeps serving the holders, because their
+// application can have received the same signal and be finishing its work. It returns when they have disconnected, or
+// have timed out after StopHolders. Close Locks afterwards.
 func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
 		Handler: a.handler(ctx), ReadTimeout: readTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
@@ -67,16 +75,30 @@ func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 		return err
 	case <-ctx.Done():
 	}
-	draining, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout+2*time.Second)
-	defer cancel()
+	draining, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer giveUp()
+	go a.limitDraining(draining, giveUp)
 	_ = a.capacity.Acquire(draining, maxLocks) // waits for all holders and waiters
-	if server.Shutdown(draining) != nil {
+	closing, cancel := context.WithTimeout(draining, closeTimeout)
+	defer cancel()
+	if server.Shutdown(closing) != nil {
 		return server.Close()
 	}
 	return nil
 }
 
-// handler returns the API. It grants no lock after stopping has ended.
+// limitDraining gives up on the holders that have been told to stop and have not. Until then, it explains a long wait.
+func (a *Agent) limitDraining(draining context.Context, giveUp context.CancelFunc) {
+	notice := time.AfterFunc(quietDraining, func() {
+		a.Logf("shutting down once the clients have released their locks; to tell them to stop, send the signal again")
+	})
+	retry.Await(draining, a.StopHolders)
+	notice.Stop()
+	waitFor(draining, closeTimeout)
+	giveUp()
+}
+
+// handler returns the API. It grants no new hold after stopping has ended.
 func (a *Agent) handler(stopping context.Context) http.Handler {
 	a.stopping = stopping
 	a.capacity = semaphore.NewWeighted(maxLocks)

@@ -85,12 +85,58 @@ func TestAgent_Overload(t *testing.T) {
 	})
 }
 
+// A shutdown keeps a hold for as long as its client needs, and lets that client reenter it, but grants nothing new.
+func TestServe_ShutdownKeepsHolds(t *testing.T) {
+	serve(t, func(s *served) {
+		outer := s.want(http.StatusOK, "POST /v1/locks/a", "")
+		inner := s.want(http.StatusOK, "POST /v1/locks/a.1", `{"within": "`+outer.ID+`"}`)
+		s.shutDown()
+		<-time.After(10 * time.Minute)
+		reentrant := `{"reentrant": true, "within": "` + inner.ID + `"}`
+		s.want(http.StatusServiceUnavailable, "POST /v1/locks/b", "")
+		s.want(http.StatusServiceUnavailable, "POST /v1/locks/b", reentrant)
+		if shared := s.want(http.StatusOK, "POST /v1/locks/a", reentrant); shared.Token != outer.Token || !s.Held("a") {
+			s.t.Errorf("reentered with token %s, want %s; held: %t", shared.Token, outer.Token, s.Held("a"))
+		}
+		s.want(http.StatusNoContent, "DELETE /v1/holds/"+inner.ID, "")
+		s.want(http.StatusNoContent, "DELETE /v1/holds/"+outer.ID, "")
+		released := time.Now()
+		<-s.ended
+		if took := time.Since(released); took > closeTimeout || s.Held("a") {
+			s.t.Errorf("the agent ended %s after the last release; held: %t", took, s.Held("a"))
+		}
+	})
+}
+
+// A holder that is told to stop keeps its lock for stopTimeout, and cannot delay the shutdown beyond that.
+func TestServe_StopHolders(t *testing.T) {
+	serve(t, func(s *served) {
+		s.want(http.StatusOK, "POST /v1/locks/a", "")
+		s.shutDown()
+		<-time.After(time.Minute)
+		s.stopHolders()
+		told := time.Now()
+		<-time.After(stopTimeout)
+		if !s.Held("a") {
+			s.t.Error("the lock was free before the holder had to stop")
+		}
+		<-s.ended
+		if took := time.Since(told); took > closeTimeout || s.Held("a") {
+			s.t.Errorf("the agent ended after %s; held: %t", took, s.Held("a"))
+		}
+	})
+}
+
 // served is an agent on an in-memory cluster and network, on virtual time.
 type served struct {
 	*locktest.Server
 	t       *testing.T
 	backlog chan net.Conn
 	closed  chan struct{}
+
+	// shutDown and stopHolders are the first and the second signal.
+	shutDown, stopHolders context.CancelFunc
+	ended                 chan struct{} // closed when Serve has returned
 }
 
 func (s *served) Addr() net.Addr { return &net.UnixAddr{} }
@@ -108,14 +154,19 @@ func (s *served) Accept() (net.Conn, error) {
 func serve(t *testing.T, test func(*served)) {
 	t.Parallel()
 	virtualtime.Run(t, func(t *testing.T) {
-		s := &served{locktest.New(t, "a", "b"), t, make(chan net.Conn, 2*maxConnections), make(chan struct{})}
-		ended := make(chan error)
-		go func() { ended <- (&Agent{Locks: s.Client(), Logf: t.Logf}).Serve(t.Context(), s) }()
-		t.Cleanup(func() {
-			if err := <-ended; err != nil {
+		second, stopHolders := context.WithCancel(t.Context())
+		first, shutDown := context.WithCancel(second)
+		s := &served{
+			Server: locktest.New(t, "a", "b"), t: t, backlog: make(chan net.Conn, 2*maxConnections), closed: make(chan struct{}),
+			shutDown: shutDown, stopHolders: stopHolders, ended: make(chan struct{}),
+		}
+		go func() {
+			defer close(s.ended)
+			if err := (&Agent{Locks: s.Client(), Logf: t.Logf, StopHolders: second.Done()}).Serve(first, s); err != nil {
 				t.Error(err)
 			}
-		})
+		}()
+		t.Cleanup(func() { <-s.ended })
 		test(s)
 	})
 }

@@ -60,7 +60,7 @@ func TestErrors_BlockedByOwnJob(t *testing.T) {
 		a := &Agent{Locks: cluster.Client(), Logf: t.Logf}
 		outer, err := a.Locks.Acquire(t.Context(), "block")
 		fixture.Must(t, err)
-		block := newHeld(outer, request{})
+		block := newHeld(outer, request{}, nil)
 		a.holds.Store(block.id, block)
 		within := `{"waitSeconds":1,"within":"` + block.id + `"}`
 

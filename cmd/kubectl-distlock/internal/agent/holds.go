@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"path"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/utils/ptr"
 
@@ -19,20 +20,24 @@ type held struct {
 	*lock.Hold
 	id        string
 	once      bool
-	releasing chan struct{} // held during a release, so that a DELETE gets its own result
-	unsettled bool          // the last release has failed and can be retried; guarded by releasing
+	locks     sets.Set[string] // its own and those of the enclosing holds; never modified
+	releasing chan struct{}    // held during a release, so that a DELETE gets its own result
+	unsettled bool             // the last release has failed and can be retried; guarded by releasing
 
 	notified     context.Context // done once the client has been told to stop, or its stream has ended
 	markNotified context.CancelFunc
 }
 
-func newHeld(h *lock.Hold, req request) *held {
+func newHeld(h *lock.Hold, req request, enclosing sets.Set[string]) *held {
 	id := path.Base(h.Owner())
 	if ptr.Deref(req.reentrant, false) { // it can have the same owner as the enclosing hold
 		id = string(uuid.NewUUID())
 	}
 	notified, markNotified := context.WithCancel(context.Background())
-	return &held{Hold: h, id: id, once: req.once != nil, releasing: make(chan struct{}, 1), notified: notified, markNotified: markNotified}
+	return &held{
+		Hold: h, id: id, once: req.once != nil, locks: enclosing.Union(sets.New(req.names...)),
+		releasing: make(chan struct{}, 1), notified: notified, markNotified: markNotified,
+	}
 }
 
 // find returns a hold, or responds with an error and returns nil.

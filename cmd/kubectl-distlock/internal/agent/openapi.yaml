@@ -121,7 +121,7 @@ components:
         permits: {type: integer, minimum: 1, maximum: 1000000, description: The number of semaphore permits.}
         leaseSeconds: {type: integer, minimum: 3, maximum: 3600, description: How long the lock stays held if the agent dies. Defaults to the lock's lease.}
         aheadSeconds: {type: integer, minimum: 0, maximum: 3600, description: 'Priority: queue as if the request had arrived this much earlier.'}
-        once: {type: string, maxLength: 100, description: The name of run-once work.}
+        once: {type: string, maxLength: 100, description: "The name of run-once work, such as schema-42. A Boolean such as true is rejected."}
         key: {type: string, description: Any string. The request is for this key's lock under each named parent.}
         within: {type: string, description: 'The id of an enclosing hold. If that hold blocks the request, the response is an immediate 409 with nested.'}
         reentrant: {type: boolean, description: Share the enclosing hold and its token if it covers the request. The new hold ends with the enclosing one.}

@@ -35,6 +35,33 @@ func CancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
 	return ctx, stop
 }
 
+// CancelOnTwoSignals is like CancelOnSignal for a shutdown in two stages. The first signal cancels the first context, and
+// the next one cancels the second. A later signal terminates the process.
+func CancelOnTwoSignals(ctx context.Context) (first, second context.Context, stop func()) {
+	caught := CatchSignals(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	second, cancelSecond := context.WithCancel(ctx)
+	first, cancelFirst := context.WithCancel(second)
+	context.AfterFunc(second, func() { time.AfterFunc(duplicateWindow, func() { signal.Stop(caught) }) })
+	go func() {
+		defer cancelSecond()
+		var firstAt time.Time
+		for {
+			select {
+			case <-caught:
+			case <-second.Done():
+				return
+			}
+			if firstAt.IsZero() {
+				firstAt = time.Now()
+				cancelFirst()
+			} else if time.Since(firstAt) >= duplicateWindow {
+				return
+			}
+		}
+	}()
+	return first, second, cancelSecond
+}
+
 var terminatingSignals = map[os.Signal]string{syscall.SIGTERM: "SIGTERM", syscall.SIGINT: "SIGINT", syscall.SIGHUP: "SIGHUP", syscall.SIGQUIT: "SIGQUIT"}
 
 // Interruptible returns a context that the first terminating signal cancels, with the signal's exit code as the cause.
