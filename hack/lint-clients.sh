@@ -54,4 +54,4 @@ page=cmd/kubectl-distlock/internal/ui/page
 "$modules/.bin/tsc" --strict --allowJs --checkJs --noEmit --target es2022 --module preserve --lib es2022,dom,dom.iterable $page/*.js
 NODE_PATH=$modules "$modules/.bin/eslint" --config hack/tools/node/eslint.config.cjs $page
 
-javac -Xlint:all -Werror --release 17 -d "$output" clients/java/*.java examples/java/*.java "$drivers"/*.java
+javac -Xlint:all -Werror --release 17 -d "$output" clients/java/*.java examples/java/*.java "$drivers"/*.java "$drivers"/reactive/*.java

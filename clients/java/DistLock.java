@@ -28,7 +28,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
-import java.util.function.Predicate;
+import java.util.function.Function;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -50,6 +50,14 @@ public final class DistLock {
   private static final double MAX_SILENCE = 5; // a working agent sends a line at least every three seconds
   private static final double MIN_PATIENCE = 0.3; // for a confirmation; the next holder starts at least 0.6 seconds after the deadline
   private static final long QUIET_WAIT = 10; // how long call waits for a future before it logs that
+
+  // The types whose work starts at a subscription. They are matched by name, because most are not on the class path.
+  private static final Pattern LAZY_TYPE = Pattern.compile(String.join("|",
+      "java\\.util\\.concurrent\\.Flow\\$Publisher",
+      "org\\.reactivestreams\\.Publisher",
+      "io\\.reactivex\\.(rxjava\\d+\\.core\\.)?(Observable|Single|Maybe|Completable)Source",
+      "io\\.reactivex\\.(rxjava\\d+\\.)?parallel\\.ParallelFlowable",
+      "rx\\.(Observable|Single|Completable)"));
 
   private static final ThreadLocal<List<Hold>> holds = ThreadLocal.withInitial(List::of); // around this thread, innermost first
 
@@ -76,7 +84,10 @@ public final class DistLock {
     Unavailable(String message, String lock) { super(message, lock); }
   }
 
-  /** The request is invalid or not permitted, the lock does not exist, or the caller's own hold blocks the request. The callback has not run. */
+  /**
+   * The request is invalid or not permitted, the lock does not exist, or the caller's own hold blocks the request. The
+   * callback has not run, unless the error is that it has returned a reactive type.
+   */
   public static final class Invalid extends LockException {
     Invalid(String message, String lock) { super(message, lock); }
   }
@@ -164,12 +175,13 @@ public final class DistLock {
   }
 
   /**
-   * Holds a lock, or several comma-separated ones, until the callback ends, and returns its result. An interrupt ends
-   * the wait, but never releases a lock in use. If the result is a future, it also waits until that has completed, and
-   * records {@code once} only if it has succeeded. To avoid blocking the thread, use {@link #callAsync}.
+   * Holds a lock, or several comma-separated ones, until the callback ends, and returns its result. If the result is
+   * a future, it also waits until that has completed, and records {@code once} only if it has succeeded. To avoid blocking
+   * the thread, use {@link #callAsync}. An interrupt ends either wait, but never releases a lock in use. A reactive result,
+   * such as a {@code Mono}, is {@link Invalid}, because its work would run after the release.
    */
   public static <T, E extends Exception> T call(String lock, Options options, Call<T, E> work) throws E, LockException, InterruptedException {
-    return DistLock.<T, E>runHolding(lock, options, active(holds.get()), Thread.currentThread()::isInterrupted, work, result -> awaitSuccess(lock, result));
+    return DistLock.<T, E>runHolding(lock, options, active(holds.get()), Thread.currentThread()::isInterrupted, work, DistLock::asFuture);
   }
 
   /**
@@ -185,7 +197,7 @@ public final class DistLock {
         result.complete(DistLock.<T, Exception>runHolding(lock, options, enclosing, result::isDone, hold -> {
           if (result.isDone()) throw new CancellationException();
           return futureOf(work.call(hold)).join();
-        }, value -> true));
+        }, CompletableFuture::completedFuture));
       } catch (Throwable e) {
         result.completeExceptionally(e instanceof CompletionException && e.getCause() != null ? e.getCause() : e);
       }
@@ -193,14 +205,15 @@ public final class DistLock {
     return result;
   }
 
-  /** Acquires the lock, runs the callback, and releases the lock. Before that, succeeds waits for the work behind the callback's result. */
+  /** Acquires the lock, runs the callback, and releases the lock. Before that, it waits for the future that workBehind returns for the callback's result. */
   private static <T, E extends Exception> T runHolding(String lock, Options options, List<Hold> enclosing, BooleanSupplier canceled, Call<T, E> work,
-      Predicate<T> succeeds) throws E, LockException, InterruptedException {
+      Function<T, Future<?>> workBehind) throws E, LockException, InterruptedException {
     Hold hold = acquire(lock, options, enclosing, canceled);
-    boolean once = options.fields.get("once") != null;
     List<Hold> previous = holds.get();
     boolean succeeded = false;
+    boolean finishesLater = false;
     try {
+      hold.watchExit();
       enclosing.forEach(Hold::readLoss); // it might have arrived together with the grant
       try {
         hold.check(); // the process might have been paused since the grant
@@ -212,15 +225,33 @@ public final class DistLock {
       holds.set(Stream.concat(Stream.of(hold), enclosing.stream()).toList());
       T result = work.call(hold);
       boolean interrupted = Thread.currentThread().isInterrupted();
-      if (!succeeds.test(result)) return result; // it reports its own failure
-      hold.check();
-      if (once && interrupted) throw new NotRecorded("the callback returned after its thread was interrupted", hold.lock);
-      succeeded = true;
-      return result;
+      Future<?> future = workBehind.apply(result);
+      try {
+        succeeded = awaitSuccess(hold, future, interrupted);
+      } catch (InterruptedException e) { // it does not stop the future's work
+        finishesLater = true;
+        startDaemon(() -> finishLater(hold, future, interrupted));
+        throw causedBy(e, new InterruptedException("DistLock " + lock + " stays held until the future that the callback returned has completed"));
+      }
+      return result; // a future reports its own failure
     } finally {
       holds.set(previous);
       hold.failed = !succeeded || canceled.getAsBoolean();
-      hold.release(succeeded, succeeded && once);
+      if (!finishesLater) hold.release(succeeded);
+    }
+  }
+
+  /** Ends a hold whose caller has stopped waiting for the future, and so cannot receive an error. */
+  private static void finishLater(Hold hold, Future<?> future, boolean interrupted) {
+    try {
+      boolean succeeded = false;
+      try {
+        succeeded = awaitSuccessUninterruptibly(hold, future, interrupted);
+      } finally {
+        hold.release(succeeded);
+      }
+    } catch (LockException e) {
+      warn("DistLock " + hold.lock + ", after its call was interrupted: " + e);
     }
   }
 
@@ -285,7 +316,7 @@ public final class DistLock {
     var stream = new Request(Agent.fromEnvironment(), "POST", path, patience, body);
     stream.canceled = canceled;
     Response response = stream.response();
-    if (response.status == 200) return new Hold(lock, namesOf(lock, options), stream, response.line);
+    if (response.status == 200) return new Hold(lock, options, stream, response.line);
     stream.close();
     if (Thread.interrupted()) throw new InterruptedException("while waiting for DistLock " + lock);
     boolean blocksItself = response.line.containsKey("nested") && !outerCanEnd;
@@ -300,37 +331,61 @@ public final class DistLock {
     };
   }
 
-  /** Waits for a result that is a future, because its work needs the lock. It returns false if that has failed. */
-  private static boolean awaitSuccess(String lock, Object result) {
-    if (result instanceof CompletionStage<?> stage) return awaitFuture(lock, futureOf(stage));
-    if (result instanceof Future<?> future) return awaitFuture(lock, future);
+  /** Returns a completed future for a result that is not one itself. */
+  private static Future<?> asFuture(Object result) {
+    if (result instanceof CompletionStage<?> stage) return futureOf(stage);
+    if (result instanceof Future<?> future) return future;
+    return CompletableFuture.completedFuture(result);
+  }
+
+  /**
+   * Waits for the work behind a callback's result, and returns false if that has failed. The argument interrupted says
+   * whether the callback returned after an interrupt, and so might have left its work incomplete.
+   */
+  private static boolean awaitSuccess(Hold hold, Future<?> future, boolean interrupted) throws LockException, InterruptedException {
+    try {
+      rejectLazy(hold.lock, awaitValue(hold.lock, future));
+    } catch (ExecutionException | CancellationException e) {
+      return false;
+    }
+    hold.check();
+    if (hold.once && interrupted) throw new NotRecorded("the callback returned after its thread was interrupted", hold.lock);
     return true;
   }
 
-  /** An interrupt does not stop the future's work, so it does not end the wait. */
-  private static boolean awaitFuture(String lock, Future<?> future) {
-    long logAt = System.nanoTime() + TimeUnit.SECONDS.toNanos(QUIET_WAIT);
-    boolean logged = false;
-    boolean interrupted = false;
-    try {
-      while (true) {
-        try {
-          if (logged) future.get();
-          else future.get(Math.max(logAt - System.nanoTime(), 0), TimeUnit.NANOSECONDS);
-          return true;
-        } catch (ExecutionException | CancellationException e) {
-          return false;
-        } catch (InterruptedException e) {
-          interrupted = true;
-        } catch (TimeoutException e) {
-          logged = true;
-          System.getLogger(DistLock.class.getName()).log(System.Logger.Level.WARNING,
-              "call is holding DistLock " + lock + " and waiting for the future that its callback returned: to return at once, use callAsync");
-        }
+  private static boolean awaitSuccessUninterruptibly(Hold hold, Future<?> future, boolean interrupted) throws LockException {
+    while (true) {
+      try {
+        return awaitSuccess(hold, future, interrupted);
+      } catch (InterruptedException e) {
+        // the future's work still needs the lock
       }
-    } finally {
-      if (interrupted) Thread.currentThread().interrupt();
     }
+  }
+
+  private static Object awaitValue(String lock, Future<?> future) throws ExecutionException, InterruptedException {
+    try {
+      return future.get(QUIET_WAIT, TimeUnit.SECONDS);
+    } catch (TimeoutException e) {
+      warn("call is holding DistLock " + lock + " and waiting for the future that its callback returned: to return at once, use callAsync");
+      return future.get();
+    }
+  }
+
+  private static void rejectLazy(String lock, Object result) throws Invalid {
+    if (result == null || !isLazy(result.getClass())) return;
+    throw new Invalid("callback: returned " + result.getClass().getName() + ", whose work would run after the release: convert it to a future "
+        + "inside the callback, as with Reactor's toFuture() or RxJava's toCompletionStage(), and use callAsync", lock);
+  }
+
+  private static boolean isLazy(Class<?> type) {
+    if (type == null) return false;
+    if (LAZY_TYPE.matcher(type.getName()).matches()) return true;
+    return isLazy(type.getSuperclass()) || Stream.of(type.getInterfaces()).anyMatch(DistLock::isLazy);
+  }
+
+  private static void warn(String message) {
+    System.getLogger(DistLock.class.getName()).log(System.Logger.Level.WARNING, message);
   }
 
   /** A stage need not support toCompletableFuture. */
@@ -362,6 +417,8 @@ public final class DistLock {
     private final long token;
     private final String slot;
     private final List<String> names;
+    private final boolean once;
+    private final Thread exitHook = new Thread(this::reportExit, "distlock");
     private final Thread thread = Thread.currentThread(); // runs the callback
     private final CompletableFuture<Lost> lost = new CompletableFuture<>();
     private final Object mutex = new Object(); // guards the fields below
@@ -373,10 +430,11 @@ public final class DistLock {
     private volatile boolean ended;
     private volatile boolean failed; // the callback has ended with an error, a cancellation or a loss
 
-    private Hold(String lock, List<String> names, Request stream, Map<String, String> first) {
+    private Hold(String lock, Options options, Request stream, Map<String, String> first) {
       this.lock = lock;
-      this.names = names;
       this.stream = stream;
+      names = namesOf(lock, options);
+      once = options.fields.get("once") != null;
       id = first.get("id");
       token = Long.parseLong(first.get("token"));
       slot = first.getOrDefault("slot", "");
@@ -438,6 +496,36 @@ public final class DistLock {
       }
     }
 
+    private void watchExit() {
+      try {
+        Runtime.getRuntime().addShutdownHook(exitHook);
+      } catch (IllegalStateException e) {
+        // the JVM is already exiting
+      }
+    }
+
+    private void unwatchExit() {
+      try {
+        Runtime.getRuntime().removeShutdownHook(exitHook);
+      } catch (IllegalStateException e) {
+        // the JVM is already exiting
+      }
+    }
+
+    /**
+     * System.exit skips the end of a callback, which would report a loss or record the work. A hook cannot read the exit
+     * code, so it only reports that. It uses no logger, because that closes in a concurrent hook.
+     */
+    private void reportExit() {
+      readLoss();
+      String prefix = "distlock: " + lock + ": the JVM is exiting before the callback has ended";
+      if (loss != null) {
+        System.err.println(prefix + ", and the lock was lost: " + loss);
+      } else if (once) {
+        System.err.println(prefix + ", so its run-once work might not be recorded: if the work is complete, return from the callback before System.exit");
+      }
+    }
+
     private void readLines() {
       try {
         while (loss == null) {
@@ -482,7 +570,8 @@ public final class DistLock {
       return loss == null && silentAt - System.nanoTime() > 0;
     }
 
-    private void release(boolean succeeded, boolean record) throws LockException {
+    private void release(boolean succeeded) throws LockException {
+      boolean record = succeeded && once;
       try {
         synchronized (mutex) {
           ended = true;
@@ -498,6 +587,7 @@ public final class DistLock {
         }
       } finally {
         stream.close();
+        unwatchExit();
       }
     }
   }

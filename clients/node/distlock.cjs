@@ -17,6 +17,8 @@ const AGENT_TIMEOUT = 30;
 const MAX_SILENCE = 5;
 const MIN_PATIENCE = 0.3;
 const RELEASED = "the lock was released when its callback ended";
+const EXITED_EARLY = "the process has exited before hold returned, so its run-once work might not be recorded\n"
+    + "If the work is complete at that point, return from the callback, and call process.exit after await hold(...)";
 const IF_UNRELATED = "if this request is unrelated to it, pass within: null";
 const SEEMS_NESTED = `an enclosing callback seems to hold the lock, so waiting could deadlock: ${IF_UNRELATED}`;
 class LockError extends Error {
@@ -47,6 +49,7 @@ class NotRecorded extends LockError {
 exports.NotRecorded = NotRecorded;
 const innermost = new node_async_hooks_1.AsyncLocalStorage();
 const holders = new WeakMap();
+const unreleased = new Set();
 let warnedAboutReentrant = false;
 async function hold(lock, options, work) {
     if (typeof options === "function") {
@@ -66,6 +69,7 @@ async function runHolding(lock, { signal, ...options }, work) {
     signal?.addEventListener("abort", cancel);
     let succeeded = false;
     let canceled = false;
+    watchExit(holder);
     try {
         for (const outer of enclosing)
             await outer.readLines();
@@ -79,9 +83,10 @@ async function runHolding(lock, { signal, ...options }, work) {
         const held = { token: holder.token, slot: holder.slot, signal: holder.stop.signal, check: () => holder.check() };
         holders.set(held, holder);
         const result = await innermost.run(holder, work, held);
+        rejectObservable(lock, result);
         canceled = Boolean(signal?.aborted);
         await holder.check();
-        if (options.once && canceled)
+        if (holder.once && canceled)
             throw new NotRecorded("the callback returned after its signal was aborted", lock);
         succeeded = true;
         return result;
@@ -89,7 +94,36 @@ async function runHolding(lock, { signal, ...options }, work) {
     finally {
         signal?.removeEventListener("abort", cancel);
         holder.endedNormally = succeeded && !canceled;
-        await holder.release(succeeded, succeeded && Boolean(options.once));
+        await holder.release(succeeded, succeeded && holder.once).finally(() => unwatchExit(holder));
+    }
+}
+function rejectObservable(lock, result) {
+    const keys = [Reflect.get(Symbol, "observable") ?? "@@observable", "@@observable"];
+    if (!keys.some((key) => typeof Object(result)[key] === "function"))
+        return;
+    throw new Invalid("callback: returned an Observable, whose work would run after the release: return lastValueFrom(observable) instead", lock);
+}
+function watchExit(holder) {
+    if (unreleased.size === 0)
+        process.on("exit", failEarlyExit);
+    unreleased.add(holder);
+}
+function unwatchExit(holder) {
+    unreleased.delete(holder);
+    if (unreleased.size === 0)
+        process.off("exit", failEarlyExit);
+}
+function failEarlyExit(code) {
+    if (Number(code) !== 0)
+        return;
+    for (const holder of unreleased) {
+        if (!holder.ended)
+            holder.applyLines();
+        if (!holder.loss && !holder.once)
+            continue;
+        const problem = holder.loss ? `the lock was lost: ${holder.loss}` : EXITED_EARLY;
+        console.error(`distlock: ${holder.lock}: exiting with code 1 instead of 0: ${problem}`);
+        process.exitCode = 1;
     }
 }
 async function acquire(lock, { within, ...options }, enclosing, signal) {
@@ -158,7 +192,7 @@ async function requestHold(lock, options, { outer, guessed }, canceled) {
     const stream = new Request("POST", "/v1/locks/" + encodeURIComponent(lock).replaceAll(".", "%2E"), patience, body);
     const { status, line } = await stream.response({ canceled });
     if (status === 200)
-        return new Holder(lock, stream, line);
+        return new Holder(lock, Boolean(options.once), stream, line);
     stream.close();
     if (status === 204)
         throw new AlreadyDone(`the work "${options.once}" has already succeeded`, lock);
@@ -180,8 +214,9 @@ class Holder {
     loss = "";
     silentAt = 0;
     confirming;
-    constructor(lock, stream, first) {
+    constructor(lock, once, stream, first) {
         this.lock = lock;
+        this.once = once;
         this.stream = stream;
         this.id = first.id;
         this.token = BigInt(first.token);
@@ -215,6 +250,9 @@ class Holder {
     }
     async readLines() {
         await this.stream.poll();
+        this.applyLines();
+    }
+    applyLines() {
         for (const line of this.stream.lines.splice(0)) {
             this.loss ||= line.lost;
             this.extend(line, false);

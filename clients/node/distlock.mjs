@@ -19,6 +19,8 @@ const MAX_SILENCE = 5; // a working agent sends a line at least every three seco
 const MIN_PATIENCE = 0.3; // for a confirmation; the next holder starts at least 0.6 seconds after the deadline
 
 const RELEASED = "the lock was released when its callback ended";
+const EXITED_EARLY = "the process has exited before hold returned, so its run-once work might not be recorded\n"
+  + "If the work is complete at that point, return from the callback, and call process.exit after await hold(...)";
 const IF_UNRELATED = "if this request is unrelated to it, pass within: null";
 const SEEMS_NESTED = `an enclosing callback seems to hold the lock, so waiting could deadlock: ${IF_UNRELATED}`;
 
@@ -38,7 +40,7 @@ export class Busy extends LockError {}
 export class Unavailable extends LockError {}
 /**
  * The request is invalid or not permitted, the lock does not exist, or the caller's own hold blocks the request. The
- * callback has not run.
+ * callback has not run, unless the error is that it has returned an Observable.
  */
 export class Invalid extends LockError {}
 /** The work named by `once` has already succeeded. The callback has not run. */
@@ -82,6 +84,8 @@ export class NotRecorded extends LockError {}
 const innermost = new AsyncLocalStorage();
 /** @type {WeakMap<Hold, Holder>} */
 const holders = new WeakMap();
+/** @type {Set<Holder>} */
+const unreleased = new Set();
 let warnedAboutReentrant = false;
 
 /**
@@ -126,6 +130,7 @@ async function runHolding(lock, { signal, ...options }, work) {
   signal?.addEventListener("abort", cancel);
   let succeeded = false;
   let canceled = false;
+  watchExit(holder);
   try {
     for (const outer of enclosing) await outer.readLines(); // a loss might have arrived together with the grant
     await holder.check().catch((error) => { // the process might have been paused since the grant
@@ -138,15 +143,54 @@ async function runHolding(lock, { signal, ...options }, work) {
     const held = { token: holder.token, slot: holder.slot, signal: holder.stop.signal, check: () => holder.check() };
     holders.set(held, holder);
     const result = await innermost.run(holder, work, held);
+    rejectObservable(lock, result);
     canceled = Boolean(signal?.aborted);
     await holder.check();
-    if (options.once && canceled) throw new NotRecorded("the callback returned after its signal was aborted", lock);
+    if (holder.once && canceled) throw new NotRecorded("the callback returned after its signal was aborted", lock);
     succeeded = true;
     return result;
   } finally {
     signal?.removeEventListener("abort", cancel);
     holder.endedNormally = succeeded && !canceled;
-    await holder.release(succeeded, succeeded && Boolean(options.once));
+    await holder.release(succeeded, succeeded && holder.once).finally(() => unwatchExit(holder));
+  }
+}
+
+/**
+ * An Observable starts its work when it is subscribed to, which would be after the release. Other objects have a method
+ * `subscribe` too, so only the interoperability key counts.
+ * @param {string} lock @param {unknown} result
+ */
+function rejectObservable(lock, result) {
+  const keys = [Reflect.get(Symbol, "observable") ?? "@@observable", "@@observable"];
+  if (!keys.some((key) => typeof Object(result)[key] === "function")) return;
+  throw new Invalid("callback: returned an Observable, whose work would run after the release: return lastValueFrom(observable) instead", lock);
+}
+
+/** @param {Holder} holder */
+function watchExit(holder) {
+  if (unreleased.size === 0) process.on("exit", failEarlyExit);
+  unreleased.add(holder);
+}
+
+/** @param {Holder} holder */
+function unwatchExit(holder) {
+  unreleased.delete(holder);
+  if (unreleased.size === 0) process.off("exit", failEarlyExit);
+}
+
+/**
+ * process.exit skips the end of a callback, which would report a loss or record the work.
+ * @param {number} code
+ */
+function failEarlyExit(code) {
+  if (Number(code) !== 0) return;
+  for (const holder of unreleased) {
+    if (!holder.ended) holder.applyLines();
+    if (!holder.loss && !holder.once) continue;
+    const problem = holder.loss ? `the lock was lost: ${holder.loss}` : EXITED_EARLY;
+    console.error(`distlock: ${holder.lock}: exiting with code 1 instead of 0: ${problem}`);
+    process.exitCode = 1;
   }
 }
 
@@ -221,7 +265,7 @@ async function requestHold(lock, options, { outer, guessed }, canceled) {
   const patience = (wait > 0 ? wait : 0) + AGENT_TIMEOUT;
   const stream = new Request("POST", "/v1/locks/" + encodeURIComponent(lock).replaceAll(".", "%2E"), patience, body);
   const { status, line } = await stream.response({ canceled });
-  if (status === 200) return new Holder(lock, stream, line);
+  if (status === 200) return new Holder(lock, Boolean(options.once), stream, line);
   stream.close();
   if (status === 204) throw new AlreadyDone(`the work "${options.once}" has already succeeded`, lock);
   if (status <= 0) throw new Unavailable(`no response from the agent at ${stream.address}: ${line.error}: ${REMEDY}`, lock);
@@ -250,9 +294,10 @@ class Holder {
   /** @type {Promise<void> | undefined} */
   confirming;
 
-  /** @param {string} lock @param {Request} stream @param {Line} first */
-  constructor(lock, stream, first) {
+  /** @param {string} lock @param {boolean} once @param {Request} stream @param {Line} first */
+  constructor(lock, once, stream, first) {
     this.lock = lock;
+    this.once = once;
     this.stream = stream;
     this.id = first.id;
     this.token = BigInt(first.token);
@@ -288,6 +333,10 @@ class Holder {
 
   async readLines() {
     await this.stream.poll();
+    this.applyLines();
+  }
+
+  applyLines() {
     for (const line of this.stream.lines.splice(0)) {
       this.loss ||= line.lost;
       this.extend(line, false);

@@ -23,6 +23,7 @@ import (
 //	nest-later LOCK [OPTION...]  starts a concurrent task, which waits for join to make that request
 //	join                         lets that request finish, and prints as hold does
 //	end, fail                    ends the block normally, or with an error of its own
+//	exit CODE                    exits the process inside the block
 //	write                        checks the hold, and logs and prints "written", or prints "Lost"
 //	await-loss                   prints "notified" once the client has reported a loss on its own
 //	block SECONDS                keeps the whole runtime busy, if the language allows that
@@ -32,7 +33,7 @@ import (
 type process struct {
 	t     *testing.T
 	cmd   *exec.Cmd
-	input io.Writer
+	input io.WriteCloser
 	lines chan string
 }
 
@@ -90,4 +91,21 @@ func (p *process) do(command, prefix string) string {
 func (p *process) signal(signal syscall.Signal) {
 	p.t.Helper()
 	fixture.Must(p.t, p.cmd.Process.Signal(signal))
+}
+
+// awaitExit returns the exit code, and the remaining output.
+func (p *process) awaitExit() (code int, output string) {
+	p.t.Helper()
+	for {
+		select {
+		case line, open := <-p.lines:
+			if !open {
+				_ = p.cmd.Wait() // the code is the result
+				return p.cmd.ProcessState.ExitCode(), output
+			}
+			output += line + "\n"
+		case <-time.After(fixture.Timeout):
+			p.t.Fatalf("never exited, after printing %q", output)
+		}
+	}
 }

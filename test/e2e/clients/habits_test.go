@@ -25,7 +25,7 @@ import * as distlock from "../../../clients/node/distlock.mjs";`
 //
 //nolint:dupword // the programs and their output repeat words
 func TestClients_LanguageHabits(t *testing.T) {
-	classes, compile := javaClasses(t, "testdata/Habits.java")
+	classes, compile := javaClasses(t, "testdata/Habits.java", "testdata/reactive/Publisher.java", "testdata/reactive/SingleSource.java")
 	for _, c := range []struct{ name, program, script, want string }{
 		{name: "DecoratedCoroutine", program: "python3", want: "rejected", script: `
 try:
@@ -168,8 +168,8 @@ async def main():
         await asyncio.create_task(blocking())
     await follow_up
 asyncio.run(main())`},
-		{name: "ExitInBlock", program: "python3", want: strings.Repeat("0 Lost Lost 3 3 0 AlreadyDone\n", 2) + "child 0", script: `
-import http.client, sys
+		{name: "ExitInBlock", program: "python3", want: strings.Repeat("0 1/Lost 1/Lost 3 3 1/NotRecorded ran\n", 2) + "child 0", script: `
+import http.client, io, sys
 def expire():
     agent = http.client.HTTPConnection(os.environ["DISTLOCK_AGENT"])
     agent.request("POST", "/test/expire/ledger", headers={"Authorization": "Bearer " + os.environ["DISTLOCK_AGENT_SECRET"]})
@@ -184,45 +184,46 @@ async def awaited(work, code, **options):
         sys.exit(code)
 def ending(script, *arguments, **options):
     try:
-        coroutine = script(*arguments, **options)
-        asyncio.run(coroutine)
+        with contextlib.redirect_stderr(io.StringIO()) as said:
+            coroutine = script(*arguments, **options)
+            asyncio.run(coroutine)
     except SystemExit as error:
-        return error.code
-    except distlock.Error as error:
-        return type(error).__name__
+        return f"{error.code}/{type(error.__cause__).__name__}" if said.getvalue() else error.code
 for script in [plain, awaited]:
     once = {"once": script.__name__}
     print(ending(script, int, 0), ending(script, expire, 0), ending(script, expire, None, **once), ending(script, expire, 3),
-          ending(script, int, 3, **once), ending(script, int, 0, **once), ending(script, int, 0, **once), flush=True)
-with distlock.hold("ledger"):
+          ending(script, int, 3, **once), ending(script, int, 0, **once), outcome("ledger", **once), flush=True)
+with distlock.hold("ledger", once="parent"):
     if os.fork() == 0:
         sys.exit(0)
     print("child", os.wait()[1])`},
-		{name: "ExitAfterSignal", program: "python3", want: strings.Repeat("NotRecorded 0\n", 5) + "ran", script: `
-import functools, signal, sys
-def ignores_arguments(number, frame):
-    del number, frame
-    sys.exit(0)
-def uninstalls_itself(*arguments):
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    sys.exit()
-def raises(number, frame):
-    raise InterruptedError
-def ending(handler, **options):
-    signal.signal(signal.SIGTERM, handler)
+		{name: "ExitInWorkerLoop", program: "python3", want: "exit 1 in batch one\nran\nexit 0 in batch one", script: `
+import io, signal, sys
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+def work(options_of):
     try:
-        with distlock.hold("ledger", **options):
-            try:
+        for batch in ["one", "two"]:
+            with contextlib.suppress(Exception), distlock.hold("ledger", **options_of(batch)):
                 signal.raise_signal(signal.SIGTERM)
-            except (KeyboardInterrupt, InterruptedError):
-                sys.exit(0)
     except SystemExit as error:
-        return error.code or 0
-    except distlock.Error as error:
-        return type(error).__name__
-for handler in [ignores_arguments, functools.partial(ignores_arguments), uninstalls_itself, raises, signal.default_int_handler]:
-    print(ending(handler, once="work"), ending(handler))
-print(outcome("ledger", once="work"))`},
+        print("exit", error.code, "in batch", batch)
+with contextlib.redirect_stderr(io.StringIO()):
+    work(lambda batch: {"once": batch})
+print(outcome("ledger", once="one"))
+work(lambda batch: {})`},
+		{name: "ExitCaughtAsAdvised", program: "python3", want: "3 ran\nNone AlreadyDone", script: `
+import io, sys, textwrap
+with contextlib.redirect_stderr(io.StringIO()) as said, contextlib.suppress(SystemExit), distlock.hold("ledger", once="work"):
+    sys.exit(0)
+advice = textwrap.dedent(said.getvalue().partition("inside it:\n")[2])
+for code in [3, 0]:
+    ended = None
+    try:
+        with distlock.hold("ledger", once=f"work-{code}"):
+            exec(advice, {"main": lambda: sys.exit(code)})
+    except SystemExit as error:
+        ended = error.code
+    print(ended, outcome("ledger", once=f"work-{code}"))`},
 		{name: "ForkedWorkerOfLivingParent", program: "python3", want: "Busy\nheld", script: `
 with distlock.hold("ledger") as hold:
     if os.fork() == 0:
@@ -242,7 +243,9 @@ if os.fork() == 0:
 os.wait()
 print(outcome("ledger", wait=20))`},
 		{name: "LossInTransaction", program: "java", want: "rolled back after Lost"},
-		{name: "UnfinishedFuture", program: "java", want: "after ten seconds: true\nnames callAsync: true\nBusy\ninterrupted: true\ndone"},
+		{name: "UnfinishedFuture", program: "java", want: "after ten seconds: true\nnames callAsync: true\nBusy\ndone"},
+		{name: "InterruptedWaitForFuture", program: "java", want: "interrupted\nBusy\nAlreadyDone\ninterrupted\nBusy\nran\ninterrupted\nBusy\nran"},
+		{name: "LazyResult", program: "java", want: strings.Repeat("Invalid ran\n", 6) + "returned AlreadyDone"},
 		{name: "FutureWithOnce", program: "java", want: "CompletionException\nLost\nran\nAlreadyDone"},
 		{name: "CheckedMethods", program: "java", want: "[]"},
 		{name: "CanceledResult", program: "java", want: "Busy\nAlreadyDone"},
@@ -299,6 +302,15 @@ await distlock.hold("ledger", {}, ({ signal }) => {
   signal.addEventListener("abort", () => console.log("canceled"));
   return Promise.all([Promise.reject(new Error("failed")), new Promise(() => {})]);
 }).catch(() => {});`},
+		{name: "ObservableResult", program: "node", want: strings.Repeat("Invalid true ran\n", 3) + strings.Repeat("returned AlreadyDone\n", 2), script: `
+const observable = (key) => ({ subscribe() {}, [key]() { return this; } });
+Symbol.observable = Symbol("observable"); // as a polyfill does, possibly after RxJS has selected its key
+const callbacks = [() => observable("@@observable"), async () => observable("@@observable"), () => observable(Symbol.observable), () => ({ subscribe() {} }), () => null];
+for (const [i, callback] of callbacks.entries()) {
+  const options = { once: "work-" + i };
+  const first = await distlock.hold("ledger", options, callback).then(() => "returned", (error) => error.name + " " + error.message.includes("lastValueFrom"));
+  console.log(first, await distlock.hold("ledger", options, () => "ran").catch((error) => error.name));
+}`},
 		{name: "NotANumber", program: "node", want: "Invalid,Invalid,Invalid", script: `
 const outcome = (options) => distlock.hold("ledger", options, () => "ran").catch((error) => error.name);
 const mistakes = [{ waitSeconds: NaN }, { waitSeconds: "1m" }, { leaseSeconds: NaN }];
@@ -318,7 +330,7 @@ console.log(String(await Promise.all(mistakes.map(outcome))));`},
 			s := &scene{T: t}
 			s.startTestAgent()
 			got := strings.TrimSpace(run(t, "", s.environment(), command...))
-			if got != c.want {
+			if got != strings.TrimSpace(c.want) {
 				t.Errorf("printed %q, want %q", got, c.want)
 			}
 		})

@@ -110,8 +110,20 @@ var scenarios = []scenario{
 		holder.do("write", "Lost")
 		holder.do("fail", "failed") // its own error wins
 	}},
+	{name: "AgentShuttingDown", spec: endless, holds: 1, play: func(s *scene) {
+		holder := s.holder("once=work")
+		s.shutDownAgent()
+		holder.do("write", "written")
+		holder.do("end", "ok")
+		if code, _ := s.agent.awaitExit(); code != 0 {
+			s.Errorf("the agent exited with code %d", code)
+		}
+		s.startAgent()
+		s.client().do("hold ledger once=work", "AlreadyDone")
+	}},
 	{name: "AgentStopping", also: asynchronous, spec: endless, holds: 1, play: func(s *scene) {
 		holder := s.holder()
+		s.shutDownAgent()
 		s.agent.signal(syscall.SIGTERM)
 		holder.do("await-loss", "notified")
 		holder.do("end", "Lost the lock was lost: the agent is shutting down")
@@ -428,6 +440,7 @@ var scenarios = []scenario{
 		p.do("end", "NotRecorded")
 		p.do("hold ledger once=work waitSeconds=0", "held")
 	}},
+	{name: "ExitInBlock", spec: endless, play: playExits},
 	{name: "ReleaseResponseLost", spec: endless, holds: 2, play: func(s *scene) {
 		s.intercept(func(w http.ResponseWriter, r *http.Request, agent http.Handler) {
 			if r.Method == http.MethodDelete {

@@ -130,6 +130,7 @@ public class Driver {
         hold.lost().toCompletableFuture().join();
         System.out.println("notified");
       }
+      case "exit" -> System.exit(Integer.parseInt(words[1]));
       case "cancel" -> Thread.currentThread().interrupt();
       default -> throw new IllegalStateException(words[0]);
     }

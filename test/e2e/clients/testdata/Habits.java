@@ -7,14 +7,18 @@ import java.net.http.HttpResponse;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Flow;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.logging.Logger;
 import java.util.stream.Stream;
 
 /** Runs the case of TestClients_LanguageHabits that its argument names. */
 public class Habits {
   static final DistLock.Options defaults = new DistLock.Options();
+  static final Logger logger = Logger.getLogger(DistLock.class.getName());
 
   static void expire() throws IOException, InterruptedException {
     var request = HttpRequest.newBuilder(URI.create("http://" + System.getenv("DISTLOCK_AGENT") + "/test/expire/ledger"))
@@ -43,10 +47,9 @@ public class Habits {
     }
   }
 
-  /** The future ends only when call logs that it is waiting. An interrupt does not end that wait. */
+  /** The future ends only when call logs that it is waiting. */
   static void unfinishedFuture() throws Exception {
     var work = new CompletableFuture<String>();
-    var logger = Logger.getLogger(DistLock.class.getName());
     long began = System.nanoTime();
     logger.setFilter(entry -> {
       System.out.println("after ten seconds: " + (System.nanoTime() - began >= TimeUnit.SECONDS.toNanos(10)));
@@ -55,14 +58,65 @@ public class Habits {
       work.complete("done");
       return false;
     });
-    Thread caller = Thread.currentThread();
-    var result = DistLock.call("ledger", defaults, hold -> {
-      caller.interrupt();
-      return work.minimalCompletionStage();
-    });
-    System.out.println("interrupted: " + Thread.interrupted());
+    var result = DistLock.call("ledger", defaults, hold -> work.minimalCompletionStage());
     System.out.println(result.toCompletableFuture().getNow("unfinished"));
     logger.setFilter(null);
+  }
+
+  /** The lock outlasts the interrupted call. Its work is recorded if the future succeeds, unless the callback itself was interrupted. */
+  static void interruptedWaitForFuture() throws Exception {
+    logger.setUseParentHandlers(false); // the last case logs NotRecorded
+    for (String ending : List.of("succeeds", "fails", "interrupted-callback")) {
+      var once = defaults.once(ending);
+      Thread caller = Thread.currentThread();
+      var work = new FutureTask<String>(() -> "done") {
+        @Override
+        public String get(long timeout, TimeUnit unit) throws InterruptedException, ExecutionException, TimeoutException {
+          if (Thread.currentThread() == caller) caller.interrupt();
+          return super.get(timeout, unit);
+        }
+      };
+      try {
+        DistLock.call("ledger", once, hold -> {
+          if (ending.equals("interrupted-callback")) caller.interrupt();
+          return work;
+        });
+      } catch (InterruptedException e) {
+        System.out.println("interrupted");
+      }
+      System.out.println(request(defaults.waitSeconds(1)));
+      if (ending.equals("fails")) work.cancel(false);
+      else work.run();
+      System.out.println(request(once));
+    }
+  }
+
+  interface Mono extends org.reactivestreams.Publisher {}
+
+  static class Single implements io.reactivex.rxjava3.core.SingleSource {}
+
+  static class Newsletter {
+    public void subscribe() {}
+  }
+
+  /** Only a reactive type is rejected, also behind a future, and its work is not recorded. */
+  static void lazyResult() throws Exception {
+    Flow.Publisher<String> flow = subscriber -> {};
+    List<Object> results = List.of(flow, new Mono() {}, new Single() {}, CompletableFuture.completedFuture(flow));
+    for (Object result : results) reportResult(result, defaults.once("work-" + results.indexOf(result)));
+    reportResult(flow, defaults);
+    var once = defaults.once("async");
+    System.out.println(outcome(DistLock.callAsync("ledger", once, hold -> CompletableFuture.completedFuture(flow))) + " " + request(once));
+    reportResult(new Newsletter(), defaults.once("plain"));
+  }
+
+  static void reportResult(Object result, DistLock.Options options) throws Exception {
+    try {
+      DistLock.call("ledger", options, hold -> result);
+      System.out.println("returned " + request(options));
+    } catch (DistLock.Invalid e) {
+      System.out.println((e.getMessage().contains("toFuture()") ? "Invalid " : e.getMessage()) + request(options));
+    }
   }
 
   static void futureWithOnce() throws Exception {
@@ -141,6 +195,8 @@ public class Habits {
     switch (arguments[0]) {
       case "LossInTransaction" -> lossInTransaction();
       case "UnfinishedFuture" -> unfinishedFuture();
+      case "InterruptedWaitForFuture" -> interruptedWaitForFuture();
+      case "LazyResult" -> lazyResult();
       case "FutureWithOnce" -> futureWithOnce();
       case "CheckedMethods" -> checkedMethods();
       case "CanceledResult" -> canceledResult();

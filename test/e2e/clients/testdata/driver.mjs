@@ -81,6 +81,8 @@ async function use(hold, command, argument) {
       return console.log("notified");
     case "cancel":
       return cancellation.abort();
+    case "exit":
+      return process.exit(Number(argument));
     case "advance-clock": {
       const wall = Date.now;
       Date.now = () => wall() + 86400_000;

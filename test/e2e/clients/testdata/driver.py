@@ -117,6 +117,8 @@ def use(hold: distlock.Hold, command: str, *arguments: str) -> None:
         say("notified")
     elif command == "cancel":
         raise asyncio.CancelledError if sys.argv[1:] == ["async"] else KeyboardInterrupt
+    elif command == "exit":
+        sys.exit(int(arguments[0]))
     elif command == "advance-clock":
         wall = distlock._Clock.wall
         distlock._Clock.wall = staticmethod(lambda: wall() + 86400)
