@@ -62,6 +62,7 @@ func TestRun_NoWaitWithTooLowPriority(t *testing.T) {
 	}
 }
 
+// The lease is two minutes everywhere, unless the flag or the lock sets another.
 func TestRun_DefaultLease(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -69,9 +70,9 @@ func TestRun_DefaultLease(t *testing.T) {
 		host, flag   string
 	}{
 		"outside a pod":   {want: 120, flag: "--lease=0s"},
-		"in a pod":        {want: 15, flag: "--lease=0s", host: "127.0.0.1"},
-		"set by the lock": {ofLock: 40, want: 40, flag: "--lease=0s"},
-		"set by the flag": {ofLock: 40, want: 50, flag: "--lease=50s"},
+		"in a pod":        {want: 120, flag: "--lease=0s", host: "127.0.0.1"},
+		"set by the lock": {ofLock: 40, want: 40, flag: "--lease=0s", host: "127.0.0.1"},
+		"set by the flag": {ofLock: 40, want: 15, flag: "--lease=15s", host: "127.0.0.1"},
 	} {
 		ns := testEnv.Namespace(t)
 		lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.LeaseDurationSeconds = c.ofLock })
@@ -83,5 +84,34 @@ func TestRun_DefaultLease(t *testing.T) {
 		}
 		fixture.Must(t, r.stdin.Close())
 		r.awaitExit(t, 0)
+	}
+}
+
+// With --skip-if-held, only a lock that is in another's use gives exit code 0 without the command.
+func TestRun_SkipIfHeld(t *testing.T) {
+	t.Parallel()
+	ns := ledgerWithRemember(t)
+	lockIn(t, ns, "books")
+	run := func(args string, command ...string) result {
+		return distlock(t, ns, append(strings.Fields("run --skip-if-held "+args+" --"), command...)...)
+	}
+	run("ledger", "echo", "ran").expectExit(t, 0, "ran")
+	run("ledger", "sh", "-c", "exit 75").expectExit(t, cli.ExitHeld)
+	for _, inner := range []string{"ledger", "books,ledger"} {
+		start(t, pluginScript(t, ns, "$plugin run ledger -- $plugin run "+inner+" --skip-if-held -- true")).awaitExit(t, cli.ExitRunFailed)
+	}
+	claimOn(t, ns, "first", "ledger")
+	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
+	for _, name := range []string{"ledger", "books,ledger"} {
+		run(name, "false").expectExit(t, 0, "skipping the command", "held by LockClaim/first")
+	}
+	closed := newProxy(t, testEnv.Config().Host)
+	closed.close()
+	for _, name := range []string{"ledger", "books,ledger"} {
+		run(name+" --server "+closed.url, "true").expectExit(t, cli.ExitRunFailed, "connection refused")
+	}
+	run("missing", "true").expectExit(t, cli.ExitNoLock)
+	for _, flag := range []string{"--once=work", "--wait=1m", "--contexts=a,b,c"} {
+		run("ledger "+flag, "true").expectExit(t, cli.ExitUsage, "skip-if-held", "mutually exclusive")
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
@@ -33,6 +35,21 @@ func TestRunOnce_SucceededWorkIsSkipped(t *testing.T) {
 		distlock(t, ns, slices.Concat([]string{"run", "ledger"}, flags, []string{"--", "true"})...).expectExit(t, cli.ExitUsage, "once")
 	}
 	distlock(t, newLedgerNamespace(t), "run", "ledger", "--once", "a", "--", "true").expectExit(t, cli.ExitUsage, "--once: a: DistLock", "spec.remember")
+}
+
+// A Boolean names no new work, but the record that a stored request has left under that name can still be awaited and forgotten.
+func TestRunOnce_BooleanName(t *testing.T) {
+	t.Parallel()
+	ns := ledgerWithRemember(t)
+	l := untilLock(t, ns, "ledger", "free", isFree)
+	fixture.Must(t, admin.Status().Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"status": {"done": ["true"]}}`))))
+	for _, flag := range []string{"--once=true", "--once=No"} {
+		distlock(t, ns, "run", "ledger", flag, "--", "true").expectExit(t, cli.ExitUsage, "--once", "is not a switch")
+	}
+	distlock(t, ns, "run", "ledger", "--once=true-up", "--", "echo", "ran").expectExit(t, 0, "ran")
+	distlock(t, ns, "wait", "ledger", "--done=true").expectSuccess(t)
+	distlock(t, ns, "forget", "ledger", "true").expectSuccess(t)
+	untilLock(t, ns, "ledger", "without the record", func(l *v1alpha1.DistLock) bool { return !slices.Contains(l.Status.Done, "true") })
 }
 
 // Work that outlives the command finishes under the lock. If it has to be stopped, nothing is recorded.

@@ -19,7 +19,7 @@ func TestAcquireAll_LongestLease(t *testing.T) {
 	for name, c := range map[string]struct {
 		a, b         int32
 		options      []lock.Option
-		defaultLease time.Duration // that of run outside a pod
+		defaultLease time.Duration // that of run
 		want         int32
 	}{
 		"longest first":           {a: 300, b: 60, want: 300},

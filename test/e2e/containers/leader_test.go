@@ -22,7 +22,7 @@ func TestLeader_Adoption(t *testing.T) {
 		fixture.Must(t, err)
 	}
 	manifest := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(s.readPage("leader-election.md"))[1]
-	const command = "[kubectl-distlock, run, worker, --, kubectl-distlock, test-agent, unused]" // wraps any program that keeps running
+	const command = "[kubectl-distlock, run, worker, --lease=15s, --, kubectl-distlock, test-agent, unused]" // wraps any program that keeps running
 	manifest = strings.Replace(manifest, "example.com/worker:1", imageWork+"\n        command: "+command, 1)
 	shell("kubectl create deployment worker --image=" + imageShop + " --dry-run=client -o yaml | kubectl apply -f -")
 	fixture.AwaitAny(t, c, s.ns, "ready", isReady)

@@ -98,7 +98,7 @@ func TestRun_PodPartitioned(t *testing.T) {
 	s := newNodeFixture(t)
 	s.account()
 	s.lock("ledger")
-	cut := s.underPlugin("cut", nil, "-for=10m", "-deaf")
+	cut := s.underPlugin("cut", []string{"--lease=" + lease.String()}, "-for=10m", "-deaf")
 	s.awaitEntry(1, guard.Started, "cut")
 	s.underPlugin("next", nil)
 	s.untilWaiting("ledger", 1)

@@ -33,6 +33,8 @@ func untilConnected[H runHold](o *runOptions, logf func(string, ...any), acquire
 			return h, err
 		}
 		switch {
+		case o.skips:
+			return h, fmt.Errorf("%w; the lock might be free, so this is not a skip", inspect.Explain(err))
 		case o.NoWait:
 			return h, fmt.Errorf("%w; to retry, use --wait instead of --no-wait", inspect.Explain(err))
 		case !inPod():

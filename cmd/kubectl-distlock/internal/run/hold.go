@@ -24,17 +24,9 @@ import (
 // preflightTimeout is added to --wait for the requests that precede queuing.
 const preflightTimeout = 2 * time.Second
 
-// remoteLease is the default lease outside a pod, where networks stall. It survives an outage of 30 seconds: the
-// outage can begin when a third of the lease has passed, and the command is stopped after 72% of it.
-const remoteLease = 2 * time.Minute
-
-// defaultLease returns zero in a pod, where the lock's default applies.
-func defaultLease() time.Duration {
-	if inPod() {
-		return 0
-	}
-	return remoteLease
-}
+// defaultLease is longer than the lock's default, because a command that is stopped can rarely resume. It survives an outage
+// of 30 seconds: the outage can begin when a third of the lease has passed, and the command is stopped after 72% of it.
+const defaultLease = 2 * time.Minute
 
 // flagNames maps the options of package lock to the flags of run.
 var flagNames = map[lockerr.Option]string{
@@ -66,7 +58,7 @@ func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Cl
 			return nil, err
 		}
 	}
-	o.settings = runsettings.Settings{DefaultLease: defaultLease(), Attribution: o.Attribution(ctx, c)}
+	o.settings = runsettings.Settings{DefaultLease: defaultLease, Attribution: o.Attribution(ctx, c)}
 	if o.reentrant {
 		var err error
 		if o.settings.Enclosing, err = withOwnHolds(ctx, c, name); err != nil {

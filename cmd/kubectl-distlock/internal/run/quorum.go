@@ -28,7 +28,7 @@ import (
 func (o *runOptions) addContexts(p *cli.Plugin, cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&o.contexts, "contexts", nil,
 		"Hold a quorum lock across 3, 5 or 7 kubeconfig contexts, such as east,west,north. See "+remedy.Manual+"advanced/quorum.md")
-	for _, other := range []string{"once", "permits", "shared", "exclusive", "ahead", "no-wait", "reentrant"} {
+	for _, other := range []string{"once", "permits", "shared", "exclusive", "ahead", "no-wait", "skip-if-held", "reentrant"} {
 		cmd.MarkFlagsMutuallyExclusive("contexts", other)
 	}
 	_ = cmd.RegisterFlagCompletionFunc("contexts", p.CompleteContexts)
@@ -49,7 +49,7 @@ func (o *runOptions) runQuorum(p *cli.Plugin, cmd *cobra.Command, args []string)
 	if protocol.IsMultiLock(name) {
 		return cli.UsageError("NAME: %q: with --contexts, name one lock", name)
 	}
-	o.lease = cmp.Or(o.lease, defaultLease())
+	o.lease = cmp.Or(o.lease, defaultLease)
 	o.WarnIfAltered(p)
 	command, err := findCommand(p, args[1:])
 	if err != nil {

@@ -25,6 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/runsettings"
 	"github.com/distlock-dev/distlock/lock"
@@ -35,6 +36,7 @@ type runOptions struct {
 	claimant.KeyFlag
 	claimant.AttributionFlags
 	reentrant bool
+	skips     bool // --skip-if-held, which implies NoWait
 	once      string
 	lease     time.Duration
 	grace     time.Duration
@@ -65,6 +67,8 @@ func Command(p *cli.Plugin) *cobra.Command {
 			# Do not wait, or wait up to five minutes
 			kubectl distlock run ledger --no-wait -- ./nightly.sh
 			kubectl distlock run ledger --wait 5m -- ./nightly.sh
+			# Skip this run and exit with code 0 if the lock is held
+			kubectl distlock run import --skip-if-held -- ./poll.sh
 			# Acquire two permits of a semaphore
 			kubectl distlock run builders --permits 2 -- make release
 			# Lock one order
@@ -77,6 +81,7 @@ func Command(p *cli.Plugin) *cobra.Command {
 		ValidArgsFunction: p.CompleteLocks(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.hasGrace = cmd.Flags().Changed("grace")
+			o.NoWait = o.NoWait || o.skips
 			if cmd.Flags().Changed("contexts") { // even if empty, as with an unset shell variable
 				return withRunCode(o.runQuorum(p, cmd, args))
 			}
@@ -92,9 +97,10 @@ func Command(p *cli.Plugin) *cobra.Command {
 	})
 	cmd.Flags().StringVar(&o.once, "once", "", "Name of run-once work, such as schema-42. If it has already succeeded, exit with code 0. Requires spec.remember.")
 	cli.Restrict(cmd, "once", protocol.WorkNameRule, func() bool { return protocol.IsWorkName(o.once) })
+	cli.Restrict(cmd, "once", grammar.NotBooleanRule, func() bool { return !grammar.IsBoolean(o.once) })
 	cmd.MarkFlagsMutuallyExclusive("once", "shared")
 	cmd.MarkFlagsMutuallyExclusive("once", "permits")
-	cli.DurationFlag(cmd, &o.lease, "lease", 0, "Lease duration in whole seconds, from 3s to 1h. Defaults to the lock's spec.leaseDurationSeconds, or outside a pod to 2m if that is 15.")
+	cli.DurationFlag(cmd, &o.lease, "lease", 0, "Lease duration in whole seconds, from 3s to 1h. Defaults to the lock's spec.leaseDurationSeconds, or to 2m if that is 15.")
 	cli.DurationFlag(cmd, &o.grace, "grace", 30*time.Second, "Maximum time for background processes to finish, and between SIGTERM and SIGKILL. The remaining lease can shorten it. If you set it, it also applies to a forwarded SIGTERM.")
 	cli.Restrict(cmd, "lease", "must be whole seconds with their unit, from 3s to 1h", func() bool {
 		valid := o.lease >= 3*time.Second && o.lease <= time.Hour && o.lease%time.Second == 0
@@ -107,6 +113,9 @@ func Command(p *cli.Plugin) *cobra.Command {
 	o.AddAttribution(cmd)
 	cmd.Flags().BoolVar(&o.reentrant, "reentrant", false, "If you have acquired the lock, or an enclosing run or Job holds it, run under that hold and token.")
 	cmd.MarkFlagsMutuallyExclusive("once", "reentrant")
+	cmd.Flags().BoolVar(&o.skips, "skip-if-held", false, "Like --no-wait, but log the skip and exit with code 0. Use it only for work that the next run makes up for.")
+	cmd.MarkFlagsMutuallyExclusive("skip-if-held", "wait")
+	cmd.MarkFlagsMutuallyExclusive("skip-if-held", "once") // the holder can still fail, and the work would then never be done
 	o.addContexts(p, cmd)
 	return cmd
 }
@@ -217,6 +226,10 @@ func (o *runOptions) runUnderLock(ctx context.Context, c *cli.Cluster, locks *lo
 	h, err := untilSignal(ctx, s.Signals, untilConnected(o, s.Logf, acquire))
 	if errors.Is(err, lock.ErrAlreadyDone) {
 		c.Infof("%s has already succeeded: nothing to do", o.once)
+		return nil
+	}
+	if o.skips && cli.ExitCode(err) == cli.ExitHeld {
+		c.Infof("skipping the command: %v", err)
 		return nil
 	}
 	if err != nil {
