@@ -104,6 +104,7 @@ func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer pr
 		c.QuietInspector().AddKeptLocks(ctx, s)
 	}
 	usages := s.Usages()
+	defer noteHeldBackJobs(c, usages.Sorted(), complete)
 	if len(locks) == 0 {
 		c.Infof("no DistLocks found%s; use -n or -A, or create one with %s", c.ScopeSuffix(o.AllNamespaces), c.Suggest("create", "NAME"))
 	} else {
@@ -119,6 +120,16 @@ func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer pr
 		}
 	}
 	return err
+}
+
+// noteHeldBackJobs names the Jobs that no row counts. A key has no row at all while its only Jobs are held back.
+func noteHeldBackJobs(c *cli.Cluster, usages []*diagnosis.Usage, complete bool) {
+	for _, u := range usages {
+		isListed := u.Lock != nil || complete
+		if jobs := u.HeldBackSummary(); jobs != "" && isListed {
+			c.Infof("held back, and not waiting for DistLock %s: %s", u.Key, jobs)
+		}
+	}
 }
 
 // warningsPerLock is the number of a lock's problems that list prints.

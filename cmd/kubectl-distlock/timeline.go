@@ -112,9 +112,15 @@ func (o *timelineOptions) explainWorkload(ctx context.Context, c *cli.Cluster, n
 		return err
 	}
 	locks := workload.LocksNamedBy(object)
+	job, isJob := object.(*batchv1.Job)
 	switch {
 	case len(locks) == 0:
 		return cli.ExitWith(cli.ExitFailed, "%s has no timeline, because it requests no lock", names[0])
+	case isJob && workload.IsHeldBack(job) && o.output == "text":
+		p := &page{}
+		p.field("Answer", inspect.JobStatus(job))
+		_, err := p.WriteTo(c.Out)
+		return err
 	case len(locks) > 1 && o.output != "text":
 		return cli.UsageError("-o: %s shows one lock, but %s requests %d. Name one: %s",
 			o.output, names[0], len(locks), c.Suggest("timeline", locks[0].Name, names[0], "-o", o.output))

@@ -13,6 +13,8 @@ data:
     if active.Failed then return {status = "Degraded", message = active.Failed.message} end
     if not lock and present.Suspended then return {status = active.Suspended and "Suspended" or "Healthy"} end
     if active.Complete then return {status = "Healthy", message = active.Complete.message} end
+    local blocked = (obj.metadata.annotations or {})["distlock.dev/rejected"] or ""
+    if lock and blocked >= "held back by " and blocked < "held back by!" then return {status = "Suspended", message = "The Job is " .. blocked} end
     if lock and obj.spec.suspend then return {status = "Progressing", message = "Waiting for DistLock " .. lock} end
     return {status = "Progressing"}
   resource.customizations.health.batch_CronJob: |

@@ -160,7 +160,8 @@ type condition struct{ Type, Status string }
 // isWaiting reports whether this is an unfinished Job that the gate has suspended.
 func (w workload) isWaiting() bool {
 	_, gated := w.Metadata.Labels[gatedLabel]
-	return w.Kind == "Job" && gated && w.Spec.Suspend &&
+	isHeldBack := strings.HasPrefix(w.Metadata.Annotations["distlock.dev/rejected"], "held back by ") // it stays suspended
+	return w.Kind == "Job" && gated && w.Spec.Suspend && !isHeldBack &&
 		!slices.Contains(w.Status.Conditions, condition{"Complete", "True"}) && !slices.Contains(w.Status.Conditions, condition{"Failed", "True"})
 }
 

@@ -139,7 +139,7 @@ func (u *Usage) Warnings() (found []Problem) {
 	for _, cron := range u.CronJobs {
 		found = append(found, u.failedRun(cron)...)
 	}
-	return slices.Concat(found, u.claimsRejectedAtHub(), u.holderLimit())
+	return slices.Concat(found, u.claimsRejectedAtHub(), u.holderLimit(), u.heldBackWarnings())
 }
 
 // holderLimit reports a lock whose next waiter would be granted if the lock could have more holders.

@@ -24,6 +24,16 @@ func IsActive(j *batchv1.Job) bool { return j.DeletionTimestamp == nil && FinalC
 // IsWaiting reports whether a Job is active and suspended.
 func IsWaiting(j *batchv1.Job) bool { return IsActive(j) && ptr.Deref(j.Spec.Suspend, false) }
 
+// IsHeldBack reports whether a Job is held back, and would otherwise continue. Its pods may still be terminating.
+func IsHeldBack(j *batchv1.Job) bool {
+	return IsActive(j) && Decision(j) == nil && request.FromJob(j).HeldBack
+}
+
+// IsHeldBackRun reports whether a Job is a scheduled run that its CronJob's template holds back. Nobody may know of it.
+func IsHeldBackRun(j *batchv1.Job) bool {
+	return j.Annotations[v1alpha1.RejectedAnnotation] == v1alpha1.HeldBackByManifest && request.IsScheduledRun(j) && IsHeldBack(j)
+}
+
 // IsPaused reports whether a Job is scaled to zero pods.
 func IsPaused(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Parallelism, 1) == 0 }
 

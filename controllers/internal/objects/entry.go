@@ -91,13 +91,28 @@ func EntryOfJob(job *batchv1.Job) queue.Entry {
 		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: r.InheritedOrder,
 		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r), CollectionDelay: protocol.CollectionDelay(r),
 		CronJob: shared(protocol.CronJobKey(job)), YieldedAt: protocol.YieldedAt(r), InBacklog: workload.IsInBacklog(job),
-		PodSpec: shared(workload.PodSpecDigest(job)), ExceededMaxHold: workload.ExceededMaxHold(job),
+		PodSpec: shared(workload.PodSpecDigest(job)), ExceededMaxHold: workload.ExceededMaxHold(job), HeldBackRunOf: heldBackRunOf(job),
 	}
+}
+
+// IsDue reports whether the wait of this version of a Job has ended at a time on the API server's clock.
+func IsDue(job *batchv1.Job, now time.Time) bool {
+	deadline := deadlineOf(request.FromJob(job))
+	return !deadline.IsZero() && !deadline.After(now)
+}
+
+// heldBackRunOf returns queue.Entry.HeldBackRunOf.
+func heldBackRunOf(job *batchv1.Job) string {
+	if !workload.IsHeldBackRun(job) {
+		return ""
+	}
+	return shared(request.CronJobOf(job).Name)
 }
 
 // deadlineOf returns when a request stops waiting. The zero time means never.
 func deadlineOf(r request.Request) time.Time {
 	switch {
+	case r.HeldBack, r.Rejoins: // it has no request
 	case r.Skip, r.Outdated != "":
 		return time.Unix(1, 0) // always in the past, regardless of clock skew
 	case r.Timeout > 0:

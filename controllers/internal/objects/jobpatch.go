@@ -74,6 +74,11 @@ func Set(path string, value any) PatchOp { return PatchOp{"add", path, value} }
 // Remove removes a value, which must be there.
 func Remove(path string) PatchOp { return PatchOp{"remove", path, nil} }
 
+// RemoveAnnotation removes an annotation of a Job, which must have it.
+func RemoveAnnotation(key string) PatchOp {
+	return Remove("/metadata/annotations/" + pointerEscape.Replace(key))
+}
+
 // SetAnnotation sets an annotation of a Job that already has annotations.
 func SetAnnotation(key, value string) PatchOp {
 	return Set("/metadata/annotations/"+pointerEscape.Replace(key), value)

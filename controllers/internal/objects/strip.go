@@ -78,6 +78,7 @@ var (
 var longAnnotations = map[string]int{
 	v1alpha1.LockAnnotation: maxLockList, v1alpha1.UserAnnotation: utf8.UTFMax * v1alpha1.MaxUser,
 	v1alpha1.ReasonAnnotation: utf8.UTFMax * v1alpha1.MaxReason, v1alpha1.LinkAnnotation: utf8.UTFMax * v1alpha1.MaxLink,
+	v1alpha1.RejectedAnnotation: maxText + utf8.UTFMax*v1alpha1.MaxReason,
 }
 
 // Strip removes the fields of an object that the controller does not read, and limits its size. It is idempotent. If it
@@ -173,7 +174,7 @@ func decisiveConditions(job *batchv1.Job) (kept []batchv1.JobCondition) {
 
 func (s *stripper) cronJob(cron *batchv1.CronJob) {
 	ofRuns := s.annotations(cron.Spec.JobTemplate.Annotations, cronJobAnnotations)
-	cron.Spec = batchv1.CronJobSpec{Suspend: cron.Spec.Suspend}
+	cron.Spec = batchv1.CronJobSpec{Suspend: cron.Spec.Suspend, ConcurrencyPolicy: shared(cron.Spec.ConcurrencyPolicy)}
 	cron.Spec.JobTemplate.Annotations = ofRuns
 	cron.Status = batchv1.CronJobStatus{}
 	cron.ObjectMeta = s.metadata(cron, cronJobAnnotations)

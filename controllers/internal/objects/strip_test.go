@@ -228,6 +228,9 @@ func fuzzFuncs() []any {
 					m.Annotations[key] = oneOf(c, "1", "x", "x=1", "10m", v1alpha1.SkipIfHeld, string(v1alpha1.Shared), "2026-01-01T00:00:00.000000Z")
 				}
 			}
+			if c.Intn(4) == 0 {
+				m.Annotations[v1alpha1.RejectedAnnotation] = oneOf(c, "", v1alpha1.HeldBackByManifest)
+			}
 		},
 		func(t **metav1.Time, c randfill.Continue) {
 			if *t = nil; c.Bool() {

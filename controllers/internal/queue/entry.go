@@ -60,6 +60,8 @@ type Entry struct {
 	PodSpec string
 	// InBacklog is workload.IsInBacklog.
 	InBacklog bool
+	// HeldBackRunOf is the name of the Job's CronJob if workload.IsHeldBackRun, and otherwise empty.
+	HeldBackRunOf string
 	// ExceededMaxHold is workload.ExceededMaxHold, in seconds.
 	ExceededMaxHold int32
 
@@ -118,7 +120,8 @@ func (e Entry) IsActive() bool {
 // hold the lock, needs a report, was interrupted, or is a leftover leased claim.
 func (e Entry) needsCheck() bool {
 	leftover := e.Leased && e.Released
-	return e.Phase > Waiting || e.NeedsReport || e.Interrupted || e.Job.MayHavePods() || leftover
+	rejoins := e.Phase == Waiting && e.Job.Seen.Rejoins
+	return e.Phase > Waiting || e.NeedsReport || e.Interrupted || e.Job.MayHavePods() || leftover || rejoins
 }
 
 // EntryOf returns an Inactive entry for a Job or claim that the watch has not shown.

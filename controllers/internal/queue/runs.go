@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // updateMove repositions the runs of a CronJob after an entry, which may be nil, was added, changed or removed. The
@@ -130,4 +131,31 @@ func (s *Index) LongestBacklog(lock types.NamespacedName) (longest int) {
 		}
 	})
 	return longest
+}
+
+func (l *lockEntries) noteHeldBack(e *Entry) {
+	switch {
+	case e.HeldBackRunOf == "" || e.Job.Gone:
+		delete(l.heldBack, e.UID)
+	case l.heldBack == nil:
+		l.heldBack = sets.New(e.UID)
+	default:
+		l.heldBack.Insert(e.UID)
+	}
+}
+
+// HeldBackRuns returns, for each CronJob, how many of its runs for a lock its template holds back.
+func (s *Index) HeldBackRuns(lock types.NamespacedName) map[types.NamespacedName]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.locks[lock]
+	if l == nil || len(l.heldBack) == 0 {
+		return nil
+	}
+	runs := map[types.NamespacedName]int{}
+	for uid := range l.heldBack {
+		e := l.byUID[uid]
+		runs[types.NamespacedName{Namespace: cmp.Or(e.Namespace, lock.Namespace), Name: e.HeldBackRunOf}]++
+	}
+	return runs
 }

@@ -56,7 +56,9 @@ func (s *queueScan) addTimedOut(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if req != nil {
+		job := s.Jobs[entry.UID]
+		waitsAgain := job != nil && !objects.IsDue(job, now) // it was read after the entry, and has a new position
+		if req != nil && !waitsAgain {
 			req.TimedOut = s.lock.State.MayTimeOut(*req)
 		}
 	}

@@ -34,7 +34,7 @@ func (r *Reconciler) reconcileOutOfScope(ctx context.Context, key types.Namespac
 	s := snapshot{lockSnapshot: lock, requesters: guests.requesters, Observed: protocol.Observed{Requests: guests.Requests}}
 	_, effects := r.decide(s)
 	d := &decision{snapshot: s, Effects: effects, Stored: lock.Lock}
-	r.recordProblems(d)
+	r.recordProblems(ctx, d)
 	errs := []error{
 		r.claims.reportWaiting(ctx, d),
 		r.requests.giveUpAll(ctx, d),

@@ -170,7 +170,7 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 	if d.Hub.Hub != nil && !r.hubWorkers.tryAcquire(key) {
 		return 0, nil
 	}
-	r.recordProblems(d)
+	r.recordProblems(ctx, d)
 	afterHubCleanup := r.hubs.cleanUpFormerHubs(ctx, d)
 	if d.Stored == nil {
 		r.pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
@@ -185,12 +185,12 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 }
 
 // recordProblems updates the metrics for the problems that a decision shows, also about a missing lock.
-func (r *Reconciler) recordProblems(d *decision) {
+func (r *Reconciler) recordProblems(ctx context.Context, d *decision) {
 	r.metrics.SetMissingLock(d.Key, d.missingLockWaiters(d.Effects))
 	r.metrics.SetProblem(d.Key, metrics.UnknownHub, errors.Is(d.Hub.Err, hub.ErrUnknown))
 	r.metrics.SetProblem(d.Key, metrics.HolderNotStarted, d.Starts.Overdue)
 	hasBacklog := !d.State.Missing && r.replica.Index.LongestBacklog(d.Key) >= diagnosis.MinBacklog
-	r.metrics.SetProblem(d.Key, metrics.Backlog, hasBacklog)
+	r.metrics.SetProblem(d.Key, metrics.Backlog, hasBacklog || r.hasHeldBackBacklog(ctx, d))
 	r.recordBlockedRequests(d)
 	if d.UpdateRejection != nil {
 		r.reporter.WriteRejected(d.Lock, d.UpdateRejection)

@@ -94,6 +94,20 @@ var mergeScenarios = []searchScenario{
 		outcomes: []string{succeeded, succeeded},
 	},
 	{
+		// The Job is held back at the moment of its grant, and is resumed after the next request has passed it.
+		name:  "held-back",
+		setUp: withMutex,
+		script: func(w *world) {
+			postponed := w.local.submit(request{kind: job, locks: "a", duration: 2 * lastingWork})
+			postponed.stepHolds()
+			postponed.holdBack()
+			w.local.stepStart(request{kind: claim, locks: "a", duration: briefWork})
+			postponed.resume()
+			w.step("the resumed Job is running", postponed.isRunning)
+		},
+		outcomes: []string{succeeded, succeeded},
+	},
+	{
 		// The Job is deleted without its pod.
 		name:  "deleted-job",
 		setUp: withMutex,

@@ -162,6 +162,8 @@ func TestArgoCD_Health(t *testing.T) {
 		state, want string
 	}{
 		"waiting":                         {job(t, "a", "@lock: a", 0), suspended, "Progressing"},
+		"held back":                       {job(t, "a", "@lock: a, @rejected: held back by its manifest", 0), suspended, "Suspended"},
+		"resumed, and waiting":            {job(t, "a", `@lock: a, @rejected: ""`, 0), suspended, "Progressing"},
 		"resumed during a webhook outage": {job(t, "a", "@lock: a", 0), resumed, "Progressing"},
 		"complete":                        {job(t, "a", "@lock: a", 0), fmt.Sprintf(condition, batchv1.JobComplete, "True"), "Healthy"},
 		"failed":                          {job(t, "a", "@lock: a", 0), fmt.Sprintf(condition, batchv1.JobFailed, "True"), "Degraded"},

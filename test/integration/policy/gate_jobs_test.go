@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -71,9 +72,7 @@ func TestGateJobs_Annotated(t *testing.T) {
 	}
 }
 
-const suspendedByAuthor = "spec.suspend: true cannot hold back a Job with distlock.dev/lock"
-
-// A Job that its author has suspended would start at once, so it is rejected. Other suspended Jobs are admitted.
+// A Job that its author has suspended is held back, and so is a copy of it. Other suspended Jobs are not.
 func TestGateJobs_SuspendedByAuthor(t *testing.T) {
 	const queue = "kueue.x-k8s.io/queue-name"
 	suspended := spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) })
@@ -81,6 +80,10 @@ func TestGateJobs_SuspendedByAuthor(t *testing.T) {
 	fixture.Must(t, author.Create(t.Context(), cron))
 	run := newJob(cron.Namespace)
 	run.Spec = cron.Spec.JobTemplate.Spec
+	heldBack := newJob(cron.Namespace, locked, suspended)
+	heldBack.Name = "held-back"
+	fixture.Must(t, author.Create(t.Context(), heldBack))
+	const suspendedByAuthor = v1alpha1.HeldBackByManifest
 	for name, c := range map[string]struct {
 		job  *batchv1.Job
 		want string
@@ -91,10 +94,14 @@ func TestGateJobs_SuspendedByAuthor(t *testing.T) {
 		"for Kueue":                     {job: newJob("default", locked, suspended, label(queue, "q"))},
 		"with the queue on its pods":    {job: newJob("default", locked, suspended, labelPods(queue, "q"))},
 		"a copy of a waiting Job":       {job: exported(waitingJob(t, cron.Namespace))},
-		"a run of a suspended template": {job: run},
+		"a run of a suspended template": {job: run, want: suspendedByAuthor},
+		"a copy of a held-back Job":     {job: exported(heldBack), want: suspendedByAuthor},
 	} {
 		t.Run(name, func(t *testing.T) {
-			expect(t, author.Create(t.Context(), c.job, client.DryRunAll), c.want)
+			fixture.Must(t, author.Create(t.Context(), c.job, client.DryRunAll))
+			if got := c.job.Annotations[v1alpha1.RejectedAnnotation]; got != c.want {
+				t.Errorf("the Job has the mark %q, want %q", got, c.want)
+			}
 		})
 	}
 }

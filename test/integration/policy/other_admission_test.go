@@ -63,8 +63,12 @@ func TestOtherAdmission_WebhookCannotUndoGate(t *testing.T) {
 func TestOtherAdmission_WebhookAddsQueue(t *testing.T) {
 	startWebhook(t)
 	suspended := spec(func(s *batchv1.JobSpec) { s.Suspend = new(true) })
-	for how, want := range map[string]string{"queues": "", "nothing": suspendedByAuthor} {
-		expect(t, author.Create(t.Context(), newJob("default", locked, suspended, label(sabotageLabel, how)), client.DryRunAll), want)
+	for how, want := range map[string]string{"queues": "", "nothing": v1alpha1.HeldBackByManifest} {
+		job := newJob("default", locked, suspended, label(sabotageLabel, how))
+		fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
+		if got := job.Annotations[v1alpha1.RejectedAnnotation]; got != want {
+			t.Errorf("%s: the Job has the mark %q, want %q", how, got, want)
+		}
 	}
 }
 

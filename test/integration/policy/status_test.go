@@ -113,46 +113,6 @@ func TestForce_KubectlApply(t *testing.T) {
 	}
 }
 
-// A correction does not delete a waiting Job if its replacement would be rejected for being suspended.
-func TestForce_SuspendedReplacementKeepsJob(t *testing.T) {
-	t.Parallel()
-	a := newApplier(t, storedJob("distlock.dev/lock: nihgtly", ""))
-	a.kubectl(t, "apply")
-	first := a.job(t)
-	a.write(t, storedJob("distlock.dev/lock: nightly", "suspend: true,"))
-	if said, _ := a.run(t.Context(), "apply", "--force"); !strings.Contains(said, suspendedByAuthor) || a.job(t).UID != first.UID {
-		t.Errorf("the Job was replaced, or kubectl printed %q", said)
-	}
-}
-
-// The same holds for a server-side apply, whose manifest is not stored. Any other correction still recreates the Job.
-func TestForce_SuspendedReplacementOnTheServer(t *testing.T) {
-	t.Parallel()
-	const mistaken, corrected = "distlock.dev/lock: nihgtly", "distlock.dev/lock: nightly"
-	withLabel := func(label string) string {
-		return strings.Replace(storedJob(corrected, "suspend: true,"), "name: again,", "name: again, labels: {"+label+"},", 1)
-	}
-	for name, c := range map[string]struct{ before, after, want string }{
-		"suspended":     {before: storedJob(mistaken, ""), after: storedJob(corrected, "suspend: true,"), want: suspendedByAuthor},
-		"no field":      {before: storedJob(mistaken, ""), after: storedJob(corrected, "")},
-		"not suspended": {before: storedJob(mistaken, "suspend: false,"), after: storedJob(corrected, "suspend: false,")},
-		"a copy":        {before: storedJob(mistaken, ""), after: withLabel(`distlock.dev/gated: "true"`)},
-		"for Kueue": {
-			before: strings.Replace(withLabel("kueue.x-k8s.io/queue-name: batch"), corrected, mistaken, 1),
-			after:  withLabel("kueue.x-k8s.io/queue-name: batch"),
-		},
-	} {
-		a := newApplier(t, c.before)
-		a.kubectl(t, "apply", "--server-side")
-		a.write(t, c.after)
-		said, _ := a.run(t.Context(), "apply", "--server-side", "--force-conflicts")
-		recreates := strings.Contains(said, "is invalid")
-		if recreates != (c.want == "") || !strings.Contains(said, c.want) {
-			t.Errorf("%s: kubectl printed %q", name, said)
-		}
-	}
-}
-
 // podRequest returns the manifest of a Job whose pod template requests a lock, followed by options.
 func podRequest(options string) string {
 	return "---\n{apiVersion: batch/v1, kind: Job, metadata: {name: again}, spec: {template: {metadata: {annotations: {distlock.dev/lock: " + options +

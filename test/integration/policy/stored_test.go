@@ -56,7 +56,6 @@ func TestStored_MistakeIsKept(t *testing.T) {
 		{name: "Boolean in a Job", manifest: storedJob(onceTrue, ""), rejection: "is not a switch"},
 		{name: "Boolean in a CronJob", manifest: storedCronJob(onceTrue, "", ""), rejection: "is not a switch"},
 		{name: "Boolean in a jobTemplate", manifest: storedCronJob("", onceTrue, ""), rejection: "is not a switch"},
-		{name: "suspended Job", manifest: storedJob(lock, "suspend: true,"), rejection: suspendedByAuthor},
 		{name: "plain pod", manifest: "---\n{apiVersion: v1, kind: Pod, metadata: {name: again, annotations: {" + lock + "}}, " + storedPodSpec + "}", rejection: plainPod},
 	}
 	appliers := make([]applier, len(cases))

@@ -140,7 +140,7 @@ func TestWarnJobs_SuspensionWithFieldManager(t *testing.T) {
 		return job.ResourceVersion
 	}
 	before := version()
-	expectWarning(t, "To stop it, run kubectl distlock revoke", patch(suspend))
+	expectWarning(t, "To stop it until later, run kubectl distlock pause", patch(suspend))
 	fixture.Must(t, patch(suspend)(author)) // expectWarning sends only a dry run
 	if after := version(); after != before {
 		t.Errorf("a repeated attempt changed the Job from version %s to %s, which would make a controller loop", before, after)

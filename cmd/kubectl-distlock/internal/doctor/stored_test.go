@@ -15,11 +15,9 @@ import (
 // A workload gets a warning if it could not be created again.
 func TestStoredMistakes_Warnings(t *testing.T) {
 	const (
-		lock      = "distlock.dev/lock: ledger, "
-		onceTrue  = lock + `distlock.dev/once: "True"`
-		applied   = lock + "kubectl.kubernetes.io/last-applied-configuration: "
-		suspended = applied + `'{"spec": {"suspend": true}}'`
-		finished  = `status: {conditions: [{type: Complete, status: "True"}]}`
+		lock     = "distlock.dev/lock: ledger, "
+		onceTrue = lock + `distlock.dev/once: "True"`
+		finished = `status: {conditions: [{type: Complete, status: "True"}]}`
 	)
 	for name, c := range map[string]struct {
 		cronJob                   bool
@@ -31,10 +29,6 @@ func TestStoredMistakes_Warnings(t *testing.T) {
 		"a run with one":              {annotations: onceTrue, fields: "spec: {template: {metadata: {annotations: {cronjob.distlock.dev/lock: ledger}}}}"},
 		"another name":                {annotations: lock + "distlock.dev/once: true-up"},
 		"a finished, misspelled hook": {annotations: "distlock.io/lock: ledger", fields: finished, want: "AnnotationMisspelled"},
-		"suspended by its author":     {annotations: suspended, want: "SuspensionIgnored"},
-		"suspended by the gate":       {annotations: applied + `'{"spec": {}}'`, fields: "spec: {suspend: true}"},
-		"suspended for Kueue":         {annotations: suspended, fields: "spec: {template: {metadata: {labels: {kueue.x-k8s.io/queue-name: q}}}}"},
-		"a copy of a gated Job":       {annotations: applied + `'{"metadata": {"labels": {"distlock.dev/gated": "true"}}, "spec": {"suspend": true}}'`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var o metav1.Object = &batchv1.Job{}

@@ -19,9 +19,10 @@ import (
 
 // The outcomes of runs that have not ended.
 const (
-	stillRunning v1alpha1.Outcome = "Running"
-	stillPending v1alpha1.Outcome = "Pending"
-	stillWaiting v1alpha1.Outcome = "Waiting"
+	stillRunning  v1alpha1.Outcome = "Running"
+	stillPending  v1alpha1.Outcome = "Pending"
+	stillWaiting  v1alpha1.Outcome = "Waiting"
+	stillHeldBack v1alpha1.Outcome = "HeldBack"
 )
 
 // notRecordedYet is the outcome of a run whose Job is gone, and that is so recent that the next write may still record it.
@@ -122,10 +123,13 @@ func (b *builder) addUnrecordedRuns(from time.Time) {
 			added.Insert(lastRunOf(run))
 		}
 	}
-	jobs := slices.DeleteFunc(slices.Clone(b.Jobs), func(j *batchv1.Job) bool { return request.ScheduledTime(j).IsZero() })
+	jobs := slices.DeleteFunc(slices.Concat(b.HeldBack, b.Jobs), func(j *batchv1.Job) bool { return request.ScheduledTime(j).IsZero() })
 	slices.SortFunc(jobs, func(x, y *batchv1.Job) int { return request.ScheduledTime(x).Compare(request.ScheduledTime(y)) })
 	for _, j := range jobs {
 		run := diagnosis.PastRunOf(j, b.Lock.Namespace)
+		if workload.IsHeldBack(j) {
+			run.Outcome = cmp.Or(run.Outcome, stillHeldBack)
+		}
 		if workload.IsWaiting(j) {
 			run.Outcome = cmp.Or(run.Outcome, stillWaiting)
 		}
@@ -179,7 +183,7 @@ func (b *builder) addLastScheduledRuns(from time.Time) {
 }
 
 func isUnfinished(r v1alpha1.PastRuns) bool {
-	return r.Outcome == stillRunning || r.Outcome == stillPending || r.Outcome == stillWaiting
+	return r.Outcome == stillRunning || r.Outcome == stillPending || r.Outcome == stillWaiting || r.Outcome == stillHeldBack
 }
 
 func unknownRun(cronJob string, scheduled time.Time) v1alpha1.PastRuns {

@@ -26,6 +26,7 @@ var predicates = []predicate{
 	{stillRunning, "is running", "are running"},
 	{stillPending, "is pending", "are pending"},
 	{stillWaiting, "is waiting", "are waiting"},
+	{stillHeldBack, "is held back", "are held back"},
 	{v1alpha1.OutcomeDeleted, "was deleted", "were deleted"},
 	{v1alpha1.OutcomeAlreadyDone, "was already done", "were already done"},
 	{v1alpha1.OutcomeSuperseded, "was superseded", "were superseded"},

@@ -81,7 +81,7 @@ func requestsOn(u *diagnosis.Usage, now time.Time) (all []requester) {
 			add(w.Owner, w.Ref, w.Arrival(), func() string { return "is not queued: " + u.NoteOn(w) + stalled })
 		}
 	}
-	for _, j := range slices.Concat(u.Jobs, u.Unguarded) {
+	for _, j := range slices.Concat(u.Jobs, u.HeldBack, u.Unguarded) {
 		r := protocol.JobRequest(v1alpha1.DistLockSpec{}, j)
 		if _, known := index[r.Owner]; !known {
 			add(r.Owner, r.Ref, r.Since, func() string { return jobStatus(u, j) })
@@ -101,7 +101,7 @@ func requestsOn(u *diagnosis.Usage, now time.Time) (all []requester) {
 func jobStatus(u *diagnosis.Usage, j *batchv1.Job) string {
 	lockIsAbsent := u.Missing != "" || u.OnDemand
 	switch {
-	case workload.IsWaiting(j) && lockIsAbsent:
+	case workload.IsWaiting(j) && !workload.IsHeldBack(j) && lockIsAbsent:
 		return inspect.JobStatus(j) + ": " + u.PlaceOf(j).Text
 	case workload.StateOf(j).Succeeded && j.Status.StartTime != nil && !workload.IsUnguarded(j):
 		return "has finished; " + inspect.Waited(j)

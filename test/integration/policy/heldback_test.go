@@ -1,0 +1,83 @@
+package policy
+
+import (
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+const lockOfHeldBackJob = "distlock.dev/lock: nightly"
+
+// manifestCommands are the ways to create and update a Job from its manifest.
+var manifestCommands = map[string][]string{
+	"client-side": {"apply"},
+	"server-side": {"apply", "--server-side"},
+}
+
+// expectHeldBack checks whether the applier's Job is held back. It must be suspended in either case, because it has no lock.
+func (a applier) expectHeldBack(t *testing.T, want bool, after string) {
+	t.Helper()
+	job := a.job(t)
+	if request.FromJob(job).HeldBack != want || !*job.Spec.Suspend {
+		t.Errorf("after %s, the Job has suspend %t and the annotations %v", after, *job.Spec.Suspend, job.Annotations)
+	}
+}
+
+// A manifest holds its Job back until it sets spec.suspend to false or removes the field. It cannot hold the Job back again.
+func TestHeldBack_ByManifest(t *testing.T) {
+	t.Parallel()
+	for name, command := range manifestCommands {
+		for _, field := range []string{"", "suspend: false,"} {
+			a := newApplier(t, storedJob(lockOfHeldBackJob, "suspend: true,"))
+			a.kubectl(t, command...)
+			a.kubectl(t, command...)
+			a.kubectl(t, "label", "team=books")
+			a.expectHeldBack(t, true, name+": the same manifest")
+			a.write(t, storedJob(lockOfHeldBackJob, field))
+			a.kubectl(t, command...)
+			a.expectHeldBack(t, false, name+": a manifest with "+field)
+			a.write(t, storedJob(lockOfHeldBackJob, "suspend: true,"))
+			a.kubectl(t, command...)
+			a.expectHeldBack(t, false, name+": another suspension")
+		}
+	}
+}
+
+// kubectl patch resumes a Job that its manifest has held back, as it would without a lock.
+func TestHeldBack_ResumedByPatch(t *testing.T) {
+	t.Parallel()
+	a := newApplier(t, storedJob(lockOfHeldBackJob, "suspend: true,"))
+	a.kubectl(t, "create")
+	a.kubectl(t, "patch", `--patch={"spec": {"suspend": false}}`)
+	a.expectHeldBack(t, false, "a patch")
+}
+
+// No manifest ends a pause of the plugin, and a deliberate change is rejected with the command that does.
+func TestHeldBack_ByPause(t *testing.T) {
+	t.Parallel()
+	pause := client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"annotations": {"`+v1alpha1.RejectedAnnotation+`": "held back by alice: wrong input"}}}`))
+	for name, command := range manifestCommands {
+		for _, first := range []string{"", "suspend: true,"} {
+			a := newApplier(t, storedJob(lockOfHeldBackJob, first))
+			a.kubectl(t, command...)
+			fixture.Must(t, author.Patch(t.Context(), a.job(t), pause, client.FieldOwner("kubectl-distlock")))
+			for _, field := range []string{"suspend: true,", "suspend: false,", ""} {
+				a.write(t, storedJob(lockOfHeldBackJob, field))
+				a.kubectl(t, command...)
+				a.expectHeldBack(t, true, name+": a manifest with "+field)
+			}
+			if said, _ := a.run(t.Context(), "patch", `--patch={"spec": {"suspend": false}}`); !strings.Contains(said, "kubectl distlock resume -n "+a.namespace+" job/again") {
+				t.Errorf("%s: the patch got %q", name, said)
+			}
+			if said, err := a.run(t.Context(), "annotate", v1alpha1.RejectedAnnotation+"-"); err == nil {
+				t.Errorf("%s: the mark was removed: %s", name, said)
+			}
+		}
+	}
+}
