@@ -3,6 +3,8 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -18,6 +20,8 @@ import (
 	"testing"
 	"time"
 
+	admissionv1 "k8s.io/api/admission/v1"
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -26,6 +30,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
@@ -198,6 +203,65 @@ func TestUntilReady_WithoutProbe(t *testing.T) {
 	stopped.Status.Phase = corev1.PodFailed
 	fixture.Must(t, admin.Status().Patch(ctx, stopped, client.MergeFrom(first.Pod)))
 	(<-second.init(ctx)).expectSuccess(t)
+}
+
+// injectSidecars serves a mutating webhook that adds a container with a probe, and an init container, to the site's pods.
+func (s *startupSite) injectSidecars() {
+	s.Helper()
+	sidecar := corev1.Container{Name: "daprd", Image: "example.com/daprd"}
+	sidecar.ReadinessProbe = &corev1.Probe{ProbeHandler: corev1.ProbeHandler{Exec: &corev1.ExecAction{Command: []string{"true"}}}}
+	patch, err := json.Marshal([]map[string]any{
+		{"op": "add", "path": "/spec/containers/0", "value": sidecar},
+		{"op": "add", "path": "/spec/initContainers/-", "value": corev1.Container{Name: "vault-agent-init", Image: "example.com/vault"}},
+	})
+	fixture.Must(s, err)
+	inject := func(context.Context, admission.Request) admission.Response {
+		return admission.Response{AdmissionResponse: admissionv1.AdmissionResponse{Allowed: true, Patch: patch, PatchType: new(admissionv1.PatchTypeJSONPatch)}}
+	}
+	server := httptest.NewTLSServer(&admission.Webhook{Handler: admission.HandlerFunc(inject)})
+	s.Cleanup(server.Close)
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	injector := &admissionregistrationv1.MutatingWebhookConfiguration{
+		ObjectMeta: metav1.ObjectMeta{Name: s.ns},
+		Webhooks: []admissionregistrationv1.MutatingWebhook{{
+			Name: "injector.example.com", AdmissionReviewVersions: []string{"v1"}, SideEffects: new(admissionregistrationv1.SideEffectClassNone),
+			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: s.ns}},
+			ClientConfig:      admissionregistrationv1.WebhookClientConfig{URL: &server.URL, CABundle: certificate},
+			Rules: []admissionregistrationv1.RuleWithOperations{{
+				Operations: []admissionregistrationv1.OperationType{admissionregistrationv1.Create},
+				Rule:       admissionregistrationv1.Rule{APIGroups: []string{""}, APIVersions: []string{"v1"}, Resources: []string{"pods"}},
+			}},
+		}},
+	}
+	fixture.Must(s, admin.Create(s.Context(), injector))
+	s.Cleanup(func() { fixture.Must(s, admin.Delete(context.WithoutCancel(s.Context()), injector)) })
+	fixture.Until(s.T, "the webhook is in effect", func() bool {
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "probe"}, Spec: corev1.PodSpec{
+			ServiceAccountName: "shop",
+			InitContainers:     []corev1.Container{{Name: "init", Image: "example.com/shop"}},
+			Containers:         []corev1.Container{{Name: "main", Image: "example.com/shop"}},
+		}}
+		return admin.Create(s.Context(), pod, client.DryRunAll) == nil && len(pod.Spec.Containers) == 2
+	})
+}
+
+// The containers that a webhook injects do not end the hold of an application without a probe. Its own probe still does.
+func TestUntilReady_InjectedContainers(t *testing.T) {
+	t.Parallel()
+	s := newStartupSite(t)
+	s.injectSidecars()
+	ctx := t.Context()
+	lockIn(t, s.ns, "ledger")
+	probed := s.pod("web-0")
+	s.bindRole((<-probed.init(ctx)).expectExit(t, cli.ExitFailed).out)
+	fixture.Until(t, "the binding is in effect", func() bool { return (<-probed.init(ctx)).code != cli.ExitFailed })
+	probed.report((<-probed.init(ctx)).expectSuccess(t), corev1.ConditionTrue)
+
+	s.withoutProbes = true
+	unprobed := s.pod("web-1")
+	unprobed.report((<-unprobed.init(ctx)).expectSuccess(t), corev1.ConditionTrue)
+	fixture.AwaitEvent(t, admin, s.ns, "NoReadinessProbe", "so it keeps DistLock ledger", client.MatchingFields{"regarding.kind": "Pod"})
+	(<-s.pod("web-2").init(ctx, "--no-wait")).expectExit(t, cli.ExitHeld)
 }
 
 // A startup lock from its first error to its history, in a namespace that enforces hold ownership.

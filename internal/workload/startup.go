@@ -37,19 +37,42 @@ func StartupPodOf(pod *corev1.Pod, run string) protocol.StartupPod {
 	}
 }
 
-// isReadyAtOnce reports whether nothing but a proxy can keep a pod from being Ready while its application is starting.
+// isReadyAtOnce reports whether nothing but a proxy or an injected container can keep a pod from being Ready while its
+// application is starting.
 func isReadyAtOnce(pod *corev1.Pod) bool {
 	mayProbeApplication := func(c corev1.Container) bool { return hasProbe(c) && !isProxy(c) }
-	return UnprobedApplication(pod) != "" && !slices.ContainsFunc(pod.Spec.Containers, mayProbeApplication)
+	return UnprobedApplication(pod) != "" && !slices.ContainsFunc(withoutInjected(pod, pod.Spec.Containers), mayProbeApplication)
 }
 
 // hasLaterWork reports whether an init container that follows the named one can do the work that the lock protects.
 func hasLaterWork(pod *corev1.Pod, acquirer string) bool {
 	all := pod.Spec.InitContainers
 	later := all[1+slices.IndexFunc(all, func(c corev1.Container) bool { return c.Name == acquirer }):]
-	return slices.ContainsFunc(later, func(c corev1.Container) bool {
+	return slices.ContainsFunc(withoutInjected(pod, later), func(c corev1.Container) bool {
 		return !isSidecar(pod, c.Name) && !acquiresStartupLock(c) && !preparesProxy(pod, c)
 	})
+}
+
+// withoutInjected returns those of a pod's containers or init containers that admission has not added. The API server records
+// who has set each field before admission, so no manager owns an injected container. Without that record, none is omitted.
+func withoutInjected(pod *corev1.Pod, containers []corev1.Container) []corev1.Container {
+	owned := map[string]bool{}
+	for _, m := range pod.ManagedFields {
+		spec := managedAt(m, "f:spec")
+		for _, list := range []string{"f:containers", "f:initContainers"} {
+			items, _ := spec[list].(map[string]any)
+			for key, item := range items {
+				fields, _ := item.(map[string]any)
+				_, ownsName := fields["f:name"] // a later change of the image does not make its author the container's owner
+				owned[key] = owned[key] || ownsName
+			}
+		}
+	}
+	if len(owned) == 0 {
+		return containers
+	}
+	isInjected := func(c corev1.Container) bool { return !owned[`k:{"name":"`+c.Name+`"}`] }
+	return slices.DeleteFunc(slices.Clone(containers), isInjected)
 }
 
 func acquiresStartupLock(c corev1.Container) bool {
@@ -101,9 +124,12 @@ const defaultContainerAnnotation = "kubectl.kubernetes.io/default-container"
 
 // UnprobedApplication returns the name of a pod's application container if the pod can be Ready as soon as that has
 // started, and otherwise "". The application is kubectl's default container, or else the first that is not named like
-// a proxy, since a service mesh may put its own first.
+// a proxy, since a service mesh may put its own first. It is not an injected container, unless the pod has no other.
 func UnprobedApplication(pod *corev1.Pod) string {
-	containers := pod.Spec.Containers
+	containers := withoutInjected(pod, pod.Spec.Containers)
+	if len(containers) == 0 {
+		containers = pod.Spec.Containers
+	}
 	if len(containers) == 0 || len(pod.Spec.ReadinessGates) > 0 {
 		return ""
 	}

@@ -48,6 +48,48 @@ func TestStartupPodOf_ReadyTooEarly(t *testing.T) {
 	}
 }
 
+// A container that no manager owns is neither the application, nor its probe, nor later work.
+func TestStartupPodOf_InjectedContainers(t *testing.T) {
+	const (
+		main     = `"k:{\"name\":\"main\"}": {"f:name": {}}`
+		daprd    = `"k:{\"name\":\"daprd\"}": {"f:name": {}}`
+		agent    = `"k:{\"name\":\"agent-init\"}": {"f:name": {}}`
+		onlyMain = `{"f:spec": {"f:containers": {` + main + `}}}`
+	)
+	for name, c := range map[string]struct {
+		managed          []string
+		defaultContainer string
+		probed, tooEarly bool
+	}{
+		"injected":                   {managed: []string{onlyMain}, tooEarly: true},
+		"injected default container": {managed: []string{onlyMain}, defaultContainer: "daprd", tooEarly: true},
+		"volume with the same name":  {managed: []string{onlyMain, `{"f:spec": {"f:volumes": {` + daprd + `}}}`}, tooEarly: true},
+		"image was changed later":    {managed: []string{onlyMain, `{"f:spec": {"f:containers": {"k:{\"name\":\"daprd\"}": {"f:image": {}}}}}`}, tooEarly: true},
+		"application with a probe":   {managed: []string{onlyMain}, probed: true},
+		"probe in the manifest":      {managed: []string{`{"f:spec": {"f:containers": {` + main + `,` + daprd + `}}}`}},
+		"work in the manifest":       {managed: []string{onlyMain, `{"f:spec": {"f:initContainers": {` + agent + `}}}`}},
+		"no managed fields":          {},
+		"only the status is managed": {managed: []string{`{"f:status": {"f:phase": {}}}`}},
+	} {
+		pod := &corev1.Pod{Spec: corev1.PodSpec{
+			InitContainers: []corev1.Container{{Name: "acquire"}, {Name: "agent-init"}},
+			Containers:     []corev1.Container{{Name: "daprd", ReadinessProbe: &corev1.Probe{}}, {Name: "main"}},
+		}}
+		if c.probed {
+			pod.Spec.Containers[1].ReadinessProbe = &corev1.Probe{}
+		}
+		for _, fields := range c.managed {
+			pod.ManagedFields = append(pod.ManagedFields, metav1.ManagedFieldsEntry{FieldsV1: metav1.NewFieldsV1(fields)})
+		}
+		pod.Annotations = map[string]string{defaultContainerAnnotation: c.defaultContainer}
+		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
+		pod.Status.InitContainerStatuses = []corev1.ContainerStatus{{Name: "acquire", State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{Message: "run 1"}}}}
+		if got := StartupPodOf(pod, "run 1"); got.ReadyTooEarly != c.tooEarly || got.Ready == c.tooEarly {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
 func TestRevisionOf_Owners(t *testing.T) {
 	for _, c := range []struct{ kind, name, label, want string }{
 		{"ReplicaSet", "web-shop-abc", "pod-template-hash", "web-shop"},
