@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -94,7 +96,11 @@ func TestHub_JoinLimitsMemberToOwnClaims(t *testing.T) {
 		Spec:       coordinationv1.LeaseSpec{RenewTime: &metav1.MicroTime{Time: time.Now().Add(-15*time.Minute - time.Second)}, LeaseDurationSeconds: new(int32(60))},
 	}))
 	distlock(t, ns, "fleet").expectExit(t, 0, "east", "LOST 15m ago", ns+"/ledger (Job/payments/first)")
-	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
+	if err := admin.Delete(t.Context(), claim("east")); !strings.Contains(fmt.Sprint(err), "kubectl distlock revoke -n "+ns+" ledger first") {
+		t.Fatalf("deleting the granted claim returned %v", err)
+	}
+	distlock(t, ns, "revoke", "ledger", "first").expectSuccess(t)
 	untilClaim(t, "east", "first", v1alpha1.ReasonRevoked)
 	distlock(t, ns, "fleet").expectExit(t, 0, "east", ns+"/ledger (Job/payments/first, revoked)")
+	fixture.Must(t, admin.Delete(t.Context(), claim("east")))
 }

@@ -22,7 +22,7 @@ spec:
       && ('distlock.dev/lock' in object.metadata.annotations || 'distlock.dev/gated' in object.metadata.?labels.orValue({}))
       || dyn(object).metadata.?annotations[?'distlock.dev/lock'].hasValue()
       && !('distlock.dev/fencing-token' in dyn(object).metadata.annotations)
-      && dyn(object).spec.?restartPolicy.orValue('Always') != 'Always'
+      && (dyn(object).spec.?restartPolicy.orValue('Always') != 'Always' || !has(dyn(object).metadata.ownerReferences))
       && !dyn(object).metadata.annotations[?'helm.sh/hook'].orValue('').matches('(?i)(^|,) *test(-success)? *(,|$)')
       && ![dyn(object).metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'Job' && o.apiVersion == 'batch/v1'))
   # A virtual cluster's Service owns the host's copies of its pods.
@@ -36,7 +36,8 @@ spec:
   - expression: variables.hasToken
     message: >-
       metadata.annotations[distlock.dev/lock]: has no effect on a pod, which would run without the lock; use a Job, or remove the
-      annotation and wrap the command in: kubectl distlock run LOCK -- COMMAND
+      annotation and wrap the command in: kubectl distlock run LOCK -- COMMAND. If the annotation comes from Kustomize's
+      commonAnnotations, move the pod to a kustomization without them
     reason: Forbidden
   # The field manager identifies a controller manager that runs under another username.
   - expression: >

@@ -165,6 +165,13 @@ requests:
     operation: CREATE
     kind: {group: distlock.dev, kind: LockClaim}
     object: *claim
+  deletion of a member's claim:
+    operation: DELETE
+    namespace: east
+    kind: {group: distlock.dev, kind: LockClaim}
+    oldObject:
+      metadata: {name: invoices, annotations: {distlock.dev/for: Job/payments/invoices}}
+      spec: {lockName: payments/ledger}
   update of a claim:
     operation: UPDATE
     kind: {group: distlock.dev, kind: LockClaim}

@@ -12,6 +12,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	eventsv1 "k8s.io/api/events/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
@@ -160,7 +161,11 @@ func TestHub_NewKubeconfigDeliversMissedChanges(t *testing.T) {
 	one := fixture.Token(untilJob(t, east, ns, "first", runs))
 	claim := fixture.AwaitAny(t, all.Hub.Client, east.Name, "as expected", func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
 	east.Link.Cut(true)
-	fixture.Must(t, all.Hub.Client.Delete(t.Context(), claim))
+	if err := all.Hub.Client.Delete(t.Context(), claim); !apierrors.IsForbidden(err) {
+		t.Fatalf("deleting a member's granted claim returned %v", err)
+	}
+	fixture.Until(t, "the hold is revoked", func() bool { return revoke(t.Context(), all.Hub, ns) })
+	fixture.Until(t, "the claim is deleted", func() bool { return all.Hub.Client.Delete(t.Context(), claim) == nil })
 	jobIn(t, west, ns, "second", work(dir, "second"))
 	untilJob(t, west, ns, "second", runs)
 	fixture.Must(t, all.Connect(t.Context(), east))

@@ -64,7 +64,7 @@ func TestSelectors_BindingWithoutSelector(t *testing.T) {
 	pod := &corev1.Pod{Spec: newTemplate().Spec.Template.Spec}
 	pod.ObjectMeta = metav1.ObjectMeta{Namespace: ns, Name: "unrelated", Annotations: map[string]string{v1alpha1.LockAnnotation: "nightly"}}
 	pod.Spec.SchedulerName = "none"
-	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	pod.Annotations["helm.sh/hook"] = "test" // admission rejects other pods without an owner
 	fixture.Must(t, fixture.Retry(t.Context(), func(ctx context.Context) error { return admin.Create(ctx, pod) }))
 	if len(pod.Spec.Containers[0].Env) > 0 {
 		t.Errorf("an unrelated pod has %v", pod.Spec.Containers[0].Env)

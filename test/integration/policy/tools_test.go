@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -269,6 +270,26 @@ func TestKubectl_ForcedApplyWithEmptyAnnotation(t *testing.T) {
 			t.Errorf("got %v, want a rejection of the empty annotation", err)
 		}
 		fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "x"}, &batchv1.Job{}))
+	}
+}
+
+// A plain pod that gets a lock from Kustomize's commonAnnotations is rejected, and the remedy of that message excludes it.
+func TestKustomize_PlainPod(t *testing.T) {
+	t.Parallel()
+	ns, dir := newNamespace(t), t.TempDir()
+	awaitServiceAccount(t, ns)
+	const common = "commonAnnotations: {distlock.dev/lock: nightly}\n"
+	fixture.Must(t, os.CopyFS(dir, fstest.MapFS{
+		"pod/pod.yaml":               {Data: []byte("{apiVersion: v1, kind: Pod, metadata: {name: shell}, spec: {containers: [{name: main, image: example.com/main}]}}")},
+		"pod/kustomization.yaml":     {Data: []byte("resources: [pod.yaml]")},
+		"jobs/job.yaml":              {Data: []byte(storedJob("", ""))},
+		"jobs/kustomization.yaml":    {Data: []byte(common + "resources: [job.yaml]")},
+		"mistake/kustomization.yaml": {Data: []byte(common + "resources: [../pod]")},
+		"remedy/kustomization.yaml":  {Data: []byte("resources: [../jobs, ../pod]")},
+	}))
+	for name, want := range map[string]string{"mistake": "move the pod to a kustomization without them", "remedy": ""} {
+		_, err := controlPlane.Kubectl(t.Context(), "apply", "--dry-run=server", "--kustomize", filepath.Join(dir, name), "--namespace", ns)
+		expect(t, err, want)
 	}
 }
 

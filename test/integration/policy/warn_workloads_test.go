@@ -34,8 +34,10 @@ func TestWarnWorkloads_UnsupportedKind(t *testing.T) {
 			template.Spec.RestartPolicy = corev1.RestartPolicyAlways
 			return template
 		}
+		helmTest := &corev1.Pod{ObjectMeta: *annotated.DeepCopy(), Spec: pods().Spec}
+		helmTest.Annotations["helm.sh/hook"] = "test" // admission rejects other pods without an owner
 		expectWarningOnCreate(t, want,
-			&corev1.Pod{ObjectMeta: annotated, Spec: pods().Spec},
+			helmTest,
 			&appsv1.Deployment{ObjectMeta: annotated, Spec: appsv1.DeploymentSpec{Selector: selector, Template: pods()}},
 			&appsv1.StatefulSet{ObjectMeta: plain, Spec: appsv1.StatefulSetSpec{Selector: selector, Template: pods(annotatePods(key, "nightly"))}},
 			&appsv1.DaemonSet{ObjectMeta: plain, Spec: appsv1.DaemonSetSpec{Selector: selector, Template: pods(annotatePods(key, "nightly"))}})
