@@ -1,5 +1,8 @@
 # A key that its parent owns has its parent's settings. An edit would be lost when the controller next updates the key, or
-# deletes it as idle. A parent is never granted, so a lock that is in use cannot become one.
+# deletes it as idle. So would the settings of a manifest, even if they equal the parent's for now. A manifest with the owner is
+# an export, which declares no settings of its own.
+#
+# A parent is never granted, so a lock that is in use cannot become one.
 #
 # Both rejections are Forbidden. After Invalid, a forced apply would delete and recreate the lock.
 apiVersion: admissionregistration.k8s.io/v1
@@ -26,6 +29,16 @@ spec:
     expression: >
       dyn(object).metadata.?ownerReferences.orValue([]).filter(o, o.kind == 'DistLock' && o.?controller.orValue(false)
         && variables.name.startsWith(o.name + '.') && !variables.name.substring(size(o.name) + 1).contains('.'))
+  # For the old and the new version: the client-side manifest and the server-side appliers that give the lock settings, but no owner.
+  - name: manifests
+    expression: >
+      [dyn(oldObject), dyn(object)].map(l,
+        [string(l.metadata.?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue(''))]
+          .filter(manifest, manifest.contains('"spec":{"') && !manifest.contains('"ownerReferences":['))
+        + l.metadata.?managedFields.orValue([]).filter(m, m.operation == 'Apply' && m.?fieldsV1[?'f:spec'].orValue({}).size() > 0
+          && !m.?fieldsV1[?'f:metadata'][?'f:ownerReferences'].hasValue()).map(m, string(m.manager)))
+  - name: setsSpec
+    expression: dyn(object).?spec != dyn(oldObject).?spec || variables.manifests[1].exists(m, !(m in variables.manifests[0]))
   - name: addsPerKey
     expression: dyn(object).?spec.?perKey.orValue(false) && !dyn(oldObject).?spec.?perKey.orValue(false)
   - name: holders
@@ -33,7 +46,7 @@ spec:
   - name: waiters
     expression: int(dyn(oldObject).?status.?waiting.orValue(0))
   validations:
-  - expression: variables.parents.size() == 0 || dyn(object).?spec == dyn(oldObject).?spec
+  - expression: variables.parents.size() == 0 || !variables.setsSpec
     messageExpression: >
       'spec: ' + variables.name + ' is a key of DistLock ' + string(variables.parents[0].name) + ', and has its settings. To change all keys, edit that lock.'
       + ' To give this key its own settings, first detach it: kubectl patch -n ' + request.namespace + ' distlock ' + variables.name

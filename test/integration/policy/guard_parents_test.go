@@ -1,8 +1,11 @@
 package policy
 
 import (
+	"encoding/json"
+	"fmt"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -45,6 +48,39 @@ func TestGuardParents_OwnedKey(t *testing.T) {
 	expect(t, tryLockPatch(t, author, parent, `{"spec": {"capacity": 1}}`), "")
 	key.Status.FencingToken = 1_000_000
 	expect(t, admin.Status().Update(t.Context(), key), "")
+}
+
+// A manifest that sets a key's current values would lose them at the parent's next change, so it is rejected like an edit. A
+// manifest can still label a key, or be an export with the key's owner. A key that was applied earlier can be reattached.
+func TestGuardParents_ApplyOfInheritedValues(t *testing.T) {
+	parent := newLock(newNamespace(t), "orders")
+	parent.Spec = v1alpha1.DistLockSpec{PerKey: true, Capacity: new(int32(1))}
+	fixture.Must(t, author.Create(t.Context(), parent))
+	for name, apply := range map[string]func(*v1alpha1.DistLock, string) error{
+		"client": func(key *v1alpha1.DistLock, manifest string) error {
+			patch := fmt.Sprintf(`{"metadata": {"annotations": {%q: %q}}}`, corev1.LastAppliedConfigAnnotation, manifest)
+			return author.Patch(t.Context(), key, client.RawPatch(types.MergePatchType, []byte(patch)))
+		},
+		"server": func(key *v1alpha1.DistLock, manifest string) error {
+			return author.Patch(t.Context(), key, client.RawPatch(types.ApplyPatchType, []byte(manifest)), client.FieldOwner("gitops"))
+		},
+	} {
+		key := protocol.LockForKey(parent, "orders."+name)
+		fixture.Must(t, controller.Create(t.Context(), key))
+		owners, err := json.Marshal(key.OwnerReferences)
+		fixture.Must(t, err)
+		manifest := func(metadata, spec string) string {
+			return fmt.Sprintf(`{"apiVersion":"distlock.dev/v1alpha1","kind":"DistLock","metadata":{%s"name":%q},"spec":{%s}}`, metadata, key.Name, spec)
+		}
+		withSettings := manifest("", `"capacity":1`)
+		expect(t, apply(key, withSettings), key.Name+" is a key of DistLock orders")
+		expect(t, apply(key, manifest(`"labels":{"team":"billing"},`, "")), "")
+		expect(t, apply(key, manifest(`"ownerReferences":`+string(owners)+",", `"capacity":1`)), "")
+
+		fixture.Must(t, author.Patch(t.Context(), key, client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"ownerReferences": null}}`))))
+		expect(t, apply(key, withSettings), "")
+		expect(t, tryLockPatch(t, author, key, `{"metadata": {"ownerReferences": `+string(owners)+`}}`), "")
+	}
 }
 
 // A lock that another lock owns, but that does not have the name of a key, is an ordinary lock.
