@@ -22,7 +22,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/grammar"
-	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // defaultPauseWait limits a wait that can be endless, as for a leader.
@@ -100,7 +99,7 @@ func (o *pauseOptions) awaitHolders(ctx context.Context, c *cli.Cluster, pauses 
 			err = o.restartDurations(ctx, c, pauses)
 		case <-timeout:
 			err = cli.ExitWith(cli.ExitTimedOut, "DistLock %q is still held by %s after %s: raise --wait, or use --no-wait to pause it while it is held",
-				busy.name(), busy.holderText(pauses), grammar.FormatDuration(o.wait))
+				busy.name(), busy.holderText(), grammar.FormatDuration(o.wait))
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		}
@@ -144,8 +143,8 @@ func (change lockChange) apply(ctx context.Context, c *cli.Cluster) error {
 // reportHolders says whom the command is waiting for, if that has changed.
 func reportHolders(c *cli.Cluster, pauses []*addedPause) {
 	for _, p := range pauses {
-		text := p.holderText(pauses)
-		if text != p.reported && len(p.working(pauses)) > 0 {
+		text := p.holderText()
+		if text != p.reported && len(p.working()) > 0 {
 			c.Infof("DistLock %q grants nothing new; waiting for %s to finish", p.name(), text)
 		}
 		p.reported = text
@@ -155,23 +154,23 @@ func reportHolders(c *cli.Cluster, pauses []*addedPause) {
 // firstBusy returns the first pause under which work can still be running or starting, or nil.
 func firstBusy(pauses []*addedPause) *addedPause {
 	for _, p := range pauses {
-		if !p.isInEffect() || len(p.working(pauses)) > 0 {
+		if !p.isInEffect() || len(p.working()) > 0 {
 			return p
 		}
 	}
 	return nil
 }
 
-// working returns the holds of the lock that the command waits for. all are the command's pauses.
-func (p *addedPause) working(all []*addedPause) []v1alpha1.Hold {
+// working returns the holds of the lock that the command waits for.
+func (p *addedPause) working() []v1alpha1.Hold {
 	return slices.DeleteFunc(slices.Clone(p.lock.Status.Holders), func(h v1alpha1.Hold) bool {
-		return p.isPause(h.Owner, h.Ref) || isInOwnEnvironment(p.lock, h) || waitsBehindPause(h, all)
+		return p.isPause(h.Owner, h.Ref) || isInOwnEnvironment(p.lock, h)
 	})
 }
 
-func (p *addedPause) holderText(all []*addedPause) string {
+func (p *addedPause) holderText() string {
 	l := *p.lock
-	l.Status.Holders = p.working(all)
+	l.Status.Holders = p.working()
 	return progress.Holder(&l)
 }
 
@@ -180,18 +179,6 @@ func isInOwnEnvironment(l *v1alpha1.DistLock, h v1alpha1.Hold) bool {
 	claim := os.Getenv(claimEnv)
 	isReservation := claim != "" && enclosing.Owner(claim) == enclosing.Owner(h.Owner)
 	return isReservation || enclosing.FromEnv("").Include(l, h)
-}
-
-// waitsBehindPause reports whether a hold is a partial hold whose request is queued behind one of the pauses. That request
-// has not started its work, and neither starts nor releases its lock before the pause ends.
-func waitsBehindPause(h v1alpha1.Hold, pauses []*addedPause) bool {
-	if !protocol.DecodeRef(h.Ref).MultiLock || h.RevokeTime != nil {
-		return false
-	}
-	return slices.ContainsFunc(pauses, func(p *addedPause) bool {
-		position, _ := protocol.PositionIn(p.lock.Status, h.Owner)
-		return position > 0 && p.isInEffect()
-	})
 }
 
 // restartDurations makes --for count from now. Each new claim is in effect before its predecessor is deleted.

@@ -114,7 +114,7 @@ func TestPauseWait_RenewedWhileWaiting_Slow(t *testing.T) {
 	expectPauses(t, ns, "restore")
 }
 
-// pause does not wait for a partial hold that it blocks itself. It does wait for one that can still start its work.
+// A partial hold does not delay pause, and its request does not start on a paused lock when its other lock is resumed.
 func TestPauseWait_PartialHold(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
@@ -127,11 +127,15 @@ func TestPauseWait_PartialHold(t *testing.T) {
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "collected", heldBy("both"))
-	distlock(t, ns, "pause", "ledger", "--reason", "restore", "--wait", "1s").expectExit(t, cli.ExitTimedOut, "LockClaim/both")
 	r, _ := startPause(t, ns, "LockClaim/second", "ledger", "legal", "--wait", "2m")
 	fixture.Must(t, admin.Delete(t.Context(), second))
 	r.awaitExit(t, 0)
+	distlock(t, ns, "resume", "legal").expectSuccess(t)
+	claimOn(t, ns, "later", "legal")
+	fixture.Until(t, "a request is granted legal", func() bool {
+		return lockclaim.IsHolding(claimNamed(t, ns, "later")) || lockclaim.IsHolding(claimNamed(t, ns, both.Name))
+	})
 	if !lockclaim.IsWaiting(claimNamed(t, ns, both.Name)) {
-		t.Error("the multi-lock request has started")
+		t.Error("the multi-lock request has started while ledger is paused")
 	}
 }

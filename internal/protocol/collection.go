@@ -148,12 +148,14 @@ func (m MultiLockFacts) waitsFor(s State) bool {
 // mustGiveUp returns the indexes of the locks that the request may not keep while it waits. A collecting request keeps
 // those that come before the first one that it waits for, in the collection order. So it doesn't deadlock with a
 // program that acquires the locks one by one in that order, and it doesn't use up a semaphore meanwhile.
+//
+// It also gives way to a pause, or it could start its work on the paused lock at any time.
 func (m MultiLockFacts) mustGiveUp() []int {
 	order := m.collectionOrder()
 	if !m.Collects {
 		return order
 	}
-	first := slices.IndexFunc(order, func(i int) bool { return m.waitsFor(m.Locks[i]) })
+	first := slices.IndexFunc(order, func(i int) bool { return m.waitsFor(m.Locks[i]) || m.Locks[i].hasQueuedPause() })
 	if first < 0 {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -25,6 +26,11 @@ const PausePrefix = "distlock-pause-"
 // IsPauseHold reports whether a hold belongs to a pause.
 func IsPauseHold(h v1alpha1.Hold) bool {
 	return DecodeRef(h.Ref) == Referent{Kind: KindClaim} && strings.HasPrefix(h.Ref.Name, PausePrefix)
+}
+
+// hasQueuedPause reports whether a pause is waiting for the lock's holders.
+func (s State) hasQueuedPause() bool {
+	return slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return IsPauseHold(v1alpha1.Hold{Ref: w.Ref}) })
 }
 
 // PauseClaim returns an unnamed claim that pauses a lock, for d or, if d is zero, until it is deleted.

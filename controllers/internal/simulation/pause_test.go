@@ -95,3 +95,28 @@ func TestPause_NoCooldownAfterResume(t *testing.T) {
 		w.local.start(request{kind: job, locks: "a"})
 	})
 }
+
+// A multi-lock request gives up its partial hold of a paused lock, so it does not start during the pause. It starts afterwards,
+// before a later waiter. A request that has started keeps its locks.
+func TestPause_EndsPartialHold(t *testing.T) {
+	for _, requester := range []request{{kind: job}, {kind: claim}, {kind: program}} {
+		scenario(t, func(w *world) {
+			w.withLocks(spec{}, "a", "b")
+			w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
+			w.local.start(request{kind: claim, locks: "b", duration: time.Minute})
+			both := w.local.submit(request{kind: requester.kind, locks: "a,b", ahead: 600, duration: time.Minute})
+			w.runFor(15 * time.Second)
+			w.within(0, "it has a partial hold", func() bool { return len(w.local.lock("a").Status.Holders) == 1 })
+			later := w.local.submit(request{kind: job, locks: "a"})
+			w.local.pauseLock("a", 3*time.Minute)
+			w.runFor(2 * time.Minute)
+			w.within(0, "it has not started", func() bool { return !both.started() })
+			w.within(2*time.Minute, "it starts after the pause", both.started)
+			w.within(0, "the later waiter has not passed it", func() bool { return !later.started() })
+			token := w.local.lock("a").Status.FencingToken
+			w.local.pauseLock("a", time.Minute)
+			w.runFor(20 * time.Second)
+			w.within(0, "it keeps its hold", func() bool { return w.local.lock("a").Status.FencingToken == token })
+		})
+	}
+}
