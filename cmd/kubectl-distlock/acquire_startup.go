@@ -81,7 +81,7 @@ func (o *acquireOptions) extendEarlierHold(ctx context.Context, c *cli.Cluster, 
 	if err != nil {
 		return nil, err
 	}
-	claim, err = (&extendOptions{duration: o.holdFor}).extend(ctx, c, server, claim)
+	claim, err = claimant.NewFollower(c, server).Extend(ctx, claim, o.holdFor)
 	if err == nil && lockclaim.HoldFor(claim) > 2*o.holdFor {
 		return nil, cli.ExitWith(cli.ExitLost, "the pod has held the lock for more than %s, so its next run queues again", o.holdFor)
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,21 +10,17 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/pipeline"
 	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
 // processCheckInterval is how often --while-pid checks its process. A run around the script waits for extend to exit.
@@ -34,7 +31,7 @@ var errProcessExited = errors.New("the process has exited")
 
 type extendOptions struct {
 	claimant.Target
-	pipelineOptions
+	pipeline pipeline.Flags
 	duration time.Duration
 	whilePID int
 }
@@ -63,7 +60,7 @@ code 0 proves that the lock was held throughout. For a hub lock, that requires a
 		RunE:              p.RunE(o.run),
 	}
 	o.AddKey(cmd)
-	o.addFlags(cmd)
+	o.pipeline.Add(cmd)
 	addHoldFor(cmd, &o.duration, "Hold the lock for at least this long from now, such as 1h. Required.")
 	cmd.Flags().IntVar(&o.whilePID, "while-pid", 0, "Keep extending the hold while the process with this `ID` is running, even after a revocation.")
 	cli.Restrict(cmd, "while-pid", "must be a process ID", func() bool { return o.whilePID > 0 })
@@ -104,6 +101,7 @@ func (o *extendOptions) findAndExtend(ctx context.Context, c *cli.Cluster, args 
 	if err != nil {
 		return err
 	}
+	follower := claimant.NewFollower(c, server)
 	o.Command = []string{"extend", "--for", grammar.FormatDuration(o.duration)}
 	claim, err := o.Find(ctx, c, args)
 	switch {
@@ -111,10 +109,10 @@ func (o *extendOptions) findAndExtend(ctx context.Context, c *cli.Cluster, args 
 		return cli.ExitError{Code: cli.ExitLost, Err: err}
 	case err != nil:
 		return err
-	case o.whilePID != 0 && o.job(o.whilePID).Mark != "":
-		return o.protectJob(ctx, c, server, claim)
+	case o.whilePID != 0 && o.pipeline.SelectsJob():
+		return pipeline.Protect(ctx, c, follower, claim, o.duration, o.pipeline.Job(o.whilePID))
 	case o.whilePID != 0:
-		return o.keepExtending(ctx, c, server, claim)
+		return o.keepExtending(ctx, c, follower, claim)
 	}
 	if err := claimant.Announce(ctx, c, claim, "Change"); err != nil {
 		return err
@@ -122,7 +120,7 @@ func (o *extendOptions) findAndExtend(ctx context.Context, c *cli.Cluster, args 
 	if err := o.checkStillHeld(ctx, c, claim); err != nil {
 		return err
 	}
-	extended, err := o.extend(ctx, c, server, claim)
+	extended, err := follower.Extend(ctx, claim, o.duration)
 	if err != nil {
 		return err
 	}
@@ -177,62 +175,24 @@ func warnIfRevokedEarlier(c *cli.Cluster, l *v1alpha1.DistLock, held time.Durati
 	}
 }
 
-// extend updates a claim's end time, and returns the claim. The update conflicts with the controller's deletion of an
-// expired claim, so only one of them succeeds.
-func (o *extendOptions) extend(ctx context.Context, c *cli.Cluster, server *serverclock.Clock, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
-	next := &v1alpha1.LockClaim{}
-	return next, retry.RetryOnConflict(retry.DefaultBackoff, func() error {
-		*next = v1alpha1.LockClaim{}
-		if err := c.Get(ctx, client.ObjectKeyFromObject(claim), next); client.IgnoreNotFound(err) != nil {
-			return err
+// keepExtending extends a claim until ctx ends or the claim is gone. It continues through errors, and after a
+// revocation, because the process may still be working.
+func (o *extendOptions) keepExtending(ctx context.Context, c *cli.Cluster, follower *claimant.Follower, claim *v1alpha1.LockClaim) error {
+	interval := claimant.ExtensionInterval(o.duration)
+	pace := func() claimant.Pace { return claimant.Pace{Interval: interval, Timeout: interval} }
+	polling, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	follower.Poll(polling, pace, func(inTime context.Context) error {
+		_, err := follower.Extend(inTime, claim, o.duration)
+		if _, final := errors.AsType[cli.ExitError](err); final {
+			stop(err)
 		}
-		if next.UID != claim.UID {
-			return errClaimEnded(claim)
-		}
-		wanted := o.duration
-		if next.Status.GrantTime != nil { // otherwise the time has yet to start
-			now, err := server.Ask(ctx)
-			if err != nil {
-				return err
-			}
-			wanted += now.Sub(next.Status.GrantTime.Time)
-		}
-		if wanted <= lockclaim.HoldFor(next) {
-			return nil
-		}
-		patch := client.MergeFromWithOptions(next.DeepCopy(), client.MergeFromWithOptimisticLock{})
-		metav1.SetMetaDataAnnotation(&next.ObjectMeta, v1alpha1.HoldForAnnotation, lockclaim.HoldForValue(wanted))
-		err := c.Patch(ctx, next, patch)
-		if apierrors.IsNotFound(err) {
-			return errClaimEnded(claim)
+		if err != nil && polling.Err() == nil {
+			c.Infof("the hold was not extended; retrying: %v", err)
 		}
 		return err
 	})
-}
-
-func errClaimEnded(claim *v1alpha1.LockClaim) error {
-	return cli.ExitWith(cli.ExitLost, "the hold has ended: LockClaim %q reached its end time or was deleted", claim.Name)
-}
-
-// interval returns how often --while-pid extends the hold.
-func (o *extendOptions) interval() time.Duration { return min(o.duration/4, time.Minute) }
-
-// keepExtending extends a claim until ctx ends or the claim is gone. It continues through errors, and after a
-// revocation, because the process may still be working.
-func (o *extendOptions) keepExtending(ctx context.Context, c *cli.Cluster, server *serverclock.Clock, claim *v1alpha1.LockClaim) error {
-	interval := o.interval()
-	return wait.PollUntilContextCancel(ctx, interval, true, func(ctx context.Context) (bool, error) {
-		inTime, cancel := context.WithTimeout(ctx, interval)
-		defer cancel()
-		_, err := o.extend(inTime, c, server, claim)
-		if _, final := errors.AsType[cli.ExitError](err); final {
-			return true, err
-		}
-		if err != nil && ctx.Err() == nil {
-			c.Infof("the hold was not extended; retrying: %v", err)
-		}
-		return false, nil
-	})
+	return cmp.Or(ctx.Err(), context.Cause(polling))
 }
 
 // isRunning reports whether a process exists. On Windows, os.FindProcess fails if it does not.

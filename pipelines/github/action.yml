@@ -14,7 +14,7 @@ inputs:
     description: How long to wait for the lock, such as 30m. By default, until the job times out.
   ttl:
     description: How long the hold outlasts a killed runner, or one that can't reach the cluster.
-    default: 90s
+    default: 2m
 outputs:
   token:
     description: The fencing token. Later steps also get it as DISTLOCK_FENCING_TOKEN.

@@ -1,7 +1,7 @@
 // The background process that keeps the hold while the runner's process for this job is alive. It has the environment and
 // the kubeconfig of the main step, so it also releases the lock, at the request of the post step.
 //
-// Its child, the extender, stops the running step before the hold ends. See extend_pipeline.go in the plugin.
+// Its child, the extender, stops the running step before the hold ends. See the package pipeline in the plugin.
 "use strict";
 
 const { randomUUID } = require("node:crypto");
@@ -10,6 +10,7 @@ const { createServer } = require("node:net");
 const { tmpdir } = require("node:os");
 const { basename, join } = require("node:path");
 const { createInterface } = require("node:readline");
+const { setTimeout: sleep } = require("node:timers/promises");
 const { readKubeconfigs } = require("./credentials.js");
 const { startPlugin } = require("./plugin.js");
 const { isRunning } = require("./processes.js");
@@ -56,11 +57,16 @@ function keepPlugin() {
   hold.program = copy;
 }
 
+// stopTime is how many milliseconds the post step waits for the extender to stop the job's processes. It exceeds their grace period.
+const stopTime = 35_000;
+
 async function serve(connection, request) {
   const [given, postPID] = request.split(" ");
   if (given !== secret) return connection.destroy();
   clearInterval(watchdog);
   extender.child.stdin.destroy(); // the release must not stop the remaining post steps
+  // A tool can outlive the JavaScript action that has started it, and the runner would kill it after the post steps.
+  if (stopReason) await Promise.race([extender.result, sleep(stopTime)]);
   const result = await checkAndRelease(hold, kubeconfigs, Number(postPID));
   if (result.running) keepPlugin();
   connection.end(JSON.stringify({ ...result, stopReason }));

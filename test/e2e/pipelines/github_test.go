@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -15,14 +14,15 @@ import (
 
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
-	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 const (
@@ -34,10 +34,6 @@ const (
 // githubJob starts testdata/worker.js with the action and a script. variables replace the defaults, also those of the inputs.
 func (r *runner) githubJob(t *testing.T, script string, variables ...string) *process.Process {
 	t.Helper()
-	node, err := exec.LookPath("node")
-	if err != nil {
-		suite.MissingTool(t, "node", "run `make test-tools`")
-	}
 	var action struct {
 		Inputs map[string]struct{ Default string }
 	}
@@ -50,7 +46,7 @@ func (r *runner) githubJob(t *testing.T, script string, variables ...string) *pr
 		"GITHUB_ACTIONS=true", "GITHUB_ACTOR=anna", "GITHUB_SERVER_URL=https://github.example.com", "GITHUB_REPOSITORY=acme/shop", "GITHUB_RUN_ID=7")
 	worker, err := filepath.Abs("testdata/worker.js")
 	fixture.Must(t, err)
-	return r.start(t, append(defaults, variables...), node, worker, filepath.Join(env.Root(t), "pipelines", "github"), script)
+	return r.start(t, append(defaults, variables...), nodePath(t), worker, filepath.Join(env.Root(t), "pipelines", "github"), script)
 }
 
 func (r *runner) touch(t *testing.T, file string) {
@@ -107,8 +103,13 @@ func TestGitHub_HoldsUntilPostStep(t *testing.T) {
 	r.githubJob(t, untilFinish)
 	r.expectStep(t, "main", 0)
 	token := r.readVariables(t, "output")["token"]
-	if end := r.expectHold(t, token, "anna", githubRun); time.Until(end) > 100*time.Second {
+	if end := r.expectHold(t, token, "anna", githubRun); time.Until(end) > 130*time.Second {
 		t.Errorf("a killed runner would keep the lock until %v", end)
+	}
+	claims := &v1alpha1.LockClaimList{}
+	fixture.Must(t, testEnv.Client().List(t.Context(), claims, client.InNamespace(r.namespace)))
+	if ttl := lockclaim.HoldFor(&claims.Items[0]); ttl < 2*time.Minute {
+		t.Errorf("the hold lasts %s, so an outage of a minute could stop the job", ttl)
 	}
 	if got := r.readVariables(t, "env")[v1alpha1.TokenEnv]; got != token {
 		t.Errorf("later steps get the token %q", got)
@@ -270,17 +271,95 @@ func TestGitHub_OwnTrackingID(t *testing.T) {
 	}
 }
 
-// A step that exits with code 0 at SIGTERM has time to clean up, and the step after it does not do its work.
+// A stopped step fails however it handles SIGTERM. So the next ordinary step does not start, and the step for a failure runs.
+func TestGitHub_StoppedStepFails(t *testing.T) {
+	t.Parallel()
+	needsProc(t)
+	const work = `echo exit 0 >start.result; sleep 600 & wait`
+	for name, c := range map[string]struct{ script, language, result string }{
+		"exits with code 0":      {script: `trap 'sleep 2; exit 0' TERM; ` + work, result: "0"},
+		"overwrites its outputs": {script: `trap 'echo a=b >"$GITHUB_OUTPUT"; exit 0' TERM; ` + work, result: "0"},
+		"has an incomplete line": {script: `trap 'exit 0' TERM; printf a=b | tee -a "$GITHUB_OUTPUT" "$GITHUB_STATE" "$GITHUB_ENV"; ` + work, result: "0"},
+		"is a JavaScript action": {script: `fs.writeFileSync("start.result", "exit 0"); setTimeout(() => {}, 600_000)`, language: "node", result: "SIGTERM"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRunner(t)
+			r.githubJob(t, c.script, "LANGUAGE="+c.language, "NEXT_STEP=true", "FAILURE_STEP=sleep 1")
+			r.expectStep(t, "start", 0)
+			r.admin(t, "kubectl distlock revoke staging")
+			r.expectResult(t, "script", c.result)
+			r.expectReleased(t, 79)
+			if r.hasFile("next.result") {
+				t.Fatal("the next ordinary step was started")
+			}
+			r.expectStep(t, "failure", 0)
+		})
+	}
+}
+
+// In act, a stopped step can succeed. The ordinary step after it is then killed, and the step for a failure survives.
 func TestGitHub_StoppedStepSucceeds(t *testing.T) {
 	t.Parallel()
 	needsProc(t)
 	r := newRunner(t)
-	r.githubJob(t, `trap 'sleep 2; exit 0' TERM; echo exit 0 >start.result; sleep 600 & wait`, "NEXT_STEP=sleep 600", "FAILURE_STEP=sleep 1")
+	r.githubJob(t, `trap 'exit 0' TERM; echo exit 0 >start.result; sleep 600 & wait`, "ACT=true", "NEXT_STEP=sleep 20", "FAILURE_STEP=sleep 1")
 	r.expectStep(t, "start", 0)
 	r.admin(t, "kubectl distlock revoke staging")
 	r.expectStep(t, "script", 0)
 	r.expectResult(t, "next", "SIGKILL")
 	r.expectStep(t, "failure", 0)
+	r.expectReleased(t, 79)
+}
+
+// If the hold ends while no step is in the foreground, the job has yet to fail. Its next ordinary step is killed, and the
+// step for a failure survives.
+func TestGitHub_StepStartsAfterLoss(t *testing.T) {
+	t.Parallel()
+	needsProc(t)
+	for name, background := range map[string]string{"between two steps": "", "during a background step": "echo exit 0 >start.result; sleep 600"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRunner(t)
+			r.githubJob(t, "sleep 20", "GAP=true", "BACKGROUND_STEP="+background, "FAILURE_STEP=sleep 1", "INPUT_TTL="+shortTTL)
+			r.expectStep(t, "main", 0)
+			if background != "" {
+				r.expectStep(t, "start", 0)
+			}
+			r.admin(t, "kubectl distlock revoke staging")
+			r.untilFree(t) // a stopped job no longer extends its hold
+			r.touch(t, "proceed")
+			r.expectResult(t, "script", "SIGKILL")
+			r.expectStep(t, "failure", 0)
+			r.expectStep(t, "post", 79)
+		})
+	}
+}
+
+// A tool stops its own worker, and the step lasts until then, although its shells die at SIGTERM.
+func TestGitHub_ToolStopsGracefully(t *testing.T) {
+	t.Parallel()
+	needsProc(t)
+	r := newRunner(t)
+	r.addTool(t)
+	r.githubJob(t, "sh deploy.sh; true", "FAILURE_STEP=test -e saved")
+	r.expectStep(t, "start", 0)
+	r.admin(t, "kubectl distlock revoke staging")
+	r.expectResult(t, "script", "SIGTERM")
+	r.expectStep(t, "failure", 0)
+	r.expectReleased(t, 79)
+}
+
+// A JavaScript action dies at once, and leaves its tool behind. The job does not end, and so kill the tool, before it has saved.
+func TestGitHub_ToolOutlivesAction(t *testing.T) {
+	t.Parallel()
+	needsProc(t)
+	r := newRunner(t)
+	r.addTool(t)
+	r.githubJob(t, `child_process.spawn(process.execPath, ["tool.js"])`, "LANGUAGE=node", "LAST_STEP=test -e saved")
+	r.expectStep(t, "start", 0)
+	r.admin(t, "kubectl distlock revoke staging")
+	r.expectStep(t, "last", 0)
 	r.expectReleased(t, 79)
 }
 
@@ -345,4 +424,7 @@ func TestGitHub_ExtenderFails(t *testing.T) {
 	r.expectStep(t, "main", 1)
 	r.expectReleased(t, 0)
 	r.expectLog(t, "unknown flag")
+	if r.hasFile("ran") {
+		t.Error("a step ran without protection")
+	}
 }

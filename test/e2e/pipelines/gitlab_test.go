@@ -2,6 +2,7 @@ package pipelines
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,15 +18,22 @@ import (
 // gitlabJob starts a job of the template in one shell, followed by more commands. It gets the variables of the dotenv report.
 func (r *runner) gitlabJob(t *testing.T, name, ttl string, more ...string) *process.Process {
 	t.Helper()
+	script, variables := r.gitlabScript(t, name, ttl, more...)
+	return r.start(t, variables, "sh", "-ec", script)
+}
+
+// gitlabScript returns the script and the variables of gitlabJob.
+func (r *runner) gitlabScript(t *testing.T, name, ttl string, more ...string) (script string, variables []string) {
+	t.Helper()
 	var jobs map[string]struct {
 		BeforeScript []string `json:"before_script"`
 		Script       []string `json:"script"`
 	}
 	fixture.Must(t, yaml.Unmarshal(readManifest(t, "gitlab/distlock.yml"), &jobs))
 	report, _ := os.ReadFile(filepath.Join(r.dir, "distlock.env"))
-	variables := append(strings.Fields(string(report)), "DISTLOCK_LOCK=staging", "DISTLOCK_REASON="+injectionInput, "DISTLOCK_TTL="+ttl,
+	variables = append(strings.Fields(string(report)), "DISTLOCK_LOCK=staging", "DISTLOCK_REASON="+injectionInput, "DISTLOCK_TTL="+ttl,
 		"GITLAB_CI=true", "GITLAB_USER_LOGIN=anna", "CI_PIPELINE_URL="+gitlabPipeline)
-	return r.start(t, variables, "sh", "-ec", strings.Join(slices.Concat(jobs[name].BeforeScript, jobs[name].Script, more), "\n"))
+	return strings.Join(slices.Concat(jobs[name].BeforeScript, jobs[name].Script, more), "\n"), variables
 }
 
 const (
@@ -87,6 +95,39 @@ func TestGitLab_EndedHoldStopsJob(t *testing.T) {
 			r.expectWorkersStopped(t)
 			r.expectLog(t, reason)
 			expectExit(t, r.gitlabJob(t, "distlock-release", ""), 79)
+		})
+	}
+}
+
+// A tool stops its own worker, and the job lasts until then, although its shells exit at SIGTERM. In a container, the kernel
+// would kill the tool when the job's shell exits. The script's own trap runs, and the job fails even if that exits with code 0.
+func TestGitLab_ToolStopsGracefully(t *testing.T) {
+	t.Parallel()
+	needsProc(t)
+	// Like GitLab's runner, this evaluates the script in a subshell, and exits at SIGTERM.
+	const shell = `trap 'exit 1' TERM; (trap 'exit 1' TERM; eval "$0") </dev/null; exit 0`
+	for executor, launcher := range map[string][]string{
+		"shell":  {"env"},
+		"docker": {"unshare", "--map-root-user", "--pid", "--kill-child", "--mount-proc", "setsid"},
+	} {
+		t.Run(executor, func(t *testing.T) {
+			t.Parallel()
+			if out, err := exec.Command(launcher[0], append(launcher[1:], "true")...).CombinedOutput(); err != nil {
+				t.Skipf("this machine does not allow a PID namespace: %v: %s", err, out)
+			}
+			r := newRunner(t)
+			r.addTool(t)
+			expectExit(t, r.gitlabJob(t, "distlock-acquire", ""), 0)
+			script, variables := r.gitlabScript(t, ".distlock", "", "trap 'touch trapped; exit 0' TERM", "sh deploy.sh || true")
+			job := r.start(t, variables, append(launcher, "sh", "-ec", shell, script)...)
+			r.expectStep(t, "start", 0)
+			r.admin(t, "kubectl distlock revoke staging")
+			expectExit(t, job, 1)
+			for _, file := range []string{"saved", "trapped"} {
+				if !r.hasFile(file) {
+					t.Errorf("the job has ended without the file %s", file)
+				}
+			}
 		})
 	}
 }

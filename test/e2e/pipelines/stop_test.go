@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -18,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // holdEnds has the commands that end a hold, by the reason that the job then prints.
@@ -49,6 +51,30 @@ setsid sh -c "$work" session &
 ` + otherJob + ` sh -c "$work" neighbor &
 sh -c "$work" foreground
 true`
+}
+
+// nodePath returns the path of Node.js.
+func nodePath(t *testing.T) string {
+	t.Helper()
+	node, err := exec.LookPath("node")
+	if err != nil {
+		suite.MissingTool(t, "node", "run `make test-tools`")
+	}
+	return node
+}
+
+// addTool provides testdata/tool.js as tool.js, and deploy.sh, which runs it and dies at SIGTERM.
+func (r *runner) addTool(t *testing.T) {
+	t.Helper()
+	tool, err := os.ReadFile("testdata/tool.js")
+	fixture.Must(t, err)
+	fixture.Must(t, os.WriteFile(filepath.Join(r.dir, "tool.js"), tool, 0o600))
+	fixture.Must(t, os.WriteFile(filepath.Join(r.dir, "deploy.sh"), []byte("'"+nodePath(t)+"' tool.js\ntrue\n"), 0o600))
+}
+
+func (r *runner) hasFile(name string) bool {
+	_, err := os.Stat(filepath.Join(r.dir, name))
+	return err == nil
 }
 
 func (r *runner) workerPID(name string) int {

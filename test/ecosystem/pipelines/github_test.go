@@ -2,6 +2,7 @@ package pipelines
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -42,6 +43,32 @@ func TestGitHub_Example(t *testing.T) {
 	}
 	testScenarios(t, start)
 	testRevocation(t, start)
+}
+
+// After a revocation, the next ordinary step does no work, and the rollback survives. act ignores the invalid outputs of a
+// step that exits with code 0, so the ordinary step has to be killed.
+func TestGitHub_StepsAfterRevocation(t *testing.T) {
+	t.Parallel()
+	const later = `- run: sleep 20; echo 1 >>"$WRITES"
+- if: failure()
+  run: sleep 1; echo 2 >>"$WRITES"
+`
+	for name, trap := range map[string]string{"step dies": "", "step exits with code 0": "trap 'exit 0' TERM; "} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newProject(t)
+			steps := p.example("github", "./deploy.sh", trap+`echo 0 >>"$WRITES"; sleep 600 & wait`)
+			job := p.act(steps+later, "pipelines", map[string]string{})
+			p.awaitDeployments(1)
+			p.admin("'" + env.BuildPlugin(t) + "' revoke staging")
+			if job.succeeds() {
+				t.Error("the job succeeded")
+			}
+			if got, want := p.tokens(), []int64{0, 2}; !slices.Equal(got, want) {
+				t.Errorf("the steps %v have written, want %v", got, want)
+			}
+		})
+	}
 }
 
 // The action is in a nested composite action, and a later step deletes the kubeconfig.

@@ -4,13 +4,12 @@ package run
 
 import (
 	"context"
-	"math"
 	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -20,7 +19,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/serverclock"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -96,15 +94,12 @@ func (o *runOptions) suggestReentrant(ctx context.Context, c *cli.Cluster, names
 	c.Infof("to release that hold instead of waiting for it, stop its work and run: %s", claimant.ReleaseCommand(c, own))
 }
 
-// reservation follows the end time of the claim that a reentrant command runs under. It is safe for concurrent use.
+// reservation follows the end time of the claim that a reentrant command runs under.
 type reservation struct {
+	*claimant.Follower
 	cluster *cli.Cluster
-	server  *serverclock.Clock
 	hold    *lock.Hold
-	claim   *types.NamespacedName // nil until it is known
-	locks   string                // that the claim names
-
-	deadline atomic.Pointer[time.Time] // by this machine's clock; nil without an end time
+	claim   *v1alpha1.LockClaim // nil until it is known
 }
 
 // followReservation returns the supervisor's UntilEnd for a hold, which is nil unless the hold belongs to a claim.
@@ -116,42 +111,27 @@ func followReservation(ctx context.Context, c *cli.Cluster, h *lock.Hold) (until
 	if err != nil {
 		return nil, err
 	}
-	r := &reservation{cluster: c, server: server, hold: h}
-	if err := r.read(ctx); err != nil {
+	r := &reservation{Follower: claimant.NewFollower(c, server), cluster: c, hold: h}
+	inTime, cancel := context.WithTimeout(ctx, maxRereadInterval)
+	defer cancel()
+	if err := r.read(inTime); err != nil {
 		c.Infof("warning: the end time of the hold is unknown, so the command might outlast it: %v", err)
 	}
-	if left := r.untilEnd(); left > 0 && left < littleTime {
+	if left := r.UntilDeadline(); left > 0 && left < littleTime {
 		c.Infof("warning: the reservation ends in %s, and the command is stopped before then; for more time, run: %s",
-			left.Round(time.Second), c.Suggest("extend", r.locks, "--for", "1h"))
+			left.Round(time.Second), c.Suggest("extend", r.claim.Spec.LockName, "--for", "1h"))
 	}
-	go r.follow(ctx)
-	return r.untilEnd, nil
+	go r.Poll(ctx, r.pace, r.read) // to notice extensions
+	return r.UntilDeadline, nil
 }
 
-func (r *reservation) untilEnd() time.Duration {
-	deadline := r.deadline.Load()
-	if deadline == nil {
-		return math.MaxInt64
-	}
-	return claimant.Until(*deadline)
+func (r *reservation) pace() claimant.Pace {
+	interval := max(r.UntilDeadline()/10, minRereadInterval)
+	return claimant.Pace{Interval: min(interval, maxRereadInterval), Timeout: maxRereadInterval}
 }
 
-// follow notices extensions until ctx ends.
-func (r *reservation) follow(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(min(max(r.untilEnd()/10, minRereadInterval), maxRereadInterval)):
-			_ = r.read(ctx) // the last known end time stays in force
-		}
-	}
-}
-
-// read updates the deadline. It measures the time that is left on the API server's clock, which ends the hold.
+// read updates the deadline. After an error, the last one stays in force.
 func (r *reservation) read(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, maxRereadInterval)
-	defer cancel()
 	if r.claim == nil {
 		l, err := r.cluster.Lock(ctx, protocol.LockNames(r.hold.Name())[0])
 		if err != nil {
@@ -161,21 +141,16 @@ func (r *reservation) read(ctx context.Context) error {
 		if stored.Ref == nil || stored.LeaseDurationSeconds != nil {
 			return nil
 		}
-		r.claim = &types.NamespacedName{Namespace: protocol.NamespaceOf(stored.Ref, l.Namespace), Name: stored.Ref.Name}
+		r.claim = &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{
+			Namespace: protocol.NamespaceOf(stored.Ref, l.Namespace),
+			Name:      stored.Ref.Name,
+			UID:       types.UID(strings.TrimPrefix(r.hold.Owner(), protocol.ClaimOwner(""))),
+		}}
 	}
-	claim := &v1alpha1.LockClaim{}
-	if err := r.cluster.Get(ctx, *r.claim, claim); err != nil {
-		return err
-	}
-	r.locks = claim.Spec.LockName
-	end := lockclaim.HoldEnd(claim)
-	if end.IsZero() || protocol.ClaimOwner(claim.UID) != r.hold.Owner() {
-		return nil
-	}
-	deadline, err := claimant.Deadline(ctx, r.server, end)
+	claim, err := r.Read(ctx, r.claim)
 	if err != nil {
 		return err
 	}
-	r.deadline.Store(&deadline)
-	return nil
+	r.claim = claim
+	return r.Observe(ctx, claim)
 }

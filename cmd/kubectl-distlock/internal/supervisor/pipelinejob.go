@@ -12,7 +12,7 @@ type PipelineJob struct {
 	// Runner is the ID of the process that starts the job's commands.
 	Runner int
 	// IsScript is true if Runner is the job's own shell, which is stopped too. Otherwise Runner survives, and starts one
-	// step after another until a step fails.
+	// step after another, as in GitHub Actions.
 	IsScript bool
 	// Except is the name of a variable, or empty.
 	Except string

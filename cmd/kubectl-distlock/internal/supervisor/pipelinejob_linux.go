@@ -1,71 +1,15 @@
 package supervisor
 
-// This file stops a job of a CI system. Unlike a command of run, the job is not a child of this process, and shares its
-// process group with the runner. So each process is identified and signaled separately.
-//
-// A step that handles SIGTERM can exit with code 0, and a step can end just before the signal. The runner then starts
-// the next step, which has to be killed. Once a step has died by a signal, the runner starts only the steps that are
-// meant for a failure, such as a notification or a logout. Those are left alone.
+// This file finds the processes of a PipelineJob.
 
 import (
 	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 )
 
-// CanStopPipelineJobs reports whether the processes of a PipelineJob can be found.
-func CanStopPipelineJobs() bool { return seesProcesses() }
-
-// JobStop is a PipelineJob that is being stopped. It is not safe for concurrent use.
-type JobStop struct {
-	job       PipelineJob
-	members   map[processID]bool // they stay members if they lose their parent
-	hasFailed bool
-}
-
-// Terminate sends SIGTERM to the job's processes.
-func (j PipelineJob) Terminate() *JobStop {
-	s := &JobStop{job: j, members: map[processID]bool{}, hasFailed: j.IsScript}
-	all := processes()
-	roots := j.roots(all)
-	for _, p := range s.add(all, roots) {
-		p.signal(syscall.SIGTERM)
-	}
-	for _, p := range roots {
-		isFatal := p.handled&(1<<(syscall.SIGTERM-1)) == 0
-		s.hasFailed = s.hasFailed || (isFatal && j.isStep(p))
-	}
-	return s
-}
-
-// KillNextStep kills a step that has started since Terminate, unless the job has already failed.
-func (s *JobStop) KillNextStep() {
-	if s.hasFailed {
-		return
-	}
-	all := processes()
-	steps := slices.DeleteFunc(s.job.roots(all), func(p processInfo) bool { return s.members[p.id()] || !s.job.isStep(p) })
-	s.kill(s.add(all, steps))
-}
-
-// Kill sends SIGKILL to the processes that are left, including those that they have started since Terminate.
-func (s *JobStop) Kill() { s.kill(s.running()) }
-
-// HasFailed reports whether the job certainly starts no further ordinary step.
-func (s *JobStop) HasFailed() bool { return s.hasFailed }
-
-// IsRunning reports whether any of the stopped processes is left. Call it often, because it also finds their new children.
-func (s *JobStop) IsRunning() bool { return len(s.running()) > 0 }
-
-func (s *JobStop) kill(members []processInfo) {
-	for _, p := range members {
-		p.signal(syscall.SIGKILL)
-		s.hasFailed = s.hasFailed || s.job.isStep(p)
-	}
-}
-
+// running returns the members that are left, after it has added their new children.
 func (s *JobStop) running() []processInfo {
 	all := processes()
 	known := slices.DeleteFunc(slices.Clone(all), func(p processInfo) bool { return !s.members[p.id()] || !p.mayRun() })
@@ -163,20 +107,19 @@ func (j PipelineJob) markOf(p processInfo) marking {
 	if p.id().pid == os.Getpid() {
 		return exempt
 	}
-	name, _, _ := strings.Cut(j.Mark, "=")
-	environment, _ := os.ReadFile("/proc/" + p.pid + "/environ")
-	found := unmarked
-	for entry := range strings.SplitSeq(string(environment), "\x00") {
-		switch {
-		case entry == j.Mark:
-			found = marked
-		case strings.HasPrefix(entry, name+"="):
-			found = replaced
-		case j.Except != "" && strings.HasPrefix(entry, j.Except+"="):
-			return exempt
-		}
+	variables := environmentOf(p)
+	name, want, _ := strings.Cut(j.Mark, "=")
+	value, hasValue := variables[name]
+	_, isExempt := variables[j.Except]
+	switch {
+	case isExempt:
+		return exempt
+	case !hasValue:
+		return unmarked
+	case value == want:
+		return marked
 	}
-	return found
+	return replaced
 }
 
 // startTicks returns when a process has started, in clock ticks since the boot.

@@ -11,14 +11,17 @@ type JobStop struct{}
 // Terminate signals nothing.
 func (PipelineJob) Terminate() *JobStop { return &JobStop{} }
 
-// KillNextStep signals nothing.
-func (*JobStop) KillNextStep() {}
+// Advance returns false.
+func (*JobStop) Advance() (isRunning bool) { return false }
+
+// TerminateWorkers signals nothing.
+func (*JobStop) TerminateWorkers() {}
+
+// ResumeShells signals nothing.
+func (*JobStop) ResumeShells() {}
+
+// KillOrdinarySteps signals nothing.
+func (*JobStop) KillOrdinarySteps() {}
 
 // Kill signals nothing.
 func (*JobStop) Kill() {}
-
-// HasFailed returns false.
-func (*JobStop) HasFailed() bool { return false }
-
-// IsRunning returns false.
-func (*JobStop) IsRunning() bool { return false }

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// This file decides which of a command's processes get SIGTERM.
+// This file decides which of a command's processes get SIGTERM. A pipeline's job is stopped in the same order.
 //
 // A server stops its own workers, and needs them until then, so the signal must not go to the whole process group. A shell
 // does the opposite: it passes no signal on, and runs its trap only after its child has exited. So a process gets SIGTERM
@@ -36,6 +36,18 @@ const (
 	maxPauses = 4
 )
 
+// stoppable is the work that is being stopped: the command of a Supervisor, or the job of a JobStop.
+type stoppable interface {
+	// scanTree returns its present processes.
+	scanTree() processTree
+	// isExempt reports whether a process must get no further signal in a round.
+	isExempt(p processInfo, round int) bool
+	// belongsToShutdown reports whether an orphan is part of the response to the round's signal.
+	belongsToShutdown(p processInfo, round int) bool
+	// pausable returns the shells that may be stopped, in the order in which to stop them.
+	pausable(shells []processInfo) []processInfo
+}
+
 // terminateFromTop sends the SIGTERMs that are due in a round. If it returns false, it has sent none, because /proc does
 // not show the command or the whole group has had this round's signal.
 func (s *Supervisor) terminateFromTop(round int) bool {
@@ -50,7 +62,7 @@ func (s *Supervisor) terminateFromTop(round int) bool {
 		return false
 	}
 
-	due, paused := s.pauseShells(tree, round, deadline)
+	due, paused := pauseShells(s, tree, round, deadline)
 	isNewRound := sigterms.scanned < round
 	if isNewRound {
 		s.sessions.exposeAll(syscall.SIGTERM)
@@ -64,25 +76,23 @@ func (s *Supervisor) terminateFromTop(round int) bool {
 		sigterms.beginRound(round, s.scanTree()) // with the children that were forked meanwhile
 	}
 	sigterms.recordSignals(due, round)
-	for _, p := range slices.Backward(paused) { // children first, so that no shell sees its child stopped
-		p.signal(syscall.SIGCONT)
-	}
+	resume(paused)
 	return true
 }
 
 // pauseShells stops the shells that are due, so that they cannot fork between the scan and their signal. Otherwise a new
 // step of the script would be missed, or a command of its trap would be mistaken for such a step. It returns the processes
 // that are due as of then, and the shells that the caller must continue, parents first.
-func (s *Supervisor) pauseShells(tree processTree, round int, deadline time.Time) (due, paused []processInfo) {
-	due, shells := s.dueProcesses(tree, round)
+func pauseShells(work stoppable, tree processTree, round int, deadline time.Time) (due, paused []processInfo) {
+	due, shells := dueProcesses(work, tree, round)
 	for range maxPauses {
-		running := slices.DeleteFunc(s.pausable(shells), func(p processInfo) bool { return p.isStopped() || slices.ContainsFunc(paused, p.is) })
-		if len(running) == 0 || s.job.frozen() { // a frozen shell must not be continued
+		running := slices.DeleteFunc(work.pausable(shells), func(p processInfo) bool { return p.isStopped() || slices.ContainsFunc(paused, p.is) })
+		if len(running) == 0 {
 			break
 		}
 		paused = append(paused, running...)
 		pause(running, deadline)
-		due, shells = s.dueProcesses(s.scanTree(), round)
+		due, shells = dueProcesses(work, work.scanTree(), round)
 	}
 	return due, paused
 }
@@ -91,6 +101,9 @@ func (s *Supervisor) pauseShells(tree processTree, round int, deadline time.Time
 // that becomes orphaned while one of its members is stopped. The command's group becomes orphaned when the command exits,
 // so the command must be the first to stop. The group of a session's leader is orphaned from the start.
 func (s *Supervisor) pausable(shells []processInfo) (safe []processInfo) {
+	if s.job.frozen() { // a frozen shell must not be continued
+		return nil
+	}
 	if i := slices.IndexFunc(shells, s.isCommand); i >= 0 {
 		safe = append(safe, shells[i])
 	}
@@ -116,6 +129,13 @@ func pause(all []processInfo, deadline time.Time) {
 		for readProcess(p.pid).canExecute() && time.Now().Before(deadline) {
 			<-time.After(time.Millisecond)
 		}
+	}
+}
+
+// resume continues paused shells. Children come first, so that no shell sees its child stopped.
+func resume(paused []processInfo) {
+	for _, p := range slices.Backward(paused) {
+		p.signal(syscall.SIGCONT)
 	}
 }
 
@@ -146,15 +166,15 @@ func (s *Supervisor) isCommand(p processInfo) bool { return s.commandRuns() && p
 
 // dueProcesses returns the processes that need SIGTERM now, parents first, and the shells among them. It begins with the
 // roots, which are the command and the orphans, and descends through shells.
-func (s *Supervisor) dueProcesses(tree processTree, round int) (due, shells []processInfo) {
+func dueProcesses(work stoppable, tree processTree, round int) (due, shells []processInfo) {
 	children := map[string][]processInfo{}
 	for _, p := range tree {
-		if s.isExempt(p, round) {
+		if work.isExempt(p, round) {
 			continue
 		}
 		if _, hasParent := tree[p.parent]; hasParent {
 			children[p.parent] = append(children[p.parent], p)
-		} else if !s.belongsToShutdown(p, round) {
+		} else if !work.belongsToShutdown(p, round) {
 			due = append(due, p)
 		}
 	}
@@ -224,8 +244,7 @@ func programNames(pid string) (names []string) {
 	if executable, err := os.Readlink("/proc/" + pid + "/exe"); err == nil {
 		names = append(names, path.Base(executable))
 	}
-	commandLine, _ := os.ReadFile("/proc/" + pid + "/cmdline")
-	args := strings.Split(string(commandLine), "\x00")
+	args := strings.Split(commandLine(pid), "\x00")
 	if len(args) > 1 && strings.HasPrefix(path.Base(args[0]), "busybox") { // as in busybox sh
 		args = args[1:]
 	}
@@ -233,4 +252,10 @@ func programNames(pid string) (names []string) {
 		names = append(names, path.Base(args[0]))
 	}
 	return names
+}
+
+// commandLine returns the arguments of a process, each followed by a zero byte, or "" if they cannot be read.
+func commandLine(pid string) string {
+	text, _ := os.ReadFile("/proc/" + pid + "/cmdline")
+	return string(text)
 }
