@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/ecosystem/kueue"
 )
@@ -132,6 +133,23 @@ func TestKueue_SuspendedJob(t *testing.T) {
 			n.finish("suspended")
 		})
 	}
+}
+
+// A held-back Job gives up its quota as well as its lock, and gets both again after it is resumed.
+func TestKueue_HeldBackJob(t *testing.T) {
+	startController(t)
+	startKueue(t, "batch/job, pod", false)
+	n := newTenant(t, "named")
+	plugin := func(arguments string) { testEnv.Shell(t, n.dir, n.namespace, env.BuildPlugin(t)+" "+arguments) }
+	n.create(n.job("first", "named", true))
+	n.awaitRuns("first+token")
+	n.create(n.job("second", "named", true))
+	plugin("pause job/first --reason=test")
+	n.awaitRuns("first+token", "second+token")
+	n.finish("second")
+	plugin("resume job/first")
+	n.awaitRuns("first+token", "second+token", "first+token")
+	n.finish("first")
 }
 
 func TestKueue_WithoutThePodIntegration(t *testing.T) {

@@ -85,6 +85,23 @@ func TestArgoCD(t *testing.T) {
 		converges(s.newApp(t, argo, onlyOutOfSync), everything(t, replace, spellings))
 	})
 	parallel(t, map[string]func(*testing.T){
+		"a Job is held back": func(t *testing.T) { holdsBack(s.newApp(t, argo)) },
+		"a Job is held back with a server-side apply": func(t *testing.T) {
+			holdsBack(s.newApp(t, argo, "spec: {syncPolicy: {syncOptions: [ServerSideApply=true]}}"))
+		},
+		"a held-back hook delays the rollout": func(t *testing.T) {
+			a := s.newApp(t, argo)
+			a.CreateLock("ledger")
+			hook := job(t, "migrate", "@lock: ledger, argocd.argoproj.io/hook: PreSync", 0)
+			merge(hook.Object, fields(t, "spec: {suspend: true}"))
+			a.commit(hook)
+			a.awaitStatus("held back", func(status map[string]any) bool { return strings.Contains(fmt.Sprint(status), "held back by its manifest") })
+			if a.rolledOut() {
+				t.Error("the rollout did not wait for the hook")
+			}
+			a.shell(t, a.dir, a.namespace, env.BuildPlugin(t)+" resume job/migrate -n "+a.namespace)
+			a.await(synced)
+		},
 		"ignoreDifferences covers what the gate changes": func(t *testing.T) {
 			a := s.newApp(t, argo, example(t, "ignore"))
 			own := job(t, "own", "@lock: spelled", 0)

@@ -79,6 +79,7 @@ func TestHelmController(t *testing.T) {
 		}
 	}
 	parallel(t, map[string]func(*testing.T){
+		"a Job is held back":                              func(t *testing.T) { holdsBack(s.newApp(t, flux, noWait)) },
 		"a rollout waits for a hook":                      waitsForHook(fluxHealth(t)),
 		"a rollout waits for a hook with the legacy wait": waitsForHook("spec: {waitStrategy: {name: legacy}}"),
 		"doctor reports a release that does not wait": func(t *testing.T) {

@@ -46,6 +46,7 @@ func TestKustomizeController(t *testing.T) {
 		return a
 	}
 	parallel(t, map[string]func(*testing.T){
+		"a Job is held back": func(t *testing.T) { holdsBack(s.newApp(t, flux)) },
 		"a dependent Kustomization waits": func(t *testing.T) {
 			a := waiting(t, source(t, "config/flux/health.yaml"))
 			dependent := s.appIn(t, a.namespace, "dependent", flux, "spec: {dependsOn: [{name: "+a.name+"}]}")

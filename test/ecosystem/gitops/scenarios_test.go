@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // spellings are requests that are valid but not canonical, and that the gate stores as they are written.
@@ -193,6 +194,34 @@ func mistakesDeleteNothing(a *app) {
 	}
 	commit(valid, valid)
 	a.await(synced)
+}
+
+// holdsBack checks that a manifest with suspend: true holds its Job back until the field is removed, and that no sync ends
+// a pause of the plugin. The tool must not wait for Jobs.
+func holdsBack(a *app) {
+	a.t.Helper()
+	a.CreateLock("ledger")
+	release := a.hold("ledger")
+	commit := func(shippedSpec string, more ...*unstructured.Unstructured) {
+		shipped := job(a.t, "shipped", "@lock: ledger", 0)
+		merge(shipped.Object, fields(a.t, "spec: {"+shippedSpec+"}"))
+		a.commit(append(more, shipped, job(a.t, "paused", "@lock: ledger", 0))...)
+		a.await(synced)
+	}
+	plugin := func(arguments string) {
+		a.shell(a.t, a.dir, a.namespace, env.BuildPlugin(a.t)+" "+arguments+" -n "+a.namespace)
+	}
+	commit("suspend: true")
+	plugin("pause job/paused --reason=test")
+	release()
+	commit("suspend: true", job(a.t, "next", "@lock: ledger", 0))
+	a.AwaitJob("next", "complete", fixture.Complete)
+	a.AwaitJob("shipped", "held back", workload.IsHeldBack)
+	commit("")
+	a.AwaitJob("shipped", "complete", fixture.Complete)
+	a.AwaitJob("paused", "held back", workload.IsHeldBack)
+	plugin("resume job/paused")
+	a.AwaitJob("paused", "complete", fixture.Complete)
 }
 
 // keepsConfiguration changes a generated ConfigMap while a run is waiting, with and without each setting of the guide. Pods

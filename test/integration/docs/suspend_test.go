@@ -1,8 +1,8 @@
 package docs
 
 import (
+	"fmt"
 	"regexp"
-	"strings"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -11,7 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The commands in the rejection of spec.suspend stop a running Job, and keep it stopped until the lock is resumed.
+// The command in the rejection of spec.suspend stops a running Job. That in the next rejection starts it again.
 func TestSuspend_AdviceKeepsJobStopped(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
@@ -20,18 +20,12 @@ func TestSuspend_AdviceKeepsJobStopped(t *testing.T) {
 	in.CreateJob(fixture.Job(ns, "backfill", "ledger", "sleep", "3600"))
 	first := fixture.Token(in.AwaitJob("backfill", "running", fixture.Running))
 
-	rejection := runFailingScript(t, ns, `kubectl patch job backfill -p '{"spec": {"suspend": true}}'`)
-	placeholders := strings.NewReplacer("LOCK", "ledger", "NAME", "backfill")
-	for _, command := range regexp.MustCompile(`kubectl distlock [^,\n]+`).FindAllString(rejection, -1) {
-		shell(t, ns, withPlugin(t, placeholders.Replace(command)))
+	followRejection := func(suspend bool) {
+		rejection := runFailingScript(t, ns, fmt.Sprintf(`kubectl patch job backfill -p '{"spec": {"suspend": %t}}'`, suspend))
+		shell(t, ns, withPlugin(t, regexp.MustCompile(`kubectl distlock [^,\n]+`).FindString(rejection)))
 	}
-	next := in.AwaitLock("ledger", "granted again", func(l *v1alpha1.DistLock) bool {
-		return len(l.Status.Holders) == 1 && l.Status.Holders[0].FencingToken > first
-	})
-	if next.Status.Holders[0].Ref.Name == "backfill" {
-		t.Fatalf("the Job starts again after the commands in: %s", rejection)
-	}
-
-	shell(t, ns, withPlugin(t, "kubectl distlock resume ledger"))
+	followRejection(true)
+	in.AwaitLock("ledger", "free", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 && l.Status.Waiting == 0 })
+	followRejection(false)
 	in.AwaitJob("backfill", "running again", func(job *batchv1.Job) bool { return fixture.Running(job) && fixture.Token(job) > first })
 }
