@@ -45,7 +45,9 @@ func revokeCommand(p *cli.Plugin) *cobra.Command {
 		Short:      "Revoke a hold",
 		Long: `Revoke a hold. It can no longer be renewed, and ends when the holder has stopped:
 
-  Job          It is requeued, or fails with --fail. The hold ends when its pods have terminated.
+  Job          It is requeued, or fails with --fail. With backoffLimit 0, it also fails if it may
+               have run, unless the lock has maxHoldPolicy: Requeue. The hold ends when its pods
+               have terminated. For a Job that should continue later, use pause job/NAME instead.
   Reservation  The lock stays held, because its user might still be working. revoke prints the
                command that frees it. The same applies to any other LockClaim.
   Application  It is notified at its next renewal. The hold ends on release or lease expiry.
@@ -161,8 +163,14 @@ func (o *revokeOptions) revoke(ctx context.Context, c *cli.Cluster, u *diagnosis
 		return err
 	}
 	details := attribution.Details(u.Attribution(h.Owner, h.Ref))
-	if err := c.Printf("distlock.distlock.dev/%s: revoked the hold of %s with token %d%s%s", u.Key.Name, name, h.FencingToken, details, c.DryRunNote()); err != nil || c.DryRunNote() != "" {
+	if err := c.Printf("distlock.distlock.dev/%s: revoked the hold of %s with token %d%s%s", u.Key.Name, name, h.FencingToken, details, c.DryRunNote()); err != nil {
 		return err
+	}
+	if c.DryRunNote() != "" {
+		if job := u.JobOf(h); !o.fail && inspect.FailsWithoutRetries(u.Lock, job) {
+			c.Infof("Job/%s %s", job.Name, c.Qualify(inspect.NoRetriesWarning(job)))
+		}
+		return nil
 	}
 	fails := o.fail || protocol.State{Status: u.Lock.Status}.FailReason(h) != ""
 	c.Infof("%s", c.Qualify(c.Inspector().AfterRevocation(ctx, u.Lock, h, fails)))

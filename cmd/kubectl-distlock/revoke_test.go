@@ -12,11 +12,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui/backend"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -208,6 +210,25 @@ func TestRevoke_BacklogOfMissingLock(t *testing.T) {
 	distlock(t, ns, "revoke", "pxiel", "cronjob/sync", "--backlog").expectExit(t, cli.ExitNoLock)
 	distlock(t, ns, "revoke", "pixel", "cronjob/sync", "--backlog").expectExit(t, 0, "job.batch/sync-0: deleted")
 	untilPageHas(t, ns, "Max Hold: 60s", "describe", "cronjob/sync")
+}
+
+// A revocation fails a running Job without retries. The command and the web UI say so, and name the alternative.
+func TestRevoke_JobWithoutRetries(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	jobOn(t, ns, "mail", "ledger", "sleep 3600", 1, func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) })
+	untilJob(t, ns, "mail", "ready", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) > 0 })
+	const warning, alternative = "has backoffLimit 0, so it fails", "job/mail --reason REASON"
+	b := backend.New(t.Context(), admin, nil, "", ns)
+	fixture.Until(t, "the web UI warns", func() bool {
+		d, err := b.Details(t.Context(), ns, "ledger", "")
+		return err == nil && len(d.Holders) == 1 && strings.Contains(d.Holders[0].Revoking, warning) && strings.Contains(d.Holders[0].Revoking, alternative)
+	})
+	distlock(t, ns, "revoke", "ledger", "--dry-run=client").expectExit(t, 0, warning, alternative)
+	distlock(t, ns, "revoke", "ledger").expectExit(t, 0, warning, alternative)
+	if c := workload.FinalCondition(untilJob(t, ns, "mail", "finished", jobHasEnded)); c.Type != batchv1.JobFailed || c.Reason != v1alpha1.ReasonRevoked {
+		t.Errorf("the Job ended with %+v", c)
+	}
 }
 
 // A hung Job can be failed instead of requeued.

@@ -61,9 +61,10 @@ spec:
       'status.done: deleting this lock discards its run-once records, so work such as '
       + strings.quote(string(dyn(oldObject).status.done[dyn(oldObject).status.done.size() - 1]))
       + ' can run again; if a deployment tool recreates the lock, configure it to keep the lock'
+  # Requeue applies to every revocation, and a hub can have the limit.
   - expression: >
-      request.operation == 'DELETE' || !dyn(object).?spec.?maxHoldPolicy.hasValue() || dyn(object).?spec.?maxHoldSeconds.hasValue()
-      || dyn(object).?spec.?startTimeoutSeconds.orValue(0) > 0
+      request.operation == 'DELETE' || dyn(object).?spec.?maxHoldPolicy.orValue('') != 'Fail' || dyn(object).?spec.?maxHoldSeconds.hasValue()
+      || dyn(object).?spec.?startTimeoutSeconds.orValue(0) > 0 || dyn(object).?spec.?hub.hasValue()
     message: "spec.maxHoldPolicy: has no effect without spec.maxHoldSeconds or spec.startTimeoutSeconds; set a limit, or remove the policy"
   - expression: >
       request.operation == 'DELETE' || dyn(object).metadata.?annotations[?'distlock.dev/alert-after'].optMap(after,

@@ -126,10 +126,12 @@ func holderOf(l *v1alpha1.DistLock, j *batchv1.Job) *v1alpha1.Hold {
 	return nil
 }
 
-// A revoked Job is requeued even if it has no retries.
+// With maxHoldPolicy Requeue, a revoked Job is requeued even if it has no retries.
 func TestRevoke_JobWithoutRetries(t *testing.T) {
 	t.Parallel()
-	ns := newServedLock(t, "nightly")
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MaxHoldPolicy: v1alpha1.MaxHoldRequeue})
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) })
 	pod := podOf(t, a)
 	revoke(t, ns, "nightly", ownerOf(a))

@@ -42,6 +42,9 @@ func FailsIfItHasRun(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) b
 
 // failsAtMaxHold reports whether spec.maxHoldSeconds fails the Job of a hold now.
 func failsAtMaxHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) bool {
+	if f.Postponed {
+		return false
+	}
 	if spec.MaxHoldPolicy == v1alpha1.MaxHoldFail {
 		return ExceedsMaxHold(spec, f)
 	}

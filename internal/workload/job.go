@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -32,6 +33,12 @@ func IsHeldBack(j *batchv1.Job) bool {
 // IsHeldBackRun reports whether a Job is a scheduled run that its CronJob's template holds back. Nobody may know of it.
 func IsHeldBackRun(j *batchv1.Job) bool {
 	return j.Annotations[v1alpha1.RejectedAnnotation] == v1alpha1.HeldBackByManifest && request.IsScheduledRun(j) && IsHeldBack(j)
+}
+
+// RevokedJobOf returns what a Job and its lock determine about the Job's restart after a revocation.
+func RevokedJobOf(j *batchv1.Job, spec v1alpha1.DistLockSpec) protocol.RevokedJob {
+	hasNoRetries := j.Spec.BackoffLimit != nil && *j.Spec.BackoffLimit == 0
+	return protocol.RevokedJob{Policy: spec.MaxHoldPolicy, HasNoRetries: hasNoRetries, Postponed: StateOf(j).IsPostponed()}
 }
 
 // IsPaused reports whether a Job is scaled to zero pods.

@@ -61,7 +61,7 @@ var (
 		v1alpha1.QueuedAtAnnotation, v1alpha1.QueueOrderAnnotation, v1alpha1.SequenceAnnotation, v1alpha1.RevokedTokenAnnotation,
 		v1alpha1.RejectedAnnotation, v1alpha1.RetryInterruptedAnnotation, v1alpha1.BypassesKueueAnnotation, v1alpha1.WaitingAnnotation,
 		v1alpha1.YieldedAnnotation, v1alpha1.FirstGrantedAnnotation, v1alpha1.OutdatedAnnotation, v1alpha1.LostPodAnnotation,
-		v1alpha1.YieldCauseAnnotation, v1alpha1.EarlierPodsAnnotation, v1alpha1.MaxHoldAnnotation,
+		v1alpha1.YieldCauseAnnotation, v1alpha1.EarlierPodsAnnotation, v1alpha1.MaxHoldAnnotation, v1alpha1.HelmHookAnnotation,
 		batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
 	cronJobAnnotations  = []string{v1alpha1.LockAnnotation, v1alpha1.OnceAnnotation, v1alpha1.IfDoneAnnotation}
 	templateAnnotations = []string{v1alpha1.TokenAnnotation, v1alpha1.LockAnnotation}
@@ -204,6 +204,10 @@ func (s *stripper) claim(c *v1alpha1.LockClaim) {
 		condition := &c.Status.Conditions[i]
 		condition.Reason = s.text(condition.Reason, maxUID)
 		condition.Message = s.text(condition.Message, maxText)
+	}
+	if r := c.Status.Revocation; r != nil {
+		r.Reason = s.text(r.Reason, maxUID)
+		r.MaxHoldPolicy = v1alpha1.MaxHoldPolicy(s.text(string(r.MaxHoldPolicy), maxUID))
 	}
 	c.Status.Slot = s.text(c.Status.Slot, maxLockList)
 	c.ObjectMeta = s.metadata(c, claimAnnotations)

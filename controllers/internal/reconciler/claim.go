@@ -135,7 +135,7 @@ func (w *claimWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hol
 		return nil
 	}
 	if h.RevokeTime != nil {
-		if err := w.setNotGranted(ctx, claim, v1alpha1.ReasonRevoked, "the hold was revoked: stop, then delete this LockClaim"); err != nil {
+		if err := w.setRevoked(ctx, d, claim, h); err != nil {
 			return err
 		}
 		w.reporter.Revoked(d.view(), h)
@@ -149,6 +149,15 @@ func (w *claimWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hol
 		return err
 	}
 	return w.grant(ctx, claim, h, slots)
+}
+
+// setRevoked writes a revocation to a bound claim.
+func (w *claimWriter) setRevoked(ctx context.Context, d *decision, c *v1alpha1.LockClaim, h v1alpha1.Hold) error {
+	next := c.DeepCopy()
+	if lockclaim.IsFromMember(c) {
+		next.Status.Revocation = new(protocol.RevocationOf(d.Stored.Spec, h))
+	}
+	return w.setGrantedCondition(ctx, c, next, metav1.ConditionFalse, v1alpha1.ReasonRevoked, "the hold was revoked: stop, then delete this LockClaim")
 }
 
 // grant writes a grant to a bound claim. Call confirmHold first.

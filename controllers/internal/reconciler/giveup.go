@@ -9,9 +9,11 @@ package reconciler
 // the head of the queue.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -139,12 +141,19 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 	return nil
 }
 
+// helmHookTimeoutNote ends the message of a hook that has reached request.HelmHookTimeout.
+const helmHookTimeoutNote = "A Helm hook times out by default, so that it cannot run after a rollback. To wait longer, set the annotation " +
+	v1alpha1.WaitTimeoutAnnotation + ", and a longer timeout in Helm or Flux"
+
 // endJob ends the Job of a request that has given up. It returns the Job's final reason, which can differ from the given one.
 func (w *requestWriter) endJob(ctx context.Context, d *decision, req protocol.Request, job *batchv1.Job, reason string) (string, error) {
-	timeout := job.Annotations[v1alpha1.WaitTimeoutAnnotation]
+	timeout := cmp.Or(job.Annotations[v1alpha1.WaitTimeoutAnnotation], request.FromJob(job).Timeout.String())
 	message := giveUpMessage(d, req, reason, request.LockOf(job), timeout)
 	if cause := workload.YieldCause(job); cause != "" && reason == v1alpha1.ReasonWaitTimeout {
 		message = fmt.Sprintf("reached its wait-timeout of %s after it had yielded DistLock %s, because %s", timeout, request.LockOf(job), cause)
+	}
+	if reason == v1alpha1.ReasonWaitTimeout && request.HasHelmHookTimeout(job) {
+		message = strings.TrimSuffix(message, ".") + ". " + helmHookTimeoutNote
 	}
 	if reason == v1alpha1.ReasonAlreadyDone {
 		failure, err := explainSharedOnceName(ctx, w.cache, d, job)

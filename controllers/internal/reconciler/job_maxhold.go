@@ -8,9 +8,11 @@ import (
 	"context"
 	"maps"
 
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -22,16 +24,16 @@ func (r *jobStartReader) markRunsAtMaxHold(ctx context.Context, in *reader, lock
 		if !protocol.FailsIfItHasRun(lock.Lock.Spec, h, facts) {
 			continue
 		}
-		facts.MayHaveRun = r.mayHaveRun(ctx, in, lock, h)
+		facts.MayHaveRun = mayHaveRun(ctx, in.live, r.tracker, lock.Lock, h)
 		holds = maps.Clone(holds)
 		holds[h.Owner] = facts
 	}
 	return holds
 }
 
-// mayHaveRun returns protocol.HoldFacts.MayHaveRun. A failed read rules nothing out, and must not postpone the limit.
-func (r *jobStartReader) mayHaveRun(ctx context.Context, in *reader, lock lockSnapshot, h v1alpha1.Hold) bool {
-	job, pods, err := readJobAndPods(ctx, in.live, h, lock.Key.Namespace)
+// mayHaveRun returns protocol.HoldFacts.MayHaveRun. A failed read rules nothing out, and must not postpone the Job's stop.
+func mayHaveRun(ctx context.Context, live client.Reader, t *tracker.Tracker, lock *v1alpha1.DistLock, h v1alpha1.Hold) bool {
+	job, pods, err := readJobAndPods(ctx, live, h, lock.Namespace)
 	if err != nil {
 		log.FromContext(ctx).Error(err, "can't determine whether a holder has run; assuming that it has", "holder", h.Owner)
 		return true
@@ -39,5 +41,5 @@ func (r *jobStartReader) mayHaveRun(ctx context.Context, in *reader, lock lockSn
 	if job == nil || !workload.StateOf(job).WasResumedFor(h) || workload.IsPaused(job) {
 		return false
 	}
-	return pods.MayHaveRun() || r.tracker.Notes(lock.Lock.UID, h).MayHaveWorked
+	return pods.MayHaveRun() || t.Notes(lock.UID, h).MayHaveWorked
 }

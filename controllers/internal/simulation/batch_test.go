@@ -25,7 +25,7 @@ func duringBatch(t *testing.T, script func(w *world, longHolder *request)) {
 	t.Helper()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(batchPermits))}, "a")
-		longHolder := w.local.start(request{kind: job, locks: "a", duration: 30 * time.Second})
+		longHolder := w.local.start(request{kind: job, jobShape: withRetry, locks: "a", duration: 30 * time.Second})
 		for range 2 * batchPermits {
 			w.local.submit(request{kind: job, locks: "a", duration: time.Second + w.randomDuration(6*time.Second)})
 		}

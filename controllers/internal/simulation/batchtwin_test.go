@@ -210,7 +210,7 @@ func (tw twinWorkload) run(t *testing.T, isBatched bool) (result twinResult, ok 
 
 func (tw twinWorkload) setUp(w *world) {
 	for _, lock := range protocol.LockNames(tw.locks) {
-		w.local.createLock(lock, spec{Capacity: new(tw.capacity()), Remember: 10, AllowedNamespaces: []string{guestNamespace}})
+		w.local.createLock(lock, spec{MaxHoldPolicy: requeue, Capacity: new(tw.capacity()), Remember: 10, AllowedNamespaces: []string{guestNamespace}})
 	}
 	if tw.hub {
 		w.addHub()

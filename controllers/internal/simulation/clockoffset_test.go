@@ -33,7 +33,7 @@ func forOffsets(t *testing.T, script func(w *world)) {
 // A revoked Job rejoins the queue between the earlier and the later requests, and its wait-timeout starts again.
 func TestClockOffset_Requeue(t *testing.T) {
 	forOffsets(t, func(w *world) {
-		w.withLocks(spec{}, "a")
+		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		revoked := w.local.start(request{kind: job, locks: "a", timeout: 60, duration: 2 * time.Minute})
 		earlier := w.local.submit(request{kind: claim, locks: "a", duration: 30 * time.Second})
 		w.runFor(90 * time.Second)
@@ -49,7 +49,7 @@ func TestClockOffset_Requeue(t *testing.T) {
 // A revoked Job is stopped although the API server's time can't be read. It gets its position from the last known offset.
 func TestClockOffset_RequeueWithoutServerTime(t *testing.T) {
 	forOffsets(t, func(w *world) {
-		w.withLocks(spec{}, "a", "b")
+		w.withLocks(spec{MaxHoldPolicy: requeue}, "a", "b")
 		w.local.complete(request{kind: job, locks: "b", timeout: 60}) // each replica measures the offset
 		revoked := w.local.start(request{kind: job, locks: "a", duration: 2 * time.Minute})
 		w.runFor(time.Minute)

@@ -179,7 +179,7 @@ func TestHub_LostAfterIsIncreased(t *testing.T) {
 func TestHub_QuietHolderIsRenewed(t *testing.T) {
 	hubScenario(t, spec{}, func(w *world) {
 		w.setLostAfter(60)
-		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
+		holder := w.local.start(request{kind: job, jobShape: withRetry, locks: "a", duration: time.Hour})
 		w.crash(w.local.replicas[0].process) // the leader also reconciles for its reports
 		w.staysWaiting(6*time.Minute, w.hub.submit(request{kind: claim, locks: "a"}))
 		w.within(0, "the holder was never stopped", func() bool { return holder.isRunning() && len(holder.runs) == 1 })
@@ -192,7 +192,7 @@ func TestHub_QuietHolderIsRenewed(t *testing.T) {
 func TestHub_ClaimIsGoneBehindStalledWatch(t *testing.T) {
 	hubScenario(t, spec{}, func(w *world) {
 		w.setLostAfter(60)
-		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
+		holder := w.local.start(request{kind: job, jobShape: withRetry, locks: "a", duration: time.Hour})
 		w.runFor(time.Second)
 		for _, i := range w.hub.informers {
 			if i.namespace == memberNamespace {

@@ -139,7 +139,7 @@ func TestHub_WaiterStartsAfterLockIsRecreatedAsLocal(t *testing.T) {
 // A Job does not keep its old token under a later grant at the hub.
 func TestHub_LaterGrantReplacesToken(t *testing.T) {
 	scenario(t, func(w *world) {
-		w.withHubLock(spec{})
+		w.withHubLock(spec{MaxHoldPolicy: requeue})
 		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Minute})
 		w.runFor(time.Second)
 		w.local.crashControllers()

@@ -54,7 +54,7 @@ func TestJobBacklog_NormalForFiveMinutes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withScene(t, func(s *scene) {
-				s.lock(spec{StartTimeoutSeconds: new(int32(60)), AllowedNamespaces: []string{guestNamespace}}, "a")
+				s.lock(spec{MaxHoldPolicy: requeue, StartTimeoutSeconds: new(int32(60)), AllowedNamespaces: []string{guestNamespace}}, "a")
 				s.holder = s.local.submit(request{kind: job, locks: "a", duration: c.work, guest: c.guest})
 				if !c.beforeStart {
 					s.runFor(3 * time.Second)
@@ -112,7 +112,7 @@ func TestJobBacklog_ManyHolders(t *testing.T) {
 // If a revoked Job with a running pod is not suspended, DistLock's own controller is at fault.
 func TestJobBacklog_NoExcuseForStalledController(t *testing.T) {
 	withScene(t, func(s *scene) {
-		s.behind(request{kind: job, duration: 3 * time.Minute})
+		s.behind(request{kind: job, jobShape: withRetry, duration: 3 * time.Minute})
 		s.runFor(time.Second)
 		s.local.crashControllers()
 		s.local.revoke("a")

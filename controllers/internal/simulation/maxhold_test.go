@@ -106,16 +106,93 @@ func TestMaxHold_NotResumed(t *testing.T) {
 	})
 }
 
-// The maxHoldSeconds of a hub requeues a member's Job, and that of the member fails it.
-func TestMaxHold_DefaultPolicyWithHub(t *testing.T) {
-	simulate(t, 0, func(w *world) {
+// The maxHoldSeconds of a hub acts like a local one. Requeue on either lock takes precedence, and then Fail.
+func TestMaxHold_AtHub(t *testing.T) {
+	const fail = v1alpha1.MaxHoldFail
+	for name, c := range map[string]struct {
+		hub, member  v1alpha1.MaxHoldPolicy
+		backoffLimit int32
+		obstacle     obstacle
+		fails        bool
+	}{
+		"running":                      {backoffLimit: 6, fails: true},
+		"not started":                  {obstacle: noNode},
+		"not started, Fail at the hub": {hub: fail, obstacle: noNode, fails: true},
+		"not started, Fail in member":  {member: fail, obstacle: noNode, fails: true},
+		"Requeue at the hub":           {hub: requeue, member: fail},
+		"Requeue in the member":        {hub: fail, member: requeue},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				w.withHubLock(spec{})
+				w.hub.editSpec("a", func(s *spec) { s.MaxHoldSeconds, s.MaxHoldPolicy = new(int32(60)), c.hub })
+				w.local.editSpec("a", func(s *spec) { s.MaxHoldPolicy = c.member })
+				holder := w.local.submit(request{kind: job, locks: "a", duration: time.Hour, obstacle: c.obstacle, jobShape: jobShape{backoffLimit: c.backoffLimit}})
+				w.runFor(110 * time.Second)
+				failed := holder.outcome == v1alpha1.ReasonMaxHoldExceeded
+				if failed != c.fails || holder.ended() != c.fails || holder.wasRevoked() == c.fails {
+					w.failf("the outcome is %q, and the Job was requeued: %t", holder.outcome, holder.wasRevoked())
+				}
+				holder.deleteJob(false)
+			})
+		})
+	}
+}
+
+// The hub's limit fails a Job although the watches on the hub still show its claim as granted.
+func TestMaxHold_AtHubBehindStalledWatch(t *testing.T) {
+	hubScenario(t, spec{}, func(w *world) {
+		w.setLostAfter(60)
+		w.hub.editSpec("a", func(s *spec) { s.MaxHoldSeconds = new(int32(30)) })
+		holder := w.local.start(request{kind: job, jobShape: withRetry, locks: "a", duration: time.Hour})
+		w.runFor(time.Second)
+		for _, i := range w.hub.informers {
+			if i.namespace == memberNamespace {
+				i.busyUntil = w.now + 10*time.Minute
+			}
+		}
+		w.within(2*time.Minute, "the Job fails", func() bool { return holder.outcome == v1alpha1.ReasonMaxHoldExceeded })
+	})
+}
+
+// A hub that gives no reason for a revocation, as 0.16.0 does, requeues even a Job without retries.
+func TestMaxHold_HubGivesNoReason(t *testing.T) {
+	scenario(t, func(w *world) {
 		w.withHubLock(spec{})
 		w.hub.editSpec("a", func(s *spec) { s.MaxHoldSeconds = new(int32(60)) })
 		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
+		w.local.crashControllers()
+		w.runFor(70 * time.Second)
+		atHub := clone(w.hub.list("LockClaim")[0]).(*v1alpha1.LockClaim)
+		atHub.Status.Revocation = nil
+		must(w.hub.update("admin", atHub, true))
+		w.local.startControllers()
 		w.within(2*time.Minute, "the Job runs again", func() bool { return len(holder.runs) == 2 })
-		w.local.editSpec("a", func(s *spec) { s.MaxHoldSeconds = new(int32(30)) })
-		w.within(time.Minute, "the Job fails", func() bool { return holder.outcome == v1alpha1.ReasonMaxHoldExceeded })
+		holder.deleteJob(false)
 	})
+}
+
+// A Job that was held back is requeued, even if the controller sees that only after the limit.
+func TestMaxHold_HeldBack(t *testing.T) {
+	for name, limited := range map[string]func(*world) *cluster{
+		"local": func(w *world) *cluster { withMutex(w); return w.local },
+		"hub":   func(w *world) *cluster { withHub(w); return w.hub },
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				limited(w).editSpec("a", func(s *spec) { s.MaxHoldSeconds, s.MaxHoldPolicy = new(int32(60)), v1alpha1.MaxHoldFail })
+				holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
+				w.runFor(30 * time.Second)
+				w.local.crashControllers()
+				holder.holdBack()
+				w.runFor(2 * time.Minute)
+				w.local.startControllers()
+				w.runFor(time.Minute)
+				w.within(0, "the Job is requeued", func() bool { return holder.wasRevoked() && !holder.ended() })
+				holder.deleteJob(false)
+			})
+		})
+	}
 }
 
 // The limit applies while pods can't be listed, and the Job then counts as having run.

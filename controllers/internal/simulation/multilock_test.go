@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
@@ -57,6 +58,7 @@ func TestMultiLock_LateRollback(t *testing.T) {
 func TestMultiLock_RevokeAfterInterruptedRollback(t *testing.T) {
 	scenario(t, func(w *world) {
 		both := delayRollback(w, job, 24*time.Hour)
+		both.editJob(func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(1)) }) // so that the revocation requeues it
 		w.local.revoke("a")
 		w.local.revoke("b")
 		w.within(20*time.Second, "the pod stops", func() bool { return both.runs[0].until <= w.now })
@@ -298,7 +300,7 @@ func TestMultiLock_ServedBesideCollectedPermit(t *testing.T) {
 // Revoking one lock of a running request marks its other holds, so that work nested under those stops too.
 func TestMultiLock_RevocationReachesEveryLock(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
-		w.withLocks(spec{}, "a", "b")
+		w.withLocks(spec{MaxHoldPolicy: requeue}, "a", "b")
 		w.local.start(request{kind: kind, locks: "a,b", duration: time.Minute})
 		w.runFor(time.Second)
 		w.local.revoke("a")

@@ -41,7 +41,7 @@ func TestRequeue_ImmutableTemplate(t *testing.T) {
 // Revoking a healthy run does not cost its CronJob's next run its position.
 func TestRequeue_BacklogKeepsPosition(t *testing.T) {
 	withOneReplica(t, func(w *world) {
-		w.withLocks(spec{}, "a")
+		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		runs := w.local.submitRuns(2, request{locks: "a", cronJob: w.local.createCronJob("cron", "a"), duration: time.Hour})
 		w.local.queue(request{kind: claim, locks: "a", duration: time.Hour})
 		w.local.revoke("a")

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 // A Job that is already being requeued can still be failed.
 func TestRevoke_FailWhileRequeueing(t *testing.T) {
 	scenario(t, func(w *world) {
-		w.withLocks(spec{}, "a")
+		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		hung := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
 		w.local.revoke("a")
 		w.runFor(20 * time.Millisecond)
@@ -31,7 +32,7 @@ func TestRevoke_FailWhileRequeueing(t *testing.T) {
 func TestRevoke_JobSucceedsWhileRequeueing(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.followerDelay = 0
-		w.withLocks(spec{}, "a")
+		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		leader, follower := w.local.replicas[0], w.local.replicas[1]
 		first := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Second})
 		success := w.now + first.duration
@@ -57,7 +58,7 @@ func TestRevoke_JobSucceedsWhileRequeueing(t *testing.T) {
 // A lagging replica does not restore a revoked Job's earlier position.
 func TestRevoke_LaggingReplicaKeepsNewPosition(t *testing.T) {
 	scenario(t, func(w *world) {
-		w.withLocks(spec{}, "a")
+		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
 		var jobs []*request
 		for range 3 {
@@ -88,9 +89,9 @@ func TestRevoke_EvictedPodFailsJob(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			scenario(t, func(w *world) {
 				if name == "hub" {
-					w.withHubLock(spec{})
+					w.withHubLock(spec{MaxHoldPolicy: requeue})
 				} else {
-					w.withLocks(spec{Remember: 1}, "a", "b")
+					w.withLocks(spec{MaxHoldPolicy: requeue, Remember: 1}, "a", "b")
 				}
 				r.kind, r.evicted, r.duration = job, true, 5*time.Second
 				evicted := w.local.start(r)
@@ -116,7 +117,7 @@ func TestRevoke_EvictedPodFailsJob(t *testing.T) {
 // A revoked Job is stopped even if its pods keep succeeding faster than the Job controller counts them.
 func TestRevoke_PodsKeepSucceeding(t *testing.T) {
 	scenario(t, func(w *world) {
-		w.withLocks(spec{}, "a")
+		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		busy := w.local.start(request{kind: job, locks: "a", duration: 50 * time.Millisecond, jobShape: jobShape{parallelism: 3, completions: 90}})
 		next := w.local.submit(request{kind: claim, locks: "a"})
 		w.local.revoke("a")
@@ -160,7 +161,7 @@ func TestJobRelease_PodWithoutTheLockAnnotation(t *testing.T) {
 // A revoked Job is stopped even if its node is lost after the work has ended, so that its pod never terminates.
 func TestRevoke_SidecarNeverStops(t *testing.T) {
 	scenario(t, func(w *world) {
-		w.withLocks(spec{}, "a")
+		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: time.Second, jobShape: jobShape{sidecarStop: 2 * time.Minute}})
 		w.runFor(5 * time.Second)
 		holder.controller.pods[0].reportedAt = 0 // no invariant can expect this work to count
@@ -173,7 +174,7 @@ func TestRevoke_SidecarNeverStops(t *testing.T) {
 // Revoking one holder of a semaphore passes on its permit, and leaves the other holder alone.
 func TestRevoke_OneSharedHolder(t *testing.T) {
 	scenario(t, func(w *world) {
-		w.withLocks(spec{Capacity: new(int32(2))}, "a")
+		w.withLocks(spec{MaxHoldPolicy: requeue, Capacity: new(int32(2))}, "a")
 		revoked := w.local.start(request{kind: job, locks: "a", duration: 2 * time.Minute})
 		other := w.local.start(request{kind: job, locks: "a", duration: 2 * time.Minute})
 		waiter := w.local.submit(request{kind: job, locks: "a"})
@@ -188,7 +189,7 @@ func TestRevoke_OneSharedHolder(t *testing.T) {
 // A replica whose cache still shows a revoked hold does not suspend the Job after it has acquired the lock again.
 func TestRevoke_StaleHoldSparesRestartedJob(t *testing.T) {
 	scenario(t, func(w *world) {
-		w.withLocks(spec{}, "a")
+		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		restarted := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
 		follower := w.local.replicas[1]
 		w.local.revoke("a")
@@ -218,4 +219,47 @@ func TestRevoke_StaleHoldDoesNotRegrantClaim(t *testing.T) {
 			w.failf("the revoked claim was granted again")
 		}
 	})
+}
+
+// A revocation fails a Job without retries that may have run, unless a lock has maxHoldPolicy Requeue. It requeues any other Job.
+func TestRevoke_WithoutRetries(t *testing.T) {
+	for name, c := range map[string]struct {
+		job          request
+		policy       v1alpha1.MaxHoldPolicy // of the lock at which the hold is revoked
+		atHub, fails bool
+	}{
+		"running":              {fails: true},
+		"several locks":        {job: request{locks: "b,a"}, fails: true},
+		"in an init container": {job: request{obstacle: slowInit}, fails: true},
+		"at the hub":           {atHub: true, fails: true},
+		"with retries":         {job: request{jobShape: withRetry}},
+		"with retries, at hub": {job: request{jobShape: withRetry}, policy: v1alpha1.MaxHoldFail, atHub: true},
+		"no node":              {job: request{obstacle: noNode}},
+		"rejected pod":         {job: request{obstacle: rejectedPod}},
+		"Requeue":              {policy: v1alpha1.MaxHoldRequeue},
+		"Requeue at the hub":   {policy: v1alpha1.MaxHoldRequeue, atHub: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				revoker := w.local
+				if c.atHub {
+					withHub(w)
+					revoker = w.hub
+				} else {
+					withTwoLocks(w)
+				}
+				revoker.editSpec("a", func(s *spec) { s.MaxHoldPolicy = c.policy })
+				c.job.kind, c.job.locks, c.job.duration = job, cmp.Or(c.job.locks, "a"), time.Hour
+				holder := w.local.submit(c.job)
+				w.runFor(10 * time.Second)
+				revoker.revoke("a")
+				w.runFor(time.Minute)
+				failed := holder.outcome == v1alpha1.ReasonRevoked
+				if failed != c.fails || holder.ended() != c.fails || holder.wasRevoked() == c.fails {
+					w.failf("the outcome is %q, and the Job was requeued: %t", holder.outcome, holder.wasRevoked())
+				}
+				holder.deleteJob(false)
+			})
+		})
+	}
 }

@@ -98,7 +98,7 @@ func TestRunOnce_AlreadyDoneWaitersDoNotBlockQueue(t *testing.T) {
 func TestRunOnce_SuccessRacesRevoke(t *testing.T) {
 	for seed := range uint64(20) {
 		simulate(t, seed, func(w *world) {
-			w.withLocks(spec{Remember: 5}, "a")
+			w.withLocks(spec{MaxHoldPolicy: requeue, Remember: 5}, "a")
 			w.local.start(request{kind: job, locks: "a", once: "w"})
 			w.local.submit(request{kind: job, locks: "a", once: "w"})
 			w.runFor(time.Second + time.Millisecond)

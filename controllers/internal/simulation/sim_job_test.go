@@ -33,6 +33,11 @@ type jobShape struct {
 	adopted     bool          // the gate missed it, so its pod template lacks the gate's marks
 }
 
+// By default, a simulated Job has no retries, so a revocation fails it. Either of these makes it start again instead.
+var withRetry = jobShape{backoffLimit: 1}
+
+const requeue = v1alpha1.MaxHoldRequeue
+
 func (s jobShape) spec() batchv1.JobSpec {
 	spec := batchv1.JobSpec{
 		Parallelism: new(max(s.parallelism, 1)), Completions: new(max(s.completions, 1)), BackoffLimit: new(s.backoffLimit),

@@ -37,6 +37,7 @@ type request struct {
 	ahead             int32 // seconds
 	timeout           int32 // seconds
 	skip              bool
+	helmHook          bool   // the gate has marked the Job as one
 	group             string // distlock.dev/supersede
 	cancels           bool
 	duration          time.Duration // of the work; defaults to one second
@@ -178,6 +179,9 @@ func (r *request) asJob() *batchv1.Job {
 	}
 	if r.hasSidecar {
 		j.Spec.Template.Spec.InitContainers = nativeSidecar()
+	}
+	if r.helmHook {
+		j.Annotations[v1alpha1.HelmHookAnnotation] = "true"
 	}
 	if r.failsIfOutdated {
 		j.Annotations[v1alpha1.IfOutdatedAnnotation] = v1alpha1.FailIfOutdated

@@ -145,7 +145,7 @@ var mergeScenarios = []searchScenario{
 		name:  "revoked-job",
 		setUp: withMutex,
 		script: func(w *world) {
-			w.local.stepStart(request{kind: job, locks: "a", duration: lastingWork})
+			w.local.stepStart(request{kind: job, jobShape: withRetry, locks: "a", duration: lastingWork})
 			waiter := w.local.submit(request{kind: claim, locks: "a", duration: lastingWork})
 			w.runFor(time.Second)
 			w.local.revoke("a")
@@ -157,7 +157,7 @@ var mergeScenarios = []searchScenario{
 		name:  "regranted-job",
 		setUp: withMutex,
 		script: func(w *world) {
-			holder := w.local.stepStart(request{kind: job, locks: "a", duration: lastingWork})
+			holder := w.local.stepStart(request{kind: job, jobShape: withRetry, locks: "a", duration: lastingWork})
 			w.local.revoke("a")
 			w.step("the Job starts again", func() bool { return len(holder.runs) > 1 })
 		},
@@ -220,7 +220,7 @@ var mergeScenarios = []searchScenario{
 		name:  "once",
 		setUp: withRecords,
 		script: func(w *world) {
-			first := w.local.stepStart(request{kind: job, locks: "a", once: "x", duration: briefWork})
+			first := w.local.stepStart(request{kind: job, jobShape: withRetry, locks: "a", once: "x", duration: briefWork})
 			second := w.local.submit(request{kind: job, locks: "a", once: "x"})
 			w.step("the pod ends", func() bool { return !first.isRunning() })
 			w.runFor(time.Millisecond)
@@ -326,7 +326,7 @@ var mergeScenarios = []searchScenario{
 		name:  "revoked-at-hub",
 		setUp: withHub,
 		script: func(w *world) {
-			w.local.submit(request{kind: job, locks: "a", duration: 20 * time.Second})
+			w.local.submit(request{kind: job, jobShape: withRetry, locks: "a", duration: 20 * time.Second})
 			w.step("the member uses the hub's grant", func() bool {
 				return slices.ContainsFunc(w.hub.list("LockClaim"), isConfirmedGrant) || len(w.local.lock("a").Status.Holders) > 0
 			})

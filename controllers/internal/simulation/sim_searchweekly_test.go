@@ -115,7 +115,7 @@ var weeklyScenarios = []searchScenario{
 		setUp: withMutex,
 		script: func(w *world) {
 			w.local.stepStart(request{kind: claim, locks: "a", duration: briefWork})
-			next := w.local.queue(request{kind: job, locks: "a", duration: 20 * time.Second})
+			next := w.local.queue(request{kind: job, jobShape: withRetry, locks: "a", duration: 20 * time.Second})
 			last := w.local.submit(request{kind: claim, locks: "a", duration: lastingWork})
 			next.stepHolds()
 			w.local.revoke("a")
@@ -233,7 +233,7 @@ var weeklyScenarios = []searchScenario{
 		name:  "lost-member-holds",
 		setUp: withFailover,
 		script: func(w *world) {
-			holder := w.local.stepStart(request{kind: job, locks: "a", duration: time.Hour})
+			holder := w.local.stepStart(request{kind: job, jobShape: withRetry, locks: "a", duration: time.Hour})
 			holder.duration = briefWork
 			w.partition(330 * time.Second)
 			waiter := w.hub.submit(request{kind: claim, locks: "a", duration: time.Minute})

@@ -315,7 +315,7 @@ func TestYield_ManualRunLetsScheduledRunPass(t *testing.T) {
 func TestYield_AfterWorkUnderEarlierHold(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(withStartTimeout(60), "a")
-		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Second, jobShape: jobShape{completions: 2}})
+		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Second, jobShape: jobShape{completions: 2, backoffLimit: 1}})
 		holder.obstacle = badImage
 		healthy := w.local.submit(request{kind: job, locks: "a"})
 		w.staysWaiting(2*time.Minute, healthy)

@@ -85,5 +85,6 @@ func WorkOf(j *batchv1.Job) string {
 // mayLeave reports whether a Job may leave the queue at any time.
 func mayLeave(j *batchv1.Job, l *v1alpha1.DistLock) bool {
 	return j.Annotations[v1alpha1.IfHeldAnnotation] == v1alpha1.SkipIfHeld || j.Annotations[v1alpha1.WaitTimeoutAnnotation] != "" ||
+		j.Annotations[v1alpha1.HelmHookAnnotation] != "" ||
 		j.Annotations[v1alpha1.SupersedeAnnotation] != "" || slices.Contains(l.Status.Done, WorkOf(j))
 }

@@ -65,7 +65,7 @@ func TestHub_NoOverlapUnderRandomFaults_Weekly(t *testing.T) {
 	// not parallel: it partitions clusters
 	for seed := range *seeds {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
-			ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+			ns, dir := shared(t, requeues, requeues), t.TempDir()
 			for i := range jobsPerCluster {
 				for _, c := range clusters() {
 					createWork(t, c, ns, fmt.Sprintf("job-%d", i), dir)

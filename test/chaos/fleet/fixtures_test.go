@@ -61,6 +61,9 @@ func jobIn(t *testing.T, c *fleet.Cluster, ns, name string, command []string, an
 	return j
 }
 
+// requeues is the spec of a lock that restarts a revoked Job, although newJob allows no retry.
+var requeues = v1alpha1.DistLockSpec{MaxHoldPolicy: v1alpha1.MaxHoldRequeue}
+
 func newJob(ns, name string, command []string) *batchv1.Job {
 	j := fixture.WithGrace(1, fixture.Job(ns, name, "ledger", command...))
 	j.Spec.BackoffLimit = new(int32(0))

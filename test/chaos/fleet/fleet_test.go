@@ -23,6 +23,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
+	"github.com/distlock-dev/distlock/internal/workload"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -137,7 +138,7 @@ func TestHub_OutageKeepsHoldersAndBlocksWaiters(t *testing.T) {
 // A revocation at the hub stops a member's Job.
 func TestHub_RevokeStopsMemberJob(t *testing.T) {
 	t.Parallel()
-	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	ns, dir := shared(t, requeues, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
 	one := fixture.Token(untilJob(t, east, ns, "first", runs))
 	jobIn(t, west, ns, "second", work(dir, "second"))
@@ -153,10 +154,24 @@ func TestHub_RevokeStopsMemberJob(t *testing.T) {
 	}
 }
 
+// The hub's maxHoldSeconds fails a member's Job that has run.
+func TestHub_LimitFailsMemberJob(t *testing.T) {
+	t.Parallel()
+	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
+	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
+	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) > 0 })
+	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}}
+	fixture.Must(t, all.Hub.Client.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"maxHoldSeconds": 2}}`))))
+	if end := workload.FinalCondition(untilJob(t, east, ns, "first", fixture.Finished)); end.Reason != v1alpha1.ReasonMaxHoldExceeded {
+		t.Errorf("the Job ended with %+v", end)
+	}
+	awaitCleanup(t, ns)
+}
+
 // The lock has no local waiter, so nothing else triggers a reconcile.
 func TestHub_NewKubeconfigDeliversMissedChanges(t *testing.T) {
 	// not parallel: other tests' locks would reload the kubeconfig
-	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	ns, dir := shared(t, requeues, requeues), t.TempDir()
 	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
 	one := fixture.Token(untilJob(t, east, ns, "first", runs))
 	claim := fixture.AwaitAny(t, all.Hub.Client, east.Name, "as expected", func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
@@ -177,7 +192,7 @@ func TestHub_NewKubeconfigDeliversMissedChanges(t *testing.T) {
 // A member that is partitioned for too long stops its Jobs.
 func TestHub_LongPartitionStopsJobs(t *testing.T) {
 	// not parallel: it partitions a cluster
-	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	ns, dir := shared(t, requeues, requeues), t.TempDir()
 	l := &v1alpha1.DistLock{}
 	fixture.Must(t, east.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
 	l.Spec.Hub.LostAfterSeconds = ptr.To[int32](300)

@@ -149,6 +149,7 @@ func (s *testbed) createObjects(ctx context.Context) error {
 			l.Spec.Capacity = new(int32(permits))
 		}
 		l.Spec.PerKey = name == sessions
+		l.Spec.MaxHoldPolicy = v1alpha1.MaxHoldRequeue // the Jobs have no retries, so a revocation would otherwise fail them
 		if name == history.RunOnceLock {
 			l.Spec.Remember = 100 // eight minutes
 		}

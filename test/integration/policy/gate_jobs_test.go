@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	batchv1 "k8s.io/api/batch/v1"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/config/policy"
+	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -234,4 +236,33 @@ func TestKeepJobs_RestoresEachKey(t *testing.T) {
 	}
 	desired.ResourceVersion, desired.Annotations = "", nil
 	expect(t, author.Update(t.Context(), desired), "metadata.annotations[distlock.dev/lock]: "+immutableMessage)
+}
+
+// A Helm hook gets a default timeout, unless it declares how long it waits, or cannot outlive a rollback.
+func TestGateJobs_HelmHook(t *testing.T) {
+	hook := annotate("helm.sh/hook", "pre-upgrade")
+	deletePolicy := func(value string) edit { return annotate("helm.sh/hook-delete-policy", value) }
+	for name, c := range map[string]struct {
+		edits   []edit
+		manager string
+		want    time.Duration
+	}{
+		"hook":                 {edits: []edit{hook}, want: 270 * time.Second},
+		"usual delete policy":  {edits: []edit{hook, deletePolicy("before-hook-creation,hook-succeeded")}, want: 270 * time.Second},
+		"usual labels":         {edits: []edit{hook, label("app.kubernetes.io/instance", "shop")}, want: 270 * time.Second},
+		"own timeout":          {edits: []edit{hook, annotate(v1alpha1.WaitTimeoutAnnotation, "1h")}, want: time.Hour},
+		"if-held":              {edits: []edit{hook, annotate(v1alpha1.IfHeldAnnotation, "Wait")}},
+		"deleted on failure":   {edits: []edit{hook, deletePolicy("before-hook-creation, hook-failed")}},
+		"Argo CD's annotation": {edits: []edit{hook, annotate("argocd.argoproj.io/tracking-id", "shop:batch/Job:default/migrate")}},
+		"Argo CD's label":      {edits: []edit{hook, label("argocd.argoproj.io/instance", "shop")}},
+		"created by Argo CD":   {edits: []edit{hook}, manager: "argocd-controller"},
+		"no hook":              {},
+		"copy that is no hook": {edits: []edit{annotate(v1alpha1.HelmHookAnnotation, "true")}},
+	} {
+		job := newJob("default", append(c.edits, locked)...)
+		fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll, client.FieldOwner(cmp.Or(c.manager, "helm"))))
+		if got := request.FromJob(job).Timeout; got != c.want {
+			t.Errorf("%s: the timeout is %s, want %s", name, got, c.want)
+		}
+	}
 }

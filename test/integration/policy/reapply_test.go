@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -81,6 +82,19 @@ func TestReapply_FinishedJob(t *testing.T) {
 			awaitJob(t, job, "is complete", func() bool { return hasTrueCondition(job, batchv1.JobComplete) })
 			a.expectIdempotentApply(t, "has ended", false)
 		})
+	}
+}
+
+// Reapplying the manifest of a Helm hook keeps its default timeout.
+func TestReapply_HelmHook(t *testing.T) {
+	t.Parallel()
+	a := newApplier(t, strings.Replace(fmt.Sprintf(plainFile, ""), "distlock.dev/lock:", "helm.sh/hook: pre-upgrade, distlock.dev/lock:", 1))
+	a.kubectl(t, "apply")
+	job := a.job(t)
+	awaitJob(t, job, "is suspended", func() bool { return hasTrueCondition(job, batchv1.JobSuspended) })
+	a.expectIdempotentApply(t, "is a hook", true)
+	if job := a.job(t); !request.HasHelmHookTimeout(job) {
+		t.Errorf("the hook has no default timeout: %v", job.Annotations)
 	}
 }
 

@@ -146,6 +146,18 @@ func TestWarnLocks_MaxHoldPolicyWithoutLimit(t *testing.T) {
 	}
 }
 
+// Without a limit, Requeue still applies to other revocations, and Fail to the limit of a hub.
+func TestWarnLocks_MaxHoldPolicyWithOtherEffect(t *testing.T) {
+	for _, spec := range []v1alpha1.DistLockSpec{
+		{MaxHoldPolicy: v1alpha1.MaxHoldRequeue},
+		{MaxHoldPolicy: v1alpha1.MaxHoldFail, Hub: &v1alpha1.Hub{Name: "main"}},
+	} {
+		l := newLock("default", "limited")
+		l.Spec = spec
+		expectWarningOnCreate(t, "", l)
+	}
+}
+
 // A maxHoldPolicy also applies to a start timeout, unless that is zero.
 func TestWarnLocks_MaxHoldPolicyWithStartTimeout(t *testing.T) {
 	for want, timeout := range map[string]int32{"no effect": 0, "": 60} {

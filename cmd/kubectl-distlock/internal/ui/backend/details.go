@@ -172,7 +172,7 @@ func (b *Backend) addHolders(ctx context.Context, d *ui.Details, u *diagnosis.Us
 		d.Holders = append(d.Holders, ui.Holder{
 			Name: u.Name(h.Owner, h.Ref), Owner: h.Owner, Mode: inspect.HoldMode(u.Lock, h), Token: strconv.FormatInt(h.FencingToken, 10), Since: h.AcquireTime.Time,
 			Summary: inspect.Summary(u, h.Owner, h.Ref), Person: cmp.Or(attribution.Person(a), u.Name(h.Owner, h.Ref)), Attribution: attributionOf(a),
-			Revoked: h.RevokeTime != nil, ClaimGone: u.IsClaimGone(h), Revoking: revocationEffect(h), Outlook: report.Outlook[h.Owner], IsJob: protocol.IsJob(h.Ref),
+			Revoked: h.RevokeTime != nil, ClaimGone: u.IsClaimGone(h), Revoking: revocationEffect(u, h), Outlook: report.Outlook[h.Owner], IsJob: protocol.IsJob(h.Ref),
 		})
 	}
 	if len(d.Holders) > 0 {
