@@ -169,3 +169,17 @@ func TestStalledJobWatch_PodOfDeletedJobEnds(t *testing.T) {
 		w.within(20*time.Second, "the claim is granted", last.started)
 	})
 }
+
+// A revoked Job is stopped, although the replica's watch has shown only that it was resumed, and never that it has started.
+func TestStalledJobWatch_RevokedJobStops(t *testing.T) {
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		holder := w.local.submit(request{kind: job, locks: "a", duration: time.Hour, jobShape: jobShape{backoffLimit: 3}})
+		holder.controller.behindUntil = w.now + 3*time.Second
+		w.runFor(2 * time.Second)
+		w.local.delayWatch("Job", time.Hour)
+		w.within(10*time.Second, "the Job starts", holder.started)
+		w.local.revoke("a")
+		w.within(15*time.Second, "the Job is suspended", func() bool { return *holder.storedJob().Spec.Suspend })
+	})
+}

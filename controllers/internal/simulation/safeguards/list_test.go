@@ -177,8 +177,8 @@ var safeguards = []safeguard{
 	{
 		name:   "job-that-contradicts-hold",
 		file:   reconcilerDir + "job.go",
-		old:    "!workload.StateOf(job).OutOfSync(h)",
-		new:    "!workload.StateOf(job).OutOfSync(h) || OFF",
+		old:    "!f.OutOfSync(h)",
+		new:    "!f.OutOfSync(h) || OFF",
 		missed: coveredByAnother, // The tests of a Job's patch reject a decision from the outdated Job.
 	},
 	{
