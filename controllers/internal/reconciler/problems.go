@@ -8,8 +8,10 @@ import (
 	"slices"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
@@ -87,4 +89,18 @@ func (d *decision) awaitsHubResponse() bool {
 	return d.Hub.Available() && slices.ContainsFunc(d.Effects.Waiting, func(req protocol.Request) bool {
 		return d.Hub.responses[req.Owner].Cause == ""
 	})
+}
+
+// hasHeldBackBacklog reports whether the runs that a CronJob's template holds back need an alert. No change of a CronJob
+// enqueues a lock, so it also schedules another check.
+func (r *Reconciler) hasHeldBackBacklog(ctx context.Context, d *decision) bool {
+	for name, runs := range r.replica.Index.HeldBackRuns(d.Key) {
+		d.recheckAfter(cronJobPollInterval)
+		var cron batchv1.CronJob
+		err := r.cluster.Client.Get(ctx, name, &cron, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+		if err == nil && diagnosis.IsHeldBackBacklog(&cron, runs) {
+			return true
+		}
+	}
+	return false
 }

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -89,13 +90,24 @@ func TestArgoCD(t *testing.T) {
 		"a Job is held back with a server-side apply": func(t *testing.T) {
 			holdsBack(s.newApp(t, argo, "spec: {syncPolicy: {syncOptions: [ServerSideApply=true]}}"))
 		},
+		"a Helm hook gets no default timeout": func(t *testing.T) {
+			a := s.newApp(t, argo)
+			a.CreateLock("ledger")
+			a.commit(job(t, "migrate", "@lock: ledger, helm.sh/hook: pre-install, argocd.argoproj.io/hook-delete-policy: BeforeHookCreation", 0))
+			hook := a.AwaitJob("migrate", "complete", fixture.Complete)
+			if hook.Annotations[v1alpha1.HelmHookAnnotation] != "" {
+				t.Errorf("the hook has the annotations %v", hook.Annotations)
+			}
+		},
 		"a held-back hook delays the rollout": func(t *testing.T) {
 			a := s.newApp(t, argo)
 			a.CreateLock("ledger")
 			hook := job(t, "migrate", "@lock: ledger, argocd.argoproj.io/hook: PreSync", 0)
 			merge(hook.Object, fields(t, "spec: {suspend: true}"))
 			a.commit(hook)
-			a.awaitStatus("held back", func(status map[string]any) bool { return strings.Contains(fmt.Sprint(status), "held back by its manifest") })
+			a.awaitStatus("held back", func(status map[string]any) bool {
+				return strings.Contains(fmt.Sprint(status), "held back by its manifest")
+			})
 			if a.rolledOut() {
 				t.Error("the rollout did not wait for the hook")
 			}
