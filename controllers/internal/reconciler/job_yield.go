@@ -136,7 +136,7 @@ func (r *jobStartReader) judgeHolder(ctx context.Context, in *reader, lock lockS
 		yield.StartVerdict = protocol.StartVerdict{Answer: protocol.FailAtLimit, Why: s.limits.WhyFailed()}
 	case requeued && request.FromJob(s.job).HasYielded():
 		yield.StartVerdict = protocol.StartVerdict{Answer: protocol.Requeue, Why: cmp.Or(request.FromJob(s.job).Outdated, protocol.NotStarted)}
-	case state.CanStart():
+	case state.CanStart() && !state.IsPostponed(): // a held-back Job stops anyway, and must not fail
 		return r.judgeStart(ctx, in, lock.Lock.UID, s)
 	}
 	return yield, nil

@@ -90,6 +90,60 @@ func TestHeldBack_ResumedWhileStopping(t *testing.T) {
 	})
 }
 
+// A replica whose cache still shows a Job as held back does not revoke the hold that the Job has got since it was resumed.
+func TestHeldBack_StaleCacheSparesResumedJob(t *testing.T) {
+	forHeldBackSetups(t, func(w *world, locks string) {
+		blocker := w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
+		postponed := w.local.submit(request{kind: job, locks: locks, duration: 2 * time.Minute})
+		w.runFor(2 * time.Second)
+		postponed.holdBack()
+		w.within(time.Minute, "the lock is free", blocker.ended)
+		w.runFor(5 * time.Second)
+		w.local.replicas[1].informers["Job"].busyUntil = w.now + time.Minute
+		postponed.resume()
+		w.within(5*time.Minute, "the Job ends", postponed.ended)
+		if postponed.outcome != succeeded || len(postponed.runs) != 1 {
+			w.failf("the outcome is %q after %d runs", postponed.outcome, len(postponed.runs))
+		}
+	})
+}
+
+// A holder that is resumed before any replica has seen it held back queues again too, and a later revocation still fails it.
+func TestHeldBack_ResumedUnseen(t *testing.T) {
+	forHeldBackSetups(t, func(w *world, locks string) {
+		holder := w.local.start(request{kind: job, locks: locks, duration: 10 * time.Minute})
+		w.local.crashControllers()
+		holder.holdBack()
+		holder.resume()
+		w.local.startControllers()
+		w.within(2*time.Minute, "the Job starts again", func() bool { return len(holder.runs) == 2 })
+		w.local.revoke("a")
+		w.within(time.Minute, "the Job fails", func() bool { return holder.outcome == v1alpha1.ReasonRevoked })
+	})
+}
+
+// The start timeout does not fail a stuck holder that was held back, even if the controller sees that only afterwards.
+func TestHeldBack_StuckHolder(t *testing.T) {
+	scenario(t, func(w *world) {
+		limited := withStartTimeout(60)
+		limited.MaxHoldPolicy = v1alpha1.MaxHoldFail
+		w.withLocks(limited, "a")
+		stuck := w.local.submit(request{kind: job, locks: "a", obstacle: badImage})
+		w.runFor(2 * time.Second)
+		waiter := w.local.submit(request{kind: job, locks: "a"})
+		w.runFor(50 * time.Second)
+		w.local.crashControllers()
+		stuck.holdBack()
+		w.runFor(2 * time.Minute)
+		w.local.startControllers()
+		w.within(time.Minute, "the waiter starts", waiter.started)
+		w.within(0, "the held-back Job has not ended", func() bool { return !stuck.ended() })
+		w.removeObstacles()
+		stuck.resume()
+		w.within(time.Minute, "the resumed Job succeeds", func() bool { return stuck.outcome == succeeded })
+	})
+}
+
 // A held-back Job gives up the locks that it has collected.
 func TestHeldBack_PartialHold(t *testing.T) {
 	scenario(t, func(w *world) {

@@ -81,3 +81,17 @@ func TestHeldBack_ByPause(t *testing.T) {
 		}
 	}
 }
+
+// A copy from just after a Job was resumed does not bring back the empty mark, which would requeue the Job.
+func TestHeldBack_OutdatedCopyOfResumedJob(t *testing.T) {
+	t.Parallel()
+	a := newApplier(t, storedJob(lockOfHeldBackJob, ""))
+	a.kubectl(t, "create")
+	outdated := a.job(t)
+	outdated.ResourceVersion = "" // the Job controller may still update its status
+	outdated.Annotations[v1alpha1.RejectedAnnotation] = ""
+	fixture.Must(t, author.Update(t.Context(), outdated))
+	if job := a.job(t); request.FromJob(job).Rejoins {
+		t.Errorf("the Job has the annotations %v", job.Annotations)
+	}
+}
