@@ -208,7 +208,8 @@ func (o *pauseOptions) restartDurations(ctx context.Context, c *cli.Cluster, pau
 // checkExists fails if the pause has been ended.
 func (p *addedPause) checkExists(ctx context.Context, c *cli.Cluster) error {
 	found, err := claimant.ReadClaim(ctx, c, p.claim.Name)
-	if apierrors.IsNotFound(err) || err == nil && found.DeletionTimestamp != nil {
+	isBeingDeleted := err == nil && found.DeletionTimestamp != nil
+	if apierrors.IsNotFound(err) || isBeingDeleted {
 		return pauseEndedError(p.claim)
 	}
 	return err
