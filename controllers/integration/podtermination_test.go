@@ -45,7 +45,9 @@ func TestRevoke_NextJobWaitsForPod(t *testing.T) {
 // Since Kubernetes 1.36, suspending a Job clears the start time that it needs to finish.
 func TestRevoke_JobFailsWhileSuspended(t *testing.T) {
 	t.Parallel()
-	ns := newServedLock(t, "nightly")
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MaxHoldPolicy: v1alpha1.MaxHoldRequeue}) // so that the revocation suspends it
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) {
 		j.Spec.BackoffLimit, j.Spec.Parallelism, j.Spec.Completions = new(int32(0)), new(int32(2)), new(int32(2))
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // withLedger starts the controller, and returns a namespace with the lock ledger.
@@ -124,6 +125,8 @@ func TestAdoption_WorkloadsFromBeforeTheGate_Slow(t *testing.T) {
 	fixture.AwaitAny(t, admin, ns, "as expected", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Queue) == 1 && l.Status.Queue[0].Ref.Name == "triggered"
 	})
+	untilJob(t, ns, "typed", workload.IsHeldBack)
+	testEnv.Shell(t, t.TempDir(), ns, `kubectl patch job typed -p '{"spec": {"suspend": false}}'`)
 	untilJob(t, ns, "typed", func(j *batchv1.Job) bool { return fixture.HasCondition(j, batchv1.JobFailed) })
 }
 
