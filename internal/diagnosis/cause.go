@@ -63,7 +63,7 @@ var HiddenLock = Wait{CauseMissing, "it does not exist, or does not allow this n
 
 // AtHolderLimit returns the explanation for a request that waits although the lock has the permits for it.
 func AtHolderLimit() Wait {
-	return Wait{Cause: CauseHeld, Text: fmt.Sprintf("it has reached the limit of %d holders, which applies regardless of its capacity", protocol.Limits.Holders)}
+	return Wait{Cause: CauseHeld, Text: fmt.Sprintf("it has reached the limit of %d holders, which applies regardless of its capacity", v1alpha1.MaxHolders)}
 }
 
 // Situation is what the controller or the plugin knows about a request's lock.

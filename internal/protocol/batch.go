@@ -58,14 +58,15 @@ func (b Batch) LeftForLeader(now time.Time, t Turnover) time.Duration {
 // BatchInterval returns the time for which a lock collects handovers after a write. It is zero unless the lock is large,
 // and every holder and waiter is known to tolerate the delay. holds are those that the write has stored, or else those
 // that it was based on.
-func BatchInterval(spec v1alpha1.DistLockSpec, holds []v1alpha1.Hold, requests []Request) time.Duration {
-	if len(holds) < Limits.BatchHolders || spec.Hub != nil { // a member grants one request per write
+func (s State) BatchInterval(holds []v1alpha1.Hold, requests []Request) time.Duration {
+	limits := s.Limits.WithDefaults()
+	if len(holds) < limits.BatchHolders || s.Spec.Hub != nil { // a member grants one request per write
 		return 0
 	}
 	if slices.ContainsFunc(holds, holdPreventsBatch) || slices.ContainsFunc(requests, Request.preventsBatch) {
 		return 0
 	}
-	return min(time.Duration(len(holds))*Limits.BatchTimePerHolder, maxBatchInterval)
+	return min(time.Duration(len(holds))*limits.BatchTimePerHolder, maxBatchInterval)
 }
 
 // isBatchableKind reports whether a holder or waiter is a Job, or a claim without a lease, for this one lock.

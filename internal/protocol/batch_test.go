@@ -14,7 +14,7 @@ var jobHold = v1alpha1.Hold{Owner: "job", Mode: v1alpha1.Shared, Ref: protocol.J
 // Only a large lock collects handovers, for a time that grows with its holds.
 func TestBatchInterval_Size(t *testing.T) {
 	for holds, want := range map[int]time.Duration{31: 0, 32: 320 * time.Millisecond, 100: time.Second, 256: 2 * time.Second} {
-		if got := protocol.BatchInterval(v1alpha1.DistLockSpec{}, slices.Repeat([]v1alpha1.Hold{jobHold}, holds), nil); got != want {
+		if got := (protocol.State{}).BatchInterval(slices.Repeat([]v1alpha1.Hold{jobHold}, holds), nil); got != want {
 			t.Errorf("%d holds: got %s, want %s", holds, got, want)
 		}
 	}
@@ -50,7 +50,7 @@ func TestBatchInterval_Kinds(t *testing.T) {
 		"running without lock": {waiters: []protocol.Request{{Waiter: job, Running: true}}},
 	} {
 		holds := append(slices.Repeat([]v1alpha1.Hold{jobHold}, 100), c.holds...)
-		if got := protocol.BatchInterval(c.spec, holds, c.waiters) > 0; got != c.want {
+		if got := (protocol.State{Spec: c.spec}).BatchInterval(holds, c.waiters) > 0; got != c.want {
 			t.Errorf("%s: collects handovers: %t, want %t", name, got, c.want)
 		}
 	}

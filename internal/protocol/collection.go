@@ -68,7 +68,7 @@ func (m MultiLockFacts) CanCollect(isOlder func(i int, uid types.UID) bool) bool
 		if slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return older(w.Ref) }) {
 			return false
 		}
-		collected := State{Spec: v1alpha1.DistLockSpec{Capacity: s.Spec.Permits()}}
+		collected := State{Spec: v1alpha1.DistLockSpec{Capacity: s.Spec.Permits()}, Limits: s.Limits}
 		for _, h := range s.Status.Holders {
 			if older(h.Ref) {
 				collected.Status.Holders = append(collected.Status.Holders, h)

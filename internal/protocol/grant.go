@@ -79,7 +79,7 @@ func (s State) checkRoom(r v1alpha1.Waiter) error {
 		return ErrAtHub
 	case s.Status.ClosedSeconds > 0:
 		return ErrCooldown
-	case len(s.Status.Holders) >= Limits.Holders:
+	case len(s.Status.Holders) >= s.Limits.WithDefaults().Holders:
 		return ErrHeld
 	case r.Mode == v1alpha1.Exclusive && len(s.Status.Holders) > 0:
 		return ErrHeld
@@ -105,7 +105,7 @@ func (s State) FreePermits() int {
 	if !s.HasRoom() {
 		return 0
 	}
-	free := Limits.Holders - len(s.Status.Holders)
+	free := s.Limits.WithDefaults().Holders - len(s.Status.Holders)
 	if all := s.Spec.Permits(); all != nil {
 		return min(free, int(int64(*all)-s.permitsHeld()))
 	}
@@ -114,7 +114,7 @@ func (s State) FreePermits() int {
 
 // IsBlockedByHolderLimit reports whether the lock has the permits for a request, but no room for another holder.
 func (s State) IsBlockedByHolderLimit(r v1alpha1.Waiter) bool {
-	if r.Mode != v1alpha1.Shared || len(s.Status.Holders) < Limits.Holders {
+	if r.Mode != v1alpha1.Shared || len(s.Status.Holders) < s.Limits.WithDefaults().Holders {
 		return false
 	}
 	all := s.Spec.Permits()

@@ -1,14 +1,15 @@
 package protocol
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Limits bounds the size of a decision. Only the simulation changes it, so that small workloads
-// cross the limits.
-var Limits = struct {
+// Limits bounds the size of a decision. A zero field selects its default. Only the simulation sets any, so that small
+// workloads cross the limits.
+type Limits struct {
 	// Holders is the maximum number of concurrent holds.
 	Holders int
 	// StoredQueue is the maximum number of waiters in status.queue.
@@ -20,4 +21,19 @@ var Limits = struct {
 	BatchHolders int
 	// BatchTimePerHolder is how long such a lock collects handovers for each of its holds.
 	BatchTimePerHolder time.Duration
-}{Holders: v1alpha1.MaxHolders, StoredQueue: v1alpha1.MaxQueue, MultiLock: 64, BatchHolders: 32, BatchTimePerHolder: 10 * time.Millisecond}
+}
+
+// WithDefaults returns the limits that apply.
+func (l Limits) WithDefaults() Limits {
+	return Limits{
+		Holders:            cmp.Or(l.Holders, v1alpha1.MaxHolders),
+		StoredQueue:        cmp.Or(l.StoredQueue, v1alpha1.MaxQueue),
+		MultiLock:          cmp.Or(l.MultiLock, 64),
+		BatchHolders:       cmp.Or(l.BatchHolders, 32),
+		BatchTimePerHolder: cmp.Or(l.BatchTimePerHolder, 10*time.Millisecond),
+	}
+}
+
+// MinStoredQueue returns the length below which the controller refills the stored queue. Clients need that queue for
+// handovers during a controller outage, but refilling it after each one would double the number of writes.
+func (l Limits) MinStoredQueue() int { return l.WithDefaults().StoredQueue / 2 }

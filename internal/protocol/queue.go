@@ -18,10 +18,6 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// MinStoredQueue returns the length below which the controller refills the stored queue. Clients need that queue for
-// handovers during a controller outage, but refilling it after each one would double the number of writes.
-func MinStoredQueue() int { return Limits.StoredQueue / 2 }
-
 // Request is a waiter with the inputs for its queue position.
 type Request struct {
 	v1alpha1.Waiter
@@ -154,9 +150,9 @@ func boolToInt(b bool) int {
 }
 
 // queueOf returns the first waiters, as the lock's status stores them.
-func queueOf(waiting []Request) []v1alpha1.Waiter {
+func queueOf(waiting []Request, limits Limits) []v1alpha1.Waiter {
 	var queue []v1alpha1.Waiter
-	for _, r := range waiting[:min(len(waiting), Limits.StoredQueue)] {
+	for _, r := range waiting[:min(len(waiting), limits.WithDefaults().StoredQueue)] {
 		queue = append(queue, r.Waiter)
 	}
 	return queue

@@ -50,8 +50,8 @@ func (t Turnover) Observe(status v1alpha1.DistLockStatus, now time.Time) Turnove
 //
 // A write for each arrival would tend to collide with the holder's release, and delay the handover. So while the lock is
 // changing hands quickly, a short queue is refilled only when a handover has left one waiter, which is just after a release.
-func (t Turnover) appendDelay(stored, waiting int, now time.Time) time.Duration {
-	if stored < minQueueWhileDeferring || waiting > Limits.StoredQueue {
+func (t Turnover) appendDelay(stored, waiting int, limits Limits, now time.Time) time.Duration {
+	if stored < minQueueWhileDeferring || waiting > limits.WithDefaults().StoredQueue {
 		return 0
 	}
 	elapsed := max(now.Sub(t.grantBefore), now.Sub(t.lastAppend), 0)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/notfound"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // PollInterval is the delay before a lock that depends on unwatched state is reconciled again.
@@ -37,6 +38,8 @@ type Cluster struct {
 	Elected <-chan struct{}
 	// IsBehind reports whether the cache of a kind is catching up after its watch was interrupted. Nil means never.
 	IsBehind func(kind runtime.Object) bool
+	// Limits is zero outside the simulation.
+	Limits protocol.Limits
 }
 
 // Leads reports whether this replica is the leader.

@@ -49,7 +49,7 @@ type startingJob struct {
 // readStartLimits returns the limits of a holder. It reads the Job's other locks from the cache.
 func readStartLimits(ctx context.Context, in *reader, lock lockSnapshot, job *batchv1.Job) (protocol.StartLimits, error) {
 	names := slices.DeleteFunc(objects.LocksOf(job), func(name types.NamespacedName) bool { return name == lock.Key })
-	others, err := readLocks(ctx, in.cache, names)
+	others, err := in.readLocks(ctx, in.cache, names)
 	specs := []v1alpha1.DistLockSpec{lock.Lock.Spec}
 	for _, other := range others.States {
 		specs = append(specs, other.Spec)

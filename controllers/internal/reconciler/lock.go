@@ -91,5 +91,6 @@ func (r *lockReader) read(ctx context.Context, in *reader, source lockSource) (l
 	}
 	r.replica.observeLock(lock)
 	state, err := protocol.StateOf(lock)
+	state.Limits = in.limits
 	return lockSnapshot{Key: in.key, Lock: lock, State: state}, err
 }

@@ -50,6 +50,7 @@ func (r *lockReader) readMissing(ctx context.Context, in *reader) (lockSnapshot,
 // explainMissing returns a missing lock with either the key to create or an explanation for its waiters.
 func (r *lockReader) explainMissing(ctx context.Context, in *reader) (lockSnapshot, error) {
 	lock := missingLock(in.key)
+	lock.State.Limits = in.limits
 	lock.Absent = lockNotFound(in.key.Name, nil)
 	if !r.replica.Index.AnyFrom(in.key, func(string) bool { return true }) {
 		return lock, nil

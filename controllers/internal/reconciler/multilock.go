@@ -149,7 +149,7 @@ func (r *multiLockReader) markBlockedByPods(own types.NamespacedName, requests [
 
 // readLocksFor reads the locks of a multi-lock request, and marks those that an earlier request is waiting for.
 func (r *multiLockReader) readLocksFor(ctx context.Context, in *reader, from client.Reader, names []types.NamespacedName, req types.UID) (lockSet, error) {
-	set, err := readLocks(ctx, from, names)
+	set, err := in.readLocks(ctx, from, names)
 	for i, s := range set.States {
 		set.States[i].UnstoredWaiter = len(s.Status.Queue) == 0 && r.hasEarlierWaiter(ctx, in, names[i], s, req)
 	}
@@ -174,7 +174,7 @@ func (r *multiLockReader) hasEarlierWaiter(ctx context.Context, in *reader, lock
 	return false
 }
 
-func readLocks(ctx context.Context, from client.Reader, names []types.NamespacedName) (set lockSet, err error) {
+func (in *reader) readLocks(ctx context.Context, from client.Reader, names []types.NamespacedName) (set lockSet, err error) {
 	for _, name := range names {
 		lock, state := &v1alpha1.DistLock{}, protocol.State{Missing: true}
 		if err = from.Get(ctx, name, lock, client.UnsafeDisableDeepCopy); err == nil {
@@ -183,6 +183,7 @@ func readLocks(ctx context.Context, from client.Reader, names []types.Namespaced
 		if notfound.IgnoreObject(err) != nil {
 			return set, fmt.Errorf("reading DistLock %s: %w", name, err)
 		}
+		state.Limits = in.limits
 		set.Objects = append(set.Objects, lock)
 		set.States = append(set.States, state)
 	}
@@ -192,7 +193,8 @@ func readLocks(ctx context.Context, from client.Reader, names []types.Namespaced
 // addMultiLockRequests adds the multi-lock requests. Only the one that collects this lock blocks other waiters. It
 // returns the hub lock that each request names, if any.
 func (s *queueScan) addMultiLockRequests(ctx context.Context) (inHub map[types.UID]string, err error) {
-	multiLock := s.index.MultiLockWaiters(s.lock.Key, protocol.Limits.MultiLock)
+	limit := s.in.limits.WithDefaults().MultiLock
+	multiLock := s.index.MultiLockWaiters(s.lock.Key, limit)
 	if len(multiLock) == 0 {
 		return nil, nil
 	}
@@ -200,7 +202,7 @@ func (s *queueScan) addMultiLockRequests(ctx context.Context) (inHub map[types.U
 	if err != nil {
 		return nil, err
 	}
-	if len(multiLock) == protocol.Limits.MultiLock {
+	if len(multiLock) == limit {
 		multiLock = append(multiLock, s.multiLocks.waitersBeyondLimit(ctx, s.in, s.lock.State, collector)...)
 	}
 	inHub = map[types.UID]string{}
@@ -210,7 +212,7 @@ func (s *queueScan) addMultiLockRequests(ctx context.Context) (inHub map[types.U
 			return nil, err
 		}
 		names := objects.LocksIn(s.lock.Key.Namespace, entry.Locks)
-		set, err := readLocks(ctx, s.in.cache, names) // with a stale cache, the request at worst joins another queue
+		set, err := s.in.readLocks(ctx, s.in.cache, names) // with a stale cache, the request at worst joins another queue
 		if err != nil {
 			return nil, err
 		}
@@ -275,7 +277,7 @@ func (r *multiLockReader) findCollector(ctx context.Context, in *reader) (types.
 			continue
 		}
 		names := objects.LocksIn(in.key.Namespace, entry.Locks)
-		set, err := readLocks(ctx, in.cache, names)
+		set, err := in.readLocks(ctx, in.cache, names)
 		if err != nil {
 			return "", err
 		}
@@ -380,7 +382,7 @@ func isRegranted(lock *v1alpha1.DistLock, uid types.UID) bool {
 // enqueueMultiLockPeers enqueues the locks that are requested together with this one, because their multi-lock
 // requests may now advance.
 func (w *Watches) enqueueMultiLockPeers(q workQueue, lock *v1alpha1.DistLock) {
-	for _, entry := range w.Replica.Index.MultiLockWaiters(client.ObjectKeyFromObject(lock), protocol.Limits.MultiLock) {
+	for _, entry := range w.Replica.Index.MultiLockWaiters(client.ObjectKeyFromObject(lock), w.Cluster.Limits.WithDefaults().MultiLock) {
 		for _, name := range protocol.LockNames(entry.Locks) {
 			enqueue(q, types.NamespacedName{Namespace: lock.Namespace, Name: name})
 		}

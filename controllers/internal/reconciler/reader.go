@@ -37,6 +37,7 @@ type reader struct {
 	clock       clock.PassiveClock
 	server      *serverclock.Clock
 	tracker     *tracker.Tracker
+	limits      protocol.Limits
 	// claimsAreBehind means that the watch may have missed changes to claims.
 	claimsAreBehind bool
 
@@ -50,7 +51,7 @@ func (r *Reconciler) newReader(key types.NamespacedName) *reader {
 	behind := r.cluster.IsBehind != nil && r.cluster.IsBehind(&v1alpha1.LockClaim{})
 	return &reader{
 		key: key, cache: r.cluster.Client, live: r.cluster.Live, clock: r.cluster.Clock, server: r.server,
-		tracker: r.replica.Tracker, claimsAreBehind: behind,
+		tracker: r.replica.Tracker, limits: r.cluster.Limits, claimsAreBehind: behind,
 	}
 }
 

@@ -241,7 +241,7 @@ func (r *Reconciler) store(ctx context.Context, s snapshot, next protocol.State,
 	if written || isStale(err) {
 		answered := r.cluster.Clock.Now()
 		holds := stored.Status.Holders
-		interval := protocol.BatchInterval(s.State.Spec, holds, s.Observed.Requests)
+		interval := s.State.BatchInterval(holds, s.Observed.Requests)
 		r.writeDelays.begin(stored,
 			protocol.Lull{Began: answered, Took: answered.Sub(began), Holds: holds, Conflicted: isStale(err)},
 			protocol.Batch{Began: answered, Interval: interval, Conflicted: isStale(err)})

@@ -24,7 +24,8 @@ import (
 // After a conflict, the controller reads the lock live. Older versions that the watch delivers later must be ignored.
 func TestWatch_OlderLockVersionIsIgnored(t *testing.T) {
 	c := clocktesting.NewFakePassiveClock(time.Now())
-	w := &Watches{Replica: NewReplicaState(&Cluster{Clock: c})}
+	cluster := &Cluster{Clock: c}
+	w := &Watches{Cluster: cluster, Replica: NewReplicaState(cluster)}
 	free, held := &v1alpha1.DistLock{}, &v1alpha1.DistLock{}
 	free.UID, free.ResourceVersion = "lock", "11"
 	held.UID, held.ResourceVersion = "lock", "12"

@@ -26,6 +26,7 @@ var alarm = regexp.MustCompile(`(?:HolderStuck|LockHeldUp|JobYielded|DistLock fa
 // For a Job that completes by itself after retries, evictions or preemption, nothing calls the lock stuck or advises
 // deleting the Job.
 func TestRandomSchedules_NoAlarmForJobsThatRecover(t *testing.T) {
+	t.Parallel()
 	forSeeds(t, func(w *world) {
 		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 0, 600)), Capacity: new(pick[int32](w, 1, 1, 2))}
 		locks := w.withRandomLocks(s)
@@ -92,6 +93,7 @@ func (o *observer) saidAbout(r *request) string {
 
 // A failed pod that is not replaced is reported once the longest backoff has passed.
 func TestAdvice_RetryIsOverdue(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.behind(request{kind: job, duration: 5 * time.Second, jobShape: jobShape{backoffLimit: 6, failures: 1}})
 		s.holder.controller.rejectsPods = true
@@ -108,6 +110,7 @@ func TestAdvice_RetryIsOverdue(t *testing.T) {
 
 // An evicted pod that is not replaced is reported after the longest backoff, although it has left no time behind.
 func TestAdvice_ReplacementOfLostPodIsOverdue(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.behind(request{kind: job, duration: time.Minute, jobShape: jobShape{backoffLimit: 6}})
 		s.holder.controller.rejectsPods = true
@@ -177,6 +180,7 @@ func (s *scene) expectUnharmed(healthy ...*request) {
 // The commands that are advised for the runs of a CronJob spare its healthy runs: one that is running, and those that are
 // waiting and that the advice does not name.
 func TestAdvice_CommandsSpareHealthyRuns(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		spec spec
 		// The advice is about count runs like this one. They have the pod spec of the running one.
@@ -218,6 +222,7 @@ func TestAdvice_CommandsSpareHealthyRuns(t *testing.T) {
 
 // The command for a run that cannot start deletes nothing if the user has fixed the cause, and the pod is starting.
 func TestAdvice_CommandSparesStartingRun(t *testing.T) {
+	t.Parallel()
 	for _, next := range []obstacle{slowPull, noNode} {
 		withScene(t, func(s *scene) {
 			s.lock(spec{}, "a")
@@ -237,6 +242,7 @@ func TestAdvice_CommandSparesStartingRun(t *testing.T) {
 // A run whose volume cannot be mounted keeps a lock without a start timeout. describe and doctor give the command that
 // frees the lock, which spares the runs from after the deploy.
 func TestAdvice_RunThatNoTimeoutEnds(t *testing.T) {
+	t.Parallel()
 	for _, s := range []spec{{}, withStartTimeout(0)} {
 		withScene(t, func(sc *scene) {
 			sc.lock(s, "a")
@@ -256,6 +262,7 @@ func TestAdvice_RunThatNoTimeoutEnds(t *testing.T) {
 
 // The command deletes a whole backlog, so the advice first offers the repair that saves it.
 func TestAdvice_RepairSavesUnstartedRuns(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(spec{}, "a")
 		runs := s.local.submitRuns(3, request{locks: "a", cronJob: s.local.createCronJob("cron", "a"), obstacle: slowPull})
@@ -273,6 +280,7 @@ func TestAdvice_RepairSavesUnstartedRuns(t *testing.T) {
 
 // No such command is given for a run that is working in an init container, that blocks nobody, or that is manual.
 func TestAdvice_NoCommandForSlowRun(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		run       request
 		hasWaiter bool
@@ -301,6 +309,7 @@ func TestAdvice_NoCommandForSlowRun(t *testing.T) {
 
 // The commands for the runs that request an earlier lock spare the current runs, even if those request that lock too.
 func TestAdvice_CommandsSpareRunsWithNewLock(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"b", "a,b"} {
 		withScene(t, func(s *scene) {
 			s.lock(spec{}, "a", "b")
@@ -318,6 +327,7 @@ func TestAdvice_CommandsSpareRunsWithNewLock(t *testing.T) {
 
 // The command that removes a stuck holder spares its waiter, and a running Job in its namespace.
 func TestAdvice_CommandsSpareOtherJobs(t *testing.T) {
+	t.Parallel()
 	for _, b := range stuckHolders {
 		if !destructiveCommand.MatchString(string(b.remedy)) {
 			continue

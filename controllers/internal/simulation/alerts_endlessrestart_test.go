@@ -33,6 +33,7 @@ func (w *world) expectMaxHoldProblem(want bool, period time.Duration) {
 // A Job that has outgrown maxHoldSeconds never fails, and no hold or wait is long. Once the Job is older than the lock's
 // threshold, the problem is reported without a gap, which would keep the alert from firing.
 func TestAlerts_EndlessRestart(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		spec spec
 		hub  bool
@@ -93,6 +94,7 @@ func TestAlerts_EndlessRestart(t *testing.T) {
 
 // Either lock of a multi-lock Job can stop it if both have the same limit. Their problems have no gaps, whichever does.
 func TestAlerts_EndlessRestartUnderTwoLimits(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(withMaxHold(spec{}), "a", "b")
 		w.local.setAlertAfter("a", "1m")
@@ -104,6 +106,7 @@ func TestAlerts_EndlessRestartUnderTwoLimits(t *testing.T) {
 
 // A Job that has only begun to restart does not hide an older one.
 func TestAlerts_OldestRestartCounts(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(withMaxHold(spec{}), "a")
 		w.local.setAlertAfter("a", "5m")
@@ -117,6 +120,7 @@ func TestAlerts_OldestRestartCounts(t *testing.T) {
 
 // Each remedy of the runbook ends the problem.
 func TestAlerts_EndlessRestartEnds(t *testing.T) {
+	t.Parallel()
 	for name, remedy := range map[string]func(w *world){
 		"raised limit":  func(w *world) { w.local.editSpec("a", func(s *spec) { s.MaxHoldSeconds = new(int32(7200)) }) },
 		"removed limit": func(w *world) { w.local.editSpec("a", func(s *spec) { s.MaxHoldSeconds = nil }) },
@@ -141,6 +145,7 @@ func TestAlerts_EndlessRestartEnds(t *testing.T) {
 // A Job that keeps its progress can finish in several holds. That raises nothing if it happens before the threshold, and
 // neither does the finished Job, or an old Job that has only waited.
 func TestAlerts_JobFinishesInSeveralHolds(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(withMaxHold(spec{}), "a")
 		w.local.setAlertAfter("a", "5m")
@@ -157,6 +162,7 @@ func TestAlerts_JobFinishesInSeveralHolds(t *testing.T) {
 
 // Without an annotation, the shipped rules report an endless restart after six hours, and nothing else does.
 func TestAlerts_EndlessRestartFires_Slow(t *testing.T) {
+	t.Parallel()
 	r := &recording{interval: 5 * time.Minute}
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{MaxHoldSeconds: new(int32(1800)), MaxHoldPolicy: v1alpha1.MaxHoldRequeue}, "a")

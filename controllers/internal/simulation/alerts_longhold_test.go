@@ -80,6 +80,7 @@ func (h longHold) scrapes(t *testing.T, alertAfter string) (all []scrape) {
 
 // With the annotation from its recipe, a hold and its waiter raise no alert if they stay as they are for a week.
 func TestAlerts_LongHoldIsSilent_Slow(t *testing.T) {
+	t.Parallel()
 	const day = 24 * time.Hour
 	annotation := regexp.MustCompile(`distlock\.dev/alert-after(?:=|: )(\w+)`)
 	for name, h := range longHolds {
@@ -98,6 +99,7 @@ func TestAlerts_LongHoldIsSilent_Slow(t *testing.T) {
 
 // An existing key follows the threshold of its parent, unless it has its own.
 func TestAlerts_ThresholdOfKey(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{PerKey: true}, "a")
 		w.local.start(request{kind: job, locks: "a.1", duration: time.Hour})
@@ -121,6 +123,7 @@ func TestAlerts_ThresholdOfKey(t *testing.T) {
 
 // The threshold of a parent also decides when the skipped runs on its key become a problem.
 func TestAlerts_SkippedRunsOnKey(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		s := &scene{world: w}
 		s.lock(spec{PerKey: true}, "a")

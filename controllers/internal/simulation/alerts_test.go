@@ -78,7 +78,7 @@ func rejectUpdateOfKey(s *scene) {
 
 // fillQueue holds the lock a, and adds more waiters than a reconcile reads.
 func fillQueue(s *scene) {
-	protocol.Limits.StoredQueue = 2
+	s.setLimits(protocol.Limits{StoredQueue: 2})
 	for range 8 {
 		s.local.submit(request{kind: job, locks: "a", mode: v1alpha1.Exclusive, duration: time.Hour})
 	}
@@ -227,6 +227,7 @@ func (n neverRuns) arrange(w *world) *scene {
 
 // A Job that can never run raises an alert within ten minutes, and the alert ends with the correction.
 func TestAlerts_JobCanNeverRun_Slow(t *testing.T) {
+	t.Parallel()
 	for name, n := range neverRunning {
 		t.Run(name, func(t *testing.T) {
 			r := &recording{interval: 15 * time.Second}
@@ -251,6 +252,7 @@ func TestAlerts_JobCanNeverRun_Slow(t *testing.T) {
 
 // Each cause that needs an intervention has a row in neverRunning.
 func TestAlerts_RowForEachCause(t *testing.T) {
+	t.Parallel()
 	rows := slices.Collect(maps.Values(neverRunning))
 	for _, cause := range diagnosis.InterventionCauses {
 		if !slices.ContainsFunc(rows, func(n neverRuns) bool { return n.cause == cause && len(n.want) > 0 }) {
@@ -261,6 +263,7 @@ func TestAlerts_RowForEachCause(t *testing.T) {
 
 // Each case of the two functions that reject a request has a row in neverRunning.
 func TestAlerts_RowForEachRejection(t *testing.T) {
+	t.Parallel()
 	for _, f := range []struct {
 		file, function string
 		rows           []string // one for each case
@@ -285,6 +288,7 @@ func TestAlerts_RowForEachRejection(t *testing.T) {
 
 // A scrape between two attempts at the hub still shows the rejection. A gap would restart the alert's timer.
 func TestAlerts_HubRejectionHasNoGaps(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		neverRunning["hub, tokens too low"].arrange(w)
 		w.runFor(time.Minute)
@@ -296,6 +300,7 @@ func TestAlerts_HubRejectionHasNoGaps(t *testing.T) {
 
 // The series of a tenant's namespace do not reveal whether a foreign lock exists.
 func TestAlerts_HiddenLockLooksTheSame(t *testing.T) {
+	t.Parallel()
 	want := scrape{`distlock_missing_lock_waiters{lock="app/a",namespace="guest"}`: 5}
 	for name, arrange := range map[string]func(*world){
 		"missing":     func(w *world) { w.withLocks(spec{}) },
@@ -324,6 +329,7 @@ func TestAlerts_HiddenLockLooksTheSame(t *testing.T) {
 
 // Requests from another namespace cannot use up the series that a namespace needs for its own alerts.
 func TestAlerts_GuestsCannotHideOwnSeries(t *testing.T) {
+	t.Parallel()
 	for name, prefix := range map[string]string{"missing locks": "missing-", "rejected keys": "open."} {
 		simulate(t, 0, func(w *world) {
 			w.withLocks(spec{PerKey: true, Capacity: new(int32(1)), AllowedNamespaces: []string{v1alpha1.AnyNamespace}}, "open")
@@ -358,6 +364,7 @@ func TestAlerts_GuestsCannotHideOwnSeries(t *testing.T) {
 
 // The deletion of a namespace can remove a lock before its holder, which is no intruder.
 func TestAlerts_HolderOfDeletedLockIsNoIntruder(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour})

@@ -37,6 +37,7 @@ func duringBatch(t *testing.T, script func(w *world, longHolder *request)) {
 
 // Both replicas together write a large semaphore about once per lull.
 func TestLargeSemaphore_CollectsHandovers(t *testing.T) {
+	t.Parallel()
 	duringBatch(t, func(w *world, _ *request) {
 		const lulls = 6
 		writes := 0
@@ -55,6 +56,7 @@ func TestLargeSemaphore_CollectsHandovers(t *testing.T) {
 
 // Without an election, the follower grants a large semaphore after every second lull.
 func TestLargeSemaphore_LeaderCrashes(t *testing.T) {
+	t.Parallel()
 	duringBatch(t, func(w *world, _ *request) {
 		w.crash(w.local.replicas[0].process)
 		for range 3 {
@@ -67,6 +69,7 @@ func TestLargeSemaphore_LeaderCrashes(t *testing.T) {
 
 // A pause, a revocation and a skip each take effect within one lull.
 func TestLargeSemaphore_Interventions(t *testing.T) {
+	t.Parallel()
 	duringBatch(t, func(w *world, longHolder *request) {
 		skipped := w.local.submit(request{kind: job, locks: "a", skip: true})
 		w.within(batchStep, "the Job is skipped", func() bool { return workload.StateOf(skipped.storedJob()).Decided })
@@ -82,6 +85,7 @@ func TestLargeSemaphore_Interventions(t *testing.T) {
 
 // A claim or an application with priority is granted the next permit, and keeps it among the Jobs.
 func TestLargeSemaphore_OtherKindsJoin(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []requestKind{claim, program} {
 		duringBatch(t, func(w *world, _ *request) {
 			joined := w.local.submit(request{kind: kind, locks: "a", ahead: 3600, leaseSeconds: 5, duration: 2 * time.Second})
@@ -95,6 +99,7 @@ func TestLargeSemaphore_OtherKindsJoin(t *testing.T) {
 
 // A hub lock stores one grant per write, so it must not wait between them.
 func TestLargeSemaphore_HubLockDoesNotWait(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withHubLock(spec{Capacity: new(int32(batchPermits))})
 		for range batchPermits {

@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"math"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -180,11 +179,11 @@ type twinResult struct {
 func (tw twinWorkload) run(t *testing.T, isBatched bool) (result twinResult, ok bool) {
 	result.starts = map[*request]time.Duration{}
 	w := simulate(t, tw.seed, func(w *world) {
-		protocol.Limits.BatchTimePerHolder = twinTimePerHolder()
-		protocol.Limits.BatchHolders = *twinHolders / 2
+		limits := protocol.Limits{BatchHolders: *twinHolders / 2, BatchTimePerHolder: twinTimePerHolder()}
 		if !isBatched {
-			protocol.Limits.BatchHolders = math.MaxInt
+			limits.BatchHolders = math.MaxInt
 		}
+		w.setLimits(limits)
 		plan := tw.subjects(w) // first, because the twins draw different random numbers later
 		for _, lock := range protocol.LockNames(tw.locks) {
 			plan = append(plan, tw.background(w, lock)...)
@@ -323,6 +322,7 @@ func (tw twinWorkload) compare(t *testing.T) {
 // The same workload on a large lock has the same outcomes with and without batching, and uses its permits about as well.
 // While the lock has room, no request starts more than one interval later.
 func TestLargeSemaphore_Twins(t *testing.T) {
+	t.Parallel()
 	compareTwins(t, []twinWorkload{
 		{twinSubject: oneLockTwins, replicas: 1},
 		{twinSubject: oneLockTwins, replicas: 2, hasBacklog: true},
@@ -335,6 +335,7 @@ func TestLargeSemaphore_Twins(t *testing.T) {
 
 // That holds for every subject, with one and two replicas, and with and without a backlog.
 func TestLargeSemaphore_AllTwins_Weekly(t *testing.T) {
+	t.Parallel()
 	var all []twinWorkload
 	for seed := *firstSeed; seed < *firstSeed+*twinSeeds; seed++ {
 		for _, subject := range []twinSubject{oneLockTwins, applicationTwins, multiLockTwins, multiLockApplicationTwins, hubTwins} {
@@ -349,7 +350,6 @@ func TestLargeSemaphore_AllTwins_Weekly(t *testing.T) {
 }
 
 func compareTwins(t *testing.T, workloads []twinWorkload) {
-	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	for _, tw := range workloads {
 		t.Run(fmt.Sprintf("%s,replicas=%d,backlog=%t,seed=%d", tw.name, tw.replicas, tw.hasBacklog, tw.seed), tw.compare)
 	}

@@ -57,6 +57,7 @@ func (c *cluster) claimWaits(period, interval time.Duration, tick func()) (waits
 
 // After the leader has died, the follower serves claims although clients grant the lock to themselves.
 func TestBusyLock_FollowerBesideDirectGrants(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(8) {
 		simulate(t, seed, func(w *world) {
 			w.slowWrites = true
@@ -90,6 +91,7 @@ func (c *cluster) renewDue() {
 
 // Crashed holders do not make the punctual renewals of others stop the controller. All request the default lease.
 func TestBusyLock_CrashedHoldersBesideRenewals(t *testing.T) {
+	t.Parallel()
 	const healthy, crashed = 25, 2
 	for seed := range uint64(3) {
 		simulate(t, seed, func(w *world) {
@@ -147,6 +149,7 @@ func (c *cluster) releaseNewest(status v1alpha1.DistLockStatus) {
 
 // A follower rarely writes to a busy Shared lock while the leader is granting it, but takes over without an election.
 func TestBusyLock_FollowerLeavesItToLeader(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.slowWrites = true
 		w.withLocks(spec{Capacity: new(int32(100))}, "a")

@@ -59,6 +59,7 @@ func (h leasedHolder) releaseInLock() {
 
 // A hand-written hold cannot start a claim that is waiting for another lock.
 func TestClaim_HoldInUnrelatedLock(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: claim, locks: "b", duration: time.Minute})
@@ -70,6 +71,7 @@ func TestClaim_HoldInUnrelatedLock(t *testing.T) {
 
 // A claim keeps its request if its hold ends before the claim has shown the grant.
 func TestClaim_UnusedHoldIsRemoved(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.local.createLock("a", spec{})
 		waiter := w.local.submit(request{kind: claim, locks: "a"})
@@ -82,6 +84,7 @@ func TestClaim_UnusedHoldIsRemoved(t *testing.T) {
 
 // The claim that a client leaves behind after its release is not granted again, which would block the lock for a lease.
 func TestClaim_LeftBehindAfterRelease(t *testing.T) {
+	t.Parallel()
 	for name, release := range map[string]func(w *world, h leasedHolder){
 		"during a restart": func(w *world, h leasedHolder) {
 			w.local.crashControllers()
@@ -106,6 +109,7 @@ func TestClaim_LeftBehindAfterRelease(t *testing.T) {
 
 // A dead waiter does not block the lock, even if a policy keeps its claim from being deleted.
 func TestClaim_DeadWaiterCannotBeDeleted(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(request{kind: claim, locks: "a", duration: 2 * time.Minute})
@@ -123,6 +127,7 @@ func TestClaim_DeadWaiterCannotBeDeleted(t *testing.T) {
 
 // A holder that renews its lease keeps its claim while the watches on locks show no renewal.
 func TestClaim_RenewalsBehindStalledWatch(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		h := w.local.holdThroughClaim("working")
@@ -140,6 +145,7 @@ func TestClaim_RenewalsBehindStalledWatch(t *testing.T) {
 
 // A time limit frees the lock although the watches have missed the last change of the claim.
 func TestClaim_TimeLimitBehindStalledWatch(t *testing.T) {
+	t.Parallel()
 	limited := map[string]func(*cluster) *v1alpha1.LockClaim{
 		"pause": func(c *cluster) *v1alpha1.LockClaim { return c.pauseLock("a", 20*time.Second) },
 		"reservation": func(c *cluster) *v1alpha1.LockClaim {
@@ -177,6 +183,7 @@ func labelClaim(c *v1alpha1.LockClaim) { c.Labels = map[string]string{"edited": 
 
 // A waiter is granted the lock although the watches have missed the last change of its claim.
 func TestClaim_GrantBehindStalledWatch(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: job, locks: "a", duration: 10 * time.Second})
@@ -189,6 +196,7 @@ func TestClaim_GrantBehindStalledWatch(t *testing.T) {
 
 // A reservation ends although its status has no grant time, as when a claim gains its limit after the grant.
 func TestReservation_WithoutGrantTime(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		reservation := bareClaim("reservation", "a")
@@ -201,6 +209,7 @@ func TestReservation_WithoutGrantTime(t *testing.T) {
 
 // kubectl wait ignores the condition of an earlier generation, so the status must follow each extension.
 func TestReservation_Extended(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
 		extend := func(c *v1alpha1.LockClaim) { c.Spec.HoldSeconds = new(*c.Spec.HoldSeconds + 60) }
@@ -230,6 +239,7 @@ func TestReservation_Extended(t *testing.T) {
 
 // The event about an expired claim tells the lock's namespace nothing about the users of another namespace.
 func TestReservation_ExpiryHidesOtherTenantsUser(t *testing.T) {
+	t.Parallel()
 	for _, guest := range []bool{false, true} {
 		scenario(t, func(w *world) {
 			w.withLocks(spec{AllowedNamespaces: []string{guestNamespace}}, "a")
@@ -258,6 +268,7 @@ func (c *cluster) holdInSession() leasedHolder {
 
 // A later session with the same name does not keep the holds of one that has ended.
 func TestSession_NameIsReused(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.holdInSession().deleteClaim()
@@ -272,6 +283,7 @@ func TestSession_NameIsReused(t *testing.T) {
 
 // A session's holds do not end with the pod of a later claim that has the name of the heartbeat's claim.
 func TestSession_NameOfClaimIsReused(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.holdInSession().deleteClaim()
@@ -290,6 +302,7 @@ func TestSession_NameOfClaimIsReused(t *testing.T) {
 
 // A waiter from a namespace that the lock does not allow times out, however many such waiters precede it.
 func TestClaim_TimeoutBehindDisallowedWaiters(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
 		for range 4 {
@@ -303,6 +316,7 @@ func TestClaim_TimeoutBehindDisallowedWaiters(t *testing.T) {
 // A client that has missed its grant joins the queue again once its claim is gone, but does not notice a claim that is
 // marked as lost. So the deletion is retried after a failure.
 func TestClaim_DeletionAfterHoldFailsOnce(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		missed := w.local.holdThroughClaim("missed")
@@ -320,6 +334,7 @@ func TestClaim_DeletionAfterHoldFailsOnce(t *testing.T) {
 
 // A deleted claim has done its work only if it was granted the lock and then marked as done.
 func TestVanishingClaim_WorkIsNotRecorded(t *testing.T) {
+	t.Parallel()
 	t.Run("not marked", func(t *testing.T) {
 		withOneReplica(t, func(w *world) {
 			w.withLocks(spec{Remember: 1}, "a")

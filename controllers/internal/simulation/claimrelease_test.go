@@ -52,6 +52,7 @@ func (h leasedHolder) deleteClaim() { must(h.cluster.delete(h.claim.Name, h.clai
 // The controller stores a release that a claim states, without a live read. It never grants that claim again, and
 // deletes it if its client does not.
 func TestClaimRelease_EndsHold(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.slowWrites = true
 		w.withLocks(spec{Capacity: new(int32(2))}, "a")
@@ -69,6 +70,7 @@ func TestClaimRelease_EndsHold(t *testing.T) {
 
 // A holder that is still working keeps its hold if its claim is deleted, or names another token.
 func TestClaimRelease_NeedsToken(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(2))}, "a")
 		deleted := w.local.holdThroughClaim("deleted")
@@ -83,6 +85,7 @@ func TestClaimRelease_NeedsToken(t *testing.T) {
 
 // No client releases an Exclusive hold through its claim, so the annotation can only be a mistake.
 func TestClaimRelease_KeepsExclusiveHold(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		h := w.local.holdThroughClaim("working")
@@ -95,6 +98,7 @@ func TestClaimRelease_KeepsExclusiveHold(t *testing.T) {
 
 // Holders whose claims are gone cost no live reads, which would make the decisions of a busy lock conflict.
 func TestRequestCount_HoldersWithoutClaims(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		const holders = 10
 		w.withLocks(spec{Capacity: new(int32(holders))}, "a")

@@ -32,6 +32,7 @@ func forOffsets(t *testing.T, script func(w *world)) {
 
 // A revoked Job rejoins the queue between the earlier and the later requests, and its wait-timeout starts again.
 func TestClockOffset_Requeue(t *testing.T) {
+	t.Parallel()
 	forOffsets(t, func(w *world) {
 		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		revoked := w.local.start(request{kind: job, locks: "a", timeout: 60, duration: 2 * time.Minute})
@@ -48,6 +49,7 @@ func TestClockOffset_Requeue(t *testing.T) {
 
 // A revoked Job is stopped although the API server's time can't be read. It gets its position from the last known offset.
 func TestClockOffset_RequeueWithoutServerTime(t *testing.T) {
+	t.Parallel()
 	forOffsets(t, func(w *world) {
 		w.withLocks(spec{MaxHoldPolicy: requeue}, "a", "b")
 		w.local.complete(request{kind: job, locks: "b", timeout: 60}) // each replica measures the offset
@@ -66,6 +68,7 @@ func TestClockOffset_RequeueWithoutServerTime(t *testing.T) {
 
 // Each yield moves the backlog behind the waiter. With maxHoldPolicy: Fail, only the mark on the newest run does that.
 func TestClockOffset_EachYieldMovesBacklog(t *testing.T) {
+	t.Parallel()
 	forOffsets(t, func(w *world) {
 		s := withStartTimeout(60)
 		s.MaxHoldPolicy = v1alpha1.MaxHoldFail
@@ -94,6 +97,7 @@ func (w *world) countRunMoves(run *request) *int {
 
 // While a yielding holder can't be stopped, each replica moves the backlog once, and not with each attempt.
 func TestClockOffset_RetriedYieldMovesBacklogOnce(t *testing.T) {
+	t.Parallel()
 	forOffsets(t, func(w *world) {
 		s := withStartTimeout(60)
 		s.MaxHoldPolicy = v1alpha1.MaxHoldFail
@@ -114,6 +118,7 @@ func TestClockOffset_RetriedYieldMovesBacklogOnce(t *testing.T) {
 
 // The controller's events do not report a reservation as overdue while it has time left.
 func TestClockOffset_ReservationIsNotOverdue(t *testing.T) {
+	t.Parallel()
 	forOffsets(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		o := w.local.observe()

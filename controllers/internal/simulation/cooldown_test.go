@@ -7,6 +7,7 @@ import (
 
 // A run that lasts longer than minHoldSeconds starts no cooldown.
 func TestCooldown_NoneAfterLongRun(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{MinHoldSeconds: 60}, "a")
 		holder := w.local.start(request{kind: kind, locks: "a", duration: 70 * time.Second})

@@ -9,6 +9,7 @@ import (
 
 // A waiter from another namespace stays queued while a replica lags.
 func TestCrossNamespace_LaggingReplica(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{AllowedNamespaces: []string{guestNamespace}}, "a")
 		w.local.start(request{kind: program, locks: "a", duration: time.Minute})
@@ -24,6 +25,7 @@ func TestCrossNamespace_LaggingReplica(t *testing.T) {
 
 // Run-once records do not reveal a lock to a namespace that it does not allow.
 func TestCrossNamespace_RunOnceRecordsAreInvisible(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{Remember: 3, AllowedNamespaces: []string{"other"}}, "a")
 		w.local.complete(request{kind: kind, locks: "a", once: "schema"})

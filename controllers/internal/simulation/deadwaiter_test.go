@@ -76,6 +76,7 @@ func (p *waitingClient) wasGrantedLate() bool {
 // A standby is killed and restarted at random times, with any number of requests. No process is granted a lock once it
 // has been dead for 70 seconds, and the last one is served.
 func TestRandomSchedules_DeadWaitersAreNotGranted(t *testing.T) {
+	t.Parallel()
 	forSeeds(t, func(w *world) {
 		c := w.local
 		w.withLocks(pick(w, spec{}, spec{Capacity: new(int32(2))}), "a", "b")
@@ -102,6 +103,7 @@ func TestRandomSchedules_DeadWaitersAreNotGranted(t *testing.T) {
 
 // One renewed claim keeps all those of its client, and a client that has never renewed one keeps its claims too.
 func TestDeadWaiter_OnlyRenewingClientsExpire(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		c := w.local
 		w.withLocks(spec{}, "a", "b")
@@ -123,6 +125,7 @@ func TestDeadWaiter_OnlyRenewingClientsExpire(t *testing.T) {
 
 // A replica whose watch was interrupted has missed the renewals, so it leaves the claims alone until it has caught up.
 func TestDeadWaiter_InterruptedWatch(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		c := w.local
 		w.withLocks(spec{}, "a", "b")
@@ -144,6 +147,7 @@ func TestDeadWaiter_InterruptedWatch(t *testing.T) {
 
 // A holder no longer renews its claim, and keeps it.
 func TestDeadWaiter_HolderKeepsItsClaim(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a", "a,b"} {
 		scenario(t, func(w *world) {
 			c := w.local
@@ -164,6 +168,7 @@ func TestDeadWaiter_HolderKeepsItsClaim(t *testing.T) {
 
 // A dead multi-lock waiter gives up the lock that it has kept while it was waiting for another.
 func TestDeadWaiter_ReleasesPartOfMultiLock(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		c := w.local
 		w.withLocks(spec{}, "a", "b")

@@ -57,6 +57,7 @@ func observedSchedule(w *world, g *generator, watch func(*observer)) {
 
 // doctor finds no problem at any time of a healthy run, in a member or at its hub.
 func TestDiagnosis_HealthyRun(t *testing.T) {
+	t.Parallel()
 	for _, seed := range diagnosisSeeds() {
 		simulate(t, seed, func(w *world) {
 			g := newGenerator(w)
@@ -77,15 +78,16 @@ func TestDiagnosis_HealthyRun(t *testing.T) {
 
 // A request that waits at the limit of holders is told so, and doctor warns. One that lacks permits is not.
 func TestDiagnosis_HolderLimit(t *testing.T) {
-	const limit = "the limit of 3 holders"
-	for capacity, want := range map[int32]bool{3: false, 5: true} {
+	t.Parallel()
+	limit := fmt.Sprintf("the limit of %d holders", v1alpha1.MaxHolders)
+	for capacity, want := range map[int32]bool{v1alpha1.MaxHolders: false, v1alpha1.MaxHolders + 2: true} {
 		simulate(t, 0, func(w *world) {
-			protocol.Limits.Holders = 3
 			w.withLocks(spec{Capacity: &capacity}, "a")
 			o := w.local.observe()
-			for range protocol.Limits.Holders {
-				w.local.start(request{kind: claim, locks: "a", duration: time.Hour})
+			for range v1alpha1.MaxHolders {
+				w.local.submit(request{kind: claim, locks: "a", duration: time.Hour})
 			}
+			w.within(time.Minute, "all claims are granted", func() bool { return len(w.runs) == v1alpha1.MaxHolders })
 			waitingJob := w.local.submit(request{kind: job, locks: "a"})
 			waitingClaim := w.local.submit(request{kind: claim, locks: "a"})
 			w.runFor(30 * time.Second)
@@ -107,6 +109,7 @@ func TestDiagnosis_HolderLimit(t *testing.T) {
 // Whenever a Job makes no progress, describe names the cause that the simulator knows, and doctor reports it if it
 // needs an intervention.
 func TestDiagnosis_RandomWaits(t *testing.T) {
+	t.Parallel()
 	seen := sets.New[diagnosis.Cause]()
 	for _, seed := range diagnosisSeeds() {
 		simulate(t, seed, func(w *world) {
@@ -203,6 +206,7 @@ func (c *cluster) isPaused(name string) bool {
 
 // A stored reason costs one write per waiter, however long the queue is and however often the lock is handed over.
 func TestWaitReason_OneWritePerWaiter(t *testing.T) {
+	t.Parallel()
 	const waiting = 60
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
@@ -243,6 +247,7 @@ func TestWaitReason_OneWritePerWaiter(t *testing.T) {
 // The Job controller acknowledges a new Job's suspension, which wakes no lock, while the reason is being written. A lock
 // that does not allow the Job's namespace must not differ from a missing one in that.
 func TestWaitReason_JobChangesDuringWrite(t *testing.T) {
+	t.Parallel()
 	for _, lock := range []string{"a", "absent"} {
 		simulate(t, 0, func(w *world) {
 			w.withLocks(spec{}, "a")
@@ -265,6 +270,7 @@ func TestWaitReason_JobChangesDuringWrite(t *testing.T) {
 
 // Every event about a hold that has reached the maximum names the limit, whatever the kind of its holder.
 func TestMaxHold_EventNamesLimit(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{MaxHoldSeconds: new(int32(20)), MaxHoldPolicy: v1alpha1.MaxHoldFail}, "a")
 		o := w.local.observe()
@@ -288,6 +294,7 @@ func TestMaxHold_EventNamesLimit(t *testing.T) {
 
 // A request for a lock outside the scope times out, and that lock's holder keeps running.
 func TestScope_GuestTimesOut(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{AllowedNamespaces: []string{guestNamespace}}, "a")
 		holder := w.local.start(request{kind: kind, locks: "a", guest: true, duration: 5 * time.Minute})

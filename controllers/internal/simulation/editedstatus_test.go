@@ -34,6 +34,7 @@ func (c *cluster) writeWaiter(ref *v1alpha1.ObjectRef) {
 
 // A reference that no request to the API server can look up does not block the lock.
 func TestEditedStatus_MalformedReference(t *testing.T) {
+	t.Parallel()
 	for name, ref := range map[string]*v1alpha1.ObjectRef{
 		"no UID":            protocol.JobRef("ghost", ""),
 		"invalid UID":       protocol.JobRef("ghost", "not a label"),
@@ -59,6 +60,7 @@ func TestEditedStatus_MalformedReference(t *testing.T) {
 
 // A hold that names a Job of someone else neither blocks the lock while that Job is running, nor changes the Job.
 func TestEditedStatus_HoldOfUnrelatedJob(t *testing.T) {
+	t.Parallel()
 	for name, header := range map[string]metav1.ObjectMeta{
 		"not gated":         {Namespace: lockNamespace, Name: "other"},
 		"another namespace": {Namespace: guestNamespace, Name: "other", Labels: map[string]string{v1alpha1.GatedLabel: "true"}},
@@ -82,6 +84,7 @@ func TestEditedStatus_HoldOfUnrelatedJob(t *testing.T) {
 // A Job that is waiting for another lock can't take this one through its stored queue. It does not inherit the hold of
 // an earlier Job with its name either.
 func TestEditedStatus_JobOfAnotherLock(t *testing.T) {
+	t.Parallel()
 	for name, write := range map[string]func(*cluster, client.Object){
 		"queued":    func(c *cluster, o client.Object) { c.writeWaiter(protocol.JobRef(o.GetName(), o.GetUID())) },
 		"recreated": func(c *cluster, o client.Object) { c.writeHold(protocol.JobRef(o.GetName(), "earlier")) },

@@ -14,6 +14,7 @@ import (
 
 // A Job gets one event for each of its missing locks, however often they are reconciled.
 func TestEvents_SeveralMissingLocks(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		user := w.local.observe()
@@ -36,6 +37,7 @@ func TestEvents_SeveralMissingLocks(t *testing.T) {
 
 // A Job without a CronJob runs under the controller's real event recorder, which can't record an event without an object.
 func TestJob_RunsWithRealRecorder(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		scheme := runtime.NewScheme()

@@ -245,6 +245,7 @@ func (p *faultPlan) endFaultsIfDue() {
 
 // Each fault does to a write what its description says, both while it lasts and after it has ended.
 func TestFaultPlan_Write(t *testing.T) {
+	t.Parallel()
 	type effect struct{ stored, succeeded, failed, crashed bool }
 	wants := map[fault]struct{ during, after effect }{
 		lostRequest:  {during: effect{failed: true}, after: effect{failed: true}},
@@ -285,6 +286,7 @@ func TestFaultPlan_Write(t *testing.T) {
 
 // A stopped cache misses its event and all later ones, and then catches up. The other replica's cache is unaffected.
 func TestFaultPlan_StoppedCache(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{})
 		w.plan = &faultPlan{world: w, injections: []injection{{point: 0, fault: cacheStops}}}

@@ -30,6 +30,7 @@ type forecastCase struct {
 // For each cause, describe and doctor say what then happens to the holder, and when. If they
 // predict nothing, it keeps the lock.
 func TestForecast_ComesTrue(t *testing.T) {
+	t.Parallel()
 	locks := map[string]spec{
 		"default": {}, "timeout": withStartTimeout(420), "zero": withStartTimeout(0),
 		"Fail":     {StartTimeoutSeconds: new(int32(420)), MaxHoldPolicy: v1alpha1.MaxHoldFail},
@@ -127,6 +128,7 @@ func (s *scene) awaitEndOfHold(limit time.Duration) (action string, at time.Time
 
 // The command in the advice does at once what DistLock would do later.
 func TestForecast_CommandActsNow(t *testing.T) {
+	t.Parallel()
 	for advice, policy := range map[remedy.Remedy]v1alpha1.MaxHoldPolicy{remedy.RequeueJob: "", remedy.FailJob: v1alpha1.MaxHoldFail} {
 		withScene(t, func(s *scene) {
 			s.lock(spec{StartTimeoutSeconds: new(int32(600)), MaxHoldPolicy: policy}, "a")
@@ -153,6 +155,7 @@ func TestForecast_CommandActsNow(t *testing.T) {
 
 // A run that fails after a yield names what kept it from starting, and doctor does not advise raising a limit.
 func TestYield_FailureNamesCause(t *testing.T) {
+	t.Parallel()
 	for reason, policy := range map[string]v1alpha1.MaxHoldPolicy{v1alpha1.ReasonWaitTimeout: "", v1alpha1.ReasonMaxHoldExceeded: v1alpha1.MaxHoldFail} {
 		withScene(t, func(s *scene) {
 			s.lock(spec{StartTimeoutSeconds: new(int32(20)), MaxHoldPolicy: policy}, "a")
@@ -167,6 +170,7 @@ func TestYield_FailureNamesCause(t *testing.T) {
 
 // An outdated holder is suspended until its pod has terminated. Its CronJob is correct by then, so doctor advises no repair.
 func TestForecast_NoRepairAdviceForOutdatedRun(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(spec{StartTimeoutSeconds: new(int32(20))}, "a")
 		cron := s.local.createCronJob("cron", "a")
@@ -180,6 +184,7 @@ func TestForecast_NoRepairAdviceForOutdatedRun(t *testing.T) {
 // A run that yields only to its own backlog gets the lock again in the write that ends its hold. The new hold has no
 // age, so the run is not reported as one whose resumption is rejected.
 func TestYield_NewHoldIsNotReportedAsSuspended(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(spec{StartTimeoutSeconds: new(int32(20))}, "a")
 		s.local.submitRuns(2, request{locks: "a", cronJob: s.local.createCronJob("cron", "a"), obstacle: rejectedPod})

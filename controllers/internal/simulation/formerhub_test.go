@@ -14,6 +14,7 @@ import (
 
 // A later claim with the name of a holder does not keep that holder's lock at a former hub.
 func TestFormerHub_NameOfClaimIsReused(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		w.local.createLock("b", spec{})
 		holder := w.local.storeClaim(bareClaim("script", "a"))
@@ -36,6 +37,7 @@ func TestFormerHub_NameOfClaimIsReused(t *testing.T) {
 // A replica whose cache predates the move of a lock keeps a waiter's claim at the hub, even if that claim does not name
 // its hub.
 func TestFormerHub_ClaimDoesNotNameHub(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.addHub()
 		w.withLocks(spec{}, "a")
@@ -55,6 +57,7 @@ func TestFormerHub_ClaimDoesNotNameHub(t *testing.T) {
 
 // A holder whose local lock is deleted keeps the lock at the hub until it has stopped.
 func TestFormerHub_ReleasedAfterHolderStops(t *testing.T) {
+	t.Parallel()
 	for _, kind := range boundKinds {
 		t.Run(string(kind), func(t *testing.T) {
 			hubScenario(t, spec{}, func(w *world) {
@@ -69,6 +72,7 @@ func TestFormerHub_ReleasedAfterHolderStops(t *testing.T) {
 
 // A waiter does not block a hub that its lock no longer uses.
 func TestFormerHub_WaiterLeavesQueue(t *testing.T) {
+	t.Parallel()
 	for name, leave := range map[string]func(*cluster){
 		"lock deleted": func(c *cluster) { c.deleteLock("a") },
 		"another hub":  func(c *cluster) { c.editSpec("a", func(s *spec) { s.Hub.Name = "other" }) },
@@ -86,6 +90,7 @@ func TestFormerHub_WaiterLeavesQueue(t *testing.T) {
 
 // A replica whose cache predates the move of a lock, and which cannot read that lock, leaves the claims at its hub alone.
 func TestFormerHub_MoveBehindStalledWatch(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.addHub()
 		w.withLocks(spec{}, "a")

@@ -45,6 +45,7 @@ func (w *world) expectNoRequests() {
 
 // A held-back waiter is passed, and outlasts its timeout. After it is resumed, it queues behind the others with a new timeout.
 func TestHeldBack_Waiter(t *testing.T) {
+	t.Parallel()
 	forHeldBackSetups(t, func(w *world, locks string) {
 		w.local.start(request{kind: claim, locks: "a", duration: 20 * time.Second})
 		postponed := w.local.submit(request{kind: job, locks: locks, timeout: 1200, ahead: 600})
@@ -66,6 +67,7 @@ func TestHeldBack_Waiter(t *testing.T) {
 
 // A held-back holder stops and gives up its locks. It then succeeds, although it allows no retry.
 func TestHeldBack_Holder(t *testing.T) {
+	t.Parallel()
 	forHeldBackSetups(t, func(w *world, locks string) {
 		holder := w.local.start(request{kind: job, locks: locks, duration: 5 * time.Minute})
 		holder.holdBack()
@@ -81,6 +83,7 @@ func TestHeldBack_Holder(t *testing.T) {
 
 // A Job that is resumed before its pod is gone still starts again.
 func TestHeldBack_ResumedWhileStopping(t *testing.T) {
+	t.Parallel()
 	forHeldBackSetups(t, func(w *world, locks string) {
 		holder := w.local.start(request{kind: job, locks: locks, duration: 2 * time.Minute})
 		holder.holdBack()
@@ -92,6 +95,7 @@ func TestHeldBack_ResumedWhileStopping(t *testing.T) {
 
 // A replica whose cache still shows a Job as held back does not revoke the hold that the Job has got since it was resumed.
 func TestHeldBack_StaleCacheSparesResumedJob(t *testing.T) {
+	t.Parallel()
 	forHeldBackSetups(t, func(w *world, locks string) {
 		blocker := w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
 		postponed := w.local.submit(request{kind: job, locks: locks, duration: 2 * time.Minute})
@@ -110,6 +114,7 @@ func TestHeldBack_StaleCacheSparesResumedJob(t *testing.T) {
 
 // A holder that is resumed before any replica has seen it held back queues again too, and a later revocation still fails it.
 func TestHeldBack_ResumedUnseen(t *testing.T) {
+	t.Parallel()
 	forHeldBackSetups(t, func(w *world, locks string) {
 		holder := w.local.start(request{kind: job, locks: locks, duration: 10 * time.Minute})
 		w.local.crashControllers()
@@ -124,6 +129,7 @@ func TestHeldBack_ResumedUnseen(t *testing.T) {
 
 // The start timeout does not fail a stuck holder that was held back, even if the controller sees that only afterwards.
 func TestHeldBack_StuckHolder(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		limited := withStartTimeout(60)
 		limited.MaxHoldPolicy = v1alpha1.MaxHoldFail
@@ -146,6 +152,7 @@ func TestHeldBack_StuckHolder(t *testing.T) {
 
 // A held-back Job gives up the locks that it has collected.
 func TestHeldBack_PartialHold(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		withTwoLocks(w)
 		w.local.start(request{kind: claim, locks: "b", duration: 5 * time.Second})
@@ -161,6 +168,7 @@ func TestHeldBack_PartialHold(t *testing.T) {
 
 // A resumed Job applies its wait-timeout and if-held to the lock as it is then, also from far back in the queue.
 func TestHeldBack_LimitsApplyAfresh(t *testing.T) {
+	t.Parallel()
 	for reason, r := range map[string]request{v1alpha1.ReasonWaitTimeout: {timeout: 30}, v1alpha1.ReasonLockHeld: {skip: true}} {
 		simulate(t, 0, func(w *world) {
 			w.local.createLock("a", spec{})
@@ -182,6 +190,7 @@ func TestHeldBack_LimitsApplyAfresh(t *testing.T) {
 
 // A held-back Job neither supersedes a waiter of its group nor is superseded.
 func TestHeldBack_Supersede(t *testing.T) {
+	t.Parallel()
 	for _, heldBack := range []int{0, 1} {
 		simulate(t, 0, func(w *world) {
 			w.local.createLock("a", spec{})
@@ -197,6 +206,7 @@ func TestHeldBack_Supersede(t *testing.T) {
 
 // A held-back Job raises no alert, even without its lock, and doctor says how to resume it.
 func TestHeldBack_IsOnlyNamed(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a", "missing"} {
 		withScene(t, func(s *scene) {
 			s.local.createLock("a", spec{})
@@ -223,6 +233,7 @@ func TestHeldBack_IsOnlyNamed(t *testing.T) {
 
 // The runs that a template holds back alert from the tenth, and with Forbid from the first. Resuming them ends the alert.
 func TestHeldBack_RunsAreBacklog(t *testing.T) {
+	t.Parallel()
 	for policy, threshold := range map[batchv1.ConcurrencyPolicy]int{batchv1.AllowConcurrent: 10, batchv1.ForbidConcurrent: 1} {
 		withScene(t, func(s *scene) {
 			s.lock(spec{}, "a")

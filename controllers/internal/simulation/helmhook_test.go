@@ -14,6 +14,7 @@ import (
 // A waiting Helm hook fails before Helm's default timeout, and says how to wait longer. A hook that declares how long it waits
 // is not affected, and neither is one that is running.
 func TestHelmHook_DefaultTimeout(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		withTwoLocks(w)
 		running := w.local.start(request{kind: job, locks: "b", helmHook: true, duration: 8 * time.Minute})

@@ -200,6 +200,7 @@ func (w *world) checkSummary(summary string, actual map[string]int, mustBeComple
 
 // After their Jobs are gone, the summary of each CronJob says what really happened to its runs, or that it can't.
 func TestRandomSchedules_SummaryOfRuns(t *testing.T) {
+	t.Parallel()
 	forSeeds(t, func(w *world) {
 		w.withLocks(spec{Remember: 100, MinHoldSeconds: pick[int32](w, 0, 0, 20)}, "a")
 		hasFaults := w.chance(0.5)
@@ -278,6 +279,7 @@ func TestRandomSchedules_SummaryOfRuns(t *testing.T) {
 
 // The history has what was in the way of a skipped run.
 func TestHistory_CauseOfSkip(t *testing.T) {
+	t.Parallel()
 	for want, arrange := range map[string]func(w *world){
 		"while Job/j0 held the lock":     func(w *world) { w.local.start(request{kind: job, locks: "a", duration: time.Minute}) },
 		"while the lock was paused":      func(w *world) { w.local.pauseLock("a", time.Minute) },
@@ -306,6 +308,7 @@ func TestHistory_CauseOfSkip(t *testing.T) {
 
 // The history has what became of each holder's Job.
 func TestHistory_OutcomeOfHolds(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(withStartTimeout(10), "a")
 		histories := &sharedStore{objects: store{}}
@@ -339,6 +342,7 @@ func (w *world) storedHistory(histories *sharedStore) *v1alpha1.LockHistory {
 
 // The hold of a run that a correction has ended is recorded as outdated, and not as a yield after which the run tries again.
 func TestHistory_RepairedHolder(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		histories := &sharedStore{objects: store{}}
@@ -361,6 +365,7 @@ func TestHistory_RepairedHolder(t *testing.T) {
 
 // A run that fails at a yield has the reason MaxHoldExceeded, even on a lock without that limit. The history has the real cause.
 func TestHistory_RunFailsAtYield(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		histories := &sharedStore{objects: store{}}
@@ -385,6 +390,7 @@ func TestHistory_RunFailsAtYield(t *testing.T) {
 
 // The cause of a skip on a hub lock names a local holder, and does not blame the hub for a remote one.
 func TestHistory_CauseAtHub(t *testing.T) {
+	t.Parallel()
 	for want, holdersCluster := range map[string]func(w *world) *cluster{
 		"while Job/j0 held the lock":                  func(w *world) *cluster { return w.local },
 		"while the lock was not available at its hub": func(w *world) *cluster { return w.hub },
@@ -406,6 +412,7 @@ func TestHistory_CauseAtHub(t *testing.T) {
 
 // The history of a free lock names no cause for a multi-lock run, even if the run has collected that lock.
 func TestHistory_OtherLockWasInTheWay(t *testing.T) {
+	t.Parallel()
 	for _, run := range []request{{skip: true}, {timeout: 20}, {timeout: 900}} {
 		scenario(t, func(w *world) {
 			w.withLocks(spec{}, "a", "b")
@@ -426,6 +433,7 @@ func TestHistory_OtherLockWasInTheWay(t *testing.T) {
 
 // A run that holds the lock is counted as running only once its pod is.
 func TestHistory_PendingRun(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		run := w.local.submit(request{

@@ -14,6 +14,7 @@ import (
 // A leased hold ends with its pod, but only when the kubelet has reported all containers as stopped. A claim without a
 // lease outlasts its pod.
 func TestHolderPod_EndsHold(t *testing.T) {
+	t.Parallel()
 	running := []corev1.ContainerStatus{{State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
 	stopped := corev1.PodStatus{ContainerStatuses: exitedWith(1)}
 	hour := new(int32(3600))

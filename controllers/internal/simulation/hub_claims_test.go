@@ -43,6 +43,7 @@ func (w *world) setLostAfter(seconds int32) {
 
 // Work that has failed in a member is not recorded as done, so its retry runs.
 func TestHub_FailedWorkIsRetried(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{Remember: 5}, func(w *world) {
 		w.local.complete(request{kind: job, locks: "a", once: "work", jobShape: jobShape{failures: 1}})
 		w.hub.start(request{kind: claim, locks: "a", once: "work"})
@@ -51,6 +52,7 @@ func TestHub_FailedWorkIsRetried(t *testing.T) {
 
 // Work that has succeeded in a member is not repeated elsewhere, whatever delays its record.
 func TestHub_RecordOfWorkIsDelayed(t *testing.T) {
+	t.Parallel()
 	for name, disturb := range map[string]func(*world){
 		"partition": func(w *world) {
 			w.partition(30 * time.Second)
@@ -91,6 +93,7 @@ func TestHub_RecordOfWorkIsDelayed(t *testing.T) {
 
 // Nothing starts under a lock whose hub has no kubeconfig, not even under a stored hold, and waiters still time out.
 func TestHub_Unknown(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.local.createLock("a", spec{})
 		holder := w.local.submit(request{kind: claim, locks: "a"})
@@ -112,6 +115,7 @@ func (c *cluster) forceHub(name string) {
 
 // A hand-written hold without a reference keeps no other cluster from using the lock.
 func TestHub_HoldWithoutReference(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.addHub()
 		w.hub.createLock("a", spec{AllowedNamespaces: []string{memberNamespace}})
@@ -126,6 +130,7 @@ func TestHub_HoldWithoutReference(t *testing.T) {
 
 // A cluster that uses the kubeconfig of another creates no claim at the hub, which neither would release.
 func TestHub_KubeconfigOfAnotherCluster(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		lease := clone(w.hub.list("Lease")[0]).(*coordinationv1.Lease)
 		lease.Spec.HolderIdentity = new("another cluster")
@@ -138,6 +143,7 @@ func TestHub_KubeconfigOfAnotherCluster(t *testing.T) {
 
 // A waiter keeps its claim at the hub although the connection fails more often than the claim is renewed.
 func TestHub_RepeatedPartitions(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		w.setLostAfter(60)
 		w.hub.start(request{kind: claim, locks: "a", duration: time.Hour})
@@ -153,6 +159,7 @@ func TestHub_RepeatedPartitions(t *testing.T) {
 
 // The hub waits for the grace period of a partitioned holder's pods before it grants the lock again.
 func TestHub_LongGracePeriod(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		w.setLostAfter(60)
 		holder := w.local.submit(request{kind: job, locks: "a", duration: time.Hour})
@@ -165,6 +172,7 @@ func TestHub_LongGracePeriod(t *testing.T) {
 
 // A waiter starts although an increase of lostAfterSeconds has made its claim at the hub unusable.
 func TestHub_LostAfterIsIncreased(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		w.setLostAfter(60)
 		w.hub.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
@@ -177,6 +185,7 @@ func TestHub_LostAfterIsIncreased(t *testing.T) {
 // A holder with lostAfterSeconds keeps renewing its claim at the hub, although nothing else happens in its cluster. It
 // stops in time after a partition.
 func TestHub_QuietHolderIsRenewed(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		w.setLostAfter(60)
 		holder := w.local.start(request{kind: job, jobShape: withRetry, locks: "a", duration: time.Hour})
@@ -190,6 +199,7 @@ func TestHub_QuietHolderIsRenewed(t *testing.T) {
 
 // A holder is stopped when its renewal finds the claim gone, although the watches on the hub still show that claim.
 func TestHub_ClaimIsGoneBehindStalledWatch(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		w.setLostAfter(60)
 		holder := w.local.start(request{kind: job, jobShape: withRetry, locks: "a", duration: time.Hour})
@@ -206,6 +216,7 @@ func TestHub_ClaimIsGoneBehindStalledWatch(t *testing.T) {
 
 // The lock is released at the hub although late renewals make the first deletions of the claim conflict.
 func TestHub_ReleaseConflicts(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		holder := w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
 		w.within(10*time.Second, "the holder ends", holder.ended)
@@ -223,6 +234,7 @@ func TestHub_ReleaseConflicts(t *testing.T) {
 
 // A Job that no longer waits for the lock leaves the hub's queue, where it would block other clusters.
 func TestHub_JobStopsWaiting(t *testing.T) {
+	t.Parallel()
 	for name, stop := range map[string]func(*world, *request){
 		"timed out": func(w *world, r *request) { w.within(15*time.Second, "the Job times out", r.ended) },
 		"runs under another lock": func(w *world, r *request) {
@@ -249,6 +261,7 @@ func TestHub_JobStopsWaiting(t *testing.T) {
 
 // A running Job whose local hold was removed keeps the lock at the hub, even if the watches have not shown the Job.
 func TestHub_UnseenJobLosesLocalHold(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		leader, follower := w.local.replicas[0], w.local.replicas[1]
 		follower.informers["Job"].busyUntil = w.now + time.Minute
@@ -272,6 +285,7 @@ func (r *request) markYielded() {
 
 // A run that a yield has moved rejoins the hub's queue at once, and so stays ahead of later requests.
 func TestHub_MovedRunRejoinsQueue(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		w.hub.start(request{kind: claim, locks: "a", duration: 20 * time.Second})
 		w.local.queue(request{kind: claim, locks: "a"})
@@ -287,6 +301,7 @@ func TestHub_MovedRunRejoinsQueue(t *testing.T) {
 // One replica is starting a run when the other learns that a yield has moved it. The run must not overlap the hub's next
 // holder.
 func TestHub_RunIsMovedDuringItsStart(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		w.hub.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
 		runs := w.local.submitRuns(2, request{locks: "a", cronJob: w.local.createCronJob("cron", "a"), duration: time.Minute})
@@ -319,6 +334,7 @@ func (w *world) asHubOfMember(lease *coordinationv1.Lease) *v1alpha1.LockClaim {
 
 // A member is served unless its Lease proves that it is lost.
 func TestHub_MemberLeaseProvesNothing(t *testing.T) {
+	t.Parallel()
 	for name, edit := range map[string]func(*coordinationv1.Lease){
 		"no renewal time":      func(l *coordinationv1.Lease) { l.Spec.RenewTime = nil },
 		"no duration":          func(l *coordinationv1.Lease) { l.Spec.LeaseDurationSeconds = nil },
@@ -341,6 +357,7 @@ func TestHub_MemberLeaseProvesNothing(t *testing.T) {
 
 // The try-lock of a member whose Lease has expired is not skipped while the lock is free.
 func TestHub_TryLockOfLostMember(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		expired := coordinationv1.LeaseSpec{RenewTime: &metav1.MicroTime{Time: time.Now().Add(-time.Hour)}, LeaseDurationSeconds: new(int32(60))}
 		remote := w.asHubOfMember(&coordinationv1.Lease{Spec: expired})

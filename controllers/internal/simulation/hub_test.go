@@ -17,6 +17,7 @@ import (
 
 // A member whose tokens are ahead of the hub's blocks no other cluster.
 func TestHub_MemberWithGreaterTokenBlocksNoOther(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.local.raise("a", 900_000)
@@ -33,6 +34,7 @@ func TestHub_MemberWithGreaterTokenBlocksNoOther(t *testing.T) {
 
 // Readers in a member never get a greater token than the next writer.
 func TestHub_WriterTokenExceedsEarlierReaders(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, firstWriter requestKind) {
 		w.withHubLock(spec{})
 		w.hub.raise("a", 1_000_000)
@@ -48,6 +50,7 @@ func TestHub_WriterTokenExceedsEarlierReaders(t *testing.T) {
 
 // Slots are shared as before after the lock moves to a hub.
 func TestHub_SlotsAfterMove(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{Slots: []string{"a1", "a2", "a3"}})
 		w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
@@ -58,6 +61,7 @@ func TestHub_SlotsAfterMove(t *testing.T) {
 
 // A waiter in a lost member blocks no other waiter.
 func TestHub_WaiterInLostMember(t *testing.T) {
+	t.Parallel()
 	for name, held := range map[string]time.Duration{"lost before its turn": 90 * time.Second, "granted before it counts as lost": 10 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			forKinds(t, allKinds, func(w *world, holder requestKind) {
@@ -74,6 +78,7 @@ func TestHub_WaiterInLostMember(t *testing.T) {
 
 // A holder in a lost member keeps its lock.
 func TestHub_HolderInLostMember(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.local.start(request{kind: kind, locks: "a", duration: 10 * time.Minute})
@@ -85,6 +90,7 @@ func TestHub_HolderInLostMember(t *testing.T) {
 
 // A slow hub does not delay a local lock.
 func TestHub_SlowHubDoesNotDelayLocalLock(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{PerKey: true})
 		w.withLocks(spec{}, "b")
@@ -104,6 +110,7 @@ func TestHub_SlowHubDoesNotDelayLocalLock(t *testing.T) {
 
 // A member renews its hub claims, and discards its records of them when they end.
 func TestHub_RenewalRecordsEndWithClaim(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{})
 		w.local.editSpec("a", func(s *spec) { s.Hub.LostAfterSeconds = new(int32(300)) })
@@ -125,6 +132,7 @@ func TestHub_RenewalRecordsEndWithClaim(t *testing.T) {
 
 // A waiter with a withdrawn hub token starts on a recreated local lock.
 func TestHub_WaiterStartsAfterLockIsRecreatedAsLocal(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.local.raise("a", 900_000)
@@ -138,6 +146,7 @@ func TestHub_WaiterStartsAfterLockIsRecreatedAsLocal(t *testing.T) {
 
 // A Job does not keep its old token under a later grant at the hub.
 func TestHub_LaterGrantReplacesToken(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{MaxHoldPolicy: requeue})
 		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Minute})
@@ -154,6 +163,7 @@ func TestHub_LaterGrantReplacesToken(t *testing.T) {
 
 // A member's lock without a capacity stays exclusive, even if the hub's lock is a semaphore.
 func TestHub_MemberWithoutCapacity(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.hub.editSpec("a", func(s *spec) { s.Capacity = new(int32(2)) })
@@ -166,6 +176,7 @@ func TestHub_MemberWithoutCapacity(t *testing.T) {
 
 // A try-lock fails immediately if the hub has free permits but the member does not.
 func TestHub_TryLockFailsIfMemberHasNoFreePermit(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{Capacity: new(int32(1))})
 		w.hub.editSpec("a", func(s *spec) { s.Capacity = new(int32(2)) })
@@ -176,6 +187,7 @@ func TestHub_TryLockFailsIfMemberHasNoFreePermit(t *testing.T) {
 
 // Shared claims for different work share a hub's semaphore.
 func TestHub_SharedClaimsForDifferentWork(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{Capacity: new(int32(2)), Remember: 5})
 		for _, work := range []string{"w", "x"} {
@@ -186,6 +198,7 @@ func TestHub_SharedClaimsForDifferentWork(t *testing.T) {
 
 // A hub's rejection is shown only on the rejected claim.
 func TestHub_RejectionIsNotShownOnOtherClaims(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{Slots: []string{"a1", "a2"}})
 		w.hub.start(request{kind: claim, locks: "a", mode: v1alpha1.Exclusive, duration: time.Minute})
@@ -203,6 +216,7 @@ func TestHub_RejectionIsNotShownOnOtherClaims(t *testing.T) {
 
 // A claim stops showing a rejection once the hub has queued it.
 func TestHub_RejectionOfClaimEnds(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{Slots: []string{"a1"}})
 		w.hub.start(request{kind: claim, locks: "a", mode: v1alpha1.Exclusive, duration: 5 * time.Minute})
@@ -218,6 +232,7 @@ func TestHub_RejectionOfClaimEnds(t *testing.T) {
 
 // A lagging hub watch causes no write loop.
 func TestHub_LaggingWatch(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.followerDelay = 0
@@ -236,6 +251,7 @@ func TestHub_LaggingWatch(t *testing.T) {
 
 // A duplicate hub claim for finished work is deleted.
 func TestHub_DuplicateClaimForFinishedWork(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{Remember: 5})
 		w.local.start(request{kind: job, locks: "a", once: "w"})
@@ -261,6 +277,7 @@ func (u failingReader) Get(ctx context.Context, key client.ObjectKey, o client.O
 
 // A holder's hub claim is renewed although every reconcile fails to read a waiter.
 func TestHub_RenewalWhileWaiterIsUnreadable(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{})
 		w.local.editSpec("a", func(s *spec) { s.Hub.LostAfterSeconds = new(int32(60)) })
@@ -282,6 +299,7 @@ func TestHub_RenewalWhileWaiterIsUnreadable(t *testing.T) {
 
 // A Job that is running without its lock blocks only its own cluster.
 func TestHub_JobWithoutLockBlocksNoOtherCluster(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		w.local.drainWithoutLock(request{kind: job, locks: "a"})
 		w.runFor(15 * time.Second)
@@ -291,6 +309,7 @@ func TestHub_JobWithoutLockBlocksNoOtherCluster(t *testing.T) {
 
 // A request that arrives while a holder is yielding joins the hub's queue, and stays ahead of later requests.
 func TestHub_WaiterJoinsDuringYield(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, withStartTimeout(60), func(w *world) {
 		holder := w.local.submit(request{kind: job, locks: "a", obstacle: badImage})
 		w.runFor(5 * time.Second)
@@ -313,6 +332,7 @@ func TestHub_WaiterJoinsDuringYield(t *testing.T) {
 // If the member has already used the token of a grant, the hub's next token is high enough. So the waiter asks again at
 // once, instead of letting later requests pass.
 func TestHub_UsedTokenIsReplacedWithoutBackoff(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withHubLock(spec{})
 		w.hub.start(request{kind: claim, locks: "a", duration: 5 * time.Second})

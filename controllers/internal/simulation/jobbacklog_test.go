@@ -38,6 +38,7 @@ func (s *scene) expectListed(want diagnosis.State) {
 // Each wait for the Job controller is only described for five minutes. Then list agrees with doctor that the lock is stuck,
 // and the advice is to check that controller.
 func TestJobBacklog_NormalForFiveMinutes(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		beforeStart bool
 		guest       bool
@@ -92,6 +93,7 @@ func (c *cluster) revokeAndFail(lock string) {
 
 // doctor finds an unrecorded end among more holders than it explains one by one.
 func TestJobBacklog_ManyHolders(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(spec{Capacity: new(int32(6))}, "a")
 		for range 5 {
@@ -111,6 +113,7 @@ func TestJobBacklog_ManyHolders(t *testing.T) {
 
 // If a revoked Job with a running pod is not suspended, DistLock's own controller is at fault.
 func TestJobBacklog_NoExcuseForStalledController(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.behind(request{kind: job, jobShape: withRetry, duration: 3 * time.Minute})
 		s.runFor(time.Second)

@@ -48,6 +48,7 @@ func (w *world) expectBlockedUntilEnd(waiter *request, pods ...*pod) {
 // The pod of a Job that has lost its hold blocks every slot. The Job later runs again with as many slots as it requests,
 // which the invariants check.
 func TestLostSlot_BlocksAllGrants(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		lost, waiter request
 		recreates    bool
@@ -80,6 +81,7 @@ func TestLostSlot_BlocksAllGrants(t *testing.T) {
 
 // If several Jobs have lost their holds, the last of their pods unblocks the lock.
 func TestLostSlot_SeveralJobs(t *testing.T) {
+	t.Parallel()
 	for _, reversed := range []bool{false, true} {
 		scenario(t, func(w *world) {
 			w.withLocks(fourSlots, "a")
@@ -99,6 +101,7 @@ func TestLostSlot_SeveralJobs(t *testing.T) {
 // A Job that has lost its hold is requeued, although the lock has no room for all slots. So its wait-timeout starts again, and
 // it does not fail for the time that it has been running.
 func TestLostSlot_WaitTimeoutStartsAgain(t *testing.T) {
+	t.Parallel()
 	for name, r := range map[string]request{
 		"one lock":        {locks: "a", timeout: 120},
 		"multi-lock Job":  {locks: "a,b", timeout: 120},
@@ -125,6 +128,7 @@ func TestLostSlot_WaitTimeoutStartsAgain(t *testing.T) {
 // A holder that still has its hold finishes undisturbed. An application's release hands all slots over to the Job that has
 // lost its hold, which must not start with them.
 func TestLostSlot_OtherHolderKeepsRunning(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a", "a,b"} {
 		t.Run(locks, func(t *testing.T) {
 			forKinds(t, allKinds, func(w *world, kind requestKind) {
@@ -146,6 +150,7 @@ func TestLostSlot_OtherHolderKeepsRunning(t *testing.T) {
 // While a healthy holder has a slot, the Job that has lost its hold gets none that doctor could diagnose. If its pod does not
 // terminate, doctor still names that pod, so that nobody revokes the healthy holder instead.
 func TestLostSlot_DoctorNamesPod(t *testing.T) {
+	t.Parallel()
 	for _, deleted := range []bool{false, true} {
 		simulate(t, 0, func(w *world) {
 			w.withLocks(fourSlots, "a")
@@ -174,6 +179,7 @@ func TestLostSlot_DoctorNamesPod(t *testing.T) {
 
 // A multi-lock request that holds a slot already does not start either. Its next grant could assign it another slot.
 func TestLostSlot_PartialHoldWaits(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a,b", "b,a"} {
 		forKinds(t, boundKinds, func(w *world, kind requestKind) {
 			w.local.createLock("b", spec{})
@@ -196,6 +202,7 @@ func TestLostSlot_PartialHoldWaits(t *testing.T) {
 
 // If a member's lock loses a hold, the hub keeps the slot assigned until the pod has ended.
 func TestLostSlot_AtMember(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{Slots: []string{"a1"}})
 		lost, pod := w.local.startSlowToStop(request{locks: "a"})
@@ -206,6 +213,7 @@ func TestLostSlot_AtMember(t *testing.T) {
 
 // Without slots, the pod takes only its own permits.
 func TestLostSlot_SemaphoreKeepsGranting(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(2))}, "a")
 		lost, pod := w.local.startSlowToStop(request{locks: "a"})
@@ -218,6 +226,7 @@ func TestLostSlot_SemaphoreKeepsGranting(t *testing.T) {
 
 // A Job that is running in a namespace which the lock does not allow can't delay a multi-lock request.
 func TestLostSlot_OtherTenantBlocksNothing(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.local.createLock("b", spec{})
 		w.withLocks(fourSlots, "a")
@@ -230,6 +239,7 @@ func TestLostSlot_OtherTenantBlocksNothing(t *testing.T) {
 
 // A multi-lock request does not wait for the watch to show that the pod of the previous holder has ended.
 func TestLostSlot_LaggingPodWatchBlocksNothing(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.local.createLock("b", spec{})
 		w.withLocks(spec{Slots: []string{"a1"}}, "a")
@@ -243,6 +253,7 @@ func TestLostSlot_LaggingPodWatchBlocksNothing(t *testing.T) {
 
 // A Job loses its hold while only its sidecar is still stopping. Its success counts, so its work is not repeated.
 func TestLostSlot_FinishedWorkCounts(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(fourSlots, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
@@ -255,6 +266,7 @@ func TestLostSlot_FinishedWorkCounts(t *testing.T) {
 
 // A sidecar that never stops delays the suspension of such a Job by no more than its grace period.
 func TestLostSlot_SidecarNeverStops(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(fourSlots, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Hour})

@@ -14,6 +14,7 @@ import (
 
 // With maxHoldPolicy Fail, a hung Job fails.
 func TestMaxHold_FailPolicy(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a", "a,b"} {
 		scenario(t, func(w *world) {
 			w.withLocks(spec{MaxHoldSeconds: new(int32(15)), MaxHoldPolicy: v1alpha1.MaxHoldFail}, "a")
@@ -29,6 +30,7 @@ func TestMaxHold_FailPolicy(t *testing.T) {
 
 // Without a maxHoldPolicy, a Job that may have run fails at maxHoldSeconds. Any other Job is requeued.
 func TestMaxHold_DefaultPolicy(t *testing.T) {
+	t.Parallel()
 	pause := func(_ *world, r *request) { r.editJob(func(j *batchv1.Job) { j.Spec.Parallelism = new(int32(0)) }) }
 	losePod := func(_ *world, r *request) {
 		r.obstacle = slowPull
@@ -73,6 +75,7 @@ func TestMaxHold_DefaultPolicy(t *testing.T) {
 
 // Work under an earlier hold does not fail a Job that has not started under its current one.
 func TestMaxHold_RanUnderEarlierHold(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{MaxHoldSeconds: new(int32(60))}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour, jobShape: jobShape{backoffLimit: 6}})
@@ -86,6 +89,7 @@ func TestMaxHold_RanUnderEarlierHold(t *testing.T) {
 
 // Neither does it fail a Job whose start under its current hold is rejected, although its status counts a pod of the earlier hold.
 func TestMaxHold_NotResumed(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		s := &scene{world: w}
 		w.withLocks(spec{MaxHoldSeconds: new(int32(30))}, "a")
@@ -108,6 +112,7 @@ func TestMaxHold_NotResumed(t *testing.T) {
 
 // The maxHoldSeconds of a hub acts like a local one. Requeue on either lock takes precedence, and then Fail.
 func TestMaxHold_AtHub(t *testing.T) {
+	t.Parallel()
 	const fail = v1alpha1.MaxHoldFail
 	for name, c := range map[string]struct {
 		hub, member  v1alpha1.MaxHoldPolicy
@@ -141,6 +146,7 @@ func TestMaxHold_AtHub(t *testing.T) {
 
 // The hub's limit fails a Job although the watches on the hub still show its claim as granted.
 func TestMaxHold_AtHubBehindStalledWatch(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{}, func(w *world) {
 		w.setLostAfter(60)
 		w.hub.editSpec("a", func(s *spec) { s.MaxHoldSeconds = new(int32(30)) })
@@ -157,6 +163,7 @@ func TestMaxHold_AtHubBehindStalledWatch(t *testing.T) {
 
 // A hub that gives no reason for a revocation, as 0.16.0 does, requeues even a Job without retries.
 func TestMaxHold_HubGivesNoReason(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{})
 		w.hub.editSpec("a", func(s *spec) { s.MaxHoldSeconds = new(int32(60)) })
@@ -174,6 +181,7 @@ func TestMaxHold_HubGivesNoReason(t *testing.T) {
 
 // A Job that was held back is requeued, even if the controller sees that only after the limit.
 func TestMaxHold_HeldBack(t *testing.T) {
+	t.Parallel()
 	for name, limited := range map[string]func(*world) *cluster{
 		"local": func(w *world) *cluster { withMutex(w); return w.local },
 		"hub":   func(w *world) *cluster { withHub(w); return w.hub },
@@ -197,6 +205,7 @@ func TestMaxHold_HeldBack(t *testing.T) {
 
 // The limit applies while pods can't be listed, and the Job then counts as having run.
 func TestMaxHold_PodsAreUnreadable(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{MaxHoldSeconds: new(int32(60))}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
@@ -209,6 +218,7 @@ func TestMaxHold_PodsAreUnreadable(t *testing.T) {
 
 // A replica that has seen a grant measures maxHoldSeconds itself, so a jump of the API server's clock stops no holder early.
 func TestMaxHold_StoredTimeLooksOld(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{MaxHoldSeconds: new(int32(100))}, "a")
 		holder := w.local.start(request{kind: claim, locks: "a", duration: 30 * time.Second})

@@ -13,6 +13,7 @@ import (
 
 // Waiters for a missing lock are counted until they leave.
 func TestMissingLock_WaitersCounted(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "ledger")
 		registry := prometheus.NewRegistry()
@@ -35,6 +36,7 @@ func TestMissingLock_WaitersCounted(t *testing.T) {
 
 // A replica that saw a lock missing does not report its claim as lost.
 func TestMissingLock_ClaimNotReportedLost(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{})
 		leader, reads := w.local.replicas[0], 0
@@ -60,6 +62,7 @@ func TestMissingLock_ClaimNotReportedLost(t *testing.T) {
 
 // A waiter for a missing lock in another namespace times out, however many others keep waiting for that lock.
 func TestMissingLock_GuestTimesOutBehindOthers(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{})
 		for range 5 {

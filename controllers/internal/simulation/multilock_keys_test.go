@@ -8,6 +8,7 @@ import (
 // A multi-lock request gets no local hold on a key that another cluster holds, although the key has not followed its
 // parent to the hub yet.
 func TestMultiLock_KeyIsBehindMovedParent(t *testing.T) {
+	t.Parallel()
 	for name, delayKey := range map[string]func(*cluster){
 		"update is rejected": func(c *cluster) { c.forbidLockWrites("denied by a policy") },
 		"watch has stalled":  func(c *cluster) { c.delayWatch("DistLock", time.Minute) },
@@ -30,6 +31,7 @@ func TestMultiLock_KeyIsBehindMovedParent(t *testing.T) {
 
 // A partial hold keeps a key from following its parent to a hub, so the request gives it up, and blocks no other lock.
 func TestMultiLock_ParentMovesDuringCollection(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.addHub()
 		w.local.createLock("b", spec{})
@@ -48,6 +50,7 @@ func TestMultiLock_ParentMovesDuringCollection(t *testing.T) {
 
 // A multi-lock request is served although the watches have missed a change to the parent of its key.
 func TestMultiLock_ParentChangesBehindStalledWatch(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.local.createLock("b", spec{})
 		w.withLocks(spec{PerKey: true}, "a")
@@ -60,6 +63,7 @@ func TestMultiLock_ParentChangesBehindStalledWatch(t *testing.T) {
 
 // A key outlives its deleted parent until the garbage collector removes it, and still serves a multi-lock request.
 func TestMultiLock_ParentOfKeyIsDeleted(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.local.createLock("b", spec{})
 		w.withLocks(spec{PerKey: true}, "a")

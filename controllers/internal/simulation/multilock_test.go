@@ -9,7 +9,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // delayRollback makes the leader acquire a, lose b to a program, and release a after the given delay. Meanwhile the
@@ -46,6 +45,7 @@ func delayRollback(w *world, kind requestKind, delay time.Duration) *request {
 
 // A late rollback does not release a lock that is in use.
 func TestMultiLock_LateRollback(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		both := delayRollback(w, kind, 20*time.Second)
 		if w.runUntil(time.Minute, func() bool { return len(w.local.lock("a").Status.Holders) == 0 }) {
@@ -56,6 +56,7 @@ func TestMultiLock_LateRollback(t *testing.T) {
 
 // A revocation stops a Job that started after an interrupted rollback.
 func TestMultiLock_RevokeAfterInterruptedRollback(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		both := delayRollback(w, job, 24*time.Hour)
 		both.editJob(func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(1)) }) // so that the revocation requeues it
@@ -67,6 +68,7 @@ func TestMultiLock_RevokeAfterInterruptedRollback(t *testing.T) {
 
 // Revoking a partial hold releases it.
 func TestMultiLock_RevokedPartialHold(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
@@ -82,6 +84,7 @@ func TestMultiLock_RevokedPartialHold(t *testing.T) {
 
 // A running multi-lock Job does not prevent other partial holds.
 func TestMultiLock_RunningJobDoesNotBlockPartialHolds(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "p", "q")
 		w.local.start(request{kind: job, locks: "p,q", ahead: 600, duration: 10 * time.Minute})
@@ -96,6 +99,7 @@ func TestMultiLock_RunningJobDoesNotBlockPartialHolds(t *testing.T) {
 
 // A restarted replica agrees on which request collects locks.
 func TestMultiLock_RestartedReplicaAgreesOnCollector(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: claim, locks: "a", duration: 2 * time.Minute})
@@ -117,6 +121,7 @@ func TestMultiLock_RestartedReplicaAgreesOnCollector(t *testing.T) {
 
 // A multi-lock request does not overtake a waiter that is not yet in the stored queue.
 func TestMultiLock_DoesNotOvertakeUnstoredWaiter(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.crashControllers()
@@ -139,6 +144,7 @@ func TestMultiLock_DoesNotOvertakeUnstoredWaiter(t *testing.T) {
 
 // Requests that name locks in opposite orders do not deadlock.
 func TestMultiLock_OppositeOrders(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "c")
 		for _, locks := range []string{"a,b", "b,a", "c,a,b", "b,c"} {
@@ -150,11 +156,12 @@ func TestMultiLock_OppositeOrders(t *testing.T) {
 
 // Blocked multi-lock waiters, however many, don't hide a later one whose locks are all free.
 func TestMultiLock_SkipsBlockedWaiters(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "pool", "busy", "idle")
 		w.local.start(request{kind: claim, locks: "busy", duration: 2 * time.Minute})
 		first := w.local.start(request{kind: claim, locks: "pool", duration: 10 * time.Second})
-		for range protocol.Limits.MultiLock {
+		for range w.limits.WithDefaults().MultiLock {
 			w.local.submit(request{kind: claim, locks: "pool,busy", timeout: 60})
 		}
 		w.runFor(2 * time.Second)
@@ -166,6 +173,7 @@ func TestMultiLock_SkipsBlockedWaiters(t *testing.T) {
 
 // A deleted Job releases all its locks after one grace period, not one period per lock.
 func TestMultiLock_DeletedJobHasOneGracePeriod(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b", "c")
 		holder := w.local.start(request{kind: job, locks: "a,b,c", duration: time.Hour, jobShape: jobShape{completions: 2}})
@@ -181,6 +189,7 @@ func TestMultiLock_DeletedJobHasOneGracePeriod(t *testing.T) {
 
 // A request gives up its partial hold when one of its locks is deleted.
 func TestMultiLock_UnsatisfiableRequestCollectsNothing(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "c")
 		w.local.start(request{kind: kind, locks: "a", duration: 10 * time.Second})
@@ -210,6 +219,7 @@ func expectServedOnBusyLocks(w *world, kind requestKind) {
 
 // A request with a timeout is served in time on busy locks, although an older request is collecting other locks.
 func TestMultiLock_ServedWithinTimeout(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "p", "q")
 		w.local.start(request{kind: claim, locks: "p", duration: 3 * time.Minute})
@@ -220,6 +230,7 @@ func TestMultiLock_ServedWithinTimeout(t *testing.T) {
 
 // An older request that is stuck on another lock does not keep a later one from collecting a lock that both name.
 func TestMultiLock_ServedPastStuckRequest(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "p")
 		w.local.start(request{kind: claim, locks: "p", duration: 3 * time.Minute})
@@ -231,6 +242,7 @@ func TestMultiLock_ServedPastStuckRequest(t *testing.T) {
 
 // A waiting request does not keep a lock from work that the holder of an earlier-named lock depends on.
 func TestMultiLock_NestedHolderDoesNotDeadlock(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "outer", "inner")
 		w.local.start(request{kind: job, locks: "inner", duration: 20 * time.Second})
@@ -245,6 +257,7 @@ func TestMultiLock_NestedHolderDoesNotDeadlock(t *testing.T) {
 
 // A request that waits for an exclusive lock takes no permit of a semaphore meanwhile, in whichever order it names them.
 func TestMultiLock_KeepsNoIdlePermit(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"busy,pool", "pool,busy"} {
 		t.Run(locks, func(t *testing.T) {
 			forKinds(t, allKinds, func(w *world, kind requestKind) {
@@ -264,6 +277,7 @@ func TestMultiLock_KeepsNoIdlePermit(t *testing.T) {
 
 // A request that waits for a lock's cooldown takes no permit of a semaphore meanwhile.
 func TestMultiLock_KeepsNoPermitDuringCooldown(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.local.createLock("pool", spec{Capacity: new(int32(1))})
 		w.withLocks(spec{MinHoldSeconds: 120}, "table")
@@ -279,6 +293,7 @@ func TestMultiLock_KeepsNoPermitDuringCooldown(t *testing.T) {
 
 // A permit that an older, stuck request has collected does not starve a later request for which there is still room.
 func TestMultiLock_ServedBesideCollectedPermit(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.local.createLock("pool", spec{Capacity: new(int32(2))})
 		w.local.createLock("full", spec{Capacity: new(int32(1))})
@@ -299,6 +314,7 @@ func TestMultiLock_ServedBesideCollectedPermit(t *testing.T) {
 
 // Revoking one lock of a running request marks its other holds, so that work nested under those stops too.
 func TestMultiLock_RevocationReachesEveryLock(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{MaxHoldPolicy: requeue}, "a", "b")
 		w.local.start(request{kind: kind, locks: "a,b", duration: time.Minute})

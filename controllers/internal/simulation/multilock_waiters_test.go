@@ -15,6 +15,7 @@ import (
 
 // A script that loses one of its holds keeps the other locks until it has stopped.
 func TestMultiLock_ScriptLosesOneHold(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		script := w.local.start(request{kind: claim, locks: "a,b", duration: time.Minute})
@@ -30,6 +31,7 @@ func TestMultiLock_ScriptLosesOneHold(t *testing.T) {
 
 // An application that loses a partial hold keeps its claim, and with it its queue position.
 func TestMultiLock_ApplicationLosesPartialHold(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
@@ -45,6 +47,7 @@ func TestMultiLock_ApplicationLosesPartialHold(t *testing.T) {
 
 // The locks of a waiting claim do not keep overwriting each other's reason for waiting.
 func TestMultiLock_ReasonOfClaimSettles(t *testing.T) {
+	t.Parallel()
 	for name, block := range map[string]func(*cluster){
 		"missing lock": func(c *cluster) { c.deleteLock("b") },
 		"two pauses": func(c *cluster) {
@@ -69,6 +72,7 @@ func TestMultiLock_ReasonOfClaimSettles(t *testing.T) {
 
 // A claim that has given up is not granted by a replica whose cache still shows it as waiting.
 func TestMultiLock_GaveUpBehindStalledWatch(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: job, locks: "a", duration: 10 * time.Second})
@@ -86,6 +90,7 @@ func TestMultiLock_GaveUpBehindStalledWatch(t *testing.T) {
 // A replica that knows a request only from its partial hold cannot see the earlier waiters either, and must not overtake
 // them.
 func TestMultiLock_PartialHoldBehindStalledWatch(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.delayWatch("LockClaim", 20*time.Second)
@@ -99,6 +104,7 @@ func TestMultiLock_PartialHoldBehindStalledWatch(t *testing.T) {
 
 // An earlier waiter from a namespace that a lock does not allow keeps no multi-lock request waiting.
 func TestMultiLock_PassesDisallowedWaiter(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.queue(request{kind: claim, locks: "b", guest: true, timeout: 60})
@@ -108,6 +114,7 @@ func TestMultiLock_PassesDisallowedWaiter(t *testing.T) {
 
 // A request keeps its partial hold while another of its locks cannot be read.
 func TestMultiLock_OtherLockIsUnreadable(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
@@ -136,12 +143,13 @@ func (c *cluster) failLiveReads(name string) (restore func()) {
 
 // Neither blocked nor invalid requests hide a later one whose locks are all free, however many they are.
 func TestMultiLock_FreeRequestBeyondLimit(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
-		protocol.Limits.MultiLock = 2
+		w.setLimits(protocol.Limits{MultiLock: 2})
 		w.withLocks(spec{}, "a", "b", "busy")
 		w.local.start(request{kind: claim, locks: "busy", duration: time.Hour})
 		w.local.start(request{kind: claim, locks: "b", duration: 20 * time.Second})
-		for range protocol.Limits.MultiLock {
+		for range w.limits.MultiLock {
 			w.local.queue(request{kind: claim, locks: "a,b,busy"})
 		}
 		invalid := w.local.submit(request{kind: job, locks: "a,b"})
@@ -153,10 +161,11 @@ func TestMultiLock_FreeRequestBeyondLimit(t *testing.T) {
 
 // Older requests that cannot collect their locks do not starve a later one, however many they are.
 func TestMultiLock_CollectorBeyondLimit(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
-		protocol.Limits.MultiLock = 2
+		w.setLimits(protocol.Limits{MultiLock: 2})
 		w.withLocks(spec{}, "a", "b")
-		for range protocol.Limits.MultiLock {
+		for range w.limits.MultiLock {
 			w.local.queue(request{kind: claim, locks: "a,b,missing", ahead: 600})
 		}
 		expectServedOnBusyLocks(w, claim)
@@ -165,6 +174,7 @@ func TestMultiLock_CollectorBeyondLimit(t *testing.T) {
 
 // A request that has waited long enough queues behind an older multi-lock holder, so later waiters do not overtake it.
 func TestMultiLock_QueuesBehindOlderHolder(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: job, locks: "a,b", ahead: 1200, duration: 20 * time.Second})
@@ -177,6 +187,7 @@ func TestMultiLock_QueuesBehindOlderHolder(t *testing.T) {
 
 // An older request that is still letting others pass does not keep one with a timeout from collecting its locks.
 func TestMultiLock_ServedPastPatientRequest(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.local.createLock("pool", spec{Capacity: new(int32(1))})
 		w.withLocks(spec{}, "a", "b")
@@ -191,6 +202,7 @@ func TestMultiLock_ServedPastPatientRequest(t *testing.T) {
 
 // A request whose locks are free only in the caches does not hide a later one.
 func TestMultiLock_PassesRequestBlockedBehindStalledWatch(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a", "b", "c")
 		w.local.delayWatch("DistLock", 10*time.Minute)

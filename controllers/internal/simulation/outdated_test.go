@@ -14,6 +14,7 @@ import (
 
 // A run whose CronJob has changed starts with a warning. With the advised annotation, it fails instead.
 func TestOutdated_RunAfterDeploy(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a", "a,b"} {
 		scenario(t, func(w *world) {
 			s := &scene{world: w}
@@ -36,6 +37,7 @@ func TestOutdated_RunAfterDeploy(t *testing.T) {
 
 // While its CronJob can't be read, a run starts unless it has if-outdated: Fail.
 func TestOutdated_UnreadableCronJob(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		run := request{kind: job, locks: "a", cronJob: w.local.createCronJob("cron", "a")}
@@ -51,6 +53,7 @@ func TestOutdated_UnreadableCronJob(t *testing.T) {
 
 // doctor and the metrics report a backlog, until their two remedies have been followed.
 func TestBacklog_ReportedAndCleared(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		s := &scene{world: w}
 		s.behind(request{kind: claim, duration: 10 * time.Minute})
@@ -72,6 +75,7 @@ func TestBacklog_ReportedAndCleared(t *testing.T) {
 
 // A run is not compared with another CronJob that has the name of its own.
 func TestOutdated_RecreatedCronJob(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})

@@ -35,6 +35,7 @@ func (c *cluster) checkPause(l *v1alpha1.DistLock) {
 
 // A pause precedes waiters of any age and priority.
 func TestPause_PrecedesAllWaiters(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{Capacity: new(int32(1))}, "a")
 		holder := w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
@@ -51,6 +52,7 @@ func TestPause_PrecedesAllWaiters(t *testing.T) {
 
 // A timed pause ends on time, despite maxHoldSeconds and a restart.
 func TestPause_TimedEnd(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MaxHoldSeconds: new(int32(15))}, "a")
 		w.local.pauseLock("a", 10*time.Minute)
@@ -67,6 +69,7 @@ func TestPause_TimedEnd(t *testing.T) {
 
 // Every waiting claim shows the reason, and only during the pause.
 func TestPause_ReasonOnWaitingClaims(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
@@ -87,6 +90,7 @@ func TestPause_ReasonOnWaitingClaims(t *testing.T) {
 
 // Resuming a lock starts no cooldown.
 func TestPause_NoCooldownAfterResume(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MinHoldSeconds: 60}, "a")
 		pause := w.local.pauseLock("a", 0)
@@ -99,6 +103,7 @@ func TestPause_NoCooldownAfterResume(t *testing.T) {
 // A multi-lock request gives up its partial hold of a paused lock, so it does not start during the pause. It starts afterwards,
 // before a later waiter. A request that has started keeps its locks.
 func TestPause_EndsPartialHold(t *testing.T) {
+	t.Parallel()
 	for _, requester := range []request{{kind: job}, {kind: claim}, {kind: program}} {
 		scenario(t, func(w *world) {
 			w.withLocks(spec{}, "a", "b")

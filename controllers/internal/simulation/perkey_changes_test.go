@@ -45,6 +45,7 @@ func (c *cluster) allowLockWrites() {
 
 // While a key cannot be created, a script waits until its timeout. An application fails at once, but only at a limit.
 func TestPerKey_CreationIsForbidden(t *testing.T) {
+	t.Parallel()
 	for message, want := range map[string]string{"denied by a policy": v1alpha1.ReasonLockNotFound, "exceeded quota: locks": v1alpha1.ReasonTooManyKeys} {
 		t.Run(message, func(t *testing.T) {
 			simulate(t, 0, func(w *world) {
@@ -64,6 +65,7 @@ func TestPerKey_CreationIsForbidden(t *testing.T) {
 
 // An uninstall, which deletes the keys and prevents new ones, stops no running Job.
 func TestPerKey_UninstallSparesRunningJob(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{PerKey: true}, "a")
 		holder := w.local.start(request{kind: job, locks: "a.1", duration: time.Hour})
@@ -77,6 +79,7 @@ func TestPerKey_UninstallSparesRunningJob(t *testing.T) {
 
 // A waiter still times out while a policy keeps its key from following the parent.
 func TestPerKey_UpdateIsForbidden(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{PerKey: true}, "a")
 		w.local.complete(request{kind: claim, locks: "a.1"})
@@ -88,6 +91,7 @@ func TestPerKey_UpdateIsForbidden(t *testing.T) {
 
 // A key that outlasts its parent is still handed over.
 func TestPerKey_ParentIsDeleted(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{PerKey: true}, "a")
 		w.local.start(request{kind: claim, locks: "a.1", duration: 5 * time.Second})
@@ -98,6 +102,7 @@ func TestPerKey_ParentIsDeleted(t *testing.T) {
 
 // A namespace that the parent no longer allows gets no key, although the caches still have the earlier parent.
 func TestPerKey_NamespaceRemovedBehindStalledWatch(t *testing.T) {
+	t.Parallel()
 	for _, key := range []string{"a.used", "a.new"} {
 		t.Run(key, func(t *testing.T) {
 			simulate(t, 0, func(w *world) {
@@ -119,6 +124,7 @@ func TestPerKey_NamespaceRemovedBehindStalledWatch(t *testing.T) {
 
 // A key that has followed its parent to a hub also follows it back. Otherwise two locks would protect the same key.
 func TestPerKey_FollowsParentBackFromHub(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.addHub()
 		w.withLocks(spec{PerKey: true}, "a")
@@ -134,6 +140,7 @@ func TestPerKey_FollowsParentBackFromHub(t *testing.T) {
 
 // A new key at a hub accepts the hub's tokens, even if its local parent has a greater one.
 func TestPerKey_HubKeyIgnoresLocalParentToken(t *testing.T) {
+	t.Parallel()
 	hubScenario(t, spec{PerKey: true}, func(w *world) {
 		w.local.raise("a", 1_000_000)
 		w.local.start(request{kind: claim, locks: "a.1"})
@@ -142,6 +149,7 @@ func TestPerKey_HubKeyIgnoresLocalParentToken(t *testing.T) {
 
 // A busy key obeys its parent's lower capacity. Its holder keeps running.
 func TestPerKey_FollowsLoweredCapacity(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{PerKey: true, Capacity: new(int32(3))}, "a")
 		holder := w.local.start(request{kind: kind, locks: "a.1", duration: time.Minute})
@@ -155,6 +163,7 @@ func TestPerKey_FollowsLoweredCapacity(t *testing.T) {
 
 // A key gets slots only when it is free. Until then it grants nothing although it has room, not even directly by a client.
 func TestPerKey_DrainsForSlots(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a.1", "b,a.1"} {
 		forKinds(t, allKinds, func(w *world, kind requestKind) {
 			w.local.createLock("b", spec{})
@@ -172,6 +181,7 @@ func TestPerKey_DrainsForSlots(t *testing.T) {
 
 // A draining key tells its waiters why, and grants again if the change to its parent is undone.
 func TestPerKey_DrainIsUndone(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{PerKey: true, Capacity: new(int32(2)), Remember: 5}, "a")
 		w.local.start(request{kind: claim, locks: "a.1", duration: time.Minute})
@@ -189,6 +199,7 @@ func TestPerKey_DrainIsUndone(t *testing.T) {
 
 // An edited key keeps serving if a policy only keeps the controller from detaching it.
 func TestPerKey_RecordIsForbidden(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a.1", "a.1,b"} {
 		simulate(t, 0, func(w *world) {
 			w.withLocks(spec{PerKey: true}, "a")
@@ -203,6 +214,7 @@ func TestPerKey_RecordIsForbidden(t *testing.T) {
 
 // doctor quotes the rejection of a key's update, also to a multi-lock Job, which has no position in the key's queue.
 func TestPerKey_RejectedUpdateIsReported(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a.1", "b,a.1"} {
 		scenario(t, func(w *world) {
 			s := &scene{world: w}

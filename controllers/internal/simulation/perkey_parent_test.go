@@ -15,6 +15,7 @@ import (
 
 // A namespace that a lock does not allow can't create its keys.
 func TestPerKey_DisallowedNamespaceCreatesNoKey(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{PerKey: true}, "a")
 		w.local.queue(request{kind: claim, locks: "a.1", guest: true})
@@ -24,6 +25,7 @@ func TestPerKey_DisallowedNamespaceCreatesNoKey(t *testing.T) {
 
 // A key whose update is rejected grants nothing to a namespace that its parent no longer allows.
 func TestPerKey_NoGrantWhileBehindParent(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{PerKey: true, AllowedNamespaces: []string{guestNamespace}}, "a")
 		w.local.complete(request{kind: claim, locks: "a.1"})
@@ -40,6 +42,7 @@ func TestPerKey_NoGrantWhileBehindParent(t *testing.T) {
 
 // A request for a key starts as soon as its parent is created, or begins to allow keys.
 func TestPerKey_ParentArrivesLater(t *testing.T) {
+	t.Parallel()
 	for _, exists := range []bool{false, true} {
 		withOneReplica(t, func(w *world) {
 			if exists {
@@ -60,6 +63,7 @@ func TestPerKey_ParentArrivesLater(t *testing.T) {
 
 // An idle key stops allowing a namespace with its parent, because a client reads only the key.
 func TestPerKey_IdleKeyFollowsParent(t *testing.T) {
+	t.Parallel()
 	for _, perKey := range []bool{true, false} {
 		withOneReplica(t, func(w *world) {
 			w.withLocks(spec{PerKey: true, AllowedNamespaces: []string{guestNamespace}}, "a")
@@ -73,6 +77,7 @@ func TestPerKey_IdleKeyFollowsParent(t *testing.T) {
 // A parent is not granted, alone or with another lock, which it does not block. Its keys are. The waiter starts once the lock
 // is no longer a parent.
 func TestPerKey_ParentIsNotGranted(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a", "b,a"} {
 		forKinds(t, boundKinds, func(w *world, kind requestKind) {
 			s := &scene{world: w}
@@ -94,6 +99,7 @@ func TestPerKey_ParentIsNotGranted(t *testing.T) {
 
 // The claims that were waiting for a missing lock learn that it is a parent, and the metric keeps counting all of them.
 func TestPerKey_MissingLockBecomesParent(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.startControllers()
 		var last *request
@@ -113,6 +119,7 @@ func TestPerKey_MissingLockBecomesParent(t *testing.T) {
 
 // A stored parent can have a holder, which keeps its hold, and which doctor names. It hands the lock over to nobody.
 func TestPerKey_HolderOfNewParent(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		s := &scene{world: w}
 		s.lock(spec{}, "a")
@@ -130,6 +137,7 @@ func TestPerKey_HolderOfNewParent(t *testing.T) {
 
 // A multi-lock request gives up the locks that it has collected when another of its locks becomes a parent.
 func TestPerKey_ParentDuringCollection(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: claim, locks: "b", duration: 5 * time.Second})
@@ -145,6 +153,7 @@ func TestPerKey_ParentDuringCollection(t *testing.T) {
 
 // A member does not pass a request for a parent on to its hub, where that request would block the other clusters.
 func TestPerKey_ParentInMember(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withHubLock(spec{})
 		w.local.editSpec("a", func(s *spec) { s.PerKey = true })
@@ -155,6 +164,7 @@ func TestPerKey_ParentInMember(t *testing.T) {
 
 // A Job that is resumed without a hold is suspended, also if it names a parent.
 func TestPerKey_JobRunsWithoutParent(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{PerKey: true}, "a")
 		intruder := w.local.submit(request{kind: job, locks: "a"})
@@ -168,6 +178,7 @@ func TestPerKey_JobRunsWithoutParent(t *testing.T) {
 
 // A key that was stored with a user's settings loses only its owner, and is kept. Its unedited sibling is deleted as idle.
 func TestPerKey_EditedKeyIsDetached(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{PerKey: true, Capacity: new(int32(3))}, "a")
 		w.local.complete(request{kind: claim, locks: "a.edited"})
@@ -187,6 +198,7 @@ func TestPerKey_EditedKeyIsDetached(t *testing.T) {
 // While a policy keeps the controller from detaching an edited key, that key is granted with its own settings, and is not
 // deleted as idle.
 func TestPerKey_DetachingIsRejected(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{PerKey: true, Capacity: new(int32(3))}, "a")
 		w.local.complete(request{kind: claim, locks: "a.1"})
@@ -209,6 +221,7 @@ func TestPerKey_DetachingIsRejected(t *testing.T) {
 
 // A key that an application holds has no request, and still follows a recreated parent at once, because clients read only the key.
 func TestPerKey_RecreatedParent(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{PerKey: true, Capacity: new(int32(3))}, "a")
 		w.local.complete(request{kind: claim, locks: "a.1"})

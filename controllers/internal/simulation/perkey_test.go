@@ -13,6 +13,7 @@ import (
 
 // Existing keys follow their parent to a hub.
 func TestPerKey_FollowsParentToHub(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.addHub()
 		w.withLocks(spec{PerKey: true, Remember: 5}, "a")
@@ -25,6 +26,7 @@ func TestPerKey_FollowsParentToHub(t *testing.T) {
 
 // Allowing a namespace wakes its waiters for new and existing keys.
 func TestPerKey_NamespaceAllowed(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{PerKey: true}, "a")
 		w.local.complete(request{kind: kind, locks: "a.old"})
@@ -38,6 +40,7 @@ func TestPerKey_NamespaceAllowed(t *testing.T) {
 
 // A removed namespace gets no new grant on an existing key.
 func TestPerKey_NamespaceRemoved(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{PerKey: true, AllowedNamespaces: []string{guestNamespace}}, "a")
 		holder := w.local.start(request{kind: kind, locks: "a.1", guest: true, duration: 20 * time.Second})
@@ -86,6 +89,7 @@ func (w *world) createKeyLate(stall time.Duration) {
 
 // The first token of a key that was created late exceeds those of its predecessor, which the invariants check.
 func TestPerKey_LateCreation(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a.1", "a.1,b", "b,a.1"} {
 		for _, stall := range []time.Duration{0, 30 * time.Second} {
 			t.Run(fmt.Sprintf("%s,stall=%s", locks, stall), func(t *testing.T) {
@@ -101,6 +105,7 @@ func TestPerKey_LateCreation(t *testing.T) {
 
 // A new key is granted without delay while the watches on locks have stalled. The caches lack the parent's token, and the key.
 func TestPerKey_FirstGrantDoesNotWaitForCache(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{PerKey: true}, "a")
 		for _, r := range w.local.replicas {
@@ -115,6 +120,7 @@ func TestPerKey_FirstGrantDoesNotWaitForCache(t *testing.T) {
 // A key that exists is served as usual while the caches lack it, even if no further key fits. No replica tries to create it,
 // because a quota counts a failed creation too.
 func TestPerKey_ExistingKeyMissingFromCache(t *testing.T) {
+	t.Parallel()
 	for name, maxKeys := range map[string]int{"below the limit": 100, "at the limit": 1} {
 		t.Run(name, func(t *testing.T) {
 			forKinds(t, boundKinds, func(w *world, kind requestKind) {
@@ -146,6 +152,7 @@ func TestPerKey_ExistingKeyMissingFromCache(t *testing.T) {
 
 // A new key has the current settings of its parent, although the caches still have the earlier ones.
 func TestPerKey_CreatedFromCurrentParent(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{PerKey: true}, "a")
 		for _, r := range w.local.replicas {
@@ -162,6 +169,7 @@ func TestPerKey_CreatedFromCurrentParent(t *testing.T) {
 // The parent saves a token while the creation of a key is in flight, and the caches show neither. The key's first holder
 // must still get a greater token, or a fenced resource would reject its writes.
 func TestPerKey_ParentRaisedBehindStalledCache(t *testing.T) {
+	t.Parallel()
 	const savedToken = 1_000_000
 	for _, locks := range []string{"a.1", "b,a.1"} {
 		t.Run(locks, func(t *testing.T) {
@@ -193,6 +201,7 @@ func TestPerKey_ParentRaisedBehindStalledCache(t *testing.T) {
 
 // A free key is kept for the multi-lock request that waits for it, which might not get it back at the limit on keys.
 func TestPerKey_RequestedKeyIsKept(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.keyRetention = 10 * time.Second
 		w.local.createLock("b", spec{})
@@ -207,6 +216,7 @@ func TestPerKey_RequestedKeyIsKept(t *testing.T) {
 
 // A held key is never deleted, even if its retention has passed by the end of the reconcile that finds it in use.
 func TestPerKey_HeldKeyOutlastsRetention(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.keyRetention = -time.Nanosecond // virtual time does not advance between two statements
 		w.withLocks(spec{PerKey: true}, "a")

@@ -16,6 +16,7 @@ func (r *request) setAhead(ahead time.Duration) {
 
 // Raising or lowering the priority of a waiting Job reorders the queue, however long the Job has waited.
 func TestPriority_ChangedWhileWaiting(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		hub, lowered bool
 		waited       time.Duration

@@ -26,6 +26,7 @@ var quietFeatures = sets.New(
 // While nothing changes, the controller writes only what docs/reference/controller.md lists as periodic, whatever state
 // the requests are in.
 func TestRandomSchedules_QuietWhileNothingChanges(t *testing.T) {
+	t.Parallel()
 	// A yield revokes, requeues and releases, and then grants and starts, on up to three locks or at a hub.
 	const writesPerYield = 40
 	forSeeds(t, func(w *world) {

@@ -3,7 +3,6 @@ package simulation
 import (
 	"flag"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -19,7 +18,7 @@ var (
 
 // Random schedules keep every invariant.
 func TestRandomSchedules_Invariants(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the live heap is tiny
+	t.Parallel()
 	covered, failures := coverage{}, 0
 	for seed := *firstSeed; seed < *firstSeed+*seeds && failures < *maxFailures; seed++ {
 		if simulate(t, seed, func(w *world) { covered.add(randomSchedule(w)) }).failure != "" {
@@ -35,6 +34,7 @@ func TestRandomSchedules_Invariants(t *testing.T) {
 
 // The same seed replays the same schedule.
 func TestSeed_ReplaysExactly(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(10) {
 		schedule := func(w *world) { randomSchedule(w) }
 		if !slices.Equal(simulate(t, seed, schedule).trace, simulate(t, seed, schedule).trace) {
@@ -70,7 +70,6 @@ func (c coverage) report() (text string, missing [][2]string) {
 // forSeeds checks a property in a fifth of the schedules of a short run, and in all those of a long one.
 func forSeeds(t *testing.T, property func(*world)) {
 	t.Helper()
-	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	count := *seeds
 	if count < 1000 {
 		count = max(count/5, 1)

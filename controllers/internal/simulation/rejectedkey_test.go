@@ -57,6 +57,7 @@ func quotes(text any, key string) bool { return strings.Contains(fmt.Sprint(text
 
 // A claim and doctor quote the rejection of a key until that key exists. The claim keeps waiting, and is not rewritten.
 func TestRejectedKey_Quoted(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		locks      string
 		leased     bool
@@ -96,6 +97,7 @@ func TestRejectedKey_Quoted(t *testing.T) {
 
 // A multi-lock claim quotes one rejected key, and the other once the first exists.
 func TestRejectedKey_TwoKeys(t *testing.T) {
+	t.Parallel()
 	for _, leased := range []bool{false, true} {
 		simulate(t, 0, func(w *world) {
 			w.withLocks(spec{PerKey: true}, "a")
@@ -118,6 +120,7 @@ func TestRejectedKey_TwoKeys(t *testing.T) {
 // A claim quotes the rejection only while the parent exists, although its reason stays the same. Other changes of its
 // message still cost no write.
 func TestRejectedKey_AfterMissingParent(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{})
 		w.local.rejectKeys("a.1")
@@ -138,6 +141,7 @@ func TestRejectedKey_AfterMissingParent(t *testing.T) {
 
 // doctor quotes the rejection from a Job too. A claim in another namespace does not learn it.
 func TestRejectedKey_JobAndGuest(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{PerKey: true}, "a")
 		o := w.local.observe()
@@ -153,6 +157,7 @@ func TestRejectedKey_JobAndGuest(t *testing.T) {
 
 // A limit on keys still ends an application's wait if a policy has rejected its key before.
 func TestRejectedKey_ThenLimitReached(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{PerKey: true}, "a")
 		w.local.rejectKeys("a.1")

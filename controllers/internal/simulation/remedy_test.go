@@ -652,6 +652,7 @@ var deadlock = blockage{
 // After more than an hour, describe, doctor and the Job itself name the cause of each blockage. Following the remedy
 // lets the Job run, with all invariants checked.
 func TestDiagnosis_EachBlockageAndItsRemedy(t *testing.T) {
+	t.Parallel()
 	all := slices.Concat(ordinaryWaits, missingLocks, rejectedRequests, brokenLocks, brokenHubs, []blockage{deadlock})
 	for _, b := range stuckHolders {
 		b.cause, b.finding = diagnosis.CauseHeld, diagnosis.HolderStuck
@@ -718,6 +719,7 @@ func (s *scene) expectInCronJob(cron *batchv1.CronJob, reason string) {
 
 // Runs that keep ending without having run are reported, and the remedy lets the next one run.
 func TestDiagnosis_RunsKeepEnding(t *testing.T) {
+	t.Parallel()
 	arrange := func(s *scene, run request, reason string) {
 		s.lock(spec{}, "a")
 		cron := s.addCronJob()
@@ -743,6 +745,7 @@ func TestDiagnosis_RunsKeepEnding(t *testing.T) {
 
 // A run that a cooldown has skipped is explained by that cooldown, and by the time that is left of it.
 func TestDiagnosis_RunSkippedInCooldown(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(spec{MinHoldSeconds: 1800}, "a")
 		cron := s.addCronJob()
@@ -765,6 +768,7 @@ func TestDiagnosis_RunSkippedInCooldown(t *testing.T) {
 
 // A run from before its CronJob changed its lock is reported until it is deleted.
 func TestDiagnosis_RunPredatesLock(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(spec{}, "a", "b")
 		old := s.local.start(request{kind: job, locks: "b", scheduled: true, duration: 30 * time.Minute})
@@ -777,6 +781,7 @@ func TestDiagnosis_RunPredatesLock(t *testing.T) {
 
 // The runs that wait for a misspelled lock are reported once after their CronJob is corrected, with one command.
 func TestDiagnosis_BacklogOfCorrectedCronJob(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(spec{}, "a")
 		s.block(request{locks: "typo", scheduled: true})
@@ -790,6 +795,7 @@ func TestDiagnosis_BacklogOfCorrectedCronJob(t *testing.T) {
 
 // Parallel pods that share a slot get a warning. With its remedy, there is a slot for each.
 func TestDiagnosis_PodsShareSlot(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(spec{Slots: []string{"a1", "a2", "a3"}}, "a")
 		parallel := request{locks: "a", duration: 30 * time.Minute, jobShape: jobShape{parallelism: 3, completions: 3}}
@@ -809,6 +815,7 @@ func TestDiagnosis_PodsShareSlot(t *testing.T) {
 
 // Permits without a capacity are pointed out. With a capacity, two such Jobs run together.
 func TestDiagnosis_PermitsWithoutCapacity(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(spec{}, "a")
 		s.local.complete(request{kind: job, locks: "a", permits: 2})
@@ -821,6 +828,7 @@ func TestDiagnosis_PermitsWithoutCapacity(t *testing.T) {
 
 // Revoking what a waiting multi-lock claim has collected frees that lock, so the user is not told to delete the claim.
 func TestRevoke_PartialHoldNeedsNoRemedy(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(spec{}, "a", "b")
 		s.local.start(request{kind: job, locks: "a", duration: 10 * time.Minute})
@@ -845,6 +853,7 @@ func TestRevoke_PartialHoldNeedsNoRemedy(t *testing.T) {
 
 // A Job that can't finish is described, and the next one starts without an intervention.
 func TestDiagnosis_PodUpdatesRejected(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.behind(request{kind: job, duration: 5 * time.Second, jobShape: jobShape{failures: 1}})
 		s.holder.controller.blockedUntil = s.now + time.Hour

@@ -16,6 +16,7 @@ import (
 // If a CronJob's runs start each pod within the start timeout, DistLock neither fails nor requeues any of them, whatever
 // is deployed meanwhile. With if-outdated: Fail, that holds for the deploys that keep the pod spec.
 func TestRandomSchedules_NoHarmToRunsThatStart(t *testing.T) {
+	t.Parallel()
 	forSeeds(t, func(w *world) {
 		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 0, 30, 150)), MaxHoldPolicy: pick(w, "", v1alpha1.MaxHoldFail)}
 		s.Capacity = new(pick[int32](w, 1, 1, 2))
@@ -64,6 +65,7 @@ func TestRandomSchedules_NoHarmToRunsThatStart(t *testing.T) {
 // Once its manifest is correct, each CronJob runs again without any other command. As docs/concepts/guarantees.md
 // states, that takes one start timeout for each broken pod spec, however many runs have it.
 func TestRandomSchedules_CorrectedCronJobRunsAgain(t *testing.T) {
+	t.Parallel()
 	forSeeds(t, func(w *world) {
 		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 0, 10, 60, 150)), MaxHoldSeconds: nonZero(pick[int32](w, 0, 0, 0, 100, 400))}
 		s.MaxHoldPolicy = pick(w, "", "", v1alpha1.MaxHoldFail)
@@ -117,6 +119,7 @@ func TestRandomSchedules_CorrectedCronJobRunsAgain(t *testing.T) {
 // Obstacles come and go, and deploys change the pod spec. A run fails as outdated only if it has been unable to start
 // for the start timeout, and still is.
 func TestRandomSchedules_NoRunFailsThatCouldStart(t *testing.T) {
+	t.Parallel()
 	forSeeds(t, func(w *world) {
 		s := spec{StartTimeoutSeconds: nonZero(pick[int32](w, 0, 20, 60, 150))}
 		run := request{locks: w.withRandomLocks(s), duration: pick(w, time.Second, 90*time.Second)}
@@ -156,6 +159,7 @@ func TestRandomSchedules_NoRunFailsThatCouldStart(t *testing.T) {
 
 // One replica can revoke a hold, and the other update its Job. The Job records the yield either way.
 func TestRandomSchedules_ReplicasAgreeOnYield(t *testing.T) {
+	t.Parallel()
 	forSeeds(t, func(w *world) {
 		w.withLocks(withStartTimeout(10), "a")
 		w.runFor(w.randomDuration(time.Second))

@@ -178,6 +178,7 @@ func (w *world) workThenLosePod(r *request) {
 
 // A lone Forbid CronJob needs no waiter to be repaired. Its run fails only after its pod has terminated.
 func TestRepair_LoneCronJob(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		broken request
 		// notBefore and within bound when the run fails, if its CronJob is corrected at once.
@@ -223,6 +224,7 @@ func (r *request) failedWith(reason, message string) bool {
 
 // A waiter that only has to wait is never failed, whatever its CronJob requests now.
 func TestRepair_BusyLockDoesNotCount(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.local.createLock("b", spec{})
 		w.withLocks(spec{PerKey: true}, "a")
@@ -236,10 +238,11 @@ func TestRepair_BusyLockDoesNotCount(t *testing.T) {
 
 // A run that can't be granted is checked even if it is far back in a long queue.
 func TestRepair_FarBackInQueue(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Minute})
-		w.local.submitRuns(2*protocol.Limits.StoredQueue+4, request{locks: "a"})
+		w.local.submitRuns(2*v1alpha1.MaxQueue+4, request{locks: "a"})
 		s := w.local.startSchedule("cron", request{locks: "a", once: "work"}, 1, time.Hour)
 		s.stopped = true
 		w.runFor(2 * time.Minute)
@@ -251,6 +254,7 @@ func TestRepair_FarBackInQueue(t *testing.T) {
 // The waiting runs with the pod spec of an outdated holder fail with it, and never get a pod. Those with another pod spec
 // and manual runs get their turn. That also holds if the lock's limit fails the holder, and across a restart.
 func TestRepair_BacklogFailsWithHolder(t *testing.T) {
+	t.Parallel()
 	for _, s := range []spec{{}, {MaxHoldSeconds: new(int32(600)), MaxHoldPolicy: v1alpha1.MaxHoldFail}} {
 		scenario(t, func(w *world) {
 			w.withLocks(s, "a")
@@ -278,6 +282,7 @@ func TestRepair_BacklogFailsWithHolder(t *testing.T) {
 
 // An outdated holder lets waiters pass even if admission rejects the failure of every run in a long backlog.
 func TestRepair_RejectedBacklogDoesNotKeepHold(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
 		cron := w.local.createCronJob("cron", "a")
@@ -292,6 +297,7 @@ func TestRepair_RejectedBacklogDoesNotKeepHold(t *testing.T) {
 
 // A run gets the whole start timeout after its pod's scheduling gates are removed, also from a replica that starts later.
 func TestRepair_NotRightAfterGates(t *testing.T) {
+	t.Parallel()
 	for _, next := range []obstacle{slowPull, noNode, busyScheduler} {
 		for _, restarts := range []bool{false, true} {
 			scenario(t, func(w *world) {
@@ -311,6 +317,7 @@ func TestRepair_NotRightAfterGates(t *testing.T) {
 
 // A paused run keeps its lock through a deploy. Afterwards it gets the whole start timeout, also from a new replica.
 func TestRepair_PausedRunKeepsLock(t *testing.T) {
+	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(withStartTimeout(60), "a")
 		cron := s.local.createCronJob("cron", "a")
@@ -332,6 +339,7 @@ func TestRepair_PausedRunKeepsLock(t *testing.T) {
 
 // maxHoldSeconds ends the hold of a paused run, which does not count as stuck.
 func TestRepair_PausedRunAtMaxHold(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{StartTimeoutSeconds: new(int32(20)), MaxHoldSeconds: new(int32(100))}, "a")
 		cron := w.local.createCronJob("cron", "a")
@@ -348,6 +356,7 @@ func TestRepair_PausedRunAtMaxHold(t *testing.T) {
 // With a deadline below the start timeout, each run of a corrected CronJob's backlog keeps the lock until its deadline.
 // The manual names three cures.
 func TestRepair_DeadlineBelowStartTimeout(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		spec                     spec
 		failsIfOutdated, command bool
@@ -378,6 +387,7 @@ func TestRepair_DeadlineBelowStartTimeout(t *testing.T) {
 
 // A deploy fails no run because a quota was full earlier.
 func TestRepair_RecoveredRunsStart(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		cron := w.local.createCronJob("cron", "a")
@@ -393,6 +403,7 @@ func TestRepair_RecoveredRunsStart(t *testing.T) {
 
 // The revocation of an outdated run is retried at once if it conflicts with the writes of other holders.
 func TestRepair_BusySemaphore(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(20))}, "a")
 		cron := w.local.createCronJob("cron", "a")
@@ -410,6 +421,7 @@ func TestRepair_BusySemaphore(t *testing.T) {
 
 // A run that loses its CronJob before it has failed is an ordinary Job.
 func TestRepair_OrphanedRun(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		cron := w.local.createCronJob("cron", "a")
@@ -426,6 +438,7 @@ func TestRepair_OrphanedRun(t *testing.T) {
 // A holder has no pod once it is suspended. A replica whose cache does not show the suspension yet must not conclude
 // that the holder is stuck, and fail the backlog.
 func TestRepair_StaleJobSparesBacklog(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		cron := w.local.createCronJob("cron", "a")
@@ -446,6 +459,7 @@ func TestRepair_StaleJobSparesBacklog(t *testing.T) {
 
 // A run that has long been slow to start is repaired as soon as its pod turns out to be broken.
 func TestRepair_SlowPodBreaksLater(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		cron := w.local.createCronJob("cron", "a")
@@ -459,6 +473,7 @@ func TestRepair_SlowPodBreaksLater(t *testing.T) {
 
 // A run whose key can't be created yet has no fault, so a change of its CronJob's lock does not fail it.
 func TestRepair_SparesRunWaitingForKey(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{PerKey: true}, "a")
 		w.intercept = func(_ *connection, op operation) error {
@@ -478,6 +493,7 @@ func TestRepair_SparesRunWaitingForKey(t *testing.T) {
 // A run that is too far back in the queue to be read loses its access to the lock. It must still fail once its CronJob has been
 // corrected, or no further run would be created.
 func TestRepair_UnreadRunBecomesDisallowed(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		holder     requestKind
 		guestAhead bool
@@ -489,7 +505,7 @@ func TestRepair_UnreadRunBecomesDisallowed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 0, func(w *world) {
-				protocol.Limits.StoredQueue = 1
+				w.setLimits(protocol.Limits{StoredQueue: 1})
 				w.singleReplica = !c.followerFirst
 				w.withLocks(spec{AllowedNamespaces: []string{guestNamespace}}, "a")
 				w.local.start(request{kind: c.holder, locks: "a", duration: time.Hour})
@@ -512,11 +528,12 @@ func TestRepair_UnreadRunBecomesDisallowed(t *testing.T) {
 
 // A multi-lock run that is too far back to be read is also repaired if one of its locks has become too small for it.
 func TestRepair_UnreadMultiLockRunExceedsCapacity(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
-		protocol.Limits.MultiLock = 2
+		w.setLimits(protocol.Limits{MultiLock: 2})
 		w.withLocks(spec{Capacity: new(int32(2))}, "a", "b")
 		w.local.start(request{kind: claim, locks: "a,b", mode: v1alpha1.Exclusive, duration: time.Hour})
-		w.local.submitRuns(protocol.Limits.MultiLock, request{locks: "a,b"})
+		w.local.submitRuns(w.limits.MultiLock, request{locks: "a,b"})
 		s := w.local.startSchedule("cron", request{locks: "a,b", permits: 2}, 1, time.Hour)
 		w.runFor(5 * time.Second)
 		w.local.editSpec("a", func(s *spec) { s.Capacity = new(int32(1)) })

@@ -34,6 +34,7 @@ func (w *world) expectRequests(what string, maxReads, maxWrites int) {
 // Starting a Job and handing its lock over cost two writes each, however many Jobs are waiting. In between, the
 // controllers send nothing.
 func TestRequestCount_Jobs(t *testing.T) {
+	t.Parallel()
 	for _, waiting := range []int{1, 100} {
 		scenario(t, func(w *world) {
 			w.withLocks(spec{}, "a")
@@ -54,6 +55,7 @@ func TestRequestCount_Jobs(t *testing.T) {
 
 // Clients hand a lock over themselves, so the controllers only refill the stored queue.
 func TestRequestCount_ClientsDrainQueue(t *testing.T) {
+	t.Parallel()
 	const waiting = 100
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
@@ -70,6 +72,7 @@ func TestRequestCount_ClientsDrainQueue(t *testing.T) {
 
 // A healthy scheduled run costs one read more than another Job, also if its CronJob was edited earlier.
 func TestRequestCount_ScheduledRun(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		cron := w.local.editCronJob(w.local.createCronJob("cron", "a"), changeImage)
@@ -81,6 +84,7 @@ func TestRequestCount_ScheduledRun(t *testing.T) {
 
 // Before its first grant, a new key costs a read that finds it missing and two reads of its parent. The second checks the token.
 func TestRequestCount_NewKey(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{PerKey: true}, "a")
 		w.local.submit(request{kind: kind, locks: "a.1", duration: 200 * time.Second})
@@ -90,6 +94,7 @@ func TestRequestCount_NewKey(t *testing.T) {
 
 // The keys of a multi-lock request share one read of their parent. The reconcile of each key can attempt the grant.
 func TestRequestCount_KeysOfOneParent(t *testing.T) {
+	t.Parallel()
 	for _, locks := range []string{"a.1,a.2", "a.1,a.2,a.3,a.4,a.5,a.6,a.7,a.8"} {
 		withOneReplica(t, func(w *world) {
 			w.withLocks(spec{PerKey: true}, "a")

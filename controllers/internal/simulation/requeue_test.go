@@ -10,6 +10,7 @@ import (
 
 // A requeued Job goes behind a waiter whose creation time is ahead of the controller's clock.
 func TestRequeue_BehindWaiterFromFasterClock(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour, jobShape: jobShape{backoffLimit: 6}})
@@ -23,6 +24,7 @@ func TestRequeue_BehindWaiterFromFasterClock(t *testing.T) {
 
 // Before Kubernetes 1.36, the pod template of a Job with a start time is immutable. A requeued Job still runs again.
 func TestRequeue_ImmutableTemplate(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.keepsStartTime = true
 		w.withLocks(spec{}, "a")
@@ -40,6 +42,7 @@ func TestRequeue_ImmutableTemplate(t *testing.T) {
 
 // Revoking a healthy run does not cost its CronJob's next run its position.
 func TestRequeue_BacklogKeepsPosition(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		runs := w.local.submitRuns(2, request{locks: "a", cronJob: w.local.createCronJob("cron", "a"), duration: time.Hour})
@@ -51,6 +54,7 @@ func TestRequeue_BacklogKeepsPosition(t *testing.T) {
 
 // A stuck holder yields, although a policy rejects the update of its CronJob's waiting run.
 func TestRequeue_RejectedBacklog(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(withStartTimeout(10), "a")
 		run := request{kind: job, locks: "a", cronJob: w.local.createCronJob("cron", "a"), obstacle: badImage}
@@ -69,6 +73,7 @@ func TestRequeue_RejectedBacklog(t *testing.T) {
 
 // A revoked Job that is scaled to zero is touched too, so that a stalled Job controller acknowledges its suspension.
 func TestRequeue_StalledJobScaledToZero(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		s := &scene{world: w}
 		s.behindMissedPod(6)

@@ -15,6 +15,7 @@ import (
 
 // A Job that is already being requeued can still be failed.
 func TestRevoke_FailWhileRequeueing(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		hung := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
@@ -30,6 +31,7 @@ func TestRevoke_FailWhileRequeueing(t *testing.T) {
 
 // A Job that succeeds while it is being requeued is not granted the lock again.
 func TestRevoke_JobSucceedsWhileRequeueing(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.followerDelay = 0
 		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
@@ -57,6 +59,7 @@ func TestRevoke_JobSucceedsWhileRequeueing(t *testing.T) {
 
 // A lagging replica does not restore a revoked Job's earlier position.
 func TestRevoke_LaggingReplicaKeepsNewPosition(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
@@ -77,6 +80,7 @@ func TestRevoke_LaggingReplicaKeepsNewPosition(t *testing.T) {
 
 // The Job controller can count a failed pod after the revoked hold has ended, when the Job is waiting again.
 func TestRevoke_EvictedPodFailsJob(t *testing.T) {
+	t.Parallel()
 	for name, r := range map[string]request{
 		"alone":      {locks: "a"},
 		"multi-lock": {locks: "a,b"},
@@ -116,6 +120,7 @@ func TestRevoke_EvictedPodFailsJob(t *testing.T) {
 
 // A revoked Job is stopped even if its pods keep succeeding faster than the Job controller counts them.
 func TestRevoke_PodsKeepSucceeding(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		busy := w.local.start(request{kind: job, locks: "a", duration: 50 * time.Millisecond, jobShape: jobShape{parallelism: 3, completions: 90}})
@@ -130,6 +135,7 @@ func TestRevoke_PodsKeepSucceeding(t *testing.T) {
 
 // A Job that a policy keeps from finishing releases its lock after the grace period for late pods.
 func TestJobRelease_DecidedButUnfinished(t *testing.T) {
+	t.Parallel()
 	for name, shape := range map[string]jobShape{"failed": {failures: 1}, "succeeded": {}} {
 		t.Run(name, func(t *testing.T) {
 			scenario(t, func(w *world) {
@@ -148,6 +154,7 @@ func TestJobRelease_DecidedButUnfinished(t *testing.T) {
 // A pod with the Job's label but no lock annotation delays the release. Its termination triggers no reconcile, so the
 // lock must be polled.
 func TestJobRelease_PodWithoutTheLockAnnotation(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: 2 * time.Minute})
@@ -160,6 +167,7 @@ func TestJobRelease_PodWithoutTheLockAnnotation(t *testing.T) {
 
 // A revoked Job is stopped even if its node is lost after the work has ended, so that its pod never terminates.
 func TestRevoke_SidecarNeverStops(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: time.Second, jobShape: jobShape{sidecarStop: 2 * time.Minute}})
@@ -173,6 +181,7 @@ func TestRevoke_SidecarNeverStops(t *testing.T) {
 
 // Revoking one holder of a semaphore passes on its permit, and leaves the other holder alone.
 func TestRevoke_OneSharedHolder(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MaxHoldPolicy: requeue, Capacity: new(int32(2))}, "a")
 		revoked := w.local.start(request{kind: job, locks: "a", duration: 2 * time.Minute})
@@ -188,6 +197,7 @@ func TestRevoke_OneSharedHolder(t *testing.T) {
 
 // A replica whose cache still shows a revoked hold does not suspend the Job after it has acquired the lock again.
 func TestRevoke_StaleHoldSparesRestartedJob(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
 		restarted := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
@@ -204,6 +214,7 @@ func TestRevoke_StaleHoldSparesRestartedJob(t *testing.T) {
 
 // A replica whose cache has missed a revocation does not mark the claim as granted again.
 func TestRevoke_StaleHoldDoesNotRegrantClaim(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
@@ -223,6 +234,7 @@ func TestRevoke_StaleHoldDoesNotRegrantClaim(t *testing.T) {
 
 // A revocation fails a Job without retries that may have run, unless a lock has maxHoldPolicy Requeue. It requeues any other Job.
 func TestRevoke_WithoutRetries(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		job          request
 		policy       v1alpha1.MaxHoldPolicy // of the lock at which the hold is revoked

@@ -72,11 +72,13 @@ func deletedWhileDraining(t *testing.T, remove func(w *world, draining *request)
 
 // A Job that is deleted while its pod is terminating blocks the lock, even if no current replica has suspended it.
 func TestRunningWithoutLock_DeletedAfterFailover(t *testing.T) {
+	t.Parallel()
 	deletedWhileDraining(t, func(_ *world, draining *request) { draining.deleteJob(false) })
 }
 
 // The deleted Job blocks the lock although the Job watch has not delivered the deletion.
 func TestRunningWithoutLock_DeletedWhileWatchLags(t *testing.T) {
+	t.Parallel()
 	deletedWhileDraining(t, func(w *world, draining *request) {
 		for _, r := range w.local.liveReplicas() {
 			r.informers["Job"].busyUntil = w.now + time.Minute
@@ -87,6 +89,7 @@ func TestRunningWithoutLock_DeletedWhileWatchLags(t *testing.T) {
 
 // The deleted Job blocks the lock although only the stored queue still names it.
 func TestRunningWithoutLock_DeletedBeforeRestart(t *testing.T) {
+	t.Parallel()
 	deletedWhileDraining(t, func(w *world, draining *request) {
 		draining.deleteJob(false)
 		w.runFor(time.Second)
@@ -97,6 +100,7 @@ func TestRunningWithoutLock_DeletedBeforeRestart(t *testing.T) {
 
 // A Job that is running without its lock blocks it, even if its own request could never be granted.
 func TestRunningWithoutLock_UngrantableJobBlocks(t *testing.T) {
+	t.Parallel()
 	for name, drain := range map[string]func(*world){
 		"run-once work without remember": func(w *world) { w.local.drainWithoutLock(request{kind: job, locks: "a", once: "work"}) },
 		"namespace outside the scope": func(w *world) {
@@ -123,6 +127,7 @@ func TestRunningWithoutLock_UngrantableJobBlocks(t *testing.T) {
 // A Job that was resumed without its lock is suspended only after the Job controller has started it. Otherwise its old
 // Suspended condition would pass for proof that no pod is being created.
 func TestRunningWithoutLock_SuspendedAfterItsStart(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Hour})
@@ -137,6 +142,7 @@ func TestRunningWithoutLock_SuspendedAfterItsStart(t *testing.T) {
 
 // A Job that is suspended for running without its lock keeps its position, unless it has lost a slot.
 func TestRunningWithoutLock_KeepsPosition(t *testing.T) {
+	t.Parallel()
 	t.Run("resumed by a user", func(t *testing.T) {
 		withOneReplica(t, func(w *world) {
 			w.withLocks(spec{Slots: []string{"a1"}}, "a")

@@ -14,6 +14,7 @@ import (
 
 // A handover does not repeat finished work.
 func TestRunOnce_Handover(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{Remember: 10}, "a")
 		w.local.start(request{kind: program, locks: "a", once: "w", duration: 5 * time.Second})
@@ -23,6 +24,7 @@ func TestRunOnce_Handover(t *testing.T) {
 
 // A member does not repeat work that an application finished at the hub.
 func TestRunOnce_MemberSkipsWorkDoneAtHub(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{Remember: 10})
 		w.hub.start(request{kind: program, locks: "a", once: "w", duration: 5 * time.Second})
@@ -32,6 +34,7 @@ func TestRunOnce_MemberSkipsWorkDoneAtHub(t *testing.T) {
 
 // Shared claims run the same work once, and different work concurrently.
 func TestRunOnce_SharedClaims(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Remember: 10}, "a")
 		w.local.start(request{kind: program, locks: "a", duration: 5 * time.Second})
@@ -44,6 +47,7 @@ func TestRunOnce_SharedClaims(t *testing.T) {
 
 // Work is recorded if its claim is deleted while the controller is paused.
 func TestRunOnce_ClaimDeletedWhileControllerStalls(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Remember: 10}, "a")
 		w.local.start(request{kind: claim, locks: "a", once: "w", duration: 5 * time.Second, deletesClaimEarly: true})
@@ -57,6 +61,7 @@ func TestRunOnce_ClaimDeletedWhileControllerStalls(t *testing.T) {
 
 // Scheduled runs and named work do not evict each other's records.
 func TestRunOnce_SeparateRecordLimits(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Remember: 2}, "a")
 		for _, work := range []string{"schema-1", "report@60", "report@120", "report@180", "schema-1", "schema-2", "schema-3", "report@120"} {
@@ -70,6 +75,7 @@ func TestRunOnce_SeparateRecordLimits(t *testing.T) {
 
 // Orphaned scheduled runs do not count as the same work.
 func TestRunOnce_OrphanedScheduledRuns(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Remember: 10}, "a")
 		for _, tick := range []int64{60, 120, 120, 180} {
@@ -80,6 +86,7 @@ func TestRunOnce_OrphanedScheduledRuns(t *testing.T) {
 
 // Waiters for finished work do not hide the next waiter.
 func TestRunOnce_AlreadyDoneWaitersDoNotBlockQueue(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Remember: 10}, "a")
 		w.local.start(request{kind: claim, locks: "a", once: "w", duration: 10 * time.Second})
@@ -96,6 +103,7 @@ func TestRunOnce_AlreadyDoneWaitersDoNotBlockQueue(t *testing.T) {
 
 // Work that succeeds just as it is revoked is recorded.
 func TestRunOnce_SuccessRacesRevoke(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(20) {
 		simulate(t, seed, func(w *world) {
 			w.withLocks(spec{MaxHoldPolicy: requeue, Remember: 5}, "a")
@@ -111,6 +119,7 @@ func TestRunOnce_SuccessRacesRevoke(t *testing.T) {
 // A run whose scheduled time is recorded fails if another CronJob could have written the record, unless its own CronJob
 // declares that the work is shared. Otherwise it is deleted. The lock keeps serving in each case.
 func TestRunOnce_SharedName(t *testing.T) {
+	t.Parallel()
 	const (
 		named   = `and CronJob other also has distlock.dev/once: "nightly". If the CronJobs do the same work, annotate each with distlock.dev/if-done: Skip. Otherwise`
 		unnamed = "and a CronJob in another namespace also has"
@@ -161,6 +170,7 @@ func TestRunOnce_SharedName(t *testing.T) {
 
 // The same CronJob in another cluster is no reason to fail.
 func TestRunOnce_SameCronJobAtHub(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{Remember: 10})
 		run := request{kind: job, locks: "a", once: "nightly", scheduledTime: 3600}
@@ -173,6 +183,7 @@ func TestRunOnce_SameCronJobAtHub(t *testing.T) {
 
 // The controller follows changes of the CronJobs, and sends no request for them when it skips a run.
 func TestRunOnce_SkipUsesCachedCronJobs(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Remember: 10}, "a")
 		other := w.local.createShapedCronJob(cronJobShape{name: "other", once: "nightly"})
@@ -194,6 +205,7 @@ func TestRunOnce_SkipUsesCachedCronJobs(t *testing.T) {
 
 // A Job whose work is already done completes, so that a pipeline continues.
 func TestRunOnce_SkippedJobCompletes(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{Remember: 1}, "a")
 		w.local.complete(request{kind: job, locks: "a", once: "work"})
@@ -204,6 +216,7 @@ func TestRunOnce_SkippedJobCompletes(t *testing.T) {
 
 // A Job without a scheduled time completes, even if CronJobs share its run-once name.
 func TestRunOnce_SkippedJobIgnoresCronJobs(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{Remember: 1}, "a")
 		w.local.createShapedCronJob(cronJobShape{name: "first", once: "work"})
@@ -216,6 +229,7 @@ func TestRunOnce_SkippedJobIgnoresCronJobs(t *testing.T) {
 
 // A finished multi-lock Job that is edited does not record work which it has not done.
 func TestRunOnce_EditedMultiLockJob(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{Remember: 5}, "a", "b")
 		edited := w.local.start(request{kind: job, locks: "a,b", duration: 5 * time.Second})

@@ -98,7 +98,7 @@ func (g *generator) use(feature string, p float64) bool {
 func randomSchedule(w *world) sets.Set[string] {
 	g := newGenerator(w)
 	if g.use("small-limits", 1) {
-		protocol.Limits.Holders, protocol.Limits.StoredQueue, protocol.Limits.MultiLock = pick(w, 2, 3), pick(w, 2, 4), pick(w, 1, 2)
+		w.setLimits(protocol.Limits{Holders: pick(w, 2, 3), StoredQueue: pick(w, 2, 4), MultiLock: pick(w, 1, 2)})
 	}
 	w.keepsStartTime = g.use("before-1.36", 0.6)
 	if g.use("gate-outage", 1) {
@@ -113,7 +113,7 @@ func randomSchedule(w *world) sets.Set[string] {
 		requests, window = 3, 30*time.Second
 	}
 	if g.use("long-queue", 0.05) {
-		requests += 2 * protocol.Limits.StoredQueue
+		requests += 2 * w.limits.WithDefaults().StoredQueue
 	}
 	for range requests {
 		w.after(w.randomDuration(window), nil, g.submitRequest)

@@ -66,6 +66,7 @@ func (a *attempt) change(name string, transition func(protocol.State) (protocol.
 			continue
 		}
 		before := must(protocol.StateOf(l))
+		before.Limits = w.limits
 		next, err := transition(before)
 		if l.Status = next.Status; err != nil || !next.Differs(before) || a.api.Status().Update(w.ctx, l) == nil {
 			return next, err

@@ -55,7 +55,7 @@ func (c *cluster) startReplica() *replica {
 	live := &connection{cluster: c, process: r.process}
 	clients := &reconciler.Cluster{
 		Client: &connection{cluster: c, process: r.process, informers: r.informers}, Live: live,
-		Clock: offsetClock(w.clockOffset), Events: &clientevents.FakeRecorder{Events: w.events}, Elected: r.elected,
+		Clock: offsetClock(w.clockOffset), Events: &clientevents.FakeRecorder{Events: w.events}, Elected: r.elected, Limits: w.limits,
 	}
 	r.options = reconciler.Options{
 		Cluster: clients, Replica: reconciler.NewReplicaState(clients), Metrics: metrics.New(clients.Clock, clients.Leads), Scope: &scope.Scope{},

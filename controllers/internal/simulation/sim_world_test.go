@@ -68,6 +68,8 @@ type world struct {
 	singleReplica bool
 	keyRetention  time.Duration // of each replica; zero selects the default
 
+	limits protocol.Limits // of the replicas and the programs; change it with setLimits
+
 	clockOffset time.Duration // how far the clock of each new replica is ahead of the API server's
 	timeFails   bool          // requests for the API server's time fail
 }
@@ -90,8 +92,6 @@ type cluster struct {
 // simulate runs a scenario in a new world that has one cluster and no controller yet.
 func simulate(t *testing.T, seed uint64, scenario func(*world)) *world {
 	t.Helper()
-	limits := protocol.Limits
-	defer func() { protocol.Limits = limits }()
 	w := runWorld(t, seed, scenario)
 	if w.failure != "" {
 		t.Errorf("seed %d: %s\n%s", seed, w.failure, w.endOfTrace())
@@ -99,8 +99,7 @@ func simulate(t *testing.T, seed uint64, scenario func(*world)) *world {
 	return w
 }
 
-// runWorld is like simulate, but leaves the report of a failure to the caller. It does not restore protocol.Limits, so
-// parallel tests can call it.
+// runWorld is like simulate, but leaves the report of a failure to the caller.
 func runWorld(t *testing.T, seed uint64, scenario func(*world)) (w *world) {
 	t.Helper()
 	virtualtime.Run(t, func(t *testing.T) {
@@ -125,6 +124,16 @@ func (w *world) newCluster(name string, version int64) *cluster {
 	c.apiServer = apiServer{store: store{}, version: version, onChange: c.publish}
 	c.apply(change{object: &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "distlocks.distlock.dev", UID: types.UID(name)}}})
 	return c
+}
+
+// setLimits changes the limits of all current and future processes. The plugin keeps the defaults.
+func (w *world) setLimits(limits protocol.Limits) {
+	w.limits = limits
+	for _, c := range w.clusters() {
+		for _, r := range c.replicas {
+			r.options.Cluster.Limits = limits
+		}
+	}
 }
 
 func (w *world) addHub() { w.hub = w.newCluster("hub", 50_000) }

@@ -14,6 +14,7 @@ import (
 
 // Locks whose writes always conflict do not occupy all workers.
 func TestConflicts_OtherLocksAreServed(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.intercept = func(_ *connection, op operation) error {
@@ -45,6 +46,7 @@ func (w *world) slowDownJobWrites() {
 
 // While a long backlog is being failed, the lock's other requests are still served.
 func TestBacklog_FailingLeavesTimeForOthers(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(withStartTimeout(30), "a")
 		cron := w.local.createCronJob("cron", "a")
@@ -59,6 +61,7 @@ func TestBacklog_FailingLeavesTimeForOthers(t *testing.T) {
 
 // Storing why many Jobs are waiting does not hold up the lock's other requests.
 func TestWaitReason_ManyWritesLeaveTimeForOthers(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.local.createLock("a", spec{Capacity: new(int32(1))})
 		for range 30 {

@@ -7,6 +7,7 @@ import (
 
 // Removing the capacity while no controller is running admits one waiter at a time.
 func TestSpecChange_CapacityRemovedWithoutController(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(1))}, "a")
 		for range 4 {
@@ -21,6 +22,7 @@ func TestSpecChange_CapacityRemovedWithoutController(t *testing.T) {
 
 // Raising the capacity admits the next waiter immediately.
 func TestSpecChange_CapacityRaised(t *testing.T) {
+	t.Parallel()
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{Capacity: new(int32(1))}, "a")
 		w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
@@ -33,6 +35,7 @@ func TestSpecChange_CapacityRaised(t *testing.T) {
 
 // Removing the capacity keeps the Shared holds, and makes the waiters Exclusive.
 func TestSpecChange_CapacityRemoved(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{Capacity: new(int32(2))}, "a")
 		short := w.local.start(request{kind: kind, locks: "a", duration: 20 * time.Second})
@@ -51,6 +54,7 @@ func TestSpecChange_CapacityRemoved(t *testing.T) {
 
 // Adding a capacity keeps the Exclusive hold, and makes the waiters Shared.
 func TestSpecChange_CapacityAdded(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
@@ -65,6 +69,7 @@ func TestSpecChange_CapacityAdded(t *testing.T) {
 
 // The value of minHoldSeconds at the end of the hold applies, and lowering it shortens a cooldown.
 func TestSpecChange_MinHold(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{MinHoldSeconds: 600}, "a")
 		w.local.start(request{kind: kind, locks: "a", duration: 5 * time.Second})
@@ -80,6 +85,7 @@ func TestSpecChange_MinHold(t *testing.T) {
 
 // A changed maxHoldSeconds applies to the current hold, and counts from its start.
 func TestSpecChange_MaxHold(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MaxHoldSeconds: new(int32(60))}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Minute})

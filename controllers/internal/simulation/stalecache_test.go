@@ -67,6 +67,7 @@ func forEachReplica(t *testing.T, script func(w *world, kind requestKind, replic
 
 // A replica whose watch has missed the deletion of a waiter stops returning it to the queue, long before its turn.
 func TestStaleCache_DeletedWaiterLeavesQueue(t *testing.T) {
+	t.Parallel()
 	forEachReplica(t, func(w *world, kind requestKind, stale int) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
@@ -83,6 +84,7 @@ func TestStaleCache_DeletedWaiterLeavesQueue(t *testing.T) {
 
 // A waiter runs and ends, and one replica's watch shows none of it.
 func TestStaleCache_FinishedWaiterLeavesQueue(t *testing.T) {
+	t.Parallel()
 	forEachReplica(t, func(w *world, kind requestKind, stale int) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: 20 * time.Second})
@@ -97,6 +99,7 @@ func TestStaleCache_FinishedWaiterLeavesQueue(t *testing.T) {
 
 // Every replica has lost the deletion of a waiter. Each of them grants it the lock at most once.
 func TestStaleCache_LostDeletionOfWaiter(t *testing.T) {
+	t.Parallel()
 	blocksFor := map[requestKind]time.Duration{claim: 0, program: 20 * time.Second, job: time.Minute}
 	for _, locks := range []string{"a", "a,b"} {
 		t.Run(locks, func(t *testing.T) {
@@ -117,6 +120,7 @@ func TestStaleCache_LostDeletionOfWaiter(t *testing.T) {
 
 // Nothing contradicts the cache if every replica has lost the deletion of a holder. Each documented remedy ends the hold.
 func TestStaleCache_LostDeletionOfHolder(t *testing.T) {
+	t.Parallel()
 	for name, remedy := range map[string]func(*cluster){
 		"revoke": func(c *cluster) { c.revoke("a") },
 		"restart": func(c *cluster) {
@@ -141,6 +145,7 @@ func TestStaleCache_LostDeletionOfHolder(t *testing.T) {
 
 // A replica whose watch has missed the deletion of a waiter behind the stored queue stops recreating its claim at the hub.
 func TestStaleCache_DeletedWaiterAtHub(t *testing.T) {
+	t.Parallel()
 	for replica, name := range []string{"leader", "follower"} {
 		t.Run(name, func(t *testing.T) {
 			forKinds(t, boundKinds, func(w *world, kind requestKind) {
@@ -169,6 +174,7 @@ func TestStaleCache_DeletedWaiterAtHub(t *testing.T) {
 // Run-once work succeeds and its request is deleted, while every watch is stalled. Whatever then causes a live read, that
 // read shows only the deletion. So the hold waits for the watch, and the work is not repeated.
 func TestStaleCache_SuccessOfDeletedHolder(t *testing.T) {
+	t.Parallel()
 	for name, disturb := range map[string]func(*cluster){
 		"nothing":       func(*cluster) {},
 		"write to lock": func(c *cluster) { c.raise("a", 100_000) },
@@ -207,6 +213,7 @@ func TestStaleCache_SuccessOfDeletedHolder(t *testing.T) {
 
 // While a Shared hold waits for the watch, it still defers a Shared claim for the same work.
 func TestStaleCache_SuccessOfDeletedSharedHolder(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Remember: 5}, "a")
 		shared := request{kind: claim, locks: "a", mode: v1alpha1.Shared, once: "x", deletesClaimEarly: true, duration: 12 * time.Second}
@@ -223,6 +230,7 @@ func TestStaleCache_SuccessOfDeletedSharedHolder(t *testing.T) {
 
 // If the deletion of a run-once request is lost for good, its hold still ends once every watch has been reopened.
 func TestStaleCache_LostDeletionOfRunOnceWaiter(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{Remember: 5}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: 6 * time.Second})
@@ -235,6 +243,7 @@ func TestStaleCache_LostDeletionOfRunOnceWaiter(t *testing.T) {
 
 // While a hold waits for the watch, the events say so. Otherwise an operator might restart the controller and lose the success.
 func TestStaleCache_WaitForSuccessIsReported(t *testing.T) {
+	t.Parallel()
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{Remember: 5}, "a")
 		user := w.local.observe()
@@ -251,6 +260,7 @@ func TestStaleCache_WaitForSuccessIsReported(t *testing.T) {
 
 // One healthy replica is enough to end the hold of a deleted run-once request in the usual time.
 func TestStaleCache_DeletedRunOnceHolder(t *testing.T) {
+	t.Parallel()
 	for stale, name := range []string{"leader", "follower"} {
 		t.Run(name, func(t *testing.T) {
 			forKinds(t, boundKinds, func(w *world, kind requestKind) {
@@ -268,6 +278,7 @@ func TestStaleCache_DeletedRunOnceHolder(t *testing.T) {
 
 // A cache that is less than a second late causes no read of the request that it still shows.
 func TestStaleCache_OrdinaryLagCostsNoRead(t *testing.T) {
+	t.Parallel()
 	forEachReplica(t, func(w *world, kind requestKind, stale int) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
@@ -290,6 +301,7 @@ func TestStaleCache_OrdinaryLagCostsNoRead(t *testing.T) {
 // A replica's watch shows the start and the deletion of a Job only after its hold has ended. The Job does not block the
 // lock again.
 func TestStaleCache_LateEventsOfDeletedHolder(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.replicas[1].informers["Job"].busyUntil = w.now + 2*time.Minute
@@ -307,6 +319,7 @@ func TestStaleCache_LateEventsOfDeletedHolder(t *testing.T) {
 // A live read shows a replica that a holder was deleted. Its watch then shows the Job's start, and the deletion only after
 // the hold has ended. The Job gets no second grace period, in which the replicas would keep rewriting the queue.
 func TestStaleCache_LateStartAfterLiveReadOfDeletion(t *testing.T) {
+	t.Parallel()
 	for name, podDelay := range map[string]time.Duration{"with a pod": 0, "before its first pod": time.Minute} {
 		t.Run(name, func(t *testing.T) {
 			scenario(t, func(w *world) {

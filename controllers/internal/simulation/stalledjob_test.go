@@ -13,6 +13,7 @@ import (
 
 // A revocation that is carried out late is not blamed on the Job controller.
 func TestStalledJob_LateSuspensionIsNotReported(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		s := &scene{world: w}
 		s.lock(spec{}, "a")
@@ -33,6 +34,7 @@ func TestStalledJob_LateSuspensionIsNotReported(t *testing.T) {
 
 // A stall gets its own event, although the same hold has had one for a backoff.
 func TestStalledJob_ReportedAfterBackoff(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		s := &scene{world: w}
 		s.behind(request{kind: job, duration: time.Minute, jobShape: jobShape{backoffLimit: 1, failures: 1}})
@@ -48,6 +50,7 @@ func TestStalledJob_ReportedAfterBackoff(t *testing.T) {
 
 // Failing a revoked Job frees the lock, and doctor does not expect that Job in the queue.
 func TestStalledJob_FailedAfterRevocation(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		s := &scene{world: w}
 		s.behindMissedPod(6)
@@ -64,6 +67,7 @@ func TestStalledJob_FailedAfterRevocation(t *testing.T) {
 
 // A touch makes a stalled Job controller fail or suspend the Job, so the lock passes on without an intervention.
 func TestStalledJob_TouchEndsStall(t *testing.T) {
+	t.Parallel()
 	for _, backoffLimit := range []int32{0, 6} {
 		simulate(t, 0, func(w *world) {
 			s := &scene{world: w}
@@ -80,6 +84,7 @@ func TestStalledJob_TouchEndsStall(t *testing.T) {
 
 // A revoked Job whose updates are rejected fails after a minute, whichever limit has revoked it.
 func TestStalledJob_RejectedUpdates(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		spec  spec
 		locks string

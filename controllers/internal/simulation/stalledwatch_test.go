@@ -10,6 +10,7 @@ import (
 
 // A replica's cache shows a hold that has ended. A try-lock on the free lock is not skipped because of it.
 func TestStalledLockWatch_TryLockIsNotSkipped(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(request{kind: program, locks: "a", duration: 3 * time.Second, leaseSeconds: 60})
@@ -22,6 +23,7 @@ func TestStalledLockWatch_TryLockIsNotSkipped(t *testing.T) {
 
 // A follower's cache still shows a running holder as a waiter. The follower does not suspend it.
 func TestStalledLockWatch_HolderIsNotSuspended(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: program, locks: "a", duration: 5 * time.Second, leaseSeconds: 60})
@@ -34,6 +36,7 @@ func TestStalledLockWatch_HolderIsNotSuspended(t *testing.T) {
 
 // The lease of a crashed holder expires, although the cache has a version from before its grant.
 func TestStalledLockWatch_LeaseExpires(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.delayWatch("DistLock", time.Hour)
@@ -46,6 +49,7 @@ func TestStalledLockWatch_LeaseExpires(t *testing.T) {
 
 // A follower that has never written the lock keeps timing a lease, although its cache has a version from before the grant.
 func TestStalledLockWatch_FollowerExpiresLease(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.replicas[1].informers["DistLock"].busyUntil = w.now + time.Hour
@@ -59,6 +63,7 @@ func TestStalledLockWatch_FollowerExpiresLease(t *testing.T) {
 
 // A Job that is resumed without its lock is suspended, although the cached lock is outdated.
 func TestStalledLockWatch_JobWithoutLockIsSuspended(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Hour})
@@ -85,6 +90,7 @@ func (w *world) queueUnseenJob() (unseen, last *request) {
 
 // The remaining replica starts a queued Job that its watch has never shown.
 func TestStalledJobWatch_UnseenJobStarts(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		unseen, _ := w.queueUnseenJob()
 		w.crash(w.local.replicas[0].process)
@@ -94,6 +100,7 @@ func TestStalledJobWatch_UnseenJobStarts(t *testing.T) {
 
 // The remaining replica notices the end of a holder that its watch has never shown.
 func TestStalledJobWatch_UnseenJobEnds(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		unseen, last := w.queueUnseenJob()
 		w.within(30*time.Second, "the Job starts", unseen.started)
@@ -105,6 +112,7 @@ func TestStalledJobWatch_UnseenJobEnds(t *testing.T) {
 // The leader crashes after it has granted a requeued Job the lock again. The follower resumes the Job, although its cache
 // shows it running under the earlier hold.
 func TestStalledJobWatch_RegrantedJobIsResumed(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour, jobShape: jobShape{backoffLimit: 6}})
@@ -126,6 +134,7 @@ func TestStalledJobWatch_RegrantedJobIsResumed(t *testing.T) {
 
 // A replica whose watch has caught up expires the claims of a dead waiter.
 func TestDeadWaiter_WatchIsCurrent(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.replicas[0].options.Cluster.IsBehind = func(runtime.Object) bool { return false }
@@ -140,6 +149,7 @@ func TestDeadWaiter_WatchIsCurrent(t *testing.T) {
 
 // The watches on Jobs and pods stop before a waiting Job is started. The replica notices its end anyway.
 func TestStalledJobWatch_StartedJobEnds(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
@@ -155,6 +165,7 @@ func TestStalledJobWatch_StartedJobEnds(t *testing.T) {
 // The watches on Jobs and pods stop after they have shown a Job's pod, but not its start. The Job is then deleted, and the
 // replica notices the end of that pod anyway.
 func TestStalledJobWatch_PodOfDeletedJobEnds(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
@@ -172,6 +183,7 @@ func TestStalledJobWatch_PodOfDeletedJobEnds(t *testing.T) {
 
 // A revoked Job is stopped, although the replica's watch has shown only that it was resumed, and never that it has started.
 func TestStalledJobWatch_RevokedJobStops(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.submit(request{kind: job, locks: "a", duration: time.Hour, jobShape: jobShape{backoffLimit: 3}})

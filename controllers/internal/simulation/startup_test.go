@@ -32,6 +32,7 @@ func (c *cluster) queue(r request) *request {
 
 // The next pod starts within a second of its predecessor becoming Ready, on every kind of lock.
 func TestStartup_EndsWhenReady(t *testing.T) {
+	t.Parallel()
 	for name, arrange := range map[string]func(*world, *request){
 		"mutex": func(w *world, _ *request) { w.withLocks(spec{}, "a") },
 		"hub":   func(w *world, _ *request) { w.withHubLock(spec{}) },
@@ -63,6 +64,7 @@ func TestStartup_EndsWhenReady(t *testing.T) {
 
 // A pause and a cooldown delay the next pod, and a pod in a namespace that has left the scope still releases its lock.
 func TestStartup_PauseCooldownAndScope(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MinHoldSeconds: 30, AllowedNamespaces: []string{guestNamespace}}, "a")
 		w.local.start(request{kind: claim, podName: "web-0", locks: "a", guest: true, duration: 5 * time.Second})
@@ -80,6 +82,7 @@ func TestStartup_PauseCooldownAndScope(t *testing.T) {
 
 // A restarted init container keeps its position, even after SIGTERM, and a restarted pod keeps its hold.
 func TestStartup_InitContainerRestarts(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(startup("web-0", 2*time.Minute))
@@ -96,6 +99,7 @@ func TestStartup_InitContainerRestarts(t *testing.T) {
 // The Ready status from before a reboot releases neither a new hold, nor the old one that the pod has taken over. The
 // invariants check that the hold covers the second start.
 func TestStartup_StaleReadyStatus(t *testing.T) {
+	t.Parallel()
 	for _, released := range []bool{true, false} {
 		scenario(t, func(w *world) {
 			w.withLocks(spec{}, "a")
@@ -113,8 +117,9 @@ func TestStartup_StaleReadyStatus(t *testing.T) {
 
 // A deleted pod leaves the queue at once, at any position. Its hold lasts until its containers have stopped.
 func TestStartup_PodDeleted(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
-		protocol.Limits.StoredQueue = 2
+		w.setLimits(protocol.Limits{StoredQueue: 2})
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(startup("holder", time.Hour))
 		var waiters []*request
@@ -133,6 +138,7 @@ func TestStartup_PodDeleted(t *testing.T) {
 // A pod that replaces another of the same name neither inherits its hold, nor ends it by becoming Ready. The hold of a
 // pod that was deleted by force lasts for its grace period.
 func TestStartup_PodReplaced(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		old := w.local.start(startup("db-0", time.Hour))
@@ -155,6 +161,7 @@ func TestStartup_PodReplaced(t *testing.T) {
 // describe and doctor name a pod that is never Ready, the reason, and the pods that it may depend on. The end time
 // frees the lock.
 func TestStartup_NeverReady(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		user := w.local.observe()
@@ -178,6 +185,7 @@ func TestStartup_NeverReady(t *testing.T) {
 
 // A claim that names another namespace's pod lasts as long as one that names no pod, and causes no event.
 func TestStartup_OtherTenantsPod(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{AllowedNamespaces: []string{guestNamespace}}, "a", "b", "c")
 		user := w.local.observe()
@@ -201,6 +209,7 @@ func TestStartup_OtherTenantsPod(t *testing.T) {
 // A pod without a readiness probe keeps the lock although it is Ready. It gets one warning, and so does its lock unless that
 // is in another namespace.
 func TestStartup_NoReadinessProbe(t *testing.T) {
+	t.Parallel()
 	for guest, want := range map[bool]string{false: "Pod DistLock", true: "Pod"} {
 		scenario(t, func(w *world) {
 			s := &scene{world: w}
@@ -228,6 +237,7 @@ func TestStartup_NoReadinessProbe(t *testing.T) {
 
 // A pod without a readiness probe releases the lock when it stops, and describe says why it has kept it.
 func TestStartup_UnprobedPodStops(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		s := &scene{world: w}
 		s.lock(spec{}, "a")
@@ -244,6 +254,7 @@ func TestStartup_UnprobedPodStops(t *testing.T) {
 
 // A pod whose application has no probe still releases the lock if another container has one. The warning says so.
 func TestStartup_OnlyOtherContainerIsProbed(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		s := &scene{world: w}
 		s.lock(spec{}, "a")
@@ -260,6 +271,7 @@ func TestStartup_OnlyOtherContainerIsProbed(t *testing.T) {
 
 // A handover costs as many requests and new watches with 1,000 waiting pods as with 20. In between, there are none.
 func TestStartup_RequestCount(t *testing.T) {
+	t.Parallel()
 	for _, waiting := range []int{20, 1000} {
 		simulate(t, 0, func(w *world) {
 			w.withLocks(spec{}, "a")
@@ -283,6 +295,7 @@ func TestStartup_RequestCount(t *testing.T) {
 
 // Interrupting all waiting pods at once does not start a watch for each. Once deleted, they all leave the queue.
 func TestStartup_ManyInterrupted(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(startup("holder", time.Hour))
@@ -310,6 +323,7 @@ func TestStartup_ManyInterrupted(t *testing.T) {
 // With many keys, the replicas watch little more than each key's holder and next waiter. Deleted pods that they did not
 // watch still leave the queue before their turn.
 func TestStartup_WatchesWithManyKeys(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		const keys, podsPerKey, optional = 30, 12, 128
 		w.withLocks(spec{PerKey: true}, "a")
@@ -333,6 +347,7 @@ func TestStartup_WatchesWithManyKeys(t *testing.T) {
 // With more starting pods than optional watches, a deleted next waiter still leaves the queue, and a hold still ends when
 // its pod is Ready.
 func TestStartup_BeyondOptionalWatches(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		const optional = 128
 		w.singleReplica = true

@@ -25,6 +25,7 @@ func (w *world) replicaOf(replicaSet string) request {
 // A failed pod yields to another revision, whose pods pass all of the failed revision's waiters, also from beyond the
 // stored queue. Those waiters then continue in their order.
 func TestStartupYield_OtherRevisionGoesFirst(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		waiters      int
 		failsEarlier bool
@@ -73,6 +74,7 @@ func TestStartupYield_OtherRevisionGoesFirst(t *testing.T) {
 
 // The pods of an Argo Rollout have another label for their revision.
 func TestStartupYield_ArgoRollout(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		canary := w.local.start(w.replicaOf("shop-bad"))
@@ -91,6 +93,7 @@ func TestStartupYield_ArgoRollout(t *testing.T) {
 // An image or configuration error ends a hold after 30 seconds, although the kubelet's reason changes in between. Each
 // replica then knows the failed revision, also the one that did not end the hold.
 func TestStartupYield_LastingError(t *testing.T) {
+	t.Parallel()
 	for first, second := range map[string]string{"ErrImagePull": "ImagePullBackOff", "CreateContainerConfigError": "CreateContainerError"} {
 		for crashed := range 2 {
 			t.Run(fmt.Sprint(first, "/", crashed), func(t *testing.T) {
@@ -117,6 +120,7 @@ func TestStartupYield_LastingError(t *testing.T) {
 
 // Errors that the kubelet overcomes within 30 seconds don't add up. They end no hold, and move no waiter.
 func TestStartupYield_TransientError(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(w.replicaOf("shop-new"))
@@ -135,6 +139,7 @@ func TestStartupYield_TransientError(t *testing.T) {
 
 // No other waiter displaces a failed pod, and none causes requests while it waits.
 func TestStartupYield_OnlyToOtherRevision(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{AllowedNamespaces: []string{guestNamespace}}, "a")
 		holder := w.local.start(w.replicaOf("shop-bad"))
@@ -155,6 +160,7 @@ func TestStartupYield_OnlyToOtherRevision(t *testing.T) {
 
 // If a pod of the good revision fails once too, the two revisions don't wait for each other.
 func TestStartupYield_BothRevisionsFail(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(w.replicaOf("shop-good"))
@@ -170,6 +176,7 @@ func TestStartupYield_BothRevisionsFail(t *testing.T) {
 
 // A multi-lock holder yields all its locks.
 func TestStartupYield_MultiLock(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		bad, good := w.replicaOf("shop-bad"), w.replicaOf("shop-good")
@@ -181,6 +188,7 @@ func TestStartupYield_MultiLock(t *testing.T) {
 
 // Without the flag, a failed pod keeps the lock. describe and doctor report it, with a command that frees the lock.
 func TestStartupYield_NotByDefault(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		s := &scene{world: w}
 		s.lock(spec{}, "a")
@@ -204,6 +212,7 @@ func TestStartupYield_NotByDefault(t *testing.T) {
 
 // A replica that has restarted knows of no failed revision. It does not compete with the other one for the stored queue.
 func TestStartupYield_QuietAfterOneReplicaRestarts(t *testing.T) {
+	t.Parallel()
 	for restarted := range 2 {
 		scenario(t, func(w *world) {
 			w.withLocks(spec{}, "a")
@@ -226,6 +235,7 @@ func TestStartupYield_QuietAfterOneReplicaRestarts(t *testing.T) {
 // A hub or an application hands the lock over without the controller, so the queue must be right in advance. Replicas
 // that disagree about it still come to rest, and the good pod starts after at most one more failure.
 func TestStartupYield_ReplicasStopDisagreeing(t *testing.T) {
+	t.Parallel()
 	for _, handsOver := range []string{"hub", "application"} {
 		for restarted := range 2 {
 			t.Run(fmt.Sprint(handsOver, "/", restarted), func(t *testing.T) {
@@ -265,6 +275,7 @@ func TestStartupYield_ReplicasStopDisagreeing(t *testing.T) {
 
 // The error of a pod that is gone does not go on to count as a failure of its revision.
 func TestStartupYield_ErrorEndsWithPod(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(w.replicaOf("shop-new"))
@@ -280,6 +291,7 @@ func TestStartupYield_ErrorEndsWithPod(t *testing.T) {
 
 // A failed pod does not yield to a pod that cannot start. The pods of its own revision would then start concurrently.
 func TestStartupYield_NotToPodThatCannotStart(t *testing.T) {
+	t.Parallel()
 	for name, disable := range map[string]func(*startingPod){
 		"interrupted": func(p *startingPod) {
 			p.kill()
@@ -296,7 +308,7 @@ func TestStartupYield_NotToPodThatCannotStart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 0, func(w *world) {
-				protocol.Limits.StoredQueue = 1 // so no watch removes the last waiter
+				w.setLimits(protocol.Limits{StoredQueue: 1}) // so no watch removes the last waiter
 				w.withLocks(spec{AllowedNamespaces: []string{guestNamespace}}, "a")
 				podOf := func(replicaSet string) request {
 					r := w.replicaOf(replicaSet)
@@ -316,6 +328,7 @@ func TestStartupYield_NotToPodThatCannotStart(t *testing.T) {
 
 // The pods of a revision are no longer passed over once it has recovered, or once it has had no pod left.
 func TestStartupYield_FailureIsForgotten(t *testing.T) {
+	t.Parallel()
 	t.Run("recovered", func(t *testing.T) {
 		scenario(t, func(w *world) {
 			w.withLocks(spec{}, "a")
@@ -345,6 +358,7 @@ func TestStartupYield_FailureIsForgotten(t *testing.T) {
 
 // A failed revision stays behind the good one, however often an application renews its hold in between.
 func TestStartupYield_OutlastsRenewals(t *testing.T) {
+	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(w.replicaOf("shop-bad"))

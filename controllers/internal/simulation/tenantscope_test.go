@@ -15,6 +15,7 @@ func (s enteringScope) IsEntering(namespace string) bool { return namespace == s
 
 // Nothing is granted in or to a namespace whose Jobs are not all known, because one of them may be running.
 func TestScope_NoGrantBeforeNamespaceIsServed(t *testing.T) {
+	t.Parallel()
 	for name, scope := range map[string]reconciler.Scope{
 		"the lock's namespace is entering":   enteringScope(lockNamespace),
 		"the waiter's namespace is entering": enteringScope(guestNamespace),
@@ -32,6 +33,7 @@ func TestScope_NoGrantBeforeNamespaceIsServed(t *testing.T) {
 
 // The wait-timeout of a running holder does not fail it when its lock's namespace leaves the scope.
 func TestScope_HolderDoesNotTimeOut(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{AllowedNamespaces: []string{guestNamespace}}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", guest: true, timeout: 5, duration: 30 * time.Second})
@@ -44,6 +46,7 @@ func TestScope_HolderDoesNotTimeOut(t *testing.T) {
 
 // The controller survives an uninstall while another namespace is waiting, and stops no Job.
 func TestUninstall_WithWaiterFromAnotherNamespace(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{AllowedNamespaces: []string{guestNamespace}}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: 20 * time.Second})

@@ -7,6 +7,7 @@ import (
 
 // A skipped Job is not mistaken for one that is running without its lock.
 func TestTryLock_SkippedJobIsNotReportedAsUngated(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
@@ -19,6 +20,7 @@ func TestTryLock_SkippedJobIsNotReportedAsUngated(t *testing.T) {
 
 // Requests that the lock never grants do not keep a client from acquiring the free lock without waiting.
 func TestTryLock_BesideUngrantableWaiters(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(1))}, "a")
 		w.local.submit(request{kind: job, locks: "a", permits: 2})

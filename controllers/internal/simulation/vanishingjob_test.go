@@ -15,6 +15,7 @@ import (
 
 // A user can delete a run just before any of the controller's requests for it. The next waiter still gets the lock.
 func TestVanishingJob_BeforeEachRequest(t *testing.T) {
+	t.Parallel()
 	stuckRuns := func(w *world) []*request {
 		return w.local.submitRuns(2, request{locks: "a", cronJob: w.local.createCronJob("cron", "a"), obstacle: badImage})
 	}
@@ -61,6 +62,7 @@ func TestVanishingJob_BeforeEachRequest(t *testing.T) {
 
 // A superseded run does not hold up its successor if the watch has missed its deletion, or a change to it.
 func TestVanishingJob_SupersededRun(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(*request){
 		"deleted": func(r *request) { r.deleteJob(false) },
 		"changed": func(r *request) { r.editJob(func(j *batchv1.Job) { j.Labels["team"] = "billing" }) },
@@ -90,6 +92,7 @@ func TestVanishingJob_SupersededRun(t *testing.T) {
 
 // The orphaned pod of a deleted holder blocks the lock until it ends, and no longer, even if it names another lock.
 func TestVanishingJob_PodNamesAnotherLock(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder, orphan := w.local.startIdleJob("a")
@@ -105,6 +108,7 @@ func TestVanishingJob_PodNamesAnotherLock(t *testing.T) {
 
 // A pod that the watch has not delivered blocks only the permit of its deleted Job.
 func TestVanishingJob_UncachedPod(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(2))}, "a")
 		w.local.delayWatch("Pod", time.Hour)
@@ -117,6 +121,7 @@ func TestVanishingJob_UncachedPod(t *testing.T) {
 
 // Another controller's pod with a deleted Job's label does not prove that the Job's own pod won't appear.
 func TestVanishingJob_ForeignPodKeepsGracePeriod(t *testing.T) {
+	t.Parallel()
 	withOneReplica(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.queue(request{kind: job, locks: "a", obstacle: rejectedPod})
@@ -134,6 +139,7 @@ func TestVanishingJob_ForeignPodKeepsGracePeriod(t *testing.T) {
 
 // A pod that never reports its end to its locks does not keep a multi-lock request waiting.
 func TestVanishingJob_PodWithoutFinalStatus(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(*corev1.Pod){
 		"unchanged":   func(*corev1.Pod) {},
 		"other locks": func(p *corev1.Pod) { p.Annotations[v1alpha1.LockAnnotation] = "c" },

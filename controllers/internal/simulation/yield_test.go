@@ -39,6 +39,7 @@ func (c *cluster) exports(problem metrics.Problem) bool {
 // Beside a CronJob that must yield, a healthy waiter starts within one start timeout and yieldTime, for any backlog and
 // across restarts.
 func TestRandomSchedules_YieldBoundsDelay(t *testing.T) {
+	t.Parallel()
 	forSeeds(t, func(w *world) {
 		s, broken := spec{}, request{locks: "a", obstacle: pick(w, badImage, missingSecret, rejectedPod)}
 		if w.chance(0.8) {
@@ -98,6 +99,7 @@ func (c *cluster) deleteFailedJobs() {
 }
 
 func TestYield_WhoYields(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		spec          spec
 		holder        request
@@ -141,6 +143,7 @@ func TestYield_WhoYields(t *testing.T) {
 
 // A yield writes two Jobs, and the CronJob's runs keep their order, also after a restart and at a hub.
 func TestYield_BacklogKeepsOrder(t *testing.T) {
+	t.Parallel()
 	for _, atHub := range []bool{false, true} {
 		scenario(t, func(w *world) {
 			if atHub {
@@ -172,6 +175,7 @@ func TestYield_BacklogKeepsOrder(t *testing.T) {
 
 // A run that never waits gets its turn, even with a minimum hold time. A holder with Skip is requeued.
 func TestYield_TryLocks(t *testing.T) {
+	t.Parallel()
 	for _, variant := range []string{"requeue", "fail", "multi-lock", "hub"} {
 		t.Run(variant, func(t *testing.T) {
 			scenario(t, func(w *world) {
@@ -204,6 +208,7 @@ func TestYield_TryLocks(t *testing.T) {
 
 // A yield restarts neither the holder's wait-timeout nor that of the runs that move with it.
 func TestYield_KeepsWaitTimeout(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(withStartTimeout(60), "a")
 		runs := w.local.submitRuns(3, request{locks: "a", timeout: 100, cronJob: w.local.createCronJob("cron", "a"), obstacle: badImage})
@@ -217,6 +222,7 @@ func TestYield_KeepsWaitTimeout(t *testing.T) {
 
 // Correcting the CronJob fails its broken runs, whether the first is waiting or holds the lock again without a waiter.
 func TestYield_CorrectedCronJob(t *testing.T) {
+	t.Parallel()
 	for _, backlog := range []int{1, 5} {
 		for _, delay := range []time.Duration{0, 2 * time.Minute} {
 			scenario(t, func(w *world) {
@@ -241,6 +247,7 @@ func TestYield_CorrectedCronJob(t *testing.T) {
 
 // An existing key follows its parent's start timeout.
 func TestYield_KeyFollowsParent(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{PerKey: true}, "a")
 		w.local.submitRuns(1, request{locks: "a.1", obstacle: slowPull})
@@ -254,6 +261,7 @@ func TestYield_KeyFollowsParent(t *testing.T) {
 
 // A maxHoldSeconds that ends each hold before the start timeout does not prevent the yield, or the repair.
 func TestYield_AtShorterMaxHold(t *testing.T) {
+	t.Parallel()
 	for _, policy := range []v1alpha1.MaxHoldPolicy{"", v1alpha1.MaxHoldFail} {
 		for _, seconds := range []int32{120, 600} {
 			scenario(t, func(w *world) {
@@ -271,6 +279,7 @@ func TestYield_AtShorterMaxHold(t *testing.T) {
 
 // A member does not know the maxHoldSeconds of its hub. That limit does not prevent the repair either.
 func TestYield_AtShorterMaxHoldOfHub(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{})
 		w.hub.editSpec("a", func(atHub *spec) { atHub.MaxHoldSeconds = new(int32(120)) })
@@ -286,6 +295,7 @@ func TestYield_AtShorterMaxHoldOfHub(t *testing.T) {
 
 // A deleted pod may have done work, so its Job keeps the lock. The alert reports a replacement that does not start.
 func TestYield_AlertAfterPodWasDeleted(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		broken := request{locks: "a", cronJob: w.local.createCronJob("cron", "a"), obstacle: badImage, jobShape: jobShape{backoffLimit: 6}}
@@ -301,6 +311,7 @@ func TestYield_AlertAfterPodWasDeleted(t *testing.T) {
 
 // No correction fails a manual run, so the scheduled runs do not move back with one.
 func TestYield_ManualRunLetsScheduledRunPass(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(withStartTimeout(60), "a")
 		cron := w.local.createCronJob("cron", "a")
@@ -313,6 +324,7 @@ func TestYield_ManualRunLetsScheduledRunPass(t *testing.T) {
 
 // Work under an earlier hold does not keep a stuck Job from yielding.
 func TestYield_AfterWorkUnderEarlierHold(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(withStartTimeout(60), "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Second, jobShape: jobShape{completions: 2, backoffLimit: 1}})
@@ -328,6 +340,7 @@ func TestYield_AfterWorkUnderEarlierHold(t *testing.T) {
 
 // Yields do not restart a limit, and the message names it.
 func TestYield_LimitsSurvive(t *testing.T) {
+	t.Parallel()
 	for limit, c := range map[string]struct {
 		spec  spec
 		shape jobShape
@@ -351,6 +364,7 @@ func TestYield_LimitsSurvive(t *testing.T) {
 
 // A Job whose pod has run keeps its lock, even if an Ignore rule hides that pod from its status and from a new replica.
 func TestYield_NotAfterWork(t *testing.T) {
+	t.Parallel()
 	for _, restarts := range []bool{false, true} {
 		scenario(t, func(w *world) {
 			w.withLocks(withStartTimeout(60), "a")
@@ -370,6 +384,7 @@ func TestYield_NotAfterWork(t *testing.T) {
 
 // The start timeout counts from the end of the last init container.
 func TestYield_AfterLongInitContainer(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(withStartTimeout(60), "a")
 		holder := w.local.submitRuns(1, request{locks: "a", obstacle: slowInit})[0]
@@ -389,6 +404,7 @@ func TestYield_AfterLongInitContainer(t *testing.T) {
 
 // One lock with strict order keeps a Job from yielding on its other locks.
 func TestYield_StrictOrderOnOtherLock(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.local.createLock("b", withStartTimeout(0))
 		w.withLocks(withStartTimeout(5), "a")
@@ -401,6 +417,7 @@ func TestYield_StrictOrderOnOtherLock(t *testing.T) {
 // A new replica lets a Job with an Ignore rule yield if it has never had a pod. It counts the start timeout again, because
 // such a Job can have lost a pod a moment ago without any trace.
 func TestYield_IgnoreRuleAfterRestart(t *testing.T) {
+	t.Parallel()
 	scenario(t, func(w *world) {
 		w.withLocks(withStartTimeout(60), "a")
 		w.local.submitRuns(1, request{locks: "a", obstacle: rejectedPod, jobShape: jobShape{ignoresDisruptions: true}})

@@ -232,7 +232,7 @@ func (t *target) without(lock *v1alpha1.DistLock, before protocol.State) (protoc
 	}
 	// In a crowded queue, the controller removes many waiters with one write. A later pass checks that.
 	position, waiting := protocol.PositionIn(lock.Status, owner)
-	leftToController := position > 1 && waiting >= protocol.MinStoredQueue() && time.Since(t.request.claimDeleted) < positionDelay
+	leftToController := position > 1 && waiting >= protocol.Limits{}.MinStoredQueue() && time.Since(t.request.claimDeleted) < positionDelay
 	if position == 0 || leftToController {
 		return before, errAbsent
 	}
