@@ -288,7 +288,7 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 	waits := false
 	follow := c.Follow
 	if _, isStartup := lockclaim.StartupOf(claim); isStartup { // thousands of pods can be waiting, and they connect directly
-		follow = c.FollowWithoutPolling
+		follow = c.FollowInCrowd
 	}
 	err := follow(following, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool {
 		now, there := found.(*v1alpha1.LockClaim)

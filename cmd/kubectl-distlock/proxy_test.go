@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
@@ -159,6 +161,18 @@ func (p *proxy) reconnect() {
 	p.conns = nil
 }
 
+// newForwarder returns a handler that forwards requests to the API server as the administrator.
+func newForwarder(t *testing.T) http.Handler {
+	t.Helper()
+	server, err := url.Parse(testEnv.Config().Host)
+	fixture.Must(t, err)
+	forward := httputil.NewSingleHostReverseProxy(server)
+	forward.ErrorLog = log.New(io.Discard, "", 0)
+	forward.Transport, err = rest.TransportFor(testEnv.Config())
+	fixture.Must(t, err)
+	return forward
+}
+
 // bufferingProxy forwards requests as the administrator, and holds back everything that a watch delivers.
 type bufferingProxy struct {
 	*httptest.Server
@@ -168,11 +182,7 @@ type bufferingProxy struct {
 // newBufferingProxy starts a proxy. If sendsHeader is false, it also holds back the header of a watch's response.
 func newBufferingProxy(t *testing.T, sendsHeader bool) *bufferingProxy {
 	t.Helper()
-	server, err := url.Parse(testEnv.Config().Host)
-	fixture.Must(t, err)
-	forward := httputil.NewSingleHostReverseProxy(server)
-	forward.Transport, err = rest.TransportFor(testEnv.Config())
-	fixture.Must(t, err)
+	forward := newForwarder(t)
 	p := &bufferingProxy{watched: make(chan struct{})}
 	noteWatch := sync.OnceFunc(func() { close(p.watched) })
 	p.Server = httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -233,12 +243,7 @@ func newEventStaller(t *testing.T, stalls *atomic.Bool) string {
 // reports true. It returns the path of its kubeconfig.
 func newStaller(t *testing.T, isStalled func(*http.Request) bool) string {
 	t.Helper()
-	server, err := url.Parse(testEnv.Config().Host)
-	fixture.Must(t, err)
-	forward := httputil.NewSingleHostReverseProxy(server)
-	forward.ErrorLog = log.New(io.Discard, "", 0)
-	forward.Transport, err = rest.TransportFor(testEnv.Config())
-	fixture.Must(t, err)
+	forward := newForwarder(t)
 	p := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for isStalled(r) && r.Context().Err() == nil {
 			retry.Sleep(r.Context(), 100*time.Millisecond)
@@ -269,9 +274,9 @@ func TestBufferingProxy_SubcommandsPoll(t *testing.T) {
 		sendsHeader bool
 		want        string
 	}{
-		"acquire":                {command: "acquire ledger --wait=40s", sendsHeader: true, want: "export DISTLOCK_NAME=ledger"},
-		"acquire with no header": {command: "acquire ledger --wait=40s", want: "export DISTLOCK_NAME=ledger"},
-		"wait":                   {command: "wait ledger --done=schema-42 --timeout=40s", sendsHeader: true, want: "schema-42 has succeeded"},
+		"acquire":                {command: "acquire ledger --wait=2m", sendsHeader: true, want: "export DISTLOCK_NAME=ledger"},
+		"acquire with no header": {command: "acquire ledger --wait=2m", want: "export DISTLOCK_NAME=ledger"},
+		"wait":                   {command: "wait ledger --done=schema-42 --timeout=2m", sendsHeader: true, want: "schema-42 has succeeded"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -322,8 +327,14 @@ func TestBufferingProxy_UIBeginsWithList(t *testing.T) {
 // tunnelFaults are the ways in which a tunnel breaks without an error response.
 var tunnelFaults = map[string]func(*proxy){"closes": (*proxy).hangUp, "hangs": (*proxy).disconnect}
 
-// outageNoticeLimit is how long an outage may go unreported.
-const outageNoticeLimit = 15 * time.Second
+// expectNoBusyLoop checks the rate of connections since an outage began. A slow machine only lowers it.
+func (p *proxy) expectNoBusyLoop(t *testing.T, broken time.Time, perSecond int) {
+	t.Helper()
+	const burst = 15 // in seconds' worth of connections
+	if n := p.connections(); n > perSecond*max(burst, int(time.Since(broken).Seconds())) {
+		t.Errorf("it opened %d connections in %s", n, time.Since(broken))
+	}
+}
 
 // watchingCommand is a subcommand that waits for lock ledger. It has begun when it prints begun, and prints want after release.
 type watchingCommand struct{ line, begun, want string }
@@ -361,6 +372,7 @@ func (c watchingCommand) start(t *testing.T, flags ...string) (output *lineReade
 }
 
 // Behind a broken tunnel, a subcommand says that it is not up to date, does not spin, and catches up afterwards.
+// TestFollow_Outage has the time limit.
 func TestBrokenTunnel_SubcommandsReportAndRecover_Slow(t *testing.T) {
 	t.Parallel()
 	for _, c := range watchingCommands {
@@ -372,12 +384,7 @@ func TestBrokenTunnel_SubcommandsReportAndRecover_Slow(t *testing.T) {
 				breakTunnel(tunnel)
 				broken := time.Now()
 				output.until(t, "not up to date, and still trying: the ")
-				if took := time.Since(broken); took > outageNoticeLimit {
-					t.Errorf("it was silent for %s", took)
-				}
-				if n := tunnel.connections(); n > 60 { // acquire sends up to four requests at once, each of which is repeated every second
-					t.Errorf("it opened %d connections in %s", n, time.Since(broken))
-				}
+				tunnel.expectNoBusyLoop(t, broken, 4) // acquire sends up to four requests at once, each of which is repeated every second
 				release()
 				tunnel.reconnect()
 				output.until(t, c.want)
@@ -386,7 +393,7 @@ func TestBrokenTunnel_SubcommandsReportAndRecover_Slow(t *testing.T) {
 	}
 }
 
-// Without bookmarks, a subcommand reports no outage in an idle cluster, and notices the next change.
+// Without bookmarks, a subcommand does not spin in an idle cluster, and notices the next change.
 func TestBookmarkDropper_SubcommandsStayCurrent_Slow(t *testing.T) {
 	t.Parallel()
 	for _, c := range watchingCommands {
@@ -402,9 +409,29 @@ func TestBookmarkDropper_SubcommandsStayCurrent_Slow(t *testing.T) {
 			if n := len(requests.with("watch=true")); n > 3+int(time.Since(began).Seconds()) {
 				t.Errorf("it opened %d watches in %s", n, time.Since(began))
 			}
-			if said := strings.Join(output.seen, "\n"); strings.Contains(said, "not up to date") {
-				t.Errorf("it printed:\n%s", said)
-			}
 		})
 	}
+}
+
+// On a real API server, the watches of list --watch reach the version of each poll, so that it need not list all locks again.
+func TestList_WatchKeepsUpWithPolls_Slow(t *testing.T) {
+	t.Parallel()
+	var polls atomic.Int32 // since the last full list
+	kubeconfig := newStaller(t, func(r *http.Request) bool {
+		query := r.URL.Query()
+		switch {
+		case query.Get("limit") == "1":
+			polls.Add(1)
+		case !query.Has("watch"):
+			polls.Store(0)
+		}
+		return false
+	})
+	watchingList.start(t, "--kubeconfig", kubeconfig)
+	elsewhere := testEnv.Namespace(t)
+	fixture.Until(t, "three polls have followed each other", func() bool {
+		// This moves the revision of etcd, without an event for any watch on locks.
+		fixture.Must(t, admin.Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: elsewhere, GenerateName: "other-"}}))
+		return polls.Load() >= 3
+	})
 }

@@ -79,7 +79,7 @@ func TestWait_SeveralRecords(t *testing.T) {
 	distlock(t, ns, wait...).expectExit(t, 0, "schema-42 and seed-7 have succeeded")
 }
 
-// A deleted lock is reported once, and not as an outage. The wait continues on the lock that replaces it.
+// A deleted lock is reported once. The wait continues on the lock that replaces it.
 func TestWait_LockIsDeleted_Slow(t *testing.T) {
 	t.Parallel()
 	for _, verbs := range []string{"get", "get,watch"} {
@@ -93,16 +93,16 @@ func TestWait_LockIsDeleted_Slow(t *testing.T) {
 			fixture.Until(t, "the role is in effect", func() bool { return distlock(t, s.ns, append(wait, "--timeout=1s")...).code == cli.ExitTimedOut })
 			watches := len(s.requests.with("watch=true"))
 			exited := make(chan result, 1)
-			go func() { exited <- distlockUntil(t.Context(), s.ns, append(wait, "--timeout=50s")...) }()
+			go func() { exited <- distlockUntil(t.Context(), s.ns, append(wait, "--timeout=4m")...) }()
 			fixture.Until(t, "it is waiting", func() bool { return len(s.requests.with("watch=true")) > watches })
 			fixture.Must(t, admin.Delete(t.Context(), l))
 			fixture.AwaitGone(t, admin, l)
 			reads := len(s.requests.with("/distlocks/ledger"))
-			fixture.Until(t, "an outage would have been reported", func() bool { return len(s.requests.with("/distlocks/ledger")) >= reads+4 })
+			fixture.Until(t, "it has missed the lock repeatedly", func() bool { return len(s.requests.with("/distlocks/ledger")) >= reads+2 })
 			l = lockIn(t, s.ns, "ledger", rememberWork)
 			fixture.Must(t, admin.Status().Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"status": {"done": ["schema-42"]}}`))))
 			said := (<-exited).expectSuccess(t).err
-			if strings.Count(said, "waiting until it is created again") != 1 || strings.Contains(said, "up to date") {
+			if strings.Count(said, "waiting until it is created again") != 1 {
 				t.Errorf("it printed:\n%s", said)
 			}
 		})

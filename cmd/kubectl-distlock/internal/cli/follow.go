@@ -2,9 +2,9 @@ package cli
 
 import (
 	"context"
-	"errors"
+	"net"
+	"os"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -20,39 +20,39 @@ import (
 )
 
 const (
-	// displayInterval is how often a lock is polled if it is only displayed.
-	displayInterval = 15 * time.Second
-	// watchPeriod is how long the watch on one object lasts, so that one on a dead connection is replaced.
-	watchPeriod = time.Minute
+	// waitPeriod is the time between the polls of an object that the caller is waiting for.
+	waitPeriod = 4 * time.Second
+	// displayPeriod is that time for a lock that is only displayed.
+	displayPeriod = 15 * time.Second
+	// crowdPeriod is that time if thousands of callers can be polling.
+	crowdPeriod = time.Minute
 	// longListTimeout limits a list of any number of objects, as the API server does by default.
 	longListTimeout = time.Minute
 )
 
 // Follow calls done for the one object that where selects and for each later change, and with nil if the object does not
-// exist. It returns when done reports true, Persist gives up, or ctx ends. It also polls, and reads the object again when a
-// watch ends or lags, so a version can be repeated or left out. It tells the user while it can't read the object.
+// exist. It returns when done reports true, Persist gives up, or ctx ends. It polls between its watches, so a version can be
+// repeated or left out. It tells the user while it can't read the object.
 func (c *Cluster) Follow(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
-	f := c.newFollower(list, done, where...)
-	f.polling = new(waitPolling())
-	return f.run(ctx, Persist)
+	return c.newFollower(list, waitPeriod, done, where...).run(ctx, Persist)
 }
 
-// FollowWithoutPolling is Follow for many callers, whose polls would be expensive.
-func (c *Cluster) FollowWithoutPolling(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
-	return c.newFollower(list, done, where...).run(ctx, Persist)
+// FollowInCrowd is Follow for many callers, whose frequent polls would be expensive.
+func (c *Cluster) FollowInCrowd(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
+	return c.newFollower(list, crowdPeriod, done, where...).run(ctx, Persist)
 }
 
-// FollowInBackground is FollowWithoutPolling for a caller that does not depend on the result. It prints nothing.
+// FollowInBackground is FollowInCrowd for a caller that does not depend on the result. It prints nothing.
 func (c *Cluster) FollowInBackground(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
-	f := c.newFollower(list, done, where...)
+	f := c.newFollower(list, crowdPeriod, done, where...)
 	f.notice = nil
 	return f.run(ctx, Persist)
 }
 
-// FollowAll is Follow for any number of objects. Instead of polling, it uses short watches.
+// FollowAll is Follow for any number of objects.
 func (c *Cluster) FollowAll(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
-	f := c.newFollower(list, done, where...)
-	f.period = watches.LivePeriod
+	f := c.newFollower(list, watches.LivePeriod, done, where...)
+	f.isCollection = true
 	f.timeout = longListTimeout
 	return f.run(ctx, Persist)
 }
@@ -60,10 +60,10 @@ func (c *Cluster) FollowAll(ctx context.Context, list client.ObjectList, done fu
 // FollowLockToAcquire is Follow for the result of LockToAcquire, and needs only the permission to get the lock. After one
 // successful read it outlasts a missing lock and every error, because a restarting API server can deny a request or miss the lock.
 func (c *Cluster) FollowLockToAcquire(ctx context.Context, name string, done func(*v1alpha1.DistLock) bool) error {
-	var wasRead atomic.Bool // polls run concurrently
+	wasRead := false
 	wasThere := false
-	f := c.newFollower(&v1alpha1.DistLockList{}, func(found runtime.Object) bool {
-		wasRead.Store(true)
+	f := c.newFollower(&v1alpha1.DistLockList{}, waitPeriod, func(found runtime.Object) bool {
+		wasRead = true
 		l, there := found.(*v1alpha1.DistLock)
 		if wasThere && !there {
 			c.Infof("DistLock %s no longer exists; waiting until it is created again", name)
@@ -73,17 +73,22 @@ func (c *Cluster) FollowLockToAcquire(ctx context.Context, name string, done fun
 	}, c.NameSelector(name))
 	f.read = func(ctx context.Context) ([]runtime.Object, string, error) {
 		l, err := c.lockToAcquireInTime(ctx, name)
-		if wasRead.Load() && ExitCode(err) == ExitNoLock { // a response, and so no outage
+		if wasRead && ExitCode(err) == ExitNoLock { // a response, and so no outage
 			return []runtime.Object{nil}, "", nil
 		}
 		return []runtime.Object{l}, "", err // the version of an idle lock can be too old for a watch
 	}
-	if !c.isOwnCluster() { // thousands of pods can be waiting
-		f.polling = new(waitPolling())
+	if c.isOwnCluster() { // thousands of pods can be waiting
+		f.period = crowdPeriod
 	}
 	return f.run(ctx, func(ctx context.Context, follow func(context.Context) error) error {
-		return retrySlowly(ctx, follow, func(err error) bool { return wasRead.Load() || IsOutage(err) })
+		return retrySlowly(ctx, follow, func(err error) bool { return wasRead || IsOutage(err) })
 	})
+}
+
+// isOwnCluster reports whether this is a pod that connects to its own cluster. It then uses no proxy.
+func (c *Cluster) isOwnCluster() bool {
+	return c.Config.Host == "https://"+net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"))
 }
 
 // lockToAcquireInTime returns when ctx ends, even if the client's API discovery, which takes no context, hangs.
@@ -111,11 +116,10 @@ func (c *Cluster) FollowLock(ctx context.Context, name string, show func(*v1alph
 		}
 		return false
 	}
-	f := c.newFollower(&v1alpha1.DistLockList{}, showFound, c.NameSelector(name))
-	f.polling = &wait.Backoff{Duration: displayInterval}
+	f := c.newFollower(&v1alpha1.DistLockList{}, displayPeriod, showFound, c.NameSelector(name))
 	f.notice = nil // the caller's own wait reports an outage
 	_ = RetryUntilResponse(ctx, f.follow)
-	_ = wait.PollUntilContextCancel(ctx, displayInterval, true, func(ctx context.Context) (bool, error) {
+	_ = wait.PollUntilContextCancel(ctx, displayPeriod, true, func(ctx context.Context) (bool, error) {
 		if l, err := c.Lock(ctx, name); err == nil {
 			show(l)
 		}
@@ -130,22 +134,23 @@ type follower struct {
 	where   []client.ListOption
 	done    func(runtime.Object) bool
 	// read returns the objects, or a single nil if there are none, and the resource version from which to watch.
-	read    func(context.Context) ([]runtime.Object, string, error)
-	timeout time.Duration // of each read
-	period  time.Duration // of each watch
-	polling *wait.Backoff // nil unless where selects one object
-	notice  *outageNotice // nil to print nothing
+	read         func(context.Context) ([]runtime.Object, string, error)
+	timeout      time.Duration // of each read
+	period       time.Duration // between two polls
+	isCollection bool          // whether where can select several objects
+	notice       *outageNotice // nil to print nothing
+	passed       string        // the resource version of the object that done has received last
 }
 
-func (c *Cluster) newFollower(kind client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) follower {
-	f := follower{cluster: c, kind: kind, where: where, done: done, timeout: retry.RequestTimeout, period: watchPeriod}
+func (c *Cluster) newFollower(kind client.ObjectList, period time.Duration, done func(runtime.Object) bool, where ...client.ListOption) *follower {
+	f := &follower{cluster: c, kind: kind, where: where, done: done, timeout: retry.RequestTimeout, period: period}
 	f.notice = &outageNotice{cluster: c}
 	f.read = f.list
 	return f
 }
 
 // run follows the objects, and leaves it to repeat to start again after an error.
-func (f follower) run(ctx context.Context, repeat func(context.Context, func(context.Context) error) error) error {
+func (f *follower) run(ctx context.Context, repeat func(context.Context, func(context.Context) error) error) error {
 	defer f.notice.stop()
 	err := repeat(ctx, f.follow)
 	if err != nil && ctx.Err() != nil {
@@ -155,48 +160,58 @@ func (f follower) run(ctx context.Context, repeat func(context.Context, func(con
 }
 
 // follow returns nil when done reports true, and an error when a request fails or a watch is interrupted.
-func (f follower) follow(ctx context.Context) error {
-	for {
-		if err := f.listThenWatch(ctx); !errors.Is(err, errWatchLags) {
-			return err
+func (f *follower) follow(ctx context.Context) error {
+	series := watches.Series{Client: f.cluster.WithWatch, Kind: f.kind, Where: f.where, Period: f.period, Read: f.readAndPass, Handle: f.handle}
+	if f.isCollection {
+		series.ReadVersion = func(ctx context.Context) (version string, err error) {
+			err = f.notice.observe(ctx, func() error {
+				version, err = series.CurrentVersion(ctx)
+				return err
+			})
+			return version, err
 		}
 	}
+	return series.Run(ctx)
 }
 
-func (f follower) listThenWatch(ctx context.Context) error {
-	found, listVersion, err := f.readAndReport(ctx)
-	if err != nil {
-		return err
-	}
-	if slices.ContainsFunc(found, f.done) {
-		return nil
-	}
-	if f.polling == nil {
-		return f.watch(ctx, listVersion, f.done)
-	}
-	ctx, lag, stop := detectLag(ctx, versionOf(found[0]), *f.polling, f.readVersion)
-	defer stop()
-	err = f.watch(ctx, listVersion, func(changed runtime.Object) bool {
-		lag.Observe(versionOf(changed))
-		return f.done(changed)
-	})
-	if err != nil && errors.Is(context.Cause(ctx), errWatchLags) {
-		return errWatchLags
-	}
-	return err
-}
-
-func (f follower) readAndReport(ctx context.Context) (found []runtime.Object, version string, err error) {
+// readAndPass implements watches.Series.Read.
+func (f *follower) readAndPass(ctx context.Context) (version string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
+	var found []runtime.Object
 	err = f.notice.observe(ctx, func() error {
 		found, version, err = f.read(ctx)
 		return err
 	})
-	return found, version, err
+	if err == nil && slices.ContainsFunc(found, f.pass) {
+		return "", watches.ErrDone
+	}
+	return version, err
 }
 
-func (f follower) list(ctx context.Context) ([]runtime.Object, string, error) {
+// handle implements watches.Series.Handle.
+func (f *follower) handle(change watch.EventType, object client.Object) error {
+	var found runtime.Object
+	if change != watch.Deleted {
+		found = object
+	}
+	if f.pass(found) {
+		return watches.ErrDone
+	}
+	return nil
+}
+
+// pass calls done, unless a poll has found the same version again.
+func (f *follower) pass(found runtime.Object) bool {
+	version := versionOf(found)
+	if version != "" && version == f.passed {
+		return false
+	}
+	f.passed = version
+	return f.done(found)
+}
+
+func (f *follower) list(ctx context.Context) ([]runtime.Object, string, error) {
 	list := f.kind.DeepCopyObject().(client.ObjectList)
 	if err := f.cluster.List(ctx, list, f.where...); err != nil {
 		return nil, "", err
@@ -208,28 +223,10 @@ func (f follower) list(ctx context.Context) ([]runtime.Object, string, error) {
 	return found, list.GetResourceVersion(), err
 }
 
-func (f follower) readVersion(ctx context.Context) (string, error) {
-	found, _, err := f.readAndReport(ctx)
-	if err != nil {
-		return "", err
-	}
-	return versionOf(found[0]), nil
-}
-
 // versionOf returns the resource version of an object, or "" for nil.
 func versionOf(found runtime.Object) string {
 	if object, there := found.(metav1.Object); there {
 		return object.GetResourceVersion()
 	}
 	return ""
-}
-
-func (f follower) watch(ctx context.Context, listVersion string, done func(runtime.Object) bool) error {
-	handle := func(change watch.EventType, object client.Object) bool {
-		if change == watch.Deleted {
-			return done(nil)
-		}
-		return done(object)
-	}
-	return watches.Series{Client: f.cluster.WithWatch, Kind: f.kind, Where: f.where, Period: f.period, Handle: handle}.Run(ctx, listVersion)
 }

@@ -3,90 +3,104 @@ package watches
 import (
 	"context"
 	"errors"
-	"slices"
 	"testing"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/retry"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/watches/watchestest"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
-// scriptedServer ends each watch after the next of its durations, and sends one bookmark in it.
-type scriptedServer struct {
-	client.WithWatch
-	latency   time.Duration // until each watch begins
-	durations []time.Duration
-	versions  []string // from which the watches began
+// reader records what a series passes on.
+type reader struct {
+	version   string // of the lock
+	confirmed time.Time
 }
 
-func (s *scriptedServer) Watch(ctx context.Context, _ client.ObjectList, opts ...client.ListOption) (watch.Interface, error) {
-	version := (&client.ListOptions{}).ApplyOptions(opts).Raw.ResourceVersion
-	retry.Sleep(ctx, s.latency)
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
-	}
-	end := time.After(s.durations[len(s.versions)])
-	s.versions = append(s.versions, version)
-	w := watch.NewRaceFreeFake()
-	w.Action(watch.Bookmark, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{ResourceVersion: version + "0"}})
-	go func() {
-		defer w.Stop()
-		select {
-		case <-end:
-		case <-ctx.Done():
+// follow runs a series for a while, and returns the error that has ended it earlier.
+func (r *reader) follow(t *testing.T, server *watchestest.Server, d time.Duration) error {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	defer cancel()
+	s := Series{Client: server, Kind: &v1alpha1.DistLockList{}, Period: LivePeriod}
+	s.Read = func(ctx context.Context) (string, error) {
+		locks := &v1alpha1.DistLockList{}
+		if err := server.List(ctx, locks); err != nil {
+			return "", err
 		}
-	}()
-	return w, nil
+		r.version = locks.Items[0].ResourceVersion
+		return locks.ResourceVersion, nil
+	}
+	s.ReadVersion = s.CurrentVersion
+	s.Handle = func(_ watch.EventType, o client.Object) error {
+		r.version = o.GetResourceVersion()
+		return nil
+	}
+	s.Confirm = func(at time.Time) { r.confirmed = at }
+	err := s.Run(ctx)
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
 }
 
-// Only a watch that ends on time confirms the data, and the next one continues where it has ended.
-func TestSeries_ConfirmsOnlyWatchesThatEndOnTime(t *testing.T) {
-	for name, last := range map[string]time.Duration{"closed at once": 0, "closed early": time.Second, "hanging": time.Hour} {
-		t.Run(name, func(t *testing.T) {
-			virtualtime.Run(t, func(t *testing.T) {
-				began := time.Now()
-				server := &scriptedServer{durations: []time.Duration{LivePeriod, LivePeriod, last}}
-				var confirmed []time.Duration
-				err := Series{
-					Client: server, Kind: &v1alpha1.DistLockList{}, Period: LivePeriod,
-					Confirm: func(at time.Time) { confirmed = append(confirmed, at.Sub(began)) },
-				}.Run(t.Context(), "1")
-				if took := time.Since(began); !errors.Is(err, ErrInterrupted) || took > 3*LivePeriod+lateness {
-					t.Errorf("it ended after %s with %v", took, err)
-				}
-				if !slices.Equal(confirmed, []time.Duration{LivePeriod, 2 * LivePeriod}) || !slices.Equal(server.versions, []string{"1", "10", "100"}) {
-					t.Errorf("it confirmed %v, and watched from %q", confirmed, server.versions)
-				}
-			})
+// While its watches keep up, a collection is listed only once. That includes a slow API server, whose load more lists would raise.
+func TestSeries_ListsOnce(t *testing.T) {
+	for _, latency := range []time.Duration{0, 5 * time.Second} {
+		virtualtime.Run(t, func(t *testing.T) {
+			server := watchestest.NewServer()
+			server.Latency = latency
+			var r reader
+			err := r.follow(t, server, time.Minute)
+			if lists := server.Counts().FullLists; err != nil || lists != 1 {
+				t.Errorf("latency %s: %d lists, error %v", latency, lists, err)
+			}
+			if age := time.Since(r.confirmed); age > 2*(LivePeriod+2*latency) {
+				t.Errorf("latency %s: the last confirmation is %s old", latency, age)
+			}
 		})
 	}
 }
 
-// A watch that a slow API server begins late still counts, so that its caller does not add to the load by listing every
-// object again. One that never begins is given up as soon as one that hangs.
-func TestSeries_SlowStart(t *testing.T) {
-	for latency, want := range map[time.Duration]int{5 * time.Second: 2, time.Hour: 0} {
-		t.Run(latency.String(), func(t *testing.T) {
-			virtualtime.Run(t, func(t *testing.T) {
-				began := time.Now()
-				server := &scriptedServer{latency: latency, durations: []time.Duration{LivePeriod, LivePeriod, 0}}
-				confirmations := 0
-				err := Series{
-					Client: server, Kind: &v1alpha1.DistLockList{}, Period: LivePeriod,
-					Confirm: func(time.Time) { confirmations++ },
-				}.Run(t.Context(), "1")
-				if err == nil || confirmations != want {
-					t.Errorf("it ended with %v after %d confirmations, want %d", err, confirmations, want)
-				}
-				if took := time.Since(began); want == 0 && took > LivePeriod+lateness {
-					t.Errorf("it gave up after %s", took)
-				}
-			})
-		})
-	}
+// A stalled watch cache sends bookmarks and ends its watches on time. They confirm nothing, and a list finds the change.
+func TestSeries_StalledCache(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		server := watchestest.NewServer()
+		server.SetFault(watchestest.StalledCache)
+		changed := make(chan string, 1)
+		time.AfterFunc(time.Second, func() { changed <- server.Change() })
+		var r reader
+		err := r.follow(t, server, 2*LivePeriod+time.Second)
+		if want := <-changed; err != nil || r.version != want || !r.confirmed.IsZero() {
+			t.Errorf("got %+v and error %v, want version %s and no confirmation", r, err, want)
+		}
+	})
+}
+
+// After a restore of etcd, the watch is ahead of the collection, and delivers nothing.
+func TestSeries_RestoredCluster(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		server := watchestest.NewServer()
+		restored := make(chan string, 1)
+		time.AfterFunc(time.Second, func() { restored <- server.Restore() })
+		var r reader
+		err := r.follow(t, server, LivePeriod+time.Second)
+		if want := <-restored; err != nil || r.version != want {
+			t.Errorf("got %+v and error %v, want version %s", r, err, want)
+		}
+	})
+}
+
+// A watch that is closed early ends the series, so that its caller waits before the next request.
+func TestSeries_ClosedWatch(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		server := watchestest.NewServer()
+		time.AfterFunc(time.Second, func() { server.SetFault(watchestest.TunnelCloses) })
+		if err := new(reader).follow(t, server, time.Minute); !errors.Is(err, errInterrupted) {
+			t.Errorf("got %v", err)
+		}
+	})
 }

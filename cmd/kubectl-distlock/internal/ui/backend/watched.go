@@ -44,32 +44,38 @@ func newWatched(changed func(), match func(metav1.Object) bool) *watched {
 // the API server's availability.
 func (b *Backend) watch(ctx context.Context, kind client.ObjectList, match func(metav1.Object) bool, where ...client.ListOption) *watched {
 	w := newWatched(b.change, match)
-	go w.run(ctx, watches.Series{
-		Client: b.client, Kind: kind, Where: append(where, client.InNamespace(b.namespace)), Period: watches.LivePeriod,
-		Handle: w.handle, Confirm: w.confirm,
-	})
+	go w.run(ctx, watches.Series{Client: b.client, Kind: kind, Where: append(where, client.InNamespace(b.namespace)), Period: watches.LivePeriod})
 	return w
 }
 
-// run lists the objects again whenever their watches fail. A list confirms the data too, so a user who may not watch, or
-// whose proxy holds back events, gets it by polling.
+// run starts the series again whenever it fails. That begins with a list, so a user who may not watch gets current data too.
 func (w *watched) run(ctx context.Context, series watches.Series) {
+	var listTime time.Duration // of the last list
+	series.Read = func(ctx context.Context) (string, error) {
+		requested := time.Now()
+		objects, version, err := list(ctx, series)
+		listTime = time.Since(requested)
+		if err != nil {
+			w.fail(err)
+			return "", err
+		}
+		w.replace(objects, requested)
+		return version, nil
+	}
+	series.ReadVersion = series.CurrentVersion
+	series.Handle = func(change watch.EventType, o client.Object) error {
+		w.handle(change, o)
+		return nil
+	}
+	series.Confirm = w.confirm
 	backoff := wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 0.1, Steps: math.MaxInt, Cap: 2 * time.Second}
 	nextDelay := backoff.DelayWithReset(clock.RealClock{}, time.Minute)
 	for ctx.Err() == nil {
-		requested := time.Now()
-		objects, version, err := list(ctx, series)
-		took := time.Since(requested)
-		if err == nil {
-			w.replace(objects, requested)
-			err = series.Run(ctx, version)
-		} else {
-			w.fail(err)
-		}
+		err := series.Run(ctx)
 		if isDenied(err) {
 			retry.Sleep(ctx, watches.LivePeriod) // permissions rarely change
 		} else {
-			retry.Sleep(ctx, max(nextDelay(), retry.After(err), min(took, watches.LivePeriod)))
+			retry.Sleep(ctx, max(nextDelay(), retry.After(err), min(listTime, watches.LivePeriod)))
 		}
 	}
 }
@@ -124,8 +130,8 @@ func (w *watched) fail(err error) {
 	}
 }
 
-// handle implements watches.Series.Handle.
-func (w *watched) handle(change watch.EventType, o client.Object) bool {
+// handle stores a change.
+func (w *watched) handle(change watch.EventType, o client.Object) {
 	defer w.changed()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -134,7 +140,6 @@ func (w *watched) handle(change watch.EventType, o client.Object) bool {
 	} else {
 		w.objects[client.ObjectKeyFromObject(o)] = o
 	}
-	return false
 }
 
 // confirm implements watches.Series.Confirm.
