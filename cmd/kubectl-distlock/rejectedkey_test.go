@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -42,23 +44,58 @@ func clientIn(t *testing.T, ns string) *lock.Client {
 	return locks
 }
 
+// callWithTimelyRejection calls a function that waits for a key until a timeout. A slow machine can reject the key too late,
+// so it repeats the call with longer timeouts until a claim has the rejection in the first half of one. It returns once that
+// is so, with the channel for the result of that call.
+func callWithTimelyRejection[T any](t *testing.T, ns, key string, call func(timeout time.Duration) T) <-chan T {
+	t.Helper()
+	for timeout := 10 * time.Second; ; timeout *= 2 {
+		returned := make(chan T, 1)
+		go func() { returned <- call(timeout) }()
+		err := fixture.PollWithin(t.Context(), timeout/2, func(ctx context.Context) (bool, error) {
+			claims := &v1alpha1.LockClaimList{}
+			err := admin.List(ctx, claims, client.InNamespace(ns))
+			return slices.ContainsFunc(claims.Items, func(c v1alpha1.LockClaim) bool {
+				return strings.Contains(c.Spec.LockName, key) && lockclaim.QuotesKeyRejection(&c)
+			}), err
+		})
+		if err == nil {
+			return returned
+		}
+		if timeout > time.Minute {
+			t.Errorf("no claim for %s was rejected: %v", key, err)
+			return returned
+		}
+		t.Logf("starting again, because %s was not rejected within %s, and the call returned %+v", key, timeout/2, <-returned)
+	}
+}
+
 // The error at the timeout quotes the policy, and keeps its exit code or its sentinel errors.
 func TestRejectedKey_ErrorQuotesPolicy(t *testing.T) {
 	t.Parallel()
 	ns := withRejectedKeys(t)
 	var calls sync.WaitGroup // each takes ten seconds
-	for _, command := range []string{"run orders.1 --wait=10s -- true", "run ledger,orders.2 --wait=10s -- true", "acquire ledger,orders.3 --wait=10s"} {
+	for key, command := range map[string]string{
+		"orders.1": "run orders.1 --wait=%s -- true",
+		"orders.2": "run ledger,orders.2 --wait=%s -- true",
+		"orders.3": "acquire ledger,orders.3 --wait=%s",
+	} {
 		calls.Go(func() {
-			r := distlockUntil(t.Context(), ns, strings.Fields(command)...)
+			r := <-callWithTimelyRejection(t, ns, key, func(timeout time.Duration) result {
+				return distlockUntil(t.Context(), ns, strings.Fields(fmt.Sprintf(command, timeout))...)
+			})
 			if r.code != cli.ExitTimedOut || !strings.Contains(r.err, keyRejection) {
-				t.Errorf("%s: %+v", command, r)
+				t.Errorf("%s: %+v", key, r)
 			}
 		})
 	}
 	for _, names := range [][]string{{"orders.4"}, {"orders.5", "orders.6"}, {"orders.7", "ledger"}} {
 		locks := clientIn(t, ns)
 		calls.Go(func() {
-			_, err := locks.AcquireAll(t.Context(), names, lock.Wait(10*time.Second))
+			err := <-callWithTimelyRejection(t, ns, names[0], func(timeout time.Duration) error {
+				_, err := locks.AcquireAll(t.Context(), names, lock.Wait(timeout))
+				return err
+			})
 			for _, want := range []error{lock.ErrNotMade, lock.ErrUnavailable, context.DeadlineExceeded} {
 				if !errors.Is(err, want) || !strings.Contains(err.Error(), keyRejection) {
 					t.Errorf("%q: got %v, want it to quote the policy and match %q", names, err, want)
@@ -73,9 +110,9 @@ func TestRejectedKey_ErrorQuotesPolicy(t *testing.T) {
 func TestRejectedKey_RunKeepsFirstRejection(t *testing.T) {
 	t.Parallel()
 	ns := withRejectedKeys(t)
-	exited := make(chan result, 1)
-	go func() { exited <- distlockUntil(t.Context(), ns, "run", "orders.1", "--wait=20s", "--", "true") }()
-	fixture.AwaitAny(t, admin, ns, "rejected", lockclaim.QuotesKeyRejection)
+	exited := callWithTimelyRejection(t, ns, "orders.1", func(timeout time.Duration) result {
+		return distlockUntil(t.Context(), ns, "run", "orders.1", "--wait", (2 * timeout).String(), "--", "true")
+	})
 	stopController(t, ns)
 
 	r := (<-exited).expectExit(t, cli.ExitTimedOut)
@@ -101,7 +138,12 @@ func TestRejectedKey_RunHasNoTimeForSecondAttempt(t *testing.T) {
 		isLaterRead := hasWithdrawn.Load() && r.Method == http.MethodGet
 		return isLaterRead && laterReads.Add(1) > 1 // the first one completes the withdrawal
 	})
-	r := distlock(t, ns, "run", "orders.1", "--wait=10s", "--kubeconfig", kubeconfig, "--", "true").expectExit(t, cli.ExitTimedOut)
+	exited := callWithTimelyRejection(t, ns, "orders.1", func(timeout time.Duration) result {
+		hasWithdrawn.Store(false)
+		laterReads.Store(0)
+		return distlockUntil(t.Context(), ns, "run", "orders.1", "--wait", timeout.String(), "--kubeconfig", kubeconfig, "--", "true")
+	})
+	r := (<-exited).expectExit(t, cli.ExitTimedOut)
 	if _, final, _ := strings.Cut(r.err, "error: "); !strings.Contains(final, keyRejection) {
 		t.Errorf("run printed:\n%s", r.err)
 	}

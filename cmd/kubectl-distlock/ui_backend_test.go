@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -21,22 +20,19 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// awaitResponse waits until the backend's explanation of a Job matches.
+// awaitResponse waits until the backend's explanation of a Job matches. It polls, as the page does, because the explanation
+// also depends on objects that the backend does not watch.
 func awaitResponse(t *testing.T, b *backend.Backend, j *batchv1.Job, want string) {
 	t.Helper()
-	end := time.After(waitTimeout)
-	for last := ""; ; {
-		changed := b.Changed()
+	last := ""
+	matches := fixture.Eventually(t, func() bool {
 		if d, err := b.Details(t.Context(), j.Namespace, "ledger", protocol.JobOwner(j.Name, j.UID)); err == nil {
-			if last = fmt.Sprint(d.Workload, d.Answer); strings.Contains(last, want) {
-				return
-			}
+			last = fmt.Sprint(d.Workload, d.Answer)
 		}
-		select {
-		case <-changed:
-		case <-end:
-			t.Fatalf("never %q, but %q", want, last)
-		}
+		return strings.Contains(last, want)
+	})
+	if !matches {
+		t.Fatalf("never %q, but %q", want, last)
 	}
 }
 
