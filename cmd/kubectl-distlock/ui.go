@@ -63,7 +63,9 @@ func (o *uiOptions) run(ctx context.Context, c *cli.Cluster, _ []string) error {
 		forget := browser.Open(ctx, url)
 		defer forget()
 	}
-	return (&ui.Server{Source: backend.New(ctx, c.WithWatch, c.Clock, c.Config.Host, string(c.NamespaceOption(o.allNamespaces))), Secret: secret}).Serve(ctx, listener)
+	source := backend.New(ctx, c.WithWatch, c.Clock, c.Config.Host, string(c.NamespaceOption(o.allNamespaces)))
+	server := &ui.Server{Source: source, Secret: secret, PendingSignIn: c.PendingSignIn}
+	return server.Serve(ctx, listener)
 }
 
 // printAddress prints the URL and, over SSH, how to forward its port.

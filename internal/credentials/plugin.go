@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/client-go/rest"
 )
 
@@ -34,11 +35,24 @@ func (e *PluginError) Unwrap() error { return e.Err }
 // Plugin observes the RoundTripper that runs a credential plugin, from both sides. A nil Plugin stands for a configuration
 // without one. It is safe for concurrent use.
 type Plugin struct {
+	// RetryDelay is how long requests fail without running the plugin, after it has failed or has repeatedly provided
+	// rejected credentials. Set it before the first request.
+	RetryDelay time.Duration
+
 	name string
 	// turn is held by the request that is in the plugin. client-go would serialize them anyway, and this
 	// way a stuck plugin keeps only one goroutine.
 	turn    chan struct{}
 	entered atomic.Pointer[time.Time] // nil unless a request is in the plugin
+
+	rejected atomic.Bool             // whether the last response was a 401
+	failed   atomic.Pointer[failure] // the last one
+}
+
+// failure is a run of the plugin that has not provided valid credentials.
+type failure struct {
+	err  *PluginError
+	time time.Time
 }
 
 // Observe returns the credential plugin of a configuration, or nil. It changes the configuration, whose transports must
@@ -58,11 +72,14 @@ func Observe(config *rest.Config) *Plugin {
 }
 
 // Blocked returns a PluginError if requests are waiting for the plugin, and otherwise nil.
-func (p *Plugin) Blocked() error {
+func (p *Plugin) Blocked() error { return p.BlockedFor(pluginDelay) }
+
+// BlockedFor is Blocked for a plugin that has been running for at least d.
+func (p *Plugin) BlockedFor(d time.Duration) error {
 	if p == nil {
 		return nil
 	}
-	if entered := p.entered.Load(); entered == nil || time.Since(*entered) < pluginDelay {
+	if entered := p.entered.Load(); entered == nil || time.Since(*entered) < d {
 		return nil
 	}
 	return &PluginError{Plugin: p.name}
@@ -73,6 +90,44 @@ func (p *Plugin) enter() (leave func()) {
 	now := new(time.Now())
 	p.entered.Store(now)
 	return func() { p.entered.CompareAndSwap(now, nil) }
+}
+
+// fail records a failure of the plugin, and returns it as a PluginError.
+func (p *Plugin) fail(cause error) error {
+	err := &PluginError{Plugin: p.name, Err: cause}
+	p.failed.Store(&failure{err: err, time: time.Now()})
+	return err
+}
+
+// recentFailure returns the error of a failure within RetryDelay, or nil.
+func (p *Plugin) recentFailure() error {
+	if last := p.failed.Load(); last != nil && time.Since(last.time) < p.RetryDelay {
+		return last.err
+	}
+	return nil
+}
+
+// send sends a request whose turn it is, and records whether the plugin has failed before it lets the next one in.
+func (p *Plugin) send(next http.RoundTripper, req *http.Request, way *passage) (*http.Response, error) {
+	defer func() { way.leave() }() // inside can replace that function
+	if err := p.recentFailure(); err != nil {
+		return nil, err
+	}
+	wasRejected := p.rejected.Load()
+	response, err := next.RoundTrip(req)
+	switch {
+	case err != nil && !way.passed:
+		return nil, p.fail(err)
+	case err != nil:
+		return nil, err
+	}
+	// client-go runs the plugin after each 401. The first one only means that the credentials were due for renewal.
+	isRejected := response.StatusCode == http.StatusUnauthorized
+	p.rejected.Store(isRejected)
+	if isRejected && wasRejected {
+		_ = p.fail(apierrors.NewUnauthorized("its credentials have expired or are invalid"))
+	}
+	return response, nil
 }
 
 type roundTripper func(*http.Request) (*http.Response, error)
@@ -112,11 +167,7 @@ func (p *Plugin) Wrap(next http.RoundTripper) http.RoundTripper {
 		way := &passage{leave: sync.OnceFunc(func() { leave(); <-p.turn })}
 		req = req.Clone(context.WithValue(ctx, passageKey{}, way))
 		go func() {
-			response, err := next.RoundTrip(req)
-			way.leave()
-			if err != nil && !way.passed {
-				err = &PluginError{Plugin: p.name, Err: err}
-			}
+			response, err := p.send(next, req, way)
 			select {
 			case results <- result{response, err}:
 			case <-ctx.Done():

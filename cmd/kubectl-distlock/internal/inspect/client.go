@@ -71,6 +71,8 @@ func Explain(err error) error {
 		return fmt.Errorf("the API server cannot be reached: %w", failed)
 	case meta.IsNoMatchError(err):
 		return fmt.Errorf("DistLock is not installed in this cluster, or its CRDs are outdated: %w", err)
+	case apierrors.IsUnauthorized(err) && !lacksCredentials:
+		return fmt.Errorf("your credentials have expired or are invalid; sign in again, and then restart this command (%w)", err)
 	case apierrors.IsForbidden(err):
 		return fmt.Errorf("%w (see %s for the required permissions)", err, remedy.Manual+"operations/rbac.md")
 	}

@@ -8,6 +8,7 @@ package ui
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"embed"
 	"encoding/json"
@@ -43,6 +44,8 @@ type Server struct {
 	Source Source
 	// Secret authenticates the page's requests.
 	Secret string
+	// PendingSignIn, unless it is nil, returns an error while requests are waiting for the user to sign in.
+	PendingSignIn func() error
 }
 
 // Serve serves requests until ctx ends.
@@ -94,7 +97,7 @@ func (s *Server) view(stopping context.Context, w http.ResponseWriter, r *http.R
 		if err != nil {
 			return
 		}
-		next := newUpdate(v.Freshness)
+		next := s.newUpdate(v.Freshness)
 		if !bytes.Equal(encoded, sent) {
 			next.View = encoded
 			sent = encoded
@@ -110,16 +113,20 @@ type update struct {
 	View       json.RawMessage `json:"view,omitempty"` // only if it has changed
 	Age        *int64          `json:"age"`            // in milliseconds; nil until the data has been read
 	CurrentFor int64           `json:"currentFor"`     // in milliseconds
-	Failure    string          `json:"failure"`
+	Failure    string          `json:"failure"`        // why the data is not current, or will not stay so
 }
 
-func newUpdate(f Freshness) update {
+func (s *Server) newUpdate(f Freshness) update {
 	u := update{CurrentFor: f.CurrentFor().Milliseconds()}
 	if !f.Confirmed.IsZero() {
 		u.Age = new(f.Age().Milliseconds())
 	}
-	if f.Failure != nil {
-		u.Failure = f.Failure.Error()
+	failure := f.Failure
+	if s.PendingSignIn != nil { // no request reports that until it times out
+		failure = cmp.Or(s.PendingSignIn(), failure)
+	}
+	if failure != nil {
+		u.Failure = failure.Error()
 	}
 	return u
 }
