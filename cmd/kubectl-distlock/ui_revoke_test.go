@@ -90,7 +90,7 @@ func TestUI_RevokeWithoutResponse_Slow(t *testing.T) {
 			if (path === "revoke") throw new TypeError("Failed to fetch");
 			return answer;
 		};
-		document.querySelector("button[data-owner]").click();
+		document.querySelector("button[data-holder]").click();
 		document.querySelector("#revoke").click();
 	}`)
 	p.AwaitText(t, "may have been revoked", "LockClaim/patient (revoked)")
@@ -99,7 +99,6 @@ func TestUI_RevokeWithoutResponse_Slow(t *testing.T) {
 
 // The page neither acts by accident nor locks its user out.
 func TestUI_Accidents_Slow(t *testing.T) {
-	const isOpen = "document.querySelector('dialog').open"
 	uiCases(t, map[string]func(*testing.T, *browser.Browser){
 		"a double click, and going back": func(t *testing.T, b *browser.Browser) {
 			ns := newLedgerNamespace(t)
@@ -109,9 +108,9 @@ func TestUI_Accidents_Slow(t *testing.T) {
 			p.Resize(t, browser.PhoneWidth)
 			openLink(t, p, "ledger")
 			p.AwaitText(t, "Revoke the hold of Job/working")
-			p.Click(t, "button[data-owner]", 1)
+			p.Click(t, "button[data-holder]", 1)
 			p.Click(t, "#fail", 2)
-			if p.Eval(t, isOpen) != true {
+			if p.Eval(t, "document.querySelector('#fail').checkVisibility()") != true {
 				t.Fatal("the second click has confirmed the revocation")
 			}
 			if broken := p.Eval(t, fmt.Sprintf(brokenWords, ".buttons")); broken != "" {
@@ -119,16 +118,16 @@ func TestUI_Accidents_Slow(t *testing.T) {
 			}
 			p.Capture(t, "dialog")
 			p.Eval(t, "history.back()")
-			p.Until(t, "!"+isOpen)
+			p.Until(t, "!document.querySelector('dialog').open")
 			if h := untilHeld(t, ns).Status.Holders[0]; h.RevokeTime != nil {
 				t.Fatal("the hold was revoked")
 			}
 			openLink(t, p, "ledger")
 			p.AwaitText(t, "Revoke the hold of Job/working")
-			p.Click(t, "button[data-owner]", 1)
+			p.Click(t, "button[data-holder]", 1)
 			fixture.Until(t, "a separate click counts", func() bool {
 				p.Click(t, "#fail", 1)
-				return p.Eval(t, isOpen) == false
+				return p.Eval(t, "document.querySelector('#fail').hidden") == true
 			})
 			untilJob(t, ns, "working", "failed", jobHasEnded)
 		},

@@ -79,6 +79,8 @@ func TestUI_KeyboardOnly_Slow(t *testing.T) {
 	p.Press(t, input.Enter)
 	p.AwaitText(t, "Revoked the hold of Job/first", "While it waited, the lock was held by Job/first")
 	untilRuns(t, ns, "second")
+	p.Press(t, input.Enter) // it closes the dialog
+	p.Until(t, "document.activeElement.id === 'details'")
 	tabTo(t, p, "Close")
 	p.Press(t, input.Enter)
 	p.Until(t, "document.activeElement.innerText === 'Job/second'") // where it was before

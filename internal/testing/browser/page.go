@@ -66,17 +66,16 @@ func (p *Page) Press(t *testing.T, key input.Key) {
 	fail(t, p.rod.Keyboard.Type(key))
 }
 
-// Click presses and releases the mouse button at the center of an element. count is 2 for the second half of a double click.
+// Click sends a click to an element once that is visible. count is 2 for the second half of a double click. It uses no
+// coordinates, because an update can move the element at any time.
 func (p *Page) Click(t *testing.T, selector string, count int) {
 	t.Helper()
-	center := p.Eval(t, fmt.Sprintf(`{
-		const element = document.querySelector(%q);
+	p.Until(t, fmt.Sprintf(`((element) => {
+		if (!element.checkVisibility()) return false;
 		element.scrollIntoView({ block: "nearest" });
-		const box = element.getBoundingClientRect();
-		[box.x + box.width / 2, box.y + box.height / 2];
-	}`, selector)).([]any)
-	fail(t, p.rod.Mouse.MoveTo(proto.Point{X: center[0].(float64), Y: center[1].(float64)}))
-	fail(t, p.rod.Mouse.Click(proto.InputMouseButtonLeft, count))
+		element.dispatchEvent(new MouseEvent("click", { bubbles: true, cancelable: true, detail: %d }));
+		return true;
+	})(document.querySelector(%q))`, count, selector))
 }
 
 // Navigate enters a URL in the address bar.

@@ -1,46 +1,108 @@
-// The dialog that confirms a revocation.
+// The dialog that confirms a revocation, sends it, and shows its result.
 
-import { byId, plain } from "./dom.js";
+import { byId, el, fill } from "./dom.js";
+import { ask, Refusal } from "./server.js";
+
+/** @import { Holder } from "../view.d.ts" */
+
+/** @typedef {{ namespace: string, lock: string, holder: Holder }} Hold */
+/** @typedef {"asking" | "waiting" | "finished"} Step */
 
 const doubleClickTime = 500; // milliseconds; a touch screen may not count its taps
 
 const dialog = /** @type {HTMLDialogElement} */ (byId("confirm"));
 
-let opened = 0;
-/** @type {(fail: boolean) => void} */
-let revoke;
+/** @type {Hold} */
+let hold;
+/** @type {() => void} */
+let onResult;
+/** @type {Step} */
+let step = "asking";
+let stepBegan = 0;
 
 /**
- * confirmRevocation opens the dialog, and calls confirmed if the user chooses to revoke.
- * @param {{ question: string, effect: string, isJob: boolean }} text
- * @param {(fail: boolean) => void} confirmed
+ * confirmRevocation opens the dialog. If the user chooses to revoke, it calls finished once the result is known.
+ * @param {Hold} selected
+ * @param {() => void} finished
  */
-export function confirmRevocation({ question, effect, isJob }, confirmed) {
-  byId("question").textContent = plain(question);
-  byId("effect").textContent = effect;
-  byId("fail").hidden = !isJob;
-  revoke = confirmed;
-  opened = performance.now();
-  dialog.showModal();
+export function confirmRevocation(selected, finished) {
+  hold = selected;
+  onResult = finished;
+  const { namespace, lock, holder } = hold;
+  fill(byId("question"), `Revoke the hold of ${holder.person} on ${lock}?`);
+  fill(byId("hold"),
+    el("strong", {}, holder.summary),
+    el("p", { class: "faint" }, `Held as ${holder.name}, with token ${holder.token}. The lock is in namespace ${namespace}.`));
+  fill(byId("effect"), holder.revoking);
+  show("asking", "");
 }
 
 /**
- * belongsToOpening reports whether a click continues the one that opened the dialog, which can put any button under the
+ * show opens the dialog at a step.
+ * @param {Step} next
+ * @param {string} result
+ */
+function show(next, result) {
+  step = next;
+  stepBegan = performance.now();
+  const isAsking = step === "asking";
+  fill(byId("result"), result || undefined);
+  byId("effect").hidden = !isAsking;
+  byId("keep").hidden = !isAsking;
+  byId("revoke").hidden = !isAsking;
+  byId("fail").hidden = !isAsking || !hold.holder.isJob;
+  byId("dismiss").hidden = step !== "finished";
+  if (!dialog.open) dialog.showModal();
+  byId({ asking: "keep", waiting: "result", finished: "dismiss" }[step]).focus();
+}
+
+/** @param {boolean} fail whether a Job fails instead of queueing again */
+async function revoke(fail) {
+  show("waiting", "Revoking…");
+  const { namespace, lock, holder } = hold;
+  const body = JSON.stringify({ namespace, lock, owner: holder.owner, token: holder.token, fail });
+  const result = await ask("revoke", { method: "POST", body }).then((response) => /** @type {{ next: string }} */ (response).next, explain);
+  show("finished", result);
+  onResult();
+}
+
+/** @param {unknown} error */
+function explain(error) {
+  if (error instanceof Refusal) return `Nothing was revoked: ${error.message}`;
+  return "kubectl distlock ui did not respond, so the hold may have been revoked. Check the lock's holders.";
+}
+
+/**
+ * continuesEarlierClick reports whether a click continues the one that began this step, which can put any button under the
  * pointer. A key has the detail 0.
  * @param {MouseEvent} click
  */
-function belongsToOpening(click) {
-  return click.detail > 1 || (click.detail === 1 && click.timeStamp - opened < doubleClickTime);
+function continuesEarlierClick(click) {
+  return click.detail > 1 || (click.detail === 1 && click.timeStamp - stepBegan < doubleClickTime);
 }
 
-for (const id of ["keep", "revoke", "fail"]) {
+const actions = { keep: () => dialog.close(), revoke: () => revoke(false), fail: () => revoke(true), dismiss: () => dialog.close() };
+for (const [id, act] of Object.entries(actions)) {
   byId(id).addEventListener("click", (click) => {
-    if (belongsToOpening(click)) return;
-    dialog.close();
-    if (id !== "keep") revoke(id === "fail");
+    if (!continuesEarlierClick(click)) act();
   });
 }
 
-// The dialog is about a lock that the page then no longer shows.
-addEventListener("hashchange", () => dialog.close());
-addEventListener("pagehide", () => dialog.close());
+dialog.addEventListener("keydown", (key) => {
+  const wouldDismissResult = key.key === "Enter" && key.repeat;
+  const wouldHideResult = key.key === "Escape" && step === "waiting";
+  if (wouldDismissResult || wouldHideResult) key.preventDefault();
+});
+
+dialog.addEventListener("close", () => {
+  if (dialog.open) return; // it was opened again before this event
+  if (step === "waiting") dialog.showModal(); // a browser can close it without a key
+  else if (step === "finished") byId("details").focus({ preventScroll: true }); // a revoked hold has no button to return to
+});
+
+// The question is about a lock that the page then no longer shows.
+for (const leaving of ["hashchange", "pagehide"]) {
+  addEventListener(leaving, () => {
+    if (step === "asking") dialog.close();
+  });
+}

@@ -50,41 +50,45 @@ export function el(name, attributes, ...children) {
 export const breakable = (text = "") => text.split(/(?<=[/@.:_])(?=\p{L})|(?<=\p{L}\.)(?=\d)/u).map((part) => [part, el("wbr", {})]);
 
 /**
- * fill updates an element's children in place, and matches them by data-key. That preserves the focus, the selection
- * and the scroll position.
+ * fill updates an element's children in place. That preserves the focus, the selection and the scroll position.
  * @param {Node} parent
  * @param {Children} children
  */
 export function fill(parent, ...children) {
-  const wanted = nodesOf(children);
-  const keys = new Set(wanted.map(keyOf));
-  const there = new Map([...parent.childNodes].map((child) => [keyOf(child), child]));
-  let next = parent.firstChild;
-  for (const child of wanted) {
-    while (next && keyOf(next) && !keys.has(keyOf(next))) next = removeAndGoOn(next);
-    const key = keyOf(child);
-    const same = key ? there.get(key) : next && !keyOf(next) && next.nodeName === child.nodeName ? next : undefined;
-    if (!same) {
-      parent.insertBefore(child, next);
-      continue;
-    }
-    if (same === next) next = same.nextSibling;
-    else parent.insertBefore(same, next);
-    update(same, child);
+  const present = byIdentity([...parent.childNodes]);
+  const wanted = [...byIdentity(nodesOf(children))].map(([identity, node]) => {
+    const same = present.get(identity);
+    if (same) update(same, node);
+    return same ?? node;
+  });
+  const kept = new Set(wanted);
+  for (const node of [...parent.childNodes]) {
+    if (!kept.has(node)) node.remove();
   }
-  while (next) next = removeAndGoOn(next);
+  let next = parent.firstChild;
+  for (const node of wanted) {
+    // Moving a node would take the focus from it. The nodes that this skips are moved behind it in their turn.
+    const stays = node === next || node.contains(document.activeElement);
+    if (stays) next = node.nextSibling;
+    else parent.insertBefore(node, next);
+  }
 }
 
-/** @param {Node} node */
-function keyOf(node) {
-  return node instanceof HTMLElement ? node.dataset.key : undefined;
-}
-
-/** @param {ChildNode} node */
-function removeAndGoOn(node) {
-  const next = node.nextSibling;
-  node.remove();
-  return next;
+/**
+ * byIdentity indexes siblings, in their order. A node is identified by its data-key, or else by its name and class. Nodes
+ * that have those in common are numbered.
+ * @param {Node[]} nodes
+ * @returns {Map<string, Node>}
+ */
+function byIdentity(nodes) {
+  /** @type {Map<string, number>} */
+  const counts = new Map();
+  return new Map(nodes.map((node) => {
+    const kind = `${node.nodeName} ${node instanceof HTMLElement ? node.dataset.key ?? node.className : ""}`;
+    const number = counts.get(kind) ?? 0;
+    counts.set(kind, number + 1);
+    return [`${number} ${kind}`, node];
+  }));
 }
 
 /**
@@ -100,9 +104,25 @@ function update(old, now) {
     if (!now.hasAttribute(name) && name !== "open") old.removeAttribute(name); // the user controls it
   }
   for (const { name, value } of now.attributes) {
-    if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+    if (old.getAttribute(name) !== value && name !== "open") old.setAttribute(name, value);
   }
   fill(old, ...now.childNodes);
+}
+
+/** @type {Map<string | undefined, boolean>} */
+const isOpen = new Map(); // by the key of a section, which can be absent for a while, as after a failed request
+
+document.addEventListener("toggle", ({ target }) => {
+  if (target instanceof HTMLDetailsElement) isOpen.set(target.dataset.key, target.open);
+}, { capture: true });
+
+/**
+ * section makes a collapsible section, which stays as the user has left it. Its key must be unique on the page.
+ * @param {{ key: string, title: Child, openAtFirst?: boolean }} options
+ * @param {Children} children
+ */
+export function section({ key, title, openAtFirst = false }, ...children) {
+  return el("details", { "data-key": key, open: isOpen.get(key) ?? openAtFirst }, el("summary", {}, title), children);
 }
 
 /**

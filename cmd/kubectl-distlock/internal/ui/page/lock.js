@@ -2,13 +2,13 @@
 
 import { linkTo } from "./address.js";
 import { confirmRevocation } from "./confirm.js";
-import { attributionOf, breakable, byId, el, fill, plain, since, table } from "./dom.js";
+import { attributionOf, breakable, byId, el, fill, plain, section, since, table } from "./dom.js";
 import { recordDetails } from "./freshness.js";
 import { ask, notResponding, Refusal } from "./server.js";
 
 /** @import { Address } from "./address.js" */
 /** @import { Child } from "./dom.js" */
-/** @import { Details, Setting, Workload } from "../view.d.ts" */
+/** @import { Details, Holder, Setting, Workload } from "../view.d.ts" */
 
 const again = 2_000; // milliseconds; pods and events change although the lock does not
 
@@ -16,7 +16,6 @@ let asked = { namespace: "", lock: "", owner: "" };
 /** @type {Element | null} */
 let opener = null; // the link that gets the focus after closing
 let timer = 0;
-let said = ""; // the result of the last revocation
 
 /**
  * showDetails shows a lock, or none, and keeps it up to date.
@@ -27,7 +26,6 @@ export function showDetails({ namespace = "", lock = "", owner = "" }) {
   const place = byId("details");
   if (lock && !place.contains(document.activeElement)) opener = document.activeElement;
   asked = { namespace, lock, owner };
-  said = "";
   recordDetails(undefined);
   place.hidden = !lock;
   document.title = lock ? plain(`${lock} - DistLock`) : "DistLock";
@@ -49,7 +47,7 @@ async function read() {
     const requested = Date.now();
     const parts = await ask(`lock?${new URLSearchParams(now)}`).then((details) => draw(/** @type {Details} */ (details)), drawFailure);
     if (now !== asked) return; // the selection has changed
-    fill(byId("details"), heading(), el("p", { role: "status" }, said), parts);
+    fill(byId("details"), heading(), parts);
     recordDetails(requested);
   }
   clearTimeout(timer);
@@ -122,11 +120,11 @@ function drawLock(d) {
     el("h3", {}, "Timeline"),
     el("div", { class: "picture" }, drawPicture("wide", d.picture), drawPicture("narrow", d.narrowPicture)),
     d.notRecorded.map((what) => el("p", { class: "faint" }, what)),
-    el("details", {}, el("summary", {}, "Text version"), el("ul", {}, d.turns.map((turn) => el("li", {}, turn)))),
+    section({ key: "turns", title: "Text version" }, el("ul", {}, d.turns.map((turn) => el("li", {}, turn)))),
     d.cronJobs.length > 0 ? [el("h3", {}, "Used by"), definitions(d.cronJobs)] : undefined,
     el("h3", {}, "Events"),
     d.events.length > 0 ? drawEvents(d) : el("p", { class: "faint" }, "No events that you can read. By default, Kubernetes keeps them for an hour."),
-    el("details", {}, el("summary", {}, "Settings"), definitions(d.settings)),
+    section({ key: "settings", title: "Settings" }, definitions(d.settings)),
   ];
 }
 
@@ -167,7 +165,7 @@ function drawHolders(d) {
       el("p", {}, "Held for ", since(h.since), `${h.person === h.name ? "" : ` as ${h.name}`}, with token ${h.token}. ${h.mode}.`),
       h.outlook ? el("p", { class: "sentence" }, `${h.outlook}.`) : undefined,
       h.revoked || h.claimGone || d.noRevoke ? undefined
-        : el("button", { type: "button", class: "danger", "data-owner": h.owner, "data-token": h.token, "data-name": h.person, "data-effect": h.revoking, "data-job": h.isJob && "true" }, `Revoke the hold of ${h.person}`)));
+        : el("button", { type: "button", class: "danger", "data-holder": JSON.stringify(h) }, `Revoke the hold of ${h.person}`)));
   return [el("h3", {}, "Holders"), el("ul", { class: "holders" }, rows), d.noRevoke ? el("p", { class: "faint" }, d.noRevoke) : undefined];
 }
 
@@ -189,7 +187,7 @@ function drawQueue(d) {
 
 /** @param {Details} d */
 function drawAdvice(d) {
-  return el("details", {}, el("summary", {}, "Troubleshooting"),
+  return section({ key: "advice", title: "Troubleshooting" },
     el("ol", {},
       el("li", {}, "Check the controller, the gate and the holders: ", el("code", {}, `kubectl distlock doctor -n ${d.namespace}`)),
       el("li", {}, "Read the holder's log. If it is hung, revoke its hold."),
@@ -204,26 +202,8 @@ function drawEvents(d) {
 }
 
 byId("details").addEventListener("click", ({ target, detail }) => {
-  const button = target instanceof Element && target.closest("button[data-owner]");
+  const button = target instanceof Element && target.closest("button[data-holder]");
   if (!(button instanceof HTMLElement) || detail > 1) return; // the first click may have closed the dialog
-  const { owner = "", token = "", name, effect = "", job } = button.dataset;
-  const hold = { namespace: asked.namespace, lock: asked.lock, owner, token };
-  confirmRevocation({ question: `Revoke the hold of ${name} on ${asked.lock}?`, effect, isJob: Boolean(job) }, (fail) => revoke({ ...hold, fail }));
+  const holder = /** @type {Holder} */ (JSON.parse(button.dataset.holder ?? ""));
+  confirmRevocation({ namespace: asked.namespace, lock: asked.lock, holder }, read);
 });
-
-/** @param {{ namespace: string, lock: string, owner: string, token: string, fail: boolean }} hold */
-async function revoke(hold) {
-  try {
-    const response = /** @type {{ next: string }} */ (await ask("revoke", { method: "POST", body: JSON.stringify(hold) }));
-    said = response.next;
-  } catch (error) {
-    said = error instanceof Refusal ? `Nothing was revoked: ${error.message}`
-      : "kubectl distlock ui did not respond, so the hold may have been revoked. The current state is shown below.";
-  }
-  const now = said;
-  setTimeout(() => {
-    if (said === now) said = "";
-  }, 60_000); // by then, the page shows the result
-  byId("details").focus();
-  read();
-}

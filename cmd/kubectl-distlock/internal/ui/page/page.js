@@ -2,7 +2,7 @@
 
 import { follow } from "./server.js"; // first, because it removes the secret from the address
 import { linkTo, shown } from "./address.js";
-import { attributionOf, breakable, byId, el, fill, linkOf, plain, since, table } from "./dom.js";
+import { attributionOf, breakable, byId, el, fill, linkOf, plain, section, since, table } from "./dom.js";
 import { freshness, recordLoss, recordReturn, recordUpdate } from "./freshness.js";
 import { showDetails } from "./lock.js";
 
@@ -102,7 +102,7 @@ function drawPager(now) {
   if (all <= pageSize) return undefined;
   /** @type {(from: number, text: string) => Node} */
   const to = (from, text) =>
-    from < 0 || from >= all ? el("span", { class: "faint" }, text) : el("a", { href: linkTo({ from: String(from) }) }, text);
+    from < 0 || from >= all ? el("span", { class: "faint" }, text) : el("a", { "data-key": text, href: linkTo({ from: String(from) }) }, text);
   return el("nav", { "data-key": "pager", "aria-label": "Pages of locks" },
     to(view.from - pageSize, "Previous"),
     el("span", {}, `${(view.from + 1).toLocaleString()} to ${(view.from + view.locks.length).toLocaleString()} of ${all.toLocaleString()}`),
@@ -117,11 +117,10 @@ const narrow = matchMedia("(max-width: 36rem)");
  */
 function drawProblems(problems) {
   /** @param {Problem} p */
-  const link = (p) => (p.exists ? el("a", { href: linkTo({ namespace: p.namespace, lock: p.lock, owner: "" }) }, p.lock) : p.lock);
+  const link = (p) => (p.exists ? el("a", { "data-key": `${p.namespace}/${p.lock}`, href: linkTo({ namespace: p.namespace, lock: p.lock, owner: "" }) }, p.lock) : p.lock);
   const locks = [...new Map(problems.map((p) => [`${p.namespace}/${p.lock}`, p])).values()];
-  const isNew = !byId("problems").querySelector("details");
-  return el("details", { "data-key": "problems", open: isNew && !narrow.matches },
-    el("summary", {}, `${count(problems.length + view.moreProblems, "problem", "problems")}: `, locks.map((p, i) => [i > 0 ? ", " : undefined, link(p)])),
+  const title = [`${count(problems.length + view.moreProblems, "problem", "problems")}: `, locks.map((p, i) => [i > 0 ? ", " : undefined, link(p)])];
+  return section({ key: "problems", title, openAtFirst: !narrow.matches },
     problems.map((p) => el("p", {}, p.text)),
     view.moreProblems > 0 ? el("p", {}, `To see ${view.moreProblems} more, run kubectl distlock doctor ${view.namespace ? `-n ${view.namespace}` : "-A"}`) : undefined);
 }
@@ -130,7 +129,7 @@ function drawProblems(problems) {
 function drawTrouble() {
   const { label, why, confirmed } = freshness();
   const age = confirmed === undefined ? undefined : ["Last updated ", since(new Date(confirmed).toISOString()), " ago. "];
-  const cause = why?.replace(/^the /, "The ");
+  const cause = why?.replace(/^(the|your) /, (word) => word.charAt(0).toUpperCase() + word.slice(1));
   fill(byId("stale"), why ? el("p", {}, age, cause) : undefined);
   fill(byId("problems"), view?.missing.map((what) => el("p", {}, what)), view?.problems?.length ? drawProblems(view.problems) : undefined);
   fill(byId("live"), label);
@@ -142,8 +141,6 @@ function drawTrouble() {
 // update renders the state in the URL.
 function update() {
   const now = shown();
-  if (document.activeElement !== searchField) searchField.value = now.search ?? "";
-  showField.value = now.show === "held" || now.show === "waited" ? now.show : "all";
   if (view) draw();
   showDetails(now);
   const path = `view?${new URLSearchParams({ search: now.search ?? "", show: now.show ?? "", from: now.from ?? "0" })}`;
@@ -168,6 +165,16 @@ function update() {
 }
 
 let typed = 0;
+
+// navigate shows another address, which replaces what the user has typed.
+function navigate() {
+  clearTimeout(typed);
+  const { search = "", show } = shown();
+  if (searchField.value.trim() !== search) searchField.value = search;
+  showField.value = show === "held" || show === "waited" ? show : "all";
+  update();
+}
+
 form.addEventListener("submit", (event) => event.preventDefault());
 form.addEventListener("input", () => {
   clearTimeout(typed);
@@ -182,10 +189,10 @@ byId("locks").addEventListener("click", ({ target }) => {
   byId("locks").focus({ preventScroll: true });
   scrollTo(0, 0);
 });
-addEventListener("hashchange", update);
+addEventListener("hashchange", navigate);
 document.addEventListener("visibilitychange", () => {
   recordReturn();
   update();
 });
 setInterval(drawTrouble, 500); // the data gets old without any event
-update();
+navigate();

@@ -1,0 +1,226 @@
+package ui
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/go-rod/rod/lib/input"
+
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/testing/browser"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// scripted is a Source whose content and results the test decides.
+type scripted struct {
+	revocations chan HoldRef
+	results     chan error
+
+	mu      sync.Mutex
+	view    View
+	details Details
+	failure error // of Details
+}
+
+// newScripted has the locks backup, ledger and tape. anna has two holds on each.
+func newScripted() *scripted {
+	s := &scripted{revocations: make(chan HoldRef, 10), results: make(chan error, 1)}
+	s.view = View{Namespace: "billing", Missing: []string{}, Requests: []Request{}, All: 3}
+	for _, name := range []string{"backup", "ledger", "tape"} {
+		s.view.Locks = append(s.view.Locks, Lock{Namespace: "billing", Name: name})
+	}
+	s.details = Details{Namespace: "billing"}
+	emptySlices(&s.details)
+	for i, reason := range []string{"load test", "<b>schema</b> migration"} {
+		token := fmt.Sprint(i + 1)
+		s.details.Holders = append(s.details.Holders, Holder{
+			Name: "LockClaim/ledger-" + token, Summary: "anna, " + reason, Person: "anna", Owner: "claim/" + token, Token: token, Since: time.Now(),
+		})
+	}
+	return s
+}
+
+// emptySlices replaces the nil slices of a struct, which JSON would turn into null.
+func emptySlices(pointer any) {
+	for _, field := range reflect.ValueOf(pointer).Elem().Fields() {
+		if field.Kind() == reflect.Slice && field.IsNil() {
+			field.Set(reflect.MakeSlice(field.Type(), 0, 0))
+		}
+	}
+}
+
+func (s *scripted) change(apply func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	apply()
+}
+
+func (*scripted) Changed() <-chan struct{} { return nil }
+
+func (s *scripted) View(Query) View {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v := s.view
+	v.Locks = slices.Clone(v.Locks)
+	v.Freshness.Confirmed = time.Now()
+	return v
+}
+
+func (s *scripted) Details(context.Context, string, string, string) (*Details, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return new(s.details), s.failure
+}
+
+func (s *scripted) Revoke(_ context.Context, h HoldRef) (string, error) {
+	s.revocations <- h
+	return "Revoked token " + h.Token, <-s.results
+}
+
+// open shows the lock ledger.
+func (s *scripted) open(t *testing.T) *browser.Page {
+	t.Helper()
+	listener, err := loopback.Listen(t.Context(), 0)
+	fixture.Must(t, err)
+	go func() { _ = (&Server{Source: s, Secret: "test"}).Serve(t.Context(), listener) }()
+	p := browser.Start(t).Open(t, "http://"+listener.Addr().String()+"/#secret=test")
+	p.Resize(t, 1280)
+	p.AwaitText(t, "Live")
+	p.Click(t, "[data-key='billing/ledger'] a", 1)
+	p.AwaitText(t, "Revoke the hold of anna")
+	return p
+}
+
+// awaitDialog waits until the open dialog shows each text.
+func awaitDialog(t *testing.T, p *browser.Page, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		p.Until(t, fmt.Sprintf("document.querySelector('dialog[open]').innerText.includes(%q)", text))
+	}
+}
+
+// pressButton operates a button with the keyboard.
+func pressButton(t *testing.T, p *browser.Page, selector string) {
+	t.Helper()
+	p.Eval(t, fmt.Sprintf("document.querySelector(%q).focus()", selector))
+	p.Press(t, input.Enter)
+}
+
+// The dialog says which of a person's holds it revokes. It stays open until it shows the result, wherever the page goes.
+func TestPage_RevokeDialog_Slow(t *testing.T) {
+	s := newScripted()
+	p := s.open(t)
+	pressButton(t, p, ".holders li:last-child button")
+	awaitDialog(t, p, "Revoke the hold of anna on ledger?", "anna, <b>schema</b> migration", "LockClaim/ledger-2, with token 2")
+	pressButton(t, p, "#revoke")
+	if got, want := <-s.revocations, (HoldRef{Namespace: "billing", Lock: "ledger", Owner: "claim/2", Token: "2"}); got != want {
+		t.Errorf("it revokes %+v, want %+v", got, want)
+	}
+	for _, key := range []input.Key{input.Escape, input.Escape, input.Enter} {
+		p.Press(t, key)
+	}
+	p.Eval(t, "location.hash = 'namespace=billing&lock=tape'")
+	p.Until(t, "document.title.startsWith('tape')")
+	awaitDialog(t, p, "Revoking…")
+	s.results <- nil
+	awaitDialog(t, p, "Revoked token 2", "on ledger?", "schema")
+	p.Click(t, "#dismiss", 2)
+	awaitDialog(t, p, "Revoked token 2") // a double click on Revoke does not dismiss the result
+	p.Press(t, input.Enter)
+	p.Until(t, "!document.querySelector('dialog').open && document.activeElement.id === 'details'")
+	if shown := fmt.Sprint(p.Eval(t, "document.body.innerText")); strings.Contains(shown, "Revoked") || len(s.revocations) > 0 {
+		t.Errorf("after %d further revocations, the page shows:\n%s", len(s.revocations), shown)
+	}
+
+	p.AwaitText(t, "Revoke the hold of anna")
+	pressButton(t, p, ".holders li:first-child button")
+	awaitDialog(t, p, "on tape?", "anna, load test", "Cancel")
+	s.results <- errors.New("forbidden")
+	pressButton(t, p, "#revoke")
+	awaitDialog(t, p, "Nothing was revoked: forbidden")
+}
+
+// The focus stays on its element while parts appear before it, disappear, or change their order.
+func TestPage_UpdateKeepsFocus_Slow(t *testing.T) {
+	s := newScripted()
+	p := s.open(t)
+	settings := "[...document.querySelectorAll('summary')].at(-1)"
+	for i, element := range []string{"document.querySelector('.holders li:last-child button')", settings, "document.querySelector('.locks tr:last-child a')"} {
+		p.Eval(t, "window.focused = "+element+"; window.focused.focus()")
+		for round := range 2 {
+			marker := fmt.Sprintf("update %d.%d", i, round)
+			s.change(func() {
+				s.view.Server = marker
+				slices.Reverse(s.view.Locks)
+				s.details.Holders = []Holder{s.details.Holders[1], s.details.Holders[0]}
+				s.details.Problems = slices.Repeat([]diagnosis.Problem{{Message: "stuck"}}, 1-round)
+				s.details.NotRecorded = []string{"in " + marker}
+			})
+			p.AwaitText(t, "· "+marker, "n "+marker)
+			if p.Eval(t, "document.activeElement === window.focused") != true {
+				t.Errorf("after %s, the focus has left %s", marker, element)
+			}
+		}
+	}
+}
+
+// Each section stays as the user has left it, also if another one disappears or a request fails.
+func TestPage_UpdateKeepsSections_Slow(t *testing.T) {
+	const openSections = "[...document.querySelectorAll('details[open] summary')].map((s) => s.innerText).join()"
+	s := newScripted()
+	p := s.open(t)
+	p.Eval(t, "[...document.querySelectorAll('summary')].find((s) => s.innerText === 'Text version').click()")
+	s.change(func() { s.details.Holders = []Holder{} })
+	p.Until(t, "!document.body.innerText.includes('Troubleshooting')")
+	if open := p.Eval(t, openSections); open != "Text version" {
+		t.Errorf("after the release, %q is open", open)
+	}
+	s.change(func() { s.failure = errors.New("an outage") })
+	p.AwaitText(t, "n outage")
+	s.change(func() { s.failure = nil })
+	p.AwaitText(t, "Settings")
+	if open := p.Eval(t, openSections); open != "Text version" {
+		t.Errorf("after the outage, %q is open", open)
+	}
+}
+
+// Going back restores the search field, also while it has the focus.
+func TestPage_BackRestoresSearch_Slow(t *testing.T) {
+	p := newScripted().open(t)
+	p.Eval(t, "document.querySelector('#search').focus()")
+	p.Type(t, "nightly")
+	p.Until(t, "location.hash.includes('search=nightly')")
+	p.Eval(t, "history.back()")
+	p.Until(t, "location.hash === '' && document.querySelector('#search').value === ''")
+	p.Eval(t, "history.forward()")
+	p.Until(t, "document.querySelector('#search').value === 'nightly'")
+}
+
+// Without an update, the page is Live for as long as the last one said, and its details for less than 15 seconds. One script
+// sets the page's clock and asks, so no real time counts.
+func TestPage_FreshnessRunsOut_Slow(t *testing.T) {
+	got := newScripted().open(t).Eval(t, `import("./freshness.js").then(({ freshness, recordDetails, recordUpdate }) => {
+		const began = Date.now();
+		const labelAt = (milliseconds) => {
+			Date.now = () => began + milliseconds;
+			return freshness().label;
+		};
+		labelAt(0);
+		recordDetails(began);
+		recordUpdate({ age: 0, currentFor: 10000, failure: "" });
+		const labels = [labelAt(9999), labelAt(10000)];
+		recordUpdate({ age: 0, currentFor: 10000, failure: "" });
+		return [...labels, labelAt(13000), labelAt(15000)].join();
+	})`)
+	if want := "Live,Not up to date,Live,Not up to date"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
