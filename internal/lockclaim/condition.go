@@ -20,9 +20,9 @@ func Condition(c *v1alpha1.LockClaim) *metav1.Condition {
 	return meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
 }
 
-// SetCondition sets a claim's Granted condition.
-func SetCondition(c *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) {
-	meta.SetStatusCondition(&c.Status.Conditions, metav1.Condition{
+// SetCondition sets a claim's Granted condition, and reports whether that has changed it.
+func SetCondition(c *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) (changed bool) {
+	return meta.SetStatusCondition(&c.Status.Conditions, metav1.Condition{
 		Type: v1alpha1.GrantedCondition, Status: status, Reason: reason, Message: message, ObservedGeneration: c.Generation,
 	})
 }

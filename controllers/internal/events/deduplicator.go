@@ -33,11 +33,15 @@ var supplementaryReasons = map[string]types.UID{
 	SlotShared:       "/slot",
 	WaitReason:       "/reason",
 	WaitReasonPeriod: "/period",
+	ClaimNotice:      "/notice",
 	missingLocks:     "/missing",
 }
 
 // missingLocks is not an event. Its record lists the missing locks that a multi-lock Job has been told about.
 const missingLocks = "MissingLocks"
+
+// ClaimNotice is not an event. Its record says that the message of a waiting claim names a pause or a parent.
+const ClaimNotice = "ClaimNotice"
 
 // These are not events. They limit the writes of v1alpha1.WaitingAnnotation to one per version of a Job, and per period.
 const (
@@ -106,6 +110,14 @@ func (t *Deduplicator) Clear(object types.UID, reason string) bool {
 	defer t.mu.Unlock()
 	_, reported := t.reasons[object]
 	delete(t.reasons, object)
+	return reported
+}
+
+// Has reports whether an object has a record for a supplementary reason.
+func (t *Deduplicator) Has(object types.UID, reason string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, reported := t.reasons[object+supplementaryReasons[reason]]
 	return reported
 }
 

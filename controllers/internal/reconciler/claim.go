@@ -20,12 +20,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/notfound"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -183,18 +181,6 @@ func (w *claimWriter) withdraw(ctx context.Context, claim *v1alpha1.LockClaim, t
 		fmt.Sprintf("waiting for DistLock %s again; fencing token %d was withdrawn before it was used", claim.Spec.LockName, next.Status.RevokedToken))
 }
 
-// reportWaiting writes the reason for waiting to each waiting claim that has no lease.
-func (w *claimWriter) reportWaiting(ctx context.Context, d *decision) error {
-	var errs []error
-	for _, req := range d.Effects.NotGranted() {
-		c := d.Claims[req.Ref.UID]
-		if c != nil && c.Spec.LeaseDurationSeconds == nil {
-			errs = append(errs, w.reportWaiter(ctx, d, req, c))
-		}
-	}
-	return errors.Join(errs...)
-}
-
 // endLost marks each claim whose hold has ended as Lost. It deletes a leased multi-lock claim instead.
 func (w *claimWriter) endLost(ctx context.Context, d *decision) error {
 	var errs []error
@@ -213,63 +199,9 @@ func (w *claimWriter) endLost(ctx context.Context, d *decision) error {
 	return errors.Join(errs...)
 }
 
-// awaitsAllLocks is the usual message of a waiting multi-lock claim.
-const awaitsAllLocks = "waiting until all its locks exist and are free at the same time"
-
-// waitingCondition returns the reason and message for a waiting claim. The locks of a multi-lock claim must agree on the
-// reason, or they would keep overwriting it.
-func waitingCondition(d *decision, req protocol.Request, c *v1alpha1.LockClaim, wait diagnosis.Wait) (reason, message string) {
-	message = fmt.Sprintf("waiting for DistLock %s: %s", c.Spec.LockName, wait)
-	switch {
-	case req.MultiLock && d.isParentFor(req):
-		message = awaitsAllLocks + "; " + d.Key.Name + ": " + wait.String()
-	case req.Ineligible, d.State.Missing && !req.MultiLock:
-		return v1alpha1.ReasonLockNotFound, message
-	case wait.Cause == diagnosis.CauseKeyNotCreated: // one key of a multi-lock claim
-		message = fmt.Sprintf("waiting for DistLock %s: %s", d.Key.Name, wait) // see lockclaim.KeyRejection
-	case req.MultiLock && d.InHub[c.UID] != "":
-		message = "can't acquire all its locks: DistLock " + d.InHub[c.UID] + " is a hub lock and can't be part of a multi-lock request"
-	case req.MultiLock && wait.Cause == diagnosis.CausePaused:
-		message = awaitsAllLocks + "; " + d.Key.Name + ": " + wait.Text
-	case req.MultiLock && wait.Cause != diagnosis.CauseDeferred:
-		message = awaitsAllLocks
-	case d.State.ExceedsCapacity(req.Waiter):
-		return v1alpha1.ReasonTooManyPermits, message
-	case wait.Cause == diagnosis.CauseHubRejected:
-		message = diagnosis.WaitReason{Cause: wait.Cause, Lock: c.Spec.LockName, Message: wait.Text}.String()
-	}
-	return v1alpha1.ReasonWaiting, message
-}
-
 // setNotGranted writes why a bound claim does not hold the lock.
 func (w *claimWriter) setNotGranted(ctx context.Context, c *v1alpha1.LockClaim, reason, message string) error {
 	return w.setGrantedCondition(ctx, c, c.DeepCopy(), metav1.ConditionFalse, reason, message)
-}
-
-// reportWaiter writes the reason for waiting to a claim. If only the message has changed, the write is skipped, except
-// for a pause, a parent, or the rejection by a hub or of a key. Those are written only by the leader, because replicas can disagree.
-func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protocol.Request, c *v1alpha1.LockClaim) error {
-	wait := d.view().Explain(req)
-	reason, message := waitingCondition(d, req, c, wait)
-	shown := lockclaim.Condition(c)
-	single := !protocol.IsMultiLock(c.Spec.LockName) // several locks would overwrite each other's messages
-	pauseMatters := single && (w.replica.Reported.Clear(c.UID, events.Paused) || d.Pause != nil)
-	var err error
-	_, hubResponded := d.Hub.responses[req.Owner]
-	rejectionEnded := hubResponded && diagnosis.ClaimWaitReason(c).Cause == diagnosis.CauseHubRejected
-	messageChanged := shown != nil && shown.Message != message
-	messageMatters := pauseMatters || wait.Cause == diagnosis.CauseHubRejected || rejectionEnded || isKeyRejectionOutdated(c, wait)
-	mustNameParent := messageChanged && d.isParentFor(req) && (single || shown.Message == awaitsAllLocks)
-	if messageChanged && (messageMatters || mustNameParent) && w.cluster.Leads() {
-		err = w.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
-	} else {
-		err = w.setNotGranted(ctx, c, reason, message)
-	}
-	if pauseMatters && (d.Pause != nil || err != nil) {
-		w.replica.Reported.MarkIfNew(c.UID, events.Paused) // update the message again after the pause
-	}
-	w.replica.Index.SetReported(d.Key, c.UID, err == nil && (reason == v1alpha1.ReasonWaiting || req.Ineligible))
-	return err
 }
 
 // setGrantedCondition updates a claim's Granted condition if its status, reason or token has changed. A leased claim

@@ -150,16 +150,6 @@ func (w *claimWriter) clearKeyRejections(ctx context.Context, d *decision) error
 	return errors.Join(errs...)
 }
 
-// isKeyRejectionOutdated reports whether a claim must begin to quote a rejection of its key, or must cease to although its
-// reason may stay the same. A multi-lock claim quotes one key at a time, until clearKeyRejections removes that quote.
-func isKeyRejectionOutdated(c *v1alpha1.LockClaim, wait diagnosis.Wait) bool {
-	quotes := lockclaim.QuotesKeyRejection(c)
-	if wait.Cause == diagnosis.CauseKeyNotCreated {
-		return !quotes
-	}
-	return quotes && !protocol.IsMultiLock(c.Spec.LockName)
-}
-
 // enqueueRequestedKeys enqueues the requested keys of a parent, which can now be created.
 func (w *Watches) enqueueRequestedKeys(q workQueue, parent *v1alpha1.DistLock) {
 	isForKey := func(name string) bool { return protocol.ParentOf(name) == parent.Name }
