@@ -323,7 +323,7 @@ func TestAgent_UnixSocket(t *testing.T) {
 func TestAgent_SecretRequiredOutsidePod(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "") // the tests themselves may run in a pod
 	t.Setenv(agent.SecretEnv, "")
-	distlock(t, "default", "agent", "--port", "0").expectExit(t, cli.ExitUsage, agent.SecretEnv+": missing", "openssl rand", "--socket")
+	distlock(t, "default", "agent", "--port", "0").expectExit(t, cli.ExitUsage, agent.SecretEnv+": missing", "openssl rand")
 	t.Setenv(agent.SecretEnv, "short")
 	distlock(t, "default", "agent", "--port", "0").expectExit(t, cli.ExitUsage, "has 5 characters")
 	distlock(t, "default", "agent", "--port", "70000").expectExit(t, cli.ExitUsage, "--port", "from 0 to 65535")

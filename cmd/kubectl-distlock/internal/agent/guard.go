@@ -31,9 +31,9 @@ func secretFor(hosts string) (string, error) {
 	secret := os.Getenv(SecretEnv)
 	switch {
 	case secret == "" && os.Getenv(podEnv) == "":
-		return "", fmt.Errorf("%s: missing: other users of this machine could use your locks. Set it for the agent and its clients, for example to $(openssl rand -hex 16), or use --socket", SecretEnv)
+		return "", fmt.Errorf("%s: missing: other users of this machine could use your locks. Set it for the agent and its clients, for example to $(openssl rand -hex 16)", SecretEnv)
 	case secret == "" && strings.HasPrefix(hosts, hostNetworkHeader):
-		return "", fmt.Errorf("%s: missing: this pod has hostNetwork, so every process of the node could use your locks. Set it from a Secret for the agent and its clients, or use --socket", SecretEnv)
+		return "", fmt.Errorf("%s: missing: this pod has hostNetwork, so every process of the node could use your locks. Set it from a Secret for the agent and its clients", SecretEnv)
 	case secret != "" && len(secret) < minSecretLength:
 		return "", fmt.Errorf("%s: has %d characters, so it can be guessed: use at least %d", SecretEnv, len(secret), minSecretLength)
 	}

@@ -19,8 +19,12 @@ func TestSecret_HostNetwork(t *testing.T) {
 	if _, err := secretFor(ownNetwork); err != nil {
 		t.Errorf("in an ordinary pod: %v", err)
 	}
-	if _, err := secretFor(hostNetwork); err == nil || !strings.Contains(err.Error(), "hostNetwork") {
-		t.Errorf("without a secret: got %v, want an error about hostNetwork", err)
+	_, err := secretFor(hostNetwork)
+	if err == nil || !strings.Contains(err.Error(), "hostNetwork") {
+		t.Fatalf("without a secret: got %v, want an error about hostNetwork", err)
+	}
+	if strings.Contains(err.Error(), "--socket") {
+		t.Errorf("%q advises a socket, which the clients cannot use", err)
 	}
 	t.Setenv(SecretEnv, secret)
 	if got, err := secretFor(hostNetwork); got != secret {
