@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -44,6 +45,33 @@ func TestStoredMistakes_Warnings(t *testing.T) {
 			}
 			if !slices.Equal(got, strings.Fields(c.want)) {
 				t.Errorf("got the warnings %v, want %q", check.Warnings, c.want)
+			}
+		})
+	}
+}
+
+// Recording a name prevents its work, so only a Job that has done the work gets that advice.
+func TestStoredMistakes_RecordsOnlyDoneWork(t *testing.T) {
+	for name, c := range map[string]struct {
+		conditions string
+		records    bool
+	}{
+		"succeeded": {`{type: Complete, status: "True"}`, true},
+		"skipped":   {`{type: Complete, status: "True", reason: ` + v1alpha1.ReasonAlreadyDone + `}`, false},
+		"failed":    {`{type: Failed, status: "True"}`, false},
+		"waiting":   {``, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var job batchv1.Job
+			manifest := `{metadata: {annotations: {distlock.dev/lock: ledger, distlock.dev/once: "true"}}, status: {conditions: [` + c.conditions + `]}}`
+			fixture.Must(t, yaml.Unmarshal([]byte(manifest), &job))
+			var check Check
+			checkWorkload(&check, "Job", &job)
+			if len(check.Warnings) != 1 {
+				t.Fatalf("got the warnings %v, want one", check.Warnings)
+			}
+			if advice := check.Warnings[0].Remedy; strings.Contains(advice, "--once NAME") != c.records {
+				t.Errorf("got the advice %q; it should record the work: %t", advice, c.records)
 			}
 		})
 	}
