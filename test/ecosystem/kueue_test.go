@@ -168,3 +168,18 @@ func TestKueue_ManagesJobsWithoutAQueueName(t *testing.T) {
 	n.create(n.job("work", "", true))
 	n.awaitEvent("QuotaBypassed", "manageJobsWithoutQueueName")
 }
+
+// Kueue stops a Job with a lock at its time limit, and the lock then passes on.
+func TestKueue_MaxExecTime(t *testing.T) {
+	startController(t)
+	startKueue(t, "batch/job, pod", false)
+	n := newTenant(t, "named")
+	limited := n.job("limited", "named", true)
+	limited.Labels["kueue.x-k8s.io/max-exec-time-seconds"] = "10"
+	limited.Spec.BackoffLimit = new(int32(0))
+	n.create(limited)
+	n.awaitRuns("limited+token")
+	n.create(n.job("next", "named", true))
+	n.awaitEvent("MaximumExecutionTimeExceeded", "10s")
+	n.awaitRuns("limited+token", "next+token")
+}

@@ -194,22 +194,26 @@ func setWebhookTimeouts(t *testing.T, seconds int32) {
 
 func TestGateJobs_KueueLabelsMoveToThePods(t *testing.T) {
 	const queue, priority = "kueue.x-k8s.io/queue-name", "kueue.x-k8s.io/priority-class"
+	const limit = "kueue.x-k8s.io/max-exec-time-seconds"
 	noLabels := func(j *batchv1.JobTemplateSpec) { j.Labels = nil }
 	for name, edits := range map[string][]edit{
-		"on the Job":                 {label(queue, "q"), label(priority, "high")},
-		"on the pods of a bare Job":  {noLabels, labelPods(queue, "q"), labelPods(priority, "high")},
-		"with Kueue's default queue": {label(queue, "default"), labelPods(queue, "q"), label(priority, "high")},
+		"on the Job":                 {label(queue, "q"), label(priority, "high"), label(limit, "60")},
+		"on the pods of a bare Job":  {noLabels, labelPods(queue, "q"), labelPods(priority, "high"), labelPods(limit, "60")},
+		"with Kueue's default queue": {label(queue, "default"), labelPods(queue, "q"), label(priority, "high"), label(limit, "60")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := waitingJob(t, newNamespace(t), edits...)
 			check := func(when string) {
-				if pods := job.Spec.Template.Labels; pods[queue] != "q" || pods[priority] != "high" || job.Labels[queue]+job.Labels[priority] != "" {
-					t.Errorf("%s, the Job has %v and its pods %v", when, job.Labels, pods)
+				for key, want := range map[string]string{queue: "q", priority: "high", limit: "60"} {
+					if pods := job.Spec.Template.Labels; pods[key] != want || job.Labels[key] != "" {
+						t.Errorf("%s, the Job has %v and its pods %v", when, job.Labels, pods)
+					}
 				}
 			}
 			check("on creation")
-			job.ResourceVersion, job.Labels = "", map[string]string{queue: cmp.Or(newTemplate(edits...).Labels[queue], "q"), priority: "high"}
+			job.ResourceVersion, job.Labels = "", map[string]string{queue: cmp.Or(newTemplate(edits...).Labels[queue], "q"), priority: "high", limit: "60"}
 			delete(job.Spec.Template.Labels, queue)
+			delete(job.Spec.Template.Labels, limit)
 			fixture.Must(t, author.Update(t.Context(), job))
 			check("after the manifest was written back")
 
