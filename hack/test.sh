@@ -6,7 +6,7 @@
 # REGROUP=1 is for running every tier on one machine. It moves tests between the tiers, and omits none:
 # - The tiers fast and integration also run the _Slow tests of their packages, which then start one control plane, not two.
 # - The tests without a real clock move to the tier virtual, which can run in the background at the lowest priority.
-# shellcheck disable=SC2046 # one argument per package
+# shellcheck disable=SC2046,SC2086 # one argument per package, and none for an empty flag
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -44,7 +44,14 @@ waiting='/test/chaos/(restart|adoption)$' # they mostly wait for Kubernetes' tim
 
 # run MODULE [FLAG...] PACKAGE...: the caller's flags come last, so that they take precedence.
 run() {
-  go test -C "$1" -json -count=1 -vet=off -timeout=30m -p=3 "${@:2}" ${user_flags[@]+"${user_flags[@]}"} || failed=1
+  go test -C "$1" -json ${uncached--count=1} -vet=off -timeout=30m -p=3 "${@:2}" ${user_flags[@]+"${user_flags[@]}"} || failed=1
+}
+
+# cached COMMAND...: lets Go reuse the results of unchanged packages, except in CI. Go does not know about the control plane,
+# so this is only for tests that need none.
+cached() {
+  [[ -n ${CI:-} ]] || local uncached=
+  "$@"
 }
 
 # together FUNCTION FUNCTION: runs both at once, so that one can use the CPU while the other's last test is waiting.
@@ -98,23 +105,28 @@ link_programs() {
 
 tier_unit() {
   # Only the simulator's _Slow tests start a control plane. A mistake can make a scenario loop forever.
-  run . -timeout=5m -skip="$slow|$weekly|$long_simulations" ./controllers/internal/simulation ./lock/locktest $(without_control_plane | grep -Ev "$tools")
+  cached run . -timeout=5m -skip="$slow|$weekly|$long_simulations" ./controllers/internal/simulation ./lock/locktest $(without_control_plane | grep -Ev "$tools")
 }
 
+fast_packages() { tested . ./controllers/integration ./lock ./... | grep -Ev "$plugin|$tools|$virtual"; }
+
 tier_fast() {
-  local packages
-  packages=$(tested . ./controllers/internal/simulation ./controllers/integration ./lock ./... | grep -Ev "$plugin|$tools")
+  compile_with_race
   if regrouped; then
-    compile_with_race
-    run_with_race -skip="$left_to_other_tiers" $(grep -Ev "$virtual" <<<"$packages")
-  elif ((race)); then
-    compile_with_race
-    run_with_race -skip="$left_to_other_tiers" $(grep -Ev "$simulator" <<<"$packages")
-    # The simulator runs one goroutine at a time, so the race detector would only slow it down.
-    run . -skip="$left_to_other_tiers" $(grep -E "$simulator" <<<"$packages")
+    run_with_race -skip="$left_to_other_tiers" $(fast_packages)
   else
-    run . -skip="$left_to_other_tiers" $packages
+    together fast_with_control_plane fast_without_control_plane
   fi
+}
+
+fast_with_control_plane() {
+  run_with_race -p=2 -skip="$left_to_other_tiers" $(fast_packages | grep -Fxv "$(without_control_plane)")
+}
+
+fast_without_control_plane() {
+  # The race detector would only slow the simulator down, because each scenario runs one goroutine at a time.
+  cached run . -skip="$left_to_other_tiers" ./controllers/internal/simulation
+  cached run_with_race -p=1 -skip="$left_to_other_tiers" ./lock/locktest $(fast_packages | grep -Fx "$(without_control_plane)")
 }
 
 tier_integration() {
@@ -160,8 +172,8 @@ slow_rest() {
 
 # These have a longer timeout, because they may get little CPU time. hack/search.sh has the same.
 tier_virtual() {
-  run . -timeout=40m -skip="$slow|$weekly" ./controllers/internal/simulation
-  run . -timeout=40m -skip="$weekly|$real_clock" ./lock/locktest
+  cached run . -timeout=40m -skip="$slow|$weekly" ./controllers/internal/simulation
+  cached run . -timeout=40m -skip="$weekly|$real_clock" ./lock/locktest
   check_oldest_client_go
 }
 
