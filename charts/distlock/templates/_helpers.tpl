@@ -85,7 +85,7 @@ controller's pods are ready, and it has written into the webhook's configuration
 {{- if and $release (or (ne $release .Release.Name) (ne $namespace .Release.Namespace)) }}
 {{- fail (printf "\n\nDistLock is already installed as Helm release %q in namespace %q. A cluster can have only one installation. To change it: helm upgrade %s -n %s" $release $namespace $release $namespace) }}
 {{- else if ne $namespace .Release.Namespace }}
-{{- fail (printf "\n\nDistLock is already installed in namespace %q, and a cluster can have only one installation. To have Helm manage it: helm install %s -n %s --take-ownership (with Helm 4, add --force-conflicts)" $namespace .Release.Name $namespace) }}
+{{- fail (printf "\n\nDistLock is already installed in namespace %q, and a cluster can have only one installation. To have Helm manage it, use the chart of the installed version: helm install %s -n %s --take-ownership (with Helm 4, add --server-side=false)" $namespace .Release.Name $namespace) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -117,8 +117,8 @@ func TestChart_Helm4AdoptsKubectlInstallation(t *testing.T) {
 	s.try = env.Helm4(t, s.Cluster)
 	_, err := s.Kubectl(t.Context(), "apply", "--server-side", "-f", filepath.Join(env.Root(t), "dist", "install.yaml"))
 	fixture.Must(t, err)
-	s.helm("install", "distlock", env.Chart(t), "-n", "distlock-system", "--set=image.tag=1", "--take-ownership", "--force-conflicts")
-	s.helm("upgrade", "distlock", env.Chart(t), "-n", "distlock-system", "--set=image.tag=2,replicas=3", "--force-conflicts")
+	s.helm("install", "distlock", env.Chart(t), "-n", "distlock-system", "--set=image.tag=1", "--take-ownership", "--server-side=false")
+	s.helm("upgrade", "distlock", env.Chart(t), "-n", "distlock-system", "--set=image.tag=2,replicas=3")
 	out, err := s.Kubectl(t.Context(), "get", "deployments", "-n", "distlock-system", "-o", "jsonpath={..image}")
 	if err != nil || !strings.HasSuffix(string(out), ":2") {
 		t.Errorf("the image is %s (%v)", out, err)
