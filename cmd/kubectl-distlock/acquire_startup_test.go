@@ -380,7 +380,7 @@ func TestUntilReady_RequestCount(t *testing.T) {
 		if watches > 1+renewals {
 			t.Errorf("%s opened %d watches in %s", p.Name, watches, took)
 		}
-		for range renewals { // a renewal begins with a list if the previous watch has opened late
+		for range renewals { // each renewal begins with a list
 			if i := slices.IndexFunc(others, p.listsOwnClaim); i >= 0 {
 				others = slices.Delete(others, i, i+1)
 			}

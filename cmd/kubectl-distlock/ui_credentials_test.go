@@ -25,7 +25,7 @@ const printExpiredCredentials = `echo '{"apiVersion": "client.authentication.k8s
 func TestUI_Credentials_Slow(t *testing.T) {
 	uiCases(t, map[string]func(*testing.T, *browser.Browser){
 		"the token expires": func(t *testing.T, b *browser.Browser) {
-			const advice = "our credentials have expired or are invalid; sign in again, and then restart this command"
+			const advice = "our credentials have expired or are invalid; sign in again, and then restart kubectl distlock"
 			var hasExpired atomic.Bool
 			forward := newForwarder(t)
 			server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -72,7 +72,7 @@ func Explain(err error) error {
 	case meta.IsNoMatchError(err):
 		return fmt.Errorf("DistLock is not installed in this cluster, or its CRDs are outdated: %w", err)
 	case apierrors.IsUnauthorized(err) && !lacksCredentials:
-		return fmt.Errorf("your credentials have expired or are invalid; sign in again, and then restart this command (%w)", err)
+		return errors.New("your credentials have expired or are invalid; sign in again, and then restart kubectl distlock")
 	case apierrors.IsForbidden(err):
 		return fmt.Errorf("%w (see %s for the required permissions)", err, remedy.Manual+"operations/rbac.md")
 	}
