@@ -131,7 +131,7 @@ func TestPage_RevokeDialog_Slow(t *testing.T) {
 	p.Until(t, "document.title.startsWith('tape')")
 	awaitDialog(t, p, "Revoking…")
 	s.results <- nil
-	awaitDialog(t, p, "Revoked token 2", "on ledger?", "schema")
+	awaitDialog(t, p, "Revoked token 2", "The hold of anna on ledger", "schema")
 	p.Click(t, "#dismiss", 2)
 	awaitDialog(t, p, "Revoked token 2") // a double click on Revoke does not dismiss the result
 	p.Press(t, input.Enter)

@@ -28,8 +28,7 @@ let stepBegan = 0;
 export function confirmRevocation(selected, finished) {
   hold = selected;
   onResult = finished;
-  const { namespace, lock, holder } = hold;
-  fill(byId("question"), `Revoke the hold of ${holder.person} on ${lock}?`);
+  const { namespace, holder } = hold;
   fill(byId("hold"),
     el("strong", {}, holder.summary),
     el("p", { class: "faint" }, `Held as ${holder.name}, with token ${holder.token}. The lock is in namespace ${namespace}.`));
@@ -46,6 +45,8 @@ function show(next, result) {
   step = next;
   stepBegan = performance.now();
   const isAsking = step === "asking";
+  const subject = `hold of ${hold.holder.person} on ${hold.lock}`;
+  fill(byId("question"), isAsking ? `Revoke the ${subject}?` : `The ${subject}`);
   fill(byId("result"), result || undefined);
   byId("effect").hidden = !isAsking;
   byId("keep").hidden = !isAsking;
