@@ -57,10 +57,24 @@ const style = `<style>
 
 // SVG draws a timeline as a self-contained image without scripts, for a file or an HTML page. Each row has a text
 // description.
-func (t Timeline) SVG(w io.Writer) error { return picture{t, wide}.draw(w) }
+func (t Timeline) SVG(w io.Writer) error { return picture{t.fromFirstEntry(), wide}.draw(w) }
 
 // NarrowSVG is SVG for the screen of a phone.
-func (t Timeline) NarrowSVG(w io.Writer) error { return picture{t, narrow}.draw(w) }
+func (t Timeline) NarrowSVG(w io.Writer) error { return picture{t.fromFirstEntry(), narrow}.draw(w) }
+
+// fromFirstEntry returns the timeline without the time before its first hold or wait, which would only shrink the bars.
+func (t Timeline) fromFirstEntry() Timeline {
+	first := t.To
+	for _, e := range t.Entries {
+		if start := e.startTime(); e.State != Gap && !start.IsZero() && start.Before(first) {
+			first = start
+		}
+	}
+	if first.Before(t.To) {
+		t.From = laterOf(t.From, first)
+	}
+	return t
+}
 
 func (t picture) draw(w io.Writer) error {
 	var heading, rows, b bytes.Buffer

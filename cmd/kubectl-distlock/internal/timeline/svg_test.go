@@ -4,6 +4,7 @@ import (
 	"encoding/xml"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -59,5 +60,16 @@ func TestRender_SVGKeepsLongNames(t *testing.T) {
 				t.Errorf("at %d pixels, this does not fit: %s", l.width, line)
 			}
 		}
+	}
+}
+
+// The axis begins at the first hold or wait, so that a recent hold of an old lock is no hairline.
+func TestRender_SVGBeginsAtFirstEntry(t *testing.T) {
+	all := Timeline{From: after(-24 * time.Hour), To: at(10).Time, Entries: []Entry{
+		{State: Gap, HeldSince: after(-24 * time.Hour), Until: start},
+		{Holder: "Job/a", State: Released, HeldSince: start, Until: at(5).Time},
+	}}
+	if svg := printed(t, all.SVG); !regexp.MustCompile(`class="distlock-hold" x="250.0" y="\d+" width="250.0"`).MatchString(svg) {
+		t.Errorf("the hold does not fill the first half of the chart:\n%s", svg)
 	}
 }
