@@ -91,10 +91,7 @@ func (o *describeOptions) describeLocks(ctx context.Context, c *cli.Cluster, nam
 	}
 	if printer != nil {
 		for _, l := range diagnosis.Pointers(locks.Items) {
-			queue, _ := usages.Of(l).Queue()
-			for _, w := range queue[len(l.Status.Queue):] {
-				l.Status.Queue = append(l.Status.Queue, w.Waiter)
-			}
+			l.Status.Queue = fullQueue(usages.Of(l))
 		}
 		return cmp.Or(printer.PrintObj(cli.OneOrAll(names, locks), c.Out), failed)
 	}
@@ -109,24 +106,36 @@ func (o *describeOptions) describeLocks(ctx context.Context, c *cli.Cluster, nam
 	return failed
 }
 
+// fullQueue returns the stored queue of a lock, followed by the other waiters that have a position.
+func fullQueue(u *diagnosis.Usage) []v1alpha1.Waiter {
+	all := slices.Clone(u.Lock.Status.Queue)
+	queue, _ := u.Queue()
+	for _, w := range queue {
+		if position, _ := protocol.PositionIn(u.Lock.Status, w.Owner); position == 0 {
+			all = append(all, w.Waiter)
+		}
+	}
+	return all
+}
+
 func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagnosis.Usage) error {
-	p, report := &page{}, c.Inspector().Diagnose(ctx, u)
+	p, d := &page{}, c.Inspector().Describe(ctx, u)
 	for _, s := range inspect.Settings(u.Lock) {
 		p.field(s.Name, s.Value)
 	}
 	if u.Pause() != nil {
-		p.field("State", inspect.State(u))
+		p.field("State", d.State)
 	}
-	describeProblems(p, c, inspect.Findings(u, report))
-	if protocol.IsMarkedBehind(u.Lock) {
-		p.field("Blocked", protocol.ErrBehindParent.Error())
+	describeProblems(p, c, d.Problems)
+	if d.Blocked != "" {
+		p.field("Blocked", d.Blocked)
 	}
 	if u.Lock.Spec.PerKey {
-		describeKeys(ctx, c, p, u.Lock)
+		describeKeys(p, u.Keys)
 	}
 	describeHolders(p, u)
-	describeOutlook(p, u, report)
-	describeQueue(p, u)
+	describeOutlook(p, d)
+	describeQueue(p, d)
 	rows := make([]row, 0, len(u.CronJobs))
 	for _, cron := range inspect.CronJobs(u) {
 		rows = append(rows, row{cells: []string{cron.Name, cron.Value}})
@@ -141,25 +150,25 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 
 // describeKeys counts the keys of a parent that have a holder or a waiter, and names the first few. It names all keys that
 // do not follow the parent, because a user must repeat a change for each of them.
-func describeKeys(ctx context.Context, c *cli.Cluster, p *page, parent *v1alpha1.DistLock) {
-	busy, detached, err := c.Inspector().NotableKeys(ctx, parent)
+func describeKeys(p *page, keys *diagnosis.Keys) {
 	switch {
-	case err != nil:
-		p.field("Busy Keys", fmt.Sprintf("cannot be read: %v", err))
-	case len(busy) == 0:
+	case keys == nil:
+		p.field("Busy Keys", "unknown, because the keys cannot be read")
+		return
+	case len(keys.Busy) == 0:
 		p.field("Busy Keys", cli.None)
 	default:
-		p.field("Busy Keys", fmt.Sprintf("%d (%s)", len(busy), diagnosis.Summarize(lockNames(busy))))
+		p.field("Busy Keys", fmt.Sprintf("%d (%s)", len(keys.Busy), diagnosis.Summarize(lockNames(keys.Busy))))
 	}
-	if len(detached) > 0 {
-		p.field("Detached Keys", strings.Join(lockNames(detached), ", "))
+	if len(keys.Detached) > 0 {
+		p.field("Detached Keys", strings.Join(lockNames(keys.Detached), ", "))
 	}
 }
 
-func lockNames(locks []*v1alpha1.DistLock) []string {
+func lockNames(locks []*diagnosis.Usage) []string {
 	names := make([]string, len(locks))
-	for i, l := range locks {
-		names[i] = l.Name
+	for i, u := range locks {
+		names[i] = u.Key.Name
 	}
 	return names
 }
@@ -201,38 +210,37 @@ func introduce(a v1alpha1.Attribution, object string) (name string, notes []stri
 }
 
 // describeOutlook says what has to happen for each hold to end, unless its row already shows that.
-func describeOutlook(p *page, u *diagnosis.Usage, report inspect.Report) {
-	queue, others := u.Queue()
-	for _, h := range u.Lock.Status.Holders {
-		endsOnTime := u.Attribution(h.Owner, h.Ref).EndTime != nil && h.RevokeTime == nil && !u.IsStartup(h) && !protocol.IsPauseHold(h) && !u.IsClaimGone(h)
+func describeOutlook(p *page, d inspect.Description) {
+	u := d.Usage
+	for _, h := range d.Holders {
+		isOrdinary := h.RevokeTime == nil && !u.IsStartup(h.Hold) && !protocol.IsPauseHold(h.Hold) && !u.IsOrphaned(h.Hold)
+		endsOnTime := isOrdinary && u.Attribution(h.Owner, h.Ref).EndTime != nil
 		switch {
-		case report.Outlook[h.Owner] == "" || endsOnTime:
-		case len(queue)+len(others) > 0:
-			p.field("Waiting For", report.WaitingFor[h.Owner])
+		case h.Outlook == "" || endsOnTime:
+		case len(d.Queue) > 0:
+			p.field("Waiting For", h.WaitingFor)
 		default:
-			p.field("Status", u.Name(h.Owner, h.Ref)+": "+report.Outlook[h.Owner])
+			p.field("Status", u.Name(h.Owner, h.Ref)+": "+h.Outlook)
 		}
 	}
 }
 
-func describeQueue(p *page, u *diagnosis.Usage) {
-	queue, others := u.Queue()
-	rows := make([]row, 0, len(queue)+len(others))
-	add := func(position string, x diagnosis.Waiter) {
-		name, notes := introduce(u.Attribution(x.Owner, x.Ref), u.Name(x.Owner, x.Ref))
-		if note := u.NoteOn(x); note != "" {
-			notes = append(notes, note)
+func describeQueue(p *page, d inspect.Description) {
+	u := d.Usage
+	rows := make([]row, 0, len(d.Queue))
+	for _, w := range d.Queue {
+		name, notes := introduce(u.Attribution(w.Owner, w.Ref), u.Name(w.Owner, w.Ref))
+		if w.Note != "" {
+			notes = append(notes, w.Note)
 		}
-		cells := []string{position, name, inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Arrival())}
+		position := "-"
+		if w.Position > 0 {
+			position = fmt.Sprint(w.Position)
+		}
+		cells := []string{position, name, inspect.Mode(w.Mode, w.Permits), inspect.Age(w.Arrival())}
 		rows = append(rows, row{cells, strings.Join(notes, "; ")})
 	}
-	for i, x := range queue {
-		add(fmt.Sprint(i+1), x)
-	}
-	for _, x := range others {
-		add("-", x)
-	}
-	p.table("Queue", inspect.QueueTitle(u, slices.Concat(queue, others)), []string{"Position", "Waiter", "Mode", "Waited"}, rows)
+	p.table("Queue", d.QueueTitle, []string{"Position", "Waiter", "Mode", "Waited"}, rows)
 }
 
 func describeEvents(ctx context.Context, c *cli.Cluster, p *page, l *v1alpha1.DistLock) {

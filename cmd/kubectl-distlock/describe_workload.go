@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -76,7 +75,7 @@ func describeWorkload(ctx context.Context, c *cli.Cluster, argument string) erro
 }
 
 func describeWait(p *page, c *cli.Cluster, l inspect.LockExplanation) {
-	p.field("Lock", strings.TrimPrefix(l.Usage.Key.String(), c.Namespace+"/")+": "+l.Text)
+	p.field("Lock", l.Name+": "+l.Text)
 	for _, f := range l.Fields {
 		p.field("  "+f.Name, f.Value)
 	}

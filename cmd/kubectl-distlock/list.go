@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -95,40 +94,31 @@ func (o *listOptions) run(ctx context.Context, c *cli.Cluster, names []string) e
 
 // printTable prints locks, and warns about problems. complete reports whether no lock was filtered out.
 func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer printers.ResourcePrinter, locks []v1alpha1.DistLock, complete bool) (err error) {
-	s := &diagnosis.Snapshot{Locks: diagnosis.Pointers(locks), Namespace: string(c.NamespaceOption(o.AllNamespaces)), HasAllLocks: complete}
-	if err := cmp.Or(c.QuietInspector().AddUsers(ctx, s), c.QuietInspector().AddPods(ctx, s)); err != nil {
-		c.Infof("can't check for problems: %v", err)
+	overview, unread := c.Inspector().OverviewOf(ctx, string(c.NamespaceOption(o.AllNamespaces)), diagnosis.Pointers(locks), complete)
+	if unread != nil {
+		c.Infof("can't check for problems: %v", unread)
 	}
-	c.QuietInspector().AddGoneClaims(ctx, s)
-	if !complete && !o.AllNamespaces {
-		c.QuietInspector().AddKeptLocks(ctx, s)
-	}
-	usages := s.Usages()
-	defer noteHeldBackJobs(c, usages.Sorted(), complete)
 	if len(locks) == 0 {
 		c.Infof("no DistLocks found%s; use -n or -A, or create one with %s", c.ScopeSuffix(o.AllNamespaces), c.Suggest("create", "NAME"))
 	} else {
-		t := withKeys(locksTable(usages, c.Clock.Now(), locks...))
+		t := withKeys(locksTable(overview.Locks))
 		o.narrow(t, supervisor.Columns(c.Stdout))
 		err = printer.PrintObj(t, c.Out)
 	}
-	maps.DeleteFunc(usages, func(_ types.NamespacedName, u *diagnosis.Usage) bool { return u.Lock == nil && u.Missing == "" })
-	warnAboutProblems(c, usages)
-	for _, u := range usages.Sorted() {
-		if u.Pause() != nil && !slices.ContainsFunc(u.Lock.Status.Holders, protocol.IsPauseHold) { // its row shows the holder
-			c.Infof("%s is %s", u.Key.Name, printable.Line(diagnosis.PauseText(u.Pause())))
-		}
+	warnAboutProblems(c, overview.Findings)
+	for _, f := range overview.Findings {
+		noteWhatRowOmits(c, f.Usage)
 	}
 	return err
 }
 
-// noteHeldBackJobs names the Jobs that no row counts. A key has no row at all while its only Jobs are held back.
-func noteHeldBackJobs(c *cli.Cluster, usages []*diagnosis.Usage, complete bool) {
-	for _, u := range usages {
-		isListed := u.Lock != nil || complete
-		if jobs := u.HeldBackSummary(); jobs != "" && isListed {
-			c.Infof("held back, and not waiting for DistLock %s: %s", u.Key, jobs)
-		}
+// noteWhatRowOmits names a pending pause, and the Jobs that no row counts. A key has no row at all while its only Jobs are held back.
+func noteWhatRowOmits(c *cli.Cluster, u *diagnosis.Usage) {
+	if u.Pause() != nil && !slices.ContainsFunc(u.Lock.Status.Holders, protocol.IsPauseHold) { // its row shows the holder
+		c.Infof("%s is %s", u.Key.Name, printable.Line(diagnosis.PauseText(u.Pause())))
+	}
+	if jobs := u.HeldBackSummary(); jobs != "" {
+		c.Infof("held back, and not waiting for DistLock %s: %s", u.Key, jobs)
 	}
 }
 
@@ -136,11 +126,10 @@ func noteHeldBackJobs(c *cli.Cluster, usages []*diagnosis.Usage, complete bool) 
 const warningsPerLock = 3
 
 // warnAboutProblems prints the first problems of each lock, and counts the rest.
-func warnAboutProblems(c *cli.Cluster, usages diagnosis.Usages) {
-	now := c.Clock.Now()
+func warnAboutProblems(c *cli.Cluster, findings []inspect.LockFindings) {
 	var shown []diagnosis.Problem
-	for _, u := range usages.Sorted() {
-		problems := diagnosis.Usages{u.Key: u}.Problems(now)
+	for _, f := range findings {
+		u, problems := f.Usage, f.Problems
 		shown = append(shown, problems[:min(len(problems), warningsPerLock)]...)
 		if len(problems) > warningsPerLock {
 			shown = append(shown, diagnosis.Problem{
@@ -174,7 +163,7 @@ func (o *listOptions) printChanges(ctx context.Context, c *cli.Cluster, printer 
 	if o.IsTable() {
 		columns := printers.GetNewTabWriter(c.Out).SetRememberedWidths(o.watchedWidths())
 		show = func(found runtime.Object) error { return cmp.Or(printer.PrintObj(found, columns), columns.Flush()) }
-		if err := show(locksTable(nil, c.Clock.Now(), locks...)); err != nil {
+		if err := show(storedLocksTable(c, locks...)); err != nil {
 			return err
 		}
 		for i := range locks {
@@ -189,7 +178,7 @@ func (o *listOptions) printChanges(ctx context.Context, c *cli.Cluster, printer 
 		}
 		printedVersion[l.UID] = l.ResourceVersion
 		if o.IsTable() {
-			found = locksTable(nil, c.Clock.Now(), *l)
+			found = storedLocksTable(c, *l)
 		}
 		failed = show(found)
 		return failed != nil
@@ -206,10 +195,14 @@ func (o *listOptions) watchedWidths() []int {
 	return widths
 }
 
-// locksTable returns a table with the locks that have problems first. Without usages, it shows only what the locks store.
-func locksTable(usages diagnosis.Usages, now time.Time, locks ...v1alpha1.DistLock) *metav1.Table {
+// storedLocksTable returns a table with only what the locks store.
+func storedLocksTable(c *cli.Cluster, locks ...v1alpha1.DistLock) *metav1.Table {
+	return locksTable(diagnosis.Usages{}.Overview(diagnosis.Pointers(locks), c.Clock.Now()))
+}
+
+func locksTable(locks []diagnosis.Summary) *metav1.Table {
 	t := cli.NewTable([]string{"Name", "State", "Holder", "Token", "Held", "Expires", "Permits", "Waiting", "Longest Wait", "Age", "Acquired By"}, []string{"Owners"})
-	for _, s := range usages.Overview(diagnosis.Pointers(locks), now) {
+	for _, s := range locks {
 		l, held, expires, by := s.Lock, cli.None, cli.None, inspect.FirstAttribution(s.Usage)
 		if len(l.Status.Holders) > 0 {
 			held, expires = inspect.Age(l.Status.Holders[0].AcquireTime.Time), inspect.Expiry(l.Status.Holders[0], by)

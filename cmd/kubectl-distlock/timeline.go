@@ -1,14 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"io"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	batchv1 "k8s.io/api/batch/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -17,14 +18,12 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/printable"
-	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 type timelineOptions struct {
-	since  time.Duration
+	since  time.Duration // zero for the default
 	output string
 }
 
@@ -53,7 +52,7 @@ periods are marked.`,
 		ValidArgsFunction: p.CompleteLocks(1),
 		RunE:              p.RunE(o.run),
 	}
-	cli.DurationFlag(cmd, &o.since, "since", 24*time.Hour, "How far to look back, such as 90m or 12h.")
+	cli.DurationFlag(cmd, &o.since, "since", 0, "How far to look back, such as 90m or 12h. Defaults to 24h, or more to include the Job or the CronJob's last run.")
 	cli.Restrict(cmd, "since", "must be a duration, such as 90m or 12h", func() bool { return o.since > 0 })
 	cmd.Flags().StringVarP(&o.output, "output", "o", "text", "Output format: text, json or svg.")
 	cli.Restrict(cmd, "output", "must be text, json or svg", func() bool { return o.renderer(timeline.Timeline{}) != nil })
@@ -75,7 +74,8 @@ func (o *timelineOptions) run(ctx context.Context, c *cli.Cluster, names []strin
 		pointToWorkload(ctx, c, "timeline", names[:1], err)
 		return err
 	}
-	t, err := o.read(ctx, c, l)
+	since := cmp.Or(o.since, inspect.DefaultPeriod)
+	t, err := readTimeline(ctx, c, l, since)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (o *timelineOptions) run(ctx context.Context, c *cli.Cluster, names []strin
 		part, found := t.Explain(names[1])
 		if !found {
 			return cli.ExitWith(cli.ExitFailed, "JOB: no wait or hold of %s on DistLock %q is recorded in the last %s: omit JOB to see all, or increase --since",
-				printable.Quote(names[1]), l.Name, o.since)
+				printable.Quote(names[1]), l.Name, since)
 		}
 		t = part
 	}
@@ -93,12 +93,12 @@ func (o *timelineOptions) run(ctx context.Context, c *cli.Cluster, names []strin
 	return o.renderer(t)(c.Out)
 }
 
-func (o *timelineOptions) read(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock) (timeline.Timeline, error) {
+func readTimeline(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, since time.Duration) (timeline.Timeline, error) {
 	u, err := c.Inspector().Usage(ctx, l)
 	if err != nil {
 		return timeline.Timeline{}, err
 	}
-	t, _, err := c.Inspector().Timeline(ctx, u, o.since)
+	t, _, err := c.Inspector().Timeline(ctx, u, since)
 	return t, err
 }
 
@@ -112,13 +112,13 @@ func (o *timelineOptions) explainWorkload(ctx context.Context, c *cli.Cluster, n
 		return err
 	}
 	locks := workload.LocksNamedBy(object)
-	job, isJob := object.(*batchv1.Job)
+	heldBack := inspect.HeldBackAnswer(object)
 	switch {
 	case len(locks) == 0:
 		return cli.ExitWith(cli.ExitFailed, "%s has no timeline, because it requests no lock", names[0])
-	case isJob && workload.IsHeldBack(job) && o.output == "text":
+	case heldBack != "" && o.output == "text":
 		p := &page{}
-		p.field("Answer", inspect.JobStatus(job))
+		p.field("Answer", heldBack)
 		_, err := p.WriteTo(c.Out)
 		return err
 	case len(locks) > 1 && o.output != "text":
@@ -126,79 +126,35 @@ func (o *timelineOptions) explainWorkload(ctx context.Context, c *cli.Cluster, n
 			o.output, names[0], len(locks), c.Suggest("timeline", locks[0].Name, names[0], "-o", o.output))
 	}
 	return cli.ForEach(c.Plugin, locks, func(key types.NamespacedName) error {
-		l := &v1alpha1.DistLock{}
-		err := c.Get(ctx, key, l)
-		if apierrors.IsNotFound(err) {
-			l, err = deletedKey(ctx, c, key, object), nil
-		}
-		if err != nil {
+		past, err := c.Inspector().ExplainPast(ctx, object, key, cmp.Or(o.since, inspect.PeriodOf(object)))
+		switch {
+		case errors.Is(err, inspect.ErrNoLock):
+			return cli.ExitWith(cli.ExitNoLock, "DistLock %s does not exist. For details: %s", key, c.Suggest("describe", names[0]))
+		case errors.Is(err, inspect.ErrNotRecorded) && o.since > 0:
+			return cli.ExitWith(cli.ExitFailed, "no wait or hold of %q on DistLock %q is recorded in the last %s: increase --since", object.GetName(), key.Name, o.since)
+		case errors.Is(err, inspect.ErrNotRecorded):
+			return cli.ExitWith(cli.ExitFailed, "no wait or hold of %q on DistLock %q is recorded. For its state: %s", object.GetName(), key.Name, c.Suggest("describe", names[0]))
+		case err != nil:
 			return err
 		}
-		if l == nil {
-			return cli.ExitWith(cli.ExitNoLock, "DistLock %s does not exist. For details: %s", key, c.Suggest("describe", names[0]))
-		}
-		return o.explainAtLock(ctx, c, l, object)
+		return o.writePast(c, object, past.Part)
 	})
 }
 
-// deletedUID marks the result of deletedKey. It matches no history or event.
-const deletedUID = "deleted"
-
-// deletedKey returns a stand-in for a per-key lock that a workload may have used, and that no longer exists. It returns
-// nil for any other missing lock.
-func deletedKey(ctx context.Context, c *cli.Cluster, key types.NamespacedName, object client.Object) *v1alpha1.DistLock {
-	job, isJob := object.(*batchv1.Job)
-	ancestors := c.Inspector().Ancestors(ctx, key)
-	awaitsLock := isJob && workload.IsActive(job)
-	if awaitsLock || len(ancestors) == 0 {
-		return nil
-	}
-	l := protocol.LockForKey(ancestors[0], key.Name)
-	if l != nil {
-		l.UID = deletedUID
-	}
-	return l
-}
-
-// keyWasDeleted explains the missing history of a per-key lock.
-const keyWasDeleted = "DistLock deletes an idle per-key lock together with its history, by default after an hour. For the time until then, only the existing Jobs are known."
-
-func (o *timelineOptions) explainAtLock(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock, object client.Object) error {
-	created := l.CreationTimestamp.Time
-	isNewer := created.Sub(object.GetCreationTimestamp().Time) > diagnosis.ResponseTime
-	mayBeRecreated := protocol.ParentRef(l) != nil && isNewer && time.Since(created) < o.since
-	mayHaveBeenDeleted := l.UID == deletedUID || mayBeRecreated
-	if mayHaveBeenDeleted {
-		l.CreationTimestamp = object.GetCreationTimestamp() // a timeline begins no earlier
-	}
-	t, err := o.read(ctx, c, l)
-	if err != nil {
-		return err
-	}
-	if mayHaveBeenDeleted {
-		t.Incomplete = strings.TrimSpace(t.Incomplete + " " + keyWasDeleted)
-	}
-	name := diagnosis.Usages{}.Of(l).ObjectName("Job", object)
-	part, found := t.Explain(name)
-	_, isCronJob := object.(*batchv1.CronJob)
-	if isCronJob {
-		part, found = t.ExplainCronJob(strings.TrimPrefix(name, "Job/")), true
-	}
-	if !found {
-		return cli.ExitWith(cli.ExitFailed, "no wait or hold of %q on DistLock %q is recorded in the last %s: increase --since", object.GetName(), l.Name, o.since)
-	}
+// writePast writes what explains a Job or CronJob at one lock.
+func (o *timelineOptions) writePast(c *cli.Cluster, object client.Object, part timeline.Timeline) error {
 	if o.output != "text" {
 		return o.renderer(part)(c.Out)
 	}
-	p, lock := &page{}, strings.TrimPrefix(l.Namespace+"/"+l.Name, c.Namespace+"/")
-	if isCronJob {
+	p, lock := &page{}, strings.TrimPrefix(part.Namespace+"/"+part.Lock, c.Namespace+"/")
+	if _, isCronJob := object.(*batchv1.CronJob); isCronJob {
 		writeRuns(p, lock, part)
 	} else {
 		p.field("Lock", lock)
 		p.field("Period", part.Period())
 		writeWait(p, "Answer", strings.TrimSpace(part.Answer+" "+part.Incomplete), part)
 	}
-	_, err = p.WriteTo(c.Out)
+	_, err := p.WriteTo(c.Out)
 	return err
 }
 

@@ -90,20 +90,17 @@ func (h Holder) WithPods(all []corev1.Pod) Holder {
 
 // CountsEndedPod is the function of that name for the snapshot's pods. It is false if the snapshot may lack the Job's pods.
 func (u *Usage) CountsEndedPod(job *batchv1.Job) bool {
-	return u.hasPodsOf(job) && CountsEndedPod(job, includesLivePod(u.pods[job.UID]))
+	return u.knowsPodsOf(job) && CountsEndedPod(job, includesLivePod(u.pods[job.UID]))
 }
 
-func (u *Usage) hasPodsOf(job *batchv1.Job) bool {
-	return u.pods != nil && job.Namespace == u.Key.Namespace
-}
+func (u *Usage) knowsPodsOf(job *batchv1.Job) bool { return u.hasPodsOf.Has(job.Namespace) }
 
 // JobsWithEndedPods returns the Jobs for which CountsEndedPod is true. To tell whether such a holder is stuck, Pods must
 // include its terminated pods.
 func (s *Snapshot) JobsWithEndedPods() (jobs []*batchv1.Job) {
 	pods := s.podsByJob()
 	for _, job := range s.Jobs {
-		hasPods := pods != nil && (s.Namespace == "" || job.Namespace == s.Namespace)
-		if hasPods && !workload.IsUnguarded(job) && CountsEndedPod(job, includesLivePod(pods[job.UID])) {
+		if s.HasPodsOf.Has(job.Namespace) && !workload.IsUnguarded(job) && CountsEndedPod(job, includesLivePod(pods[job.UID])) {
 			jobs = append(jobs, job)
 		}
 	}

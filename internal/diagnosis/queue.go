@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -22,8 +23,8 @@ type Waiter struct {
 	Rejected bool
 }
 
-// Queue returns the waiters in grant order, and those without a position. Beyond
-// the stored queue, only the controller knows the order of requests from the same second.
+// Queue returns the waiters in grant order, and those without a position, which begin with any pending pause.
+// Beyond the stored queue, only the controller knows the order of requests from the same second.
 func (u *Usage) Queue() (queue, unqueued []Waiter) {
 	s, stored := u.state(), map[string]int{}
 	for i, w := range s.Status.Queue {
@@ -47,13 +48,27 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 			queue = append(queue, Waiter{Request: r})
 		}
 	}
-	return queue, unqueued
+	var pauses []Waiter
+	for _, w := range queue {
+		if u.IsPause(w.Waiter) {
+			w.Note = "a pause, which gets the lock when its holders have finished"
+			pauses = append(pauses, w)
+		}
+	}
+	queue = slices.DeleteFunc(queue, func(w Waiter) bool { return u.IsPause(w.Waiter) })
+	return queue, append(pauses, unqueued...)
 }
 
-// NoteOn returns the Note of a waiter, or marks a pause. For a multi-lock request, it adds those of its other locks that are known to block it.
+// IsStranger reports whether a request comes from a namespace that the lock does not allow. It is a problem, but no waiter: a
+// reader finds it only by looking into that namespace.
+func (u *Usage) IsStranger(w Waiter) bool {
+	return w.Rejected && !protocol.Allows(u.state().Spec, u.Key.Namespace, protocol.NamespaceOf(w.Ref, u.Key.Namespace))
+}
+
+// NoteOn returns the Note of a waiter, or says that its object is gone. For a multi-lock request, it adds those of its other locks that are known to block it.
 func (u *Usage) NoteOn(w Waiter) string {
-	if u.IsPause(w.Waiter) {
-		return cmp.Or(w.Note, "a pause, which gets the lock when its holders have finished")
+	if u.isOrphanedWaiter(w.Waiter) {
+		return OrphanText(w.Ref)
 	}
 	if !w.MultiLock || w.Rejected || w.Note == "" {
 		return w.Note

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
-
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -18,7 +16,10 @@ const (
 	Stuck    State = "Stuck"    // it needs an intervention before it is granted again
 	Paused   State = "Paused"   // see Usage.Pause
 	Held     State = "Held"     // it has a holder
+	Busy     State = "Busy"     // it is a parent, and one of its keys has a holder or a waiter
 	Cooldown State = "Cooldown" // minHoldSeconds or lockDelaySeconds delays the next grant
+	AtHub    State = "AtHub"    // it has no holder in this cluster, and only its hub knows of others
+	Unknown  State = "Unknown"  // it is a parent whose keys were not read
 	Free     State = "Free"
 )
 
@@ -31,13 +32,13 @@ type Summary struct {
 	State    State
 	Problems []Problem
 	// Waiting is the number of waiters. Unlike status.waiting, it includes those without a queue position that were read,
-	// and no pause.
+	// and no pause or stranger.
 	Waiting int
 	// WaitingSince is when the longest wait began, or zero if no waiter was read.
 	WaitingSince time.Time
 }
 
-// Summary returns the summary of an existing lock. It finds stuck holders only if the snapshot has pods.
+// Summary returns the summary of an existing lock. It finds only the stuck holders whose objects were read.
 func (u *Usage) Summary(now time.Time) Summary {
 	s := Summary{Usage: u, State: Free, Problems: append(u.Problems(now), u.stuckHolders(now)...)}
 	switch {
@@ -47,14 +48,19 @@ func (u *Usage) Summary(now time.Time) Summary {
 		s.State = Paused
 	case len(u.Lock.Status.Holders) > 0:
 		s.State = Held
+	case u.Keys != nil && len(u.Keys.Busy) > 0:
+		s.State = Busy
 	case u.Lock.Status.ClosedSeconds > 0:
 		s.State = Cooldown
+	case u.Lock.Spec.PerKey && u.Keys == nil:
+		s.State = Unknown
+	case u.Lock.Spec.Hub != nil:
+		s.State = AtHub
 	}
 	queue, unqueued := u.Queue()
-	s.Waiting = max(len(queue)+len(unqueued), int(u.Lock.Status.Waiting))
+	s.Waiting = u.countWaiters(queue, unqueued)
 	for _, w := range slices.Concat(queue, unqueued) {
-		if u.IsPause(w.Waiter) {
-			s.Waiting--
+		if u.IsPause(w.Waiter) || u.IsStranger(w) {
 			continue
 		}
 		if !w.Since.IsZero() && (s.WaitingSince.IsZero() || w.Arrival().Before(s.WaitingSince)) {
@@ -62,6 +68,20 @@ func (u *Usage) Summary(now time.Time) Summary {
 		}
 	}
 	return s
+}
+
+// Waiting returns Summary.Waiting.
+func (u *Usage) Waiting() int { return u.countWaiters(u.Queue()) }
+
+func (u *Usage) countWaiters(queue, unqueued []Waiter) int {
+	unqueued = slices.DeleteFunc(slices.Clone(unqueued), u.IsStranger)
+	count := max(len(queue)+len(unqueued), int(u.Lock.Status.Waiting))
+	for _, w := range unqueued {
+		if u.IsPause(w.Waiter) {
+			count--
+		}
+	}
+	return count
 }
 
 // Overview summarizes locks, in the order of ProblemsFirst.
@@ -86,20 +106,18 @@ func ProblemsFirst(summaries []Summary) []Summary {
 	return append(troubled, healthy...)
 }
 
-// stuckHolders diagnoses the holders from the snapshot, except for Jobs in other namespaces, whose pods it may lack.
+// stuckHolders diagnoses the holders whose claims, or whose Jobs and pods, are in the snapshot.
 func (u *Usage) stuckHolders(now time.Time) (found []Problem) {
-	if u.pods == nil || u.Lock == nil {
+	if u.Lock == nil {
 		return nil
 	}
 	for _, h := range u.Lock.Status.Holders {
-		if h.Ref == nil || protocol.NamespaceOf(h.Ref, "") != "" {
-			continue
+		holder := Holder{Lock: u.Key, Hold: h, Held: now.Sub(h.AcquireTime.Time), Job: u.JobOf(h), Claim: u.ClaimOf(h)}
+		namespace := protocol.NamespaceOf(h.Ref, u.Key.Namespace)
+		isKnownJob := protocol.IsJob(h.Ref) && u.hasJobsOf.Has(namespace) && u.hasPodsOf.Has(namespace)
+		if isKnownJob || holder.Claim != nil {
+			found = append(found, u.Stuck(holder.WithPods(u.pods[h.Ref.UID]).Blocker(now))...)
 		}
-		holder := Holder{Lock: u.Key, Hold: h, Held: now.Sub(h.AcquireTime.Time), Claim: u.claims[h.Ref.UID], ClaimDeleted: u.IsClaimGone(h)}
-		if i := slices.IndexFunc(u.Jobs, func(j *batchv1.Job) bool { return j.UID == h.Ref.UID }); i >= 0 {
-			holder.Job = u.Jobs[i]
-		}
-		found = append(found, u.Stuck(holder.WithPods(u.pods[h.Ref.UID]).Blocker(now))...)
 	}
 	return found
 }

@@ -38,7 +38,7 @@ func TestSummary_GrantedJobStillSuspended(t *testing.T) {
 	}, Spec: batchv1.JobSpec{Suspend: new(true)}}
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "db"}}
 	l.Status.Holders = []v1alpha1.Hold{{Owner: protocol.JobOwner("old", "old"), Ref: protocol.JobRef("old", "old"), AcquireTime: metav1.NewMicroTime(now.Add(-time.Hour))}}
-	s := (&Snapshot{Locks: []*v1alpha1.DistLock{l}, Jobs: []*batchv1.Job{job}, HasPods: true}).Usages().Of(l).Summary(now)
+	s := (&Snapshot{Locks: []*v1alpha1.DistLock{l}, Jobs: []*batchv1.Job{job}, HasJobsOf: Namespaces{""}, HasPodsOf: Namespaces{""}}).Usages().Of(l).Summary(now)
 	if s.State != Stuck || len(s.Problems) != 1 || s.Problems[0].Reason != HolderStuck {
 		t.Errorf("got %s with %v", s.State, s.Problems)
 	}
@@ -75,7 +75,7 @@ func TestSummary_FinalizersMakeLockStuck(t *testing.T) {
 	held.Status.Holders = []v1alpha1.Hold{{Owner: protocol.ClaimOwner("x"), Ref: protocol.ClaimRef("db", "x")}}
 	for name, s := range map[string]*Snapshot{
 		"lock":  {Locks: []*v1alpha1.DistLock{{ObjectMeta: deleted}}},
-		"claim": {Locks: []*v1alpha1.DistLock{held}, Claims: []*v1alpha1.LockClaim{{ObjectMeta: deleted, Spec: v1alpha1.LockClaimSpec{LockName: "db"}}}, HasPods: true},
+		"claim": {Locks: []*v1alpha1.DistLock{held}, Claims: []*v1alpha1.LockClaim{{ObjectMeta: deleted, Spec: v1alpha1.LockClaimSpec{LockName: "db"}}}},
 	} {
 		if got := s.Usages().Of(s.Locks[0]).Summary(time.Now().Add(time.Minute)); got.State != Stuck || !strings.Contains(got.Problems[0].Message, "example.com/audit") {
 			t.Errorf("%s: got %s with %v", name, got.State, got.Problems)

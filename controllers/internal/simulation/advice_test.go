@@ -81,9 +81,6 @@ func (w *world) withRetries(r request) request {
 func (o *observer) saidAbout(r *request) string {
 	ctx := o.cluster.world.ctx
 	snapshot := must(o.inspector().Snapshot(ctx, lockNamespace))
-	if err := o.inspector().AddPods(ctx, snapshot); err != nil {
-		panic(err)
-	}
 	text := o.said()
 	for _, p := range slices.Concat(o.describe(r).Problems, snapshot.Usages().Problems(time.Now())) {
 		text += fmt.Sprintf("\n%s: %s", p.Reason, p)

@@ -1,65 +1,86 @@
 package inspect
 
-// This file has the parts of a lock's description that describe and the web UI share.
-
 import (
 	"context"
 	"fmt"
 	"slices"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Usages reads everything that describes some locks of one namespace.
-func (c Client) Usages(ctx context.Context, locks ...*v1alpha1.DistLock) (diagnosis.Usages, error) {
-	s := &diagnosis.Snapshot{Locks: locks, Namespace: locks[0].Namespace}
-	if err := c.AddUsers(ctx, s); err != nil {
-		return nil, err
+// Description is the answer of describe for a lock, and of the web UI's pane.
+type Description struct {
+	Usage *diagnosis.Usage
+	// State continues "the lock is".
+	State string
+	// Problems includes the warnings.
+	Problems []diagnosis.Problem
+	// Blocked is why a key is not granted although it may be free, or empty.
+	Blocked string
+	// BusyKeys is empty unless the lock is a parent, and Usage.Keys is known.
+	BusyKeys []diagnosis.Summary
+	Holders  []HoldDescription
+	// Queue has any pending pause, the waiters in grant order, and those without a position.
+	Queue []WaiterDescription
+	// QueueTitle counts Queue, such as "2 waiting".
+	QueueTitle string
+}
+
+// HoldDescription is a hold with what has to happen for it to end. The texts are as in Report, and can be empty.
+type HoldDescription struct {
+	v1alpha1.Hold
+	WaitingFor, Outlook string
+}
+
+// WaiterDescription is a row of a queue. Its Note includes what the waiter's other locks show.
+type WaiterDescription struct {
+	diagnosis.Waiter
+	// Position counts from one. It is zero for a request that is not queued.
+	Position int
+}
+
+// Describe diagnoses a lock from the result of Usages.
+func (c Client) Describe(ctx context.Context, u *diagnosis.Usage) Description {
+	report := c.Diagnose(ctx, u)
+	d := Description{Usage: u, State: State(u), Problems: slices.Concat(report.Problems, u.Warnings(), u.HoldersOfParent())}
+	if protocol.IsMarkedBehind(u.Lock) {
+		d.Blocked = protocol.ErrBehindParent.Error()
 	}
-	c.AddGoneClaims(ctx, s)
-	c.AddKeptLocks(ctx, s)
-	c.TryAddPods(ctx, s)
-	return s.Usages(), nil
-}
-
-// Findings returns the problems and warnings in the description of a lock.
-func Findings(u *diagnosis.Usage, r Report) []diagnosis.Problem {
-	return slices.Concat(r.Problems, u.Warnings(), u.HoldersOfParent())
-}
-
-// IsBusyKey reports whether a lock is a key of a parent, and has a holder or a waiter.
-func IsBusyKey(parent, l *v1alpha1.DistLock) bool {
-	isKey := l.Namespace == parent.Namespace && protocol.ParentRef(l) != nil && protocol.ParentOf(l.Name) == parent.Name
-	return isKey && len(l.Status.Holders)+len(l.Status.Queue) > 0
-}
-
-// NotableKeys reads the busy keys of a parent, and its keys without an owner, in one list.
-func (c Client) NotableKeys(ctx context.Context, parent *v1alpha1.DistLock) (busy, detached []*v1alpha1.DistLock, err error) {
-	isNotable := func(o metav1.Object) bool {
-		l := o.(*v1alpha1.DistLock)
-		return IsBusyKey(parent, l) || protocol.IsDetachedKey(l, parent)
-	}
-	keys, err := List[*v1alpha1.DistLock](ctx, c, &v1alpha1.DistLockList{}, isNotable, client.InNamespace(parent.Namespace))
-	for _, l := range keys {
-		if IsBusyKey(parent, l) {
-			busy = append(busy, l)
-		} else {
-			detached = append(detached, l)
+	if u.Keys != nil {
+		for _, key := range u.Keys.Busy {
+			d.BusyKeys = append(d.BusyKeys, key.Summary(c.Clock.Now()))
 		}
 	}
-	return busy, detached, err
+	for _, h := range u.Lock.Status.Holders {
+		d.Holders = append(d.Holders, HoldDescription{Hold: h, WaitingFor: report.WaitingFor[h.Owner], Outlook: report.Outlook[h.Owner]})
+	}
+	d.Queue, d.QueueTitle = describeQueue(u)
+	return d
 }
 
-// QueueTitle counts the rows of a lock's queue, such as "2 waiting".
-func QueueTitle(u *diagnosis.Usage, rows []diagnosis.Waiter) string {
-	waiters := slices.DeleteFunc(slices.Clone(rows), func(w diagnosis.Waiter) bool { return u.IsPause(w.Waiter) })
-	if len(waiters) < len(rows) {
-		return fmt.Sprintf("%d waiting, and a pending pause", len(waiters))
+func describeQueue(u *diagnosis.Usage) (rows []WaiterDescription, title string) {
+	var pauses, others []WaiterDescription
+	queue, unqueued := u.Queue()
+	for i, w := range queue {
+		w.Note = u.NoteOn(w)
+		rows = append(rows, WaiterDescription{Waiter: w, Position: i + 1})
 	}
-	return fmt.Sprintf("%d waiting", len(waiters))
+	for _, w := range slices.DeleteFunc(unqueued, u.IsStranger) {
+		w.Note = u.NoteOn(w)
+		if u.IsPause(w.Waiter) {
+			pauses = append(pauses, WaiterDescription{Waiter: w})
+		} else {
+			others = append(others, WaiterDescription{Waiter: w})
+		}
+	}
+	title = fmt.Sprintf("%d waiting", u.Waiting())
+	if unread := u.Waiting() - len(rows) - len(others); unread > 0 {
+		title += fmt.Sprintf(" (%d unknown)", unread)
+	}
+	if len(pauses) > 0 {
+		title += ", and a pending pause"
+	}
+	return slices.Concat(pauses, rows, others), title
 }

@@ -62,13 +62,16 @@ func HoldersAs(u *diagnosis.Usage, describe func(v1alpha1.Hold) string) string {
 	if len(holds) == 0 && u.Pause() != nil {
 		return None + " (paused)"
 	}
+	if len(holds) == 0 && BusyKeys(u) != "" {
+		return BusyKeys(u)
+	}
 	if len(holds) == 0 {
 		return None
 	}
 	s := describe(holds[0])
 	switch {
-	case u.IsClaimGone(holds[0]):
-		s += " (claim is gone)"
+	case u.IsOrphaned(holds[0]):
+		s += " (" + diagnosis.GoneText(holds[0].Ref) + ")"
 	case holds[0].RevokeTime != nil:
 		s += " (revoked)"
 	}
@@ -79,6 +82,17 @@ func HoldersAs(u *diagnosis.Usage, describe func(v1alpha1.Hold) string) string {
 		s += " (paused)"
 	}
 	return s
+}
+
+// BusyKeys counts the busy keys of a parent, such as "2 busy keys". It returns "" if none is known.
+func BusyKeys(u *diagnosis.Usage) string {
+	switch {
+	case u.Keys == nil || len(u.Keys.Busy) == 0:
+		return ""
+	case len(u.Keys.Busy) == 1:
+		return "1 busy key"
+	}
+	return fmt.Sprintf("%d busy keys", len(u.Keys.Busy))
 }
 
 // FirstAttribution returns the attribution of the holder that Holders names, or the zero value.

@@ -50,10 +50,16 @@ func (c Client) events(ctx context.Context, namespace, field, value string, matc
 // Timeline builds the timeline of a lock for the given time before now. It also returns the lock's
 // events. After an error, both have what could be read.
 func (c Client) Timeline(ctx context.Context, u *diagnosis.Usage, since time.Duration) (timeline.Timeline, []corev1.Event, error) {
-	history, historyErr := c.History(ctx, u.Lock)
+	omitted, reader := false, c
+	reader.Warn = func(format string, args ...any) {
+		omitted = true
+		c.Warn(format, args...)
+	}
+	history, historyErr := reader.History(ctx, u.Lock)
 	events, eventsErr := c.Events(ctx, u.Lock)
 	now := time.Now()
-	t := timeline.Build(timeline.Sources{Usage: u, History: history, Events: events, Pending: c.pendingRuns(ctx, u)}, now.Add(-since), now)
+	sources := timeline.Sources{Usage: u, History: history, HistoryUnread: omitted || historyErr != nil, Events: events, Pending: c.pendingRuns(ctx, u)}
+	t := timeline.Build(sources, now.Add(-since), now)
 	return t, events, cmp.Or(historyErr, c.tolerate("events", eventsErr))
 }
 

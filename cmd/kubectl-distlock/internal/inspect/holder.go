@@ -58,8 +58,8 @@ func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
 			continue
 		}
 		blocker = c.withForecast(ctx, u, holder, u.WithWaitingPods(blocker))
-		if u.IsClaimGone(h) {
-			blocker.Detail = diagnosis.ClaimGoneText
+		if u.IsOrphaned(h) {
+			blocker = diagnosis.Blocker{Hold: h, Detail: diagnosis.OrphanText(h.Ref)}
 		}
 		awaited, outlook := explainHold(holder, blocker)
 		r.WaitingFor[h.Owner] = cmp.Or(attribution.Person(u.Attribution(h.Owner, h.Ref)), name) + awaited
@@ -105,7 +105,7 @@ func (c Client) explainRejection(ctx context.Context, u *diagnosis.Usage, proble
 }
 
 func looksHealthy(u *diagnosis.Usage, h v1alpha1.Hold) bool {
-	return h.RevokeTime == nil && !u.IsStartup(h) && !u.IsClaimGone(h) && (!protocol.IsJob(h.Ref) || slices.ContainsFunc(u.Jobs, func(j *batchv1.Job) bool {
+	return h.RevokeTime == nil && !u.IsStartup(h) && !u.IsOrphaned(h) && (!protocol.IsJob(h.Ref) || slices.ContainsFunc(u.Jobs, func(j *batchv1.Job) bool {
 		return j.UID == h.Ref.UID && j.Status.Active > 0 && ptr.Deref(j.Status.Ready, 0) == j.Status.Active && !u.CountsEndedPod(j)
 	}))
 }
@@ -213,20 +213,6 @@ func (c Client) podsOfJobs(ctx context.Context, namespace string, jobs ...*batch
 	return pods.Items, err
 }
 
-// AddEndedPods adds the terminated pods that a snapshot needs to diagnose its holders as Diagnose does. It sends no request
-// unless a Job still counts a pod that has ended.
-func (c Client) AddEndedPods(ctx context.Context, s *diagnosis.Snapshot) error {
-	const jobsPerRequest = 100 // the selector is part of the URL
-	for jobs := range slices.Chunk(s.JobsWithEndedPods(), jobsPerRequest) {
-		pods, err := c.podsOfJobs(ctx, s.Namespace, jobs...)
-		if err != nil {
-			return err
-		}
-		s.Pods = append(s.Pods, diagnosis.Pointers(pods)...)
-	}
-	return nil
-}
-
 // startupPod returns the pod of a startup claim, if it has one that the user may read.
 func (c Client) startupPod(ctx context.Context, claim *v1alpha1.LockClaim) ([]corev1.Pod, error) {
 	startup, isStartup := lockclaim.StartupOf(claim)
@@ -247,6 +233,9 @@ func explainHold(h diagnosis.Holder, b diagnosis.Blocker) (awaited, outlook stri
 	switch {
 	case b.Reason == diagnosis.ForPause:
 		return " to resume the lock", "the hold ends when the lock is resumed"
+	case b.Reason == diagnosis.ForLatePods:
+		detail := b.Detail + "; if the hold lasts longer, the controller is not serving the lock"
+		return ": " + detail, detail
 	case b.Detail != "":
 		detail := strings.TrimSuffix(b.Detail, ".") + podStates(h.Pods)
 		return ": " + detail, detail

@@ -3,7 +3,6 @@ package timeline
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
@@ -58,7 +57,6 @@ func (holds laterHolds) with(earliest *Entry) laterHolds {
 
 // narrowGaps shrinks each gap by the periods in which a known holder had the lock exclusively.
 func (b *builder) narrowGaps() {
-	type period struct{ start, end time.Time }
 	var byStart []period
 	for _, e := range b.entries {
 		if e.Mode == v1alpha1.Exclusive && e.State != Unknown {

@@ -21,7 +21,9 @@ import (
 type Sources struct {
 	*diagnosis.Usage
 	History *v1alpha1.LockHistory
-	Events  []corev1.Event // on the lock and on the Jobs that request it
+	// HistoryUnread reports whether History is nil because it could not be read.
+	HistoryUnread bool
+	Events        []corev1.Event // on the lock and on the Jobs that request it
 	// Pending are the Jobs that hold the lock and have no running pod.
 	Pending sets.Set[types.UID]
 }
@@ -55,6 +57,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 	b.addUnrecordedRuns(from)
 	incomplete := b.addUnwritten(from)
 	b.narrowGaps()
+	cooldowns := b.cooldowns() // also after holds that have ended before the period
 	entries := slices.DeleteFunc(b.entries, func(e Entry) bool {
 		negligibleGap := e.State == Gap && e.Held(now) <= precision
 		endedEarlier := e.end(now).Before(from) && !e.isSeries()
@@ -67,7 +70,19 @@ func Build(s Sources, from, now time.Time) Timeline {
 	return Timeline{
 		Incomplete: incomplete, Namespace: s.Lock.Namespace, Lock: s.Lock.Name, From: from, To: now,
 		Entries: entries, Runs: b.runsOfPeriod(from), Notes: notesFromEvents(s.Events, entries, from), cronJobs: b.cronJobs,
+		cooldowns: cooldowns, whyUnknown: b.whyUnknown(),
 	}
+}
+
+// whyUnknown returns Timeline.whyUnknown.
+func (s Sources) whyUnknown() string {
+	switch {
+	case s.HistoryUnread:
+		return "the lock's history cannot be read"
+	case s.Lock.Spec.Hub != nil:
+		return "only hub " + s.Lock.Spec.Hub.Name + " records the holders in other clusters"
+	}
+	return ""
 }
 
 // memberClaim matches the name of a member cluster's claim, which consists of the cluster and its Job.
@@ -175,6 +190,9 @@ const writeDelay = 75 * time.Second
 func (b *builder) addUnwritten(from time.Time) string {
 	var written int64
 	incomplete := "No history has been written yet. Short holds may be missing."
+	if b.HistoryUnread {
+		incomplete = "The history cannot be read, so earlier holds are unknown."
+	}
 	if b.History != nil {
 		from, written = b.History.RecordedUntil.Time, b.History.FencingToken
 		incomplete = "The history was last written " + formatDuration(b.now.Sub(from)) + " ago. Short holds since then may be missing."
@@ -184,10 +202,7 @@ func (b *builder) addUnwritten(from time.Time) string {
 		return ""
 	}
 	gap, overdue := Entry{State: Gap, HeldSince: from, Until: b.now}, false
-	changed := from // the last known write
-	for _, write := range b.Lock.ManagedFields {
-		changed = laterOf(changed, timeOf(write.Time))
-	}
+	changed := laterOf(from, diagnosis.LastWrite(b.Lock))
 	for _, e := range b.entries {
 		changed = laterOf(changed, e.HeldSince)
 		if e.Token > written && b.now.Sub(e.HeldSince) > writeDelay {

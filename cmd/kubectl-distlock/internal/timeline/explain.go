@@ -11,7 +11,6 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/printable"
-	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // minExplainedDelay is how long a free lock must have a waiter before the explanation mentions it.
@@ -30,7 +29,22 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 	if found, called := t.find(func(e Entry) bool { return e.State != SummedUp && attribution.MatchesPerson(name, e.Attribution) }); found >= 0 {
 		return t.explain(found, called), true
 	}
-	holder := "Job/" + strings.TrimPrefix(DisplayName(name), "Job/")
+	return t.explainRun("Job/" + strings.TrimPrefix(DisplayName(name), "Job/"))
+}
+
+// ExplainHolder is Explain for exactly one Job or claim, whose name is as in an Entry. It never takes the name for that of a
+// CronJob, or of a Job in another namespace.
+func (t Timeline) ExplainHolder(name string) (part Timeline, ok bool) {
+	name = memberClaim.ReplaceAllString(name, "$1/$2")
+	found, _ := t.find(func(e Entry) bool { return e.Holder == name && e.State != SummedUp })
+	if found < 0 {
+		return t.explainRun(name)
+	}
+	return t.explain(found, 1), true
+}
+
+// explainRun explains a scheduled run that has no entry of its own.
+func (t Timeline) explainRun(holder string) (part Timeline, ok bool) {
 	record, ok := recordOf(t.Runs, holder)
 	if ok {
 		t.Answer = strings.TrimSpace(printable.Line(holder)+" "+predicateOf(record.Outcome).one+" "+causeOf(record)) + "."
@@ -52,8 +66,7 @@ func (t Timeline) explain(found, called int) (part Timeline) {
 	part.From = from
 	part.To = firstNonZero(late.Until, t.To)
 	part.Entries = nil
-	var holders []string
-	unheld, seen := time.Duration(0), from // the period before seen is accounted for
+	var blockers []blocker
 	for i, e := range t.Entries {
 		overlap := e.heldBetween(from, until, t.To)
 		if i != found && overlap <= 0 {
@@ -65,17 +78,14 @@ func (t Timeline) explain(found, called int) (part Timeline) {
 		}
 		switch own := e.isSameJob(late); { // a revoked Job queues again while it stops
 		case !own:
-			holders = append(holders, e.describeHolders(overlap))
+			blockers = append(blockers, blocker{e, overlap})
 		case overlap >= precision:
 			e.Holder += " itself" // not the lock
-			holders = append(holders, e.describeHolders(overlap))
+			blockers = append(blockers, blocker{e, overlap})
 		}
-		unheld += max(0, e.HeldSince.Sub(seen))
-		seen = laterOf(seen, firstNonZero(e.Until, t.To))
 	}
-	unheld += max(0, until.Sub(seen))
 	part.Notes = slices.DeleteFunc(slices.Clone(t.Notes), func(n Note) bool { return n.Time.Before(from) || n.Time.After(part.To) })
-	part.Answer = t.Sentence(late) + ". " + late.explainDelay(t.To, describeWait(holders, unheld)+t.pausesBetween(from, until))
+	part.Answer = t.Sentence(late) + ". " + late.explainDelay(t.To, t.describeWait(period{start: from, end: until}, blockers)+t.pausesBetween(from, until))
 	if revoked := t.revocationsBefore(found); revoked > 0 {
 		part.Answer += fmt.Sprintf(" Revoked earlier holds: %d.", revoked)
 	}
@@ -122,23 +132,11 @@ func (t Timeline) find(matches func(Entry) bool) (found, called int) {
 	return found, len(all)
 }
 
-// describeWait describes who held the lock during a wait, and how long it was free.
-func describeWait(holders []string, unheld time.Duration) string {
-	answer := "No holder is recorded for the time it waited"
-	if len(holders) > 0 {
-		answer = "While it waited, the lock was held by " + strings.Join(holders, ", then ")
-	}
-	if unheld >= minExplainedDelay && len(holders) > 0 {
-		answer += fmt.Sprintf(". No holder is recorded for the other %s", formatDuration(unheld))
-	}
-	return answer + "."
-}
-
 // pausesBetween names the pauses in a period. A pause blocks waiters even before it holds the lock.
 func (t Timeline) pausesBetween(from, until time.Time) string {
 	var times []string
 	for _, e := range t.Entries {
-		if strings.HasPrefix(e.Holder, "LockClaim/"+protocol.PausePrefix) && e.State != SummedUp && !e.startTime().IsZero() && e.startTime().Before(until) && e.end(t.To).After(from) {
+		if e.isPause() && !e.startTime().IsZero() && e.startTime().Before(until) && e.end(t.To).After(from) {
 			times = append(times, t.clockTime(e.startTime()))
 		}
 	}
@@ -153,22 +151,6 @@ func laterOf(a, b time.Time) time.Time {
 		return b
 	}
 	return a
-}
-
-// describeHolders describes the known holders during a period.
-func (e Entry) describeHolders(d time.Duration) string {
-	switch e.State { //nolint:exhaustive // all others are ordinary holds
-	case Gap:
-		return fmt.Sprintf("unrecorded holders, if any, for %s", formatDuration(d))
-	case SummedUp:
-		if e.Holder == "" {
-			return fmt.Sprintf("others (%d holds) for %s", e.Turns, formatDuration(d))
-		}
-		return fmt.Sprintf("others (%d holds) for %s, the longest by %s for %s", e.Turns, formatDuration(d), e.objectName(), e.longest())
-	case Unknown:
-		return fmt.Sprintf("%s for at most %s", e.holderName(), formatDuration(d))
-	}
-	return fmt.Sprintf("%s for %s", e.holderName(), formatDuration(d)) + e.lateRelease()
 }
 
 // heldBetween returns how long an entry held, or may have held, the lock within a period.

@@ -26,7 +26,10 @@ type Timeline struct {
 	// Notes are the events that the entries don't cover, oldest first.
 	Notes []Note `json:"notes,omitempty"`
 
-	cronJobs map[string]cronJobFacts // those that request the lock, by their name in Runs
+	cronJobs  map[string]cronJobFacts // those that request the lock, by their name in Runs
+	cooldowns []period
+	// whyUnknown is a clause that says why Entries can lack holders even outside a gap, or empty.
+	whyUnknown string
 }
 
 // Entry is a hold, a wait, several merged holds, runs of a CronJob that ended without the lock, or a gap in the record.

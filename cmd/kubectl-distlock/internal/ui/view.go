@@ -69,7 +69,7 @@ type Lock struct {
 	Namespace string     `json:"namespace"`
 	Name      string     `json:"name"`
 	Key       string     `json:"key"`    // the quoted key that Name encodes, if any
-	Holder    string     `json:"holder"` // empty if the lock is free
+	Holder    string     `json:"holder"` // or the busy keys of a parent; empty if there is neither
 	Since     *time.Time `json:"since"`  // when the first hold was granted
 	Ends      string     `json:"ends"`   // such as "in 2h"; empty if the first hold has no end time
 	Token     string     `json:"token"`  // JavaScript would round a number
@@ -109,13 +109,13 @@ type Details struct {
 	Namespace     string              `json:"namespace"`
 	Name          string              `json:"name"`
 	Workload      *Workload           `json:"workload"` // the selected Job or CronJob, if any
-	Absent        string              `json:"absent"`   // why only Workload and Missing are set; empty if the lock was read
+	Absent        string              `json:"absent"`   // why only Workload, Answer, Problems and Missing are set; empty if the lock was read
 	State         string              `json:"state"`
 	Blocked       string              `json:"blocked"` // why a key is not granted although it may be free
 	IsParent      bool                `json:"isParent"`
 	BusyKeys      []Lock              `json:"busyKeys"` // the first ones
 	AllBusyKeys   int                 `json:"allBusyKeys"`
-	Answer        string              `json:"answer"` // why the selected owner is waiting; empty without a selection
+	Answer        string              `json:"answer"` // why the selected owner is waiting, in a line for each of its locks
 	Holders       []Holder            `json:"holders"`
 	NoRevoke      string              `json:"noRevoke"`      // why the user can't revoke a hold; empty if the user can
 	Queue         []Waiter            `json:"queue"`         // the first waiters, and the selected owner
@@ -150,7 +150,7 @@ type Holder struct {
 	Token     string    `json:"token"`
 	Since     time.Time `json:"since"`
 	Revoked   bool      `json:"revoked"`
-	ClaimGone bool      `json:"claimGone"`
+	ClaimGone bool      `json:"claimGone"` // its claim or Job is gone, and only the controller has yet to act
 	IsJob     bool      `json:"isJob"`
 	Outlook   string    `json:"outlook"`  // what has to happen before the hold ends
 	Revoking  string    `json:"revoking"` // what happens if the hold is revoked

@@ -1,4 +1,5 @@
-// Package backend implements ui.Source with the user's watches on a cluster.
+// Package backend implements ui.Source with the user's watches on a cluster. It only renders the answers of package
+// inspect.
 package backend
 
 import (
@@ -10,12 +11,6 @@ import (
 	"sync"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -27,6 +22,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
+// viewTimeout limits the few requests that a view can need in addition to the watches.
+const viewTimeout = 2 * time.Second
+
 // Backend serves the web UI. It is safe for concurrent use.
 type Backend struct {
 	client                              client.WithWatch
@@ -34,39 +32,33 @@ type Backend struct {
 	server, namespace                   string
 	locks, claims, jobs, cronJobs, pods *watched
 
-	mu           sync.Mutex
-	changed      chan struct{}
-	missingSince map[types.UID]time.Time // see goneClaims
+	started time.Time
+	// startExtra starts a watch that lasts no longer than the backend.
+	startExtra func(scope) *extraWatch
+
+	mu        sync.Mutex
+	changed   chan struct{}
+	extra     map[scope]*extraWatch
+	sightings map[diagnosis.Orphan]sighting
 }
 
 // New watches a namespace, or all if it is empty, until ctx ends. server is the URL to display.
 func New(ctx context.Context, c client.WithWatch, clock inspect.Clock, server, namespace string) *Backend {
-	b := &Backend{client: c, clock: clock, server: server, namespace: namespace, changed: make(chan struct{})}
-	all := func(metav1.Object) bool { return true }
-	b.locks = b.watch(ctx, &v1alpha1.DistLockList{}, all)
-	b.claims = b.watch(ctx, &v1alpha1.LockClaimList{}, all)
-	b.jobs = b.watch(ctx, &batchv1.JobList{}, inspect.BelongsInSnapshot)
-	b.cronJobs = b.watch(ctx, &batchv1.CronJobList{}, inspect.NamesLock)
-	b.pods = b.watch(ctx, &corev1.PodList{}, all, client.HasLabels{v1alpha1.GatedLabel}, inspect.NotTerminated)
+	b := &Backend{
+		client: c, clock: clock, server: server, namespace: namespace, started: time.Now(),
+		changed: make(chan struct{}), extra: map[scope]*extraWatch{}, sightings: map[diagnosis.Orphan]sighting{},
+	}
+	b.locks = b.watchKind(ctx, inspect.KindLocks, namespace)
+	b.claims = b.watchKind(ctx, inspect.KindClaims, namespace)
+	b.jobs = b.watchKind(ctx, inspect.KindJobs, namespace)
+	b.cronJobs = b.watchKind(ctx, inspect.KindCronJobs, namespace)
+	b.pods = b.watchKind(ctx, inspect.KindPods, namespace)
+	b.startExtra = func(s scope) *extraWatch {
+		ctx, stop := context.WithCancel(ctx)
+		return &extraWatch{watched: b.watchKind(ctx, s.kind, s.namespace), started: time.Now(), stop: stop}
+	}
+	go b.maintain(ctx)
 	return b
-}
-
-// covers reports whether the watches include a namespace.
-func (b *Backend) covers(namespace string) bool { return b.namespace == "" || b.namespace == namespace }
-
-func (b *Backend) snapshot() *diagnosis.Snapshot {
-	locks, claims := b.locks.state(), b.claims.state()
-	s := &diagnosis.Snapshot{
-		Namespace: b.namespace, HasAllLocks: locks.IsCurrent(), MissesJobs: !b.jobs.state().IsCurrent(), HasPods: b.pods.state().IsCurrent(),
-		Locks: objectsOf[*v1alpha1.DistLock](b.locks), Claims: objectsOf[*v1alpha1.LockClaim](b.claims),
-		CronJobs: objectsOf[*batchv1.CronJob](b.cronJobs), Pods: objectsOf[*corev1.Pod](b.pods),
-	}
-	inspect.AddJobs(s, objectsOf[*batchv1.Job](b.jobs))
-	if !claims.Confirmed.IsZero() {
-		s.HasClaimsOf = sets.New(b.namespace)
-	}
-	s.GoneClaims = b.goneClaims(s, earlier(locks.Confirmed, claims.Confirmed))
-	return s
 }
 
 func earlier(a, b time.Time) time.Time {
@@ -76,12 +68,12 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// inspector returns a client that collects its distinct warnings as sentences.
+// inspector returns a client for one answer. It reads from the watches, and collects its distinct warnings as sentences.
 func (b *Backend) inspector(warnings *[]string) inspect.Client {
 	*warnings = []string{}
 	warn := func(format string, args ...any) {
 		for i, arg := range args {
-			if err, isError := arg.(error); isError && !apierrors.IsForbidden(err) {
+			if err, isError := arg.(error); isError {
 				args[i] = inspect.ExplainOutage(err)
 			}
 		}
@@ -89,12 +81,12 @@ func (b *Backend) inspector(warnings *[]string) inspect.Client {
 			*warnings = append(*warnings, sentence)
 		}
 	}
-	return inspect.Client{Client: b.client, Clock: b.now, Warn: warn}
+	return inspect.Client{Client: b.client, Clock: b.now, Warn: warn, Cache: &cache{Backend: b, warn: warn}}
 }
 
 // now returns the API server's time, or zero while the data is not current. Old data would make healthy locks look overdue.
 func (b *Backend) now() time.Time {
-	if f, _ := b.freshness(); !f.IsCurrent() {
+	if !b.freshness().IsCurrent() {
 		return time.Time{}
 	}
 	return b.clock.Now()
@@ -116,24 +108,29 @@ func (b *Backend) change() {
 
 // View returns the locks and the requests that match a query.
 func (b *Backend) View(q ui.Query) ui.View {
-	freshness, missing := b.freshness() // before the data, which is then at least as recent
+	ctx, cancel := context.WithTimeout(context.Background(), viewTimeout)
+	defer cancel()
+	v := ui.View{Server: b.server, Namespace: b.namespace, Locks: []ui.Lock{}, Requests: []ui.Request{}}
+	v.Freshness = b.freshness() // before the data, which is then at least as recent
+	v.Reading = b.locks.state().Confirmed.IsZero()
+	c := b.inspector(&v.Missing)
+	overview, err := c.Overview(ctx, b.namespace)
+	if err != nil {
+		c.Warn("some requests are omitted: %v", err)
+	}
+	if v.Reading { // Freshness says why
+		v.Missing = []string{}
+	}
+	if v.Freshness.IsCurrent() {
+		v.Problems, v.MoreProblems = problems(overview.Findings)
+	}
 	query := newSearch(q.Search)
-	snapshot := b.snapshot()
-	usages := snapshot.Usages()
-	found := filter(snapshot.Locks, func(l *v1alpha1.DistLock) bool {
-		return query.matchesLock(usages[client.ObjectKeyFromObject(l)], b.namespace == "")
-	})
-	now := b.now()
-	all := usages.Overview(found, now)
+	all := filter(overview.Locks, func(s diagnosis.Summary) bool { return query.matchesLock(s.Usage, b.namespace == "") })
 	held := filter(all, isHeld)
 	waited := filter(all, func(s diagnosis.Summary) bool { return s.Waiting > 0 })
-	v := ui.View{Server: b.server, Namespace: b.namespace, All: len(found), Held: len(held), Waited: len(waited), Locks: []ui.Lock{}, Requests: []ui.Request{}}
-	v.Freshness = freshness
-	v.Missing = missing
-	v.Reading = b.locks.state().Confirmed.IsZero()
-	if freshness.IsCurrent() {
-		v.Problems, v.MoreProblems = problems(usages, now)
-	}
+	v.All = len(all)
+	v.Held = len(held)
+	v.Waited = len(waited)
 	v.Zone = time.Now().Format("MST")
 	shown, order := all, busiestFirst
 	switch q.Show {
@@ -148,28 +145,23 @@ func (b *Backend) View(q ui.Query) ui.View {
 	for _, s := range shown[v.From:min(v.From+ui.PageSize, len(shown))] {
 		v.Locks = append(v.Locks, lockRow(s))
 	}
-	if query.text != "" || len(snapshot.Locks) == 0 { // a namespace without locks can request those of others
-		requests := matchingRequests(snapshot, usages, query, now)
+	if query.text != "" || len(overview.Locks) == 0 { // a namespace without locks can request those of others
+		requests := overview.Requests(query.matchesRequest)
 		v.Found = len(requests)
 		for _, r := range requests[:min(len(requests), ui.PageSize)] {
-			v.Requests = append(v.Requests, r.row())
+			v.Requests = append(v.Requests, requestRow(r))
 		}
 	}
 	return v
 }
 
-// freshness returns that of the oldest kind in a view, and says which kinds are omitted. Pods only add diagnoses, which the
-// snapshot leaves out unless they are current.
-func (b *Backend) freshness() (oldest ui.Freshness, missing []string) {
-	oldest = b.locks.state()
-	missing = []string{}
-	for _, kind := range []struct {
-		name string
-		*watched
-	}{{"CronJobs", b.cronJobs}, {"Jobs", b.jobs}, {"LockClaims", b.claims}} {
-		f := kind.state()
+// freshness returns that of the oldest kind in a view, apart from those that the user may not read. Pods only add diagnoses,
+// which an answer leaves out unless they are current.
+func (b *Backend) freshness() ui.Freshness {
+	oldest := b.locks.state()
+	for _, w := range []*watched{b.cronJobs, b.jobs, b.claims} {
+		f := w.state()
 		if isDenied(f.Failure) {
-			missing = append(missing, fmt.Sprintf("%s are omitted: %v", kind.name, inspect.Explain(f.Failure)))
 			continue
 		}
 		oldest.Confirmed = earlier(oldest.Confirmed, f.Confirmed)
@@ -178,18 +170,18 @@ func (b *Backend) freshness() (oldest ui.Freshness, missing []string) {
 	if oldest.Failure != nil {
 		oldest.Failure = inspect.ExplainOutage(oldest.Failure)
 	}
-	return oldest, missing
+	return oldest
 }
 
 // problems returns the first few problems, for the top of the page, and the number of the others.
-func problems(usages diagnosis.Usages, now time.Time) (shown []ui.Problem, more int) {
+func problems(findings []inspect.LockFindings) (shown []ui.Problem, more int) {
 	const most = 5
 	var all []diagnosis.Problem
 	about := map[diagnosis.Problem]*diagnosis.Usage{}
-	for _, u := range usages.Sorted() {
-		for _, p := range (diagnosis.Usages{u.Key: u}).Problems(now) {
+	for _, f := range findings {
+		for _, p := range f.Problems {
 			all = append(all, p)
-			about[p] = cmp.Or(about[p], u)
+			about[p] = cmp.Or(about[p], f.Usage)
 		}
 	}
 	all = diagnosis.Distinct(all)
@@ -198,19 +190,6 @@ func problems(usages diagnosis.Usages, now time.Time) (shown []ui.Problem, more 
 		shown = append(shown, ui.Problem{Namespace: u.Key.Namespace, Lock: u.Key.Name, Exists: u.Lock != nil, Text: p.String()})
 	}
 	return shown, len(all) - len(shown)
-}
-
-// objectsOf returns the watched objects, sorted by namespace and name.
-func objectsOf[T client.Object](w *watched) []T {
-	stored := w.list()
-	all := make([]T, 0, len(stored))
-	for _, o := range stored {
-		all = append(all, o.(T))
-	}
-	slices.SortFunc(all, func(a, b T) int {
-		return cmp.Or(cmp.Compare(a.GetNamespace(), b.GetNamespace()), cmp.Compare(a.GetName(), b.GetName()))
-	})
-	return all
 }
 
 func filter[T any](all []T, matches func(T) bool) []T {
@@ -235,7 +214,7 @@ func busiestFirst(a, b diagnosis.Summary) int {
 	if a.Waiting > 0 || b.Waiting > 0 {
 		return trueFirst(a.Waiting > 0, b.Waiting > 0)
 	}
-	return trueFirst(isHeld(a), isHeld(b))
+	return trueFirst(isHeld(a) || a.State == diagnosis.Busy, isHeld(b) || b.State == diagnosis.Busy)
 }
 
 // longestHeldFirst orders locks by the age of their first hold, oldest first.
@@ -248,6 +227,13 @@ func longestHeldFirst(a, b diagnosis.Summary) int {
 
 func attributionOf(a v1alpha1.Attribution) ui.Attribution {
 	return ui.Attribution{Attribution: a, Clickable: attribution.IsWebLink(a.Link)}
+}
+
+func requestRow(r inspect.Request) ui.Request {
+	return ui.Request{
+		Name: r.Name, Owner: r.Owner, Namespace: r.Lock.Namespace, Lock: r.Lock.Name, State: r.State(),
+		Since: r.Since, Ended: r.Ended, RunOf: r.RunOf, Attribution: attributionOf(r.Attribution),
+	}
 }
 
 func lockRow(s diagnosis.Summary) ui.Lock {
@@ -266,6 +252,7 @@ func lockRow(s diagnosis.Summary) ui.Lock {
 	if key, encoded := protocol.OriginalKey(l.Name); encoded {
 		row.Key = printable.Quote(key)
 	}
+	row.Holder = inspect.BusyKeys(u)
 	if len(l.Status.Holders) > 0 {
 		row.Holder = inspect.Holders(u)
 		row.Since = &l.Status.Holders[0].AcquireTime.Time

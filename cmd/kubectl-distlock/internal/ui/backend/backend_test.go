@@ -14,12 +14,13 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // storedBoard returns a Backend that shows what is put into it, without an API server.
 func storedBoard() *Backend {
-	b := &Backend{server: "https://cluster.example.com", namespace: "billing", changed: make(chan struct{})}
+	b := &Backend{server: "https://cluster.example.com", namespace: "billing", client: emptyCluster{}, changed: make(chan struct{}), sightings: map[diagnosis.Orphan]sighting{}}
 	for _, w := range []**watched{&b.locks, &b.claims, &b.jobs, &b.cronJobs, &b.pods} {
 		*w = newWatched(b.change, func(metav1.Object) bool { return true })
 		(*w).store()

@@ -43,7 +43,6 @@ func withWaitingJobs(tb testing.TB, count int) *Backend {
 	}
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger", CreationTimestamp: metav1.NewTime(first)}}
 	b := storedBoard()
-	b.client = emptyCluster{}
 	b.jobs.store(jobs...)
 	b.locks.store(l)
 	return b

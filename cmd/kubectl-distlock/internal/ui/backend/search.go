@@ -29,7 +29,10 @@ func newSearch(typed string) search {
 }
 
 func (s search) isIn(texts ...string) bool {
-	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(text), s.text) })
+	return slices.ContainsFunc(texts, func(text string) bool {
+		text = strings.ToLower(text)
+		return strings.Contains(text, s.text) || strings.Contains(text, strings.ToLower(s.typed)) // a namespace can be named jobs
+	})
 }
 
 // isQualified reports whether the search has a kind or a namespace.
@@ -54,17 +57,19 @@ func (s search) matchesKey(l *v1alpha1.DistLock) bool {
 	return protocol.KeyName(protocol.ParentOf(l.Name), s.typed) == l.Name
 }
 
-func (s search) matchesRequest(r requester) bool {
+func (s search) matchesRequest(r inspect.Request) bool {
 	if s.isIn(r.Name, r.RunOf, r.Attribution.User, r.Attribution.DeclaredUser) {
 		return true
 	}
-	return s.isQualified() && (s.typed == r.Owner || s.isIn(r.object, withoutNamespace(r.object), withoutNamespace(r.RunOf)))
+	return s.isQualified() && (s.typed == r.Owner || s.isIn(spellings(r.Object, r.Namespace)...) || s.isIn(spellings(r.RunOf, r.Namespace)...))
 }
 
-// withoutNamespace turns KIND/NAMESPACE/NAME into KIND/NAME.
-func withoutNamespace(name string) string {
-	if parts := strings.Split(name, "/"); len(parts) == 3 {
-		return parts[0] + "/" + parts[2]
+// spellings returns an object's display name as KIND/NAME and as KIND/NAMESPACE/NAME, which includes NAMESPACE/NAME.
+func spellings(name, namespace string) []string {
+	kind, rest, found := strings.Cut(name, "/")
+	if !found {
+		return nil
 	}
-	return name
+	short := strings.TrimPrefix(rest, namespace+"/")
+	return []string{kind + "/" + short, kind + "/" + namespace + "/" + short}
 }

@@ -44,7 +44,7 @@ func newWatched(changed func(), match func(metav1.Object) bool) *watched {
 // the API server's availability.
 func (b *Backend) watch(ctx context.Context, kind client.ObjectList, match func(metav1.Object) bool, where ...client.ListOption) *watched {
 	w := newWatched(b.change, match)
-	go w.run(ctx, watches.Series{Client: b.client, Kind: kind, Where: append(where, client.InNamespace(b.namespace)), Period: watches.LivePeriod})
+	go w.run(ctx, watches.Series{Client: b.client, Kind: kind, Where: where, Period: watches.LivePeriod})
 	return w
 }
 

@@ -1,0 +1,164 @@
+package timeline
+
+// This file says what kept a request waiting: holders, cooldowns, or something that is not recorded.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/printable"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// namedHolders is the number of holders that an explanation names.
+const namedHolders = 3
+
+// period is a span of time.
+type period struct{ start, end time.Time }
+
+// covered returns for how long within p at least one of some periods lasts.
+func (p period) covered(by []period) (total time.Duration) {
+	seen := p.start // the time before it is accounted for
+	for _, other := range slices.SortedFunc(slices.Values(by), func(x, y period) int { return x.start.Compare(y.start) }) {
+		start, end := laterOf(other.start, seen), other.end
+		if end.After(p.end) {
+			end = p.end
+		}
+		if end.After(start) {
+			total += end.Sub(start)
+			seen = end
+		}
+	}
+	return total
+}
+
+// cooldowns derives the cooldowns from the holds and the lock's current spec, because no object records past ones.
+func (b *builder) cooldowns() (found []period) {
+	spec := b.Lock.Spec
+	if spec.Hub != nil { // the cooldown applies at the hub
+		return nil
+	}
+	var grants []time.Time
+	for _, e := range b.entries {
+		if e.Token != 0 || e.State == SummedUp {
+			grants = append(grants, e.HeldSince)
+		}
+	}
+	slices.SortFunc(grants, time.Time.Compare)
+	for _, e := range b.entries {
+		cooldown := period{start: e.Until, end: e.cooldownEnd(spec)}
+		// A grant shows that the cooldown was over. It may have had other settings.
+		next, _ := slices.BinarySearchFunc(grants, laterOf(e.Until, e.HeldSince.Add(time.Nanosecond)), time.Time.Compare)
+		if next < len(grants) && grants[next].Before(cooldown.end) {
+			cooldown.end = grants[next]
+		}
+		if cooldown.end.After(cooldown.start) {
+			found = append(found, cooldown)
+		}
+	}
+	return found
+}
+
+// cooldownEnd returns the time before which a hold that has ended keeps its lock from being granted, or zero.
+func (e Entry) cooldownEnd(spec v1alpha1.DistLockSpec) time.Time {
+	minHoldEnd := e.HeldSince.Add(time.Duration(spec.MinHoldSeconds) * time.Second)
+	switch {
+	case e.isPause(), e.Outcome == v1alpha1.OutcomeYielded:
+		return time.Time{}
+	case e.State == Expired:
+		return laterOf(minHoldEnd, e.Until.Add(time.Duration(spec.LockDelaySeconds)*time.Second))
+	case e.State == Released, e.State == Revoked:
+		return minHoldEnd
+	}
+	return time.Time{}
+}
+
+func (e Entry) isPause() bool {
+	return strings.HasPrefix(e.Holder, "LockClaim/"+protocol.PausePrefix) && e.State != SummedUp
+}
+
+// blocker is a hold or a gap, with the part of a wait for which it has lasted.
+type blocker struct {
+	Entry
+	overlap time.Duration
+}
+
+// describeWait says who held the lock during a wait, and what accounts for the rest of it.
+func (t Timeline) describeWait(wait period, blockers []blocker) string {
+	var held []period
+	var sum time.Duration
+	for _, b := range blockers {
+		held = append(held, period{start: b.HeldSince, end: firstNonZero(b.Until, t.To)})
+		if b.Mode == v1alpha1.Shared && b.State != Unknown {
+			sum += b.overlap
+		}
+	}
+	var sentences []string
+	if len(blockers) > 0 {
+		sentences = append(sentences, "While it waited, the lock was held by "+describeBlockers(blockers)+".")
+	}
+	if sum > wait.covered(held)+precision {
+		sentences = append(sentences, "These holds overlapped.")
+	}
+	if cooled := wait.covered(t.cooldowns); cooled >= precision {
+		sentences = append(sentences, "The lock was in cooldown for "+formatDuration(cooled)+" of the wait (minHoldSeconds, lockDelaySeconds).")
+	}
+	rest := wait.end.Sub(wait.start) - wait.covered(slices.Concat(held, t.cooldowns))
+	switch {
+	case len(sentences) == 0:
+		return t.describeUnrecorded("the time it waited")
+	case rest >= minExplainedDelay:
+		sentences = append(sentences, t.describeUnrecorded("the other "+formatDuration(rest)))
+	}
+	return strings.Join(sentences, " ")
+}
+
+// describeUnrecorded describes a part of a wait that has no known cause.
+func (t Timeline) describeUnrecorded(part string) string {
+	if t.whyUnknown != "" {
+		return "The holder is unknown for " + part + ", because " + printable.Line(t.whyUnknown) + "."
+	}
+	return "No holder is recorded for " + part + "."
+}
+
+// describeBlockers names the longest holds, and counts the rest. It claims no order, because holds can overlap.
+func describeBlockers(blockers []blocker) string {
+	var clauses []string
+	var others int64
+	var unrecorded time.Duration
+	for _, b := range slices.SortedStableFunc(slices.Values(blockers), func(x, y blocker) int { return cmp.Compare(y.overlap, x.overlap) }) {
+		switch {
+		case b.State == Gap:
+			unrecorded += b.overlap
+		case len(clauses) < namedHolders:
+			clauses = append(clauses, b.describe())
+		default:
+			others += max(b.Turns, 1)
+		}
+	}
+	if others > 0 {
+		clauses = append(clauses, fmt.Sprintf("%d more", others))
+	}
+	if unrecorded > 0 {
+		clauses = append(clauses, "unrecorded holders, if any, for "+formatDuration(unrecorded))
+	}
+	return enumerate(clauses)
+}
+
+// describe describes a hold, or merged holds.
+func (b blocker) describe() string {
+	length := formatDuration(b.overlap)
+	switch {
+	case b.State == SummedUp && b.Holder == "":
+		return fmt.Sprintf("others (%d holds) for %s", b.Turns, length)
+	case b.State == SummedUp:
+		return fmt.Sprintf("others (%d holds, the longest by %s for %s) for %s", b.Turns, b.objectName(), b.longest(), length)
+	case b.State == Unknown:
+		return fmt.Sprintf("%s for at most %s", b.holderName(), length)
+	}
+	return fmt.Sprintf("%s for %s", b.holderName(), length) + b.lateRelease()
+}

@@ -1,0 +1,63 @@
+package timeline
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+)
+
+// Behind many concurrent holders, the explanation names the three longest, counts the rest, and claims no order.
+func TestExplain_ConcurrentHolders(t *testing.T) {
+	all := Timeline{From: start, To: at(100).Time}
+	for i := range 35 {
+		all.Entries = append(all.Entries, Entry{Holder: fmt.Sprint("Job/reader", i), State: Released, Mode: v1alpha1.Shared, HeldSince: at(5).Time, Until: at(16 + i).Time})
+	}
+	all.Entries = append(all.Entries, Entry{Holder: "Job/writer", State: Holding, WaitingSince: at(10).Time, HeldSince: at(50).Time})
+	part, _ := all.Explain("writer")
+	if want := "held by Job/reader34 for 40m, Job/reader33 for 39m, Job/reader32 for 38m, and 32 more. These holds overlapped."; !strings.HasSuffix(part.Answer, want) {
+		t.Error(part.Answer)
+	}
+}
+
+// The part of a wait without a holder is put down to a cooldown as far as the lock's settings explain it. If holders can be
+// hidden, the rest is unknown.
+func TestExplain_CauseWithoutHolder(t *testing.T) {
+	for name, c := range map[string]struct {
+		spec   v1alpha1.DistLockSpec
+		ending string // of the hold from minute 5 to 20
+		unread bool
+		want   string
+	}{
+		"minimum hold": {
+			spec: v1alpha1.DistLockSpec{MinHoldSeconds: 45 * 60}, ending: v1alpha1.TurnReleased,
+			want: "for 10m. The lock was in cooldown for 30m of the wait (minHoldSeconds, lockDelaySeconds).",
+		},
+		"raised since then": {spec: v1alpha1.DistLockSpec{MinHoldSeconds: 600 * 60}, ending: v1alpha1.TurnReleased, want: "in cooldown for 30m of"},
+		"lock delay": {
+			spec: v1alpha1.DistLockSpec{LockDelaySeconds: 600}, ending: v1alpha1.TurnExpired,
+			want: "in cooldown for 10m of the wait (minHoldSeconds, lockDelaySeconds). No holder is recorded for the other 20m.",
+		},
+		"no delay after a release": {spec: v1alpha1.DistLockSpec{LockDelaySeconds: 600}, ending: v1alpha1.TurnReleased, want: "for 10m. No holder is recorded for the other 30m."},
+		"hub": {
+			spec: v1alpha1.DistLockSpec{MinHoldSeconds: 45 * 60, Hub: &v1alpha1.Hub{Name: "central"}}, ending: v1alpha1.TurnReleased,
+			want: "for 10m. The holder is unknown for the other 30m, because only hub central records",
+		},
+		"unread history": {unread: true, want: "held by unrecorded holders, if any, for 40m."},
+	} {
+		l := lock(2)
+		l.Spec = c.spec
+		late := job("late", 2, 10, 50, 60)
+		s := Sources{Usage: (&diagnosis.Snapshot{Jobs: []*batchv1.Job{&late}}).Usages().Of(l), HistoryUnread: c.unread}
+		if !c.unread {
+			s.History = &v1alpha1.LockHistory{RecordedSince: at(-9000), RecordedUntil: at(60), FencingToken: 2, Turns: []v1alpha1.PastTurn{pastHold("Job/a", c.ending, 1, 5, 20)}}
+		}
+		if part, _ := Build(s, start, at(100).Time).Explain("late"); !strings.Contains(part.Answer, c.want) {
+			t.Errorf("%s: %s", name, part.Answer)
+		}
+	}
+}
