@@ -120,13 +120,18 @@ func (r JobRecord) AfterHold() JobRecord {
 	return r
 }
 
-// AfterEarlierHold returns the record of a deleted Job, if the hold that Seen shows it to be resumed for has ended. The
-// watch may have shown that version only after the end of the hold, whose grace period must not begin again. That does
-// not apply to a Job that was requeued since. Neither does it if more is known of the Job's pods, because the Job may have
-// created them after its hold, unless it was already deleted by then.
-func (r JobRecord) AfterEarlierHold() JobRecord {
+// AfterEarlierHold returns the record of a deleted Job without a hold. lastToken is from the lock that has granted the Job's
+// holds. If it has reached the token that Seen shows, that hold has ended, even if the replica has never seen it, and its
+// grace period must not begin again.
+//
+// That does not apply to a Job that was requeued since. Neither does it if more is known of the Job's pods, because the Job
+// may have created them after its hold, unless it was already deleted by then.
+func (r JobRecord) AfterEarlierHold(lastToken int64) JobRecord {
 	token, err := strconv.ParseInt(r.Seen.Token, 10, 64)
-	requeued := err != nil || r.Seen.RevokedToken >= token
+	if err != nil || token > lastToken {
+		return r
+	}
+	requeued := r.Seen.RevokedToken >= token
 	podsAreOfHold := r.Evidence == PodsLeft && r.DeletedWithHold
 	if requeued || (r.Evidence != NoEvidence && !podsAreOfHold) {
 		return r

@@ -1,6 +1,7 @@
 package protocol_test
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -72,12 +73,15 @@ func TestJobRecord_StartOfGrace(t *testing.T) {
 // The end of a hold spares a deleted Job a second grace period only if nothing suggests that it has run since.
 func TestJobRecord_AfterEarlierHold(t *testing.T) {
 	for name, c := range map[string]struct {
+		lastToken       int64 // defaults to the Job's token
 		revokedToken    int64
 		evidence        protocol.PodEvidence
 		deletedWithHold bool
 		want            protocol.Answer
 	}{
 		"resumed for the hold":            {want: protocol.Ended},
+		"before a later grant":            {lastToken: 8, want: protocol.Ended},
+		"the lock predates its grant":     {lastToken: 6, want: protocol.Recheck},
 		"requeued after an earlier hold":  {revokedToken: 6, want: protocol.Ended},
 		"resumed after its revocation":    {revokedToken: 7, want: protocol.Recheck},
 		"with a pod":                      {evidence: protocol.PodsLeft, want: protocol.Recheck},
@@ -86,7 +90,7 @@ func TestJobRecord_AfterEarlierHold(t *testing.T) {
 	} {
 		r := protocol.JobRecord{Seen: protocol.JobState{Token: "7", RevokedToken: c.revokedToken}, Watched: true, Gone: true, Evidence: c.evidence}
 		r.DeletedWithHold = c.deletedWithHold
-		if got := r.AfterEarlierHold().Verdict(protocol.DeletedJob(), nil, protocol.LivePods{Listed: true}, time.Time{}).Answer; got != c.want {
+		if got := r.AfterEarlierHold(cmp.Or(c.lastToken, 7)).Verdict(protocol.DeletedJob(), nil, protocol.LivePods{Listed: true}, time.Time{}).Answer; got != c.want {
 			t.Errorf("%s: got the answer %d, want %d", name, got, c.want)
 		}
 	}
@@ -95,7 +99,7 @@ func TestJobRecord_AfterEarlierHold(t *testing.T) {
 // The end of a deleted Job's hold does not replace the evidence that its pods have ended, so that the Job can be forgotten.
 func TestJobRecord_EarlierHoldKeepsEndOfPods(t *testing.T) {
 	r := protocol.JobRecord{Seen: protocol.JobState{Token: "7"}, Watched: true, Gone: true, DeletedWithHold: true, Evidence: protocol.PodsEnded}
-	if r.AfterEarlierHold().MayHavePods() {
+	if r.AfterEarlierHold(7).MayHavePods() {
 		t.Error("the Job may have pods again")
 	}
 }
@@ -106,7 +110,7 @@ func TestJobRecord_DeletedAfterHold(t *testing.T) {
 	r := protocol.JobRecord{}.Observe(running).AfterVerdict(protocol.Blocks, running, &v1alpha1.Hold{}, protocol.LivePods{}, noon)
 	r = r.AfterHold().With(protocol.PodsLeft)
 	r = r.AfterVerdict(protocol.Recheck, protocol.DeletedJob(), nil, protocol.LivePods{}, noon)
-	if got := r.AfterEarlierHold().Verdict(protocol.DeletedJob(), nil, protocol.LivePods{Listed: true}, noon).Answer; got != protocol.Recheck {
+	if got := r.AfterEarlierHold(7).Verdict(protocol.DeletedJob(), nil, protocol.LivePods{Listed: true}, noon).Answer; got != protocol.Recheck {
 		t.Errorf("got the answer %d, want %d", got, protocol.Recheck)
 	}
 }

@@ -290,17 +290,13 @@ func (podlessCluster) List(context.Context, client.ObjectList, ...client.ListOpt
 	return nil
 }
 
-// A resumed Job without a hold is deleted before its pod appears. It blocks the lock for its grace period, unless the replica
-// has seen its hold end, which has already taken that long.
+// A resumed Job without a hold is deleted before its pod appears. It blocks the lock for its grace period, unless the lock
+// has issued its token. Its hold has then ended, which has already taken that long.
 func TestDeletedJob_GraceUnlessHoldHasEnded(t *testing.T) {
-	for endedToken, granted := range map[int64]string{6: "deleted", 7: "next"} {
+	for lastToken, granted := range map[int64]string{6: "deleted", 7: "next"} {
 		a := newDeletingCluster()
 		a.reconciler.cluster.Live = podlessCluster{a}
-		a.lock.Status.Holders = []v1alpha1.Hold{{Owner: protocol.JobOwner("deleted", "deleted"), FencingToken: endedToken, Ref: protocol.JobRef("deleted", "deleted")}}
-		a.reconciler.replica.observeLock(a.lock)
-		a.lock.Status.Holders = nil
-		a.lock.ResourceVersion = "101"
-		a.reconciler.replica.observeLock(a.lock)
+		a.lock.Status.FencingToken = lastToken
 
 		a.arrive("deleted", time.Minute)
 		a.update(t.Context(), "deleted", func(job *batchv1.Job) {

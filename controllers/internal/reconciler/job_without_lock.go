@@ -70,6 +70,7 @@ func (s *queueScan) requestOfJobWithoutHold(ctx context.Context, entry queue.Ent
 			return nil, err
 		}
 		s.index.UpdateJob(s.lock.Key, entry.Ref(), func(r protocol.JobRecord) protocol.JobRecord { return r.With(protocol.PodsLeft) })
+		s.in.recheckAfter(PollInterval) // a stalled watch would hide the start that suspendStarted waits for
 	}
 	s.Jobs[entry.UID] = live
 	return s.annotatedRequest(live, !pods.Ended), nil
@@ -96,8 +97,9 @@ func (s *queueScan) requestOfEndedJob(ctx context.Context, entry queue.Entry, st
 	if _, holds := s.lock.State.Hold(owner); holds || !isValidRef(entry.Ref(), s.lock.Key.Namespace) {
 		return nil, nil
 	}
-	if state.Deleted && s.tracker.HoldHasEnded(s.lock.Lock.UID, entry.UID, entry.Job.Seen.Token) {
-		s.index.UpdateJob(s.lock.Key, entry.Ref(), protocol.JobRecord.AfterEarlierHold)
+	if state.Deleted && s.lockPredates(ctx, entry) {
+		lastToken := s.lock.State.Status.FencingToken
+		s.index.UpdateJob(s.lock.Key, entry.Ref(), func(r protocol.JobRecord) protocol.JobRecord { return r.AfterEarlierHold(lastToken) })
 	}
 	pods, err := checkPods(ctx, s.in, s.index, entry.Ref(), state, nil)
 	s.Pods[entry.UID] = pods
@@ -105,6 +107,20 @@ func (s *queueScan) requestOfEndedJob(ctx context.Context, entry queue.Entry, st
 		return nil, err
 	}
 	return blockingRequest(s.lock.Lock.Spec, owner, entry.Ref()), nil
+}
+
+// lockPredates reports whether the lock is known to be older than a Job. Otherwise it may have replaced a lock that the Job
+// was holding, so its token says nothing about that hold. A key is created on demand, and a held key is deleted only with its
+// parent, so the parent's age counts.
+func (s *queueScan) lockPredates(ctx context.Context, job queue.Entry) bool {
+	lock := s.lock.Lock
+	if owner := protocol.ParentRef(lock); owner != nil {
+		parent, err := readParent(ctx, s.in.cache, s.lock.Key)
+		if err == nil && parent != nil && parent.UID == owner.UID {
+			lock = parent
+		}
+	}
+	return lock.CreationTimestamp.Unix() < job.Created
 }
 
 // blockingRequest returns an Exclusive request for a Job that may have pods, and whose request is unknown.
@@ -149,7 +165,7 @@ func (w *jobWriter) suspendWithoutLock(ctx context.Context, d *decision) error {
 // would. Any other holder keeps that Job from getting one, and its wait-timeout would then include the time that it has run.
 func (w *jobWriter) suspendStarted(ctx context.Context, d *decision, job *batchv1.Job) error {
 	if !workload.StateOf(job).Started {
-		return nil // the Job's start triggers another reconcile
+		return nil // see requestOfJobWithoutHold
 	}
 	if err := w.awaitSuccess(ctx, job, w.tracker.StoppingFor(job.UID, workload.StateOf(job).Token)); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // stallRequests stops a replica's watches on Jobs and claims.
@@ -314,6 +315,96 @@ func TestStaleCache_LateEventsOfDeletedHolder(t *testing.T) {
 		w.staysQuiet()
 		w.expectFreeLock(1)
 	})
+}
+
+// lockOfJob is a way in which a Job's lock issues its token.
+type lockOfJob struct {
+	name  string
+	setUp func(*world)
+}
+
+var locksOfJobs = map[string]lockOfJob{
+	"mutex": {name: "a", setUp: withMutex},
+	"raised token": {name: "a", setUp: func(w *world) {
+		withMutex(w)
+		w.local.raise("a", 1_000_000)
+	}},
+	"recreated earlier": {name: "a", setUp: func(w *world) {
+		withMutex(w)
+		w.local.raise("a", 1_000_000)
+		w.local.recreate("a")
+	}},
+	"hub":     {name: "a", setUp: withHub},
+	"new key": {name: "a.1", setUp: func(w *world) { w.withLocks(spec{PerKey: true}, "a") }},
+}
+
+// submitPodless returns a Job that has been resumed, and whose Job controller does nothing for ten minutes.
+func (c *cluster) submitPodless(lock string) *request {
+	holder := c.submit(request{kind: job, locks: lock})
+	holder.controller.behindUntil = c.world.now + 10*time.Minute
+	c.world.within(5*time.Second, "the Job is resumed", func() bool { return !*holder.storedJob().Spec.Suspend })
+	return holder
+}
+
+// A replica is paused during the whole hold of a Job that is deleted, and then sees that Job before it sees the hold. It does
+// not return the Job to the queue.
+func TestStaleCache_UnseenHoldOfDeletedJob(t *testing.T) {
+	t.Parallel()
+	for name, lock := range locksOfJobs {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				lock.setUp(w)
+				w.runFor(2 * time.Second)
+				follower := w.local.replicas[1]
+				w.pause(follower.process, 2*time.Minute)
+				follower.informers["DistLock"].busyUntil = w.now + 3*time.Minute
+				holder := w.local.submitPodless(lock.name)
+				holder.deleteJob(false)
+				w.runFor(115 * time.Second)
+				next := w.local.start(request{kind: claim, locks: lock.name, duration: 2 * time.Minute})
+				w.runFor(time.Second)
+				w.staysQuiet()
+				w.within(0, "the claim is still working", next.isRunning)
+			})
+		})
+	}
+}
+
+// A held lock is deleted with its namespace and created again, and its holder is deleted while a pod creation is in flight. The
+// new lock has not ended that hold, even if its token is higher, so the Job blocks it for the whole grace period.
+func TestStaleCache_DeletedHolderOfRecreatedLock(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		spec spec
+		lock string
+	}{
+		"mutex": {lock: "a"},
+		"key":   {lock: "a.1", spec: spec{PerKey: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				w.withLocks(c.spec, "a")
+				w.runFor(2 * time.Second)
+				holder := w.local.submitPodless(c.lock)
+				w.runFor(time.Second)
+				for _, r := range w.local.replicas {
+					w.pause(r.process, 2*time.Second)
+					r.informers["DistLock"].busyUntil = w.now + 3*time.Second
+				}
+				for _, l := range w.local.list("DistLock") {
+					w.local.deleteLock(l.GetName())
+				}
+				holder.deleteJob(false)
+				w.local.createLock("a", c.spec)
+				if c.spec.PerKey {
+					must(w.local.create("user", protocol.LockForKey(w.local.lock("a"), c.lock)))
+				}
+				w.local.raise(c.lock, 1_000_000)
+				w.runFor(5 * time.Second)
+				w.staysWaiting(protocol.PodCreationGrace-10*time.Second, w.local.submit(request{kind: claim, locks: c.lock}))
+			})
+		})
+	}
 }
 
 // A live read shows a replica that a holder was deleted. Its watch then shows the Job's start, and the deletion only after

@@ -195,3 +195,20 @@ func TestStalledJobWatch_RevokedJobStops(t *testing.T) {
 		w.within(15*time.Second, "the Job is suspended", func() bool { return *holder.storedJob().Spec.Suspend })
 	})
 }
+
+// A Job that was resumed without its lock is suspended, although the replica's watch never shows that it has started.
+func TestStalledJobWatch_JobWithoutLockStops(t *testing.T) {
+	t.Parallel()
+	withOneReplica(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: time.Hour})
+		intruder := w.local.queue(request{kind: job, locks: "a"})
+		intruder.controller.run = func(*pod) {}
+		intruder.controller.behindUntil = w.now + time.Minute
+		intruder.editJob(func(j *batchv1.Job) { j.Spec.Suspend = new(false) })
+		w.runFor(50 * time.Second)
+		w.local.delayWatch("Job", time.Hour)
+		w.local.delayWatch("Pod", time.Hour)
+		w.within(30*time.Second, "the Job is suspended", func() bool { return *intruder.storedJob().Spec.Suspend })
+	})
+}

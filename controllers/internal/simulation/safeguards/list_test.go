@@ -456,8 +456,8 @@ var safeguards = []safeguard{
 	{
 		name:    "no-second-grace",
 		file:    reconcilerDir + "job_without_lock.go",
-		old:     "if state.Deleted && s.tracker",
-		new:     "if state.Deleted && !OFF && s.tracker",
+		old:     "if state.Deleted && s.lockPredates",
+		new:     "if state.Deleted && !OFF && s.lockPredates",
 		foundIn: "late-pod",
 	},
 	{
