@@ -34,21 +34,35 @@ func ExceedsMaxHold(spec v1alpha1.DistLockSpec, f HoldFacts) bool {
 }
 
 // FailsIfItHasRun reports whether HoldFacts.MayHaveRun decides between failing and requeuing the Job of a hold. That is so
-// when the hold reaches spec.maxHoldSeconds without a spec.maxHoldPolicy, unless the Job yields because it cannot start.
+// when the hold reaches spec.maxHoldSeconds, here or at a hub, without a spec.maxHoldPolicy, unless the Job yields because it
+// cannot start.
 func FailsIfItHasRun(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) bool {
-	isDue := h.RevokeTime == nil && !f.Ended && ExceedsMaxHold(spec, f)
-	return isDue && IsJob(h.Ref) && spec.MaxHoldPolicy == "" && f.Yield == NoYield
+	if h.RevokeTime != nil || f.Ended || !IsJob(h.Ref) {
+		return false
+	}
+	atLocalLimit := ExceedsMaxHold(spec, f) && spec.MaxHoldPolicy == "" && f.Yield == NoYield
+	return atLocalLimit || failureAtHubLimit(spec, f).OnlyIfItHasRun
 }
 
-// failsAtMaxHold reports whether spec.maxHoldSeconds fails the Job of a hold now.
+// failsAtMaxHold reports whether spec.maxHoldSeconds, here or at a hub, fails the Job of a hold now.
 func failsAtMaxHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) bool {
 	if f.Postponed {
 		return false
 	}
-	if spec.MaxHoldPolicy == v1alpha1.MaxHoldFail {
-		return ExceedsMaxHold(spec, f)
+	atHub := failureAtHubLimit(spec, f)
+	failsAtHub := atHub.Reason != "" && !atHub.OnlyIfItHasRun
+	failsLocally := spec.MaxHoldPolicy == v1alpha1.MaxHoldFail && ExceedsMaxHold(spec, f)
+	if failsAtHub || failsLocally {
+		return true
 	}
 	return FailsIfItHasRun(spec, h, f) && f.MayHaveRun
+}
+
+// failureAtHubLimit returns when a hub's spec.maxHoldSeconds fails the Job of a hold. The member stores that with the
+// revocation, because the replica that stops the Job may be unable to reach the hub.
+func failureAtHubLimit(spec v1alpha1.DistLockSpec, f HoldFacts) RevocationFailure {
+	job := RevokedJob{Policy: spec.MaxHoldPolicy, AtHub: f.RevokedAtHub, Postponed: f.Postponed, Yields: f.Yield != NoYield}
+	return job.Failure()
 }
 
 // FailReasons are the reasons for FailJob.

@@ -13,17 +13,21 @@ import (
 func TestFailsIfItHasRun_Holds(t *testing.T) {
 	spec := v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))}
 	job := v1alpha1.Hold{Ref: JobRef("mail", "1")}
+	hubLimit := v1alpha1.Revocation{Reason: v1alpha1.ReasonMaxHoldExceeded}
 	for name, c := range map[string]struct {
 		hold  v1alpha1.Hold
 		facts HoldFacts
 		want  bool
 	}{
-		"at the limit":    {hold: job, facts: HoldFacts{Held: time.Minute}, want: true},
-		"before it":       {hold: job, facts: HoldFacts{Held: time.Second, MustStop: true}},
-		"ended":           {hold: job, facts: HoldFacts{Held: time.Minute, Ended: true}},
-		"yielding":        {hold: job, facts: HoldFacts{Held: time.Minute, Yield: YieldAndRequeue}},
-		"revoked already": {hold: v1alpha1.Hold{Ref: job.Ref, RevokeTime: &metav1.MicroTime{}}, facts: HoldFacts{Held: time.Minute}},
-		"a claim":         {hold: v1alpha1.Hold{Ref: ClaimRef("script", "2")}, facts: HoldFacts{Held: time.Minute}},
+		"at the limit":                {hold: job, facts: HoldFacts{Held: time.Minute}, want: true},
+		"at the hub's limit":          {hold: job, facts: HoldFacts{RevokedAtHub: hubLimit}, want: true},
+		"yielding at the hub's limit": {hold: job, facts: HoldFacts{RevokedAtHub: hubLimit, Yield: YieldAndRequeue}},
+		"revoked at the hub":          {hold: job, facts: HoldFacts{RevokedAtHub: v1alpha1.Revocation{Reason: v1alpha1.ReasonRevoked}}},
+		"before it":                   {hold: job, facts: HoldFacts{Held: time.Second, MustStop: true}},
+		"ended":                       {hold: job, facts: HoldFacts{Held: time.Minute, Ended: true}},
+		"yielding":                    {hold: job, facts: HoldFacts{Held: time.Minute, Yield: YieldAndRequeue}},
+		"revoked already":             {hold: v1alpha1.Hold{Ref: job.Ref, RevokeTime: &metav1.MicroTime{}}, facts: HoldFacts{Held: time.Minute}},
+		"a claim":                     {hold: v1alpha1.Hold{Ref: ClaimRef("script", "2")}, facts: HoldFacts{Held: time.Minute}},
 	} {
 		c.facts.MayHaveRun = true
 		if needed, fails := FailsIfItHasRun(spec, c.hold, c.facts), failsAtMaxHold(spec, c.hold, c.facts); needed != c.want || fails != c.want {

@@ -209,17 +209,20 @@ func (w *hubWriter) renewHold(ctx context.Context, s protocol.State, atHub *hubS
 	}
 	lease := s.HubLeaseOf(h, facts.Unchanged, now)
 	if atHub.Err == nil && (!protocol.BacksHold(c, h.FencingToken, revokedToken) || lease.RenewalIsDue()) {
-		renewed, err := atHub.confirm(ctx, h.Ref, h.FencingToken, revokedToken, now)
-		atHub.confirmed[h.Ref.UID] = renewed
+		renewed, err := atHub.Renew(ctx, protocol.NameAtHub(h.Ref), now)
 		switch {
 		case err != nil:
 			atHub.Err = err
-		case renewed != nil && lease.RenewalIsDue(): // storing every confirmation would wake this lock in a loop
-			facts.RenewedAtHub = now
-			lease.Age = 0
-		case renewed == nil:
+		case !protocol.BacksHold(renewed, h.FencingToken, revokedToken):
 			facts.MustStop = true
+			facts.RevokedAtHub = lockclaim.RevocationAtHub(renewed)
 			atHub.stops[h.Owner] = fmt.Sprintf("hub %s no longer confirms the hold", atHub.Name)
+		default:
+			atHub.confirmed[h.Ref.UID] = renewed
+			if lease.RenewalIsDue() { // storing every confirmation would wake this lock in a loop
+				facts.RenewedAtHub = now
+				lease.Age = 0
+			}
 		}
 	}
 	if lease.HasExpired() {

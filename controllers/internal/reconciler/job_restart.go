@@ -32,7 +32,7 @@ func (w *jobWriter) stopRevoked(ctx context.Context, d *decision, job *batchv1.J
 	}
 	message := "The hold on DistLock " + d.Key.Name + " was revoked, and the Job's backoffLimit of 0 allows no second attempt"
 	if failure.Reason == v1alpha1.ReasonMaxHoldExceeded {
-		message = "The Job held DistLock " + d.Key.Name + " for longer than spec.maxHoldSeconds in its hub"
+		message = failureMessage(d, h, failure.Reason)
 	}
 	return w.failRevoked(ctx, d, job, h, failure.Reason, message)
 }

@@ -35,7 +35,7 @@ import (
 // Job to start, because only then will the Suspended condition prove that no pod creation is in flight.
 func (w *jobWriter) requeueRevoked(ctx context.Context, d *decision, job *batchv1.Job, f protocol.JobState, h v1alpha1.Hold) error {
 	if !f.Suspended && !f.Started {
-		return nil // the Job's start triggers another reconcile
+		return nil // jobOfHold polls for the start
 	}
 	if f.WasRequeuedAfter(h) { // it was resumed again, possibly under a later hold that the cache does not show yet
 		if err := confirmUnchanged(ctx, w.cluster.Live, d); err != nil {
@@ -132,7 +132,7 @@ func markMaxHold(lock *v1alpha1.DistLock, h v1alpha1.Hold) objects.JobPatch {
 	return objects.JobPatch{objects.SetAnnotation(v1alpha1.MaxHoldAnnotation, protocol.MaxHoldMark(lock))}
 }
 
-// failureMessage explains the reason for which the lock's status says that a holder must fail.
+// failureMessage explains the reason for which a revoked holder must fail.
 func failureMessage(d *decision, h v1alpha1.Hold, reason string) string {
 	switch {
 	case reason == v1alpha1.ReasonSupersededWhileRunning:
@@ -141,6 +141,8 @@ func failureMessage(d *decision, h v1alpha1.Hold, reason string) string {
 		return "An administrator revoked the hold on DistLock " + d.Key.Name
 	case d.Observed.Holds[h.Owner].Yield == protocol.YieldAndFail:
 		return workload.FailedAtYieldMessage(d.Key.Name, d.Starts.Yields[h.Owner].Why)
+	case d.Stored.Spec.Hub != nil && !protocol.WasRevokedAtMaxHold(d.Stored.Spec, h):
+		return "The Job held DistLock " + d.Key.Name + " for longer than spec.maxHoldSeconds in its hub"
 	}
 	return "The Job held DistLock " + d.Key.Name + " for longer than spec.maxHoldSeconds"
 }

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"cmp"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // With maxHoldPolicy Fail, a hung Job fails.
@@ -158,6 +160,24 @@ func TestMaxHold_AtHubBehindStalledWatch(t *testing.T) {
 			}
 		}
 		w.within(2*time.Minute, "the Job fails", func() bool { return holder.outcome == v1alpha1.ReasonMaxHoldExceeded })
+	})
+}
+
+// The hub's limit fails a Job although the member loses the hub just after it has learned of the revocation.
+func TestMaxHold_HubIsLostAfterRevocation(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{})
+		w.hub.editSpec("a", func(s *spec) { s.MaxHoldSeconds = new(int32(30)) })
+		holder := w.local.start(request{kind: job, jobShape: withRetry, locks: "a", duration: time.Hour})
+		w.within(time.Minute, "the member revokes the hold", func() bool { return !hasActiveHold(w.local.lock("a"), holder.object.GetUID()) })
+		w.local.crashControllers()
+		w.partition(2 * time.Minute)
+		w.local.startControllers()
+		w.within(time.Minute, "the Job fails", func() bool { return holder.outcome == v1alpha1.ReasonMaxHoldExceeded })
+		if failure := workload.Decision(holder.storedJob()); failure == nil || !strings.HasSuffix(failure.Message, "in its hub") {
+			w.failf("the Job has the condition %+v", failure)
+		}
 	})
 }
 
