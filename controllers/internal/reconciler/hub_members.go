@@ -40,25 +40,28 @@ func checkMember(ctx context.Context, in *reader, t *tracker.Tracker, spec v1alp
 
 // readMemberStatus reports whether a member's Lease has expired, and how long that result can be reused.
 func readMemberStatus(ctx context.Context, in *reader, namespace string) (lost bool, validFor time.Duration) {
-	left, known := memberLeaseLeft(ctx, in, namespace)
-	if left <= 0 {
+	left, known, err := memberLeaseLeft(ctx, in, namespace)
+	if err != nil {
+		log.FromContext(ctx).Error(err, "can't check whether a member cluster is lost", "member", namespace)
+	}
+	switch {
+	case err != nil && !IsRejection(err):
+		return false, staleRetryDelay // until then, the other replica may delete each grant of this one
+	case left <= 0:
 		return known, PollInterval
 	}
 	return false, min(left, time.Minute)
 }
 
 // memberLeaseLeft returns the time until a member's Lease expires, by this cluster's clock.
-func memberLeaseLeft(ctx context.Context, in *reader, namespace string) (left time.Duration, known bool) {
+func memberLeaseLeft(ctx context.Context, in *reader, namespace string) (left time.Duration, known bool, err error) {
 	now, err := in.server.Time(ctx)
 	lease := &coordinationv1.Lease{}
 	if err == nil {
 		err = in.live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: v1alpha1.MemberLease}, lease)
 	}
-	if notfound.IgnoreObject(err) != nil {
-		log.FromContext(ctx).Error(err, "can't check whether a member cluster is lost", "member", namespace)
-	}
 	if err != nil || lease.Spec.RenewTime == nil || lease.Spec.LeaseDurationSeconds == nil {
-		return 0, false
+		return 0, false, notfound.IgnoreObject(err)
 	}
 	renewed := lease.Spec.RenewTime.Time
 	for _, write := range lease.ManagedFields { // stamped by this API server; the member's clock may be behind
@@ -66,7 +69,7 @@ func memberLeaseLeft(ctx context.Context, in *reader, namespace string) (left ti
 			renewed = write.Time.Time
 		}
 	}
-	return renewed.Add(time.Duration(*lease.Spec.LeaseDurationSeconds) * time.Second).Sub(now), true
+	return renewed.Add(time.Duration(*lease.Spec.LeaseDurationSeconds) * time.Second).Sub(now), true, nil
 }
 
 // findUnusedGrants returns the granted claims that a lost member never acknowledged.

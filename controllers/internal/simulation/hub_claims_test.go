@@ -365,3 +365,26 @@ func TestHub_TryLockOfLostMember(t *testing.T) {
 		w.local.awaitClaimGrant(w.local.storeClaim(remote))
 	})
 }
+
+// A hub that fails once to read the Lease of a lost member grants it the lock, and soon takes that grant back. Otherwise a second
+// replica would keep deleting the grants of the first.
+func TestHub_MemberLeaseIsUnreadableOnce(t *testing.T) {
+	t.Parallel()
+	withOneReplica(t, func(w *world) {
+		withHub(w)
+		w.hub.start(request{kind: claim, locks: "a", duration: 100 * time.Second})
+		w.local.queue(request{kind: job, locks: "a"})
+		w.partition(time.Hour)
+		w.runFor(2 * time.Minute)
+		w.intercept = func(c *connection, op operation) error {
+			if c.remote || op.kind != "Lease" {
+				return nil
+			}
+			w.intercept = nil
+			return errConnection
+		}
+		isHeld := func() bool { return len(w.hub.lock("a").Status.Holders) > 0 }
+		w.within(10*time.Second, "the member is granted the lock", isHeld)
+		w.within(2*time.Second, "the grant is deleted", func() bool { return !isHeld() })
+	})
+}
