@@ -104,7 +104,7 @@ type faultPlan struct {
 	earliestEnd time.Duration // of the lasting faults
 	undo        []func()      // has an entry for each lasting fault
 	impaired    []*process    // the replicas that have crashed or paused, or whose cache has stopped
-	writes      int           // that were stored from the beginning of the script until the run had settled
+	writes      int           // that were stored from the beginning of the script until the run had settled, without renewals by scripts
 }
 
 // pass records a point, and returns its fault.
@@ -216,6 +216,8 @@ func (p *faultPlan) beginLasting(atLeast time.Duration, undo func()) {
 func (p *faultPlan) impairsTwoReplicas() bool {
 	return len(slices.Compact(slices.Clone(p.impaired))) > 1
 }
+
+func (p *faultPlan) impairs(r *replica) bool { return slices.Contains(p.impaired, r.process) }
 
 func (p *faultPlan) isHealthy() bool { return len(p.undo) == 0 }
 

@@ -195,6 +195,12 @@ func (r *replica) runWorker() {
 	}
 }
 
+// hasCached reports whether the replica's cache has the Job or claim of a request.
+func (r *replica) hasCached(req *request) bool {
+	_, err := r.informers[kindOf(req.object)].cache.get(client.ObjectKeyFromObject(req.object), req.object)
+	return err == nil
+}
+
 func (c *cluster) liveReplicas() []*replica {
 	return slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r.crashed })
 }

@@ -233,6 +233,7 @@ func (r *request) keepRenewing() {
 			renewed := clone(current)
 			metav1.SetMetaDataAnnotation(&renewed.ObjectMeta, v1alpha1.RenewedAnnotation, w.now.String())
 			must(c.update(r.name, renewed, false))
+			w.renewals++
 			r.keepRenewing()
 		}
 	})

@@ -21,6 +21,8 @@ type searchScenario struct {
 	setUp    func(*world) // runs without faults
 	script   func(*world)
 	outcomes []string // of the requests, in the order of their submission; "|" separates alternatives
+	// noRestart is set if no request may begin its work twice.
+	noRestart bool
 	// unknownToHistoryCheck is set if the checker of the real-time tests does not model a feature of the scenario. The
 	// simulator's own invariants still apply.
 	unknownToHistoryCheck bool
@@ -62,6 +64,14 @@ func (c *cluster) stepStart(r request) *request {
 	return submitted
 }
 
+// stepStartAfter is like stepStart, and checks that the work of a holder has ended by then.
+func (c *cluster) stepStartAfter(holder *request, r request) {
+	next := c.stepStart(r)
+	if next.started() && holder.isRunning() && holder.runs[0].began < next.created {
+		c.world.failf("capacity: %s has started beside %s", next.name, holder.name)
+	}
+}
+
 // stepHolds waits until a lock names a request as its holder, which is before the request's work begins.
 func (r *request) stepHolds() {
 	r.cluster.world.step(r.name+" is granted the lock", func() bool { return r.cluster.holds(r) || r.started() })
@@ -71,6 +81,8 @@ func withMutex(w *world)    { w.withLocks(spec{}, "a") }
 func withTwoLocks(w *world) { w.withLocks(spec{}, "a", "b") }
 func withRecords(w *world)  { w.withLocks(spec{Remember: 5}, "a") }
 func withHub(w *world)      { w.withHubLock(spec{}) }
+
+func withKeysForTwo(w *world) { w.withLocks(spec{PerKey: true, Capacity: new(int32(2))}, "a") }
 
 // mergeScenarios are searched before each merge.
 var mergeScenarios = []searchScenario{
@@ -152,6 +164,18 @@ var mergeScenarios = []searchScenario{
 			w.step("the waiter starts", waiter.started)
 		},
 		outcomes: []string{succeeded, succeeded},
+	},
+	{
+		// The Job has run and allows no second attempt, so it fails.
+		name:  "revoked-without-retries",
+		setUp: withMutex,
+		script: func(w *world) {
+			w.local.stepStart(request{kind: job, locks: "a", duration: time.Hour})
+			w.local.revoke("a")
+			w.local.stepStart(request{kind: claim, locks: "a", duration: lastingWork})
+		},
+		noRestart: true,
+		outcomes:  []string{v1alpha1.ReasonRevoked, succeeded},
 	},
 	{
 		name:  "regranted-job",
@@ -252,13 +276,20 @@ var mergeScenarios = []searchScenario{
 		setUp: withMutex,
 		script: func(w *world) {
 			w.local.stepStart(request{kind: claim, locks: "a", duration: briefWork})
-			w.local.submit(deploy())
+			older := w.local.submit(deploy())
 			w.runFor(time.Second) // a new replica cannot order Jobs from the same second (docs/tasks/supersede.md)
 			newest := deploy()
 			newest.duration = lastingWork
-			w.local.stepStart(newest)
+			successor := w.local.stepStart(newest)
+			// A replica that has not seen the successor can start the older Job, if a second fault delays the other replica
+			// (docs/reference/controller.md#stale-caches).
+			isUnaware := func(r *replica) bool { return !r.hasCached(successor) }
+			mayStart := len(w.plan.injections) > 1 && slices.ContainsFunc(w.local.liveReplicas(), isUnaware)
+			if older.started() && !mayStart && !w.plan.impairsTwoReplicas() {
+				w.failf("supersede: %s has started", older.name)
+			}
 		},
-		outcomes: []string{succeeded, v1alpha1.ReasonSuperseded, succeeded},
+		outcomes: []string{succeeded, v1alpha1.ReasonSuperseded + "|" + succeeded, succeeded},
 	},
 	{
 		name:  "yield",
@@ -293,6 +324,18 @@ var mergeScenarios = []searchScenario{
 		},
 		outcomes:              []string{succeeded, succeeded, succeeded},
 		unknownToHistoryCheck: true, // it does not model raised tokens
+	},
+	{
+		// A parent is deleted while its key is held, and is created again with a lower capacity.
+		name:  "recreated-parent",
+		setUp: withKeysForTwo,
+		script: func(w *world) {
+			holder := w.local.stepStart(request{kind: claim, locks: "a.1", duration: 10 * time.Second})
+			w.local.deleteLock("a")
+			w.local.createLock("a", spec{PerKey: true, Capacity: new(int32(1))})
+			w.local.stepStartAfter(holder, request{kind: claim, locks: "a.1", duration: lastingWork})
+		},
+		outcomes: []string{succeeded, succeeded},
 	},
 	{
 		// A parent stops allowing a namespace, which then requests an existing key and a new one.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -86,6 +87,28 @@ var weeklyScenarios = []searchScenario{
 		outcomes: []string{succeeded, v1alpha1.ReasonAlreadyDone, succeeded},
 	},
 	{
+		// Three CronJobs have the same run-once name. Of the two whose runs are skipped, one declares that it shares the work.
+		// The CronJobs precede the faults, because only a cache shows them (docs/reference/controller.md#stale-caches).
+		name: "shared-once-name",
+		setUp: func(w *world) {
+			w.local.createShapedCronJob(cronJobShape{name: "first", once: "x"})
+			w.local.createShapedCronJob(cronJobShape{name: "copied", once: "x"})
+			w.local.createShapedCronJob(cronJobShape{name: "declared", once: "x", ifDone: "Skip"})
+			withRecords(w)
+		},
+		script: func(w *world) {
+			runOf := func(cronJob string) request {
+				cron := w.local.store["CronJob"][lockKey(cronJob)].(*batchv1.CronJob)
+				return request{kind: job, locks: "a", once: "x", scheduled: true, scheduledTime: 60, cronJob: cron, duration: briefWork}
+			}
+			w.local.stepStart(runOf("first"))
+			w.local.submit(runOf("copied"))
+			w.local.submit(runOf("declared"))
+			w.step("all runs end", w.allEnded)
+		},
+		outcomes: []string{succeeded, v1alpha1.ReasonOnceNameShared, v1alpha1.ReasonAlreadyDone},
+	},
+	{
 		// The Job is deleted as soon as it has finished, as with a history limit or a TTL of zero.
 		name:  "once-deleted",
 		setUp: withRecords,
@@ -95,12 +118,13 @@ var weeklyScenarios = []searchScenario{
 			w.step("the Job finishes", first.ended)
 			first.deleteJob(false)
 			first.controller.collectGarbage(false)
-			witnesses := w.local.liveReplicas()
+			witnesses := slices.DeleteFunc(w.local.liveReplicas(), func(r *replica) bool { return !r.hasCached(first) })
 			w.stepWithin(stepTime+w.countedAgain(protocol.PodCreationGrace), "the hold ends", func() bool { return !w.local.holds(first) })
 			// The controller must observe the success first (docs/reference/options.md#when-finished-work-runs-again). So the
-			// work may run again only if every replica that could have seen the Job has crashed.
-			hasWitness := slices.ContainsFunc(witnesses, func(r *replica) bool { return !r.crashed })
-			if !hasWitness && len(w.local.lock("a").Status.Done) == 0 {
+			// work may run again only if a replica that never saw the Job has ended the hold, because no other was healthy.
+			couldRecord := func(r *replica) bool { return r.name == w.lastWriter || !w.plan.impairs(r) }
+			isUnobserved := !w.local.holds(first) && !slices.ContainsFunc(witnesses, couldRecord)
+			if isUnobserved && len(w.local.lock("a").Status.Done) == 0 {
 				first.runs[0].succeeded = false
 				w.step("the work runs again", second.started)
 			}
@@ -167,12 +191,122 @@ var weeklyScenarios = []searchScenario{
 		outcomes: []string{succeeded},
 	},
 	{
+		// A Job with retries reaches the limit. It has run, so it fails.
+		name:  "max-hold",
+		setUp: func(w *world) { w.withLocks(spec{MaxHoldSeconds: new(int32(200))}, "a") },
+		script: func(w *world) {
+			w.local.stepStart(request{kind: job, jobShape: withRetry, locks: "a", duration: time.Hour})
+			w.runFor(190 * time.Second)
+			w.local.stepStart(request{kind: claim, locks: "a", duration: lastingWork})
+		},
+		noRestart: true,
+		outcomes:  []string{v1alpha1.ReasonMaxHoldExceeded, succeeded},
+	},
+	{
+		// A member's Job with retries reaches the limit of the hub, and fails too.
+		name: "max-hold-at-hub",
+		setUp: func(w *world) {
+			withHub(w)
+			w.hub.editSpec("a", func(s *spec) { s.MaxHoldSeconds = new(int32(10)) })
+			w.runFor(time.Second)
+		},
+		script: func(w *world) {
+			hung := w.local.stepStart(request{kind: job, jobShape: withRetry, locks: "a", duration: time.Hour})
+			w.step("the Job fails", hung.ended)
+			w.hub.stepStart(request{kind: claim, locks: "a", duration: briefWork})
+		},
+		noRestart:             true,
+		outcomes:              []string{v1alpha1.ReasonMaxHoldExceeded, succeeded},
+		unknownToHistoryCheck: true, // it does not model hubs
+	},
+	{
+		// A held key follows the lowered capacity of its parent.
+		name:  "key-capacity",
+		setUp: withKeysForTwo,
+		script: func(w *world) {
+			holder := w.local.stepStart(request{kind: claim, locks: "a.1", duration: 20 * time.Second})
+			w.local.editSpec("a", func(s *spec) { s.Capacity = new(int32(1)) })
+			w.runFor(time.Second)
+			w.local.stepStartAfter(holder, request{kind: job, locks: "a.1", duration: lastingWork})
+		},
+		outcomes: []string{succeeded, succeeded},
+	},
+	{
+		// A parent gets slots and loses them again. Its key must be free for each change.
+		name:  "key-behind-parent",
+		setUp: withKeysForTwo,
+		script: func(w *world) {
+			w.local.stepStart(request{kind: claim, locks: "a.1", duration: 10 * time.Second})
+			w.local.editSpec("a", func(s *spec) { s.Capacity, s.Slots = nil, []string{"a1"} })
+			w.runFor(time.Second)
+			w.local.stepStart(request{kind: program, locks: "a.1", duration: 10 * time.Second})
+			w.local.editSpec("a", func(s *spec) { s.Slots = nil })
+			w.local.stepStart(request{kind: claim, locks: "a.1", duration: lastingWork})
+		},
+		outcomes: []string{succeeded, succeeded, succeeded},
+	},
+	{
+		// A multi-lock request waits for two keys, one of which must be free before it can follow its parent.
+		name:  "key-multi-lock",
+		setUp: func(w *world) { w.withLocks(spec{PerKey: true, Remember: 5}, "a") },
+		script: func(w *world) {
+			w.local.stepStart(request{kind: claim, locks: "a.1", duration: 10 * time.Second})
+			waiter := w.local.submit(request{kind: job, locks: "a.1,a.2", duration: lastingWork})
+			w.runFor(time.Second)
+			w.local.editSpec("a", func(s *spec) { s.Remember = 0 })
+			w.step("the waiter starts", waiter.started)
+		},
+		outcomes: []string{succeeded, succeeded},
+	},
+	{
+		// The controller finds a stored key that a user has edited. That key outlasts the retention, and keeps its capacity.
+		name: "detached-key",
+		setUp: func(w *world) {
+			w.keyRetention = 10 * time.Second
+			withKeysForTwo(w)
+			w.local.complete(request{kind: claim, locks: "a.1"})
+			w.local.crashControllers()
+			w.local.editSpec("a.1", func(s *spec) { s.Capacity = new(int32(1)) })
+		},
+		script: func(w *world) {
+			w.startControllers()
+			w.runFor(2 * w.keyRetention)
+			w.local.editSpec("a", func(s *spec) { s.Capacity = new(int32(3)) })
+			holder := w.local.stepStart(request{kind: claim, locks: "a.1", duration: 10 * time.Second})
+			w.local.stepStartAfter(holder, request{kind: claim, locks: "a.1", duration: lastingWork})
+			w.step("the key is detached", func() bool { return protocol.ParentRef(w.local.lock("a.1")) == nil })
+		},
+		outcomes: []string{succeeded, succeeded, succeeded},
+	},
+	{
+		// The controller finds a stored parent with a holder and a waiter. It grants nothing until the lock is no parent.
+		name: "held-parent",
+		setUp: func(w *world) {
+			withMutex(w)
+			w.local.start(request{kind: job, locks: "a", duration: 10 * time.Second})
+			w.local.queue(request{kind: job, locks: "a", duration: lastingWork})
+			w.local.crashControllers()
+			w.local.editSpec("a", func(s *spec) { s.PerKey = true })
+		},
+		script: func(w *world) {
+			waiter := w.requests[1]
+			w.startControllers()
+			w.staysWaiting(20*time.Second, waiter)
+			w.local.editSpec("a", func(s *spec) { s.PerKey = false })
+			w.step("the waiter starts", waiter.started)
+		},
+		outcomes: []string{succeeded, succeeded},
+	},
+	{
 		// The free lock is deleted, and created again while a Job waits for it.
 		name:  "recreated-lock",
 		setUp: withMutex,
 		script: func(w *world) {
 			w.local.stepStart(request{kind: claim, locks: "a", duration: briefWork})
 			w.step("the lock is free", func() bool { return canRecreate(w.local.lock("a")) })
+			if !canRecreate(w.local.lock("a")) {
+				return // a held lock cannot be deleted
+			}
 			w.local.deleteLock("a")
 			waiter := w.local.queue(request{kind: job, locks: "a", duration: lastingWork})
 			w.local.createLock("a", spec{})
@@ -182,11 +316,12 @@ var weeklyScenarios = []searchScenario{
 		outcomes: []string{succeeded, succeeded, succeeded},
 	},
 	{
-		// The lock's namespace is deleted and created again, while a Job from another namespace holds the lock.
+		// The lock's namespace is deleted and created again, while a Job from another namespace holds the lock. Without a
+		// retry, that Job would fail if the controller could not read its pods.
 		name:  "recreated-namespace",
 		setUp: withGuestLock,
 		script: func(w *world) {
-			w.local.stepStart(request{kind: job, locks: "a", guest: true, duration: 30 * time.Second})
+			w.local.stepStart(request{kind: job, jobShape: withRetry, locks: "a", guest: true, duration: 30 * time.Second})
 			allowed := w.local.lock("a").Spec
 			w.local.deleteLock("a")
 			w.runFor(time.Second)
@@ -237,7 +372,14 @@ var weeklyScenarios = []searchScenario{
 			holder.duration = briefWork
 			w.partition(330 * time.Second)
 			waiter := w.hub.submit(request{kind: claim, locks: "a", duration: time.Minute})
-			w.runFor(250 * time.Second)
+			w.runFor(90 * time.Second)
+			// The Job should have stopped by now, but nothing stops it if the member's controller is also down
+			// (docs/tasks/multi-cluster.md#automatic-failover).
+			isAwake := func(r *replica) bool { return r.pausedUntil <= w.now }
+			if holder.isRunning() && !slices.ContainsFunc(w.local.liveReplicas(), isAwake) {
+				w.end(holder.runs[0])
+			}
+			w.runFor(160 * time.Second)
 			w.stepWithin(stepTime+w.countedAgain(time.Minute), "the waiter starts", waiter.started)
 		},
 		outcomes:              []string{succeeded, succeeded},

@@ -44,6 +44,8 @@ type world struct {
 	runs       []*run
 	specs      map[string][]specVersion // by lock name
 	writes     int                      // excluding the member's heartbeat
+	renewals   int                      // those writes with which a script has renewed its claim
+	lastWriter string
 
 	guestDisallowedSince map[string]time.Duration // by lock name
 	allowInvalid         bool                     // a rejected status is not a failure
@@ -158,6 +160,7 @@ func (c *cluster) publish(actor string, ch change) {
 	}
 	c.history = append(c.history, invariants.Version{Object: ch.object, Deleted: ch.deleted})
 	w.writes++
+	w.lastWriter = actor
 	if w.writes > maxWrites {
 		w.failf("write loop: more than %d writes", maxWrites)
 	}
