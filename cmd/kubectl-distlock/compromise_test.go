@@ -25,7 +25,7 @@ func TestCompromise_AgentSecret(t *testing.T) {
 	client := old.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`)
 	client.hold(t)
 	fixture.Must(t, old.Process.Signal(syscall.SIGTERM))
-	client.until(t, "lost")
+	client.until(t, "validForSeconds")
 	untilHeld(t, ns)
 	client.close()
 	old.awaitExit(t, 0)
