@@ -224,3 +224,13 @@ func TestPage_FreshnessRunsOut_Slow(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+// The answer for a multi-lock Job has a line for each lock, and no replacement character between them.
+func TestPage_AnswerWithSeveralLines_Slow(t *testing.T) {
+	s := newScripted()
+	s.details.Answer = "ledger is free.\ntape is held."
+	got := s.open(t).Eval(t, "[...document.querySelectorAll('.answer p')].map((p) => p.innerText).join('|')")
+	if want := "ledger is free.|tape is held."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -73,7 +73,7 @@ function heading() {
 function draw(d) {
   const summary = [
     d.workload ? drawWorkload(d.workload) : undefined,
-    d.answer ? el("p", { class: "answer" }, d.answer) : undefined,
+    d.answer ? el("div", { class: "answer" }, d.answer.split("\n").map((line) => el("p", {}, line))) : undefined,
     d.problems.map((p) => el("p", { class: "problem" }, `${p.message}. ${p.remedy}`)),
     d.missing.map((what) => el("p", { class: "problem sentence" }, what)),
     d.workload?.runs.length ? drawRuns(d.workload) : undefined,
