@@ -47,7 +47,7 @@ func OnWait(f func(Waiting)) Option {
 
 func waitingFor(l *v1alpha1.DistLock, owner string) Waiting {
 	w := Waiting{Holders: len(l.Status.Holders)}
-	w.Place, w.Waiting = protocol.PositionIn(l.Status, owner)
+	w.Place, w.Waiting = protocol.DisplayedPosition(l.Status, owner)
 	if w.Holders > 0 {
 		first := l.Status.Holders[0]
 		w.HeldBy = attribution.HolderName(first)

@@ -29,8 +29,17 @@ func IsPauseHold(h v1alpha1.Hold) bool {
 }
 
 // hasQueuedPause reports whether a pause is waiting for the lock's holders.
-func (s State) hasQueuedPause() bool {
-	return slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return IsPauseHold(v1alpha1.Hold{Ref: w.Ref}) })
+func (s State) hasQueuedPause() bool { return slices.ContainsFunc(s.Status.Queue, isPauseWaiter) }
+
+func isPauseWaiter(w v1alpha1.Waiter) bool { return IsPauseHold(v1alpha1.Hold{Ref: w.Ref}) }
+
+// DisplayedPosition is PositionIn for people, to whom a pending pause is no waiter.
+func DisplayedPosition(s v1alpha1.DistLockStatus, owner string) (place, waiting int) {
+	_, all := PositionIn(s, owner)
+	stored := len(s.Queue)
+	s.Queue = slices.DeleteFunc(slices.Clone(s.Queue), isPauseWaiter)
+	place, _ = PositionIn(s, owner)
+	return place, all - (stored - len(s.Queue))
 }
 
 // PauseClaim returns an unnamed claim that pauses a lock, for d or, if d is zero, until it is deleted.

@@ -97,7 +97,7 @@ func waitStatusFor(asked string, locks []*v1alpha1.DistLock, owner string) (s Wa
 		s.paused = protocol.IsPauseHold(l.Status.Holders[0])
 	}
 	if !protocol.IsMultiLock(asked) { // multi-lock requests have no position
-		s.position, s.waiting = protocol.PositionIn(locks[0].Status, owner)
+		s.position, s.waiting = protocol.DisplayedPosition(locks[0].Status, owner)
 	}
 	return s, true
 }
