@@ -361,8 +361,8 @@ func (s *generatedState) addParent() {
 	if s.has("deleted key", 0.6) {
 		age := s.pastAge()
 		s.finishedJob(hostNamespace, "payment", "orders.idle", 1, age, 0)
-		s.finishedJob(hostNamespace, "refund", "orders.idle", 2, age, 10*time.Minute)
-		s.blockers["refund"] = "held by Job/payment for 10m."
+		s.finishedJob(hostNamespace, "refund", "orders.idle", 2, age, 15*time.Minute)
+		s.blockers["refund"] = "held by Job/payment for 10m. The holder is unknown for the other 5m"
 	}
 }
 

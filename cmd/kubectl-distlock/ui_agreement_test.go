@@ -152,7 +152,9 @@ func (v viewer) compareList(t *testing.T) {
 		}
 		shown = append(shown, fmt.Sprintln(row.Name, row.State, cmp.Or(row.Holder, cli.None), row.Token, row.Waiting, longestWait))
 	}
-	if slices.Sort(printed); !slices.Equal(printed, slices.Sorted(slices.Values(shown))) {
+	slices.Sort(printed)
+	slices.Sort(shown)
+	if !slices.Equal(printed, shown) {
 		t.Errorf("list prints\n%sand the page shows\n%s", printed, shown)
 	}
 	for _, p := range view.Problems {

@@ -67,9 +67,6 @@ func periodSince(start time.Time) time.Duration {
 	return max(DefaultPeriod, time.Since(start)+time.Minute) // the timeline is built a moment later
 }
 
-// keyWasDeleted explains the missing history of a per-key lock.
-const keyWasDeleted = "DistLock deletes an idle per-key lock together with its history, by default after an hour. For the time until then, only the existing Jobs are known."
-
 // ExplainPast explains the wait of a Job, or the runs of a CronJob, at one of its locks within the given time before now. Apart
 // from API errors, it returns ErrNoLock, or ErrNotRecorded together with Whole and Events.
 func (c Client) ExplainPast(ctx context.Context, object client.Object, key types.NamespacedName, since time.Duration) (Past, error) {
@@ -88,7 +85,7 @@ func (c Client) ExplainPast(ctx context.Context, object client.Object, key types
 		return Past{}, err
 	}
 	if mayHaveBeenDeleted {
-		p.Whole.Incomplete = strings.TrimSpace(p.Whole.Incomplete + " " + keyWasDeleted)
+		p.Whole = p.Whole.WithDeletedHistory()
 	}
 	if cron, isCronJob := object.(*batchv1.CronJob); isCronJob {
 		p.Part = explainRuns(p.Whole, u, cron)

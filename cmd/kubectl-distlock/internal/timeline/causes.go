@@ -117,6 +117,14 @@ func (t Timeline) describeWait(wait period, blockers []blocker) string {
 	return strings.Join(sentences, " ")
 }
 
+// WithDeletedHistory returns the timeline of a per-key lock that may have been deleted during the period.
+func (t Timeline) WithDeletedHistory() Timeline {
+	const note = "DistLock deletes an idle per-key lock together with its history, by default after an hour. For the time until then, only the existing Jobs are known."
+	t.Incomplete = strings.TrimSpace(t.Incomplete + " " + note)
+	t.whyUnknown = cmp.Or(t.whyUnknown, "the lock's history may have been deleted")
+	return t
+}
+
 // describeUnrecorded describes a part of a wait that has no known cause.
 func (t Timeline) describeUnrecorded(part string) string {
 	if t.whyUnknown != "" {
