@@ -46,7 +46,7 @@ func TestProblems_WaitCycles(t *testing.T) {
 				s.Claims = append(s.Claims, claim)
 			}
 			var got []string
-			for _, p := range s.Usages().Problems(time.Now()) {
+			for _, p := range allProblems(s.Usages(), time.Now()) {
 				members := regexp.MustCompile(`LockClaim/\w+`).FindAllString(p.Message, -1)
 				got = append(got, strings.ReplaceAll(strings.Join(members, " "), "LockClaim/", ""))
 			}

@@ -76,7 +76,7 @@ func TestProblems_RevokedClaimIsGone(t *testing.T) {
 	s := heldByUnreadClaim()
 	s.Locks[0].Status.Holders[0].RevokeTime = new(metav1.NewMicroTime(time.Now().Add(-time.Hour)))
 	s.Overdue = s.Orphans(s.Locks...)
-	if got := fmt.Sprint(s.Usages().Problems(time.Now())); !strings.Contains(got, "its claim is gone") || strings.Contains(got, "kubectl delete") {
+	if got := fmt.Sprint(allProblems(s.Usages(), time.Now())); !strings.Contains(got, "its claim is gone") || strings.Contains(got, "kubectl delete") {
 		t.Errorf("got %s", got)
 	}
 }

@@ -24,7 +24,7 @@ func TestProblems_CronJobCanNeverRun(t *testing.T) {
 		cron := &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "nightly"}}
 		cron.Spec.JobTemplate.Annotations = annotations
 		s := Snapshot{Locks: []*v1alpha1.DistLock{l}, CronJobs: []*batchv1.CronJob{cron}, HasAllLocks: true}
-		if got := s.Usages().Problems(time.Now()); len(got) != 1 || !strings.Contains(got[0].String(), want) {
+		if got := allProblems(s.Usages(), time.Now()); len(got) != 1 || !strings.Contains(got[0].String(), want) {
 			t.Errorf("got %v, want %q", got, want)
 		}
 	}
@@ -58,10 +58,10 @@ func TestProblems_PerKeyLockNotCreated(t *testing.T) {
 		Name: "charge", CreationTimestamp: metav1.Now(), Labels: map[string]string{v1alpha1.GatedLabel: "true"}, Annotations: map[string]string{v1alpha1.LockAnnotation: "orders.42"},
 	}}
 	usages := (&Snapshot{Locks: []*v1alpha1.DistLock{parent}, Jobs: []*batchv1.Job{j}, HasAllLocks: true}).Usages()
-	if got := usages.Problems(j.CreationTimestamp.Time); len(got) != 0 {
+	if got := allProblems(usages, j.CreationTimestamp.Time); len(got) != 0 {
 		t.Errorf("a new request causes %v", got)
 	}
-	if got := usages.Problems(j.CreationTimestamp.Add(time.Minute)); len(got) != 1 || !strings.Contains(got[0].String(), "--max-keys") {
+	if got := allProblems(usages, j.CreationTimestamp.Add(time.Minute)); len(got) != 1 || !strings.Contains(got[0].String(), "--max-keys") {
 		t.Errorf("got %v, want the key limit", got)
 	}
 }
@@ -91,7 +91,16 @@ func TestProblems_LockExistsInAnotherNamespace(t *testing.T) {
 	cron := &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "nightly"}}
 	cron.Spec.JobTemplate.Annotations = map[string]string{v1alpha1.LockAnnotation: "ledger"}
 	s := Snapshot{Locks: []*v1alpha1.DistLock{l}, CronJobs: []*batchv1.CronJob{cron}, HasAllLocks: true}
-	if got := s.Usages().Problems(time.Now()); len(got) != 1 || !strings.Contains(got[0].Remedy, "default/ledger") {
+	if got := allProblems(s.Usages(), time.Now()); len(got) != 1 || !strings.Contains(got[0].Remedy, "default/ledger") {
 		t.Errorf("got %v, want a remedy that names default/ledger", got)
 	}
+}
+
+// allProblems returns the distinct problems of all locks, as an overview does.
+func allProblems(all Usages, now time.Time) (found []Problem) {
+	for _, u := range all.Sorted() {
+		found = append(found, u.Problems(now)...)
+		found = append(found, u.stuckHolders(now)...)
+	}
+	return Distinct(found)
 }

@@ -80,9 +80,11 @@ func (w *world) withRetries(r request) request {
 // saidAbout adds to said the findings of describe, and those of list and the web UI.
 func (o *observer) saidAbout(r *request) string {
 	ctx := o.cluster.world.ctx
-	snapshot := must(o.inspector().Snapshot(ctx, lockNamespace))
-	text := o.said()
-	for _, p := range slices.Concat(o.describe(r).Problems, snapshot.Usages().Problems(time.Now())) {
+	text, problems := o.said(), o.describe(r).Problems
+	for _, lock := range must(o.inspector().Overview(ctx, lockNamespace)).Findings {
+		problems = append(problems, lock.Problems...)
+	}
+	for _, p := range problems {
 		text += fmt.Sprintf("\n%s: %s", p.Reason, p)
 	}
 	return text
