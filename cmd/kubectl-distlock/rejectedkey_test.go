@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -44,15 +43,16 @@ func clientIn(t *testing.T, ns string) *lock.Client {
 	return locks
 }
 
-// callWithTimelyRejection calls a function that waits for a key until a timeout. A slow machine can reject the key too late,
-// so it repeats the call with longer timeouts until a claim has the rejection in the first half of one. It returns once that
-// is so, with the channel for the result of that call.
-func callWithTimelyRejection[T any](t *testing.T, ns, key string, call func(timeout time.Duration) T) <-chan T {
+// callWithTimelyRejection calls a function that waits for a key for at least ten seconds. A slow machine can reject the key
+// too late, so it repeats the call until a claim has the rejection in the first half of that time. It returns once that is so,
+// with the channel for the result of that call.
+func callWithTimelyRejection[T any](t *testing.T, ns, key string, call func() T) <-chan T {
 	t.Helper()
-	for timeout := 10 * time.Second; ; timeout *= 2 {
+	const inTime = 5 * time.Second
+	for began := time.Now(); ; {
 		returned := make(chan T, 1)
-		go func() { returned <- call(timeout) }()
-		err := fixture.PollWithin(t.Context(), timeout/2, func(ctx context.Context) (bool, error) {
+		go func() { returned <- call() }()
+		err := fixture.PollWithin(t.Context(), inTime, func(ctx context.Context) (bool, error) {
 			claims := &v1alpha1.LockClaimList{}
 			err := admin.List(ctx, claims, client.InNamespace(ns))
 			return slices.ContainsFunc(claims.Items, func(c v1alpha1.LockClaim) bool {
@@ -62,11 +62,11 @@ func callWithTimelyRejection[T any](t *testing.T, ns, key string, call func(time
 		if err == nil {
 			return returned
 		}
-		if timeout > time.Minute {
+		if time.Since(began) > fixture.Timeout {
 			t.Errorf("no claim for %s was rejected: %v", key, err)
 			return returned
 		}
-		t.Logf("starting again, because %s was not rejected within %s, and the call returned %+v", key, timeout/2, <-returned)
+		t.Logf("starting again, because %s was not rejected within %s, and the call returned %+v", key, inTime, <-returned)
 	}
 }
 
@@ -76,24 +76,24 @@ func TestRejectedKey_ErrorQuotesPolicy(t *testing.T) {
 	ns := withRejectedKeys(t)
 	var calls sync.WaitGroup // each takes ten seconds
 	for key, command := range map[string]string{
-		"orders.1": "run orders.1 --wait=%s -- true",
-		"orders.2": "run ledger,orders.2 --wait=%s -- true",
-		"orders.3": "acquire ledger,orders.3 --wait=%s",
+		"orders.1": "run orders.1 --wait=10s -- true",
+		"orders.2": "run ledger,orders.2 --wait=10s -- true",
+		"orders.3": "acquire ledger,orders.3 --wait=10s",
 	} {
 		calls.Go(func() {
-			r := <-callWithTimelyRejection(t, ns, key, func(timeout time.Duration) result {
-				return distlockUntil(t.Context(), ns, strings.Fields(fmt.Sprintf(command, timeout))...)
+			r := <-callWithTimelyRejection(t, ns, key, func() result {
+				return distlockUntil(t.Context(), ns, strings.Fields(command)...)
 			})
 			if r.code != cli.ExitTimedOut || !strings.Contains(r.err, keyRejection) {
-				t.Errorf("%s: %+v", key, r)
+				t.Errorf("%s: %+v", command, r)
 			}
 		})
 	}
 	for _, names := range [][]string{{"orders.4"}, {"orders.5", "orders.6"}, {"orders.7", "ledger"}} {
 		locks := clientIn(t, ns)
 		calls.Go(func() {
-			err := <-callWithTimelyRejection(t, ns, names[0], func(timeout time.Duration) error {
-				_, err := locks.AcquireAll(t.Context(), names, lock.Wait(timeout))
+			err := <-callWithTimelyRejection(t, ns, names[0], func() error {
+				_, err := locks.AcquireAll(t.Context(), names, lock.Wait(10*time.Second))
 				return err
 			})
 			for _, want := range []error{lock.ErrNotMade, lock.ErrUnavailable, context.DeadlineExceeded} {
@@ -110,8 +110,8 @@ func TestRejectedKey_ErrorQuotesPolicy(t *testing.T) {
 func TestRejectedKey_RunKeepsFirstRejection(t *testing.T) {
 	t.Parallel()
 	ns := withRejectedKeys(t)
-	exited := callWithTimelyRejection(t, ns, "orders.1", func(timeout time.Duration) result {
-		return distlockUntil(t.Context(), ns, "run", "orders.1", "--wait", (2 * timeout).String(), "--", "true")
+	exited := callWithTimelyRejection(t, ns, "orders.1", func() result {
+		return distlockUntil(t.Context(), ns, "run", "orders.1", "--wait=20s", "--", "true")
 	})
 	stopController(t, ns)
 
@@ -138,10 +138,10 @@ func TestRejectedKey_RunHasNoTimeForSecondAttempt(t *testing.T) {
 		isLaterRead := hasWithdrawn.Load() && r.Method == http.MethodGet
 		return isLaterRead && laterReads.Add(1) > 1 // the first one completes the withdrawal
 	})
-	exited := callWithTimelyRejection(t, ns, "orders.1", func(timeout time.Duration) result {
+	exited := callWithTimelyRejection(t, ns, "orders.1", func() result {
 		hasWithdrawn.Store(false)
 		laterReads.Store(0)
-		return distlockUntil(t.Context(), ns, "run", "orders.1", "--wait", timeout.String(), "--kubeconfig", kubeconfig, "--", "true")
+		return distlockUntil(t.Context(), ns, "run", "orders.1", "--wait=10s", "--kubeconfig", kubeconfig, "--", "true")
 	})
 	r := (<-exited).expectExit(t, cli.ExitTimedOut)
 	if _, final, _ := strings.Cut(r.err, "error: "); !strings.Contains(final, keyRejection) {
