@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 
@@ -59,5 +60,18 @@ func TestExplain_CauseWithoutHolder(t *testing.T) {
 		if part, _ := Build(s, start, at(100).Time).Explain("late"); !strings.Contains(part.Answer, c.want) {
 			t.Errorf("%s: %s", name, part.Answer)
 		}
+	}
+}
+
+// A Job that has only just begun to wait is not told that it did not have to.
+func TestExplain_WaitHasJustBegun(t *testing.T) {
+	now := at(10).Time
+	all := Timeline{From: start, To: now, Entries: []Entry{
+		{Holder: "Job/first", State: Holding, HeldSince: at(5).Time},
+		{Holder: "Job/next", State: Waiting, WaitingSince: now.Add(-time.Second / 2)},
+	}}
+	part, _ := all.Explain("next")
+	if strings.Contains(part.Answer, "did not have to wait") || !strings.Contains(part.Answer, "held by Job/first") {
+		t.Error(part.Answer)
 	}
 }

@@ -108,7 +108,7 @@ func (t Timeline) revocationsBefore(entry int) (count int) {
 // explainDelay accounts for the time before a request's work began. queued describes its time in the queue.
 func (e Entry) explainDelay(now time.Time, queued string) string {
 	var causes []string
-	if e.Waited(now) >= time.Second {
+	if e.State == Waiting || e.Waited(now) >= time.Second {
 		causes = append(causes, queued)
 	} else if e.State == Waiting {
 		return "Its wait has just begun."
