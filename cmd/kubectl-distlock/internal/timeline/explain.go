@@ -110,8 +110,6 @@ func (e Entry) explainDelay(now time.Time, queued string) string {
 	var causes []string
 	if e.State == Waiting || e.Waited(now) >= time.Second {
 		causes = append(causes, queued)
-	} else if e.State == Waiting {
-		return "Its wait has just begun."
 	}
 	if !e.StartedAt.IsZero() {
 		causes = append(causes, fmt.Sprintf("It stayed suspended for %s after the grant, until the controller resumed it.", formatDuration(e.StartedAt.Sub(e.HeldSince))))
