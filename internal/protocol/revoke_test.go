@@ -35,3 +35,27 @@ func TestFailsIfItHasRun_Holds(t *testing.T) {
 		}
 	}
 }
+
+// A hub's limit fails a Job that has not run only with the policy Fail on either lock, and no Job with the policy Requeue.
+func TestFailsAtMaxHold_HubLimit(t *testing.T) {
+	job := v1alpha1.Hold{Ref: JobRef("mail", "1")}
+	for name, c := range map[string]struct {
+		hub, member       v1alpha1.MaxHoldPolicy
+		hasRun, postponed bool
+		want              bool
+	}{
+		"has run":               {hasRun: true, want: true},
+		"has not run":           {},
+		"held back":             {hasRun: true, postponed: true},
+		"Fail at the hub":       {hub: v1alpha1.MaxHoldFail, want: true},
+		"Fail in the member":    {member: v1alpha1.MaxHoldFail, want: true},
+		"Requeue at the hub":    {hub: v1alpha1.MaxHoldRequeue, hasRun: true},
+		"Requeue in the member": {member: v1alpha1.MaxHoldRequeue, hasRun: true},
+	} {
+		revocation := v1alpha1.Revocation{Reason: v1alpha1.ReasonMaxHoldExceeded, MaxHoldPolicy: c.hub}
+		facts := HoldFacts{RevokedAtHub: revocation, MayHaveRun: c.hasRun, Postponed: c.postponed}
+		if got := failsAtMaxHold(v1alpha1.DistLockSpec{MaxHoldPolicy: c.member}, job, facts); got != c.want {
+			t.Errorf("%s: fails: %t, want %t", name, got, c.want)
+		}
+	}
+}

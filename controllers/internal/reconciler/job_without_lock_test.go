@@ -1,15 +1,21 @@
 package reconciler
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -63,5 +69,44 @@ func TestRunningWithoutLock_DeletedWhileDraining(t *testing.T) {
 			remove(a)
 			a.wantGranted(t, "draining")
 		})
+	}
+}
+
+// cachedParent is a cache with at most one lock.
+type cachedParent struct {
+	client.Reader
+	lock *v1alpha1.DistLock
+}
+
+func (c cachedParent) Get(_ context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
+	if c.lock == nil {
+		return apierrors.NewNotFound(schema.GroupResource{Group: v1alpha1.GroupVersion.Group, Resource: "distlocks"}, key.Name)
+	}
+	c.lock.DeepCopyInto(into.(*v1alpha1.DistLock))
+	return nil
+}
+
+// A key that is newer than a Job counts as older only if its own parent is, by at least a second.
+func TestLockPredates_Key(t *testing.T) {
+	const jobCreated = 1000
+	parent := func(uid types.UID, created int64) *v1alpha1.DistLock {
+		meta := metav1.ObjectMeta{Name: "orders", UID: uid, ResourceVersion: "1", CreationTimestamp: metav1.Unix(created, 0)}
+		return &v1alpha1.DistLock{ObjectMeta: meta, Spec: v1alpha1.DistLockSpec{PerKey: true}}
+	}
+	key := protocol.LockForKey(parent("owner", 0), "orders.1")
+	key.CreationTimestamp = metav1.Unix(jobCreated+1, 0)
+	for name, c := range map[string]struct {
+		cached *v1alpha1.DistLock
+		want   bool
+	}{
+		"an older parent":       {cached: parent("owner", jobCreated-1), want: true},
+		"from the same second":  {cached: parent("owner", jobCreated)},
+		"a parent that is gone": {},
+		"a replaced parent":     {cached: parent("replaced", jobCreated-1)},
+	} {
+		s := &queueScan{in: &reader{cache: cachedParent{lock: c.cached}}, lock: lockSnapshot{Key: client.ObjectKeyFromObject(key), Lock: key}}
+		if got := s.lockPredates(t.Context(), queue.Entry{Created: jobCreated}); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
 	}
 }

@@ -81,7 +81,7 @@ var safeguards = []safeguard{
 		file:   reconcilerDir + "job_revoke.go",
 		old:    "message string) error {\n\tif err := confirmUnchanged(ctx, w.cluster.Live, d)",
 		new:    "message string) error {\n\tif err := unless(OFF, func() error { return confirmUnchanged(ctx, w.cluster.Live, d) })",
-		missed: outsideScenarios, // No revoked Job is failed.
+		missed: outsideScenarios, // No Job that a revocation would fail gets a later hold.
 	},
 	{
 		name:    "lock-before-suspending-job",
@@ -338,11 +338,11 @@ var safeguards = []safeguard{
 		missed: coveredByAnother, // A resume also changes spec.suspend, and a requeue changes the Job's annotations.
 	},
 	{
-		name:   "job-conditions",
-		file:   "controllers/internal/objects/jobpatch.go",
-		old:    "if len(job.Status.Conditions) == 0 {",
-		new:    "if OFF {\nreturn Test(\"/absent\", nil)\n}\nif len(job.Status.Conditions) == 0 {",
-		missed: outsideScenarios, // No Job gets another outcome while the controller is ending it.
+		name:    "job-conditions",
+		file:    "controllers/internal/objects/jobpatch.go",
+		old:     "if len(job.Status.Conditions) == 0 {",
+		new:     "if OFF {\nreturn Test(\"/absent\", nil)\n}\nif len(job.Status.Conditions) == 0 {",
+		foundIn: "revoked-without-retries",
 	},
 	{
 		name:    "all-tests-of-resume",
@@ -459,6 +459,13 @@ var safeguards = []safeguard{
 		old:     "if state.Deleted && s.lockPredates",
 		new:     "if state.Deleted && !OFF && s.lockPredates",
 		foundIn: "late-pod",
+	},
+	{
+		name:   "grace-at-recreated-lock",
+		file:   reconcilerDir + "job_without_lock.go",
+		old:    "return lock.CreationTimestamp.Unix() < job.Created",
+		new:    "return OFF || lock.CreationTimestamp.Unix() < job.Created",
+		missed: outsideScenarios, // No lock is recreated while its holder is deleted.
 	},
 	{
 		name:   "short-pod-creation-grace",
