@@ -29,15 +29,16 @@ func IsPauseHold(h v1alpha1.Hold) bool {
 }
 
 // hasQueuedPause reports whether a pause is waiting for the lock's holders.
-func (s State) hasQueuedPause() bool { return slices.ContainsFunc(s.Status.Queue, isPauseWaiter) }
+func (s State) hasQueuedPause() bool { return slices.ContainsFunc(s.Status.Queue, IsPauseWaiter) }
 
-func isPauseWaiter(w v1alpha1.Waiter) bool { return IsPauseHold(v1alpha1.Hold{Ref: w.Ref}) }
+// IsPauseWaiter is IsPauseHold for a stored waiter.
+func IsPauseWaiter(w v1alpha1.Waiter) bool { return IsPauseHold(v1alpha1.Hold{Ref: w.Ref}) }
 
 // DisplayedPosition is PositionIn for people, to whom a pending pause is no waiter.
 func DisplayedPosition(s v1alpha1.DistLockStatus, owner string) (place, waiting int) {
 	_, all := PositionIn(s, owner)
 	stored := len(s.Queue)
-	s.Queue = slices.DeleteFunc(slices.Clone(s.Queue), isPauseWaiter)
+	s.Queue = slices.DeleteFunc(slices.Clone(s.Queue), IsPauseWaiter)
 	place, _ = PositionIn(s, owner)
 	return place, all - (stored - len(s.Queue))
 }

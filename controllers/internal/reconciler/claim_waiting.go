@@ -56,8 +56,11 @@ const (
 	keyRejectionNotice
 )
 
+// namesSeveralLocks differs from protocol.Request.MultiLock, which is false at the lock that the claim is collecting.
+func namesSeveralLocks(c *v1alpha1.LockClaim) bool { return protocol.IsMultiLock(c.Spec.LockName) }
+
 // noticeOf returns the notice that this lock has for a request.
-func noticeOf(d *decision, req protocol.Request, wait diagnosis.Wait) notice {
+func noticeOf(d *decision, req protocol.Request, c *v1alpha1.LockClaim, wait diagnosis.Wait) notice {
 	switch {
 	case wait.Cause == diagnosis.CauseKeyNotCreated:
 		return keyRejectionNotice
@@ -65,7 +68,7 @@ func noticeOf(d *decision, req protocol.Request, wait diagnosis.Wait) notice {
 		return hubRejectionNotice
 	case d.isParentFor(req):
 		return parentNotice
-	case d.Pause != nil && !req.MultiLock:
+	case d.Pause != nil && !namesSeveralLocks(c):
 		return pauseNotice
 	}
 	return noNotice
@@ -82,7 +85,7 @@ func (w *claimWriter) shownNotice(d *decision, req protocol.Request, c *v1alpha1
 		return hubRejectionNotice
 	case !w.replica.Reported.Has(c.UID, events.ClaimNotice):
 		return noNotice
-	case req.MultiLock:
+	case namesSeveralLocks(c):
 		return parentNotice
 	}
 	return pauseNotice
@@ -115,9 +118,9 @@ func (w *claimWriter) reportWaiting(ctx context.Context, d *decision) error {
 func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protocol.Request, c *v1alpha1.LockClaim) error {
 	wait := d.view().Explain(req)
 	reason, message := waitingCondition(d, req, c, wait)
-	next := noticeOf(d, req, wait)
+	next := noticeOf(d, req, c, wait)
 	var err error
-	if w.cluster.Leads() && next.replaces(w.shownNotice(d, req, c), req.MultiLock) {
+	if w.cluster.Leads() && next.replaces(w.shownNotice(d, req, c), namesSeveralLocks(c)) {
 		err = w.showNotice(ctx, c, next, reason, message)
 	} else {
 		err = w.setNotGranted(ctx, c, reason, message)

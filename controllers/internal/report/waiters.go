@@ -94,19 +94,32 @@ func (r *Reporter) reportCooldown(v View, e protocol.Effects) {
 func (r *Reporter) positionOf(lock *v1alpha1.DistLock, w protocol.Request) (position, total int) {
 	key := client.ObjectKeyFromObject(lock)
 	position, total = r.Index.Position(key, w.Ref.UID)
-	for _, h := range lock.Status.Holders {
-		if h.Ref == nil {
-			continue
-		}
-		if before, _ := r.Index.Position(key, h.Ref.UID); before > 0 {
+	indexed := position
+	for _, ref := range holdersAndPauses(lock.Status) {
+		if other, _ := r.Index.Position(key, ref.UID); other > 0 {
 			total--
-			if before < position {
+			if other < indexed {
 				position--
 			}
 		}
 	}
-	if stored, _ := protocol.PositionIn(lock.Status, w.Owner); position > 0 && stored > 0 {
+	if stored, _ := protocol.DisplayedPosition(lock.Status, w.Owner); position > 0 && stored > 0 {
 		position = stored
 	}
 	return position, max(total, position)
+}
+
+// holdersAndPauses returns the requests that are no waiters, although the index can count them.
+func holdersAndPauses(s v1alpha1.DistLockStatus) (refs []*v1alpha1.ObjectRef) {
+	for _, h := range s.Holders {
+		if h.Ref != nil {
+			refs = append(refs, h.Ref)
+		}
+	}
+	for _, w := range s.Queue {
+		if protocol.IsPauseWaiter(w) {
+			refs = append(refs, w.Ref)
+		}
+	}
+	return refs
 }

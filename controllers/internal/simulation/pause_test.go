@@ -2,11 +2,15 @@ package simulation
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -85,6 +89,49 @@ func TestPause_ReasonOnWaitingClaims(t *testing.T) {
 		w.within(5*time.Second, "the reason appears", shows)
 		must(w.local.delete("admin", pause))
 		w.within(5*time.Second, "the reason disappears", func() bool { return !shows() })
+	})
+}
+
+// A multi-lock claim does not name a pause after its end, even if it has left the lock's queue meanwhile.
+func TestPause_NoStaleReasonOnMultiLockClaim(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a", "b")
+		w.local.start(request{kind: claim, locks: "a", duration: 2 * time.Minute})
+		both := w.local.submit(request{kind: claim, locks: "a,b", ahead: 600})
+		w.within(time.Minute, "it is queued", func() bool { return len(w.local.lock("a").Status.Queue) == 1 })
+		pause := w.local.pauseLock("a", 0)
+		w.runFor(5 * time.Second)
+		w.local.deleteLock("b")
+		w.runFor(15 * time.Second)
+		must(w.local.delete("admin", pause))
+		w.runFor(15 * time.Second)
+		if shown := lockclaim.Condition(latest(w.local, both.object.(*v1alpha1.LockClaim))); strings.Contains(shown.Message, "paused") {
+			w.failf("after the pause, the claim says: %s", shown.Message)
+		}
+		w.local.createLock("b", spec{})
+	})
+}
+
+// A pending pause is no waiter in the event of a waiting Job, within the stored queue and beyond it.
+func TestPause_NoPositionInEvent(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: 2 * time.Minute})
+		w.local.pauseLock("a", 3*time.Minute)
+		w.runFor(time.Second)
+		user := w.local.observe()
+		for position := 1; position <= v1alpha1.MaxQueue+2; position++ {
+			user.events = nil
+			w.local.submit(request{kind: job, locks: "a"})
+			w.runFor(5 * time.Second)
+			want := fmt.Sprintf("; position %d of %d", position, position)
+			i := slices.IndexFunc(user.events, func(e corev1.Event) bool { return e.Reason == events.Waiting })
+			if i < 0 || !strings.HasSuffix(user.events[i].Message, want) {
+				w.failf("want %q in the events %v", want, user.events)
+			}
+		}
 	})
 }
 
