@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/watches"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -22,7 +23,7 @@ import (
 func storedBoard() *Backend {
 	b := &Backend{server: "https://cluster.example.com", namespace: "billing", client: emptyCluster{}, changed: make(chan struct{}), sightings: map[diagnosis.Orphan]sighting{}}
 	for _, w := range []**watched{&b.locks, &b.claims, &b.jobs, &b.cronJobs, &b.pods} {
-		*w = newWatched(b.change, func(metav1.Object) bool { return true })
+		*w = newWatched(b.change, func(metav1.Object) bool { return true }, watches.LivePeriod)
 		(*w).store()
 	}
 	return b

@@ -17,6 +17,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/watches"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
@@ -25,6 +26,8 @@ const (
 	firstListTime = 2 * time.Second
 	// idleTime is how long a watch on another namespace outlasts its last use.
 	idleTime = time.Minute
+	// extraDeniedDelay is how often a denied watch on another namespace is retried. A lock can have dozens of such guests.
+	extraDeniedDelay = time.Minute
 	// observeInterval is how often orphans are looked for, even while no page is open.
 	observeInterval = 2 * time.Second
 	// maxSightingGap is how long an orphan is remembered while no answer finds it.
@@ -44,9 +47,17 @@ type extraWatch struct {
 	stop          context.CancelFunc
 }
 
-// watchKind starts a watch on a namespace, or on all if it is empty.
+// watchKind keeps the objects of a namespace, or of all if it is empty, until ctx ends. It signals each change, including a
+// change in the API server's availability.
 func (b *Backend) watchKind(ctx context.Context, kind *inspect.Kind, namespace string) *watched {
-	return b.watch(ctx, kind.List, kind.Match, append(slices.Clone(kind.Where), client.InNamespace(namespace))...)
+	deniedDelay := watches.LivePeriod
+	if namespace != b.namespace {
+		deniedDelay = extraDeniedDelay
+	}
+	w := newWatched(b.change, kind.Match, deniedDelay)
+	where := append(slices.Clone(kind.Where), client.InNamespace(namespace))
+	go w.run(ctx, watches.Series{Client: b.client, Kind: kind.List, Where: where, Period: watches.LivePeriod})
+	return w
 }
 
 // covers reports whether the permanent watches include a namespace.

@@ -30,22 +30,16 @@ const pageTimeout = 30 * time.Second
 type watched struct {
 	changed func()
 	match   func(metav1.Object) bool
+	// deniedDelay is the time between two attempts while the user may not read the objects.
+	deniedDelay time.Duration
 
 	mu        sync.Mutex
 	objects   map[client.ObjectKey]client.Object
 	freshness ui.Freshness
 }
 
-func newWatched(changed func(), match func(metav1.Object) bool) *watched {
-	return &watched{changed: changed, match: match, objects: map[client.ObjectKey]client.Object{}}
-}
-
-// watch keeps the objects that match until ctx ends. It signals each change, including a change in
-// the API server's availability.
-func (b *Backend) watch(ctx context.Context, kind client.ObjectList, match func(metav1.Object) bool, where ...client.ListOption) *watched {
-	w := newWatched(b.change, match)
-	go w.run(ctx, watches.Series{Client: b.client, Kind: kind, Where: where, Period: watches.LivePeriod})
-	return w
+func newWatched(changed func(), match func(metav1.Object) bool, deniedDelay time.Duration) *watched {
+	return &watched{changed: changed, match: match, deniedDelay: deniedDelay, objects: map[client.ObjectKey]client.Object{}}
 }
 
 // run starts the series again whenever it fails. That begins with a list, so a user who may not watch gets current data too.
@@ -73,7 +67,7 @@ func (w *watched) run(ctx context.Context, series watches.Series) {
 	for ctx.Err() == nil {
 		err := series.Run(ctx)
 		if isDenied(err) {
-			retry.Sleep(ctx, watches.LivePeriod) // permissions rarely change
+			retry.Sleep(ctx, w.deniedDelay)
 		} else {
 			retry.Sleep(ctx, max(nextDelay(), retry.After(err), min(listTime, watches.LivePeriod)))
 		}

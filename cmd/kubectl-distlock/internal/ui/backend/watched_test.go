@@ -20,7 +20,7 @@ const maxDataAge = 10 * time.Second
 func watchModel(t *testing.T) (*watched, *watchestest.Server) {
 	t.Helper()
 	server := watchestest.NewServer()
-	w := newWatched(func() {}, func(metav1.Object) bool { return true })
+	w := newWatched(func() {}, func(metav1.Object) bool { return true }, watches.LivePeriod)
 	go w.run(t.Context(), watches.Series{Client: server, Kind: &v1alpha1.DistLockList{}, Period: watches.LivePeriod})
 	retry.Sleep(t.Context(), 20*time.Second)
 	return w, server
