@@ -112,10 +112,14 @@ func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer pr
 	return err
 }
 
-// noteWhatRowOmits names a pending pause, and the Jobs that no row counts. A key has no row at all while its only Jobs are held back.
+// noteWhatRowOmits names a pending pause, deleted holders, and the Jobs that no row counts. A key has no row at all while its only
+// Jobs are held back.
 func noteWhatRowOmits(c *cli.Cluster, u *diagnosis.Usage) {
 	if u.Pause() != nil && !slices.ContainsFunc(u.Lock.Status.Holders, protocol.IsPauseHold) { // its row shows the holder
 		c.Infof("%s is %s", u.Key.Name, printable.Line(diagnosis.PauseText(u.Pause())))
+	}
+	if note := inspect.DeletedHolders(u); note != "" {
+		c.Infof("%s", printable.Line(note))
 	}
 	if jobs := u.HeldBackSummary(); jobs != "" {
 		c.Infof("held back, and not waiting for DistLock %s: %s", u.Key, jobs)

@@ -125,11 +125,15 @@ func expectIn(t *testing.T, output, text string) {
 
 var columnGap = regexp.MustCompile(` {3,}`)
 
-func (v viewer) compareList(t *testing.T) {
+func (v viewer) list(t *testing.T) result {
 	o := &listOptions{}
 	o.Add(&cobra.Command{})
 	o.AllNamespaces = v.namespace == ""
-	listed := v.run(t, cmp.Or(v.namespace, "default"), o.run).expectSuccess(t)
+	return v.run(t, cmp.Or(v.namespace, "default"), o.run).expectSuccess(t)
+}
+
+func (v viewer) compareList(t *testing.T) {
+	listed := v.list(t)
 	view := v.page.View(ui.Query{})
 	if !view.Freshness.IsCurrent() {
 		t.Fatalf("the page is not current: %+v", view.Freshness)
@@ -137,7 +141,7 @@ func (v viewer) compareList(t *testing.T) {
 	var printed, shown []string
 	for line := range strings.Lines(listed.out) {
 		cells := columnGap.Split(line, -1)
-		if o.AllNamespaces {
+		if v.namespace == "" {
 			cells = cells[1:]
 		}
 		if cells[0] != "NAME" {
@@ -318,6 +322,31 @@ func (v viewer) comparePast(t *testing.T, o client.Object) {
 	case !v.allows("LockHistory", hostNamespace) && strings.Contains(d.Answer, "No holder is recorded"):
 		t.Errorf("without the history, the page says: %s", d.Answer)
 	}
+}
+
+// A viewer who cannot see the controller's Lease learns from list, as from describe and the page, that a holder's Job is gone,
+// and when that means that the controller has stopped. A viewer who cannot read Jobs is told no such thing.
+func TestUI_DeletedHolderWithinGracePeriod(t *testing.T) {
+	const outlook = "the Job was deleted, but a pod might still be created for up to a minute; if the hold lasts longer, the controller is not serving the lock"
+	virtualtime.Run(t, func(t *testing.T) {
+		s := emptyState(0)
+		s.remove(s.holdByJob(s.newLock("ledger"), hostNamespace))
+		v := newViewer(t, s, hostNamespace)
+		v.compare(t)
+		listed := v.list(t)
+		expectIn(t, listed.out, "Held Job/ledger-holder (Job is gone)")
+		expectIn(t, listed.err, "DistLock host/ledger is held by Job/ledger-holder: "+outlook)
+		expectIn(t, v.describe(t, hostNamespace, "ledger").out, outlook)
+	})
+	virtualtime.Run(t, func(t *testing.T) {
+		s := emptyState(0)
+		s.holdByJob(s.newLock("ledger"), hostNamespace)
+		s.denied = []permission{{kind: "Job", namespace: hostNamespace}}
+		listed := newViewer(t, s, hostNamespace).list(t)
+		if strings.Contains(listed.out, "gone") || strings.Contains(listed.err, "deleted") {
+			t.Errorf("without the Jobs, list prints\n%s%s", listed.out, listed.err)
+		}
+	})
 }
 
 // Without the controller's Lease, the page still notices that a deleted Job has kept its lock for too long, and no sooner.

@@ -197,7 +197,7 @@ func (h Holder) jobBlocker(now time.Time) Blocker {
 	case h.LatePods > 0:
 		return Blocker{Reason: ForLatePods, Lasts: h.LatePods, Detail: "the Job was deleted, but a pod might still be created until " + TimeText(now.Add(h.LatePods))}
 	case deleted && len(h.Pods) == 0:
-		return Blocker{Reason: ForLatePods, Detail: "the Job was deleted, but a pod might still be created for up to a minute"}
+		return Blocker{Reason: ForLatePods, Detail: LatePodsText}
 	case deleted:
 		return h.terminating("was deleted", now)
 	}

@@ -108,6 +108,14 @@ func (u *Usage) IsOrphaned(h v1alpha1.Hold) bool {
 	return h.Ref != nil && u.overdue.Has(orphanOfHold(u.Key, h))
 }
 
+// AwaitsLatePods reports whether the Job of a hold is gone, but the controller may still be keeping that hold on purpose.
+func (u *Usage) AwaitsLatePods(h v1alpha1.Hold) bool {
+	return protocol.IsJob(h.Ref) && u.orphaned.Has(orphanOfHold(u.Key, h)) && !u.IsOrphaned(h)
+}
+
+// LatePodsText describes a hold whose Job was deleted at an unknown time, and has no pod.
+const LatePodsText = "the Job was deleted, but a pod might still be created for up to a minute"
+
 // isOrphanedWaiter is IsOrphaned for a stored waiter.
 func (u *Usage) isOrphanedWaiter(w v1alpha1.Waiter) bool {
 	return w.Ref != nil && u.overdue.Has(Orphan{Lock: u.Key, UID: w.Ref.UID})

@@ -70,7 +70,7 @@ func HoldersAs(u *diagnosis.Usage, describe func(v1alpha1.Hold) string) string {
 	}
 	s := describe(holds[0])
 	switch {
-	case u.IsOrphaned(holds[0]):
+	case u.IsOrphaned(holds[0]), u.AwaitsLatePods(holds[0]):
 		s += " (" + diagnosis.GoneText(holds[0].Ref) + ")"
 	case holds[0].RevokeTime != nil:
 		s += " (revoked)"

@@ -227,6 +227,26 @@ func (c Client) startupPod(ctx context.Context, claim *v1alpha1.LockClaim) ([]co
 	return []corev1.Pod{pod}, nil
 }
 
+// ifHoldLastsLonger continues the text about a deleted Job's grace period.
+const ifHoldLastsLonger = "; if the hold lasts longer, the controller is not serving the lock"
+
+// DeletedHolders names the holders that await late pods, with their outlook as in Report. It returns "" if there are none.
+func DeletedHolders(u *diagnosis.Usage) string {
+	if u.Lock == nil {
+		return ""
+	}
+	var names []string
+	for _, h := range u.Lock.Status.Holders {
+		if u.AwaitsLatePods(h) {
+			names = append(names, u.Name(h.Owner, h.Ref))
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("DistLock %s is held by %s: %s", u.Key, diagnosis.Summarize(names), diagnosis.LatePodsText+ifHoldLastsLonger)
+}
+
 // explainHold says what has to happen for a hold to end. awaited continues "waiting for NAME", and outlook stands alone.
 func explainHold(h diagnosis.Holder, b diagnosis.Blocker) (awaited, outlook string) {
 	startup, isStartup := lockclaim.StartupOf(h.Claim)
@@ -234,7 +254,7 @@ func explainHold(h diagnosis.Holder, b diagnosis.Blocker) (awaited, outlook stri
 	case b.Reason == diagnosis.ForPause:
 		return " to resume the lock", "the hold ends when the lock is resumed"
 	case b.Reason == diagnosis.ForLatePods:
-		detail := b.Detail + "; if the hold lasts longer, the controller is not serving the lock"
+		detail := b.Detail + ifHoldLastsLonger
 		return ": " + detail, detail
 	case b.Detail != "":
 		detail := strings.TrimSuffix(b.Detail, ".") + podStates(h.Pods)

@@ -20,23 +20,28 @@ import (
 // releasePollInterval is how often a lock is read while the removal of an orphan is awaited.
 const releasePollInterval = 250 * time.Millisecond
 
-// addOverdue adds the orphans that the controller does not remove. The snapshot's locks must have been read first. Without a
-// Cache, it waits for up to diagnosis.ReleaseTime if there are orphans.
+// addOverdue adds the orphans, and finds those that the controller does not remove. The snapshot's locks must have been read
+// first. Without a Cache, it waits for up to diagnosis.ReleaseTime if there are orphans.
 //
 // An orphan with a grace period is overdue once it has also outlasted that, which only a Cache can observe, or if the controller
 // has no leader.
 func (c Client) addOverdue(ctx context.Context, s *diagnosis.Snapshot) {
 	orphans := s.Orphans(s.Locks...)
 	lacksLeader := sync.OnceValue(func() bool { return c.lacksLeader(ctx) })
+	s.Orphaned = sets.New[diagnosis.Orphan]()
 	s.Overdue = sets.New[diagnosis.Orphan]()
 	if c.Cache != nil {
 		for o, lasted := range c.Cache.Observe(orphans) {
+			if lasted > 0 {
+				s.Orphaned.Insert(o)
+			}
 			if lasted >= diagnosis.ReleaseTime && (lasted >= diagnosis.ReleaseTime+o.Grace || lacksLeader()) {
 				s.Overdue.Insert(o)
 			}
 		}
 		return
 	}
+	s.Orphaned = orphans.Clone()
 	maps.DeleteFunc(orphans, func(o diagnosis.Orphan, _ sets.Empty) bool { return o.Grace > 0 && !lacksLeader() })
 	byLock := map[types.NamespacedName]sets.Set[diagnosis.Orphan]{}
 	for o := range orphans {
