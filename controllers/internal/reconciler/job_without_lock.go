@@ -174,6 +174,8 @@ func (w *jobWriter) suspendStarted(ctx context.Context, d *decision, job *batchv
 	if len(d.State.Spec.Slots) > 0 && wasHolder(job) {
 		lostToken := objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, workload.StateOf(job).Token)
 		patch = slices.Concat(patch, markYield(job, jobYield{}), objects.JobPatch{w.moveToEnd(ctx, d.Key), lostToken})
+	} else if workload.IsUnguarded(job) { // adoption would otherwise take this for the author's suspension
+		patch = append(patch, w.moveToEnd(ctx, d.Key))
 	}
 	return w.patcher.Patch(ctx, job, patch)
 }
