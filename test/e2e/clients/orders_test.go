@@ -212,7 +212,8 @@ func (s *shop) awaitWaiters(n int) {
 
 // startSuccessor requests order 4711 with a lease that outlasts the test.
 func (s *shop) startSuccessor() *replica {
-	s.patchLock("orders.4711", `{"leaseDurationSeconds": 120}`)
+	s.patchLock("orders", `{"leaseDurationSeconds": 120}`)
+	s.shell("kubectl wait distlock orders.4711 --for=jsonpath={.spec.leaseDurationSeconds}=120 --timeout=2m")
 	return s.charge("4711")
 }
 
