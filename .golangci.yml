@@ -130,8 +130,8 @@ linters:
           - "!${config-path}/controllers/internal/report/**"
           # These files also word a message, or pass an explanation on.
           - "!${config-path}/controllers/internal/reconciler/blocker.go"
-          - "!${config-path}/controllers/internal/reconciler/claim.go"
           - "!${config-path}/controllers/internal/reconciler/claim_reservation.go"
+          - "!${config-path}/controllers/internal/reconciler/claim_waiting.go"
           - "!${config-path}/controllers/internal/reconciler/giveup.go"
           - "!${config-path}/controllers/internal/reconciler/hub.go"
           - "!${config-path}/controllers/internal/reconciler/lock.go"
