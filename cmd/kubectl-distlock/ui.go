@@ -63,6 +63,7 @@ func (o *uiOptions) run(ctx context.Context, c *cli.Cluster, _ []string) error {
 		forget := browser.Open(ctx, url)
 		defer forget()
 	}
+	c.LimitSignIns()
 	source := backend.New(ctx, c.WithWatch, c.Clock, c.Config.Host, string(c.NamespaceOption(o.allNamespaces)))
 	server := &ui.Server{Source: source, Secret: secret, PendingSignIn: c.PendingSignIn}
 	return server.Serve(ctx, listener)

@@ -29,10 +29,17 @@ func NewHTTPClient(config *rest.Config) (*http.Client, *credentials.Plugin, erro
 		return nil, nil, err
 	}
 	if plugin != nil {
-		plugin.RetryDelay = pluginRetryDelay
 		transport = signInReporter{next: plugin.Wrap(transport), plugin: plugin}
 	}
 	return &http.Client{Transport: transport, Timeout: config.Timeout}, plugin, nil
+}
+
+// LimitSignIns delays each run of a credential plugin that has failed, for a subcommand with many concurrent retries. Requests
+// fail meanwhile, so it does not suit one that keeps or withdraws a claim. Call it before the first request.
+func (c *Cluster) LimitSignIns() {
+	if c.credentials != nil {
+		c.credentials.RetryDelay = pluginRetryDelay
+	}
 }
 
 // PendingSignIn returns an error while the credential plugin seems to be waiting for the user, and otherwise nil.
