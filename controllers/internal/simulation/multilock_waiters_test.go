@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -68,6 +69,24 @@ func TestMultiLock_ReasonOfClaimSettles(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A waiting claim names the first of its locks that becomes a parent. A second parent does not overwrite that.
+func TestMultiLock_ClaimNamesOneOfTwoParents(t *testing.T) {
+	t.Parallel()
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{}, "a", "b", "c")
+		w.local.start(request{kind: claim, locks: "c", duration: time.Hour})
+		all := w.local.storeClaim(bareClaim("all", "a,b,c"))
+		w.runFor(time.Second)
+		for _, parent := range []string{"a", "b"} {
+			w.local.editSpec(parent, func(s *spec) { s.PerKey = true })
+			w.runFor(time.Minute)
+			w.within(0, "the claim names a", func() bool {
+				return strings.Contains(lockclaim.Condition(latest(w.local, all)).Message, "; a: ")
+			})
+		}
+	})
 }
 
 // A claim that has given up is not granted by a replica whose cache still shows it as waiting.
