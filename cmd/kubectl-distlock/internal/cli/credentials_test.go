@@ -31,7 +31,7 @@ func TestNewHTTPClient_PluginFailsOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	send := func() error {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil)
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, http.NoBody)
 		if err != nil {
 			return err
 		}
