@@ -66,14 +66,35 @@ func TestDiagnosis_HealthyRun(t *testing.T) {
 				for at := time.Second; at < 5*time.Minute; at += at/4 + time.Second {
 					w.after(at, nil, func() {
 						o.checkStartupsAreNamed()
-						if problems, _ := o.doctor(); len(problems) > 0 {
-							w.failf("doctor reports in %s: %v", o.cluster.name, problems)
-						}
+						o.checkHealthy(true)
 					})
 				}
 			})
 		})
 	}
+}
+
+// checkHealthy fails if doctor reports a problem. After a deletion, doctor waits for the controller, which cannot run during
+// a simulated command. With mayRepeat, such a report therefore counts only if it is still there a second later.
+func (o *observer) checkHealthy(mayRepeat bool) {
+	w := o.cluster.world
+	problems, _ := o.doctor()
+	problems = slices.DeleteFunc(problems, isAboutPausedParent)
+	if len(problems) == 0 {
+		return
+	}
+	if mayRepeat && len(problems) == 1 && problems[0].Reason == diagnosis.ControllerStalled {
+		w.after(time.Second, nil, func() { o.checkHealthy(false) })
+		return
+	}
+	w.failf("doctor reports in %s: %v", o.cluster.name, problems)
+}
+
+// isAboutPausedParent reports whether a problem is the correct report of a parent's pause. The generator creates such a
+// pause, although the plugin refuses to.
+func isAboutPausedParent(p diagnosis.Problem) bool {
+	text := p.String()
+	return strings.HasPrefix(text, "LockClaim/"+protocol.PausePrefix) && strings.Contains(text, "it has spec.perKey")
 }
 
 // A request that waits at the limit of holders is told so, and doctor warns. One that lacks permits is not.
