@@ -128,13 +128,13 @@ func watchStart(h v1alpha1.Hold, job *batchv1.Job, stuckPods []corev1.Pod, notes
 	isRevoked := state.Suspended || h.RevokeTime != nil
 	lostPod := job.Status.Active < notes.Active && !isRevoked
 	isLosingPod := ptr.Deref(job.Status.Terminating, 0) > 0 && !isRevoked
-	heldBack := workload.IsPaused(job) || slices.ContainsFunc(stuckPods, workload.HasSchedulingGates)
-	if lostPod || isLosingPod || notes.HeldBack { // a pod's status shows its gates for a moment after their removal
+	podsWithheld := workload.IsPaused(job) || slices.ContainsFunc(stuckPods, workload.HasSchedulingGates)
+	if lostPod || isLosingPod || notes.PodsWithheld { // a pod's status shows its gates for a moment after their removal
 		notes.Restarted = now
 	}
 	isRecorded := workload.CountedPodsInHold(job) > 0 || workload.HasLostPod(job)
 	notes.Active = job.Status.Active
-	notes.HeldBack = heldBack
+	notes.PodsWithheld = podsWithheld
 	notes.MustMarkLostPod = (notes.MustMarkLostPod || lostPod) && !isRecorded
 	notes.MayHaveWorked = notes.MayHaveWorked || state.HasReadyPod || notes.MustMarkLostPod
 	return notes

@@ -21,8 +21,8 @@ type HolderNotes struct {
 	// Since, Restarted and MayHaveWorked are as in workload.WatchedStart, but on the replica's clock.
 	Since, Restarted time.Time
 	MayHaveWorked    bool
-	// HeldBack reports whether the Job had a pod with scheduling gates, or a parallelism of zero.
-	HeldBack bool
+	// PodsWithheld reports whether the Job had a pod with scheduling gates, or a parallelism of zero.
+	PodsWithheld bool
 	// Active is the Job's last status.active. MustMarkLostPod is true from when that fell until the Job records it.
 	Active          int32
 	MustMarkLostPod bool

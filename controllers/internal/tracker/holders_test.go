@@ -11,7 +11,7 @@ func TestNotes_BelongToOneHold(t *testing.T) {
 	earlier, current := nightlyHold(7), nightlyHold(8)
 	seen.ObserveLock(ledger(current))
 	seen.SetNotes("ledger", current, HolderNotes{MayHaveWorked: true})
-	seen.SetNotes("ledger", earlier, HolderNotes{HeldBack: true})
+	seen.SetNotes("ledger", earlier, HolderNotes{PodsWithheld: true})
 	if got := seen.Notes("ledger", current); got != (HolderNotes{MayHaveWorked: true}) {
 		t.Errorf("the current hold has %+v", got)
 	}
