@@ -36,6 +36,9 @@ func New(streams genericiooptions.IOStreams, version string) *Plugin {
 	return &Plugin{version: version, IOStreams: streams, Stdout: streams.Out, Messages: &Messages{out: streams.ErrOut}, KubectlFlags: genericclioptions.NewConfigFlags(true)}
 }
 
+// Version returns the version of the plugin.
+func (p *Plugin) Version() string { return p.version }
+
 // RunE adapts a function that needs a cluster to cobra's RunE.
 func (p *Plugin) RunE(run func(ctx context.Context, c *Cluster, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
