@@ -183,6 +183,12 @@ linters:
           deny:
           - {pkg: github.com/distlock-dev/distlock/cmd, desc: "nothing imports a command"}
           - {pkg: github.com/distlock-dev/distlock/hack, desc: "nothing imports a tool"}
+        subcommands-are-leaves:
+          files:
+          - "${config-path}/cmd/kubectl-distlock/internal/**"
+          - "!${config-path}/cmd/kubectl-distlock/internal/cmd/root.go"
+          deny:
+          - {pkg: github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cmd, desc: "only the root command imports a subcommand: move what they share to a package such as cli"}
         product:
           files: ["!$test", "!${config-path}/test/**", "!${config-path}/hack/**", "!${config-path}/internal/testing/**"]
           deny:

@@ -38,6 +38,7 @@ if regrouped; then left_to_other_tiers=$weekly; fi
 simulator='/controllers/internal/simulation$'
 virtual="$simulator|/lock/locktest$"
 plugin='/distlock/cmd/'
+subcommands='/kubectl-distlock/internal/cmd(/|$)' # their tests run together, in the tier integration
 tools='/distlock/(hack|internal/testing)(/|$)'
 own_target='/test/(e2e/containers|ecosystem.*|chaos/recovery|chaos/soak)$' # make e2e, test-ecosystem, recovery and soak
 waiting='/test/chaos/(restart|adoption)$' # they mostly wait for Kubernetes' timers
@@ -105,7 +106,7 @@ link_programs() {
 
 tier_unit() {
   # Only the simulator's _Slow tests start a control plane. A mistake can make a scenario loop forever.
-  cached run . -timeout=5m -skip="$slow|$weekly|$long_simulations" ./controllers/internal/simulation ./lock/locktest $(without_control_plane | grep -Ev "$tools")
+  cached run . -timeout=5m -skip="$slow|$weekly|$long_simulations" ./controllers/internal/simulation ./lock/locktest $(without_control_plane | grep -Ev "$tools|$subcommands")
 }
 
 fast_packages() { tested . ./controllers/integration ./lock ./... | grep -Ev "$plugin|$tools|$virtual"; }
@@ -204,7 +205,7 @@ compat_of_suites() {
 
 compat_of_main_module() {
   run . -p=1 -skip="$slow|$weekly" ./controllers/integration ./cmd/kubectl-distlock/internal/doctor
-  run . -p=1 -run='^TestWaiting_|_Conformance_' ./cmd/kubectl-distlock ./controllers/internal/simulation
+  run . -p=1 -run='^TestWaiting_|_Conformance_' ./cmd/kubectl-distlock/integration ./controllers/internal/simulation
 }
 
 tier_weekly() {
