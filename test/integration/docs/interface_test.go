@@ -25,7 +25,7 @@ var update = flag.Bool("update", false, "add new flags, exit codes, metrics and 
 func TestInterface_NamesAreStable(t *testing.T) {
 	t.Parallel()
 	plugin := env.BuildPlugin(t)
-	_, global, _ := strings.Cut(output(t, plugin, "list", "--help"), "Global Flags:")
+	global := output(t, plugin, "options")
 	current := slices.Concat(
 		matches(output(t, env.BuildController(t), "--help"), `^  -([\w-]+)( \w+)?$`, "flag manager --$1$2"),
 		matches(global, flagLine, "flag distlock $2$3 $1"),

@@ -107,12 +107,3 @@ func ForEach[T any](p *Plugin, all []T, do func(T) error) (failed error) {
 	}
 	return failed
 }
-
-// Examples indents examples for the help text.
-func Examples(text string) string {
-	var b strings.Builder
-	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
-		b.WriteString("  " + strings.TrimSpace(line) + "\n")
-	}
-	return strings.TrimRight(b.String(), "\n")
-}

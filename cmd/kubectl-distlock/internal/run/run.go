@@ -58,7 +58,16 @@ func Command(p *cli.Plugin) *cobra.Command {
 		Use:        "run NAME -- COMMAND [ARG...]",
 		SuggestFor: []string{"exec", "with", "do", "start"},
 		Short:      "Run a command while holding a lock",
-		Long:       runHelp(),
+		Long: `Acquire a lock, run a command, and release the lock. The command receives DISTLOCK_NAME,
+DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT. If the hold is lost or revoked, the
+command receives SIGTERM, and then SIGKILL before the lease ends. run needs permission to send those
+signals, so put sudo before run. If run itself is frozen, it cannot stop the command, so validate the
+fencing token in the protected resource.`,
+		Annotations: cli.ExitCodes(`The command's own code, %d+N command ended by signal N, %d background processes stopped or work not
+recorded, %d invalid usage, %d lock not found, %d lock held (--no-wait), %d timed out (--wait), %d hold
+lost or revoked, %d nested request or another failure before the command started, %d command not
+executable, %d command not found.`,
+			cli.ExitSignal, cli.ExitFailed, cli.ExitUsage, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitRunFailed, cli.ExitCannotRun, cli.ExitNotFound),
 		Example: cli.Examples(`
 			# Wait indefinitely
 			kubectl distlock run ledger -- ./migrate.sh --all
@@ -118,38 +127,6 @@ func Command(p *cli.Plugin) *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("skip-if-held", "once") // the holder can still fail, and the work would then never be done
 	o.addContexts(p, cmd)
 	return cmd
-}
-
-func runHelp() string {
-	return fmt.Sprintf(`Acquire a lock, run a command, and release the lock. The command receives DISTLOCK_NAME,
-DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT.
-
-Signals are forwarded to the command. On Linux, the command stops its own children after SIGTERM,
-unless it is a shell. If the hold is lost or revoked, the command receives SIGTERM, and all its
-processes receive SIGKILL before the lease ends. Background processes that outlive the command get
---grace to finish. They are then stopped, and run fails unless it is PID 1 or you pass
---stop-background. On Linux, if only sleep remains, run stops it at once and does not fail. A daemon
-whose parent is a shell or has exited keeps running.
-run needs permission to signal the command, so put sudo before run.
-
-Ctrl-Z stops the command and the renewal of its lease. After fg or bg, the command continues only
-if the lock is still held. If this process is frozen or receives SIGSTOP, it cannot stop the
-command, so validate the fencing token in the protected resource.
-
-With --once, success is recorded only if the command exits with code 0 before it is told to stop, and
-no background process has to be stopped.
-
-If the hold of an enclosing run or Job blocks the request, waiting would deadlock, so run fails
-immediately. With --reentrant, run shares that hold if it covers the requested mode and permits.
-It also shares your own hold from acquire, and stops the command before that hold's end time.
-
-run can be a container's entry point, and reaps orphans as PID 1.
-
-Exit codes: the command's own code, %d+N command ended by signal N, %d background processes stopped or
-work not recorded, %d invalid usage, %d lock not found, %d lock held (--no-wait), %d timed out (--wait),
-%d hold lost or revoked, %d nested request or another failure before the command started, %d command not
-executable, %d command not found.`,
-		cli.ExitSignal, cli.ExitFailed, cli.ExitUsage, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitRunFailed, cli.ExitCannotRun, cli.ExitNotFound)
 }
 
 // withRunCode sets ExitRunFailed on an error that has no exit code.
