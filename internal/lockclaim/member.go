@@ -24,15 +24,12 @@ func HoldsAtHub(c *v1alpha1.LockClaim) bool { return IsGranted(c) && c.DeletionT
 func HasEndedAtHub(c *v1alpha1.LockClaim) bool { return HasGivenUp(c) || IsRevoked(c) || IsLost(c) }
 
 // RevocationAtHub returns why the hub has revoked the hold of a claim, which may be nil. It returns the zero value if the hub
-// has not. A hub of version 0.16.0 gives no reason, and its users rely on every revocation requeuing the Job.
+// has not.
 func RevocationAtHub(c *v1alpha1.LockClaim) v1alpha1.Revocation {
-	switch {
-	case c != nil && c.Status.Revocation != nil:
-		return *c.Status.Revocation
-	case IsRevoked(c):
-		return v1alpha1.Revocation{Reason: v1alpha1.ReasonRevoked, MaxHoldPolicy: v1alpha1.MaxHoldRequeue}
+	if c == nil || c.Status.Revocation == nil {
+		return v1alpha1.Revocation{}
 	}
-	return v1alpha1.Revocation{}
+	return *c.Status.Revocation
 }
 
 // AwaitsRecordAtHub reports whether a granted claim is marked as done, and the hub has not yet recorded its work.

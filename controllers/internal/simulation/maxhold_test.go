@@ -181,24 +181,6 @@ func TestMaxHold_HubIsLostAfterRevocation(t *testing.T) {
 	})
 }
 
-// A hub that gives no reason for a revocation, as 0.16.0 does, requeues even a Job without retries.
-func TestMaxHold_HubGivesNoReason(t *testing.T) {
-	t.Parallel()
-	scenario(t, func(w *world) {
-		w.withHubLock(spec{})
-		w.hub.editSpec("a", func(s *spec) { s.MaxHoldSeconds = new(int32(60)) })
-		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
-		w.local.crashControllers()
-		w.runFor(70 * time.Second)
-		atHub := clone(w.hub.list("LockClaim")[0]).(*v1alpha1.LockClaim)
-		atHub.Status.Revocation = nil
-		must(w.hub.update("admin", atHub, true))
-		w.local.startControllers()
-		w.within(2*time.Minute, "the Job runs again", func() bool { return len(holder.runs) == 2 })
-		holder.deleteJob(false)
-	})
-}
-
 // A Job that was held back is requeued, even if the controller sees that only after the limit.
 func TestMaxHold_HeldBack(t *testing.T) {
 	t.Parallel()

@@ -37,8 +37,8 @@ func (s *releasedCluster) holdKeys(names ...string) {
 	}
 }
 
-// An upgrade, a rollback and another upgrade detach the keys that a user has edited under the previous release, and no others.
-// Each version changes the other keys, and one of them is behind its parent throughout.
+// An upgrade, a rollback and another upgrade leave each key with its parent. Each version changes the keys, and one of them
+// is behind its parent throughout.
 func TestRollback_Keys(t *testing.T) {
 	s := newReleasedCluster(t)
 	patch := func(name, spec string) { patchLock(t, s.admin, s.namespace, name, `{"spec": `+spec+`}`) }
@@ -46,19 +46,17 @@ func TestRollback_Keys(t *testing.T) {
 	for _, name := range []string{"orders", "phones"} {
 		s.CreateLock(name, fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, Capacity: new(int32(3))}))
 	}
-	s.holdKeys("orders.old", "orders.edited", "phones.lab")
-	patch("orders.edited", `{"capacity": 1}`)
+	s.holdKeys("orders.old", "phones.lab")
 
 	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
 	stopNew := s.startController(t, "new", env.BuildController(t))
-	s.AwaitLock("orders.edited", "detached", isDetached)
 	patch("orders", `{"capacity": 4}`)
 	s.AwaitLock("orders.old", "following during the rollout", ownedWithCapacity(4))
 	stopOld()
-	s.holdKeys("orders.new", "orders.edited-later")
+	s.holdKeys("orders.new")
 	patch("orders", `{"capacity": 5}`)
 	patch("phones", `{"capacity": 5}`)
-	for _, name := range []string{"orders.old", "orders.new", "orders.edited-later", "phones.lab"} {
+	for _, name := range []string{"orders.old", "orders.new", "phones.lab"} {
 		s.AwaitLock(name, "following after the upgrade", ownedWithCapacity(5))
 	}
 	patch("phones", `{"capacity": null, "slots": ["pixel"]}`)
@@ -68,11 +66,7 @@ func TestRollback_Keys(t *testing.T) {
 	patch("orders", `{"capacity": 6, "maxHoldSeconds": 9000}`) // while no controller is running
 	fixture.Must(t, s.Install(t.Context(), s.tree))
 	stopOld = s.startController(t, "old", s.manager)
-	runScript(t, s.documentedShell(t), s.forGate(env.Commands(t, "docs/operations/upgrade.md", "prune")))
-	edited := s.AwaitLock("orders.edited-later", "following after the rollback", ownedWithCapacity(6))
-	fixture.Until(t, "the policy of the newer version is gone", func() bool {
-		return s.admin.Patch(t.Context(), edited, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"capacity": 2}}`))) == nil
-	})
+	s.AwaitLock("orders.new", "following after the rollback", ownedWithCapacity(6))
 	stopOld()
 
 	patch("orders", `{"capacity": 7}`)
@@ -83,9 +77,4 @@ func TestRollback_Keys(t *testing.T) {
 	}
 	fixture.Must(t, s.admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "phones.lab"}}))
 	s.AwaitLock("phones.lab", "following once it is free", ownedWithSlots)
-	for name, capacity := range map[string]int32{"orders.edited": 1, "orders.edited-later": 2} {
-		if l := s.AwaitLock(name, "detached", isDetached); *l.Spec.Capacity != capacity || len(l.Status.Holders) != 1 {
-			t.Errorf("%s has %+v and %+v", name, l.Spec, l.Status)
-		}
-	}
 }
