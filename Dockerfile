@@ -15,7 +15,7 @@ COPY $LICENSES /licenses
 COPY $TARGETPLATFORM/manager /manager
 COPY $TARGETPLATFORM/kubectl-distlock /usr/local/bin/kubectl-distlock
 
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 WORKDIR /src
 
 # Modules first: they change less often than the code.

@@ -25,6 +25,7 @@ jobs:
     - run: sudo apt-get -qq update # hack/debian.sh needs current lists, and only root can update them
     - run: PATH=$PATH:$CONDA/bin .ci/run ${{ matrix.stage }} # conda provides prebuilt tools
 
+  # The stages above use the oldest supported Go. This job and the following ones use the Go that builds releases.
   race:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -32,7 +33,7 @@ jobs:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with: {persist-credentials: false}
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-      with: {go-version: "1.26", check-latest: true}
+      with: {go-version: "1.27", check-latest: true}
     - run: make test RACE=1
 
   vulnerabilities:
@@ -42,7 +43,7 @@ jobs:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with: {persist-credentials: false}
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-      with: {go-version: "1.26", check-latest: true}
+      with: {go-version: "1.27", check-latest: true}
     - run: make vuln
 
   release-check:
@@ -52,5 +53,5 @@ jobs:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with: {persist-credentials: false}
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-      with: {go-version: "1.26", check-latest: true}
+      with: {go-version: "1.27", check-latest: true}
     - run: make release-check

@@ -42,7 +42,7 @@ golang=$(buildah from scratch)
 mkdir "$(buildah mount $golang)/tmp"
 buildah config --env PATH=/goroot/bin:/bin --env GOMODCACHE=/modules --env GOCACHE=/cache --env GOPROXY=off \
   --env GOFLAGS=-gcflags=all=-dwarf=false $golang # as under make, so that the build cache applies
-buildah commit --quiet $golang docker.io/library/golang:1.26
+buildah commit --quiet $golang docker.io/library/golang:1.27
 `
 
 // The unmodified Dockerfile builds with buildah, and both programs run in the image and report its version.
