@@ -32,6 +32,7 @@ spec:
   - expression: variables.pod == '' || variables.claim.metadata.name.endsWith('-' + variables.pod)
     messageExpression: >
       'metadata.name: in this namespace, a pod can change only its own LockClaims, whose names end with -' + variables.pod + ', the UID of the pod'
+      + ('distlock.dev/pause-reason' in variables.claim.metadata.?annotations.orValue({}) ? '; to pause or resume a lock, it needs the verb oversee on distlocks' : '')
     reason: Forbidden
   - expression: variables.pod == '' || variables.claim.spec.?client.orValue(variables.pod).startsWith(variables.pod)
     messageExpression: >

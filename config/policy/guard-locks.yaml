@@ -18,6 +18,8 @@ spec:
   variables:
   - name: holders
     expression: oldObject.?status.?holders.orValue([])
+  - name: firstName
+    expression: string(variables.holders[?0].?ref.?name.orValue(''))
   - name: hookAnnotations
     expression: "['helm.sh/hook', 'argocd.argoproj.io/hook'].filter(k, oldObject.metadata.?annotations[?k].hasValue())"
   # A hub keeps the records of its members.
@@ -33,7 +35,8 @@ spec:
       + (has(variables.holders[0].ref) ? ' (' + variables.holders[0].ref.kind + ' ' + variables.holders[0].ref.name + ')' : '')
       + (variables.holders.size() > 1 ? ' and ' + string(variables.holders.size() - 1) + ' more' : '')
       + '; before deleting the lock, wait for the holders, delete their Jobs, or stop their work and then delete their LockClaims.'
-      + ' If the lock is paused, run kubectl distlock resume -n ' + request.namespace + ' ' + oldObject.metadata.name
+      + (!variables.firstName.startsWith('distlock-pause-') ? '' : ' The lock is paused. To end the pause, run kubectl distlock resume -n '
+        + request.namespace + ' ' + oldObject.metadata.name + ' --id ' + variables.firstName.replace('distlock-pause-' + oldObject.metadata.name + '.', '', 1))
     reason: Forbidden
   - expression: >
       variables.hookAnnotations.size() == 0 || !variables.hasRecords && !variables.keysMayHaveRecords

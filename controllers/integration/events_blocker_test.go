@@ -94,8 +94,7 @@ func TestBlocker_PauseDuringCooldown(t *testing.T) {
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MinHoldSeconds: 600})
 	setPhase(t, podOf(t, jobOn(t, ns, "first", "nightly")), corev1.PodSucceeded)
 	l := untilLock(t, ns, "nightly", "in cooldown", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 0 })
-	pause := protocol.PauseClaim(client.ObjectKeyFromObject(l), "maintenance", 0)
-	pause.GenerateName = protocol.PausePrefix
+	pause := protocol.PauseClaim(client.ObjectKeyFromObject(l), "upgrade", "maintenance")
 	fixture.Must(t, admin.Create(t.Context(), pause))
 	awaitEvent(t, jobOn(t, ns, "second", "nightly"), "LockPaused")
 	c.awaitMetric(t, "distlock_waiting_for", 1, `reason="opening"`)

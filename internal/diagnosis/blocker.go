@@ -435,3 +435,9 @@ func PauseText(c *v1alpha1.LockClaim) string {
 	reason := fmt.Sprintf("%.*s", MaxPauseReason, lockclaim.PauseReason(c))
 	return text + ": " + printable.Quote(reason)
 }
+
+// ResumeCommand returns the command that ends a pause, and no other. It has no text that needs quoting.
+func ResumeCommand(pause *v1alpha1.LockClaim) string {
+	lock := pause.Spec.LockName
+	return fmt.Sprintf("kubectl distlock resume -n %s %s --id %s", pause.Namespace, lock, protocol.PauseID(lock, pause.Name))
+}

@@ -68,7 +68,7 @@ func TestProblems_PerKeyLockNotCreated(t *testing.T) {
 
 // A pause counts only once it is stored in the lock.
 func TestPause_InEffectOnlyOnceStored(t *testing.T) {
-	pause := protocol.PauseClaim(types.NamespacedName{Name: "ledger"}, "upgrade", 0)
+	pause := protocol.PauseClaim(types.NamespacedName{Name: "ledger"}, "upgrade", "upgrade")
 	owner := protocol.ClaimOwner(pause.UID)
 	for _, c := range []struct {
 		status v1alpha1.DistLockStatus

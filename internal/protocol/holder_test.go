@@ -127,7 +127,7 @@ func TestEvaluateClaimHold_LeaseOutlastsTimeout(t *testing.T) {
 
 // maxHoldSeconds does not end a pause, even before its status is written. A pause that has ended protects nothing.
 func TestPause_LastsUntilItEnds(t *testing.T) {
-	pause := protocol.PauseClaim(types.NamespacedName{Name: "a"}, "maintenance", 0)
+	pause := protocol.PauseClaim(types.NamespacedName{Name: "a"}, "upgrade", "maintenance")
 	facts := protocol.State{}.EvaluateClaimHold(v1alpha1.Hold{FencingToken: 7}, pause, "")
 	if !facts.Idle {
 		t.Errorf("got %+v", facts)

@@ -1,6 +1,8 @@
 package protocol
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -43,16 +45,33 @@ func DisplayedPosition(s v1alpha1.DistLockStatus, owner string) (place, waiting 
 	return place, all - (stored - len(s.Queue))
 }
 
-// PauseClaim returns an unnamed claim that pauses a lock, for d or, if d is zero, until it is deleted.
-func PauseClaim(lock types.NamespacedName, reason string, d time.Duration) *v1alpha1.LockClaim {
-	c := &v1alpha1.LockClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: lock.Namespace, Annotations: map[string]string{v1alpha1.PauseAnnotation: reason}},
-		Spec:       v1alpha1.LockClaimSpec{LockName: lock.Name, Mode: new(v1alpha1.Exclusive), AheadSeconds: new(int32(request.MaxAhead / time.Second))},
+// maxLockInPauseName leaves room in a claim's name for the prefix, a hash and an ID.
+const maxLockInPauseName = 160
+
+// PauseName returns the name of the claim of a lock's pause with an ID, which must be a DNS label. An ID has no dot, so
+// pauses have the same name only if they have the same lock and ID.
+func PauseName(lock, id string) string {
+	if len(lock) > maxLockInPauseName {
+		lock = fmt.Sprintf("%s%.6x", lock[:maxLockInPauseName], sha256.Sum256([]byte(lock)))
 	}
-	if d > 0 {
-		c.Spec.RenewSeconds = new(int32(d / time.Second)) //nolint:gosec // the caller limits it to 30 days
+	return PausePrefix + lock + "." + id
+}
+
+// PauseID returns the ID of a lock's pause whose claim has this name. A name that is not from PauseName is itself the ID.
+func PauseID(lock, claim string) string {
+	return strings.TrimPrefix(claim, PauseName(lock, ""))
+}
+
+// PauseClaim returns a claim that pauses a lock until it is deleted.
+func PauseClaim(lock types.NamespacedName, id, reason string) *v1alpha1.LockClaim {
+	return &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace:   lock.Namespace,
+			Name:        PauseName(lock.Name, id),
+			Annotations: map[string]string{v1alpha1.PauseAnnotation: reason},
+		},
+		Spec: v1alpha1.LockClaimSpec{LockName: lock.Name, Mode: new(v1alpha1.Exclusive), AheadSeconds: new(int32(request.MaxAhead / time.Second))},
 	}
-	return c
 }
 
 // Pauses reports whether a claim is a pause that holds the lock or is waiting for it.

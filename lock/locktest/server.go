@@ -186,8 +186,7 @@ func (s *Server) Pause(name string) (resume func()) {
 		s.fail("Pause(%q): the lock does not exist; pass it to New or Apply", name)
 		return func() {}
 	}
-	claim := protocol.PauseClaim(types.NamespacedName{Namespace: memory.Namespace, Name: name}, "locktest", 0)
-	claim.Name = protocol.PausePrefix + string(uuid.NewUUID())
+	claim := protocol.PauseClaim(types.NamespacedName{Namespace: memory.Namespace, Name: name}, string(uuid.NewUUID()), "locktest")
 	return s.cluster.AddClaim(claim)
 }
 

@@ -139,6 +139,9 @@ func (w *claimWriter) deleteEnded(ctx context.Context, d *decision) error {
 	for _, c := range d.ClaimsToDelete {
 		errs = append(errs, w.deleteClaim(ctx, c))
 	}
+	for _, c := range d.EndedPauses { // a user can still move the end time
+		errs = append(errs, w.deleteIfUnchanged(ctx, c, "has reached its end time"))
+	}
 	for _, c := range d.StartupsEnded {
 		errs = append(errs, w.endStartup(ctx, d, c))
 	}

@@ -67,7 +67,7 @@ func (r *Reporter) ReportPauseChange(v View) bool {
 	switch {
 	case v.State.Missing:
 		return false
-	case v.Pause != nil && r.Reported.MarkIfNew(v.Lock.UID, events.Paused, string(v.Pause.UID)):
+	case v.Pause != nil && r.Reported.MarkIfNew(v.Lock.UID, events.Paused, pauseVersion(v.Pause)):
 		r.Events.Eventf(v.Lock, v.Pause, corev1.EventTypeNormal, events.Paused, "Pause", "DistLock %s is %s", v.Key.Name, diagnosis.PauseText(v.Pause))
 	case v.Pause == nil && r.Reported.Clear(v.Lock.UID, events.Paused):
 		r.Events.Eventf(v.Lock, nil, corev1.EventTypeNormal, events.Resumed, "Resume", "DistLock %s is no longer paused", v.Key.Name)
@@ -96,7 +96,12 @@ func pauseKey(v View, w protocol.Request) string {
 	if protocol.DecodeRef(w.Ref).MultiLock {
 		return ""
 	}
-	return string(v.Pause.UID)
+	return pauseVersion(v.Pause)
+}
+
+// pauseVersion changes when a pause is replaced or overwritten.
+func pauseVersion(pause *v1alpha1.LockClaim) string {
+	return string(pause.UID) + diagnosis.PauseText(pause)
 }
 
 const (

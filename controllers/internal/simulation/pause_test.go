@@ -15,10 +15,24 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
+// pauseLock pauses a lock for d or, if d is zero, until the pause is deleted.
 func (c *cluster) pauseLock(name string, d time.Duration) *v1alpha1.LockClaim {
-	pause := protocol.PauseClaim(lockKey(name), "maintenance", d)
-	pause.Name = fmt.Sprint(protocol.PausePrefix, c.version)
+	pause := protocol.PauseClaim(lockKey(name), fmt.Sprint(c.version), "maintenance")
+	if d > 0 {
+		lockclaim.SetPauseEnd(pause, time.Now().Add(d+time.Second))
+	}
 	return must(c.create("admin", pause)).(*v1alpha1.LockClaim)
+}
+
+// overwritePause gives a pause another reason, and makes it end after d, unless it has already ended.
+func (c *cluster) overwritePause(pause *v1alpha1.LockClaim, d time.Duration) {
+	if latest(c, pause) == nil {
+		return
+	}
+	c.changeClaim(pause, func(next *v1alpha1.LockClaim) {
+		next.Annotations[v1alpha1.PauseAnnotation] = "overwritten"
+		lockclaim.SetPauseEnd(next, time.Now().Add(d+time.Second))
+	})
 }
 
 // checkPause reports a grant while a pause heads the stored queue. Once a pause holds the lock,
@@ -68,6 +82,61 @@ func TestPause_TimedEnd(t *testing.T) {
 			w.failf("the pause ended early")
 		}
 		w.within(5*time.Second, "the waiter starts", waiter.started)
+	})
+}
+
+// A pause ends at its new end time, even if the controller's cache still has the earlier one at that time.
+func TestPause_EndMovedBehindStalledWatch(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		pause := w.local.pauseLock("a", time.Minute)
+		w.runFor(time.Second)
+		waiter := w.local.submit(request{kind: job, locks: "a"})
+		w.runFor(50 * time.Second)
+		w.local.delayWatch("LockClaim", time.Minute)
+		w.local.overwritePause(pause, 5*time.Minute)
+		if w.runUntil(5*time.Minute, waiter.started) {
+			w.failf("the pause ended early")
+		}
+		w.within(10*time.Second, "the waiter starts", waiter.started)
+	})
+}
+
+// A pause with spec.renewSeconds keeps that end time, whatever its annotation says.
+func TestPause_EndInSpec(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		pause := protocol.PauseClaim(lockKey("a"), "upgrade", "maintenance")
+		pause.Spec.RenewSeconds = new(int32(120))
+		lockclaim.SetPauseEnd(pause, time.Now())
+		must(w.local.create("admin", pause))
+		w.runFor(time.Second)
+		waiter := w.local.submit(request{kind: job, locks: "a"})
+		if w.runUntil(118*time.Second, waiter.started) {
+			w.failf("the pause ended early")
+		}
+		w.within(10*time.Second, "the waiter starts", waiter.started)
+	})
+}
+
+// A waiting Job gets an event with the new reason of an overwritten pause.
+func TestPause_OverwrittenReasonInEvent(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		pause := w.local.pauseLock("a", 0)
+		w.runFor(time.Second)
+		w.local.submit(request{kind: job, locks: "a"})
+		w.runFor(time.Minute)
+		user := w.local.observe()
+		w.local.overwritePause(pause, time.Minute)
+		w.within(30*time.Second, "the Job has the event", func() bool {
+			return slices.ContainsFunc(user.events, func(e corev1.Event) bool {
+				return e.InvolvedObject.Kind == "Job" && strings.Contains(e.Message, `"overwritten"`)
+			})
+		})
 	})
 }
 

@@ -274,8 +274,10 @@ var ordinaryWaits = []blockage{{
 		s.runFor(time.Second)
 		s.block(request{locks: "a"})
 	},
-	carryOut: func(s *scene, args []string) {
-		must(s.local.delete("admin", s.local.list("LockClaim", client.MatchingFields{"spec.lockName": args[1]})[0]))
+	carryOut: func(s *scene, _ []string) {
+		s.follow("kubectl distlock resume -n %s %s --id %s", func(args []string) {
+			must(s.local.delete("admin", s.local.store["LockClaim"][lockKey(protocol.PauseName(args[1], args[2]))]))
+		})
 	},
 }}
 

@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/printable"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // The annotations with which acquire records its Caller, in addition to the attribution. A stored claim can lack any of them.
@@ -111,17 +112,7 @@ func callerOf(claim *v1alpha1.LockClaim) Caller {
 
 // Owns reports whether acquire created a claim for this caller. Every subcommand decides that here.
 func (me Caller) Owns(claim *v1alpha1.LockClaim) bool {
-	return !lockclaim.IsPause(claim) && me.Created(claim)
-}
-
-// Created reports whether acquire or pause created a claim for this caller.
-func (me Caller) Created(claim *v1alpha1.LockClaim) bool {
-	return claim.Annotations[AttemptAnnotation] != "" && me.is(callerOf(claim))
-}
-
-// SharesCredentials reports whether a claim was created with this caller's credentials, perhaps by another person or pipeline run.
-func (me Caller) SharesCredentials(claim *v1alpha1.LockClaim) bool {
-	return me.User != "" && me.User == callerOf(claim).User
+	return !lockclaim.IsPause(claim) && claim.Annotations[AttemptAnnotation] != "" && me.is(callerOf(claim))
 }
 
 // is reports whether two callers are the same. Credentials are often shared, and host names change, so neither decides alone.
@@ -157,10 +148,36 @@ func login(userAndHost string) string {
 // MayShare reports whether run --reentrant may work under one of the caller's claims. A script was given its claim, and
 // must pass it on, because another of the user's scripts can hold the lock too. A person at a terminal was given none.
 func MayShare(claim *v1alpha1.LockClaim) bool {
-	return isInEnv(claim) || claim.Annotations[terminalAnnotation] != ""
+	return IsInEnv(claim) || claim.Annotations[terminalAnnotation] != ""
 }
 
-func isInEnv(claim *v1alpha1.LockClaim) bool { return Handle(claim) == os.Getenv(enclosing.ClaimEnv) }
+// claimEnv returns $DISTLOCK_CLAIM as a Handle or as KIND/NAME. The variable never names a lock.
+func claimEnv() string {
+	given := os.Getenv(enclosing.ClaimEnv)
+	if given != "" && !strings.Contains(given, "/") {
+		return "lockclaim/" + given
+	}
+	return given
+}
+
+// IsInEnv reports whether $DISTLOCK_CLAIM names a claim of the current namespace.
+func IsInEnv(claim *v1alpha1.LockClaim) bool {
+	given := claimEnv()
+	if isHandle(given) {
+		return given == Handle(claim)
+	}
+	name, err := cli.NameOfKind("LockClaim", enclosing.ClaimEnv, given)
+	return err == nil && name == claim.Name
+}
+
+// IsHoldInEnv reports whether $DISTLOCK_CLAIM names the claim behind a hold of a lock in the current namespace.
+func IsHoldInEnv(l *v1alpha1.DistLock, h v1alpha1.Hold) bool {
+	if h.Ref == nil || h.Owner != protocol.ClaimOwner(h.Ref.UID) {
+		return false
+	}
+	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: protocol.NamespaceOf(h.Ref, l.Namespace), Name: h.Ref.Name, UID: h.Ref.UID}}
+	return IsInEnv(claim) && (claim.Namespace == l.Namespace || isHandle(claimEnv()))
+}
 
 // Describe says whose claim it is, as in `anna, until 17:00, load test [user anna (authenticated), …]`.
 func Describe(claim *v1alpha1.LockClaim) string {

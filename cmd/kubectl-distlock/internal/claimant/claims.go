@@ -4,6 +4,7 @@ package claimant
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -18,11 +19,16 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 )
 
-// AttemptAnnotation marks a claim that acquire created. Its value is unique to each run, so that a run can recognize
+// AttemptAnnotation marks a claim that acquire or pause created. Its value is unique to each run, so that a run can recognize
 // its claim after a lost response.
 const AttemptAnnotation = "distlock.dev/acquired-by"
+
+// ErrExists means that another command has created a claim with the same name. CreateClaim then also returns that claim.
+var ErrExists = errors.New("already exists")
 
 // retryTimeout limits the retries that establish whether a claim exists. They continue after an interrupt.
 const retryTimeout = 20 * time.Second
@@ -32,8 +38,11 @@ func Handle(c *v1alpha1.LockClaim) string {
 	return c.Namespace + "/" + c.Name + "/" + string(c.UID)
 }
 
-// DeleteCommand returns a kubectl command that deletes a claim.
+// DeleteCommand returns the command that deletes a claim, which for a pause is resume.
 func DeleteCommand(c *cli.Cluster, claim *v1alpha1.LockClaim) string {
+	if lockclaim.IsPause(claim) {
+		return c.Qualify(diagnosis.ResumeCommand(claim))
+	}
 	return c.Qualify(fmt.Sprintf("kubectl delete -n %s lockclaim %s", claim.Namespace, claim.Name))
 }
 
@@ -65,8 +74,8 @@ func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 func findOwnClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	found, err := ReadClaim(ctx, c, claim.Name)
 	if err == nil && found.Annotations[AttemptAnnotation] != claim.Annotations[AttemptAnnotation] {
-		err = cli.ExitWith(cli.ExitFailed, "--claim: LockClaim %q already exists: choose another name, or, once the work under that claim has stopped, run %s",
-			claim.Name, ReleaseCommand(c, claim))
+		err = cli.ExitWith(cli.ExitFailed, "--claim: LockClaim %q %w: choose another name, or, once the work under that claim has stopped, run %s",
+			claim.Name, ErrExists, ReleaseCommand(c, claim))
 	}
 	return found, err
 }
@@ -87,7 +96,7 @@ func DeleteClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 // that its own request has deleted the claim.
 func DeleteClaimOnce(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (wasGone bool, _ error) {
 	attempts := 0
-	err := persist(context.WithoutCancel(ctx), func(ctx context.Context) error {
+	err := Persist(context.WithoutCancel(ctx), func(ctx context.Context) error {
 		attempts++
 		return c.Delete(ctx, claim, client.Preconditions{UID: &claim.UID})
 	})
@@ -108,8 +117,8 @@ func retryUntilResponse(ctx context.Context, ask func(context.Context) error) er
 	return cli.RetryUntilResponse(ctx, ask)
 }
 
-// persist is cli.Persist for at most retryTimeout.
-func persist(ctx context.Context, ask func(context.Context) error) error {
+// Persist is cli.Persist for at most retryTimeout.
+func Persist(ctx context.Context, ask func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
 	return cli.Persist(ctx, ask)

@@ -74,7 +74,7 @@ func Confirm(ctx context.Context, c *cli.Cluster, granted *v1alpha1.LockClaim) (
 	}
 	patch := fmt.Appendf(nil, `{"metadata": {"uid": %q, "annotations": {%q: null}}}`, granted.UID, v1alpha1.UnconfirmedAnnotation)
 	next := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: granted.Namespace, Name: granted.Name}}
-	return next, persist(ctx, func(ctx context.Context) error {
+	return next, Persist(ctx, func(ctx context.Context) error {
 		return c.Patch(ctx, next, client.RawPatch(types.MergePatchType, patch))
 	})
 }

@@ -102,9 +102,9 @@ const longClaim = time.Hour
 
 // checkClaims warns about claims that block a lock until a user deletes them.
 func checkClaims(c *Check, u *diagnosis.Usage, now time.Time) {
-	if pause := u.Pause(); pause != nil {
-		c.warnf("LockPaused", remedy.Resume.Text(u.Key.Namespace, u.Key.Name),
-			"DistLock %s is %s. The pause began %s; %d waiting", u.Key, inspect.State(u), inspect.Relative(pause.CreationTimestamp.Time), u.Summary(now).Waiting)
+	for _, pause := range u.Pauses() {
+		c.warnf("LockPaused", remedy.Resume.Text(diagnosis.ResumeCommand(pause)),
+			"DistLock %s is %s. The pause began %s; %d waiting", u.Key, diagnosis.PauseText(pause), inspect.Relative(pause.CreationTimestamp.Time), u.Summary(now).Waiting)
 	}
 	for _, claim := range u.Claims {
 		h, holds := protocol.State{Status: u.Lock.Status}.Hold(protocol.ClaimOwner(claim.UID))

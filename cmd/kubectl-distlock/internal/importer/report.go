@@ -7,6 +7,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"k8s.io/apimachinery/pkg/util/validation"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/printable"
@@ -55,9 +57,9 @@ func exportWarnings(st step) (warnings []string) {
 	if slices.ContainsFunc(status.Holders, func(h v1alpha1.Hold) bool { return !protocol.IsPauseHold(h) }) {
 		warnings = append(warnings, "was held at the export, and holds are not imported: make sure that the holder has stopped. If its run-once work has succeeded since, that work can run again")
 	}
-	isPause := func(w v1alpha1.Waiter) bool { return protocol.IsPauseHold(v1alpha1.Hold{Ref: w.Ref}) }
-	if slices.ContainsFunc(status.Holders, protocol.IsPauseHold) || slices.ContainsFunc(status.Queue, isPause) {
-		warnings = append(warnings, "was paused at the export, and pauses are not imported: if it must stay paused, run kubectl distlock pause before you deploy its workloads")
+	for _, id := range pauseIDs(st.exported) {
+		warnings = append(warnings, fmt.Sprintf("was paused at the export, and pauses are not imported: if it must stay paused, run this before you deploy its workloads: "+
+			"kubectl distlock pause -n %s %s --id %s", st.name.Namespace, st.name.Name, id))
 	}
 	if end := cooldownEnd(st.exported); end != "" {
 		warnings = append(warnings, "was in a cooldown at the export, and cooldowns are not imported: if its work must not run again early, deploy its workloads no sooner than "+end)
@@ -67,6 +69,25 @@ func exportWarnings(st step) (warnings []string) {
 			"pass the greatest to kubectl distlock raise --to", st.token))
 	}
 	return warnings
+}
+
+// pauseIDs returns the IDs with which to recreate the pauses of an exported lock. It has a placeholder for each one that pause would reject.
+func pauseIDs(l *v1alpha1.DistLock) (ids []string) {
+	all := slices.Clone(l.Status.Holders)
+	for _, w := range l.Status.Queue {
+		all = append(all, v1alpha1.Hold{Ref: w.Ref})
+	}
+	for _, h := range all {
+		if !protocol.IsPauseHold(h) {
+			continue
+		}
+		id := protocol.PauseID(l.Name, h.Ref.Name)
+		if len(validation.IsDNS1123Label(id)) > 0 {
+			id = "ID"
+		}
+		ids = append(ids, id)
+	}
+	return ids
 }
 
 // cooldownEnd says when the cooldown of an exported lock ends, or returns "" if it has none. Unless the lock has stored when

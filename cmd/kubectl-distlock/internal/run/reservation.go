@@ -30,18 +30,19 @@ const (
 	maxRereadInterval = 10 * time.Second
 )
 
-// withOwnHolds returns the holds that enclose this process, and those that its user has acquired. It returns nil in a
-// pipeline, where the parallel jobs of a matrix can look like one caller, so only the variables from acquire share a hold.
+// withOwnHolds returns the holds that enclose this process, and the reservations that it may share.
 // It fails if it would have to guess which reservation the command is meant for.
 func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) (enclosing.Holds, error) {
-	if claimant.InPipeline() {
-		return nil, nil
-	}
-	own, _ := claimant.OwnHolds(ctx, c, names) // after an error, the request queues as any other
+	own, _ := claimant.HoldsToShare(ctx, c, names) // after an error, the request queues as any other
 	for _, claim := range own {
-		if lockclaim.IsRevoked(claim) {
-			c.Infof("you hold DistLock %q, but it was revoked, so stop its work and run: %s", claim.Spec.LockName, claimant.ReleaseCommand(c, claim))
+		if !lockclaim.IsRevoked(claim) {
+			continue
 		}
+		revoked := cli.ExitWith(cli.ExitLost, "you hold DistLock %q, but it was revoked, so stop its work and run: %s", claim.Spec.LockName, claimant.ReleaseCommand(c, claim))
+		if claimant.IsInEnv(claim) {
+			return nil, revoked
+		}
+		c.Infof("%v", revoked)
 	}
 	outer := enclosing.FromEnv("")
 	if len(own) == 0 || enclosesAll(ctx, c, outer, names) {

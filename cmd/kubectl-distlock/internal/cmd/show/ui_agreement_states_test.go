@@ -290,7 +290,7 @@ func (s *generatedState) stopController(l *generatedLock) {
 
 func (s *generatedState) newPause(l *generatedLock) *v1alpha1.LockClaim {
 	claim := s.newClaim(hostNamespace, protocol.PausePrefix+l.Name, l.Name, time.Hour)
-	pause := protocol.PauseClaim(client.ObjectKeyFromObject(l.DistLock), "upgrade", 0)
+	pause := protocol.PauseClaim(client.ObjectKeyFromObject(l.DistLock), "upgrade", "upgrade")
 	claim.Annotations = pause.Annotations
 	claim.Spec = pause.Spec
 	return claim
