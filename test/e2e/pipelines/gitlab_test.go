@@ -108,12 +108,13 @@ func TestGitLab_ToolStopsGracefully(t *testing.T) {
 	const shell = `trap 'exit 1' TERM; (trap 'exit 1' TERM; eval "$0") </dev/null; exit 0`
 	for executor, launcher := range map[string][]string{
 		"shell":  {"env"},
+		"su":     {"su", "--preserve-environment", "--shell=/bin/sh", `--command=exec "$@"`, "--", "root", "su"}, // as in the runner's package
 		"docker": {"unshare", "--map-root-user", "--pid", "--kill-child", "--mount-proc", "setsid"},
 	} {
 		t.Run(executor, func(t *testing.T) {
 			t.Parallel()
 			if out, err := exec.Command(launcher[0], append(launcher[1:], "true")...).CombinedOutput(); err != nil {
-				t.Skipf("this machine does not allow a PID namespace: %v: %s", err, out)
+				t.Skipf("this machine does not allow %s: %v: %s", launcher[0], err, out)
 			}
 			r := newRunner(t)
 			r.addTool(t)

@@ -11,11 +11,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// stopScript starts a job's script, and terminates it when it has written a process ID to the file pid and that process is
+// stopScript starts a job's script as GitLab's runner does, and terminates it when it has written a process ID to the file pid and that process is
 // running sleep. It returns the script's directory and that process.
 func stopScript(t *testing.T, script string) (stop *JobStop, dir string, sleep processInfo) {
 	t.Helper()
-	cmd := exec.Command("sh", "-c", script)
+	cmd := exec.Command("sh", "-c", `trap 'exit 1' TERM; (eval "$0"); exit 0`, script)
 	cmd.Dir = t.TempDir()
 	fixture.Must(t, cmd.Start())
 	fixture.Until(t, "sleep is running", func() bool {
@@ -26,7 +26,7 @@ func stopScript(t *testing.T, script string) (stop *JobStop, dir string, sleep p
 	stop = PipelineJob{Mark: "TEST_JOB=" + strconv.Itoa(cmd.Process.Pid), Runner: cmd.Process.Pid, IsScript: true}.Terminate()
 	t.Cleanup(func() {
 		stop.Kill()
-		_ = cmd.Wait() // it has died by a signal
+		_ = cmd.Wait() // it has failed
 	})
 	return stop, cmd.Dir, sleep
 }
