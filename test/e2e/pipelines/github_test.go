@@ -280,6 +280,7 @@ func TestGitHub_StoppedStepFails(t *testing.T) {
 		"exits with code 0":      {script: `trap 'sleep 2; exit 0' TERM; ` + work, result: "0"},
 		"overwrites its outputs": {script: `trap 'echo a=b >"$GITHUB_OUTPUT"; exit 0' TERM; ` + work, result: "0"},
 		"has an incomplete line": {script: `trap 'exit 0' TERM; printf a=b | tee -a "$GITHUB_OUTPUT" "$GITHUB_STATE" "$GITHUB_ENV"; ` + work, result: "0"},
+		"has an unclosed value":  {script: `{ echo 'LOG<<end'; ` + work + `; echo end; } >>"$GITHUB_ENV"`, result: "SIGTERM"},
 		"is a JavaScript action": {script: `fs.writeFileSync("start.result", "exit 0"); setTimeout(() => {}, 600_000)`, language: "node", result: "SIGTERM"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -15,6 +15,7 @@ package supervisor
 
 import (
 	"bytes"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,7 +39,7 @@ func failStep(step processInfo) bool {
 // exportFailure lets the steps after a step's failure survive. Call it only when that failure is certain. The step can be
 // ending, but the runner reads GITHUB_ENV first, so it cannot see the variable and miss the line of an earlier failStep.
 func exportFailure(step processInfo) {
-	_ = appendLine(environmentOf(step), "GITHUB_ENV", stoppedVariable+"=true") // after an error, the next step is killed
+	_ = prependLine(environmentOf(step), "GITHUB_ENV", stoppedVariable+"=true") // after an error, the next step is killed
 }
 
 // isOrdinaryStep reports whether a child of the runner is a step that follows no stopped step's failure. The runner's own
@@ -48,12 +49,41 @@ func isOrdinaryStep(p processInfo) bool {
 	return variables["GITHUB_OUTPUT"] != "" && variables[stoppedVariable] == ""
 }
 
-// appendLine appends to the runner's file that one of a step's variables names. It creates no file.
-func appendLine(variables map[string]string, name, line string) error {
+// fileOf returns the path of the runner's file that one of a step's variables names.
+func fileOf(variables map[string]string, name string) string {
 	path := variables[name]
 	if filepath.Dir(path) == "/github/file_commands" { // a container action sees the runner's directory there
-		path = filepath.Join(filepath.Dir(os.Getenv(name)), filepath.Base(path))
+		return filepath.Join(filepath.Dir(os.Getenv(name)), filepath.Base(path))
 	}
+	return path
+}
+
+// prependLine inserts a first line into one of a step's files, where it cannot become part of a value that the step has yet to
+// close. The step can be appending meanwhile. So the file first grows by one atomic append, and only the bytes before that
+// room are moved. It creates no file.
+func prependLine(variables map[string]string, name, line string) error {
+	path := fileOf(variables, name)
+	line += "\n"
+	end, err := appendText(path, strings.Repeat("\n", len(line)))
+	if err != nil {
+		return err
+	}
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }()
+	moved := make([]byte, end-int64(len(line)))
+	if _, err := file.ReadAt(moved, 0); err != nil {
+		return err
+	}
+	_, err = file.WriteAt(append([]byte(line), moved...), 0)
+	return err
+}
+
+// appendLine appends to one of a step's files. It creates no file.
+func appendLine(variables map[string]string, name, line string) error {
+	path := fileOf(variables, name)
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -61,13 +91,21 @@ func appendLine(variables map[string]string, name, line string) error {
 	if len(content) > 0 && !bytes.HasSuffix(content, []byte("\n")) { // not always, because act rejects an empty line
 		line = "\n" + line
 	}
+	_, err = appendText(path, line+"\n")
+	return err
+}
+
+// appendText appends to an existing file with one write, and returns the offset at which the text ends.
+func appendText(path, text string) (end int64, err error) {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer func() { _ = file.Close() }()
-	_, err = file.WriteString(line + "\n")
-	return err
+	if _, err := file.WriteString(text); err != nil {
+		return 0, err
+	}
+	return file.Seek(0, io.SeekCurrent)
 }
 
 // environmentOf returns the variables with which a process has started, or none if they cannot be read.

@@ -31,15 +31,16 @@ fs.writeFileSync("path", "");
 const exported = {};
 
 /**
- * parse reads one of a step's files. It supports only values of one line.
+ * parse reads one of a step's files. Like the runner, it applies the entries in order, and stops at the first invalid one.
  * @param {string} file
  * @param {string} prefix of each name
  * @returns {{values: Record<string, string>, isValid: boolean}}
  */
 function parse(file, prefix = "") {
   const text = fs.readFileSync(file, "utf8");
-  const entry = /^(\w+)(?:=(.*)|<<.+\n(.*)\n.+)$/gm;
-  const entries = [...text.matchAll(entry)].map(([, name, value, document]) => [prefix + name, value ?? document]);
+  const entry = /\n*(\w+)(?:=(.*)|<<(.+)\n([^]*?)\n?^\3)$/gmy;
+  const matches = [...text.matchAll(entry)];
+  const entries = matches.map(([, name, value, , document]) => [prefix + name, value ?? document]);
   return { values: Object.fromEntries(entries), isValid: text.replace(entry, "").trim() === "" };
 }
 
