@@ -13,11 +13,15 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
 	clocktesting "k8s.io/utils/clock/testing"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -278,5 +282,40 @@ func TestPerKey_ControllerCannotManageOtherLocks(t *testing.T) {
 		if !apierrors.IsForbidden(err) || !strings.Contains(err.Error(), "distlock-guard-keys") {
 			t.Errorf("%s: %v", what, err)
 		}
+	}
+}
+
+// A cluster's own policy gives each key a default, on creation and on each update. The key keeps that value and its owner, is
+// granted, and follows its parent.
+func TestPerKey_PolicySetsDefault(t *testing.T) {
+	t.Parallel()
+	env.RequireMutatingPolicies(t, controlPlane.Cluster)
+	ns := namespace(t)
+	const manifests = `
+{apiVersion: admissionregistration.k8s.io/v1, kind: MutatingAdmissionPolicy, metadata: {name: %[1]s}, spec: {
+  reinvocationPolicy: Never,
+  matchConstraints: {
+    namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}},
+    resourceRules: [{apiGroups: [distlock.dev], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: [distlocks]}]},
+  matchConditions: [{name: is-key, expression: "object.metadata.name.contains('.')"}],
+  mutations: [{patchType: JSONPatch, jsonPatch: {expression: "[JSONPatch{op: 'add', path: '/spec/maxHoldSeconds', value: 86400}]"}}]}}
+---
+{apiVersion: admissionregistration.k8s.io/v1, kind: MutatingAdmissionPolicyBinding, metadata: {name: %[1]s}, spec: {policyName: %[1]s}}`
+	for manifest := range strings.SplitSeq(fmt.Sprintf(manifests, ns), "---") {
+		o := &unstructured.Unstructured{}
+		fixture.Must(t, yaml.Unmarshal([]byte(manifest), o))
+		fixture.Must(t, admin.Create(t.Context(), o))
+	}
+	fixture.Until(t, "the policy is in effect", func() bool {
+		probe := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "probe.1"}}
+		return admin.Create(t.Context(), probe, client.DryRunAll) == nil && probe.Spec.MaxHoldSeconds != nil
+	})
+	startController(t, ns)
+	parent := lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true, Capacity: new(int32(1))})
+	untilClaim(t, claimOn(t, ns, "first", "orders.1", nil), v1alpha1.ReasonGranted)
+	fixture.Must(t, admin.Patch(t.Context(), parent, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"capacity": 2}}`))))
+	untilClaim(t, claimOn(t, ns, "second", "orders.1", nil), v1alpha1.ReasonGranted)
+	if key := getLock(t, ns, "orders.1"); protocol.ParentRef(key) == nil || key.Spec.MaxHoldSeconds == nil {
+		t.Errorf("the key has the owners %+v and the spec %+v", key.OwnerReferences, key.Spec)
 	}
 }
