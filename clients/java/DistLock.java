@@ -57,6 +57,7 @@ public final class DistLock {
       "org\\.reactivestreams\\.Publisher",
       "io\\.reactivex\\.(rxjava\\d+\\.core\\.)?(Observable|Single|Maybe|Completable)Source",
       "io\\.reactivex\\.(rxjava\\d+\\.)?parallel\\.ParallelFlowable",
+      "io\\.smallrye\\.mutiny\\.Uni",
       "rx\\.(Observable|Single|Completable)"));
 
   private static final ThreadLocal<List<Hold>> holds = ThreadLocal.withInitial(List::of); // around this thread, innermost first
@@ -375,7 +376,8 @@ public final class DistLock {
   private static void rejectLazy(String lock, Object result) throws Invalid {
     if (result == null || !isLazy(result.getClass())) return;
     throw new Invalid("callback: returned " + result.getClass().getName() + ", whose work would run after the release: convert it to a future "
-        + "inside the callback, as with Reactor's toFuture() or RxJava's toCompletionStage(), and use callAsync", lock);
+        + "inside the callback, as with Reactor's toFuture(), RxJava's toCompletionStage() or Mutiny's subscribeAsCompletionStage(), "
+        + "and use callAsync", lock);
   }
 
   private static boolean isLazy(Class<?> type) {

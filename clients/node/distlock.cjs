@@ -83,7 +83,7 @@ async function runHolding(lock, { signal, ...options }, work) {
         const held = { token: holder.token, slot: holder.slot, signal: holder.stop.signal, check: () => holder.check() };
         holders.set(held, holder);
         const result = await innermost.run(holder, work, held);
-        rejectObservable(lock, result);
+        rejectLazy(lock, result);
         canceled = Boolean(signal?.aborted);
         await holder.check();
         if (holder.once && canceled)
@@ -97,7 +97,10 @@ async function runHolding(lock, { signal, ...options }, work) {
         await holder.release(succeeded, succeeded && holder.once).finally(() => unwatchExit(holder));
     }
 }
-function rejectObservable(lock, result) {
+function rejectLazy(lock, result) {
+    if (Object(result)[Symbol.toStringTag] === "AsyncGenerator") {
+        throw new Invalid("callback: returned an async generator, whose work would run after the release: iterate it inside the callback, as with for await", lock);
+    }
     const keys = [Reflect.get(Symbol, "observable") ?? "@@observable", "@@observable"];
     if (!keys.some((key) => typeof Object(result)[key] === "function"))
         return;

@@ -32,7 +32,7 @@ export class Unavailable extends LockError {
 }
 /**
  * The request is invalid or not permitted, the lock does not exist, or the caller's own hold blocks the request. The
- * callback has not run, unless the error is that it has returned an Observable.
+ * callback has not run, unless the error is that it has returned an Observable or an async generator.
  */
 export class Invalid extends LockError {
 }

@@ -40,7 +40,7 @@ export class Busy extends LockError {}
 export class Unavailable extends LockError {}
 /**
  * The request is invalid or not permitted, the lock does not exist, or the caller's own hold blocks the request. The
- * callback has not run, unless the error is that it has returned an Observable.
+ * callback has not run, unless the error is that it has returned an Observable or an async generator.
  */
 export class Invalid extends LockError {}
 /** The work named by `once` has already succeeded. The callback has not run. */
@@ -143,7 +143,7 @@ async function runHolding(lock, { signal, ...options }, work) {
     const held = { token: holder.token, slot: holder.slot, signal: holder.stop.signal, check: () => holder.check() };
     holders.set(held, holder);
     const result = await innermost.run(holder, work, held);
-    rejectObservable(lock, result);
+    rejectLazy(lock, result);
     canceled = Boolean(signal?.aborted);
     await holder.check();
     if (holder.once && canceled) throw new NotRecorded("the callback returned after its signal was aborted", lock);
@@ -158,10 +158,14 @@ async function runHolding(lock, { signal, ...options }, work) {
 
 /**
  * An Observable starts its work when it is subscribed to, which would be after the release. Other objects have a method
- * `subscribe` too, so only the interoperability key counts.
+ * `subscribe` too, so only the interoperability key counts. An async generator starts when it is iterated. Other async
+ * iterables, such as streams, can have the results of work that is done.
  * @param {string} lock @param {unknown} result
  */
-function rejectObservable(lock, result) {
+function rejectLazy(lock, result) {
+  if (Object(result)[Symbol.toStringTag] === "AsyncGenerator") {
+    throw new Invalid("callback: returned an async generator, whose work would run after the release: iterate it inside the callback, as with for await", lock);
+  }
   const keys = [Reflect.get(Symbol, "observable") ?? "@@observable", "@@observable"];
   if (!keys.some((key) => typeof Object(result)[key] === "function")) return;
   throw new Invalid("callback: returned an Observable, whose work would run after the release: return lastValueFrom(observable) instead", lock);

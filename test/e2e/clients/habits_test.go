@@ -25,7 +25,7 @@ import * as distlock from "../../../clients/node/distlock.mjs";`
 //
 //nolint:dupword // the programs and their output repeat words
 func TestClients_LanguageHabits(t *testing.T) {
-	classes, compile := javaClasses(t, "testdata/Habits.java", "testdata/reactive/Publisher.java", "testdata/reactive/SingleSource.java")
+	classes, compile := javaClasses(t, "testdata/Habits.java", "testdata/reactive/Publisher.java", "testdata/reactive/SingleSource.java", "testdata/reactive/Uni.java")
 	for _, c := range []struct{ name, program, script, want string }{
 		{name: "DecoratedCoroutine", program: "python3", want: "rejected", script: `
 try:
@@ -245,7 +245,7 @@ print(outcome("ledger", wait=20))`},
 		{name: "LossInTransaction", program: "java", want: "rolled back after Lost"},
 		{name: "UnfinishedFuture", program: "java", want: "after ten seconds: true\nnames callAsync: true\nBusy\ndone"},
 		{name: "InterruptedWaitForFuture", program: "java", want: "interrupted\nBusy\nAlreadyDone\ninterrupted\nBusy\nran\ninterrupted\nBusy\nran"},
-		{name: "LazyResult", program: "java", want: strings.Repeat("Invalid ran\n", 6) + "returned AlreadyDone"},
+		{name: "LazyResult", program: "java", want: strings.Repeat("Invalid ran\n", 7) + "returned AlreadyDone"},
 		{name: "FutureWithOnce", program: "java", want: "CompletionException\nLost\nran\nAlreadyDone"},
 		{name: "CheckedMethods", program: "java", want: "[]"},
 		{name: "CanceledResult", program: "java", want: "Busy\nAlreadyDone"},
@@ -309,6 +309,15 @@ const callbacks = [() => observable("@@observable"), async () => observable("@@o
 for (const [i, callback] of callbacks.entries()) {
   const options = { once: "work-" + i };
   const first = await distlock.hold("ledger", options, callback).then(() => "returned", (error) => error.name + " " + error.message.includes("lastValueFrom"));
+  console.log(first, await distlock.hold("ledger", options, () => "ran").catch((error) => error.name));
+}`},
+		{name: "AsyncGeneratorResult", program: "node", want: strings.Repeat("Invalid true ran\n", 2) + strings.Repeat("returned AlreadyDone\n", 2), script: `
+const { Readable } = await import("node:stream");
+async function* pages() { yield 1; }
+const callbacks = [pages, async () => pages(), () => Readable.from([1]), () => ({ [Symbol.asyncIterator]: pages })];
+for (const [i, callback] of callbacks.entries()) {
+  const options = { once: "work-" + i };
+  const first = await distlock.hold("ledger", options, callback).then(() => "returned", (error) => error.name + " " + error.message.includes("for await"));
   console.log(first, await distlock.hold("ledger", options, () => "ran").catch((error) => error.name));
 }`},
 		{name: "NotANumber", program: "node", want: "Invalid,Invalid,Invalid", script: `

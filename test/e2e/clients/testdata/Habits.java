@@ -102,7 +102,7 @@ public class Habits {
   /** Only a reactive type is rejected, also behind a future, and its work is not recorded. */
   static void lazyResult() throws Exception {
     Flow.Publisher<String> flow = subscriber -> {};
-    List<Object> results = List.of(flow, new Mono() {}, new Single() {}, CompletableFuture.completedFuture(flow));
+    List<Object> results = List.of(flow, new Mono() {}, new Single() {}, new io.smallrye.mutiny.Uni() {}, CompletableFuture.completedFuture(flow));
     for (Object result : results) reportResult(result, defaults.once("work-" + results.indexOf(result)));
     reportResult(flow, defaults);
     var once = defaults.once("async");

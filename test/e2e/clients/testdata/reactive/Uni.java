@@ -1,0 +1,4 @@
+package io.smallrye.mutiny;
+
+/** Has the name of Mutiny's interface for one lazy result. */
+public interface Uni {}
