@@ -11,10 +11,11 @@ import (
 )
 
 // Up applies the pending migrations while holding the named lock. Unlike a goose SessionLocker, Do
-// cancels the context when the lock is lost, which rolls back the current migration's transaction.
+// cancels the context when the lock is lost, which rolls back the current migration's transaction. With
+// this lease, a migration survives an API server outage of a minute.
 func Up(ctx context.Context, locks *lock.Client, name string, migrations *goose.Provider) error {
 	return locks.Do(ctx, name, func(ctx context.Context, _ *lock.Hold) error {
 		_, err := migrations.Up(ctx)
 		return err
-	}, lock.Exclusive(), lock.Wait(10*time.Minute))
+	}, lock.Exclusive(), lock.Wait(10*time.Minute), lock.Lease(2*time.Minute))
 }
