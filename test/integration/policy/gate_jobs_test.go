@@ -74,7 +74,7 @@ func TestGateJobs_Annotated(t *testing.T) {
 	}
 }
 
-// A Job that its author has suspended is held back, and so is a copy of it. Other suspended Jobs are not.
+// A Job that its author has suspended is held back, and so is a copy that is still suspended. Other suspended Jobs are not.
 func TestGateJobs_SuspendedByAuthor(t *testing.T) {
 	const queue = "kueue.x-k8s.io/queue-name"
 	suspended := spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) })
@@ -85,6 +85,13 @@ func TestGateJobs_SuspendedByAuthor(t *testing.T) {
 	heldBack := newJob(cron.Namespace, locked, suspended)
 	heldBack.Name = "held-back"
 	fixture.Must(t, author.Create(t.Context(), heldBack))
+	copyOf := func(mark string, suspend bool) *batchv1.Job {
+		job := exported(heldBack.DeepCopy())
+		job.Annotations[v1alpha1.RejectedAnnotation] = mark
+		job.Spec.Suspend = &suspend
+		return job
+	}
+	const paused = v1alpha1.HeldBackPrefix + "alice: wrong input"
 	const suspendedByAuthor = v1alpha1.HeldBackByManifest
 	for name, c := range map[string]struct {
 		job  *batchv1.Job
@@ -97,6 +104,8 @@ func TestGateJobs_SuspendedByAuthor(t *testing.T) {
 		"with the queue on its pods":    {job: newJob("default", locked, suspended, labelPods(queue, "q"))},
 		"a copy of a waiting Job":       {job: exported(waitingJob(t, cron.Namespace))},
 		"a run of a suspended template": {job: run, want: suspendedByAuthor},
+		"a copy that is not suspended":  {job: copyOf(suspendedByAuthor, false)},
+		"such a copy of a paused Job":   {job: copyOf(paused, false), want: paused},
 		"a copy of a held-back Job":     {job: exported(heldBack), want: suspendedByAuthor},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,9 +1,12 @@
 package policy
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -94,4 +97,51 @@ func TestHeldBack_OutdatedCopyOfResumedJob(t *testing.T) {
 	if job := a.job(t); request.FromJob(job).Rejoins {
 		t.Errorf("the Job has the annotations %v", job.Annotations)
 	}
+}
+
+// Suspending a waiting Job with kubectl patch gets a warning with the command that holds it back. Other patches get none.
+func TestHeldBack_SuspensionOfWaitingJob(t *testing.T) {
+	job := waitingJob(t, newNamespace(t))
+	expectWarning(t, "kubectl distlock pause -n "+job.Namespace+" job/"+job.Name, kubectlPatch(t, job, `{"spec": {"suspend": true}}`))
+	expectWarning(t, "", kubectlPatch(t, job, `{"metadata": {"labels": {"team": "books"}}}`))
+}
+
+func kubectlPatch(t *testing.T, job *batchv1.Job, body string) func(client.Client) error {
+	t.Helper()
+	return func(c client.Client) error {
+		return c.Patch(t.Context(), job.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(body)), client.FieldOwner("kubectl-patch"))
+	}
+}
+
+// A resumed Job can be corrected and given a priority, until it is requeued. Only the controller sets the time of the
+// resume, and a copy does not have it.
+func TestHeldBack_ResumedJob(t *testing.T) {
+	const at, later = "2026-01-01T00:00:00.000000Z", "2026-01-01T00:10:00.000000Z"
+	annotation := func(key, value string) string {
+		return fmt.Sprintf(`{"metadata": {"annotations": {%q: %q}}}`, key, value)
+	}
+	job := waitingJob(t, newNamespace(t))
+	patchAs(t, controller, job, annotation(v1alpha1.QueuedAtAnnotation, at))
+	patchAs(t, controller, job, annotation(v1alpha1.ResumedAtAnnotation, at))
+
+	correction := kubectlPatch(t, job, annotation(v1alpha1.LockAnnotation, "corrected"))(author)
+	if !apierrors.IsInvalid(correction) {
+		t.Errorf("a forced apply would not replace the Job after %v", correction)
+	}
+	forged := annotation(v1alpha1.ResumedAtAnnotation, later)
+	expect(t, kubectlPatch(t, job, forged)(author), "resumed-at]: cannot be changed")
+	expect(t, admin.Status().Patch(t.Context(), job.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(forged))), "resumed-at]: cannot be changed")
+
+	copied := exported(job.DeepCopy())
+	fixture.Must(t, author.Create(t.Context(), copied, client.DryRunAll))
+	if value, found := copied.Annotations[v1alpha1.ResumedAtAnnotation]; found {
+		t.Errorf("the copy was resumed at %s", value)
+	}
+
+	prioritize := kubectlPatch(t, job, annotation(v1alpha1.AheadAnnotation, "10m"))
+	expectWarning(t, "", prioritize)
+	patchAs(t, controller, job, annotation(v1alpha1.QueuedAtAnnotation, later))
+	expectWarning(t, "the change has no effect, because the Job was requeued", prioritize)
+	patchAs(t, controller, job, annotation(v1alpha1.RejectedAnnotation, v1alpha1.HeldBackPrefix+"alice: wrong input"))
+	expectWarning(t, "", prioritize)
 }
