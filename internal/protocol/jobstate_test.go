@@ -21,6 +21,8 @@ func TestJobState_Conclusions(t *testing.T) {
 		"a success without the lock is not recorded":     job{Once: "w", Succeeded: true}.SucceededWork() == "",
 		"a stopped Job can be resumed":                   job{Pods: protocol.StoppedUntilResumed}.CanResume(hold),
 		"a Job that has not stopped is not resumed":      !job{Pods: protocol.MayStartPods}.CanResume(hold),
+		"a held-back Job is not resumed":                 !job{Pods: protocol.StoppedUntilResumed, HeldBack: true}.CanResume(hold),
+		"nor is one that has yet to rejoin":              !job{Pods: protocol.StoppedUntilResumed, Rejoins: true}.CanResume(hold),
 		"a Job is resumed only once for a hold":          !job{Pods: protocol.StoppedUntilResumed, Token: "7"}.CanResume(hold),
 		"a finished Job does not contradict its hold":    !job{Finished: true}.OutOfSync(hold),
 		"a revocation does not change a decided outcome": job{Decided: true}.DefersStop(time.Hour),

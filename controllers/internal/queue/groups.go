@@ -50,16 +50,17 @@ func (s *Index) ContestedGroups(lock types.NamespacedName) (groups [][]Entry) {
 	return groups
 }
 
-// supersedeCandidates returns the members that are unfinished or may be the newest.
+// supersedeCandidates returns the members that are unfinished or may be the newest. A held-back Job may be, because it
+// can have ended since the watch showed it.
 func (l *lockEntries) supersedeCandidates(members sets.Set[types.UID]) (group []Entry) {
 	var latest int64
 	for uid := range members {
-		if e := l.byUID[uid]; !e.Job.Gone {
+		if e := l.byUID[uid]; !e.Job.Gone && e.Job.Seen.Competes() {
 			latest = max(latest, e.Created)
 		}
 	}
 	for uid := range members {
-		if e := l.byUID[uid]; !e.Job.Gone && (e.IsActive() || e.Created == latest) {
+		if e := l.byUID[uid]; !e.Job.Gone && (e.IsActive() || e.Created >= latest) {
 			group = append(group, *e)
 		}
 	}
