@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/printable"
@@ -19,6 +21,7 @@ const (
 	// JobHeldBack is a warning that names a held-back Job.
 	JobHeldBack = "JobHeldBack"
 	// RunsHeldBack names the runs that a CronJob's template has held back. It is a problem if IsHeldBackBacklog, and otherwise a warning.
+	// It is also the problem of a run for which HasPauseStoppedCronJob.
 	RunsHeldBack = "RunsHeldBack"
 )
 
@@ -34,6 +37,34 @@ func HeldBackText(job metav1.Object) string {
 // first one already keeps the CronJob from creating any other.
 func IsHeldBackBacklog(cron *batchv1.CronJob, runs int) bool {
 	return runs >= MinBacklog || cron.Spec.ConcurrencyPolicy == batchv1.ForbidConcurrent
+}
+
+// HasPauseStoppedCronJob reports whether a CronJob has missed a scheduled time, because a person has held back one of its runs
+// since pausedAt.
+func HasPauseStoppedCronJob(cron *batchv1.CronJob, pausedAt, now time.Time) bool {
+	if cron.Spec.ConcurrencyPolicy != batchv1.ForbidConcurrent || ptr.Deref(cron.Spec.Suspend, false) {
+		return false
+	}
+	due := nextRunBy(cron, pausedAt)
+	return !due.IsZero() && !now.Before(due)
+}
+
+// stoppedCronJobs reports the paused runs that have made their CronJobs miss a scheduled time.
+func (u *Usage) stoppedCronJobs(now time.Time) (found []Problem) {
+	for _, j := range u.HeldBack {
+		if u.hasStoppedItsCronJob(j, now) {
+			message := fmt.Sprintf("CronJob %s creates no run, because its concurrencyPolicy is Forbid and %s is %s",
+				workload.CronJobName(j, u.Key.Namespace), u.ObjectName("Job", j), HeldBackText(j))
+			found = append(found, Problem{RunsHeldBack, message, remedy.ResumeJob.Text(j.Namespace, j.Name)})
+		}
+	}
+	return found
+}
+
+func (u *Usage) hasStoppedItsCronJob(j *batchv1.Job, now time.Time) bool {
+	return workload.IsPausedRun(j) && slices.ContainsFunc(u.CronJobs, func(cron *batchv1.CronJob) bool {
+		return metav1.IsControlledBy(j, cron) && HasPauseStoppedCronJob(cron, workload.MarkedAt(j), now)
+	})
 }
 
 // heldBackRuns reports the runs that templates have held back, either where they are a backlog or where they are not.
@@ -58,7 +89,7 @@ func (u *Usage) heldBackRuns(backlog bool) (found []Problem) {
 	return found
 }
 
-// heldBackWarnings names the held-back Jobs of a lock, except for the runs that are among its problems.
+// heldBackWarnings names the held-back Jobs of a lock, except for a template's runs that are among its problems.
 func (u *Usage) heldBackWarnings() []Problem {
 	found := u.heldBackRuns(false)
 	jobs := slices.DeleteFunc(slices.Clone(u.HeldBack), workload.IsHeldBackRun)

@@ -152,7 +152,7 @@ func (u *Usage) requests() (all []protocol.Request) {
 		}
 	}
 	for _, j := range u.Jobs {
-		if workload.IsWaiting(j) && !workload.StateOf(j).Decided {
+		if workload.IsWaiting(j) && !workload.StateOf(j).Decided && !workload.IsHeldBack(j) {
 			r := protocol.JobRequest(spec, j)
 			r.Move = protocol.Move{To: movedTo[protocol.CronJobKey(j)], Created: j.CreationTimestamp.Unix()}
 			all = append(all, r)

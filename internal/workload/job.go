@@ -25,16 +25,6 @@ func IsActive(j *batchv1.Job) bool { return j.DeletionTimestamp == nil && FinalC
 // IsWaiting reports whether a Job is active and suspended.
 func IsWaiting(j *batchv1.Job) bool { return IsActive(j) && ptr.Deref(j.Spec.Suspend, false) }
 
-// IsHeldBack reports whether a Job is held back, and would otherwise continue. Its pods may still be terminating.
-func IsHeldBack(j *batchv1.Job) bool {
-	return IsActive(j) && Decision(j) == nil && request.FromJob(j).HeldBack
-}
-
-// IsHeldBackRun reports whether a Job is a scheduled run that its CronJob's template holds back. Nobody may know of it.
-func IsHeldBackRun(j *batchv1.Job) bool {
-	return j.Annotations[v1alpha1.RejectedAnnotation] == v1alpha1.HeldBackByManifest && request.IsScheduledRun(j) && IsHeldBack(j)
-}
-
 // RevokedJobOf returns what a Job and its lock determine about the Job's restart after a revocation.
 func RevokedJobOf(j *batchv1.Job, spec v1alpha1.DistLockSpec) protocol.RevokedJob {
 	hasNoRetries := j.Spec.BackoffLimit != nil && *j.Spec.BackoffLimit == 0

@@ -92,6 +92,7 @@ func EntryOfJob(job *batchv1.Job) queue.Entry {
 		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r), CollectionDelay: protocol.CollectionDelay(r),
 		CronJob: shared(protocol.CronJobKey(job)), YieldedAt: protocol.YieldedAt(r), InBacklog: workload.IsInBacklog(job),
 		PodSpec: shared(workload.PodSpecDigest(job)), ExceededMaxHold: workload.ExceededMaxHold(job), HeldBackRunOf: heldBackRunOf(job),
+		PausedAt: pausedAt(job),
 	}
 }
 
@@ -103,10 +104,18 @@ func IsDue(job *batchv1.Job, now time.Time) bool {
 
 // heldBackRunOf returns queue.Entry.HeldBackRunOf.
 func heldBackRunOf(job *batchv1.Job) string {
-	if !workload.IsHeldBackRun(job) {
+	if !workload.IsHeldBackRun(job) && !workload.IsPausedRun(job) {
 		return ""
 	}
 	return shared(request.CronJobOf(job).Name)
+}
+
+// pausedAt returns queue.Entry.PausedAt.
+func pausedAt(job *batchv1.Job) int64 {
+	if !workload.IsPausedRun(job) {
+		return 0
+	}
+	return workload.MarkedAt(job).Unix()
 }
 
 // deadlineOf returns when a request stops waiting. The zero time means never.

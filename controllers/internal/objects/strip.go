@@ -62,7 +62,7 @@ var (
 		v1alpha1.RejectedAnnotation, v1alpha1.RetryInterruptedAnnotation, v1alpha1.BypassesKueueAnnotation, v1alpha1.WaitingAnnotation,
 		v1alpha1.YieldedAnnotation, v1alpha1.FirstGrantedAnnotation, v1alpha1.OutdatedAnnotation, v1alpha1.LostPodAnnotation,
 		v1alpha1.YieldCauseAnnotation, v1alpha1.EarlierPodsAnnotation, v1alpha1.MaxHoldAnnotation, v1alpha1.HelmHookAnnotation,
-		batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
+		v1alpha1.ResumedAtAnnotation, batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
 	cronJobAnnotations  = []string{v1alpha1.LockAnnotation, v1alpha1.OnceAnnotation, v1alpha1.IfDoneAnnotation}
 	templateAnnotations = []string{v1alpha1.TokenAnnotation, v1alpha1.LockAnnotation}
 	claimAnnotations    = []string{
@@ -124,7 +124,7 @@ func (s *stripper) job(job *batchv1.Job) {
 		}},
 	}
 	if s.keepValues {
-		job.ObjectMeta = s.metadata(job, jobAnnotations)
+		job.ObjectMeta = s.jobMetadata(job)
 		return
 	}
 	status := &job.Status
@@ -148,7 +148,16 @@ func (s *stripper) job(job *batchv1.Job) {
 		c.Reason = shared(s.text(c.Reason, maxUID))
 		c.Message = shared(s.text(c.Message, maxText))
 	}
-	job.ObjectMeta = s.metadata(job, jobAnnotations)
+	job.ObjectMeta = s.jobMetadata(job)
+}
+
+// jobMetadata is metadata, but keeps the time of a run's pause.
+func (s *stripper) jobMetadata(job *batchv1.Job) metav1.ObjectMeta {
+	m := s.metadata(job, jobAnnotations)
+	if workload.IsPausedRun(job) {
+		m.ManagedFields = workload.MarkWrittenAt(workload.MarkedAt(job))
+	}
+	return m
 }
 
 // trimUncountedPods shortens the lists of uncounted pods, and keeps the total of successes.
@@ -174,7 +183,10 @@ func decisiveConditions(job *batchv1.Job) (kept []batchv1.JobCondition) {
 
 func (s *stripper) cronJob(cron *batchv1.CronJob) {
 	ofRuns := s.annotations(cron.Spec.JobTemplate.Annotations, cronJobAnnotations)
-	cron.Spec = batchv1.CronJobSpec{Suspend: cron.Spec.Suspend, ConcurrencyPolicy: shared(cron.Spec.ConcurrencyPolicy)}
+	cron.Spec = batchv1.CronJobSpec{
+		Suspend: cron.Spec.Suspend, ConcurrencyPolicy: shared(cron.Spec.ConcurrencyPolicy),
+		Schedule: shared(s.text(cron.Spec.Schedule, maxText)), TimeZone: cron.Spec.TimeZone,
+	}
 	cron.Spec.JobTemplate.Annotations = ofRuns
 	cron.Status = batchv1.CronJobStatus{}
 	cron.ObjectMeta = s.metadata(cron, cronJobAnnotations)

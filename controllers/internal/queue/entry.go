@@ -60,8 +60,10 @@ type Entry struct {
 	PodSpec string
 	// InBacklog is workload.IsInBacklog.
 	InBacklog bool
-	// HeldBackRunOf is the name of the Job's CronJob if workload.IsHeldBackRun, and otherwise empty.
+	// HeldBackRunOf is the name of the Job's CronJob if workload.IsHeldBackRun or IsPausedRun, and otherwise empty.
 	HeldBackRunOf string
+	// PausedAt is workload.MarkedAt in Unix seconds if workload.IsPausedRun, and otherwise zero.
+	PausedAt int64
 	// ExceededMaxHold is workload.ExceededMaxHold, in seconds.
 	ExceededMaxHold int32
 

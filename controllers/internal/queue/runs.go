@@ -144,18 +144,19 @@ func (l *lockEntries) noteHeldBack(e *Entry) {
 	}
 }
 
-// HeldBackRuns returns, for each CronJob, how many of its runs for a lock its template holds back.
-func (s *Index) HeldBackRuns(lock types.NamespacedName) map[types.NamespacedName]int {
+// HeldBackRuns returns, for each CronJob, the Entry.PausedAt of its held-back runs for a lock.
+func (s *Index) HeldBackRuns(lock types.NamespacedName) map[types.NamespacedName][]int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.locks[lock]
 	if l == nil || len(l.heldBack) == 0 {
 		return nil
 	}
-	runs := map[types.NamespacedName]int{}
+	runs := map[types.NamespacedName][]int64{}
 	for uid := range l.heldBack {
 		e := l.byUID[uid]
-		runs[types.NamespacedName{Namespace: cmp.Or(e.Namespace, lock.Namespace), Name: e.HeldBackRunOf}]++
+		cronJob := types.NamespacedName{Namespace: cmp.Or(e.Namespace, lock.Namespace), Name: e.HeldBackRunOf}
+		runs[cronJob] = append(runs[cronJob], e.PausedAt)
 	}
 	return runs
 }

@@ -91,16 +91,29 @@ func (d *decision) awaitsHubResponse() bool {
 	})
 }
 
-// hasHeldBackBacklog reports whether the runs that a CronJob's template holds back need an alert. No change of a CronJob
+// hasHeldBackBacklog reports whether a CronJob's held-back runs need an alert. No change of a CronJob
 // enqueues a lock, so it also schedules another check.
 func (r *Reconciler) hasHeldBackBacklog(ctx context.Context, d *decision) bool {
 	for name, runs := range r.replica.Index.HeldBackRuns(d.Key) {
 		d.recheckAfter(cronJobPollInterval)
 		var cron batchv1.CronJob
 		err := r.cluster.Client.Get(ctx, name, &cron, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
-		if err == nil && diagnosis.IsHeldBackBacklog(&cron, runs) {
+		if err == nil && r.needAlert(ctx, &cron, runs) {
 			return true
 		}
 	}
 	return false
+}
+
+// needAlert judges the held-back runs of one CronJob, given the queue.Entry.PausedAt of each.
+func (r *Reconciler) needAlert(ctx context.Context, cron *batchv1.CronJob, runs []int64) bool {
+	byTemplate := 0
+	for _, pausedAt := range runs {
+		if pausedAt == 0 {
+			byTemplate++
+		} else if diagnosis.HasPauseStoppedCronJob(cron, time.Unix(pausedAt, 0), estimateServerTime(ctx, r.server)) {
+			return true
+		}
+	}
+	return byTemplate > 0 && diagnosis.IsHeldBackBacklog(cron, byTemplate)
 }

@@ -5,11 +5,9 @@ import (
 	"slices"
 	"strings"
 	"time"
-	_ "time/tzdata" // for spec.timeZone on systems without a zone database, such as Windows
 
 	"github.com/robfig/cron/v3"
 	batchv1 "k8s.io/api/batch/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
@@ -80,14 +78,12 @@ func lastLockEdit(c *batchv1.CronJob) (last time.Time) {
 	return last
 }
 
-// scheduleOf parses a schedule as the CronJob controller does, and assumes that its time zone is UTC. It returns nil for
-// @every, which has no fixed times, and for a schedule that names a time zone itself.
+// scheduleOf returns the fixed times of a CronJob. It returns nil for @every, and for a schedule that names a time zone itself.
 func scheduleOf(c *batchv1.CronJob) *cron.SpecSchedule {
 	if strings.Contains(c.Spec.Schedule, "TZ") {
 		return nil
 	}
-	parsed, _ := cron.ParseStandard("TZ=" + ptr.Deref(c.Spec.TimeZone, "UTC") + " " + c.Spec.Schedule) // nil after an error
-	schedule, _ := parsed.(*cron.SpecSchedule)
+	schedule, _ := diagnosis.ScheduleOf(c).(*cron.SpecSchedule)
 	return schedule
 }
 
