@@ -113,15 +113,20 @@ func (w *jobWriter) restoreStartTimes(ctx context.Context, d *decision) error {
 	return errors.Join(errs...)
 }
 
-// moveToEnd returns the operation that queues a Job behind every waiter. Its time is on the API server's clock, like
-// the times of those waiters and the end of a wait-timeout.
+// moveToEnd returns the operation that queues a Job behind every waiter.
 func (w *jobWriter) moveToEnd(ctx context.Context, lock types.NamespacedName) objects.PatchOp {
+	return objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, w.endOfQueue(ctx, lock))
+}
+
+// endOfQueue returns a position behind every waiter. It is on the API server's clock, like the times of those waiters and the
+// end of a wait-timeout. The queue is ordered by the second. The fraction keeps a later position from repeating this one.
+func (w *jobWriter) endOfQueue(ctx context.Context, lock types.NamespacedName) string {
 	end := estimateServerTime(ctx, w.server)
 	last := w.index.LatestSince(lock)
 	if end.Unix() <= last.Unix() {
-		end = last.Add(time.Second) // the queue is ordered by the second
+		end = time.Unix(last.Unix()+1, int64(end.Nanosecond()))
 	}
-	return objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, end.UTC().Format(metav1.RFC3339Micro))
+	return end.UTC().Format(metav1.RFC3339Micro)
 }
 
 // markMaxHold returns the operations that record in a Job that its hold has exceeded the lock's limit, if it has.

@@ -75,7 +75,8 @@ func waits(j *batchv1.Job, l *v1alpha1.DistLock) bool {
 	ending := slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool {
 		return c.Type == batchv1.JobSuccessCriteriaMet || c.Type == batchv1.JobFailureTarget
 	})
-	if ending || EndOf(j) != nil || mayLeave(j, l) {
+	_, isHeldBack := j.Annotations[v1alpha1.RejectedAnnotation]
+	if ending || isHeldBack || EndOf(j) != nil || mayLeave(j, l) {
 		return false
 	}
 	return !exceedsCapacity(j, l) && !holdsFor(l, j.UID)
@@ -99,11 +100,16 @@ func (w *checker) updateDropped(l *v1alpha1.DistLock) {
 
 // joined returns the second in which a Job joined the queue, adjusted for distlock.dev/ahead.
 func joined(j *batchv1.Job) time.Time {
-	if t, err := time.Parse(metav1.RFC3339Micro, j.Annotations[v1alpha1.QueuedAtAnnotation]); err == nil {
-		return t.Truncate(time.Second)
-	}
 	ahead, _ := time.ParseDuration(j.Annotations[v1alpha1.AheadAnnotation])
-	return j.CreationTimestamp.Add(-ahead)
+	queuedAt := j.Annotations[v1alpha1.QueuedAtAnnotation]
+	t, err := time.Parse(metav1.RFC3339Micro, queuedAt)
+	switch {
+	case err != nil:
+		return j.CreationTimestamp.Add(-ahead)
+	case queuedAt == j.Annotations[v1alpha1.ResumedAtAnnotation]:
+		return t.Truncate(time.Second).Add(-ahead)
+	}
+	return t.Truncate(time.Second)
 }
 
 // mayInherit reports whether the Job of a hold may have taken the position of another Job of its group.

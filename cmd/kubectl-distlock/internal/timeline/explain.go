@@ -86,6 +86,9 @@ func (t Timeline) explain(found, called int) (part Timeline) {
 	}
 	part.Notes = slices.DeleteFunc(slices.Clone(t.Notes), func(n Note) bool { return n.Time.Before(from) || n.Time.After(part.To) })
 	part.Answer = t.Sentence(late) + ". " + late.explainDelay(t.To, t.describeWait(period{start: from, end: until}, blockers)+t.pausesBetween(from, until))
+	if t.resumed[late.Holder] {
+		part.Answer += " Before it joined the queue, it was held back."
+	}
 	if revoked := t.revocationsBefore(found); revoked > 0 {
 		part.Answer += fmt.Sprintf(" Revoked earlier holds: %d.", revoked)
 	}

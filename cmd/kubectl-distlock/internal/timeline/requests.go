@@ -69,6 +69,17 @@ func (b *builder) addJob(j *batchv1.Job) {
 	e.FinishedAt = timeOf(diagnosis.FinishedLongBefore(j, e.end(b.now)))
 }
 
+// resumedJobs returns Timeline.resumed.
+func (b *builder) resumedJobs() map[string]bool {
+	resumed := map[string]bool{}
+	for _, j := range b.Jobs {
+		if request.FromJob(j).WaitsSinceResume() {
+			resumed[b.ObjectName("Job", j)] = true
+		}
+	}
+	return resumed
+}
+
 // addUnguarded adds the Jobs that ran without passing the gate.
 func (b *builder) addUnguarded() {
 	for _, j := range b.Unguarded {

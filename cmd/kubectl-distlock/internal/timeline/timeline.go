@@ -30,6 +30,8 @@ type Timeline struct {
 	cooldowns []period
 	// whyUnknown is a clause that says why Entries can lack holders even outside a gap, or empty.
 	whyUnknown string
+	// resumed has the Entry.Holder of each Job whose last wait began when it was resumed after being held back.
+	resumed map[string]bool
 }
 
 // Entry is a hold, a wait, several merged holds, runs of a CronJob that ended without the lock, or a gap in the record.
