@@ -22,6 +22,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // Collector implements the metrics in docs/reference/metrics.md without sending any request. It counts
@@ -47,7 +49,7 @@ type Collector struct {
 	locks        map[types.NamespacedName]*lockStats
 	series       seriesIndex
 	namespaces   map[string]int                     // their locks
-	since        map[types.UID]time.Time            // when a Job or claim was first seen to wait
+	requests     map[types.UID]*requestStats        // the Jobs and claims, unless they are held back
 	problems     map[budget]map[problem]int         // the values of the series
 	guests       map[lockProblem][]string           // the namespaces of the last setForGuests
 	onlyGuests   map[types.NamespacedName]bool      // see SetOnlyGuests
@@ -78,7 +80,7 @@ func New(clk clock.PassiveClock, leads func() bool) *Collector {
 		locks:           map[types.NamespacedName]*lockStats{},
 		series:          seriesIndex{byLabel: map[types.NamespacedName]*series{}, namedKeys: map[types.NamespacedName]int{}},
 		namespaces:      map[string]int{},
-		since:           map[types.UID]time.Time{},
+		requests:        map[types.UID]*requestStats{},
 		problems:        map[budget]map[problem]int{},
 		guests:          map[lockProblem][]string{},
 		onlyGuests:      map[types.NamespacedName]bool{},
@@ -98,20 +100,10 @@ func (m *Collector) SetMissingPolicies(n int) {
 
 // Watch updates the metrics from the manager's informers.
 func (m *Collector) Watch(ctx context.Context, mgr ctrl.Manager) error {
-	arrivals := toolscache.ResourceEventHandlerDetailedFuncs{
-		AddFunc: func(obj any, atStart bool) { m.objectAdded(obj.(client.Object), atStart) },
-		UpdateFunc: func(old, obj any) {
-			if before, now := old.(client.Object), obj.(client.Object); before.GetUID() != now.GetUID() {
-				m.objectDeleted(before)
-				m.objectAdded(now, false)
-			}
-		},
-		DeleteFunc: func(obj any) { onDelete(obj, m.objectDeleted) },
-	}
 	for _, w := range []struct {
 		obj     client.Object
 		handler toolscache.ResourceEventHandler
-	}{{&v1alpha1.DistLock{}, m.OnLocks()}, {&v1alpha1.LockClaim{}, arrivals}, {&batchv1.Job{}, arrivals}} {
+	}{{&v1alpha1.DistLock{}, m.OnLocks()}, {&v1alpha1.LockClaim{}, m.OnRequests()}, {&batchv1.Job{}, m.OnRequests()}} {
 		informer, err := mgr.GetCache().GetInformer(ctx, w.obj, cache.BlockUntilSynced(false))
 		if err != nil {
 			return fmt.Errorf("watching %T for the metrics: %w", w.obj, err)
@@ -132,6 +124,29 @@ func (m *Collector) OnLocks() toolscache.ResourceEventHandler {
 	}
 }
 
+// OnRequests returns the handler for Job and LockClaim events, which Watch registers.
+func (m *Collector) OnRequests() toolscache.ResourceEventHandler {
+	return toolscache.ResourceEventHandlerDetailedFuncs{
+		AddFunc: func(obj any, atStart bool) { m.objectAdded(obj.(client.Object), atStart) },
+		UpdateFunc: func(old, obj any) {
+			before, now := old.(client.Object), obj.(client.Object)
+			switch {
+			case before.GetUID() != now.GetUID():
+				m.objectDeleted(before)
+				m.objectAdded(now, false)
+			case isPostponed(before) || isPostponed(now): // its wait begins anew when the mark is gone
+				m.objectAdded(now, false)
+			}
+		},
+		DeleteFunc: func(obj any) { onDelete(obj, m.objectDeleted) },
+	}
+}
+
+func isPostponed(o client.Object) bool {
+	job, isJob := o.(*batchv1.Job)
+	return isJob && workload.StateOf(job).IsPostponed()
+}
+
 func onDelete(obj any, do func(client.Object)) {
 	if unknown, ok := obj.(toolscache.DeletedFinalStateUnknown); ok {
 		obj = unknown.Obj
@@ -142,10 +157,14 @@ func onDelete(obj any, do func(client.Object)) {
 }
 
 // objectAdded records the arrival of a Job or claim. One that predates this process has waited since it was created or
-// requeued.
+// requeued. A held-back Job is not waiting.
 func (m *Collector) objectAdded(o client.Object, atStart bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if job, isJob := o.(*batchv1.Job); isJob && request.FromJob(job).HeldBack {
+		delete(m.requests, o.GetUID())
+		return
+	}
 	since := m.clock.Now()
 	if claim, isClaim := o.(*v1alpha1.LockClaim); isClaim {
 		since = since.Add(-lockclaim.Waited(claim))
@@ -153,13 +172,13 @@ func (m *Collector) objectAdded(o client.Object, atStart bool) {
 	if atStart {
 		since = WaitsSince(o)
 	}
-	m.since[o.GetUID()] = since
+	m.requests[o.GetUID()] = &requestStats{since: since, locks: severalLocksOf(o)}
 }
 
 func (m *Collector) objectDeleted(o client.Object) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.since, o.GetUID())
+	delete(m.requests, o.GetUID())
 	delete(m.countedJobs, o.GetUID())
 }
 
