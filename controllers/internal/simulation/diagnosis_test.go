@@ -26,7 +26,7 @@ import (
 var healthyFeatures = sets.New(
 	"capacity", "slots", "minHold", "lockDelay", "perKey", "hub", "lostAfter", "multi-lock", "mode", "once", "tick", "ahead", "skip", "timeout",
 	"guest", "long-queue", "long-work", "small-limits", "supersede", "cancel", "minToken", "lease", "renew", "before-1.36", "raise", "maintenance",
-	"startup",
+	"startup", "hold-back", "suspended",
 )
 
 // blockingFeatures can block a request for good.
@@ -74,27 +74,25 @@ func TestDiagnosis_HealthyRun(t *testing.T) {
 	}
 }
 
-// checkHealthy fails if doctor reports a problem. After a deletion, doctor waits for the controller, which cannot run during
+// checkHealthy fails if doctor reports a problem. Doctor waits for the controller to remove an orphan, but the controller cannot run during
 // a simulated command. With mayRepeat, such a report therefore counts only if it is still there a second later.
 func (o *observer) checkHealthy(mayRepeat bool) {
 	w := o.cluster.world
 	problems, _ := o.doctor()
-	problems = slices.DeleteFunc(problems, isAboutPausedParent)
 	if len(problems) == 0 {
 		return
 	}
-	if mayRepeat && len(problems) == 1 && problems[0].Reason == diagnosis.ControllerStalled {
+	if mayRepeat && len(problems) == 1 && isAboutOrphan(problems[0]) {
 		w.after(time.Second, nil, func() { o.checkHealthy(false) })
 		return
 	}
 	w.failf("doctor reports in %s: %v", o.cluster.name, problems)
 }
 
-// isAboutPausedParent reports whether a problem is the correct report of a parent's pause. The generator creates such a
-// pause, although the plugin refuses to.
-func isAboutPausedParent(p diagnosis.Problem) bool {
-	text := p.String()
-	return strings.HasPrefix(text, "LockClaim/"+protocol.PausePrefix) && strings.Contains(text, "it has spec.perKey")
+// isAboutOrphan reports whether a problem blames the controller for a hold or waiter whose Job or claim is gone.
+func isAboutOrphan(p diagnosis.Problem) bool {
+	mentions := func(ref *v1alpha1.ObjectRef) bool { return strings.HasSuffix(p.Message, diagnosis.OrphanText(ref)) }
+	return p.Reason == diagnosis.ControllerStalled && (mentions(protocol.JobRef("", "")) || mentions(protocol.ClaimRef("", "")))
 }
 
 // A request that waits at the limit of holders is told so, and doctor warns. One that lacks permits is not.

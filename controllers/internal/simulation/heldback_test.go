@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -48,7 +50,7 @@ func TestHeldBack_Waiter(t *testing.T) {
 	t.Parallel()
 	forHeldBackSetups(t, func(w *world, locks string) {
 		w.local.start(request{kind: claim, locks: "a", duration: 20 * time.Second})
-		postponed := w.local.submit(request{kind: job, locks: locks, timeout: 1200, ahead: 600})
+		postponed := w.local.submit(request{kind: job, locks: locks, timeout: 1200})
 		w.runFor(3 * time.Second)
 		postponed.holdBack()
 		w.local.complete(request{kind: job, locks: locks})
@@ -239,30 +241,231 @@ func TestHeldBack_RunsAreBacklog(t *testing.T) {
 			s.lock(spec{}, "a")
 			s.local.start(request{kind: claim, locks: "a", duration: 2 * time.Minute})
 			cron := s.local.editCronJob(s.local.createCronJob("nightly", "a"), func(c *batchv1.CronJobSpec) { c.ConcurrencyPolicy = policy })
-			alerts := func() bool {
-				problems, _ := s.user.doctor()
-				inMetrics := s.local.scrape()[`distlock_lock_problem{lock="a",namespace="app",reason="Backlog"}`] == 1
-				if inMetrics != (len(problems) > 0) {
-					s.failf("the metric says %t, but doctor reports %v", inMetrics, problems)
-				}
-				return inMetrics
-			}
 			var runs []*request
 			for range threshold {
-				s.within(0, "there is no alert yet", func() bool { return !alerts() })
+				s.within(0, "there is no alert yet", func() bool { return !s.alertsOnBacklog() })
 				run := s.local.submit(request{kind: job, locks: "a", cronJob: cron})
 				run.mark(v1alpha1.HeldBackByManifest)
 				runs = append(runs, run)
 				s.runFor(2 * time.Second)
 			}
-			s.within(0, "the runs raise an alert", alerts)
+			s.within(0, "the runs raise an alert", s.alertsOnBacklog)
 			s.follow(remedy.ClearHeldBackRuns, func([]string) {
 				for _, run := range runs {
 					run.resume()
 				}
 			})
 			s.runFor(5 * time.Minute)
-			s.within(0, "the runs have succeeded", func() bool { return !alerts() && !workload.IsActive(runs[0].storedJob()) })
+			s.within(0, "the runs have succeeded", func() bool { return !s.alertsOnBacklog() && !workload.IsActive(runs[0].storedJob()) })
 		})
 	}
+}
+
+// A held-back waiter leaves the hub's queue while another request is still holding the lock.
+func TestHeldBack_LeavesQueueOfHub(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		withHub(w)
+		w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Minute})
+		postponed := w.local.submit(request{kind: job, locks: "a"})
+		w.within(time.Minute, "the Job waits at the hub", func() bool { return w.hub.lock("a").Status.Waiting == 1 })
+		postponed.holdBack()
+		w.within(time.Minute, "the Job has left the hub's queue", func() bool { return w.hub.lock("a").Status.Waiting == 0 })
+		postponed.resume()
+	})
+}
+
+// A held-back Job whose hold was removed keeps the next Job waiting until it has stopped.
+func TestHeldBack_RunningWithoutHold(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		withMutex(w)
+		running := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Minute})
+		w.local.crashControllers()
+		running.holdBack()
+		running.runs[0].lostLock = true
+		w.local.removeHolds("a")
+		next := w.local.submit(request{kind: job, locks: "a"})
+		w.local.startControllers()
+		w.within(2*time.Minute, "the next Job starts", next.started)
+		w.within(0, "the held-back Job has stopped", func() bool { return !running.isRunning() })
+		running.resume()
+	})
+}
+
+// A resumed Job has its priority, also one that it gets afterwards. A revocation still sends it to the end.
+func TestHeldBack_ResumedJobHasPriority(t *testing.T) {
+	t.Parallel()
+	for _, setUp := range []func(*world){withMutex, withHub} {
+		scenario(t, func(w *world) {
+			setUp(w)
+			w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
+			urgent := w.local.submit(request{kind: job, locks: "a", ahead: pick[int32](w, 0, 600), suspended: true, duration: time.Minute, jobShape: withRetry})
+			routine := w.local.submit(request{kind: job, locks: "a"})
+			w.runFor(10 * time.Second)
+			urgent.resume()
+			w.runFor(10 * time.Second)
+			urgent.editJob(func(j *batchv1.Job) { j.Annotations[v1alpha1.AheadAnnotation] = "600s" })
+			w.within(2*time.Minute, "the urgent Job starts first", func() bool { return urgent.started() && !routine.started() })
+			w.local.revoke("a")
+			w.within(2*time.Minute, "the routine Job precedes the restart", func() bool { return routine.started() && len(urgent.runs) == 1 })
+		})
+	}
+}
+
+// A Job that is held back just as it succeeds still supersedes the older ones.
+func TestHeldBack_FinishedJobSupersedes(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		withMutex(w)
+		older := w.local.submit(request{kind: job, locks: "a", group: "web", suspended: true})
+		w.runFor(2 * time.Second)
+		newer := w.local.start(request{kind: job, locks: "a", group: "web", jobShape: jobShape{sidecarStop: 10 * time.Second}})
+		w.runFor(5 * time.Second)
+		newer.holdBack()
+		w.within(time.Minute, "the newer Job succeeds", func() bool { return newer.outcome == succeeded })
+		older.resume()
+		w.expectRuns(newer)
+	})
+}
+
+// Holding back does not change which of two Jobs from the same second is the newer one.
+func TestHeldBack_OrderWithinSecond(t *testing.T) {
+	t.Parallel()
+	for _, heldBack := range []int{0, 1} {
+		scenario(t, func(w *world) {
+			withMutex(w)
+			var jobs []*request
+			for i := range 2 {
+				jobs = append(jobs, w.local.submit(request{kind: job, locks: "a", group: "web", suspended: i == heldBack}))
+			}
+			w.within(time.Minute, "the other Job ends", jobs[1-heldBack].ended)
+			jobs[heldBack].resume()
+			w.expectRuns(jobs[1-heldBack:]...)
+		})
+	}
+}
+
+// A newer Job that stays held back does not hide a finished one from an older waiter.
+func TestHeldBack_NewestOfThree(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		withMutex(w)
+		var jobs []*request
+		for _, suspended := range []bool{true, false, true} {
+			jobs = append(jobs, w.local.submit(request{kind: job, locks: "a", group: "web", suspended: suspended}))
+			w.runFor(10 * time.Second)
+		}
+		jobs[0].resume()
+		w.within(time.Minute, "the oldest Job is superseded", jobs[0].wasSuperseded)
+		jobs[2].resume()
+	})
+}
+
+// A resumed Job inherits the position of the waiter that it supersedes, but its wait and its timeout begin at the resume.
+func TestHeldBack_InheritsOnlyPosition(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		withMutex(w)
+		w.local.logWaits()
+		histories := &sharedStore{objects: store{}}
+		w.local.recordHistory(histories)
+		holder := w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Minute})
+		w.local.submit(deploy())
+		w.runFor(5 * time.Second)
+		backup := w.local.submit(request{kind: job, locks: "a"})
+		newer := w.local.submit(request{kind: job, locks: "a", group: "deploy", timeout: 120, suspended: true})
+		w.runFor(9 * time.Minute)
+		newer.resume()
+		w.expectRuns(holder, newer, backup)
+		w.local.waits.checkHistory(histories)
+		w.local.waits.checkMetric()
+		w.local.apply(change{object: w.storedHistory(histories)})
+		for r, wasHeldBack := range map[*request]bool{newer: true, backup: false} {
+			past := must((&observer{cluster: w.local}).inspector().ExplainPast(w.ctx, r.storedJob(), lockKey("a"), time.Hour))
+			if strings.Contains(past.Part.Answer, "held back") != wasHeldBack {
+				w.failf("the answer for %s is: %s", r.name, past.Part.Answer)
+			}
+		}
+	})
+}
+
+// A paused run alerts once its CronJob has missed a scheduled time for it, also after a restart of the controller.
+func TestHeldBack_PausedRunStopsCronJob(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		edit  func(*batchv1.CronJobSpec)
+		after time.Duration // from a pause at 20 minutes past the hour; zero for never
+	}{
+		"known zone":   {edit: func(c *batchv1.CronJobSpec) { c.TimeZone = new("Asia/Kolkata") }, after: 10 * time.Minute},
+		"unknown zone": {edit: func(*batchv1.CronJobSpec) {}, after: time.Hour},
+		"suspended":    {edit: func(c *batchv1.CronJobSpec) { c.Suspend = new(true) }},
+		"concurrent":   {edit: func(c *batchv1.CronJobSpec) { c.ConcurrencyPolicy = batchv1.AllowConcurrent }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withScene(t, func(s *scene) {
+				s.lock(spec{}, "a")
+				cron := s.local.editCronJob(s.local.createCronJob("backup", "a"), func(spec *batchv1.CronJobSpec) {
+					spec.Schedule, spec.ConcurrencyPolicy = "0 * * * *", batchv1.ForbidConcurrent
+					c.edit(spec)
+				})
+				run := s.local.start(request{kind: job, locks: "a", cronJob: cron, scheduledTime: time.Now().Unix(), duration: 2 * time.Hour})
+				s.runFor(time.Until(time.Now().Truncate(time.Hour).Add(80 * time.Minute)))
+				run.holdBack()
+				s.runFor(cmp.Or(c.after, 2*time.Hour) - time.Minute)
+				s.within(0, "there is no alert yet", func() bool { return !s.alertsOnBacklog() })
+				if c.after == 0 {
+					run.deleteJob(false)
+					return
+				}
+				s.local.replaceControllers()
+				s.runFor(2 * time.Minute)
+				s.within(0, "the run raises an alert", s.alertsOnBacklog)
+				s.follow(remedy.ResumeJob, func([]string) { run.resume() })
+				s.runFor(5 * time.Second)
+				s.within(0, "the alert has ended", func() bool { return !s.alertsOnBacklog() })
+				run.deleteJob(false)
+			})
+		})
+	}
+}
+
+// alertsOnBacklog reports whether the lock a has that problem. The metric and doctor must agree.
+func (s *scene) alertsOnBacklog() bool {
+	problems, _ := s.user.doctor()
+	inMetrics := s.local.scrape()[`distlock_lock_problem{lock="a",namespace="app",reason="Backlog"}`] == 1
+	if inMetrics != (len(problems) > 0) {
+		s.failf("the metric says %t, but doctor reports %v", inMetrics, problems)
+	}
+	return inMetrics
+}
+
+// A multi-lock Job does not start if it is held back while the controller is acquiring its locks.
+func TestHeldBack_DuringAcquisition(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		withTwoLocks(w)
+		both := w.local.submit(request{kind: job, locks: "a,b"})
+		w.within(time.Minute, "the Job has its first lock", func() bool { return w.local.holds(both) })
+		both.holdBack()
+		w.staysWaiting(time.Minute, both)
+		w.expectNoRequests()
+		both.resume()
+	})
+}
+
+// doctor blames neither a held-back Job that is still stopping, nor the controller just after a Job was resumed.
+func TestHeldBack_TransitionsAreHealthy(t *testing.T) {
+	t.Parallel()
+	withScene(t, func(s *scene) {
+		s.lock(spec{}, "a")
+		postponed := s.local.submit(request{kind: job, locks: "a", suspended: true})
+		s.user.checkHealthy(false)
+		s.runFor(time.Minute)
+		s.local.crashControllers()
+		postponed.resume()
+		s.user.checkHealthy(false)
+		s.runFor(time.Minute)
+		s.within(0, "doctor reports the controller", func() bool { return s.user.reports(diagnosis.ControllerStalled) })
+	})
 }

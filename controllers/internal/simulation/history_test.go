@@ -21,10 +21,8 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/history"
-	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
-	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // sharedStore is a store for a history.Recorder, whose goroutine runs outside the scheduler. Nothing that it stores affects
@@ -86,18 +84,15 @@ func (c *cluster) recordHistory(histories *sharedStore) (crash func()) {
 	api, locks := &sharedClient{sharedStore: histories}, &sharedClient{sharedStore: &sharedStore{objects: store{}}}
 	recorder := history.New(api, locks, clock.RealClock{}, func() bool { return true })
 	recorder.OnSkips = leader.options.Metrics.SetRunsSkipped
+	leader.options.Metrics.OnHolds = recorder.Observe
 	leader.options.OnGiveUp = recorder.ExpectGiveUp
 	leader.options.OnSkip = recorder.ObserveSkip
 	leader.reconciler = reconciler.New(leader.options)
 	ctx, cancel := context.WithCancel(c.world.ctx)
 	go func() { _ = recorder.Start(ctx) }() // it returns no error
 
-	c.watch(&informer{process: leader.process, kind: "DistLock", handle: func(previous client.Object, ch change) {
+	c.watch(&informer{process: leader.process, kind: "DistLock", handle: func(_ client.Object, ch change) {
 		_ = locks.put(ch.object) // it loses no response
-		before, _ := previous.(*v1alpha1.DistLock)
-		if changes := holdChanges(before, ch.object.(*v1alpha1.DistLock)); len(changes) > 0 {
-			recorder.Observe(before, ch.object.(*v1alpha1.DistLock), changes)
-		}
 	}})
 	jobs, listed := recorder.OnJobs(), c.version
 	c.watch(&informer{process: leader.process, kind: "Job", transform: func(o client.Object) { objects.Strip(o) }, handle: func(before client.Object, ch change) {
@@ -114,26 +109,6 @@ func (c *cluster) recordHistory(histories *sharedStore) (crash func()) {
 		api.crashed.Store(true)
 		cancel()
 	}
-}
-
-// holdChanges models what the metrics pass to a Recorder.
-func holdChanges(before, now *v1alpha1.DistLock) (changes []metrics.HoldChange) {
-	if before == nil {
-		return nil
-	}
-	holds := func(l *v1alpha1.DistLock, h v1alpha1.Hold) bool {
-		return slices.ContainsFunc(l.Status.Holders, func(other v1alpha1.Hold) bool { return other.Owner == h.Owner && other.FencingToken == h.FencingToken })
-	}
-	for _, h := range slices.Concat(before.Status.Holders, now.Status.Holders) {
-		change := metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: h.AcquireTime.Time}
-		if !holds(now, h) {
-			change.Ending = protocol.EndingOfHold(h.RevokeTime != nil, false)
-		}
-		if holds(before, h) != holds(now, h) {
-			changes = append(changes, change)
-		}
-	}
-	return changes
 }
 
 // summarize returns the summary that kubectl distlock timeline prints for a CronJob of the lock a, and the start of its period.

@@ -101,7 +101,7 @@ func (g *generator) administer() {
 		if g.use("fail", 0.5) {
 			c.failJobs(l.Name)
 		}
-	case authoritative && g.use("maintenance", 0.15):
+	case authoritative && !l.Spec.PerKey && g.use("maintenance", 0.15):
 		pause := c.pauseLock(l.Name, time.Minute)
 		w.after(w.randomDuration(80*time.Second), nil, func() { _, _ = c.delete("admin", pause) }) // it may have expired
 	case authoritative && g.use("raise", 0.3):

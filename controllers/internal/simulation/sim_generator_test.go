@@ -32,7 +32,7 @@ var races = []string{"multi-lock", "raise", "late-write", "rival"}
 
 // jobRequests lists the features that interact with a Job's outcome. Most bugs in that area need three or four
 // features at once, so some schedules use only Jobs and concentrate on a few.
-var jobRequests = []string{"once", "revoke", "fail", "maxHold", "capacity", "supersede", "cancel", "delete-job", "before-1.36"}
+var jobRequests = []string{"once", "revoke", "fail", "maxHold", "capacity", "supersede", "cancel", "delete-job", "before-1.36", "hold-back"}
 
 // unknownToHistoryCheck lists the features that package invariants does not support.
 var unknownToHistoryCheck = []string{"hub", "raise", "minToken", "guest", "tick", "ahead", "edit-finished", "recreate-pod"}
@@ -96,7 +96,12 @@ func (g *generator) use(feature string, p float64) bool {
 
 // randomSchedule runs a random workload with random faults, and returns the features that it used.
 func randomSchedule(w *world) sets.Set[string] {
-	g := newGenerator(w)
+	return newGenerator(w).run(func() {})
+}
+
+// run is randomSchedule. It calls started before the first request.
+func (g *generator) run(started func()) sets.Set[string] {
+	w := g.world
 	if g.use("small-limits", 1) {
 		w.setLimits(protocol.Limits{Holders: pick(w, 2, 3), StoredQueue: pick(w, 2, 4), MultiLock: pick(w, 1, 2)})
 	}
@@ -108,6 +113,7 @@ func randomSchedule(w *world) sets.Set[string] {
 	w.monitorProgress()
 	w.slowWrites = g.use("slow-writes", 1)
 	g.degradeNetwork()
+	started()
 	requests, window := 3+w.rand.IntN(8), pick(w, 100*time.Millisecond, 5*time.Second, 30*time.Second)
 	if g.sparse {
 		requests, window = 3, 30*time.Second
@@ -237,6 +243,7 @@ func (g *generator) submitRequest() {
 		return
 	}
 	r.jobShape = g.randomShape()
+	r.suspended = g.use("suspended", 0.25)
 	if !r.guest && r.once == "" && !r.scheduled && g.use("scheduled", 0.5) {
 		r.cronJob = g.cronJobFor(c, r.locks)
 	}

@@ -118,6 +118,7 @@ func (w *world) end(r *run) {
 func (w *world) finish(r *request, outcome string) {
 	r.outcome = outcome
 	w.checkSuperseded(r)
+	w.checkTimeout(r)
 	if outcome == v1alpha1.ReasonAlreadyDone && !slices.ContainsFunc(w.runs, func(earlier *run) bool { return earlier.sameWork(r) }) {
 		w.failf("run-once: %s was skipped, but its work never ran", r.name)
 	}
@@ -189,17 +190,17 @@ func (w *world) checkNamespace(r *request) {
 	}
 }
 
-func (r *request) position() time.Duration { return r.created - time.Duration(r.ahead)*time.Second }
+func (r *request) position() time.Duration { return r.joined() - time.Duration(r.ahead)*time.Second }
 
 // checkOrder checks FIFO with priorities among single-lock requests. The tolerance covers timestamps
 // in whole seconds, and the time from a grant to the start of the work.
 func (w *world) checkOrder(r *request) {
 	const tolerance = 3 * time.Second
-	if !w.strictOrder || protocol.IsMultiLock(r.locks) {
+	if !w.strictOrder || protocol.IsMultiLock(r.locks) || r.isMarked {
 		return
 	}
 	for _, other := range w.requests {
-		waiting := other.locks == r.locks && !other.started() && !other.ended() && other.created < w.now-tolerance
+		waiting := other.locks == r.locks && !other.started() && !other.ended() && !other.isMarked && other.joined() < w.now-tolerance
 		deleted := other.object != nil && latest(other.cluster, other.object) == nil
 		mayBePassed := deleted || other.once != "" || other.timeout > 0 || other.skip || other.permits > 1 || w.hasSuccessor(other) || other.cancels && w.hub != nil
 		if waiting && !mayBePassed && other.position() < w.earliestPosition(r)-tolerance && (w.isExclusive(r, r.locks) || w.isExclusive(other, r.locks)) {

@@ -175,15 +175,6 @@ func (r *request) editJob(edit func(*batchv1.Job)) {
 	}
 }
 
-// holdBack and resume do what the plugin's pause and resume do to a Job.
-func (r *request) holdBack() { r.mark(v1alpha1.HeldBackPrefix + "alice: wrong input") }
-func (r *request) resume()   { r.mark("") }
-
-func (r *request) mark(value string) {
-	r.cluster.world.logf("%s gets the mark %q", r.name, value)
-	r.editJob(func(j *batchv1.Job) { j.Annotations[v1alpha1.RejectedAnnotation] = value })
-}
-
 func (r *request) scale(parallelism int32) {
 	r.cluster.world.logf("%s is scaled to %d", r.name, parallelism)
 	r.editJob(func(j *batchv1.Job) {

@@ -4,12 +4,13 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // jobFeatures vary the spec of Jobs, the behavior of their pods, and what users do to both.
 var jobFeatures = []string{
 	"multi-pod", "indexed", "work-queue", "success-policy", "failure-policy", "pod-failure", "sidecar", "trap", "adopted",
-	"scale", "edit-finished", "orphan", "delete-pod", "recreate-pod", "finalizer", "gate-outage",
+	"scale", "edit-finished", "orphan", "delete-pod", "recreate-pod", "finalizer", "gate-outage", "hold-back", "suspended",
 }
 
 func (g *generator) randomShape() (s jobShape) {
@@ -43,6 +44,14 @@ func (g *generator) randomShape() (s jobShape) {
 func (g *generator) scheduleUserEdits(r *request) {
 	w := g.world
 	r.editsWhenFinished = g.use("edit-finished", 0.5)
+	if r.suspended {
+		g.resumeLater(r)
+	}
+	for range 2 {
+		if g.use("hold-back", 0.25) {
+			w.after(w.randomDuration(pick(w, 50*time.Millisecond, 3*time.Second, 30*time.Second)), nil, func() { g.holdBackForAWhile(r) })
+		}
+	}
 	w.spawn(nil, func() {
 		w.await(&r.cluster.changed, func() bool { return r.started() || r.ended() })
 		if r.ended() {
@@ -61,6 +70,8 @@ func (g *generator) scheduleUserEdits(r *request) {
 		case r.ended():
 		case w.chance(0.5) && g.use("revoke", 0.3):
 			g.revokeLockOf(r)
+		case w.chance(0.5) && g.use("hold-back", 0.3):
+			g.holdBackForAWhile(r)
 		case g.use("scale", 0.3):
 			r.scale(pick[int32](w, 0, 0, 2))
 			w.sleep(w.randomDuration(30 * time.Second))
@@ -71,6 +82,23 @@ func (g *generator) scheduleUserEdits(r *request) {
 			r.recreatePod(victim)
 		case g.use("orphan", 0.2):
 			r.deleteJob(true)
+		}
+	})
+}
+
+// holdBackForAWhile pauses a Job unless the plugin would refuse to.
+func (g *generator) holdBackForAWhile(r *request) {
+	if j := r.storedJob(); j != nil && workload.IsActive(j) && workload.Decision(j) == nil {
+		r.holdBack()
+		g.resumeLater(r)
+	}
+}
+
+func (g *generator) resumeLater(r *request) {
+	w := g.world
+	w.after(w.randomDuration(pick(w, 50*time.Millisecond, 5*time.Second, 40*time.Second, 40*time.Second)), nil, func() {
+		if j := r.storedJob(); j != nil && workload.IsHeldBack(j) {
+			r.resume()
 		}
 	})
 }

@@ -44,7 +44,7 @@ func (w *world) idleMultiLock() string {
 		return l == nil || len(l.Status.Holders)+len(l.Status.Queue) > 0 || l.Status.ClosedSeconds > 0
 	}
 	for _, r := range w.requests {
-		waiting := r.kind != program && !r.started() && !r.ended() && !r.deleted
+		waiting := r.kind != program && !r.started() && !r.ended() && !r.deleted && !r.isMarked
 		if waiting && protocol.IsMultiLock(r.locks) && !slices.ContainsFunc(protocol.LockNames(r.locks), isTaken) {
 			return r.name + " waits although all its locks are free"
 		}

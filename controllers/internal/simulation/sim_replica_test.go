@@ -10,6 +10,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
+	toolscache "k8s.io/client-go/tools/cache"
 	clientevents "k8s.io/client-go/tools/events"
 	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -21,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/finish"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/controllers/internal/scope"
 	"github.com/distlock-dev/distlock/internal/serverclock"
@@ -83,7 +85,7 @@ func (c *cluster) startReplica() *replica {
 }
 
 func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
-	ctx := r.world.ctx
+	ctx, listed := r.world.ctx, c.version
 	r.informers[kind] = c.watch(&informer{
 		process: r.process, kind: kind,
 		transform: func(o client.Object) { must(r.options.Replica.Transform(o)) },
@@ -91,8 +93,11 @@ func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
 			if job, ok := c.object.(*batchv1.Job); ok && !c.deleted && finish.IsDue(job) {
 				r.world.spawn(r.process, func() { r.finishJob(job) })
 			}
-			if kind == "DistLock" {
-				r.updateMetrics(before, c)
+			switch kind {
+			case "DistLock":
+				notify(r.options.Metrics.OnLocks(), before, c, objects.VersionOf(c.object) <= listed)
+			case "Job", "LockClaim":
+				notify(r.options.Metrics.OnRequests(), before, c, objects.VersionOf(c.object) <= listed)
 			}
 			switch {
 			case c.deleted:
@@ -106,13 +111,13 @@ func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
 	})
 }
 
-// updateMetrics passes the change of a lock to the metrics.
-func (r *replica) updateMetrics(before client.Object, c change) {
-	switch h := r.options.Metrics.OnLocks(); {
+// notify passes a change to a handler of the metrics.
+func notify(h toolscache.ResourceEventHandler, before client.Object, c change, atStart bool) {
+	switch {
 	case c.deleted:
 		h.OnDelete(c.object)
 	case before == nil:
-		h.OnAdd(c.object, false)
+		h.OnAdd(c.object, atStart)
 	default:
 		h.OnUpdate(before, c.object)
 	}

@@ -37,6 +37,7 @@ type request struct {
 	ahead             int32 // seconds
 	timeout           int32 // seconds
 	skip              bool
+	suspended         bool   // its manifest holds the Job back
 	helmHook          bool   // the gate has marked the Job as one
 	group             string // distlock.dev/supersede
 	cancels           bool
@@ -68,6 +69,7 @@ type request struct {
 	yields     bool   // --yield-on-failure
 	starting   *startingPod
 
+	holdingBack
 	jobShape
 	editsWhenFinished, edited bool
 	controller                *jobController
@@ -179,6 +181,9 @@ func (r *request) asJob() *batchv1.Job {
 	}
 	if r.hasSidecar {
 		j.Spec.Template.Spec.InitContainers = nativeSidecar()
+	}
+	if r.suspended {
+		j.Annotations[v1alpha1.RejectedAnnotation] = v1alpha1.HeldBackByManifest
 	}
 	if r.helmHook {
 		j.Annotations[v1alpha1.HelmHookAnnotation] = "true"

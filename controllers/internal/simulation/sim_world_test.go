@@ -88,6 +88,8 @@ type cluster struct {
 	// endedClaims has the reason of each claim that has shown the end of its hold.
 	endedClaims map[types.UID]string
 
+	waits *waitLog // nil unless a test compares waits
+
 	podWatches int // that the replicas have started
 }
 
@@ -173,6 +175,12 @@ func (c *cluster) publish(actor string, ch change) {
 	}
 	if claim, ok := ch.object.(*v1alpha1.LockClaim); ok {
 		c.checkClaimStaysEnded(claim)
+	}
+	if job, ok := ch.object.(*batchv1.Job); ok {
+		c.followHoldingBack(job)
+	}
+	if c.waits != nil {
+		c.waits.observe(ch)
 	}
 	for _, i := range c.informers {
 		i.send(ch)
