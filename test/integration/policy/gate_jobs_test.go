@@ -251,7 +251,7 @@ func TestKeepJobs_RestoresEachKey(t *testing.T) {
 	expect(t, author.Update(t.Context(), desired), "metadata.annotations[distlock.dev/lock]: "+immutableMessage)
 }
 
-// A Helm hook gets a default timeout, unless it declares how long it waits, or cannot outlive a rollback.
+// A hook that Helm creates gets a default timeout, unless it declares how long it waits, or cannot outlive a rollback.
 func TestGateJobs_HelmHook(t *testing.T) {
 	hook := annotate("helm.sh/hook", "pre-upgrade")
 	deletePolicy := func(value string) edit { return annotate("helm.sh/hook-delete-policy", value) }
@@ -260,17 +260,19 @@ func TestGateJobs_HelmHook(t *testing.T) {
 		manager string
 		want    time.Duration
 	}{
-		"hook":                 {edits: []edit{hook}, want: 270 * time.Second},
-		"usual delete policy":  {edits: []edit{hook, deletePolicy("before-hook-creation,hook-succeeded")}, want: 270 * time.Second},
-		"usual labels":         {edits: []edit{hook, label("app.kubernetes.io/instance", "shop")}, want: 270 * time.Second},
-		"own timeout":          {edits: []edit{hook, annotate(v1alpha1.WaitTimeoutAnnotation, "1h")}, want: time.Hour},
-		"if-held":              {edits: []edit{hook, annotate(v1alpha1.IfHeldAnnotation, "Wait")}},
-		"deleted on failure":   {edits: []edit{hook, deletePolicy("before-hook-creation, hook-failed")}},
-		"Argo CD's annotation": {edits: []edit{hook, annotate("argocd.argoproj.io/tracking-id", "shop:batch/Job:default/migrate")}},
-		"Argo CD's label":      {edits: []edit{hook, label("argocd.argoproj.io/instance", "shop")}},
-		"created by Argo CD":   {edits: []edit{hook}, manager: "argocd-controller"},
-		"no hook":              {},
-		"copy that is no hook": {edits: []edit{annotate(v1alpha1.HelmHookAnnotation, "true")}},
+		"hook":                   {edits: []edit{hook}, want: 270 * time.Second},
+		"usual delete policy":    {edits: []edit{hook, deletePolicy("before-hook-creation,hook-succeeded")}, want: 270 * time.Second},
+		"usual labels":           {edits: []edit{hook, label("app.kubernetes.io/instance", "shop")}, want: 270 * time.Second},
+		"own timeout":            {edits: []edit{hook, annotate(v1alpha1.WaitTimeoutAnnotation, "1h")}, want: time.Hour},
+		"if-held":                {edits: []edit{hook, annotate(v1alpha1.IfHeldAnnotation, "Wait")}},
+		"deleted on failure":     {edits: []edit{hook, deletePolicy("before-hook-creation, hook-failed")}},
+		"created by Flux's Helm": {edits: []edit{hook}, manager: "helm-controller", want: 270 * time.Second},
+		"created by Terraform":   {edits: []edit{hook}, manager: "terraform-provider-helm_v3.1.1_x5", want: 270 * time.Second},
+		"applied by kubectl":     {edits: []edit{hook}, manager: "kubectl-client-side-apply"},
+		"applied by Flux":        {edits: []edit{hook}, manager: "kustomize-controller"},
+		"created by Argo CD":     {edits: []edit{hook}, manager: "argocd-controller"},
+		"no hook":                {},
+		"copy that is no hook":   {edits: []edit{annotate(v1alpha1.HelmHookAnnotation, "true")}},
 	} {
 		job := newJob("default", append(c.edits, locked)...)
 		fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll, client.FieldOwner(cmp.Or(c.manager, "helm"))))

@@ -89,7 +89,7 @@ func TestReapply_FinishedJob(t *testing.T) {
 func TestReapply_HelmHook(t *testing.T) {
 	t.Parallel()
 	a := newApplier(t, strings.Replace(fmt.Sprintf(plainFile, ""), "distlock.dev/lock:", "helm.sh/hook: pre-upgrade, distlock.dev/lock:", 1))
-	a.kubectl(t, "apply")
+	a.kubectl(t, "apply", "--field-manager=helm")
 	job := a.job(t)
 	awaitJob(t, job, "is suspended", func() bool { return hasTrueCondition(job, batchv1.JobSuspended) })
 	a.expectIdempotentApply(t, "is a hook", true)
