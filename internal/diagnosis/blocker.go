@@ -211,12 +211,26 @@ func (h Holder) jobBlocker(now time.Time) Blocker {
 		return h.failing(now)
 	case h.RevokeTime != nil && (len(h.Pods) == 0 || awaitsSuspension):
 		return h.stopping(now)
+	case h.RevokeTime != nil && !state.Suspended && !state.Decided:
+		return h.unstopped(now)
 	case h.RevokeTime != nil:
 		return h.terminating("was revoked", now)
 	case state.Decided:
 		return h.terminating("has finished", now)
 	}
 	return h.starting(now)
+}
+
+// unstopped diagnoses a revoked Job that has a pod, and is neither suspended nor failing. It would replace a deleted pod.
+func (h Holder) unstopped(now time.Time) Blocker {
+	b := Blocker{
+		Reason: ForPods, Lasts: now.Sub(h.RevokeTime.Time), Detail: "the hold was revoked, and the Job has not been stopped",
+		Remedy: remedy.AllowJobUpdate.Text(h.Job.Namespace, h.Job.Name),
+	}
+	if state := workload.StateOf(h.Job, h.Pods...); state.Completing { // DistLock lets the Job's sidecars stop first
+		b.NormalFor = state.StopsWithin + Grace
+	}
+	return b
 }
 
 // isOwnedAndNotDeleted reports whether the Job controller has yet to delete a pod in order to stop its Job.
