@@ -841,9 +841,9 @@ func TestRevoke_PartialHoldNeedsNoRemedy(t *testing.T) {
 			return h
 		}
 		s.within(11*time.Minute, "the claim collects a", func() bool { return collected().FencingToken != 0 })
-		revoked := collected()
+		revoked, u := collected(), must(s.user.inspector().UsageWithPods(s.ctx, s.local.lock("a")))
 		s.local.revoke("a")
-		if said := s.user.inspector().AfterRevocation(s.ctx, s.local.lock("a"), revoked, false); strings.Contains(said, "kubectl delete") {
+		if said := s.user.inspector().AfterRevocation(s.ctx, u, revoked, false); strings.Contains(said, "kubectl delete") {
 			s.failf("revoke says %q", said)
 		}
 		s.within(time.Minute, "the hold ends", func() bool { return collected().FencingToken != revoked.FencingToken })

@@ -116,11 +116,29 @@ func State(u *diagnosis.Usage) string {
 	case l.Spec.Hub != nil:
 		return "not held in this cluster; hub " + l.Spec.Hub.Name + " grants it"
 	case l.Status.ClosedSeconds > 0:
-		return "in cooldown for up to " + seconds(l.Status.ClosedSeconds)
+		return "in cooldown for " + cooldownLeft(l)
 	case len(l.Status.Queue) > 0:
 		return "not yet granted to the next waiter"
 	}
 	return "free"
+}
+
+// CooldownEnd returns when a lock's cooldown ends. It is zero if there is none, or if the controller has not stored its beginning.
+func CooldownEnd(l *v1alpha1.DistLock) time.Time {
+	began := protocol.TimeOfToken(l.Status.TokenTimes, l.Status.FencingToken)
+	if l.Status.ClosedSeconds == 0 || began.IsZero() {
+		return time.Time{}
+	}
+	return began.Add(protocol.State{Spec: l.Spec, Status: l.Status}.CooldownRemaining(0))
+}
+
+// cooldownLeft continues "in cooldown for", by this machine's clock.
+func cooldownLeft(l *v1alpha1.DistLock) string {
+	end := CooldownEnd(l)
+	if end.IsZero() {
+		return "up to " + seconds(l.Status.ClosedSeconds)
+	}
+	return "another " + duration.HumanDuration(max(time.Until(end), 0))
 }
 
 // Expiry is when a hold ends unless it is renewed. That time is by the holder's clock, and is
@@ -212,7 +230,7 @@ func Settings(l *v1alpha1.DistLock) (all []Setting) {
 	add(l.Spec.MaxHoldSeconds != nil, "Max Hold", timeLimit(l.Spec.MaxHoldSeconds, cmp.Or(l.Spec.MaxHoldPolicy, "Fail if the Job has run")))
 	add(l.Spec.StartTimeoutSeconds != nil, "Start Timeout", timeLimit(l.Spec.StartTimeoutSeconds, l.Spec.MaxHoldPolicy))
 	add(l.Spec.LockDelaySeconds > 0, "Lock Delay", seconds(l.Spec.LockDelaySeconds))
-	add(l.Status.ClosedSeconds > 0, "Cooldown", "up to "+seconds(l.Status.ClosedSeconds))
+	add(l.Status.ClosedSeconds > 0, "Cooldown", "for "+cooldownLeft(l))
 	add(l.DeletionTimestamp != nil, "Deleted", "yes: it is no longer granted")
 	return all
 }

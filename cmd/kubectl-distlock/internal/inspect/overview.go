@@ -5,8 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // Overview is the answer of list, and of the web UI's list of locks.
@@ -62,4 +65,19 @@ func (c Client) summarize(s *diagnosis.Snapshot, locks []*v1alpha1.DistLock, isA
 		}
 	}
 	return o
+}
+
+// HeldBack returns the names of the held-back Jobs, by the lock that stands for them. That is the parent if a key does not exist.
+func (o Overview) HeldBack() map[types.NamespacedName][]string {
+	names := map[types.NamespacedName][]string{}
+	for _, f := range o.Findings {
+		u, lock := f.Usage, f.Usage.Key
+		if u.OnDemand {
+			lock = protocol.ParentKey(lock)
+		}
+		for _, j := range u.HeldBack {
+			names[lock] = append(names[lock], u.ObjectName("Job", j))
+		}
+	}
+	return names
 }

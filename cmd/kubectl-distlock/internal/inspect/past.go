@@ -167,7 +167,7 @@ func (c Client) deletedKey(ctx context.Context, object client.Object, key types.
 // HeldBackAnswer returns why a held-back Job has no wait to explain, or "" for any other object.
 func HeldBackAnswer(object client.Object) string {
 	if job, isJob := object.(*batchv1.Job); isJob && workload.IsHeldBack(job) {
-		return JobStatus(job)
+		return JobStatus(job) + ". " + adviceOn(job)
 	}
 	return ""
 }

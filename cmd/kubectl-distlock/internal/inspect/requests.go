@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -38,16 +39,27 @@ type Request struct {
 	// Ended reports whether it is a finished Job.
 	Ended       bool
 	Attribution v1alpha1.Attribution
+	// HeldBack says by whom and why a Job is held back. It is empty for any other request.
+	HeldBack string
+	// Slots are those of a holder.
+	Slots string
+	// IsListed reports whether its lock is one of the overview's Locks.
+	IsListed bool
 	// State continues Name. It is a function because few requests are shown.
 	State func() string
 
 	created time.Time // of its claim, or zero
 }
 
+// Histories returns what the controller has recorded about a lock, or nil. The lock can be nil.
+type Histories func(*v1alpha1.DistLock) *v1alpha1.LockHistory
+
 // Requests returns the requests that match. CronJobs come first, and finished Jobs last. The order is otherwise newest first.
-func (o Overview) Requests(matches func(Request) bool) (found []Request) {
+// Only the State of a CronJob calls histories.
+func (o Overview) Requests(matches func(Request) bool, histories Histories) (found []Request) {
 	for _, f := range o.Findings {
-		for _, r := range append(requestsOn(f.Usage, o.now), cronJobsOn(f.Usage, o.snapshot)...) {
+		for _, r := range append(requestsOn(f.Usage, o.now), cronJobsOn(f.Usage, o.snapshot, histories)...) {
+			r.IsListed = f.Usage.Lock != nil
 			if matches(r) {
 				found = append(found, r)
 			}
@@ -94,7 +106,9 @@ func requestsOn(u *diagnosis.Usage, now time.Time) (all []Request) {
 	}
 	if u.Lock != nil {
 		for _, h := range u.Lock.Status.Holders {
-			add(h.Owner, h.Ref, h.AcquireTime.Time, func() string { return "holds the lock" + stalled })
+			slots := protocol.SlotsOf(u.Lock.Status, h.Owner)
+			add(h.Owner, h.Ref, h.AcquireTime.Time, func() string { return strings.TrimSuffix("holds the lock with slot "+slots, " with slot ") + stalled })
+			all[index[h.Owner]].Slots = slots
 		}
 		queue, unqueued := u.Queue()
 		for i, w := range queue {
@@ -114,6 +128,9 @@ func requestsOn(u *diagnosis.Usage, now time.Time) (all []Request) {
 				all[index[r.Owner]].Since = outcome.LastTransitionTime.Time
 				all[index[r.Owner]].Ended = true
 			}
+		}
+		if workload.IsHeldBack(j) {
+			all[index[r.Owner]].HeldBack = diagnosis.HeldBackText(j)
 		}
 		if cron := request.CronJobOf(j); cron != nil {
 			all[index[r.Owner]].RunOf = u.ObjectName("CronJob", &metav1.ObjectMeta{Namespace: j.Namespace, Name: cron.Name})
@@ -135,13 +152,18 @@ func unqueuedJobStatus(u *diagnosis.Usage, j *batchv1.Job) string {
 }
 
 // cronJobsOn returns the CronJobs that name a lock of a snapshot.
-func cronJobsOn(u *diagnosis.Usage, s *diagnosis.Snapshot) (all []Request) {
+func cronJobsOn(u *diagnosis.Usage, s *diagnosis.Snapshot, histories Histories) (all []Request) {
 	for _, cron := range u.CronJobs {
 		name := u.ObjectName("CronJob", cron)
 		r := Request{
 			Name: name, Owner: OwnerOf(cron), Lock: u.Key, Namespace: cron.Namespace, Object: name,
 			State: func() string {
-				return cronJobStatus(cron, workload.RunsOf(cron, s.Runs), s.HasJobsOf.Has(cron.Namespace))
+				runs, hasAllRuns := workload.RunsOf(cron, s.Runs), s.HasJobsOf.Has(cron.Namespace)
+				status := cronJobStatus(cron, runs, hasAllRuns)
+				if len(activeRuns(runs)) > 0 || !hasAllRuns {
+					return status
+				}
+				return strings.TrimSuffix(status+". "+lastRun(u, cron, runs, histories), ". ")
 			},
 		}
 		if last := cron.Status.LastScheduleTime; last != nil {
@@ -150,6 +172,30 @@ func cronJobsOn(u *diagnosis.Usage, s *diagnosis.Snapshot) (all []Request) {
 		all = append(all, r)
 	}
 	return all
+}
+
+// lastRun says what became of a CronJob's last run, or returns "" if it has had none. runs have all ended, and are oldest
+// first. Only the history knows of a run that was deleted, as a skipped one is.
+func lastRun(u *diagnosis.Usage, cron *batchv1.CronJob, runs []*batchv1.Job, histories Histories) string {
+	scheduled := cron.Status.LastScheduleTime
+	if len(runs) > 0 && !runs[len(runs)-1].CreationTimestamp.Before(scheduled) {
+		last := runs[len(runs)-1]
+		return "Its last run was Job/" + last.Name + ": " + JobStatus(last)
+	}
+	if scheduled == nil {
+		return ""
+	}
+	outcome := "no longer exists, and its outcome is unknown"
+	if history := histories(u.Lock); history != nil {
+		name := strings.TrimPrefix(u.ObjectName("CronJob", cron), "CronJob/")
+		isLast := func(r v1alpha1.PastRuns) bool {
+			return r.CronJob == name && r.Last.Time.Equal(scheduled.Truncate(time.Minute))
+		}
+		if i := slices.IndexFunc(history.Runs, isLast); i >= 0 {
+			outcome = timeline.OutcomeOfRun(history.Runs[i])
+		}
+	}
+	return "Its last run " + outcome
 }
 
 // cronJobOwnerPrefix begins the Owner of a CronJob. No lock stores such an owner.

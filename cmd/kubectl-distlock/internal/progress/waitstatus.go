@@ -109,4 +109,9 @@ func isUnavailable(l *v1alpha1.DistLock) bool {
 // Holder describes a lock's holders from its status alone, without reading their Jobs or claims.
 func Holder(l *v1alpha1.DistLock) string { return inspect.Holders(&diagnosis.Usage{Lock: l}) }
 
-func lockState(l *v1alpha1.DistLock) string { return inspect.State(&diagnosis.Usage{Lock: l}) }
+// lockState gives the whole length of a cooldown, because a wait's status is printed again whenever it changes.
+func lockState(l *v1alpha1.DistLock) string {
+	untimed := *l
+	untimed.Status.TokenTimes = nil
+	return inspect.State(&diagnosis.Usage{Lock: &untimed})
+}

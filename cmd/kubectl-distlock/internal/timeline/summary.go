@@ -51,6 +51,11 @@ func (p predicate) about(runs int64) string {
 	return p.several
 }
 
+// OutcomeOfRun says what became of one of the runs of an entry, such as "was skipped while the lock was paused".
+func OutcomeOfRun(r v1alpha1.PastRuns) string {
+	return strings.TrimSpace(predicateOf(r.Outcome).one + " " + causeOf(r))
+}
+
 // causeOf returns the clause that says why runs ended as they did, or "".
 func causeOf(r v1alpha1.PastRuns) string {
 	detail := printable.Line(r.Detail)

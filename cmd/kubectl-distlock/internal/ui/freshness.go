@@ -2,14 +2,13 @@ package ui
 
 import "time"
 
-// maxAge is how long data counts as current after the API server has last confirmed it. It allows for one late confirmation.
-const maxAge = 10 * time.Second
-
 // Freshness is the evidence that some data matches the cluster. The absence of errors is no evidence, because a broken
 // tunnel and a frozen process report none.
 type Freshness struct {
 	// Confirmed is the time up to which the data has every change. It is zero until the data has been read.
 	Confirmed time.Time
+	// MaxAge is how long after Confirmed the data counts as current.
+	MaxAge time.Duration
 	// Failure is why the last attempt to read the data has failed, or nil.
 	Failure error
 }
@@ -26,7 +25,7 @@ func (f Freshness) CurrentFor() time.Duration {
 	if f.Confirmed.IsZero() || f.Failure != nil {
 		return 0
 	}
-	return max(maxAge-f.Age(), 0)
+	return max(f.MaxAge-f.Age(), 0)
 }
 
 // IsCurrent reports whether CurrentFor has time left.

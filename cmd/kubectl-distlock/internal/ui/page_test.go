@@ -70,7 +70,7 @@ func (s *scripted) View(Query) View {
 	defer s.mu.Unlock()
 	v := s.view
 	v.Locks = slices.Clone(v.Locks)
-	v.Freshness.Confirmed = time.Now()
+	v.Freshness = Freshness{Confirmed: time.Now(), MaxAge: 10 * time.Second}
 	return v
 }
 
@@ -80,9 +80,9 @@ func (s *scripted) Details(context.Context, string, string, string) (*Details, e
 	return new(s.details), s.failure
 }
 
-func (s *scripted) Revoke(_ context.Context, h HoldRef) (string, error) {
+func (s *scripted) Revoke(_ context.Context, h HoldRef) (Advice, error) {
 	s.revocations <- h
-	return "Revoked token " + h.Token, <-s.results
+	return Advice{Text: "Revoked token " + h.Token}, <-s.results
 }
 
 // open shows the lock ledger.
@@ -161,7 +161,7 @@ func TestPage_UpdateKeepsFocus_Slow(t *testing.T) {
 				s.view.Server = marker
 				slices.Reverse(s.view.Locks)
 				s.details.Holders = []Holder{s.details.Holders[1], s.details.Holders[0]}
-				s.details.Problems = slices.Repeat([]diagnosis.Problem{{Message: "stuck"}}, 1-round)
+				s.details.Problems = slices.Repeat([]Finding{{Problem: diagnosis.Problem{Message: "stuck"}}}, 1-round)
 				s.details.NotRecorded = []string{"in " + marker}
 			})
 			p.AwaitText(t, "· "+marker, "n "+marker)

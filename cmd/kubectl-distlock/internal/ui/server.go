@@ -163,7 +163,7 @@ func (s *Server) revoke(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	next, err := s.Source.Revoke(context.WithoutCancel(r.Context()), h) // even if the page is closed meanwhile
-	answer(w, map[string]string{"next": next}, err)
+	answer(w, map[string]Advice{"next": next}, err)
 }
 
 func answer(w http.ResponseWriter, value any, err error) {

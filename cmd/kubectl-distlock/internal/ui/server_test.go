@@ -19,7 +19,9 @@ func (nothing) View(Query) View          { return View{Server: "https://cluster"
 func (nothing) Details(context.Context, string, string, string) (*Details, error) {
 	return nil, errors.New("there is no such lock")
 }
-func (nothing) Revoke(_ context.Context, h HoldRef) (string, error) { return "revoked " + h.Owner, nil }
+func (nothing) Revoke(_ context.Context, h HoldRef) (Advice, error) {
+	return Advice{Text: "revoked " + h.Owner}, nil
+}
 
 // Only a page with the secret gets data.
 func TestServer_RequiresSecret(t *testing.T) {

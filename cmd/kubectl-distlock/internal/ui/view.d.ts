@@ -14,6 +14,8 @@ export interface View {
   missing: string[];
   problems: Problem[] | null;
   moreProblems: number;
+  doctor: string;
+  create: string;
   zone: string;
   all: number;
   held: number;
@@ -24,11 +26,15 @@ export interface View {
   found: number;
 }
 
-export interface Problem {
+export interface Advice {
+  text: string;
+  command: string;
+}
+
+export interface Problem extends Advice {
   namespace: string;
   lock: string;
   exists: boolean;
-  text: string;
 }
 
 export interface Lock {
@@ -39,6 +45,7 @@ export interface Lock {
   since: string | null;
   ends: string;
   waiting: number;
+  heldBack: string;
   state: string;
   hasProblem: boolean;
   permits: string;
@@ -88,17 +95,21 @@ export interface Details {
   picture: string;
   narrowPicture: string;
   turns: string[];
+  omitted: Advice | null;
   notRecorded: string[];
   events: Event[];
   settings: Setting[];
   cronJobs: Setting[];
-  problems: { message: string; remedy: string }[];
+  problems: { message: string; remedy: string; command: string }[];
+  doctor: string;
+  stale: boolean;
   paused: boolean;
   missing: string[];
 }
 
 export interface Workload {
   fields: Setting[];
+  advice: Advice[];
   runs: Request[];
   allRuns: number;
 }
@@ -115,7 +126,8 @@ export interface Holder {
   claimGone: boolean;
   isJob: boolean;
   outlook: string;
-  revoking: string;
+  revoking: Advice;
+  resume: Advice | null;
   attribution: Attribution;
 }
 
@@ -126,6 +138,7 @@ export interface Waiter {
   mode: string;
   since: string | null;
   note: string;
+  resume: Advice | null;
   attribution: Attribution;
 }
 

@@ -22,12 +22,12 @@ type Source interface {
 	Details(ctx context.Context, namespace, lock, owner string) (*Details, error)
 	// Revoke revokes a hold. It returns a message about what happens next, or that the outcome is unknown. After an error,
 	// nothing was revoked.
-	Revoke(ctx context.Context, h HoldRef) (string, error)
+	Revoke(ctx context.Context, h HoldRef) (Advice, error)
 }
 
 // Query selects the content of a View.
 type Query struct {
-	// Search is a part of what the page shows as the name of a lock, a holder, a waiter or a CronJob.
+	// Search is a part of what the page shows about a lock, a holder, a waiter, another Job or a CronJob.
 	Search string
 	// Show is "all", "held", or "waited" for locks with waiters.
 	Show string
@@ -46,6 +46,8 @@ type View struct {
 	Missing      []string  `json:"missing"`      // permission errors
 	Problems     []Problem `json:"problems"`     // the first few
 	MoreProblems int       `json:"moreProblems"` // the number of the others
+	Doctor       string    `json:"doctor"`       // the command that shows all of them
+	Create       string    `json:"create"`       // the command that creates a lock
 	Zone         string    `json:"zone"`         // the time zone of all times in text, such as CET
 	All          int       `json:"all"`          // the number of matching locks
 	Held         int       `json:"held"`         // the number of those that are held
@@ -56,12 +58,25 @@ type View struct {
 	Found        int       `json:"found"`    // their total number, which can exceed len(Requests)
 }
 
+// Advice is a text, and the command that ends it.
+type Advice struct {
+	Text string `json:"text"`
+	// Command acts on the page's cluster, and has no text that users have chosen, other than names. It can be empty.
+	Command string `json:"command"`
+}
+
 // Problem is a problem with a lock.
 type Problem struct {
 	Namespace string `json:"namespace"`
 	Lock      string `json:"lock"`
 	Exists    bool   `json:"exists"` // whether the lock has a page
-	Text      string `json:"text"`
+	Advice
+}
+
+// Finding is a problem or a warning in Details. Its Remedy lacks the Command.
+type Finding struct {
+	diagnosis.Problem
+	Command string `json:"command"`
 }
 
 // Lock is a row in the list of locks.
@@ -71,9 +86,10 @@ type Lock struct {
 	Key       string     `json:"key"`    // the quoted key that Name encodes, if any
 	Holder    string     `json:"holder"` // or the busy keys of a parent; empty if there is neither
 	Since     *time.Time `json:"since"`  // when the first hold was granted
-	Ends      string     `json:"ends"`   // such as "in 2h"; empty if the first hold has no end time
+	Ends      string     `json:"ends"`   // such as "in 2h", for the first hold or the cooldown; empty if that is unknown
 	Token     string     `json:"token"`  // JavaScript would round a number
 	Waiting   int        `json:"waiting"`
+	HeldBack  string     `json:"heldBack"` // names the first held-back Jobs
 
 	State        diagnosis.State `json:"state"`
 	HasProblem   bool            `json:"hasProblem"`
@@ -106,36 +122,40 @@ type Request struct {
 
 // Details describes one lock.
 type Details struct {
-	Namespace     string              `json:"namespace"`
-	Name          string              `json:"name"`
-	Workload      *Workload           `json:"workload"` // the selected Job or CronJob, if any
-	Absent        string              `json:"absent"`   // why only Workload, Answer, Problems and Missing are set; empty if the lock was read
-	State         string              `json:"state"`
-	Blocked       string              `json:"blocked"` // why a key is not granted although it may be free
-	IsParent      bool                `json:"isParent"`
-	BusyKeys      []Lock              `json:"busyKeys"` // the first ones
-	AllBusyKeys   int                 `json:"allBusyKeys"`
-	Answer        string              `json:"answer"` // why the selected owner is waiting, in a line for each of its locks
-	Holders       []Holder            `json:"holders"`
-	NoRevoke      string              `json:"noRevoke"`      // why the user can't revoke a hold; empty if the user can
-	Queue         []Waiter            `json:"queue"`         // the first waiters, and the selected owner
-	QueueTitle    string              `json:"queueTitle"`    // such as "2 waiting"
-	MoreWaiting   int                 `json:"moreWaiting"`   // the number of waiters that Queue leaves out
-	Picture       string              `json:"picture"`       // the timeline as an SVG
-	NarrowPicture string              `json:"narrowPicture"` // the same for a phone
-	Turns         []string            `json:"turns"`         // the timeline as sentences
-	NotRecorded   []string            `json:"notRecorded"`   // why the timeline may be incomplete
-	Events        []Event             `json:"events"`
-	Settings      []inspect.Setting   `json:"settings"`
-	CronJobs      []inspect.Setting   `json:"cronJobs"` // with their schedules
-	Problems      []diagnosis.Problem `json:"problems"`
-	Paused        bool                `json:"paused"`
-	Missing       []string            `json:"missing"` // what could not be read, and why
+	Namespace     string            `json:"namespace"`
+	Name          string            `json:"name"`
+	Workload      *Workload         `json:"workload"` // the selected Job or CronJob, if any
+	Absent        string            `json:"absent"`   // why only Workload, Answer, Problems and Missing are set; empty if the lock was read
+	State         string            `json:"state"`
+	Blocked       string            `json:"blocked"` // why a key is not granted although it may be free
+	IsParent      bool              `json:"isParent"`
+	BusyKeys      []Lock            `json:"busyKeys"` // the first ones
+	AllBusyKeys   int               `json:"allBusyKeys"`
+	Answer        string            `json:"answer"` // why the selected owner is waiting, in a line for each of its locks
+	Holders       []Holder          `json:"holders"`
+	NoRevoke      string            `json:"noRevoke"`      // why the user can't revoke a hold; empty if the user can
+	Queue         []Waiter          `json:"queue"`         // the first waiters, and the selected owner
+	QueueTitle    string            `json:"queueTitle"`    // such as "2 waiting"
+	MoreWaiting   int               `json:"moreWaiting"`   // the number of waiters that Queue leaves out
+	Picture       string            `json:"picture"`       // the timeline as an SVG
+	NarrowPicture string            `json:"narrowPicture"` // the same for a phone
+	Turns         []string          `json:"turns"`         // the timeline as sentences
+	Omitted       *Advice           `json:"omitted"`       // how to see the entries that the timeline leaves out, if any
+	NotRecorded   []string          `json:"notRecorded"`   // why the timeline may be incomplete
+	Events        []Event           `json:"events"`
+	Settings      []inspect.Setting `json:"settings"`
+	CronJobs      []inspect.Setting `json:"cronJobs"` // with their schedules
+	Problems      []Finding         `json:"problems"`
+	Doctor        string            `json:"doctor"` // the command that checks the lock's namespace
+	Stale         bool              `json:"stale"`  // whether it lacks problems, because the data was not current
+	Paused        bool              `json:"paused"`
+	Missing       []string          `json:"missing"` // what could not be read, and why
 }
 
 // Workload has what describe says about a Job or CronJob.
 type Workload struct {
 	Fields  []inspect.Setting `json:"fields"`
+	Advice  []Advice          `json:"advice"`
 	Runs    []Request         `json:"runs"` // the latest ones of a CronJob, newest first
 	AllRuns int               `json:"allRuns"`
 }
@@ -153,7 +173,8 @@ type Holder struct {
 	ClaimGone bool      `json:"claimGone"` // its claim or Job is gone, and only the controller has yet to act
 	IsJob     bool      `json:"isJob"`
 	Outlook   string    `json:"outlook"`  // what has to happen before the hold ends
-	Revoking  string    `json:"revoking"` // what happens if the hold is revoked
+	Revoking  Advice    `json:"revoking"` // what happens if the hold is revoked
+	Resume    *Advice   `json:"resume"`   // nil unless it is a pause, which a revocation does not end
 
 	Attribution Attribution `json:"attribution"`
 }
@@ -170,12 +191,13 @@ type HoldRef struct {
 
 // Waiter is a queued request.
 type Waiter struct {
-	Place string     `json:"place"` // the queue position; if it is empty, Note gives the reason
-	Name  string     `json:"name"`  // as Holder.Summary
-	Owner string     `json:"owner"`
-	Mode  string     `json:"mode"`
-	Since *time.Time `json:"since"` // nil if unknown
-	Note  string     `json:"note"`
+	Place  string     `json:"place"` // the queue position; if it is empty, Note gives the reason
+	Name   string     `json:"name"`  // as Holder.Summary
+	Owner  string     `json:"owner"`
+	Mode   string     `json:"mode"`
+	Since  *time.Time `json:"since"` // nil if unknown
+	Note   string     `json:"note"`
+	Resume *Advice    `json:"resume"` // as in Holder
 
 	Attribution Attribution `json:"attribution"`
 }

@@ -60,10 +60,13 @@ type viewer struct {
 	page      *backend.Backend
 }
 
-// newViewer returns once the page has had the time that a command takes to notice an orphan.
+// timeToNotice is how long the page can take to notice an orphan. Its Jobs and claims must be confirmed for a late enough time.
+const timeToNotice = diagnosis.ReleaseTime + 34*time.Second
+
+// newViewer returns once the page has had the time to notice an orphan.
 func newViewer(t *testing.T, s *generatedState, namespace string) viewer {
 	v := viewer{generatedState: s, namespace: namespace, page: backend.New(t.Context(), s.storedCluster, nil, "", namespace)}
-	retry.Sleep(t.Context(), 3*diagnosis.ReleaseTime)
+	retry.Sleep(t.Context(), timeToNotice)
 	return v
 }
 
@@ -120,12 +123,13 @@ func (v viewer) listsLess() bool { return v.namespace == "" && !v.readsAll() }
 
 // keepOpen shows a pane for long enough to notice an orphan that the page's list does not have.
 func (v viewer) keepOpen(t *testing.T, lock types.NamespacedName, owner string) {
-	if !v.features.HasAny("deleted holder", "deleted waiter") {
+	isInList := v.readsAll() && (v.namespace == "" || v.namespace == lock.Namespace)
+	if isInList || !v.features.HasAny("deleted holder", "deleted waiter") {
 		return
 	}
-	for range 4 {
+	for range timeToNotice/(4*time.Second) + 1 {
 		_, _ = v.page.Details(t.Context(), lock.Namespace, lock.Name, owner) // a later call checks the result
-		retry.Sleep(t.Context(), 3*time.Second)
+		retry.Sleep(t.Context(), 4*time.Second)
 	}
 }
 
@@ -226,7 +230,7 @@ func (v viewer) compareLock(t *testing.T, row ui.Lock) {
 // checkTruth compares a lock's row and pane with the generated state.
 func (v viewer) checkTruth(t *testing.T, row ui.Lock, d *ui.Details) {
 	truth := v.locks[slices.IndexFunc(v.locks, func(l *generatedLock) bool { return l.Name == row.Name })]
-	isStuck := slices.ContainsFunc(d.Problems, func(p diagnosis.Problem) bool {
+	isStuck := slices.ContainsFunc(d.Problems, func(p ui.Finding) bool {
 		return p.Reason == diagnosis.HolderStuck || p.Reason == diagnosis.ControllerStalled
 	})
 	isFalseAlarm := (isStuck || row.State == diagnosis.Stuck) && truth.state != diagnosis.Stuck
@@ -373,7 +377,7 @@ func TestUI_DeletedHolderOutlastsGracePeriod(t *testing.T) {
 		if view := page.View(ui.Query{}); view.Locks[0].State != diagnosis.Held || len(view.Problems) > 0 {
 			t.Errorf("within the grace period, the page shows %+v", view)
 		}
-		retry.Sleep(t.Context(), 3*diagnosis.ReleaseTime)
+		retry.Sleep(t.Context(), timeToNotice)
 		d, err := page.Details(t.Context(), hostNamespace, "ledger", "")
 		fixture.Must(t, err)
 		const want = "The controller is not serving DistLock host/ledger: Job/ledger-holder still holds it, but its Job is gone"

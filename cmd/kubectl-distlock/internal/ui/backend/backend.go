@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -27,6 +29,9 @@ const viewTimeout = 2 * time.Second
 
 // Backend serves the web UI. It is safe for concurrent use.
 type Backend struct {
+	// Qualify, unless it is nil, makes the commands in a remedy act on the backend's cluster. Set it before the first view.
+	Qualify func(remedy string) string
+
 	client                              client.WithWatch
 	clock                               inspect.Clock
 	server, namespace                   string
@@ -40,6 +45,8 @@ type Backend struct {
 	changed   chan struct{}
 	extra     map[scope]*extraWatch
 	sightings map[diagnosis.Orphan]sighting
+	histories map[types.UID]readHistory
+	last      *answer // the last one from current data, or nil
 }
 
 // New watches a namespace, or all if it is empty, until ctx ends. server is the URL to display.
@@ -47,6 +54,7 @@ func New(ctx context.Context, c client.WithWatch, clock inspect.Clock, server, n
 	b := &Backend{
 		client: c, clock: clock, server: server, namespace: namespace, started: time.Now(),
 		changed: make(chan struct{}), extra: map[scope]*extraWatch{}, sightings: map[diagnosis.Orphan]sighting{},
+		histories: map[types.UID]readHistory{},
 	}
 	b.locks = b.watchKind(ctx, inspect.KindLocks, namespace)
 	b.claims = b.watchKind(ctx, inspect.KindClaims, namespace)
@@ -84,12 +92,31 @@ func (b *Backend) inspector(warnings *[]string) inspect.Client {
 	return inspect.Client{Client: b.client, Clock: b.now, Warn: warn, Cache: &cache{Backend: b, warn: warn}}
 }
 
-// now returns the API server's time, or zero while the data is not current. Old data would make healthy locks look overdue.
+// now returns the API server's time up to which the data is known, or zero while the data is not current. Judging old data at a
+// later time would make healthy locks look overdue.
 func (b *Backend) now() time.Time {
-	if !b.freshness().IsCurrent() {
+	now := b.clock.Now()
+	if now.IsZero() || !b.freshness().IsCurrent() {
 		return time.Time{}
 	}
-	return b.clock.Now()
+	return now.Add(-max(b.jobs.lag(), b.claims.lag(), b.pods.lag()))
+}
+
+// qualify applies Qualify.
+func (b *Backend) qualify(remedy string) string {
+	if b.Qualify == nil {
+		return remedy
+	}
+	return b.Qualify(remedy)
+}
+
+// advice separates a remedy from the command that ends it, and puts it after some facts. Only those may have users' text.
+func (b *Backend) advice(facts, remedy string) ui.Advice {
+	text, command, found := strings.Cut(b.qualify(remedy), ": kubectl ")
+	if !found {
+		return ui.Advice{Text: facts + text}
+	}
+	return ui.Advice{Text: facts + text + ":", Command: "kubectl " + command}
 }
 
 // Changed returns a channel that is closed with the next change.
@@ -110,22 +137,23 @@ func (b *Backend) change() {
 func (b *Backend) View(q ui.Query) ui.View {
 	ctx, cancel := context.WithTimeout(context.Background(), viewTimeout)
 	defer cancel()
-	v := ui.View{Server: b.server, Namespace: b.namespace, Locks: []ui.Lock{}, Requests: []ui.Request{}}
-	v.Freshness = b.freshness() // before the data, which is then at least as recent
+	overview := b.answer(ctx)
+	v := ui.View{Server: b.server, Namespace: b.namespace, Locks: []ui.Lock{}, Requests: []ui.Request{}, Freshness: overview.freshness, Missing: overview.missing}
 	v.Reading = b.locks.state().Confirmed.IsZero()
-	c := b.inspector(&v.Missing)
-	overview, err := c.Overview(ctx, b.namespace)
-	if err != nil {
-		c.Warn("some requests are omitted: %v", err)
-	}
 	if v.Reading { // Freshness says why
 		v.Missing = []string{}
 	}
-	if v.Freshness.IsCurrent() {
-		v.Problems, v.MoreProblems = problems(overview.Findings)
+	v.Problems, v.MoreProblems = b.problems(overview.Findings)
+	v.Doctor = b.qualify("kubectl distlock doctor -A")
+	v.Create = b.qualify("kubectl distlock create NAME")
+	if b.namespace != "" {
+		v.Doctor = b.qualify("kubectl distlock doctor -n " + b.namespace)
+		v.Create = b.qualify("kubectl distlock create -n " + b.namespace + " NAME")
 	}
-	query := newSearch(q.Search)
-	all := filter(overview.Locks, func(s diagnosis.Summary) bool { return query.matchesLock(s.Usage, b.namespace == "") })
+	query, heldBack := newSearch(q.Search), overview.HeldBack()
+	all := filter(overview.Locks, func(s diagnosis.Summary) bool {
+		return query.matchesLock(s, b.namespace == "") || query.isIn(heldBack[s.Key]...)
+	})
 	held := filter(all, isHeld)
 	waited := filter(all, func(s diagnosis.Summary) bool { return s.Waiting > 0 })
 	v.All = len(all)
@@ -143,10 +171,12 @@ func (b *Backend) View(q ui.Query) ui.View {
 	shown = diagnosis.ProblemsFirst(shown)
 	v.From = min(q.From, max(len(shown)-1, 0)/ui.PageSize*ui.PageSize)
 	for _, s := range shown[v.From:min(v.From+ui.PageSize, len(shown))] {
-		v.Locks = append(v.Locks, lockRow(s))
+		row := lockRow(s)
+		row.HeldBack = diagnosis.Summarize(heldBack[s.Key])
+		v.Locks = append(v.Locks, row)
 	}
 	if query.text != "" || len(overview.Locks) == 0 { // a namespace without locks can request those of others
-		requests := overview.Requests(query.matchesRequest)
+		requests := overview.Requests(query.matchesRequest, func(l *v1alpha1.DistLock) *v1alpha1.LockHistory { return b.history(ctx, l) })
 		v.Found = len(requests)
 		for _, r := range requests[:min(len(requests), ui.PageSize)] {
 			v.Requests = append(v.Requests, requestRow(r))
@@ -155,10 +185,11 @@ func (b *Backend) View(q ui.Query) ui.View {
 	return v
 }
 
-// freshness returns that of the oldest kind in a view, apart from those that the user may not read. Pods only add diagnoses,
-// which an answer leaves out unless they are current.
+// freshness has the age of the oldest kind in a view, and lasts until any kind is too old. It ignores the kinds that the user may
+// not read. Pods only add diagnoses, which an answer leaves out unless they are current.
 func (b *Backend) freshness() ui.Freshness {
 	oldest := b.locks.state()
+	until := oldest.Confirmed.Add(oldest.MaxAge)
 	for _, w := range []*watched{b.cronJobs, b.jobs, b.claims} {
 		f := w.state()
 		if isDenied(f.Failure) {
@@ -166,7 +197,9 @@ func (b *Backend) freshness() ui.Freshness {
 		}
 		oldest.Confirmed = earlier(oldest.Confirmed, f.Confirmed)
 		oldest.Failure = cmp.Or(oldest.Failure, f.Failure)
+		until = earlier(until, f.Confirmed.Add(f.MaxAge))
 	}
+	oldest.MaxAge = until.Sub(oldest.Confirmed)
 	if oldest.Failure != nil {
 		oldest.Failure = inspect.ExplainOutage(oldest.Failure)
 	}
@@ -174,7 +207,7 @@ func (b *Backend) freshness() ui.Freshness {
 }
 
 // problems returns the first few problems, for the top of the page, and the number of the others.
-func problems(findings []inspect.LockFindings) (shown []ui.Problem, more int) {
+func (b *Backend) problems(findings []inspect.LockFindings) (shown []ui.Problem, more int) {
 	const most = 5
 	var all []diagnosis.Problem
 	about := map[diagnosis.Problem]*diagnosis.Usage{}
@@ -187,7 +220,7 @@ func problems(findings []inspect.LockFindings) (shown []ui.Problem, more int) {
 	all = diagnosis.Distinct(all)
 	for _, p := range all[:min(len(all), most)] {
 		u := about[p]
-		shown = append(shown, ui.Problem{Namespace: u.Key.Namespace, Lock: u.Key.Name, Exists: u.Lock != nil, Text: p.String()})
+		shown = append(shown, ui.Problem{Namespace: u.Key.Namespace, Lock: u.Key.Name, Exists: u.Lock != nil, Advice: b.advice(p.Message+". ", p.Remedy)})
 	}
 	return shown, len(all) - len(shown)
 }
@@ -259,6 +292,9 @@ func lockRow(s diagnosis.Summary) ui.Lock {
 	}
 	if end := row.Attribution.EndTime; end != nil {
 		row.Ends = inspect.Relative(end.Time)
+	}
+	if end := inspect.CooldownEnd(l); s.State == diagnosis.Cooldown && !end.IsZero() {
+		row.Ends = inspect.Relative(end)
 	}
 	return row
 }

@@ -9,6 +9,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -22,6 +23,7 @@ import (
 // storedBoard returns a Backend that shows what is put into it, without an API server.
 func storedBoard() *Backend {
 	b := &Backend{server: "https://cluster.example.com", namespace: "billing", client: emptyCluster{}, changed: make(chan struct{}), sightings: map[diagnosis.Orphan]sighting{}}
+	b.histories = map[types.UID]readHistory{}
 	for _, w := range []**watched{&b.locks, &b.claims, &b.jobs, &b.cronJobs, &b.pods} {
 		*w = newWatched(b.change, func(metav1.Object) bool { return true }, watches.LivePeriod)
 		(*w).store()

@@ -50,13 +50,16 @@ type extraWatch struct {
 // watchKind keeps the objects of a namespace, or of all if it is empty, until ctx ends. It signals each change, including a
 // change in the API server's availability.
 func (b *Backend) watchKind(ctx context.Context, kind *inspect.Kind, namespace string) *watched {
-	deniedDelay := watches.LivePeriod
-	if namespace != b.namespace {
-		deniedDelay = extraDeniedDelay
+	period := slowPeriod
+	if kind == inspect.KindLocks {
+		period = watches.LivePeriod
 	}
-	w := newWatched(b.change, kind.Match, deniedDelay)
+	w := newWatched(b.change, kind.Match, period)
+	if namespace != b.namespace {
+		w.deniedDelay = extraDeniedDelay
+	}
 	where := append(slices.Clone(kind.Where), client.InNamespace(namespace))
-	go w.run(ctx, watches.Series{Client: b.client, Kind: kind.List, Where: where, Period: watches.LivePeriod})
+	go w.run(ctx, watches.Series{Client: b.client, Kind: kind.List, Where: where})
 	return w
 }
 
@@ -82,12 +85,12 @@ func (b *Backend) watchOf(s scope) (*watched, time.Time) {
 	return w.watched, w.started
 }
 
-// maintain times the orphans and stops idle watches, until ctx ends.
+// maintain times the orphans, keeps the last answer recent and stops idle watches, until ctx ends.
 func (b *Backend) maintain(ctx context.Context) {
 	wait.UntilWithContext(ctx, func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 		defer cancel()
-		_, _ = b.inspector(new([]string)).Snapshot(ctx, b.namespace) // a view reports errors
+		b.answer(ctx)
 		b.stopIdleWatches()
 	}, observeInterval)
 }
@@ -112,6 +115,8 @@ type cache struct {
 	warn func(format string, args ...any)
 	// confirmed is the time up to which all current objects that it has listed have every change, or zero.
 	confirmed time.Time
+	// isIncomplete reports whether it has returned inspect.ErrNotCurrent.
+	isIncomplete bool
 }
 
 // List implements inspect.Cache.
@@ -130,6 +135,7 @@ func (c *cache) List(ctx context.Context, kind *inspect.Kind, namespace string) 
 		c.confirmed = earlier(cmp.Or(c.confirmed, state.Confirmed), state.Confirmed)
 		return objects, nil
 	}
+	c.isIncomplete = true
 	if !started.Equal(c.started) { // the page's status is only about the permanent watches
 		c.warn("the data from other namespaces is not up to date")
 	}

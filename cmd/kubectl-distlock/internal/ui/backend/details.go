@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 )
 
 // detailsTimeout limits the API requests for one lock's details.
@@ -29,45 +30,70 @@ const detailsTimeout = 15 * time.Second
 func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*ui.Details, error) {
 	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
 	defer cancel()
-	d := &ui.Details{Namespace: namespace, Name: lock, Problems: []diagnosis.Problem{}}
+	d := &ui.Details{Namespace: namespace, Name: lock, Problems: []ui.Finding{}, Doctor: b.qualify("kubectl distlock doctor -n " + namespace)}
+	wasCurrent := b.freshness().IsCurrent()
 	s := b.inspector(&d.Missing).Select(ctx, b.namespace, types.NamespacedName{Namespace: namespace, Name: lock}, owner)
 	if s.Lock == nil && s.Workload == nil {
 		return nil, inspect.ExplainOutage(s.LockErr)
 	}
+	d.Stale = !wasCurrent || !b.freshness().IsCurrent()
+	b.addProblems(d, s)
 	past, answer := b.inspector(&d.NotRecorded).ExplainSelection(ctx, s)
 	d.Answer = answer
 	if s.Workload != nil {
-		addWorkload(d, s.Workload)
+		b.addWorkload(d, s.Workload)
 	}
 	if s.Lock == nil {
 		d.Absent = whyAbsent(s.LockErr)
 		return d, nil
 	}
 	addLock(d, s.Lock)
-	addQueue(d, s.Lock, owner)
+	b.addHolders(ctx, d, s.Lock)
+	b.addQueue(d, s.Lock, owner)
 	addEvents(d, past.Events, owner)
 	addRunSummaries(d, past.Whole)
-	addTimeline(d, past)
+	b.addTimeline(d, past)
 	if len(d.Holders) > 0 {
 		d.NoRevoke = b.whyNoRevoke(ctx, s.Lock.Usage.Key)
 	}
 	return d, nil
 }
 
+// addProblems adds those of the selected workload and of its lock.
+func (b *Backend) addProblems(d *ui.Details, s inspect.Selection) {
+	var all []diagnosis.Problem
+	if s.Workload != nil {
+		all = append(all, s.Workload.Problems...)
+	}
+	if s.Lock != nil {
+		all = append(all, s.Lock.Problems...)
+	}
+	for _, p := range diagnosis.Distinct(all) {
+		advice := b.advice("", p.Remedy)
+		p.Remedy = advice.Text
+		d.Problems = append(d.Problems, ui.Finding{Problem: p, Command: advice.Command})
+	}
+}
+
 // addWorkload adds what describe says about a Job or CronJob.
-func addWorkload(d *ui.Details, e *inspect.Explanation) {
-	d.Workload = &ui.Workload{Fields: e.Fields, Runs: []ui.Request{}, AllRuns: e.AllRuns}
+func (b *Backend) addWorkload(d *ui.Details, e *inspect.Explanation) {
+	d.Workload = &ui.Workload{Fields: e.Fields, Advice: []ui.Advice{}, Runs: []ui.Request{}, AllRuns: e.AllRuns}
+	remedies := []string{e.Advice}
 	for _, l := range e.Locks {
-		text := strings.TrimSuffix(l.Name+": "+l.Text+". "+l.Advice, ". ")
-		d.Workload.Fields = append(d.Workload.Fields, inspect.Setting{Name: "Lock", Value: text})
+		d.Workload.Fields = append(d.Workload.Fields, inspect.Setting{Name: "Lock", Value: l.Name + ": " + l.Text})
 		d.Workload.Fields = append(d.Workload.Fields, l.Fields...)
+		remedies = append(remedies, l.Advice)
+	}
+	for _, text := range remedies {
+		if text != "" {
+			d.Workload.Advice = append(d.Workload.Advice, b.advice("", text))
+		}
 	}
 	for _, run := range slices.Backward(e.Runs) {
 		d.Workload.Runs = append(d.Workload.Runs, ui.Request{
 			Name: "Job/" + run.Job.Name, Owner: inspect.OwnerOf(run.Job), State: run.State, Since: run.Job.CreationTimestamp.Time,
 		})
 	}
-	d.Problems = append(d.Problems, e.Problems...)
 }
 
 // whyAbsent explains the error of reading a workload's lock. It gives no advice, because the workload's problems do if it
@@ -82,14 +108,13 @@ func whyAbsent(err error) string {
 	return fmt.Sprintf("The lock cannot be read: %v", inspect.ExplainOutage(err))
 }
 
-// addLock adds the state, the problems and the holders of a lock.
+// addLock adds the state and the keys of a lock.
 func addLock(d *ui.Details, lock *inspect.Description) {
 	u := lock.Usage
 	d.State = lock.State
 	d.Settings = inspect.Settings(u.Lock)
 	d.CronJobs = inspect.CronJobs(u)
 	d.Paused = u.Pause() != nil
-	d.Problems = diagnosis.Distinct(append(d.Problems, lock.Problems...))
 	d.Blocked = lock.Blocked
 	d.IsParent = u.Keys != nil
 	d.AllBusyKeys = len(lock.BusyKeys)
@@ -97,10 +122,29 @@ func addLock(d *ui.Details, lock *inspect.Description) {
 	for _, key := range lock.BusyKeys[:min(len(lock.BusyKeys), ui.PageSize)] {
 		d.BusyKeys = append(d.BusyKeys, lockRow(key))
 	}
+}
+
+// addHolders adds each holder, and how to end its hold.
+func (b *Backend) addHolders(ctx context.Context, d *ui.Details, lock *inspect.Description) {
 	d.Holders = []ui.Holder{}
 	for _, h := range lock.Holders {
-		d.Holders = append(d.Holders, holderRow(u, h.Hold, h.Outlook))
+		row := holderRow(lock.Usage, h.Hold, h.Outlook)
+		row.Revoking = b.revocationEffect(ctx, lock.Usage, h.Hold)
+		row.Resume = b.resumeAdvice(lock.Usage, h.Ref)
+		d.Holders = append(d.Holders, row)
 	}
+}
+
+// resumeAdvice returns how to end the pause behind a holder or waiter, or nil if that is no pause.
+func (b *Backend) resumeAdvice(u *diagnosis.Usage, ref *v1alpha1.ObjectRef) *ui.Advice {
+	if !u.IsPause(v1alpha1.Waiter{Ref: ref}) {
+		return nil
+	}
+	pause := &v1alpha1.LockClaim{} // the user may be unable to read it
+	pause.Namespace = u.Key.Namespace
+	pause.Name = ref.Name
+	pause.Spec.LockName = u.Key.Name
+	return new(b.advice("", remedy.Resume.Text(diagnosis.ResumeCommand(pause))))
 }
 
 func holderRow(u *diagnosis.Usage, h v1alpha1.Hold, outlook string) ui.Holder {
@@ -108,12 +152,12 @@ func holderRow(u *diagnosis.Usage, h v1alpha1.Hold, outlook string) ui.Holder {
 	return ui.Holder{
 		Name: u.Name(h.Owner, h.Ref), Owner: h.Owner, Mode: inspect.HoldMode(u.Lock, h), Token: strconv.FormatInt(h.FencingToken, 10), Since: h.AcquireTime.Time,
 		Summary: inspect.Summary(u, h.Owner, h.Ref), Person: cmp.Or(attribution.Person(a), u.Name(h.Owner, h.Ref)), Attribution: attributionOf(a),
-		Revoked: h.RevokeTime != nil, ClaimGone: u.IsOrphaned(h), Revoking: revocationEffect(u, h), Outlook: outlook, IsJob: protocol.IsJob(h.Ref),
+		Revoked: h.RevokeTime != nil, ClaimGone: u.IsOrphaned(h), Outlook: outlook, IsJob: protocol.IsJob(h.Ref),
 	}
 }
 
 // addQueue adds the first waiters, and the selected owner at any position.
-func addQueue(d *ui.Details, lock *inspect.Description, owner string) {
+func (b *Backend) addQueue(d *ui.Details, lock *inspect.Description, owner string) {
 	u := lock.Usage
 	d.Queue = []ui.Waiter{}
 	d.QueueTitle = lock.QueueTitle
@@ -123,6 +167,7 @@ func addQueue(d *ui.Details, lock *inspect.Description, owner string) {
 			continue
 		}
 		row := ui.Waiter{Name: inspect.Summary(u, w.Owner, w.Ref), Owner: w.Owner, Mode: inspect.Mode(w.Mode, w.Permits), Note: w.Note, Attribution: attributionOf(u.Attribution(w.Owner, w.Ref))}
+		row.Resume = b.resumeAdvice(u, w.Ref)
 		if w.Position > 0 {
 			row.Place = fmt.Sprint(w.Position)
 		}
@@ -153,15 +198,15 @@ func addEvents(d *ui.Details, events []corev1.Event, owner string) {
 }
 
 // addTimeline adds the picture and its text. Like the queue, both are limited, and include the selected holder at any position.
-func addTimeline(d *ui.Details, past inspect.Past) {
+func (b *Backend) addTimeline(d *ui.Details, past inspect.Past) {
 	t := past.Whole
 	if len(past.Part.Entries) > 0 { // an empty chart would say that the lock has no holds or waits
 		t = past.Part
 	}
 	t, omitted := t.Limit(ui.PageSize, past.Name)
 	if omitted > 0 {
-		d.NotRecorded = append(d.NotRecorded, fmt.Sprintf("The timeline shows %d of %d entries. To see all, run: kubectl distlock timeline %s -n %s",
-			len(t.Entries), len(t.Entries)+omitted, d.Name, d.Namespace))
+		shown := fmt.Sprintf("The timeline shows %d of %d entries. ", len(t.Entries), len(t.Entries)+omitted)
+		d.Omitted = new(b.advice(shown, "To see all: kubectl distlock timeline -n "+d.Namespace+" "+d.Name))
 	}
 	if !strings.Contains(d.Answer, t.Incomplete) {
 		d.NotRecorded = append(d.NotRecorded, t.Incomplete)

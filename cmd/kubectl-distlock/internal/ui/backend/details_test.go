@@ -57,8 +57,8 @@ func TestDetails_LongQueue(t *testing.T) {
 	if rows := strings.Count(d.Picture, `<g role="img"`); rows != ui.PageSize || len(d.Turns) != ui.PageSize {
 		t.Errorf("the picture has %d rows and %d sentences, want %d", rows, len(d.Turns), ui.PageSize)
 	}
-	if notes := strings.Join(d.NotRecorded, "\n"); !strings.Contains(notes, "shows 100 of 250 entries") {
-		t.Errorf("the notes are %q", notes)
+	if d.Omitted == nil || !strings.Contains(d.Omitted.Text, "shows 100 of 250 entries") {
+		t.Errorf("the note is %+v", d.Omitted)
 	}
 	d, err = b.Details(t.Context(), "billing", "ledger", protocol.JobOwner("job-249", "job-249"))
 	fixture.Must(t, err)

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -69,13 +70,13 @@ func TestPage_SearchScopeAndNoController_Slow(t *testing.T) {
 	p.AwaitText(t, "Found 1 request and 0 locks in namespace billing.", "is waiting at position 1 of 1; the lock is free; the controller is not serving this lock")
 	p.Capture(t, "no-controller")
 	p.Type(t, "-elsewhere")
-	p.AwaitText(t, "No lock, holder, waiter or CronJob in namespace billing matches", "kubectl distlock ui -A", "For a deleted Job, see the timeline of its lock")
+	p.AwaitText(t, "No lock, holder, waiter or CronJob in namespace billing matches", "restart with -A", "For a deleted Job, see the timeline of its lock")
 	p.Capture(t, "nothing-found")
 	all := storedBoard()
 	all.namespace = ""
 	p = openBoard(t, chromium, all)
 	p.AwaitText(t, "There are no locks in any namespace")
-	p.Until(t, "!document.body.innerText.includes('ui -A')")
+	p.Until(t, "!document.body.innerText.includes('with -A')")
 }
 
 // The locks are faked, because an API server would need minutes for so many.
@@ -148,4 +149,39 @@ func TestPage_StatesAndAttributions_Slow(t *testing.T) {
 	p.Until(t, "[...document.querySelectorAll('.locks tbody tr')].map((r) => r.className).join() === 'held,held,held,free,free'")
 	p.Until(t, "document.querySelector('#problems a').hash.includes('lock=warehouse')")
 	p.Capture(t, "states")
+}
+
+// The page says what a revocation does, offers none for a pause, sets commands as code, and keeps its answers while it is stale.
+func TestPage_SaysWhatWillHappen_Slow(t *testing.T) {
+	b := eventfulBoard()
+	p := openBoard(t, browser.Start(t), b)
+	show := func(name, address string, texts ...string) {
+		p.Eval(t, fmt.Sprintf("location.hash = %q", address))
+		p.AwaitText(t, texts...)
+		p.Capture(t, name)
+	}
+	p.AwaitText(t, "Live")
+	show("overview", "", "Held back: Job/import", "Held back: Job/refund", "in 10h")
+	show("search-reason", "search=wrong input", "It is held back by anna")
+	show("search-slot", "search=pixel", "holds the lock with slot pixel")
+	show("search-shared-lock", "search=database", "Job/billing/export")
+	show("last-runs", "search=cronjob/", "Its last run was skipped", "Its last run was Job/reminders-1")
+	show("cooldown", "namespace=billing&lock=mail", "in cooldown for another 10h")
+	show("held-back", "namespace=billing&lock=ledger&owner="+protocol.JobOwner("import", "import"), "To let it request its lock")
+	p.Until(t, "[...document.querySelectorAll('code')].every((c) => c.textContent.includes('--context prod') && !c.textContent.includes('delete'))")
+	show("pause", "namespace=billing&lock=backup", "backup --id restore")
+	p.Until(t, "!document.querySelector('#details button')")
+	for lock, forecast := range map[string][]string{"devices": {"Job/smoke queues again"}, "ledger": {"Job/migrate fails, because", "DistLocks ledger, schema", "job/migrate --reason"}} {
+		p.Eval(t, "location.hash = 'namespace=billing&lock="+lock+"'")
+		p.Until(t, "document.title.startsWith('"+lock+"')")
+		p.Click(t, "button[data-holder]", 1)
+		p.AwaitText(t, forecast...)
+		p.Capture(t, "forecast-"+lock)
+	}
+	const stuck = "the hold was revoked, and the Job has not been stopped"
+	show("controller-down", "namespace=billing&lock=warehouse", "Held for", stuck)
+	b.locks.fail(errors.New("connection refused"))
+	p.AwaitText(t, "Not up to date", "These details are ", "Stuck")
+	p.Until(t, fmt.Sprintf("['#problems', '#details'].every((part) => document.querySelector(part).textContent.includes(%q))", stuck))
+	p.Capture(t, "stale")
 }

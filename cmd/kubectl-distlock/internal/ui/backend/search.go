@@ -38,15 +38,17 @@ func (s search) isIn(texts ...string) bool {
 // isQualified reports whether the search has a kind or a namespace.
 func (s search) isQualified() bool { return strings.Contains(s.text, "/") }
 
-func (s search) matchesLock(u *diagnosis.Usage, showsNamespace bool) bool {
+func (s search) matchesLock(row diagnosis.Summary, showsNamespace bool) bool {
+	u := row.Usage
 	name := u.Key.Name
 	if showsNamespace || s.isQualified() {
 		name = u.Key.String()
 	}
-	if s.isIn(name) || s.matchesKey(u.Lock) {
+	isState := strings.EqualFold(s.typed, string(row.State)) // a part of it would match most locks
+	if s.isIn(name) || s.matchesKey(u.Lock) || s.isIn(u.Lock.Spec.Slots...) || isState {
 		return true
 	}
-	return len(u.Lock.Status.Holders) > 0 && s.isIn(inspect.Holders(u))
+	return len(u.Lock.Status.Holders) > 0 && s.isIn(inspect.Holders(u), inspect.FirstAttribution(u).Link)
 }
 
 // matchesKey reports whether a search is part of a per-key lock's original key, or all of a hashed one.
@@ -58,7 +60,10 @@ func (s search) matchesKey(l *v1alpha1.DistLock) bool {
 }
 
 func (s search) matchesRequest(r inspect.Request) bool {
-	if s.isIn(r.Name, r.RunOf, r.Attribution.User, r.Attribution.DeclaredUser) {
+	if s.isIn(r.Name, r.RunOf, r.Attribution.User, r.Attribution.DeclaredUser, r.Attribution.Link, r.HeldBack, r.Slots) {
+		return true
+	}
+	if !r.IsListed && s.isIn(strings.TrimPrefix(r.Lock.String(), r.Namespace+"/")) { // only its requests show such a lock
 		return true
 	}
 	return s.isQualified() && (s.typed == r.Owner || s.isIn(spellings(r.Object, r.Namespace)...) || s.isIn(spellings(r.RunOf, r.Namespace)...))

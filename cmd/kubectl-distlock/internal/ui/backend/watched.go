@@ -23,27 +23,38 @@ import (
 	"github.com/distlock-dev/distlock/internal/retry"
 )
 
-// pageTimeout limits the request for one page of a list.
-const pageTimeout = 30 * time.Second
+const (
+	// pageTimeout limits the request for one page of a list.
+	pageTimeout = 30 * time.Second
+	// slowPeriod is the period of all kinds but locks. Each period costs two requests.
+	slowPeriod = 15 * time.Second
+	// confirmationDelay is how late a confirmation can be without making the data old.
+	confirmationDelay = 4 * time.Second
+)
 
 // watched caches the objects of one kind.
 type watched struct {
 	changed func()
 	match   func(metav1.Object) bool
+	// period is the time between two polls.
+	period time.Duration
 	// deniedDelay is the time between two attempts while the user may not read the objects.
 	deniedDelay time.Duration
 
 	mu        sync.Mutex
 	objects   map[client.ObjectKey]client.Object
 	freshness ui.Freshness
+	// isFollowed reports whether a watch has confirmed the objects since their last list, and so is known to deliver changes.
+	isFollowed bool
 }
 
-func newWatched(changed func(), match func(metav1.Object) bool, deniedDelay time.Duration) *watched {
-	return &watched{changed: changed, match: match, deniedDelay: deniedDelay, objects: map[client.ObjectKey]client.Object{}}
+func newWatched(changed func(), match func(metav1.Object) bool, period time.Duration) *watched {
+	return &watched{changed: changed, match: match, period: period, deniedDelay: period, objects: map[client.ObjectKey]client.Object{}}
 }
 
 // run starts the series again whenever it fails. That begins with a list, so a user who may not watch gets current data too.
 func (w *watched) run(ctx context.Context, series watches.Series) {
+	series.Period = w.period
 	var listTime time.Duration // of the last list
 	series.Read = func(ctx context.Context) (string, error) {
 		requested := time.Now()
@@ -109,7 +120,9 @@ func (w *watched) replace(all []client.Object, requested time.Time) {
 			w.objects[client.ObjectKeyFromObject(o)] = o
 		}
 	}
-	w.freshness = ui.Freshness{Confirmed: requested}
+	// A poll is confirmed up to a period later, and must last until the next one is.
+	w.freshness = ui.Freshness{Confirmed: requested, MaxAge: 2*w.period + confirmationDelay}
+	w.isFollowed = false
 }
 
 // fail records a failed list. The page says that a denied kind is omitted, so its objects are dropped.
@@ -141,6 +154,17 @@ func (w *watched) confirm(at time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.freshness.Confirmed = at
+	w.isFollowed = true
+}
+
+// lag returns for how long the objects may have missed changes because only lists update them, as behind a buffering proxy.
+func (w *watched) lag() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.isFollowed || w.freshness.Confirmed.IsZero() {
+		return 0
+	}
+	return max(w.freshness.Age(), 0)
 }
 
 func (w *watched) state() ui.Freshness {

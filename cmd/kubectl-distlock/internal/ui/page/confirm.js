@@ -1,9 +1,10 @@
 // The dialog that confirms a revocation, sends it, and shows its result.
 
-import { byId, el, fill } from "./dom.js";
+import { advice, byId, el, fill } from "./dom.js";
 import { ask, Refusal } from "./server.js";
 
-/** @import { Holder } from "../view.d.ts" */
+/** @import { Child } from "./dom.js" */
+/** @import { Advice, Holder } from "../view.d.ts" */
 
 /** @typedef {{ namespace: string, lock: string, holder: Holder }} Hold */
 /** @typedef {"asking" | "waiting" | "finished"} Step */
@@ -32,14 +33,14 @@ export function confirmRevocation(selected, finished) {
   fill(byId("hold"),
     el("strong", {}, holder.summary),
     el("p", { class: "faint" }, `Held as ${holder.name}, with token ${holder.token}. The lock is in namespace ${namespace}.`));
-  fill(byId("effect"), holder.revoking);
+  fill(byId("effect"), advice(holder.revoking));
   show("asking", "");
 }
 
 /**
  * show opens the dialog at a step.
  * @param {Step} next
- * @param {string} result
+ * @param {Child} result
  */
 function show(next, result) {
   step = next;
@@ -62,7 +63,7 @@ async function revoke(fail) {
   show("waiting", "Revoking…");
   const { namespace, lock, holder } = hold;
   const body = JSON.stringify({ namespace, lock, owner: holder.owner, token: holder.token, fail });
-  const result = await ask("revoke", { method: "POST", body }).then((response) => /** @type {{ next: string }} */ (response).next, explain);
+  const result = await ask("revoke", { method: "POST", body }).then((response) => advice(/** @type {{ next: Advice }} */ (response).next), explain);
   show("finished", result);
   onResult();
 }

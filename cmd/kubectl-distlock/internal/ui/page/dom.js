@@ -1,6 +1,6 @@
 // DOM helpers. Names from the cluster become text nodes, so they stay text whatever they contain.
 
-/** @import { Attribution } from "../view.d.ts" */
+/** @import { Advice, Attribution } from "../view.d.ts" */
 
 /** @typedef {Node | string | undefined | Children} Child */
 /** @typedef {Child[]} Children */
@@ -48,6 +48,12 @@ export function el(name, attributes, ...children) {
 
 // breakable returns children that let a long name wrap after its separators, instead of within a word.
 export const breakable = (text = "") => text.split(/(?<=[/@.:_])(?=\p{L})|(?<=\p{L}\.)(?=\d)/u).map((part) => [part, el("wbr", {})]);
+
+/**
+ * advice returns a text and its command, which one click selects.
+ * @param {Advice} a
+ */
+export const advice = ({ text, command }) => [text, command ? [" ", el("code", {}, command)] : undefined];
 
 /**
  * fill updates an element's children in place. That preserves the focus, the selection and the scroll position.

@@ -2,8 +2,8 @@
 
 import { linkTo } from "./address.js";
 import { confirmRevocation } from "./confirm.js";
-import { attributionOf, breakable, byId, el, fill, plain, section, since, table } from "./dom.js";
-import { recordDetails } from "./freshness.js";
+import { advice, attributionOf, breakable, byId, el, fill, plain, section, since, table } from "./dom.js";
+import { hasCurrentView, recordDetails } from "./freshness.js";
 import { ask, notResponding, Refusal } from "./server.js";
 
 /** @import { Address } from "./address.js" */
@@ -16,6 +16,8 @@ let asked = { namespace: "", lock: "", owner: "" };
 /** @type {Element | null} */
 let opener = null; // the link that gets the focus after closing
 let timer = 0;
+/** @type {{ details: Details, requested: number } | undefined} */
+let last; // the last answer for asked that was not stale
 
 /**
  * showDetails shows a lock, or none, and keeps it up to date.
@@ -26,6 +28,7 @@ export function showDetails({ namespace = "", lock = "", owner = "" }) {
   const place = byId("details");
   if (lock && !place.contains(document.activeElement)) opener = document.activeElement;
   asked = { namespace, lock, owner };
+  last = undefined;
   recordDetails(undefined);
   place.hidden = !lock;
   document.title = lock ? plain(`${lock} - DistLock`) : "DistLock";
@@ -45,10 +48,21 @@ async function read() {
   if (!now.lock) return;
   if (!document.hidden) {
     const requested = Date.now();
-    const parts = await ask(`lock?${new URLSearchParams(now)}`).then((details) => draw(/** @type {Details} */ (details)), drawFailure);
+    /** @type {Child} */
+    let failure;
+    const details = /** @type {Details | undefined} */ (await ask(`lock?${new URLSearchParams(now)}`).catch((error) => {
+      failure = drawFailure(error);
+    }));
     if (now !== asked) return; // the selection has changed
-    fill(byId("details"), heading(), parts);
-    recordDetails(requested);
+    const isStale = details ? details.stale : !hasCurrentView();
+    if (details && !isStale) last = { details, requested };
+    if (isStale && last) {
+      const age = el("p", { class: "problem" }, "These details are ", since(new Date(last.requested).toISOString()), " old.");
+      fill(byId("details"), heading(), age, draw(last.details));
+    } else {
+      fill(byId("details"), heading(), details ? draw(details) : failure);
+    }
+    recordDetails(isStale && last ? last.requested : requested);
   }
   clearTimeout(timer);
   timer = setTimeout(read, again);
@@ -74,7 +88,7 @@ function draw(d) {
   const summary = [
     d.workload ? drawWorkload(d.workload) : undefined,
     d.answer ? el("div", { class: "answer" }, d.answer.split("\n").map((line) => el("p", {}, line))) : undefined,
-    d.problems.map((p) => el("p", { class: "problem" }, `${p.message}. ${p.remedy}`)),
+    d.problems.map((p) => el("p", { class: "problem" }, advice({ text: `${p.message}. ${p.remedy}`, command: p.command }))),
     d.missing.map((what) => el("p", { class: "problem sentence" }, what)),
     d.workload?.runs.length ? drawRuns(d.workload) : undefined,
   ];
@@ -82,7 +96,7 @@ function draw(d) {
 }
 
 /** @param {Workload} w */
-const drawWorkload = (w) => el("div", { class: "answer" }, definitions(w.fields));
+const drawWorkload = (w) => el("div", { class: "answer" }, definitions(w.fields), w.advice.map((a) => el("p", {}, advice(a))));
 
 /** @param {Workload} w */
 function drawRuns(w) {
@@ -116,9 +130,10 @@ function drawLock(d) {
     d.holders.length > 0 ? drawHolders(d) : undefined,
     d.queue.length > 0 ? drawQueue(d) : undefined,
     d.queue.length === 0 && !d.isParent ? el("p", {}, "No waiters.") : undefined,
-    d.holders.some((h) => !h.claimGone) ? drawAdvice(d) : undefined,
+    d.holders.some((h) => !h.claimGone && !h.resume) ? drawAdvice(d) : undefined,
     el("h3", {}, "Timeline"),
     el("div", { class: "picture" }, drawPicture("wide", d.picture), drawPicture("narrow", d.narrowPicture)),
+    d.omitted ? el("p", { class: "faint" }, advice(d.omitted)) : undefined,
     d.notRecorded.map((what) => el("p", { class: "faint" }, what)),
     section({ key: "turns", title: "Text version" }, el("ul", {}, d.turns.map((turn) => el("li", {}, turn)))),
     d.cronJobs.length > 0 ? [el("h3", {}, "Used by"), definitions(d.cronJobs)] : undefined,
@@ -164,7 +179,8 @@ function drawHolders(d) {
       attributionOf(h.attribution),
       el("p", {}, "Held for ", since(h.since), `${h.person === h.name ? "" : ` as ${h.name}`}, with token ${h.token}. ${h.mode}.`),
       h.outlook ? el("p", { class: "sentence" }, `${h.outlook}.`) : undefined,
-      h.revoked || h.claimGone || d.noRevoke ? undefined
+      h.resume ? el("p", {}, advice(h.resume)) : undefined,
+      h.resume || h.revoked || h.claimGone || d.noRevoke ? undefined
         : el("button", { type: "button", class: "danger", "data-holder": JSON.stringify(h) }, `Revoke the hold of ${h.person}`)));
   return [el("h3", {}, "Holders"), el("ul", { class: "holders" }, rows), d.noRevoke ? el("p", { class: "faint" }, d.noRevoke) : undefined];
 }
@@ -177,7 +193,7 @@ function drawQueue(d) {
       el("th", { scope: "row" }, breakable(w.name)),
       el("td", {}, w.mode),
       el("td", { class: "time" }, w.since ? since(w.since) : ""));
-    const notes = [attributionOf(w.attribution), w.note ? el("p", { class: "faint" }, w.note) : undefined];
+    const notes = [attributionOf(w.attribution), w.note ? el("p", { class: "faint" }, w.note) : undefined, w.resume ? el("p", {}, advice(w.resume)) : undefined];
     if (!notes.some(Boolean)) return [row];
     return [row, el("tr", { "data-key": `notes on ${w.owner}`, class: "notes" }, el("td", {}), el("td", { colspan: "3" }, notes))];
   });
@@ -189,7 +205,7 @@ function drawQueue(d) {
 function drawAdvice(d) {
   return section({ key: "advice", title: "Troubleshooting" },
     el("ol", {},
-      el("li", {}, "Check the controller, the gate and the holders: ", el("code", {}, `kubectl distlock doctor -n ${d.namespace}`)),
+      el("li", {}, advice({ text: "Check the controller, the gate and the holders:", command: d.doctor })),
       el("li", {}, "Read the holder's log. If it is hung, revoke its hold."),
       el("li", {}, "If a pod does not terminate, check its grace period, finalizers and node. The lock stays held because the pod might still write.")));
 }

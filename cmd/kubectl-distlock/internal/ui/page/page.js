@@ -2,7 +2,7 @@
 
 import { follow } from "./server.js"; // first, because it removes the secret from the address
 import { linkTo, shown } from "./address.js";
-import { attributionOf, breakable, byId, el, fill, linkOf, plain, section, since, table } from "./dom.js";
+import { advice, attributionOf, breakable, byId, el, fill, linkOf, plain, section, since, table } from "./dom.js";
 import { freshness, recordLoss, recordReturn, recordUpdate } from "./freshness.js";
 import { showDetails } from "./lock.js";
 
@@ -39,9 +39,9 @@ function summary(search) {
   if (view.reading) return freshness().why ? "The locks cannot be read." : "Loading locks…";
   const one = view.namespace !== "";
   const where = one ? `in namespace ${view.namespace}` : "in any namespace";
-  const elsewhere = one ? " To see all namespaces, start kubectl distlock ui -A." : "";
+  const elsewhere = one ? " To see all namespaces, restart with -A." : "";
   if (!search && view.found > 0) return `There are no locks ${where}, but there are requests for locks.${elsewhere}`;
-  if (!search) return view.all === 0 ? `There are no locks ${where}. Create one with kubectl distlock create NAME${one ? ` -n ${view.namespace}` : ""}.${elsewhere}` : "";
+  if (!search) return view.all === 0 ? advice({ text: `There are no locks ${where}.${elsewhere} To create one:`, command: view.create }) : "";
   if (view.all + view.found > 0) return `Found ${count(view.found, "request", "requests")} and ${count(view.all, "lock", "locks")}${one ? ` ${where}` : ""}.`;
   return `No lock, holder, waiter or CronJob ${where} matches.${elsewhere} For a deleted Job, see the timeline of its lock. A Job or CronJob that requests no lock is not listed.`;
 }
@@ -87,7 +87,7 @@ function drawLocks(many, now) {
         l.key ? el("span", { class: "faint" }, ` key ${l.key}`) : undefined),
       el("td", { class: "state" }, el("span", { class: l.hasProblem ? "problem" : l.state === "Free" && "faint" }, l.state, l.hasProblem ? " ⚠" : undefined),
         l.permits ? el("p", { class: "faint" }, l.exclusive ? "Exclusive" : `${l.permits} permits`) : undefined),
-      el("td", {}, breakable(l.holder), linkOf(l.attribution)),
+      el("td", {}, l.holder ? breakable(l.holder) : undefined, linkOf(l.attribution), l.heldBack ? el("p", { class: "faint" }, "Held back: ", breakable(l.heldBack)) : undefined),
       el("td", { class: "time" }, known(l.since)),
       el("td", { class: "number" }, l.waiting > 0 ? el("strong", {}, l.waiting.toLocaleString()) : ""),
       el("td", { class: "time longest" }, known(l.waitingSince)),
@@ -121,8 +121,8 @@ function drawProblems(problems) {
   const locks = [...new Map(problems.map((p) => [`${p.namespace}/${p.lock}`, p])).values()];
   const title = [`${count(problems.length + view.moreProblems, "problem", "problems")}: `, locks.map((p, i) => [i > 0 ? ", " : undefined, link(p)])];
   return section({ key: "problems", title, openAtFirst: !narrow.matches },
-    problems.map((p) => el("p", {}, p.text)),
-    view.moreProblems > 0 ? el("p", {}, `To see ${view.moreProblems} more, run kubectl distlock doctor ${view.namespace ? `-n ${view.namespace}` : "-A"}`) : undefined);
+    problems.map((p) => el("p", {}, advice(p))),
+    view.moreProblems > 0 ? el("p", {}, advice({ text: `To see ${view.moreProblems} more:`, command: view.doctor })) : undefined);
 }
 
 // drawTrouble reports stale or missing data.

@@ -1,0 +1,252 @@
+package backend
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	authorizationv1 "k8s.io/api/authorization/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// eventfulCluster has what the eventfulBoard reads without a watch, and lets its user revoke.
+type eventfulCluster struct {
+	emptyCluster
+	board   *Backend
+	history v1alpha1.LockHistory
+}
+
+func (c *eventfulCluster) Get(ctx context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
+	if h, is := into.(*v1alpha1.LockHistory); is && key.Name == c.history.Name {
+		*h = c.history
+		return nil
+	}
+	for _, w := range []*watched{c.board.jobs, c.board.claims} {
+		for _, o := range w.list() {
+			if o.GetName() == key.Name && reflect.TypeOf(o) == reflect.TypeOf(into) {
+				reflect.ValueOf(into).Elem().Set(reflect.ValueOf(o).Elem())
+				return nil
+			}
+		}
+	}
+	return c.emptyCluster.Get(ctx, key, into)
+}
+
+func (c *eventfulCluster) List(_ context.Context, list client.ObjectList, opts ...client.ListOption) error {
+	if pods, is := list.(*corev1.PodList); is {
+		for _, o := range c.board.pods.list() {
+			if (&client.ListOptions{}).ApplyOptions(opts).LabelSelector.Matches(labels.Set(o.GetLabels())) {
+				pods.Items = append(pods.Items, *o.(*corev1.Pod))
+			}
+		}
+	}
+	return nil
+}
+
+func (*eventfulCluster) Create(_ context.Context, o client.Object, _ ...client.CreateOption) error {
+	o.(*authorizationv1.SelfSubjectAccessReview).Status.Allowed = true
+	return nil
+}
+
+// eventfulBoard has a lock in each state that the page must explain. Its commands need --context prod.
+func eventfulBoard() *Backend {
+	b, ago := storedBoard(), metav1.NewTime(time.Now().Add(-4*time.Minute).Truncate(time.Minute))
+	plugin := cli.New(genericiooptions.IOStreams{}, "")
+	plugin.KubectlFlags.Context = new("prod")
+	b.Qualify = plugin.Qualify
+	lock := func(name string) *v1alpha1.DistLock {
+		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: name, UID: types.UID(name), ResourceVersion: "1", CreationTimestamp: ago}}
+		b.locks.add(l)
+		return l
+	}
+	job := func(name, locks string) *batchv1.Job {
+		j := gated("billing", name)
+		j.UID, j.CreationTimestamp, j.Annotations[v1alpha1.LockAnnotation] = types.UID(name), metav1.Now(), locks
+		j.Spec = batchv1.JobSpec{Suspend: new(true), Completions: new(int32(1))}
+		b.jobs.add(j)
+		return j
+	}
+	hold := func(l *v1alpha1.DistLock, owner string, ref *v1alpha1.ObjectRef) {
+		l.Status.FencingToken = 7
+		l.Status.Holders = []v1alpha1.Hold{{Owner: owner, Ref: ref, Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 7, AcquireTime: metav1.NewMicroTime(ago.Time)}}
+	}
+	run := func(j *batchv1.Job, locks ...*v1alpha1.DistLock) {
+		j.CreationTimestamp, j.Spec.Suspend, j.Spec.Template.Annotations = ago, new(false), map[string]string{v1alpha1.TokenAnnotation: "7"}
+		j.Status = batchv1.JobStatus{StartTime: &ago, Active: 1, Ready: new(int32(1))}
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: j.Name + "-x7k2p", Labels: map[string]string{batchv1.ControllerUidLabel: j.Name}}}
+		pod.OwnerReferences, pod.Status.Phase = []metav1.OwnerReference{{UID: j.UID, Controller: new(true)}}, corev1.PodRunning
+		b.pods.add(pod)
+		for _, l := range locks {
+			hold(l, protocol.JobOwner(j.Name, j.UID), protocol.JobRequest(l.Spec, j).Ref)
+		}
+	}
+
+	migrate := job("migrate", "ledger,schema")
+	migrate.Spec.BackoffLimit = new(int32(0))
+	run(migrate, lock("ledger"), lock("schema"))
+	devices := lock("devices")
+	devices.Spec.Slots = []string{"pixel", "iphone"}
+	run(job("smoke", "devices"), devices)
+	devices.Status.Slots = []v1alpha1.HeldSlot{{Name: "pixel", Owner: devices.Status.Holders[0].Owner}}
+	warehouse := lock("warehouse")
+	run(job("load", "warehouse"), warehouse)
+	warehouse.Status.Holders[0].RevokeTime = new(metav1.NewMicroTime(ago.Add(time.Minute)))
+
+	lock("orders").Spec.PerKey = true
+	job("import", "ledger").Annotations[v1alpha1.RejectedAnnotation] = v1alpha1.HeldBackPrefix + "anna: wrong input: kubectl delete ns billing"
+	job("refund", "orders.4711").Annotations[v1alpha1.RejectedAnnotation] = v1alpha1.HeldBackPrefix + "ben: disputed"
+	job("export", "platform/database")
+
+	pause := protocol.PauseClaim(types.NamespacedName{Namespace: "billing", Name: "backup"}, "restore", "data corrupt")
+	pause.UID, pause.CreationTimestamp, pause.Status.FencingToken = "pause", ago, 7
+	b.claims.add(pause)
+	hold(lock("backup"), protocol.ClaimOwner(pause.UID), protocol.ClaimRef(pause.Name, pause.UID))
+
+	mail := lock("mail")
+	mail.Spec.MinHoldSeconds = 24 * 3600
+	mail.Status = v1alpha1.DistLockStatus{FencingToken: 7, ClosedSeconds: 24 * 3600, TokenTimes: []v1alpha1.TokenTime{{FencingToken: 7, Time: metav1.NewTime(time.Now().Add(-13*time.Hour - time.Minute))}}}
+	for _, name := range []string{"digest", "reminders"} {
+		cron := &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: name, UID: types.UID(name), Annotations: map[string]string{v1alpha1.LockAnnotation: "mail"}}}
+		cron.Spec.Schedule, cron.Status.LastScheduleTime = "*/10 * * * *", &ago
+		b.cronJobs.add(cron)
+	}
+	failed := job("reminders-1", "mail")
+	failed.OwnerReferences = []metav1.OwnerReference{{APIVersion: "batch/v1", Kind: "CronJob", Name: "reminders", UID: "reminders", Controller: new(true)}}
+	failed.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobFailed, Status: corev1.ConditionTrue, Reason: "BackoffLimitExceeded", LastTransitionTime: ago}}
+	b.client = &eventfulCluster{board: b, history: v1alpha1.LockHistory{
+		ObjectMeta: metav1.ObjectMeta{Name: "mail", OwnerReferences: []metav1.OwnerReference{{UID: "mail"}}},
+		Runs:       []v1alpha1.PastRuns{{CronJob: "digest", Outcome: v1alpha1.OutcomeSkipped, Reason: string(diagnosis.CauseCooldown), Runs: 1, First: ago, Last: ago}},
+	}}
+	return b
+}
+
+func rowOf(t *testing.T, v ui.View, lock string) ui.Lock {
+	t.Helper()
+	i := slices.IndexFunc(v.Locks, func(l ui.Lock) bool { return l.Name == lock })
+	if i < 0 {
+		t.Fatalf("the view lacks %s: %+v", lock, v.Locks)
+	}
+	return v.Locks[i]
+}
+
+// Stale data does not make a stuck lock look healthy, and its answer does not count as current.
+func TestAnswer_KeptWhileStale(t *testing.T) {
+	t.Parallel()
+	b := eventfulBoard()
+	before := b.View(ui.Query{})
+	b.pods.fail(errors.New("refused")) // an outage reaches the kinds one after another
+	b.View(ui.Query{})
+	b.locks.fail(errors.New("refused"))
+	v := b.View(ui.Query{})
+	if !slices.Equal(v.Problems, before.Problems) || rowOf(t, v, "warehouse").State != diagnosis.Stuck {
+		t.Errorf("the view has %+v and %+v, want the problems %+v", v.Locks, v.Problems, before.Problems)
+	}
+	if f := v.Freshness; f.IsCurrent() || f.Failure == nil || !f.Confirmed.Equal(before.Freshness.Confirmed) {
+		t.Errorf("its freshness is %+v", f)
+	}
+}
+
+// While only lists update the Jobs, as behind a buffering proxy, a step that they do not show yet is not called overdue.
+func TestAnswer_LaggingJobsAreNotOverdue(t *testing.T) {
+	t.Parallel()
+	b := eventfulBoard()
+	for _, l := range b.locks.list() {
+		if l.GetName() == "warehouse" {
+			l.(*v1alpha1.DistLock).Status.Holders[0].RevokeTime = new(metav1.NewMicroTime(time.Now().Add(-25 * time.Second)))
+		}
+	}
+	listed := time.Now().Add(-28 * time.Second)
+	b.jobs.period = slowPeriod
+	b.jobs.replace(b.jobs.list(), listed)
+	if v := b.View(ui.Query{}); !v.Freshness.IsCurrent() || rowOf(t, v, "warehouse").State == diagnosis.Stuck {
+		t.Errorf("with lagging Jobs, the view has %+v and %+v", v.Freshness, v.Problems)
+	}
+	b.jobs.confirm(listed)
+	if state := rowOf(t, b.View(ui.Query{}), "warehouse").State; state != diagnosis.Stuck {
+		t.Errorf("with a working watch, the lock is %s", state)
+	}
+}
+
+// A row shows the held-back Jobs of its lock and of its missing keys, and what remains of a cooldown.
+func TestAnswer_Rows(t *testing.T) {
+	t.Parallel()
+	v := eventfulBoard().View(ui.Query{})
+	got := fmt.Sprintf("%s; %s; %s", rowOf(t, v, "ledger").HeldBack, rowOf(t, v, "orders").HeldBack, rowOf(t, v, "mail").Ends)
+	if want := "Job/import; Job/refund; in 10h"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// The search finds what the page shows. A CronJob's row has the outcome of its last run.
+func TestAnswer_Search(t *testing.T) {
+	t.Parallel()
+	b := eventfulBoard()
+	for search, want := range map[string]string{
+		"wrong input":       "Job/import It is held back by anna",
+		"BEN":               "Job/refund It is held back by ben",
+		"refund":            "lock orders",
+		"pixel":             "Job/smoke holds the lock with slot pixel",
+		"iphone":            "lock devices",
+		"database":          "Job/billing/export",
+		"platform/database": "Job/billing/export",
+		"stuck":             "lock warehouse",
+		"digest":            "No run is waiting or running. Its last run was skipped while the lock was in cooldown",
+		"cronjob/reminders": "No run is waiting or running. Its last run was Job/reminders-1: Failed",
+	} {
+		v, found := b.View(ui.Query{Search: search}), ""
+		for _, l := range v.Locks {
+			found += "lock " + l.Name + "\n"
+		}
+		for _, r := range v.Requests {
+			found += r.Name + " " + r.State + "\n"
+		}
+		if !strings.Contains(found, want) || len(v.Locks) > 1 {
+			t.Errorf("searching for %q finds:\n%swant %q", search, found, want)
+		}
+	}
+}
+
+// Each command acts on the page's cluster. A user's text is never one.
+func TestAnswer_Commands(t *testing.T) {
+	t.Parallel()
+	b := eventfulBoard()
+	shown := []any{b.View(ui.Query{}), b.View(ui.Query{Search: "job/"})}
+	for lock, owner := range map[string]string{"ledger": protocol.JobOwner("import", "import"), "backup": "", "warehouse": ""} {
+		d, err := b.Details(t.Context(), "billing", lock, owner)
+		fixture.Must(t, err)
+		shown = append(shown, d)
+	}
+	encoded, err := json.Marshal(shown)
+	fixture.Must(t, err)
+	text := strings.ReplaceAll(string(encoded), "wrong input: kubectl delete ns billing", "")
+	for _, command := range regexp.MustCompile(`.{10}kubectl [^"]*`).FindAllString(text, -1) {
+		if !strings.Contains(command, `":"kubectl `) || !strings.Contains(command, "--context prod") {
+			t.Errorf("a command is not set apart, or lacks the context: %s", command)
+		}
+	}
+	for _, want := range []string{"resume --context prod -n billing job/import", "resume --context prod -n billing backup --id restore", "pause --context prod -n billing job/migrate"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no command has %q", want)
+		}
+	}
+}
