@@ -93,7 +93,7 @@ func (b Blocker) rank() time.Duration {
 
 // WithRejection appends to the Detail of a Job without a pod why the last attempt to create one has failed, if it has.
 func (b Blocker) WithRejection(job *batchv1.Job, why string) Blocker {
-	if why == "" || workload.IsPaused(job) {
+	if why == "" || workload.IsScaledToZero(job) {
 		return b
 	}
 	b.Detail += why
@@ -331,7 +331,7 @@ func (h Holder) withoutPod() Blocker {
 	j := h.Job
 	b := Blocker{Reason: ForStart, Lasts: h.Held, Detail: "the Job has no pod", Remedy: h.StartRemedy()}
 	switch {
-	case workload.IsPaused(j):
+	case workload.IsScaledToZero(j):
 		b.Detail = "the Job has no pod because spec.parallelism is 0"
 		b.Remedy = remedy.ScaleUpJob.Text(j.Namespace, j.Name)
 	case h.Held < Grace:

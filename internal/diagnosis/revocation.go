@@ -103,7 +103,7 @@ func (u *Usage) fateOf(r Revocation) (Fate, string) {
 		return DoesNotRunAgain, "it is held back until it is resumed"
 	}
 	failsIfItHasRun := workload.RevokedJobOf(job, u.Lock.Spec).Failure().Reason != "" && !state.WasRequeuedAfter(r.Hold)
-	hasRun := u.knowsPodsOf(job) && state.WasResumedFor(r.Hold) && !workload.IsPaused(job) && workload.PodsOf(job, u.pods[job.UID]...).MayHaveRun()
+	hasRun := u.knowsPodsOf(job) && state.WasResumedFor(r.Hold) && !workload.IsScaledToZero(job) && workload.PodsOf(job, u.pods[job.UID]...).MayHaveRun()
 	switch successor := u.successorOf(job); {
 	case failsIfItHasRun && hasRun:
 		return Fails, noRetriesAndHasRun

@@ -31,8 +31,8 @@ func RevokedJobOf(j *batchv1.Job, spec v1alpha1.DistLockSpec) protocol.RevokedJo
 	return protocol.RevokedJob{Policy: spec.MaxHoldPolicy, HasNoRetries: hasNoRetries, Postponed: StateOf(j).IsPostponed()}
 }
 
-// IsPaused reports whether a Job is scaled to zero pods.
-func IsPaused(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Parallelism, 1) == 0 }
+// IsScaledToZero reports whether a Job has a parallelism of zero.
+func IsScaledToZero(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Parallelism, 1) == 0 }
 
 // IsParallel reports whether a Job may run several pods at once.
 func IsParallel(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Parallelism, 1) > 1 }

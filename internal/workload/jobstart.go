@@ -174,7 +174,7 @@ func (p *JobPods) Start(watched WatchedStart) protocol.StartingPods {
 // faultOf judges a Job by its pods that have not ended.
 func faultOf(job *batchv1.Job, pods []*corev1.Pod) (fault protocol.Fault, detail string) {
 	switch {
-	case IsPaused(job):
+	case IsScaledToZero(job):
 		return protocol.NoFault, ""
 	case len(pods) == 0:
 		return protocol.Broken, NoPod

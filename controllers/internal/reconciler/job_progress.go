@@ -128,7 +128,7 @@ func watchStart(h v1alpha1.Hold, job *batchv1.Job, stuckPods []corev1.Pod, notes
 	isRevoked := state.Suspended || h.RevokeTime != nil
 	lostPod := job.Status.Active < notes.Active && !isRevoked
 	isLosingPod := ptr.Deref(job.Status.Terminating, 0) > 0 && !isRevoked
-	podsWithheld := workload.IsPaused(job) || slices.ContainsFunc(stuckPods, workload.HasSchedulingGates)
+	podsWithheld := workload.IsScaledToZero(job) || slices.ContainsFunc(stuckPods, workload.HasSchedulingGates)
 	if lostPod || isLosingPod || notes.PodsWithheld { // a pod's status shows its gates for a moment after their removal
 		notes.Restarted = now
 	}
@@ -187,7 +187,7 @@ func cachedStuckPods(ctx context.Context, cache client.Reader, job *batchv1.Job)
 func suspectedFault(job *batchv1.Job, stuckPods []corev1.Pod) protocol.Fault {
 	isBlocked := slices.ContainsFunc(stuckPods, func(pod corev1.Pod) bool { return workload.BlockedContainer(&pod) != nil })
 	switch {
-	case workload.StateOf(job).HasReadyPod, workload.IsPaused(job):
+	case workload.StateOf(job).HasReadyPod, workload.IsScaledToZero(job):
 		return protocol.NoFault
 	case isBlocked, job.Status.Active == 0:
 		return protocol.Broken

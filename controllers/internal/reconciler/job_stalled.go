@@ -53,7 +53,7 @@ func (w *jobWriter) resyncStalledJobs(ctx context.Context, d *decision) (recheck
 // Job's outcome or suspension.
 func awaitsJobController(job *batchv1.Job, h v1alpha1.Hold) bool {
 	state := workload.StateOf(job)
-	scaledToZero := workload.IsPaused(job) && !state.Suspended
+	scaledToZero := workload.IsScaledToZero(job) && !state.Suspended
 	mayStartPods := state.WasResumedFor(h) && state.Pods == protocol.MayStartPods
 	return mayStartPods && job.Status.Active == 0 && !scaledToZero
 }

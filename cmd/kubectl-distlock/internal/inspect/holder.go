@@ -124,7 +124,7 @@ func (c Client) IsUnderway(ctx context.Context, u *diagnosis.Usage, h v1alpha1.H
 	switch {
 	case err != nil || holder.Job == nil:
 		return holder, false, err
-	case holder.IsWorking(), workload.StateOf(holder.Job).Succeeded, workload.IsPaused(holder.Job):
+	case holder.IsWorking(), workload.StateOf(holder.Job).Succeeded, workload.IsScaledToZero(holder.Job):
 		return holder, true, nil
 	case b.Detail == "":
 		return holder, len(holder.Pods) > 0 || workload.CountedPods(holder.Job) > 0, nil
@@ -139,7 +139,7 @@ func (c Client) blocker(ctx context.Context, lock types.NamespacedName, h v1alph
 	}
 	holder.Lock = lock
 	b := holder.Blocker(c.Clock.Now())
-	if b.Reason == diagnosis.ForStart && !b.Stalled && len(holder.Pods) == 0 && !workload.IsPaused(holder.Job) {
+	if b.Reason == diagnosis.ForStart && !b.Stalled && len(holder.Pods) == 0 && !workload.IsScaledToZero(holder.Job) {
 		events, err := c.events(ctx, holder.Job.Namespace, "involvedObject.uid", string(holder.Job.UID), func(e *corev1.Event) bool { return diagnosis.IsAboutPodCreation(e.Reason) })
 		if len(events) > 0 && diagnosis.ExplainsNoPod(events[len(events)-1].Reason) {
 			b = b.WithRejection(holder.Job, ": "+events[len(events)-1].Message)
