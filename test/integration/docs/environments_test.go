@@ -49,16 +49,3 @@ func goFirstInIncident(t *testing.T, setUp string) {
 	incident.Wait()
 	in.AwaitClaim("queued", v1alpha1.ReasonWaiting)
 }
-
-// During the documented pause, a replica in the same namespace can still become the leader.
-func TestEnvironments_PauseSparesLeader(t *testing.T) {
-	t.Parallel()
-	testEnv.RunController(t)
-	page := read(t, path(t, environmentsPage))
-	staging := strings.Replace(lock, "ledger", "staging", 1)
-	worker := firstManifest(t, env.ExpandedPage(t, leaderPage))
-	ns := namespace(t, firstManifest(t, page), staging, worker)
-	pause := samples(t, section(t, page, "Pause a lock for maintenance"))[0]
-	shell(t, ns, withPlugin(t, pause.command))
-	shell(t, ns, withPlugin(t, "kubectl distlock run worker --no-wait -- true"))
-}

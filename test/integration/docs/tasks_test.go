@@ -104,14 +104,12 @@ func TestOptions_ClaimWithFixedName(t *testing.T) {
 	awaitOutput(t, ns, countExpiries+afterGrant(3601*time.Second), "2")
 }
 
-func TestEnvironments_PoolAndPause(t *testing.T) {
+func TestEnvironments_Pool(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
 	page := read(t, path(t, "docs/tasks/environments.md"))
 	pool := firstManifest(t, page)
 	wantSession(t, namespace(t, pool), section(t, page, "Share a pool of preview environments"))
-	staging := strings.Replace(lock, "ledger", "staging", 1)
-	wantSession(t, namespace(t, pool, staging), section(t, page, "Pause a lock for maintenance"))
 }
 
 // The documented policy puts the backups of a namespace that the lock does not name under its limit.

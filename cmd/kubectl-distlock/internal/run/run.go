@@ -122,7 +122,7 @@ executable, %d command not found.`,
 	o.AddAttribution(cmd)
 	cmd.Flags().BoolVar(&o.reentrant, "reentrant", false, "If you have acquired the lock, or an enclosing run or Job holds it, run under that hold and token.")
 	cmd.MarkFlagsMutuallyExclusive("once", "reentrant")
-	cmd.Flags().BoolVar(&o.skips, "skip-if-held", false, "Like --no-wait, but log the skip and exit with code 0. Use it only for work that the next run makes up for.")
+	cmd.Flags().BoolVar(&o.skips, "skip-if-held", false, "Like --no-wait, but log the skip and exit with code 0. Use it only for work that the next run makes up for, and not where a failure is retried, as in a Job.")
 	cmd.MarkFlagsMutuallyExclusive("skip-if-held", "wait")
 	cmd.MarkFlagsMutuallyExclusive("skip-if-held", "once") // the holder can still fail, and the work would then never be done
 	o.addContexts(p, cmd)

@@ -1,0 +1,221 @@
+//go:build linux
+
+package integration
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
+)
+
+const pausePage = "docs/tasks/pause.md"
+
+// recipes runs the recipes of pausePage on the lock ledger, with only the Role distlock-pipeline.
+type recipes struct {
+	t             *testing.T
+	ns, user, dir string
+}
+
+func newRecipes(t *testing.T) recipes {
+	t.Helper()
+	ns := newLedgerNamespace(t)
+	return recipes{t: t, ns: ns, user: userWithRole(t, pipelineRole(t, ns)), dir: t.TempDir()}
+}
+
+// plugin returns a command that runs the plugin as a user.
+func (r recipes) plugin(user string) string {
+	file := filepath.Join(r.dir, strings.ReplaceAll(user, ":", "-"))
+	if _, err := os.Stat(file); err != nil {
+		command := cli.ShellWords(process(r.t, r.ns, "--as", user).Args)
+		fixture.Must(r.t, os.WriteFile(file, []byte("export "+asPluginEnv+"=1; exec "+command+` "$@"`), 0o600))
+	}
+	return "sh " + file
+}
+
+// script returns a block of the page, with further pairs of old and new text replaced.
+func (r recipes) script(block string, replacements ...string) string {
+	replacements = append(replacements, "kubectl distlock", r.plugin(r.user), "staging", "ledger")
+	return strings.NewReplacer(replacements...).Replace(env.Commands(r.t, pausePage, block))
+}
+
+func (r recipes) run(script string) result { return outcomeOfScript(unattended(r.t, r.ns, script)) }
+
+// apply applies a manifest of examples/maintenance, whose pods run the plugin as their service account.
+func (r recipes) apply(name string, replacements ...string) {
+	text, err := os.ReadFile(filepath.Join(env.Root(r.t), "examples/maintenance", name+".yaml"))
+	fixture.Must(r.t, err)
+	plugin := r.plugin("system:serviceaccount:" + r.ns + ":" + name)
+	replacements = append(replacements, "[kubectl-distlock, copy, /distlock]", `["true"]`, "/distlock/kubectl-distlock", plugin,
+		"kubectl-distlock,", strings.Replace(plugin, " ", ", ", 1)+",", "staging", "ledger")
+	testEnv.Shell(r.t, r.dir, r.ns, "kubectl apply -f - <<'EOF'\n"+strings.NewReplacer(replacements...).Replace(string(text))+"EOF")
+}
+
+// queueBackup creates a Job that must not start while the lock is paused.
+func (r recipes) queueBackup() {
+	jobOn(r.t, r.ns, "backup", "ledger", "true", 0)
+	untilEvent(r.t, r.ns, "backup", "LockPaused", "paused")
+}
+
+// expectStopped checks that the lock has one pause, which holds it, and that the backup has not started.
+func (r recipes) expectStopped(reason string) {
+	r.t.Helper()
+	pause := expectPauses(r.t, r.ns, reason)[0]
+	untilLock(r.t, r.ns, "ledger", "held by the pause", heldBy(pause.Name))
+	untilJob(r.t, r.ns, "backup", "waiting without a token", func(j *batchv1.Job) bool { return fixture.Token(j) == 0 })
+}
+
+func (r recipes) awaitSuccess(job string) {
+	r.t.Helper()
+	if ended := untilJob(r.t, r.ns, job, "ended", jobHasEnded); !workload.StateOf(ended).Succeeded {
+		r.t.Fatalf("Job %s has failed: %+v", job, ended.Status)
+	}
+}
+
+// awaitFile waits until the work of a Job has created a file.
+func (r recipes) awaitFile(name string) {
+	fixture.Until(r.t, name+" exists", func() bool {
+		_, err := os.Stat(name)
+		return err == nil
+	})
+}
+
+// No backup runs and no second copy restores, during a restore, after a failed one or after a killed one.
+func TestPauseRecipe_Restore(t *testing.T) {
+	t.Parallel()
+	r := newRecipes(t)
+	restore := func(work string) string { return r.script("pause", "./restore.sh", work) }
+	retry := func(work string) string {
+		return r.script("pause", "./restore.sh", work, "pause staging", "pause ledger --overwrite")
+	}
+	expectNoSecondCopy := func() {
+		r.run(restore("exit 9")).expectExit(t, cli.ExitHeld, "add --overwrite")
+		r.expectStopped("restore")
+	}
+	first := start(t, unattended(t, r.ns, restore("echo restoring; read more")))
+	first.until(t, "restoring")
+	r.queueBackup()
+	expectNoSecondCopy()
+	fixture.Must(t, first.stdin.Close())
+	first.awaitExit(t, 1)
+	expectNoSecondCopy()
+	r.run(retry("kill -KILL $$")).expectExit(t, -1)
+	expectNoSecondCopy()
+	r.run(retry("true")).expectSuccess(t)
+	r.awaitSuccess("backup")
+}
+
+// After a failed attempt and a killed one, neither a backup nor a second migration starts until the data is repaired.
+func TestPauseRecipe_JobStopsQueue(t *testing.T) {
+	t.Parallel()
+	r := newRecipes(t)
+	log := filepath.Join(r.dir, "log")
+	// Kubernetes turns $$ into $ in a container's arguments.
+	r.apply("migrate", "/shop migrate", fmt.Sprintf("if [ -e %[1]s ]; then echo killed >>%[1]s; kill -KILL $$$$; fi; echo failed >%[1]s; exit 1", log))
+	r.awaitFile(log)
+	r.apply("migrate", "/shop migrate", "echo second >>"+log, "kind: Job\nmetadata:\n  name: migrate", "kind: Job\nmetadata:\n  name: second")
+	r.queueBackup()
+	untilJob(t, r.ns, "migrate", "ended", jobHasEnded)
+	r.expectStopped("migration")
+
+	testEnv.Shell(t, r.dir, r.ns, r.script("repair", "./repair.sh", "echo repaired >>"+log))
+	r.awaitSuccess("second")
+	r.awaitSuccess("backup")
+	if got, _ := os.ReadFile(log); string(got) != "failed\nkilled\nrepaired\nsecond\n" {
+		t.Errorf("the log is %q", got)
+	}
+	expectPauses(t, r.ns)
+}
+
+// A revoked Job waits behind its own pause, and runs again once that is ended.
+func TestPauseRecipe_RevokedJob(t *testing.T) {
+	t.Parallel()
+	r := newRecipes(t)
+	begun := filepath.Join(r.dir, "begun")
+	r.apply("migrate", "/shop migrate", fmt.Sprintf("[ -e %[1]s ] || { touch %[1]s; exec sleep 600; }", begun))
+	r.awaitFile(begun)
+	r.queueBackup()
+	distlock(t, r.ns, "revoke", "ledger", "job/migrate").expectSuccess(t)
+	r.expectStopped("migration")
+	untilLock(t, r.ns, "ledger", "awaited by both Jobs", waiting(2))
+	distlock(t, r.ns, "resume", "ledger", "--id", "migration").expectSuccess(t)
+	r.awaitSuccess("migrate")
+}
+
+// Concurrent runs and retries make one window, which does not wait for a holder and ends by itself.
+func TestPauseRecipe_WeeklyWindow(t *testing.T) {
+	t.Parallel()
+	r := newRecipes(t)
+	holder := claimOn(t, r.ns, "holder", "ledger")
+	untilClaim(t, r.ns, "holder", v1alpha1.ReasonGranted)
+	r.apply("window")
+	expectWindow := func() *v1alpha1.LockClaim {
+		pause := expectPauses(t, r.ns, "window")[0]
+		if left := time.Until(lockclaim.PauseEnd(pause)); left > 4*time.Hour+2*time.Second || left < 4*time.Hour-waitTimeout {
+			t.Fatalf("%s are left", left)
+		}
+		return pause
+	}
+	// Without a controller, an attempt stays at the point where it has stored its pause.
+	restartController := stopController(t, r.ns)
+	attempt := func() *runningPlugin {
+		running := start(t, process(t, r.ns, "pause", "ledger", "--id=window", "--for=4h", "--no-wait", "--overwrite", "--as", r.user))
+		fixture.Until(t, "the pause is stored", func() bool { return len(claimsIn(t, r.ns)) == 2 })
+		return running
+	}
+	failed := attempt()
+	fixture.Must(t, failed.Process.Signal(os.Interrupt))
+	failed.awaitExit(t, cli.ExitSignal+2)
+	expectPauses(t, r.ns)
+	fixture.Must(t, attempt().Process.Kill())
+	expectWindow()
+	restartController()
+
+	testEnv.Shell(t, r.dir, r.ns, "kubectl create job one --from=cronjob/window; kubectl create job two --from=cronjob/window")
+	r.awaitSuccess("one")
+	r.awaitSuccess("two")
+	r.queueBackup()
+	fixture.Must(t, admin.Delete(t.Context(), holder))
+	r.expectStopped("window")
+	expire(t, expectWindow())
+	r.awaitSuccess("backup")
+}
+
+// A freeze outlasts its pipeline run, and one resume from another run ends it, however often the first job was tried.
+func TestPauseRecipe_Freeze(t *testing.T) {
+	t.Parallel()
+	r := newRecipes(t)
+	job := func(run int, block string) string {
+		return fmt.Sprintf("export GITHUB_ACTIONS=true GITHUB_RUN_ID=%d\nexec %s", run, r.script(block))
+	}
+	holder := claimOn(t, r.ns, "deploy", "ledger")
+	untilClaim(t, r.ns, "deploy", v1alpha1.ReasonGranted)
+	r.run(strings.Replace(job(1, "freeze"), "--overwrite", "--overwrite --wait 1ms", 1)).expectExit(t, cli.ExitTimedOut)
+	expectPauses(t, r.ns)
+	var attempts []*runningPlugin
+	for run := range 3 {
+		attempt, messages := startWithMessages(t, unattended(t, r.ns, job(2+run, "freeze")))
+		messages.until(t, "waiting for")
+		attempts = append(attempts, attempt)
+	}
+	fixture.Must(t, attempts[0].Process.Kill())
+	r.queueBackup()
+	fixture.Must(t, admin.Delete(t.Context(), holder))
+	attempts[1].awaitExit(t, 0)
+	attempts[2].awaitExit(t, 0)
+	r.expectStopped("release freeze")
+	r.run(job(5, "thaw")).expectSuccess(t)
+	r.awaitSuccess("backup")
+	r.run(job(5, "thaw")).expectExit(t, cli.ExitLost)
+}
