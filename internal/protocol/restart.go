@@ -8,7 +8,7 @@ type RevokedJob struct {
 	Policy v1alpha1.MaxHoldPolicy
 	// AtHub is why the lock's hub has revoked the hold. It is the zero value if no hub has.
 	AtHub v1alpha1.Revocation
-	// HasNoRetries reports whether the Job's backoffLimit is 0.
+	// HasNoRetries reports whether the Job's backoffLimit or backoffLimitPerIndex is 0.
 	HasNoRetries bool
 	// Postponed is as in HoldFacts. Yields reports whether the hold ends because the Job has not started.
 	Postponed, Yields bool

@@ -118,7 +118,8 @@ func (s *stripper) job(job *batchv1.Job) {
 	}
 	job.Spec = batchv1.JobSpec{
 		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions, CompletionMode: job.Spec.CompletionMode,
-		BackoffLimit: job.Spec.BackoffLimit, ActiveDeadlineSeconds: job.Spec.ActiveDeadlineSeconds, PodFailurePolicy: policy,
+		BackoffLimit: job.Spec.BackoffLimit, BackoffLimitPerIndex: job.Spec.BackoffLimitPerIndex,
+		ActiveDeadlineSeconds: job.Spec.ActiveDeadlineSeconds, PodFailurePolicy: policy,
 		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{
 			Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations), ResourceVersion: shared(workload.PodSpecDigest(job)),
 		}},

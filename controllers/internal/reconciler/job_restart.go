@@ -30,7 +30,7 @@ func (w *jobWriter) stopRevoked(ctx context.Context, d *decision, job *batchv1.J
 	if failure.OnlyIfItHasRun && !mayHaveRun(ctx, w.cluster.Live, w.tracker, d.Stored, h) {
 		return w.requeueRevoked(ctx, d, job, f, h)
 	}
-	message := "The hold on DistLock " + d.Key.Name + " was revoked, and the Job's backoffLimit of 0 allows no second attempt"
+	message := "The hold on DistLock " + d.Key.Name + " was revoked, and the Job's backoff limit of 0 allows no second attempt"
 	if failure.Reason == v1alpha1.ReasonMaxHoldExceeded {
 		message = failureMessage(d, h, failure.Reason)
 	}

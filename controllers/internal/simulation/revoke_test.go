@@ -244,6 +244,7 @@ func TestRevoke_WithoutRetries(t *testing.T) {
 		"several locks":        {job: request{locks: "b,a"}, fails: true},
 		"in an init container": {job: request{obstacle: slowInit}, fails: true},
 		"at the hub":           {atHub: true, fails: true},
+		"no retries per index": {job: request{jobShape: jobShape{indexed: true, failsIndexes: true}}, fails: true},
 		"with retries":         {job: request{jobShape: withRetry}},
 		"with retries, at hub": {job: request{jobShape: withRetry}, policy: v1alpha1.MaxHoldFail, atHub: true},
 		"no node":              {job: request{obstacle: noNode}},
