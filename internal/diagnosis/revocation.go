@@ -85,7 +85,7 @@ func (u *Usage) fateOf(r Revocation) (Fate, string) {
 	case r.Gone, r.Job != nil && r.Job.DeletionTimestamp != nil:
 		return DoesNotRunAgain, "it was deleted"
 	case r.Job == nil && mustFail:
-		return DoesNotRunAgain, "it is to be failed"
+		return DoesNotRunAgain, "its failure was requested"
 	case r.Job == nil:
 		return CanFail, "its settings cannot be read here, such as its backoffLimit, if-held and podFailurePolicy. Otherwise it queues again"
 	}
@@ -98,12 +98,18 @@ func (u *Usage) fateOf(r Revocation) (Fate, string) {
 	case state.Completing, isFinishedWorkQueue:
 		return DoesNotRunAgain, "its work has succeeded"
 	case mustFail:
-		return Fails, "the revocation is meant to fail it"
+		return Fails, "that was requested"
 	case state.HeldBack:
 		return DoesNotRunAgain, "it is held back until it is resumed"
 	}
-	failsIfItHasRun := workload.RevokedJobOf(job, u.Lock.Spec).Failure().Reason != "" && !state.WasRequeuedAfter(r.Hold)
-	hasRun := u.knowsPodsOf(job) && state.WasResumedFor(r.Hold) && !workload.IsScaledToZero(job) && workload.PodsOf(job, u.pods[job.UID]...).MayHaveRun()
+	return u.fateOfActiveJob(job, r.Hold)
+}
+
+// fateOfActiveJob is fateOf for a Job that would otherwise continue, and that nobody has asked to fail.
+func (u *Usage) fateOfActiveJob(job *batchv1.Job, h v1alpha1.Hold) (Fate, string) {
+	state := workload.StateOf(job)
+	failsIfItHasRun := workload.RevokedJobOf(job, u.Lock.Spec).Failure().Reason != "" && !state.WasRequeuedAfter(h)
+	hasRun := u.knowsPodsOf(job) && state.WasResumedFor(h) && !workload.IsScaledToZero(job) && workload.PodsOf(job, u.pods[job.UID]...).MayHaveRun()
 	switch successor := u.successorOf(job); {
 	case failsIfItHasRun && hasRun:
 		return Fails, noRetriesAndHasRun
@@ -160,7 +166,7 @@ func (u *Usage) successorOf(job *batchv1.Job) *batchv1.Job {
 	}
 	newest := job
 	for _, other := range u.Jobs {
-		if protocol.JobGroup(other) == group && !workload.IsHeldBack(other) && groupMember(other).IsNewerThan(groupMember(newest)) {
+		if protocol.JobGroup(other) == group && groupMember(other).Competes() && groupMember(other).IsNewerThan(groupMember(newest)) {
 			newest = other
 		}
 	}
