@@ -12,6 +12,8 @@ import (
 
 // ScheduleOf parses a schedule as the CronJob controller does, or returns nil. Without spec.timeZone, it assumes UTC, and
 // disregards a zone in the schedule itself, which only an old CronJob can have.
+//
+//nolint:forbidigo // a schedule, not a message
 func ScheduleOf(c *batchv1.CronJob) cron.Schedule {
 	text := c.Spec.Schedule
 	if strings.Contains(text, "TZ=") {
