@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	testclock "k8s.io/utils/clock/testing"
 
@@ -28,6 +29,25 @@ func TestMetrics_WaitTimeOnReacquisition(t *testing.T) {
 		if got := changes[i]; !got.Waited.Equal(at) {
 			t.Errorf("after %s: it has waited since %s", at.Sub(came), got.Waited)
 		}
+	}
+}
+
+// A multi-lock request counts once, even if all its holds get a higher token before it starts.
+func TestMetrics_MultiLockWaitCountsOnce(t *testing.T) {
+	m := New(testclock.NewFakePassiveClock(time.Now()), leads(true))
+	m.objectAdded(&v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", UID: "x"}, Spec: v1alpha1.LockClaimSpec{LockName: "a,b"}}, false)
+	for token := range int64(2) {
+		for _, name := range []string{"a", "b"} {
+			l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: name}}
+			l.Status.Holders = []v1alpha1.Hold{{Owner: "claim/x", FencingToken: token + 1, Ref: &v1alpha1.ObjectRef{UID: "x"}}}
+			m.observeLock(l, false)
+		}
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(m.wait)
+	families, err := registry.Gather()
+	if err != nil || len(families) != 1 || families[0].GetMetric()[0].GetHistogram().GetSampleCount() != 1 {
+		t.Errorf("got %v and the error %v", families, err)
 	}
 }
 

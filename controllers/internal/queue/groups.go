@@ -50,8 +50,7 @@ func (s *Index) ContestedGroups(lock types.NamespacedName) (groups [][]Entry) {
 	return groups
 }
 
-// supersedeCandidates returns the members that are unfinished or may be the newest. A held-back Job may be, because it
-// can have ended since the watch showed it.
+// supersedeCandidates returns the members that are unfinished or may be the newest.
 func (l *lockEntries) supersedeCandidates(members sets.Set[types.UID]) (group []Entry) {
 	var latest int64
 	for uid := range members {
@@ -60,7 +59,7 @@ func (l *lockEntries) supersedeCandidates(members sets.Set[types.UID]) (group []
 		}
 	}
 	for uid := range members {
-		if e := l.byUID[uid]; !e.Job.Gone && (e.IsActive() || e.Created >= latest) {
+		if e := l.byUID[uid]; !e.Job.Gone && (e.IsActive() || e.Created == latest) {
 			group = append(group, *e)
 		}
 	}

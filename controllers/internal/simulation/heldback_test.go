@@ -7,6 +7,7 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
@@ -313,20 +314,25 @@ func TestHeldBack_ResumedJobHasPriority(t *testing.T) {
 	}
 }
 
-// A Job that is held back just as it succeeds still supersedes the older ones.
+// A Job that is held back just as it succeeds still supersedes the older ones, also if it was resumed at once.
 func TestHeldBack_FinishedJobSupersedes(t *testing.T) {
 	t.Parallel()
-	scenario(t, func(w *world) {
-		withMutex(w)
-		older := w.local.submit(request{kind: job, locks: "a", group: "web", suspended: true})
-		w.runFor(2 * time.Second)
-		newer := w.local.start(request{kind: job, locks: "a", group: "web", jobShape: jobShape{sidecarStop: 10 * time.Second}})
-		w.runFor(5 * time.Second)
-		newer.holdBack()
-		w.within(time.Minute, "the newer Job succeeds", func() bool { return newer.outcome == succeeded })
-		older.resume()
-		w.expectRuns(newer)
-	})
+	for _, isResumed := range []bool{false, true} {
+		scenario(t, func(w *world) {
+			withMutex(w)
+			older := w.local.submit(request{kind: job, locks: "a", group: "web", suspended: true})
+			w.runFor(2 * time.Second)
+			newer := w.local.start(request{kind: job, locks: "a", group: "web", jobShape: jobShape{sidecarStop: 4 * time.Second}})
+			w.runFor(1100 * time.Millisecond)
+			newer.holdBack()
+			if isResumed {
+				newer.resume()
+			}
+			w.within(time.Minute, "the newer Job succeeds", func() bool { return newer.outcome == succeeded })
+			older.resume()
+			w.expectRuns(newer)
+		})
+	}
 }
 
 // Holding back does not change which of two Jobs from the same second is the newer one.
@@ -440,17 +446,40 @@ func (s *scene) alertsOnBacklog() bool {
 	return inMetrics
 }
 
-// A multi-lock Job does not start if it is held back while the controller is acquiring its locks.
+// A multi-lock Job does not start if it is held back while the controller is acquiring its locks from an earlier version.
 func TestHeldBack_DuringAcquisition(t *testing.T) {
 	t.Parallel()
 	scenario(t, func(w *world) {
 		withTwoLocks(w)
+		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
 		both := w.local.submit(request{kind: job, locks: "a,b"})
-		w.within(time.Minute, "the Job has its first lock", func() bool { return w.local.holds(both) })
+		w.runFor(5 * time.Second)
+		for _, r := range w.local.replicas {
+			r.informers["Job"].busyUntil = w.now + 20*time.Second
+		}
 		both.holdBack()
 		w.staysWaiting(time.Minute, both)
 		w.expectNoRequests()
 		both.resume()
+	})
+}
+
+// A revoked Job goes to the end of the queue even if that is the second in which it was resumed.
+func TestHeldBack_RevokedInSecondOfResume(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		withMutex(w)
+		holder := w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
+		urgent := w.local.submit(request{kind: job, locks: "a", ahead: 600, suspended: true, duration: time.Minute, jobShape: withRetry})
+		last := w.local.submit(request{kind: job, locks: "a"})
+		last.editJob(func(j *batchv1.Job) { // as after many Jobs were requeued at once
+			j.Annotations[v1alpha1.QueuedAtAnnotation] = time.Now().Add(time.Minute).UTC().Format(metav1.RFC3339Micro)
+		})
+		w.runFor(time.Second)
+		urgent.resume()
+		w.within(10*time.Second, "the urgent Job starts", urgent.started)
+		w.local.revoke("a")
+		w.expectRuns(holder, urgent, last, urgent)
 	})
 }
 
@@ -459,8 +488,12 @@ func TestHeldBack_TransitionsAreHealthy(t *testing.T) {
 	t.Parallel()
 	withScene(t, func(s *scene) {
 		s.lock(spec{}, "a")
-		postponed := s.local.submit(request{kind: job, locks: "a", suspended: true})
-		s.user.checkHealthy(false)
+		postponed := s.local.start(request{kind: job, locks: "a", duration: time.Minute})
+		postponed.holdBack()
+		s.within(time.Minute, "the Job has stopped", func() bool {
+			s.user.checkHealthy(false)
+			return workload.StateOf(postponed.storedJob()).IsAtRest()
+		})
 		s.runFor(time.Minute)
 		s.local.crashControllers()
 		postponed.resume()

@@ -192,3 +192,19 @@ func TestRandomSchedules_WaitsAreTold(t *testing.T) {
 		w.local.waits.checkMetric()
 	})
 }
+
+// A leader that sees a Job's grant before its resume does not take the time for which it was held back for a wait.
+func TestWaits_GrantSeenBeforeResume(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		withMutex(w)
+		postponed := w.local.submit(request{kind: job, locks: "a", suspended: true})
+		w.runFor(time.Hour)
+		w.local.replicas[0].informers["Job"].busyUntil = w.now + 10*time.Second
+		postponed.resume()
+		w.within(time.Minute, "the Job ends", postponed.ended)
+		if _, sum := w.local.waitHistogram(); sum > time.Minute {
+			w.failf("the Job has waited for %s", sum)
+		}
+	})
+}
