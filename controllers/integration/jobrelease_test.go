@@ -196,6 +196,8 @@ func TestRunOnce_AlreadyDoneWithAFailedIndex(t *testing.T) {
 	setPhase(t, pod, corev1.PodFailed)
 	podOf(t, a)
 	untilJob(t, ns, "a", "with a failed index", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.FailedIndexes, "") == "0" })
+	requeues := client.RawPatch(types.MergePatchType, []byte(`{"spec": {"maxHoldPolicy": "Requeue"}}`)) // the Job has no retries
+	fixture.Must(t, admin.Patch(t.Context(), getLock(t, ns, "nightly"), requeues))
 	revoke(t, ns, "nightly", ownerOf(a))
 	stop(t, ns, "a")
 	setPhase(t, podOf(t, untilStarted(t, ns, "b")), corev1.PodSucceeded)
