@@ -201,6 +201,11 @@ func (h Holder) jobBlocker(now time.Time) Blocker {
 	case deleted:
 		return h.terminating("was deleted", now)
 	}
+	return h.existingJobBlocker(now)
+}
+
+// existingJobBlocker is jobBlocker for a Job that is not deleted.
+func (h Holder) existingJobBlocker(now time.Time) Blocker {
 	state := workload.StateOf(h.Job)
 	awaitsDeletion := slices.ContainsFunc(h.Pods, isOwnedAndNotDeleted)
 	awaitsSuspension := state.Suspended && !state.Stopped && awaitsDeletion

@@ -54,7 +54,7 @@ func (r recipes) run(script string) result { return outcomeOfScript(unattended(r
 
 // apply applies a manifest of examples/maintenance, whose pods run the plugin as their service account.
 func (r recipes) apply(name string, replacements ...string) {
-	text, err := os.ReadFile(filepath.Join(env.Root(r.t), "examples/maintenance", name+".yaml"))
+	text, err := os.ReadFile(filepath.Join(env.Root(r.t), "examples", "maintenance", name+".yaml"))
 	fixture.Must(r.t, err)
 	plugin := r.plugin("system:serviceaccount:" + r.ns + ":" + name)
 	replacements = append(replacements, "[kubectl-distlock, copy, /distlock]", `["true"]`, "/distlock/kubectl-distlock", plugin,
