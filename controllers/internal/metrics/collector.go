@@ -134,7 +134,7 @@ func (m *Collector) OnRequests() toolscache.ResourceEventHandler {
 			case before.GetUID() != now.GetUID():
 				m.objectDeleted(before)
 				m.objectAdded(now, false)
-			case isPostponed(before) || isPostponed(now): // its wait begins anew when the mark is gone
+			case isPostponed(before) || isPostponed(now): // a new wait begins when the mark is gone
 				m.objectAdded(now, false)
 			}
 		},
