@@ -57,17 +57,26 @@ func ReleaseCommand(c *cli.Cluster, claim *v1alpha1.LockClaim) string {
 func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	ctx = context.WithoutCancel(ctx)
 	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, AttemptAnnotation, "kubectl-distlock-"+string(uuid.NewUUID()))
-	err := retryUntilResponse(ctx, func(ctx context.Context) error { return c.Create(ctx, claim) })
+	mayExist := false
+	err := retryUntilResponse(ctx, func(ctx context.Context) error {
+		err := c.Create(ctx, claim)
+		mayExist = mayExist || err != nil && inspect.IsTransient(err)
+		return err
+	})
 	switch {
 	case err == nil:
 		return claim, nil
 	case apierrors.IsAlreadyExists(err):
-		return findOwnClaim(ctx, c, claim)
-	case inspect.IsTransient(err):
-		return nil, fmt.Errorf("the API server did not confirm whether LockClaim %q was created: %w; when it is available again, run %s",
-			claim.Name, err, DeleteCommand(c, claim))
+		var found *v1alpha1.LockClaim
+		found, err = findOwnClaim(ctx, c, claim)
+		if !mayExist || err == nil || errors.Is(err, ErrExists) || apierrors.IsNotFound(err) {
+			return found, err
+		}
+	case !mayExist:
+		return nil, err
 	}
-	return nil, err
+	return nil, fmt.Errorf("the API server did not confirm whether LockClaim %q was created: %s; when it is available again, run %s",
+		claim.Name, inspect.Explain(err).Error(), DeleteCommand(c, claim))
 }
 
 // findOwnClaim returns the existing claim with that name, if this run created it.

@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/claimant"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/retry"
@@ -60,6 +61,9 @@ func (o *pauseOptions) checkOverwrite(lock string, found *v1alpha1.LockClaim) er
 
 // request creates the claim, or finds the one to overwrite.
 func (p *lockPause) request(ctx context.Context, c *cli.Cluster) error {
+	if p.claim = findPause(p.earlier, p.id); p.claim != nil { // an unconfirmed creation would advise ending it
+		return nil
+	}
 	claim, err := p.newClaim(ctx, c)
 	if err == nil {
 		claim, err = claimant.CreateClaim(ctx, c, claim)
@@ -192,7 +196,8 @@ func withdrawAll(ctx context.Context, c *cli.Cluster, pauses []*lockPause) {
 		if cli.IsOutage(err) {
 			giveUp()
 		}
-		c.Report(fmt.Errorf("DistLock %q can still have this command's pause: %w; once no work needs it, run %s", p.name, err, claimant.DeleteCommand(c, p.claim)))
+		c.Report(fmt.Errorf("DistLock %q can still have this command's pause: %s; once no work needs it, run %s",
+			p.name, inspect.Explain(err).Error(), claimant.DeleteCommand(c, p.claim)))
 	}
 }
 
