@@ -104,6 +104,8 @@ func TestHeldBack_SuspensionOfWaitingJob(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	expectWarning(t, "kubectl distlock pause -n "+job.Namespace+" job/"+job.Name, kubectlPatch(t, job, `{"spec": {"suspend": true}}`))
 	expectWarning(t, "", kubectlPatch(t, job, `{"metadata": {"labels": {"team": "books"}}}`))
+	expectWarning(t, "", kubectlPatch(t, job, `{"metadata": {"finalizers": ["example.com/keep"]}}`))
+	expectWarning(t, "", kubectlPatch(t, job, `{"metadata": {"ownerReferences": [{"apiVersion": "v1", "kind": "ConfigMap", "name": "run", "uid": "1"}]}}`))
 }
 
 func kubectlPatch(t *testing.T, job *batchv1.Job, body string) func(client.Client) error {
