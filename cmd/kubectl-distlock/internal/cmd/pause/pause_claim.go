@@ -2,7 +2,7 @@ package pause
 
 // This file writes the claim of one pause. Several commands can have the same ID, so each marks the versions that it writes
 // with its own value of claimant.AttemptAnnotation. Every change is conditional on the version that the command has read,
-// and a failed command takes back only a version with its own mark.
+// and a failed command undoes only a version with its own mark.
 
 import (
 	"context"
@@ -103,9 +103,9 @@ func (p *lockPause) newClaim(ctx context.Context, c *cli.Cluster) (*v1alpha1.Loc
 // reread fails if the pause has been ended, or if another command has overwritten it and this one may not.
 func (p *lockPause) reread(ctx context.Context, c *cli.Cluster) error {
 	found, err := claimant.ReadClaim(ctx, c, p.claim.Name)
-	isGone := apierrors.IsNotFound(err) || err == nil && (found.UID != p.claim.UID || found.DeletionTimestamp != nil)
+	hasEnded := err == nil && (found.UID != p.claim.UID || found.DeletionTimestamp != nil)
 	switch {
-	case isGone:
+	case hasEnded, apierrors.IsNotFound(err):
 		return cli.ExitWith(cli.ExitLost, "the pause of DistLock %q was ended while this command was waiting: do not start the maintenance before you have paused the lock again", p.name)
 	case err != nil:
 		return err
@@ -182,7 +182,7 @@ func (p *lockPause) change(ctx context.Context, c *cli.Cluster, write func(conte
 	}
 }
 
-// withdrawAll takes back what this command has written, even after ctx has ended. Once the API server has proved to be
+// withdrawAll undoes what this command has written, even after ctx has ended. Once the API server has proved to be
 // unreachable, it only gives the commands for the remaining pauses.
 func withdrawAll(ctx context.Context, c *cli.Cluster, pauses []*lockPause) {
 	ctx, giveUp := context.WithCancel(context.WithoutCancel(ctx))
