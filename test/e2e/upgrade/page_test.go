@@ -75,7 +75,7 @@ func TestUpgradePage_PausesAndHeldBackJobs(t *testing.T) {
 	timed, err := shell(env.Commands(t, page, "timed"))
 	fixture.Must(t, err)
 	_, command, _ := strings.Cut(timed, "run: ")
-	if command != "kubectl delete lockclaim -n work distlock-pause-jobs.window\n" {
+	if command != "kubectl delete --interactive=false lockclaim -n work distlock-pause-jobs.window\n" {
 		t.Fatalf("the page's command prints %q", timed)
 	}
 	runScript(t, shell, command)
@@ -104,14 +104,16 @@ func TestUpgradePage_FindsScripts(t *testing.T) {
 		"kubectl rollout pause deployment/shop",
 	}
 	dir := t.TempDir()
-	fixture.Must(t, os.WriteFile(filepath.Join(dir, "f"), []byte(strings.Join(slices.Concat(affected, others), "\n")), 0o600))
+	// The name of the directory must not count as the prefix of a Job.
+	fixture.Must(t, os.Mkdir(filepath.Join(dir, "jobs"), 0o700))
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "jobs", "f"), []byte(strings.Join(slices.Concat(affected, others), "\n")), 0o600))
 	shell := func(script string) (string, error) {
-		cmd := exec.CommandContext(t.Context(), "sh", "-ec", "git -c init.defaultBranch=main init -q; git add f; "+script)
+		cmd := exec.CommandContext(t.Context(), "sh", "-ec", "git -c init.defaultBranch=main init -q; git add jobs; "+script)
 		cmd.Dir = dir
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
-	expectLines(t, shell, env.Commands(t, page, "scripts"), "f:1:"+affected[0], "f:2:"+affected[1], "f:3:"+affected[2])
+	expectLines(t, shell, env.Commands(t, page, "scripts"), "jobs/f:1:"+affected[0], "jobs/f:2:"+affected[1], "jobs/f:3:"+affected[2])
 }
 
 // expectLines checks the whole output of a script.
