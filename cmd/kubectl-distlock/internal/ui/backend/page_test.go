@@ -181,7 +181,8 @@ func TestPage_SaysWhatWillHappen_Slow(t *testing.T) {
 	const stuck = "the hold was revoked, and the Job has not been stopped"
 	show("controller-down", "namespace=billing&lock=warehouse", "Held for", stuck)
 	b.locks.fail(errors.New("connection refused"))
-	p.AwaitText(t, "Not up to date", "These details are ", "Stuck")
+	p.AwaitText(t, "Not up to date", "These details are ")
+	p.Until(t, "document.querySelector('#locks').textContent.includes('Stuck')") // a narrow window hides the list
 	p.Until(t, fmt.Sprintf("['#problems', '#details'].every((part) => document.querySelector(part).textContent.includes(%q))", stuck))
 	p.Capture(t, "stale")
 }
