@@ -60,7 +60,8 @@ func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 	mayExist := false
 	err := retryUntilResponse(ctx, func(ctx context.Context) error {
 		err := c.Create(ctx, claim)
-		mayExist = mayExist || err != nil && inspect.IsTransient(err)
+		isUnconfirmed := err != nil && inspect.IsTransient(err)
+		mayExist = mayExist || isUnconfirmed
 		return err
 	})
 	switch {

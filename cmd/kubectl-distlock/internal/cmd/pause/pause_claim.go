@@ -61,7 +61,8 @@ func (o *pauseOptions) checkOverwrite(lock string, found *v1alpha1.LockClaim) er
 
 // request creates the claim, or finds the one to overwrite.
 func (p *lockPause) request(ctx context.Context, c *cli.Cluster) error {
-	if p.claim = findPause(p.earlier, p.id); p.claim != nil { // an unconfirmed creation would advise ending it
+	p.claim = findPause(p.earlier, p.id)
+	if p.claim != nil { // an unconfirmed creation would advise ending it
 		return nil
 	}
 	claim, err := p.newClaim(ctx, c)
