@@ -19,8 +19,8 @@ import (
 //
 // A key of lowercase letters, digits and inner hyphens maps to parent.KEY. Other keys of 1 to 100
 // bytes map to parent.b32--BASE32, and the rest, or any that would exceed 253 characters, to
-// parent.sha256--HEX. The agent and kubectl distlock use the same mapping. Anyone who can list locks
-// can decode the key, so hash a confidential one first.
+// parent.sha256--HEX. BASE32 is lowercase and unpadded. The agent and kubectl distlock use the same
+// mapping. Anyone who can list locks can decode the key, so hash a confidential one first.
 func Key(parent, key string) string { return protocol.KeyName(parent, key) }
 
 // Acquire waits in FIFO order until it holds the lock, ctx ends or [Wait] elapses. If a grant

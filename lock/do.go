@@ -50,16 +50,16 @@ func (c *Client) DoAll(ctx context.Context, names []string, f func(ctx context.C
 // Lead acquires the lock and calls f with a context that is canceled if leadership is lost.
 // After a loss, it waits for f to return and campaigns again. There is one leader at a time as long
 // as f honors its context, and each has a greater token. The hold is Exclusive even on a semaphore,
-// unless the caller passes [Shared] or [Permits].
+// unless the caller passes [Shared] or [Permits]. On a lock with slots, pass Shared to elect one leader for
+// each slot, because an Exclusive hold has all of them.
 //
 // Lead returns f's result if f returns while leading. It also returns when ctx ends, the Client is
 // closed, the API server rejects the request, or the lock is not acquired within [Wait]. It retries
 // through outages, and once it has led, even beyond Wait.
 func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Context, h *Hold) error, opts ...Option) error {
 	o, _ := resolve(opts) // Acquire reports invalid options
-	if o.Has(lockerr.Shared) || o.Has(lockerr.Permits) {
-		c.config.Log.WarnContext(ctx, "Lead with a Shared hold allows several leaders; remove lock.Shared and lock.Permits", "lock", protocol.PrintableName(name))
-	} else {
+	shared := o.Has(lockerr.Shared) || o.Has(lockerr.Permits)
+	if !shared {
 		opts = append(slices.Clip(opts), Exclusive())
 	}
 	led := false
@@ -79,6 +79,10 @@ func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Conte
 				return fmt.Errorf("%w: %w", err, ctx.Err())
 			}
 			continue
+		}
+		sharesLeadership := shared && h.Slot() == "" // a slot has only one leader
+		if sharesLeadership && !led {
+			c.config.Log.WarnContext(ctx, "Lead with a Shared hold allows several leaders; remove lock.Shared and lock.Permits", "lock", protocol.PrintableName(name))
 		}
 		led, loop = true, retry.NewLoop()
 		outcome := h.run(ctx, c.backend.Protect, f)

@@ -36,6 +36,9 @@ func Wait(d time.Duration) Option {
 // hour. A shorter lease frees the lock sooner after a crash and detects revocation sooner. A
 // longer lease survives longer pauses and outages. To limit write contention, a Shared hold gets at least
 // 1.5 seconds per existing holder.
+//
+// The Client renews the lease for as long as the hold lasts, so a lease does not limit the hold time, as
+// Redisson's leaseTime does. To revoke a holder that hangs, set the lock's spec.maxHoldSeconds.
 func Lease(d time.Duration) Option {
 	return func(o *options) error {
 		if d < 3*time.Second || d > time.Hour || d%time.Second != 0 {

@@ -55,6 +55,16 @@ func Nested(lock string, token int64, causes ...error) error {
 	}
 }
 
+// NestedReentrant is Nested for a request that is already reentrant, and cannot share the enclosing hold.
+func NestedReentrant(lock string, token int64, causes ...error) error {
+	return &usageError{
+		"%v: the caller already holds DistLock %s with fencing token %d; %s cannot share that hold, which is revoked or does not cover all requested locks, the mode and the permits; " +
+			"request all of those in the enclosing Job, run or code",
+		[]any{ErrNested, protocol.PrintableName(lock), token, Reentrant},
+		append([]error{ErrNested}, causes...),
+	}
+}
+
 // NestedOnce is Nested for run-once work, which cannot be reentrant.
 func NestedOnce(lock string, token int64, causes ...error) error {
 	return &usageError{

@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
@@ -173,4 +176,25 @@ func TestDo_FinishedWorkSucceeds(t *testing.T) {
 	simulate(t, "Complete without run-once work", func(t *testing.T, s *locktest.Server) {
 		fixture.Must(t, s.Hold("a").Complete(t.Context()))
 	})
+}
+
+// Lead warns that a Shared hold allows several leaders, except on a lock with slots, where an Exclusive one would take all slots.
+func TestLead_SharedWarnsUnlessSlots(t *testing.T) {
+	for name, c := range map[string]struct {
+		spec  v1alpha1.DistLockSpec
+		warns bool
+	}{
+		"semaphore": {spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}, warns: true},
+		"slots":     {spec: v1alpha1.DistLockSpec{Slots: []string{"east", "west"}}, warns: false},
+	} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			s.Apply("a", c.spec)
+			var logged strings.Builder
+			client := s.Client(lock.Logger(slog.New(slog.NewTextHandler(&logged, nil))))
+			fixture.Must(t, client.Lead(t.Context(), "a", nothing, lock.Shared()))
+			if strings.Contains(logged.String(), "remove lock.Shared") != c.warns {
+				t.Errorf("logged %q, want a warning: %t", logged.String(), c.warns)
+			}
+		})
+	}
 }

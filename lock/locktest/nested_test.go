@@ -89,6 +89,25 @@ func TestNested_WaitsUnlessBlockedByOwnHold(t *testing.T) {
 	})
 }
 
+// The error advises Reentrant only to a request that lacks it. One that has it learns what its enclosing hold lacks.
+func TestNested_AdviceOnReentrant(t *testing.T) {
+	simulate(t, "a reader requests a write lock", func(t *testing.T, s *locktest.Server) {
+		const addOption, widenHold = "add lock.Reentrant", "request all of those in the enclosing"
+		c := s.Client()
+		ctx := s.Hold("a", lock.Shared()).Context()
+		plain := c.Do(ctx, "a", nothing)
+		wantNested(t, plain)
+		if !strings.Contains(plain.Error(), addOption) {
+			t.Errorf("a plain request got %q", plain)
+		}
+		reentrant := c.Do(ctx, "a", nothing, lock.Reentrant())
+		wantNested(t, reentrant)
+		if strings.Contains(reentrant.Error(), addOption) || !strings.Contains(reentrant.Error(), widenHold) {
+			t.Errorf("a reentrant request got %q", reentrant)
+		}
+	})
+}
+
 // A follow-up from a callback's context is refused while the hold lasts, and its error says when to start it. Started
 // then, it gets its own hold. A process under a Job has no callback, so it gets no such advice.
 func TestNested_FollowUpGoroutine(t *testing.T) {

@@ -37,6 +37,9 @@ func CheckNested(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLoc
 	if o.Once != "" {
 		return lockerr.NestedOnce(lock.Name, own[0].FencingToken, causes...)
 	}
+	if o.Reentrant {
+		return lockerr.NestedReentrant(lock.Name, own[0].FencingToken, causes...)
+	}
 	return lockerr.Nested(lock.Name, own[0].FencingToken, causes...)
 }
 
