@@ -1,17 +1,16 @@
-# Argo CD health checks for gated Jobs and CronJobs. They replace the built-in checks, and give the same result for objects
-# without a lock. Merge them into Argo CD's configuration:
+# Argo CD health checks for gated Jobs and CronJobs. They replace the built-in checks, and give the same result as those of
+# Argo CD 3.6.3 for objects without a lock. Merge them into Argo CD's configuration:
 #
 #   kubectl -n argocd patch configmap argocd-cm --patch-file config/argocd/health.yaml
 data:
   resource.customizations.health.batch_Job: |
     local lock = (obj.metadata.annotations or {})["distlock.dev/lock"]
-    local present, active = {}, {}
+    local active = {}
     for _, condition in ipairs((obj.status or {}).conditions or {}) do
-      present[condition.type] = true
       if condition.status == "True" then active[condition.type] = condition end
     end
     if active.Failed then return {status = "Degraded", message = active.Failed.message} end
-    if not lock and present.Suspended then return {status = active.Suspended and "Suspended" or "Healthy"} end
+    if not lock and active.Suspended then return {status = "Suspended"} end
     if active.Complete then return {status = "Healthy", message = active.Complete.message} end
     local blocked = (obj.metadata.annotations or {})["distlock.dev/rejected"] or ""
     if lock and blocked >= "held back by " and blocked < "held back by!" then return {status = "Suspended", message = "The Job is " .. blocked} end

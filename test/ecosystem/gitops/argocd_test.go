@@ -197,7 +197,7 @@ func TestArgoCD_Health(t *testing.T) {
 		"complete":                        {job(t, "a", "@lock: a", 0), fmt.Sprintf(condition, batchv1.JobComplete, "True"), "Healthy"},
 		"failed":                          {job(t, "a", "@lock: a", 0), fmt.Sprintf(condition, batchv1.JobFailed, "True"), "Degraded"},
 		"suspended without a lock":        {job(t, "a", "", 0), suspended, "Suspended"},
-		"resumed without a lock":          {job(t, "a", "", 0), resumed, "Healthy"},
+		"resumed without a lock":          {job(t, "a", "", 0), resumed, "Progressing"},
 		"skipped run":                     {cronJob(t, "a", "@if-held: skip"), missed + "}", "Healthy"},
 		"run-once in the template":        {cronJob(t, "a", ""), missed + "}, spec: {jobTemplate: {metadata: {annotations: {distlock.dev/once: a}}}}", "Healthy"},
 		"failed run that waits":           {cronJob(t, "a", "@if-held: Wait"), missed + "}", "Degraded"},
