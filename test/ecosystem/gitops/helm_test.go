@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/distlock-dev/distlock/internal/remedy"
@@ -53,8 +54,9 @@ func (a *app) reconcile() {
 
 func TestHelmController(t *testing.T) {
 	const (
-		noWait = "spec:\n  install: {disableWait: true}\n  upgrade: {disableWait: true}"
-		hook   = `, helm.sh/hook: "pre-install,pre-upgrade"`
+		noWait     = "spec:\n  install: {disableWait: true}\n  upgrade: {disableWait: true}"
+		legacyWait = "spec: {waitStrategy: {name: legacy}}"
+		hook       = `, helm.sh/hook: "pre-install,pre-upgrade"`
 	)
 	s := newSite(t)
 	flux := helmController{startFlux(t, s, "helm-controller")}
@@ -81,13 +83,20 @@ func TestHelmController(t *testing.T) {
 	parallel(t, map[string]func(*testing.T){
 		"a Job is held back":                              func(t *testing.T) { holdsBack(s.newApp(t, flux, noWait)) },
 		"a rollout waits for a hook":                      waitsForHook(fluxHealth(t)),
-		"a rollout waits for a hook with the legacy wait": waitsForHook("spec: {waitStrategy: {name: legacy}}"),
+		"a rollout waits for a hook with the legacy wait": waitsForHook(legacyWait),
 		"doctor reports a release that does not wait": func(t *testing.T) {
 			a := s.newApp(t, flux)
 			a.commit(job(t, "migrate", "@lock: missing"+hook, 0))
 			a.await(synced)
 			a.follow(remedy.AddFluxHealthCheck, fluxHealth(t))
 		},
+		"doctor reports that disableWait overrides the legacy wait": func(t *testing.T) {
+			a := s.newApp(t, flux, legacyWait, noWait)
+			a.commit(job(t, "migrate", "@lock: missing"+hook, 0))
+			a.await(synced)
+			a.follow(remedy.AddFluxHealthCheck, fluxHealth(t))
+		},
+		"a deletion waits for its hook with the legacy wait": func(t *testing.T) { waitsForBackup(s.newApp(t, flux, legacyWait)) },
 		"a release waits for a Job": func(t *testing.T) {
 			a := s.newApp(t, flux, fluxHealth(t))
 			a.commit(job(t, "migrate", "@lock: missing, @wait-timeout: 15s", 0))
@@ -99,6 +108,25 @@ func TestHelmController(t *testing.T) {
 		},
 		"Helm 3 uninstalls after the release": func(t *testing.T) { uninstallsHeldLock(s.newApp(t, flux), env.Helm(t, s.Cluster)) },
 		"Helm 4 uninstalls after the release": func(t *testing.T) { uninstallsHeldLock(s.newApp(t, flux), env.Helm4(t, s.Cluster)) },
+	})
+}
+
+// waitsForBackup deletes a release whose pre-delete hook has to wait for its lock. The chart's objects must outlast the hook.
+func waitsForBackup(a *app) {
+	a.t.Helper()
+	a.CreateLock("database")
+	release := a.hold("database")
+	a.commit(job(a.t, "backup", "@lock: database, helm.sh/hook: pre-delete", 3))
+	a.await(synced)
+	fixture.Must(a.t, a.admin.Delete(a.t.Context(), a.object))
+	a.AwaitJob("backup", "waiting", fixture.Suspended)
+	release()
+	fixture.Until(a.t, "the chart's objects are deleted", func() bool { return !a.rolledOut() })
+	a.AwaitJob("backup", "found", func(j *batchv1.Job) bool {
+		if !fixture.Complete(j) {
+			a.t.Errorf("the release was deleted before its backup had finished: %+v", j.Status)
+		}
+		return true
 	})
 }
 

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"slices"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -35,6 +36,8 @@ type fluxSpec struct {
 	WaitStrategy fluxReference `json:"waitStrategy"`
 	Install      helmAction    `json:"install"`
 	Upgrade      helmAction    `json:"upgrade"`
+	Rollback     helmAction    `json:"rollback"`
+	Uninstall    helmAction    `json:"uninstall"`
 }
 
 type fluxReference struct {
@@ -47,7 +50,7 @@ type helmAction struct {
 	DisableWaitForJobs bool `json:"disableWaitForJobs"`
 }
 
-func (a helmAction) waitsForJobs() bool { return !a.DisableWait && !a.DisableWaitForJobs }
+func (a helmAction) ignoresJobs() bool { return a.DisableWait || a.DisableWaitForJobs }
 
 // checkFlux finds the Kustomizations and HelmReleases that take a waiting Job for a finished one. Finished Jobs count too,
 // because the next version of the Job may have to wait.
@@ -124,12 +127,32 @@ func kustomizationRemedy(s fluxSpec, job metav1.Object) remedy.Remedy {
 	return ""
 }
 
-// helmReleaseRemedy is like kustomizationRemedy. Helm always waits for a hook, and its legacy strategy waits for completion.
+// helmReleaseRemedy is like kustomizationRemedy. Helm's legacy strategy waits for a Job's completion, but an action with
+// disableWait does not use that strategy, although it still waits for its hooks. Flux ignores the expressions when it
+// deletes a release.
 func helmReleaseRemedy(s fluxSpec, job metav1.Object) remedy.Remedy {
-	isHook := job.GetAnnotations()["helm.sh/hook"] != ""
-	waits := isHook || s.Install.waitsForJobs() || s.Upgrade.waitsForJobs()
-	if !waits || s.WaitStrategy.Name == "legacy" || s.hasJobExpressions() {
-		return ""
+	lacksLegacyWait := func(a helmAction) bool { return s.WaitStrategy.Name != "legacy" || a.DisableWait }
+	hooks := job.GetAnnotations()["helm.sh/hook"]
+	switch {
+	case strings.Contains(hooks, "-delete") && lacksLegacyWait(s.Uninstall):
+		return remedy.SetFluxLegacyWait
+	case slices.ContainsFunc(s.actionsWaitingFor(hooks), lacksLegacyWait) && !s.hasJobExpressions():
+		return remedy.AddFluxHealthCheck
 	}
-	return remedy.AddFluxHealthCheck
+	return ""
+}
+
+// actionsWaitingFor returns the actions of a HelmRelease that wait for a Job, except the uninstallation. hooks is the Job's
+// list of hooks, such as "pre-install,pre-upgrade", and is empty for an ordinary Job.
+func (s fluxSpec) actionsWaitingFor(hooks string) (actions []helmAction) {
+	if hooks == "" {
+		return slices.DeleteFunc([]helmAction{s.Install, s.Upgrade}, helmAction.ignoresJobs)
+	}
+	byName := map[string]helmAction{"install": s.Install, "upgrade": s.Upgrade, "rollback": s.Rollback, "test": {}}
+	for name, action := range byName {
+		if strings.Contains(hooks, name) {
+			actions = append(actions, action)
+		}
+	}
+	return actions
 }

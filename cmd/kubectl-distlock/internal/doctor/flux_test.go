@@ -14,10 +14,12 @@ import (
 func TestFlux_Remedy(t *testing.T) {
 	const (
 		expressions = "healthCheckExprs: [{kind: Job}]"
+		legacy      = "waitStrategy: {name: legacy}"
 		noWait      = "install: {disableWait: true}, upgrade: {disableWaitForJobs: true}"
 	)
 	plain := &metav1.ObjectMeta{Name: "migrate"}
 	hook := &metav1.ObjectMeta{Name: "migrate", Annotations: map[string]string{"helm.sh/hook": "pre-upgrade"}}
+	deleteHook := &metav1.ObjectMeta{Name: "backup", Annotations: map[string]string{"helm.sh/hook": "pre-rollback,pre-delete"}}
 	for _, c := range []struct {
 		remedyFor func(fluxSpec, metav1.Object) remedy.Remedy
 		spec      string
@@ -34,8 +36,16 @@ func TestFlux_Remedy(t *testing.T) {
 		{helmReleaseRemedy, "", plain, remedy.AddFluxHealthCheck},
 		{helmReleaseRemedy, noWait, plain, ""},
 		{helmReleaseRemedy, noWait, hook, remedy.AddFluxHealthCheck},
-		{helmReleaseRemedy, "waitStrategy: {name: legacy}", hook, ""},
+		{helmReleaseRemedy, legacy, hook, ""},
 		{helmReleaseRemedy, expressions, hook, ""},
+		{helmReleaseRemedy, legacy + ", upgrade: {disableWait: true}", hook, remedy.AddFluxHealthCheck},
+		{helmReleaseRemedy, legacy + ", upgrade: {disableWait: true}, " + expressions, hook, ""},
+		{helmReleaseRemedy, legacy + ", upgrade: {disableWait: true}", plain, ""},
+		{helmReleaseRemedy, legacy + ", " + noWait, hook, ""},
+		{helmReleaseRemedy, expressions, deleteHook, remedy.SetFluxLegacyWait},
+		{helmReleaseRemedy, legacy, deleteHook, ""},
+		{helmReleaseRemedy, legacy + ", uninstall: {disableWait: true}", deleteHook, remedy.SetFluxLegacyWait},
+		{helmReleaseRemedy, legacy + ", rollback: {disableWait: true}", deleteHook, remedy.AddFluxHealthCheck},
 	} {
 		var spec fluxSpec
 		fixture.Must(t, yaml.Unmarshal([]byte("{"+c.spec+"}"), &spec))
