@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -29,7 +30,7 @@ func writeJSON(w http.ResponseWriter, value any) {
 // fieldNames has the API's names for the options of package lock.
 var fieldNames = map[lockerr.Option]string{
 	lockerr.Wait: "waitSeconds", lockerr.NoWait: "0", lockerr.Lease: "leaseSeconds", lockerr.Ahead: "aheadSeconds", lockerr.Permits: "permits", lockerr.Once: "once",
-	lockerr.Shared: "mode Shared", lockerr.Exclusive: "mode Exclusive", lockerr.Reentrant: "reentrant", lockerr.Key: "the field key",
+	lockerr.Shared: "mode Shared", lockerr.Exclusive: "mode Exclusive", lockerr.Reentrant: "reentrant", lockerr.Key: "the field key or keys",
 }
 
 // rejectNested responds to a request that the hold in its field within blocks. The status is that of a held lock, because
@@ -73,7 +74,7 @@ func rejectUnknownTestLock(w http.ResponseWriter, names []string) {
 		parents[i] = cmp.Or(protocol.ParentOf(name), name)
 	}
 	reject(w, http.StatusNotFound, "%v: DistLock %s: check the name, and that the arguments of kubectl distlock test-agent include %s",
-		lock.ErrNoLock, strings.Join(names, ","), strings.Join(parents, " "))
+		lock.ErrNoLock, strings.Join(names, ","), strings.Join(slices.Compact(parents), " "))
 }
 
 // rejectHold responds to a failed check or release.

@@ -123,6 +123,13 @@ components:
         aheadSeconds: {type: integer, minimum: 0, maximum: 3600, description: 'Priority: queue as if the request had arrived this much earlier.'}
         once: {type: string, maxLength: 100, description: "The name of run-once work, such as schema-42. A Boolean such as true is rejected."}
         key: {type: string, description: Any string. The request is for this key's lock under each named parent.}
+        keys:
+          type: array
+          minItems: 1
+          items: {type: string}
+          description: >-
+            Up to eight distinct keys of one parent, instead of key. The request is for their locks, as if it listed them in this order.
+            A repeated key counts once.
         within: {type: string, description: 'The id of an enclosing hold. If that hold blocks the request, the response is an immediate 409 with nested.'}
         reentrant: {type: boolean, description: Share the enclosing hold and its token if it covers the request. The new hold ends with the enclosing one.}
         reason: {type: string, description: 'Why the lock is held, which waiters see. It is cut after 200 characters.'}

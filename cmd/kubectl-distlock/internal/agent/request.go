@@ -22,13 +22,14 @@ import (
 )
 
 // request is a client's request for locks. Omitted fields are nil. It lasts as long as the wait and the
-// hold, so a parsed request has its key only as part of the names, and its reason and link as they are stored.
+// hold, so a parsed request has its keys only as part of the names, and its reason and link as they are stored.
 type request struct {
 	names              []string
 	wait, lease, ahead *int32 // seconds
 	mode               *v1alpha1.Mode
 	permits            *int32
 	once, key, within  *string
+	keys               []*string // an element is nil for null
 	reason, link       *string
 	reentrant          *bool
 }
@@ -37,7 +38,7 @@ type request struct {
 func (r *request) fields() map[string]any {
 	return map[string]any{
 		"waitSeconds": &r.wait, "leaseSeconds": &r.lease, "aheadSeconds": &r.ahead, "mode": &r.mode, "permits": &r.permits,
-		"once": &r.once, "key": &r.key, "within": &r.within, "reentrant": &r.reentrant, "reason": &r.reason, "link": &r.link,
+		"once": &r.once, "key": &r.key, "keys": &r.keys, "within": &r.within, "reentrant": &r.reentrant, "reason": &r.reason, "link": &r.link,
 	}
 }
 
@@ -60,19 +61,54 @@ func parseRequest(names string, body []byte) (r request, err error) {
 		}
 		r.mode = &mode
 	}
+	r.names, err = r.namesWithKeys()
+	if err != nil {
+		return r, err
+	}
 	if r.noWait() && len(r.names) != 1 {
 		return r, errors.New("waitSeconds: 0: a multi-lock acquisition must wait for the controller: allow a few seconds, such as 15")
 	}
-	for i := 0; r.key != nil && i < len(r.names); i++ {
-		r.names[i] = lock.Key(r.names[i], *r.key)
-	}
 	return r.withoutLongValues(), nil
+}
+
+// namesWithKeys returns the locks that the fields key and keys select under the requested names, in the given order.
+// A repeated key counts once.
+func (r request) namesWithKeys() ([]string, error) {
+	keys := r.keys
+	switch {
+	case r.key == nil && r.keys == nil:
+		return r.names, nil
+	case r.keys == nil:
+		keys = []*string{r.key}
+	case r.key != nil:
+		return nil, fmt.Errorf("key: %.100q: cannot be combined with keys: add it to that list", *r.key)
+	case len(r.keys) == 0:
+		return nil, errors.New("keys: []: must not be empty: list at least one key")
+	case len(r.names) != 1:
+		return nil, fmt.Errorf("lock names %.260q: keys takes one parent: name only that lock", strings.Join(r.names, ","))
+	}
+	var names []string
+	seen := sets.New[string]()
+	for i, key := range keys {
+		if key == nil {
+			return nil, fmt.Errorf("keys[%d]: null: must be a string", i)
+		}
+		if seen.Has(*key) {
+			continue
+		}
+		seen.Insert(*key)
+		for _, parent := range r.names {
+			names = append(names, lock.Key(parent, *key))
+		}
+	}
+	return names, nil
 }
 
 // withoutLongValues drops the values that can be as long as the body.
 func (r request) withoutLongValues() request {
 	stored := attribution.Storable(v1alpha1.Attribution{Reason: ptr.Deref(r.reason, ""), Link: ptr.Deref(r.link, "")})
 	r.key = nil
+	r.keys = nil
 	if r.reason != nil {
 		r.reason = &stored.Reason
 	}
@@ -97,10 +133,13 @@ func decodeFields(body []byte, known map[string]any, example string) error {
 			rule = fmt.Sprintf("must be a whole number, without quotes, and at most %d", math.MaxInt32)
 		case **testKey:
 			rule = "must be a string or an integer"
+		case *[]*string:
+			rule = `must be a list of strings, such as ["alice", "bob"]`
 		case **bool:
 			rule = "must be true or false, without quotes"
 		}
-		nullKey := name == "key" && string(given[name]) == "null" // that would lock the parent
+		selectsKey := name == "key" || name == "keys"
+		nullKey := selectsKey && string(given[name]) == "null" // that would lock the parent
 		if into == nil || json.Unmarshal(given[name], into) != nil || nullKey {
 			return fmt.Errorf("%.100s: %.100s: %s", name, given[name], rule)
 		}

@@ -5,11 +5,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
 
@@ -21,7 +23,7 @@ func TestRequest_InvalidValues(t *testing.T) {
 		says               string
 	}{
 		{http.MethodPost, "/v1/locks/a", "[1]", http.StatusBadRequest, `body: \"[1]\": must be a JSON object, such as {\"waitSeconds\": 60}`},
-		{http.MethodPost, "/v1/locks/a", `{"wait": "5m"}`, http.StatusBadRequest, `wait: \"5m\": unknown field: use one of aheadSeconds, key, leaseSeconds, `},
+		{http.MethodPost, "/v1/locks/a", `{"wait": "5m"}`, http.StatusBadRequest, `wait: \"5m\": unknown field: use one of aheadSeconds, key, keys, leaseSeconds, `},
 		{http.MethodPost, "/v1/locks/a", `{"waitSeconds": "5"}`, http.StatusBadRequest, `waitSeconds: \"5\": must be a whole number, without quotes`},
 		{http.MethodPost, "/v1/locks/a?waitSeconds=5", "", http.StatusBadRequest, "?waitSeconds=5: query parameters are not supported"},
 		{http.MethodPost, "/v1/locks/a", `{"waitSeconds": 0.5}`, http.StatusBadRequest, `waitSeconds: 0.5: must be a whole number`},
@@ -30,6 +32,14 @@ func TestRequest_InvalidValues(t *testing.T) {
 		{http.MethodPost, "/v1/locks/a", `{"mode": "read"}`, http.StatusBadRequest, `mode: \"read\": must be Exclusive or Shared`},
 		{http.MethodPost, "/v1/locks/a", strings.Repeat(" ", maxBody+1), http.StatusRequestEntityTooLarge, "body: more than 65536 bytes"},
 		{http.MethodPost, "/v1/locks/a", `{"reason": 42}`, http.StatusBadRequest, `reason: 42: must be a string`},
+		{http.MethodPost, "/v1/locks/a", `{"keys": []}`, http.StatusBadRequest, `keys: []: must not be empty`},
+		{http.MethodPost, "/v1/locks/a", `{"keys": null}`, http.StatusBadRequest, `keys: null: must be a list of strings`},
+		{http.MethodPost, "/v1/locks/a", `{"keys": "x"}`, http.StatusBadRequest, `keys: \"x\": must be a list of strings`},
+		{http.MethodPost, "/v1/locks/a", `{"keys": ["x", 7]}`, http.StatusBadRequest, `keys: [\"x\", 7]: must be a list of strings`},
+		{http.MethodPost, "/v1/locks/a", `{"keys": ["x", null]}`, http.StatusBadRequest, `keys[1]: null: must be a string`},
+		{http.MethodPost, "/v1/locks/a", `{"keys": ["x"], "key": "y"}`, http.StatusBadRequest, `key: \"y\": cannot be combined with keys`},
+		{http.MethodPost, "/v1/locks/a,b", `{"keys": ["x"]}`, http.StatusBadRequest, `lock names \"a,b\": keys takes one parent`},
+		{http.MethodPost, "/v1/locks/a", `{"keys": ["x", "y"], "waitSeconds": 0}`, http.StatusBadRequest, `waitSeconds: 0: a multi-lock acquisition must wait`},
 		{http.MethodGet, "/v1/holds/none", "", http.StatusGone, `hold \"none\": has ended or is unknown: `},
 		{http.MethodDelete, "/v1/holds/none?done=yes", "", http.StatusBadRequest, `done: \"yes\": must be true`},
 		{http.MethodGet, "/v1/locks/a", "", http.StatusNotFound, "GET /v1/locks/a: unknown route: see GET /openapi.yaml"},
@@ -42,6 +52,34 @@ func TestRequest_InvalidValues(t *testing.T) {
 			t.Errorf("%s %s %.40s: %d: %s; want %d: %s", c.method, c.path, c.body, w.Code, w.Body, c.want, c.says)
 		}
 	}
+}
+
+// The field keys equals a list of the encoded names in the given order, in which a repeated key counts once.
+func TestRequest_KeysKeepTheirOrder(t *testing.T) {
+	r, err := parseRequest("a", []byte(`{"keys": ["z", "Acct_1", "z", "", "x,y"]}`))
+	fixture.Must(t, err)
+	want := []string{"a.z", lock.Key("a", "Acct_1"), lock.Key("a", ""), lock.Key("a", "x,y")}
+	if !slices.Equal(r.names, want) {
+		t.Errorf("got %q, want %q", r.names, want)
+	}
+}
+
+// Several distinct keys are a multi-lock request, with its restrictions. One repeated key is a request for a single lock.
+func TestRequest_KeysAreMultiLock(t *testing.T) {
+	serve(t, func(s *served) {
+		for _, rejected := range []string{
+			`{"keys": ["A", "B"], "once": "work"}`,
+			`{"keys": ["A", "B"], "permits": 1, "mode": "Shared"}`,
+			`{"keys": ["1", "2", "3", "4", "5", "6", "7", "8", "9"]}`,
+		} {
+			s.want(http.StatusBadRequest, "POST /v1/locks/a", rejected)
+		}
+		both := s.want(http.StatusOK, "POST /v1/locks/a", `{"keys": ["A", "B"]}`)
+		s.want(http.StatusConflict, "POST /v1/locks/a", `{"key": "A", "waitSeconds": 0}`)
+		s.want(http.StatusConflict, "POST /v1/locks/a", `{"keys": ["B", "B"], "waitSeconds": 0}`)
+		s.want(http.StatusNoContent, "DELETE /v1/holds/"+both.ID, "")
+		s.want(http.StatusOK, "POST /v1/locks/a", `{"keys": ["B", "B"], "once": "work", "waitSeconds": 5}`)
+	})
 }
 
 // A long reason is cut, up to the limit of the body. JSON escapes take six bytes for each of these characters.
