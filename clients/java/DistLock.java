@@ -5,6 +5,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.io.UncheckedIOException;
+import java.lang.reflect.Method;
 import java.net.InetSocketAddress;
 import java.net.SocketTimeoutException;
 import java.net.URLEncoder;
@@ -13,6 +15,8 @@ import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
@@ -23,6 +27,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
@@ -142,6 +148,8 @@ public final class DistLock {
     public Options exclusive() { return with("mode", "Exclusive"); }
     public Options permits(int permits) { return with("permits", permits); }
     public Options key(String key) { return with("key", key); }
+    public Options keys(String... keys) { return keys(keys == null ? null : Arrays.asList(keys)); }
+    public Options keys(List<String> keys) { return with("keys", keys == null ? null : new ArrayList<>(keys)); }
     public Options once(String work) { return with("once", work); }
     public Options reentrant() { return with("reentrant", true); }
     public Options reason(String reason) { return with("reason", reason); }
@@ -303,7 +311,9 @@ public final class DistLock {
     return !holders.isEmpty() && holders.stream().noneMatch(hold -> hold.thread == Thread.currentThread());
   }
 
+  /** Identifies the requested locks within this process. It does not encode keys, as the agent does. */
   private static List<String> namesOf(String lock, Options options) {
+    if (options.fields.get("keys") instanceof List<?> keys) return keys.stream().map(key -> lock.strip() + "." + key).toList();
     String suffix = options.fields.containsKey("key") ? "." + options.fields.get("key") : "";
     return Stream.of(lock.split(",")).map(name -> name.strip() + suffix).toList();
   }
@@ -401,9 +411,13 @@ public final class DistLock {
   }
 
   private static void startDaemon(Runnable task) {
+    newDaemon(task).start();
+  }
+
+  private static Thread newDaemon(Runnable task) {
     var thread = new Thread(task, "distlock");
     thread.setDaemon(true);
-    thread.start();
+    return thread;
   }
 
   /** Returns the exception with a cause, which can be null. */
@@ -707,7 +721,7 @@ public final class DistLock {
         if (!mayWait) throw new SocketTimeoutException("the agent has not responded in time");
         patience -= POLL;
         channel.register(selector, operation);
-        selector.select((long) (POLL * 1000));
+        Selection.await(selector);
       } finally {
         if (interrupted) Thread.currentThread().interrupt();
       }
@@ -722,10 +736,68 @@ public final class DistLock {
     }
   }
 
-  /** Encodes a flat JSON object. A null key is sent, and rejected, because omitting it would request the parent. */
+  /**
+   * Waits for a channel. On Java 21, a virtual thread keeps its carrier thread while it selects, and there are at most 256
+   * carriers, so the waiters could leave none for the holder. A virtual thread therefore lets a platform thread select.
+   */
+  private static final class Selection {
+    private static final Executor platformThreads = Executors.newCachedThreadPool(DistLock::newDaemon);
+    private static final Method IS_VIRTUAL = findIsVirtual(); // null on Java 17
+
+    /** Returns when the selector's channel is ready, and after POLL at the latest. It keeps the interrupt status. */
+    static void await(Selector selector) throws IOException {
+      if (!onVirtualThread()) {
+        select(selector);
+        return;
+      }
+      try {
+        CompletableFuture.runAsync(() -> selectUnchecked(selector), platformThreads).join();
+      } catch (CompletionException e) {
+        throw new IOException(e.getCause());
+      }
+    }
+
+    private static void select(Selector selector) throws IOException {
+      selector.select((long) (POLL * 1000));
+    }
+
+    private static void selectUnchecked(Selector selector) {
+      try {
+        select(selector);
+      } catch (IOException e) {
+        throw new UncheckedIOException(e);
+      }
+    }
+
+    private static boolean onVirtualThread() {
+      try {
+        return IS_VIRTUAL != null && (boolean) IS_VIRTUAL.invoke(Thread.currentThread());
+      } catch (ReflectiveOperationException e) {
+        throw new AssertionError("Thread.isVirtual is public, and throws nothing", e);
+      }
+    }
+
+    private static Method findIsVirtual() {
+      try {
+        return Thread.class.getMethod("isVirtual");
+      } catch (NoSuchMethodException e) {
+        return null;
+      }
+    }
+  }
+
+  /** Encodes a JSON object. A null key is sent, and rejected, because omitting it would request the parent. */
   private static String encode(Map<String, Object> fields) {
     var json = new StringJoiner(",", "{", "}");
-    fields.forEach((name, value) -> json.add(quote(name) + ":" + (value instanceof String text ? quote(text) : value)));
+    fields.forEach((name, value) -> json.add(quote(name) + ":" + encodeValue(value)));
+    return json.toString();
+  }
+
+  private static String encodeValue(Object value) {
+    if (value instanceof String text) return quote(text);
+    if (!(value instanceof List<?> elements)) return String.valueOf(value);
+    var json = new StringJoiner(",", "[", "]");
+    elements.forEach(element -> json.add(encodeValue(element)));
     return json.toString();
   }
 

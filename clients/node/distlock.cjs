@@ -101,6 +101,9 @@ function rejectLazy(lock, result) {
     if (Object(result)[Symbol.toStringTag] === "AsyncGenerator") {
         throw new Invalid("callback: returned an async generator, whose work would run after the release: iterate it inside the callback, as with for await", lock);
     }
+    if (Object(result)[Symbol.toStringTag] === "Generator") {
+        throw new Invalid("callback: returned a generator, whose work would run after the release: iterate it inside the callback, as with Array.from", lock);
+    }
     const keys = [Reflect.get(Symbol, "observable") ?? "@@observable", "@@observable"];
     if (!keys.some((key) => typeof Object(result)[key] === "function"))
         return;

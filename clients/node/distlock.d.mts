@@ -32,7 +32,7 @@ export class Unavailable extends LockError {
 }
 /**
  * The request is invalid or not permitted, the lock does not exist, or the caller's own hold blocks the request. The
- * callback has not run, unless the error is that it has returned an Observable or an async generator.
+ * callback has not run, unless the error is that it has returned an Observable or a generator.
  */
 export class Invalid extends LockError {
 }
@@ -61,6 +61,10 @@ export type Options = {
     mode?: "Exclusive" | "Shared" | undefined;
     permits?: number | undefined;
     key?: string | undefined;
+    /**
+     * Several keys of one parent, instead of `key`. They are acquired all or none.
+     */
+    keys?: readonly string[] | undefined;
     once?: string | undefined;
     /**
      * Shares the enclosing hold. Use it together with `within`.

@@ -40,7 +40,7 @@ export class Busy extends LockError {}
 export class Unavailable extends LockError {}
 /**
  * The request is invalid or not permitted, the lock does not exist, or the caller's own hold blocks the request. The
- * callback has not run, unless the error is that it has returned an Observable or an async generator.
+ * callback has not run, unless the error is that it has returned an Observable or a generator.
  */
 export class Invalid extends LockError {}
 /** The work named by `once` has already succeeded. The callback has not run. */
@@ -61,6 +61,7 @@ export class NotRecorded extends LockError {}
  * @property {"Exclusive" | "Shared"} [mode]
  * @property {number} [permits]
  * @property {string} [key]
+ * @property {readonly string[]} [keys] Several keys of one parent, instead of `key`. They are acquired all or none.
  * @property {string} [once]
  * @property {boolean} [reentrant] Shares the enclosing hold. Use it together with `within`.
  * @property {Hold | null} [within] The enclosing hold, or null if there is none. The default is a guess from the
@@ -158,13 +159,16 @@ async function runHolding(lock, { signal, ...options }, work) {
 
 /**
  * An Observable starts its work when it is subscribed to, which would be after the release. Other objects have a method
- * `subscribe` too, so only the interoperability key counts. An async generator starts when it is iterated. Other async
+ * `subscribe` too, so only the interoperability key counts. A generator starts when it is iterated. Other
  * iterables, such as streams, can have the results of work that is done.
  * @param {string} lock @param {unknown} result
  */
 function rejectLazy(lock, result) {
   if (Object(result)[Symbol.toStringTag] === "AsyncGenerator") {
     throw new Invalid("callback: returned an async generator, whose work would run after the release: iterate it inside the callback, as with for await", lock);
+  }
+  if (Object(result)[Symbol.toStringTag] === "Generator") {
+    throw new Invalid("callback: returned a generator, whose work would run after the release: iterate it inside the callback, as with Array.from", lock);
   }
   const keys = [Reflect.get(Symbol, "observable") ?? "@@observable", "@@observable"];
   if (!keys.some((key) => typeof Object(result)[key] === "function")) return;

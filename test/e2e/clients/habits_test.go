@@ -58,6 +58,31 @@ for mistake in [{"wait": 0.5}, {"key": True}]:
         distlock.hold("ledger", **mistake).__enter__()
     except distlock.Invalid as error:
         print(str(error).split(": must")[0])`},
+		{name: "Keys", program: "python3", want: "Invalid Invalid Invalid ran\n" + strings.Repeat("Invalid\n", 7), script: `
+account = uuid.uuid4()
+with distlock.hold("ledger", keys=(4711, account, "Acct_1")):
+    print(*(outcome("ledger", key=key) for key in ["4711", str(account), "Acct_1", "acct_1"]))
+for mistake in ["ab", {"a"}, None, [], ["a", None], ["a", True], ["a", 1.5]]:
+    print(outcome("ledger", keys=mistake))`},
+		{name: "KeysOfOtherTask", program: "python3", want: "Busy Busy ran\nBusy\nInvalid\nran", script: `
+warnings.simplefilter("ignore", RuntimeWarning)
+async def request(**options):
+    try:
+        async with distlock.hold("ledger", **options):
+            print("ran")
+    except distlock.Error as error:
+        print(type(error).__name__)
+async def blocking():
+    print(outcome("ledger", key="B"), outcome("ledger", keys=["C", "B"]), outcome("ledger", keys=["C", "D"]))
+async def main():
+    unrelated = contextvars.copy_context()
+    async with distlock.hold("ledger", keys=["A", "B"]):
+        await unrelated.run(asyncio.create_task, blocking())
+        follow_up = asyncio.create_task(request(keys=["E", "B"], wait=60))
+        await asyncio.create_task(request(key="B"))
+        await request(key="B", wait=3600)  # in the block's own task
+    await follow_up
+asyncio.run(main())`},
 		{name: "CanceledTasks", program: "python3", want: "ran\n1 thread", script: `
 async def work(started):
     async with distlock.hold("ledger"):
@@ -252,6 +277,12 @@ print(outcome("ledger", wait=20))`},
 		{name: "FollowUpCall", program: "java", want: "Busy false\nBusy false\nBusy false\nInvalid on its own thread"},
 		{name: "FollowUpOfCanceledResult", program: "java", want: "Lost"},
 		{name: "Durations", program: "java", want: "ran\nInvalid\nInvalid"},
+		{name: "KeysOfOtherThread", program: "java", want: "Busy Busy ran\nInvalid on its own thread\nran\nInvalid Invalid Invalid"},
+		{name: "KeysInArray", program: "node", want: "Busy,Busy,ran\nInvalid,Invalid,Invalid,Invalid", script: `
+const outcome = (options) => distlock.hold("ledger", { within: null, waitSeconds: 0, ...options }, () => "ran").catch((error) => error.name);
+const print = async (requests) => console.log(String(await Promise.all(requests.map(outcome))));
+await distlock.hold("ledger", { keys: ["A", "B", "A"] }, () => print([{ key: "A" }, { keys: ["B"] }, { key: "C" }]));
+await print([{ keys: [] }, { keys: undefined }, { keys: [undefined] }, { keys: new Set(["A"]) }]);`},
 		{name: "InheritedContext", program: "node", want: "Busy false\nBusy false\nBusy false\nwaited,waited,waited", script: `
 let inside = true;
 const request = (options) => distlock.hold("ledger", options, () => (inside ? "overlapped" : "waited"));
@@ -318,6 +349,14 @@ const callbacks = [pages, async () => pages(), () => Readable.from([1]), () => (
 for (const [i, callback] of callbacks.entries()) {
   const options = { once: "work-" + i };
   const first = await distlock.hold("ledger", options, callback).then(() => "returned", (error) => error.name + " " + error.message.includes("for await"));
+  console.log(first, await distlock.hold("ledger", options, () => "ran").catch((error) => error.name));
+}`},
+		{name: "GeneratorResult", program: "node", want: strings.Repeat("Invalid true ran\n", 2) + strings.Repeat("returned AlreadyDone\n", 2), script: `
+function* pages() { yield 1; }
+const callbacks = [pages, async () => pages(), () => Array.from(pages()), () => new Set([1]).values()];
+for (const [i, callback] of callbacks.entries()) {
+  const options = { once: "work-" + i };
+  const first = await distlock.hold("ledger", options, callback).then(() => "returned", (error) => error.name + " " + error.message.includes("Array.from"));
   console.log(first, await distlock.hold("ledger", options, () => "ran").catch((error) => error.name));
 }`},
 		{name: "NotANumber", program: "node", want: "Invalid,Invalid,Invalid", script: `

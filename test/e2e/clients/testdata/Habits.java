@@ -185,6 +185,21 @@ public class Habits {
     System.out.println(outcome(followUp));
   }
 
+  /** A request from another thread is Busy, and not Invalid, only if the client sees that it has a key in common with the hold. */
+  static void keysOfOtherThread() throws Exception {
+    String quoted = "\"B\"";
+    DistLock.run("ledger", defaults.keys("A", quoted), hold -> {
+      System.out.println(request(defaults.key(quoted)) + " " + request(defaults.keys(List.of("C", "A"))) + " " + request(defaults.keys("C", "D")));
+      try {
+        DistLock.run("ledger", defaults.keys("E", quoted).waitSeconds(3600), inner -> {});
+      } catch (DistLock.Invalid e) {
+        System.out.println("Invalid on its own thread");
+      }
+    });
+    System.out.println(request(defaults.keys("A", "A").waitSeconds(0)));
+    System.out.println(request(defaults.keys()) + " " + request(defaults.keys("A", null)) + " " + request(defaults.keys((List<String>) null)));
+  }
+
   static void durations() {
     System.out.println(request(defaults.lease(Duration.ofMillis(2001)).ahead(Duration.ofMinutes(1)).waitAtMost(Duration.ofDays(1))));
     System.out.println(request(defaults.lease(Duration.ofSeconds(2))));
@@ -202,6 +217,7 @@ public class Habits {
       case "CanceledResult" -> canceledResult();
       case "FollowUpCall" -> followUp();
       case "FollowUpOfCanceledResult" -> followUpOfCanceledResult();
+      case "KeysOfOtherThread" -> keysOfOtherThread();
       case "Durations" -> durations();
       default -> throw new IllegalArgumentException(arguments[0]);
     }
