@@ -21,14 +21,14 @@ test-tools: test-tools-pip test-tools-libraries
 test-weekly: example-runtimes
 
 .PHONY: example-runtimes
-example-runtimes: ## Install Ruby, PHP and the .NET SDK into bin/, for the weekly test of their examples.
+example-runtimes: ## Install Ruby, PHP, the .NET SDK and Java 21 into bin/, for the weekly tests of the clients.
 	@hack/example-runtimes.sh
 
-# pg is installed together with ESLint.
+# pg and Express are installed together with ESLint.
 .PHONY: test-tools-libraries
 test-tools-libraries:
-	@$(MAKE) -s $(PYTHON_LIBRARIES) || echo "test-tools: could not install Django and freezegun, so their tests cannot run" >&2
-	@$(MAKE) -s $(ESLINT) || echo "test-tools: could not install pg, so its tests cannot run" >&2
+	@$(MAKE) -s $(PYTHON_LIBRARIES) || echo "test-tools: could not install Django, FastAPI and freezegun, so their tests cannot run" >&2
+	@$(MAKE) -s $(ESLINT) || echo "test-tools: could not install pg and Express, so their tests cannot run" >&2
 
 .PHONY: test-tools-pip
 test-tools-pip:

@@ -12,14 +12,16 @@ trap 'rm -rf "$output"' EXIT
 
 python=(clients/python/distlock examples/python "$drivers"/*.py)
 django=examples/orders-django
+frameworks=$drivers/frameworks
 site=hack/site/hooks.py
-bin/ruff check --no-cache --config hack/tools/ruff.toml "${python[@]}" $django $site
-bin/ruff format --no-cache --config hack/tools/ruff.toml --diff --quiet "${python[@]}" $django $site
+bin/ruff check --no-cache --config hack/tools/ruff.toml "${python[@]}" $django $frameworks $site
+bin/ruff format --no-cache --config hack/tools/ruff.toml --diff --quiet "${python[@]}" $django $frameworks $site
 bin/mypy --strict --python-version 3.10 --cache-dir bin/mypy.cache "${python[@]}"
 # Django has no annotations, so mypy takes its names and signatures from the source.
 MYPYPATH=clients/python bin/mypy --strict --python-version 3.10 --cache-dir bin/mypy-django.cache \
   --python-executable bin/python-libraries/bin/python --follow-untyped-imports \
   --untyped-calls-exclude django --allow-untyped-decorators --implicit-reexport $django
+bin/mypy --strict --cache-dir bin/mypy-fastapi.cache --python-executable bin/python-libraries/bin/python $frameworks/*.py
 bin/mypy --strict --cache-dir bin/mypy-site.cache --python-executable bin/conda/mkdocs/bin/python $site
 
 modules=bin/node-tools/node_modules
@@ -45,7 +47,7 @@ cp "$drivers/consumer.ts" "$output/project"
 for module in commonjs node16 preserve; do
   "${tsc[@]}" --noEmit --module $module "$output/project/consumer.ts"
 done
-cp examples/orders-node/*.mjs "$output/project"
+cp examples/orders-node/*.mjs $frameworks/*.mjs "$output/project"
 ln -s "$PWD/$modules/@types" "$output/project/node_modules/@types"
 "${tsc[@]}" --noEmit "$output"/project/*.mjs
 NODE_PATH=$modules "$modules/.bin/eslint" --config hack/tools/node/eslint.config.cjs clients/node/distlock.mjs examples/node examples/orders-node "$drivers"
@@ -54,4 +56,5 @@ page=cmd/kubectl-distlock/internal/ui/page
 "$modules/.bin/tsc" --strict --allowJs --checkJs --noEmit --target es2022 --module preserve --lib es2022,dom,dom.iterable $page/*.js
 NODE_PATH=$modules "$modules/.bin/eslint" --config hack/tools/node/eslint.config.cjs $page
 
+# The weekly tests compile the programs in $frameworks with Java 21, also with warnings as errors.
 javac -Xlint:all -Werror --release 17 -d "$output" clients/java/*.java examples/java/*.java "$drivers"/*.java "$drivers"/reactive/*.java

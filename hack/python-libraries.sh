@@ -4,13 +4,14 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-libraries=(django==5.2.9 freezegun==1.5.5)
+libraries=(django==5.2.9 freezegun==1.5.5 starlette==1.6.0 uvicorn==0.54.0)
+fastapi=0.136.3
 psycopg2=2.9.11
 
 prefix=$PWD/bin/python-libraries
 conda=$(command -v micromamba || command -v mamba || command -v conda || echo false)
 rm -rf "$prefix"
-if ! "$conda" create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "${libraries[@]}" "psycopg2==$psycopg2" >&2; then
+if ! "$conda" create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "${libraries[@]}" "fastapi-core==$fastapi" "psycopg2==$psycopg2" >&2; then
   python3 -m venv --clear "$prefix"
-  "$prefix/bin/pip" install --quiet "${libraries[@]}" "psycopg2-binary==$psycopg2"
+  "$prefix/bin/pip" install --quiet "${libraries[@]}" "fastapi==$fastapi" "psycopg2-binary==$psycopg2"
 fi

@@ -19,7 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
-// pythonWithLibraries is an interpreter that has Django, psycopg2 and freezegun.
+// pythonWithLibraries is an interpreter that has Django, FastAPI, psycopg2 and freezegun.
 const pythonWithLibraries = "../../../bin/python-libraries/bin/python"
 
 var (
