@@ -99,31 +99,64 @@ func TestGitLab_EndedHoldStopsJob(t *testing.T) {
 	}
 }
 
+// The scripts in which GitLab's runner evaluates a job's commands. Both exit at SIGTERM.
+const (
+	inSubshell = `trap 'exit 1' TERM; (trap 'exit 1' TERM; eval "$0") </dev/null; exit 0`
+	inTopShell = `trap 'exit 1' TERM; eval "$0"` // with FF_SCRIPT_TO_STEP_MIGRATION
+)
+
+// executors has the commands that start a job's shell as the runner's executors do.
+var executors = map[string][]string{
+	"shell":  {"env"},
+	"su":     {"su", "--preserve-environment", "--shell=/bin/sh", `--command=exec "$@"`, "--", "root", "su"}, // as in the runner's package
+	"docker": {"unshare", "--map-root-user", "--pid", "--kill-child", "--mount-proc", "setsid"},
+}
+
+// revokeDeployment runs a job whose commands start deploy.sh, and revokes its hold. It returns as soon as the job has failed.
+func revokeDeployment(t *testing.T, launcher []string, shell string, commands ...string) *runner {
+	t.Helper()
+	if out, err := exec.Command(launcher[0], slices.Concat(launcher[1:], []string{"true"})...).CombinedOutput(); err != nil {
+		t.Skipf("this machine does not allow %s: %v: %s", launcher[0], err, out)
+	}
+	r := newRunner(t)
+	r.addTool(t)
+	expectExit(t, r.gitlabJob(t, "distlock-acquire", ""), 0)
+	script, variables := r.gitlabScript(t, ".distlock", "", commands...)
+	job := r.start(t, variables, slices.Concat(launcher, []string{"sh", "-ec", shell, script})...)
+	r.expectStep(t, "start", 0)
+	r.admin(t, "kubectl distlock revoke staging")
+	expectExit(t, job, 1)
+	return r
+}
+
+// The job also outlasts its tool if the top shell is waiting for the user's own script, and not for a subshell.
+func TestGitLab_ToolStopsWithoutSubshell(t *testing.T) {
+	t.Parallel()
+	needsProc(t)
+	for name, c := range map[string]struct{ executor, shell, command string }{
+		"exec":                {executor: "shell", shell: inSubshell, command: "exec sh deploy.sh"},
+		"exec in a container": {executor: "docker", shell: inSubshell, command: "exec sh deploy.sh"},
+		"step migration":      {executor: "shell", shell: inTopShell, command: "sh deploy.sh"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := revokeDeployment(t, executors[c.executor], c.shell, c.command)
+			if !r.hasFile("saved") {
+				t.Error("the job has ended before its tool had saved")
+			}
+		})
+	}
+}
+
 // A tool stops its own worker, and the job lasts until then, although its shells exit at SIGTERM. In a container, the kernel
 // would kill the tool when the job's shell exits. The script's own trap runs, and the job fails even if that exits with code 0.
 func TestGitLab_ToolStopsGracefully(t *testing.T) {
 	t.Parallel()
 	needsProc(t)
-	// Like GitLab's runner, this evaluates the script in a subshell, and exits at SIGTERM.
-	const shell = `trap 'exit 1' TERM; (trap 'exit 1' TERM; eval "$0") </dev/null; exit 0`
-	for executor, launcher := range map[string][]string{
-		"shell":  {"env"},
-		"su":     {"su", "--preserve-environment", "--shell=/bin/sh", `--command=exec "$@"`, "--", "root", "su"}, // as in the runner's package
-		"docker": {"unshare", "--map-root-user", "--pid", "--kill-child", "--mount-proc", "setsid"},
-	} {
+	for executor, launcher := range executors {
 		t.Run(executor, func(t *testing.T) {
 			t.Parallel()
-			if out, err := exec.Command(launcher[0], append(launcher[1:], "true")...).CombinedOutput(); err != nil {
-				t.Skipf("this machine does not allow %s: %v: %s", launcher[0], err, out)
-			}
-			r := newRunner(t)
-			r.addTool(t)
-			expectExit(t, r.gitlabJob(t, "distlock-acquire", ""), 0)
-			script, variables := r.gitlabScript(t, ".distlock", "", "trap 'touch trapped; exit 0' TERM", "sh deploy.sh || true")
-			job := r.start(t, variables, append(launcher, "sh", "-ec", shell, script)...)
-			r.expectStep(t, "start", 0)
-			r.admin(t, "kubectl distlock revoke staging")
-			expectExit(t, job, 1)
+			r := revokeDeployment(t, launcher, inSubshell, "trap 'touch trapped; exit 0' TERM", "sh deploy.sh || true")
 			for _, file := range []string{"saved", "trapped"} {
 				if !r.hasFile(file) {
 					t.Errorf("the job has ended without the file %s", file)
