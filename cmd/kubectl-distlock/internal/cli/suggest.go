@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 
@@ -33,6 +34,22 @@ func (p *Plugin) Qualify(remedy string) string {
 		}
 		return command + p.clusterFlags()
 	})
+}
+
+// PinContext makes Suggest and Qualify name the kubeconfig's context that Connect has used, even if no flag has selected it. It
+// does nothing without such a context, as in a pod. It fails if the kubeconfig can't be read.
+func (p *Plugin) PinContext() error {
+	if ptr.Deref(p.KubectlFlags.Context, "") != "" {
+		return nil
+	}
+	config, err := p.KubectlFlags.ToRawKubeConfigLoader().RawConfig() // the loader reads the files only once
+	if err != nil {
+		return fmt.Errorf("reading the current context: %w", err)
+	}
+	if config.Contexts[config.CurrentContext] != nil {
+		p.KubectlFlags.Context = &config.CurrentContext
+	}
+	return nil
 }
 
 func (p *Plugin) namespaceFlag() string {
