@@ -85,7 +85,8 @@ func (t Timeline) explain(found, called int) (part Timeline) {
 		}
 	}
 	part.Notes = slices.DeleteFunc(slices.Clone(t.Notes), func(n Note) bool { return n.Time.Before(from) || n.Time.After(part.To) })
-	part.Answer = t.Sentence(late) + ". " + late.explainDelay(t.To, t.describeWait(period{start: from, end: until}, blockers)+t.pausesBetween(from, until))
+	queued := t.describeWait(period{start: from, end: until}, blockers) + t.pausesBetween(from, until) + t.otherLocksOf(late)
+	part.Answer = t.Sentence(late) + ". " + late.explainDelay(t.To, queued)
 	if t.resumed[late.Holder] {
 		part.Answer += " Before it joined the queue, it was held back."
 	}
@@ -140,13 +141,33 @@ func (t Timeline) pausesBetween(from, until time.Time) string {
 	var times []string
 	for _, e := range t.Entries {
 		if e.isPause() && !e.startTime().IsZero() && e.startTime().Before(until) && e.end(t.To).After(from) {
-			times = append(times, t.clockTime(e.startTime()))
+			times = append(times, t.clockTime(e.startTime())+e.reasonInParentheses())
 		}
 	}
 	if len(times) == 0 {
 		return ""
 	}
 	return " The lock was paused at " + strings.Join(times, " and ") + "."
+}
+
+// reasonInParentheses continues a text with the reason of an entry, if that is recorded.
+func (e Entry) reasonInParentheses() string {
+	if e.Attribution.Reason == "" {
+		return ""
+	}
+	return " (" + printable.Quote(e.Attribution.Reason) + ")"
+}
+
+// otherLocksOf names the other locks of a multi-lock Job, for which it can wait while this one is free.
+func (t Timeline) otherLocksOf(e Entry) string {
+	others := t.otherLocks[e.Holder]
+	switch len(others) {
+	case 0:
+		return ""
+	case 1:
+		return " It also needed DistLock " + others[0] + "."
+	}
+	return " It also needed DistLocks " + strings.Join(others, ", ") + "."
 }
 
 func laterOf(a, b time.Time) time.Time {

@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -78,6 +79,17 @@ func (b *builder) resumedJobs() map[string]bool {
 		}
 	}
 	return resumed
+}
+
+// otherLocks returns Timeline.otherLocks.
+func (b *builder) otherLocks() map[string][]string {
+	others := map[string][]string{}
+	for _, j := range b.Jobs {
+		if locks := workload.LockNamedBy(j); protocol.IsMultiLock(locks) {
+			others[b.ObjectName("Job", j)] = slices.DeleteFunc(protocol.LockNames(locks), func(name string) bool { return name == b.Lock.Name })
+		}
+	}
+	return others
 }
 
 // addUnguarded adds the Jobs that ran without passing the gate.

@@ -32,6 +32,8 @@ type Timeline struct {
 	whyUnknown string
 	// resumed has the Entry.Holder of each Job whose last wait began when it was resumed after being held back.
 	resumed map[string]bool
+	// otherLocks has the other locks that each existing multi-lock Job requests, by Entry.Holder.
+	otherLocks map[string][]string
 }
 
 // Entry is a hold, a wait, several merged holds, runs of a CronJob that ended without the lock, or a gap in the record.
