@@ -21,7 +21,6 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
-	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -441,22 +440,3 @@ func ClaimText(ref *v1alpha1.ObjectRef) string {
 
 // TimeText formats a time for a message, in the time zone of the process. That of the controller is UTC.
 func TimeText(t time.Time) string { return t.Local().Format(time.RFC3339) }
-
-// MaxPauseReason is the maximum length of a pause's reason, in characters.
-const MaxPauseReason = 200
-
-// PauseText describes a pause, to follow "the lock is".
-func PauseText(c *v1alpha1.LockClaim) string {
-	text := "paused"
-	if end := lockclaim.PauseEnd(c); !end.IsZero() {
-		text += " until " + TimeText(end)
-	}
-	reason := fmt.Sprintf("%.*s", MaxPauseReason, lockclaim.PauseReason(c))
-	return text + ": " + printable.Quote(reason)
-}
-
-// ResumeCommand returns the command that ends a pause, and no other. It has no text that needs quoting.
-func ResumeCommand(pause *v1alpha1.LockClaim) string {
-	lock := pause.Spec.LockName
-	return fmt.Sprintf("kubectl distlock resume -n %s %s --id %s", pause.Namespace, lock, protocol.PauseID(lock, pause.Name))
-}

@@ -71,8 +71,9 @@ type Situation struct {
 	State protocol.State
 	// Namespace is the lock's.
 	Namespace string
-	// Pause is the claim that pauses the lock, or nil.
-	Pause *v1alpha1.LockClaim
+	// Pause is the lock's pause that ends last, or nil. OtherPauses counts the rest.
+	Pause       *v1alpha1.LockClaim
+	OtherPauses int
 	// Absent is set if the lock does not exist or was not read, and Hub if the response of its hub is known.
 	Absent, Hub Wait
 	// First names the waiter at the head of the queue, unless that is the request itself.
@@ -92,7 +93,7 @@ func (s Situation) Explain(r protocol.Request) Wait {
 	case hasNoToken(status):
 		return Wait{CauseNoToken, protocol.ErrTokensExhausted.Error(), remedy.RecreateLock.Text()}
 	case s.Pause != nil:
-		return Wait{Cause: CausePaused, Text: "it is " + PauseText(s.Pause)}
+		return Wait{Cause: CausePaused, Text: "it is " + pauseTextAmong(s.Pause, s.OtherPauses)}
 	case r.Deferred != "":
 		return Wait{Cause: CauseDeferred, Text: r.Deferred}
 	case s.State.BehindParent:

@@ -9,9 +9,13 @@ import (
 
 // AttributionOf returns what a claim says about its creator, cut to the limits of the schema.
 func AttributionOf(c *v1alpha1.LockClaim) v1alpha1.Attribution {
+	reason := c.Annotations[v1alpha1.ReasonAnnotation]
+	if IsPause(c) {
+		reason = PauseReason(c)
+	}
 	a := request.BoundedAttribution(v1alpha1.Attribution{
 		User: c.Annotations[v1alpha1.UserAnnotation], DeclaredUser: c.Annotations[v1alpha1.DeclaredUserAnnotation],
-		Reason: c.Annotations[v1alpha1.ReasonAnnotation], Link: c.Annotations[v1alpha1.LinkAnnotation],
+		Reason: reason, Link: c.Annotations[v1alpha1.LinkAnnotation],
 	})
 	if end := HoldEnd(c); !end.IsZero() && end.Year() <= maxYear {
 		a.EndTime = &metav1.Time{Time: end}

@@ -119,3 +119,29 @@ func TestDiagnosis_CrossNamespaceNames(t *testing.T) {
 		t.Errorf("the remaining hold is %+v", h)
 	}
 }
+
+// With a timed and an open pause, no command promises that the lock is paused only until a time. Afterwards, a Job's wait
+// names the reason of the pause.
+func TestDiagnosis_TimedAndOpenPause(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "pause", "ledger", "--id", "backup", "--for", "30m", "--reason", "backup").expectSuccess(t)
+	distlock(t, ns, "pause", "ledger", "--id", "restore", "--reason", "restore").expectSuccess(t)
+	jobOn(t, ns, "deploy", "ledger", "true", 0)
+	for _, command := range [][]string{{"describe", "ledger"}, {"describe", "job/deploy"}, {"doctor"}, {"acquire", "ledger", "--no-wait"}} {
+		r := distlock(t, ns, command...)
+		said, _, _ := strings.Cut(unwrap(r.out+r.err), "Events:") // the lock had only the timed pause at first
+		if !strings.Contains(said, `paused: "restore" (and 1 other pause)`) || strings.Contains(said, "paused until") {
+			t.Errorf("%s prints:\n%s", command, said)
+		}
+	}
+	distlock(t, ns, "list").expectExit(t, 0, ", restore (paused, and 1 other pause)")
+
+	fixture.Until(t, "the wait is long enough to be explained", func() bool {
+		return !strings.Contains(unwrap(distlock(t, ns, "timeline", "job/deploy").out), "<1s")
+	})
+	distlock(t, ns, "resume", "ledger", "--id", "restore").expectSuccess(t)
+	distlock(t, ns, "resume", "ledger", "--id", "backup").expectSuccess(t)
+	untilJob(t, ns, "deploy", "complete", jobHasEnded)
+	untilPageHas(t, ns, `("backup")`, "timeline", "job/deploy")
+}

@@ -102,9 +102,14 @@ const longClaim = time.Hour
 
 // checkClaims warns about claims that block a lock until a user deletes them.
 func checkClaims(c *Check, u *diagnosis.Usage, now time.Time) {
-	for _, pause := range u.Pauses() {
+	pauses := u.Pauses()
+	for i, pause := range pauses {
+		state := "has " + diagnosis.OtherPauseText(pause)
+		if i == 0 {
+			state = "is " + diagnosis.PausesText(pauses)
+		}
 		c.warnf("LockPaused", remedy.Resume.Text(diagnosis.ResumeCommand(pause)),
-			"DistLock %s is %s. The pause began %s; %d waiting", u.Key, diagnosis.PauseText(pause), inspect.Relative(pause.CreationTimestamp.Time), u.Summary(now).Waiting)
+			"DistLock %s %s. The pause began %s; %d waiting", u.Key, state, inspect.Relative(pause.CreationTimestamp.Time), u.Summary(now).Waiting)
 	}
 	for _, claim := range u.Claims {
 		h, holds := protocol.State{Status: u.Lock.Status}.Hold(protocol.ClaimOwner(claim.UID))

@@ -68,7 +68,7 @@ func HoldersAs(u *diagnosis.Usage, describe func(v1alpha1.Hold) string) string {
 	if len(holds) == 0 {
 		return None
 	}
-	s := describe(holds[0])
+	s := describe(NamedHold(u))
 	switch {
 	case u.IsOrphaned(holds[0]), u.AwaitsLatePods(holds[0]):
 		s += " (" + diagnosis.GoneText(holds[0].Ref) + ")"
@@ -78,10 +78,24 @@ func HoldersAs(u *diagnosis.Usage, describe func(v1alpha1.Hold) string) string {
 	if more := len(holds) - 1; more > 0 {
 		s += fmt.Sprintf(" +%d", more)
 	}
-	if u.Pause() != nil || protocol.IsPauseHold(holds[0]) {
+	switch pauses := len(u.Pauses()); {
+	case pauses > 1 && protocol.IsPauseHold(holds[0]):
+		s += " (paused, and " + diagnosis.OtherPauses(pauses-1) + ")"
+	case pauses > 0 || protocol.IsPauseHold(holds[0]):
 		s += " (paused)"
 	}
 	return s
+}
+
+// NamedHold returns the hold that stands for a held lock in a summary, which is its first. If that is a pause, it gets the owner
+// of the pause that ends last, even if that one is still queued.
+func NamedHold(u *diagnosis.Usage) v1alpha1.Hold {
+	h := u.Lock.Status.Holders[0]
+	if last := u.Pause(); last != nil && protocol.IsPauseHold(h) {
+		h.Owner = protocol.ClaimOwner(last.UID)
+		h.Ref = protocol.ClaimRef(last.Name, last.UID)
+	}
+	return h
 }
 
 // BusyKeys counts the busy keys of a parent, such as "2 busy keys". It returns "" if none is known.
@@ -97,17 +111,18 @@ func BusyKeys(u *diagnosis.Usage) string {
 
 // FirstAttribution returns the attribution of the holder that Holders names, or the zero value.
 func FirstAttribution(u *diagnosis.Usage) v1alpha1.Attribution {
-	if holds := u.Lock.Status.Holders; len(holds) > 0 {
-		return u.Attribution(holds[0].Owner, holds[0].Ref)
+	if len(u.Lock.Status.Holders) == 0 {
+		return v1alpha1.Attribution{}
 	}
-	return v1alpha1.Attribution{}
+	h := NamedHold(u)
+	return u.Attribution(h.Owner, h.Ref)
 }
 
 // State continues "the lock is".
 func State(u *diagnosis.Usage) string {
 	switch l := u.Lock; {
 	case u.Pause() != nil:
-		return diagnosis.PauseText(u.Pause())
+		return diagnosis.PausesText(u.Pauses())
 	case len(l.Status.Holders) > 0:
 		holders := HoldersAs(u, func(h v1alpha1.Hold) string { return Identify(u, h) })
 		return fmt.Sprintf("held by %s, acquired %s ago%s", holders, Age(l.Status.Holders[0].AcquireTime.Time), attribution.Details(FirstAttribution(u)))

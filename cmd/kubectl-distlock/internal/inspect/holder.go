@@ -52,7 +52,7 @@ func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
 			continue
 		}
 		name := u.Name(h.Owner, h.Ref)
-		holder, blocker, err := c.blocker(ctx, u.Key, h)
+		holder, blocker, err := c.blockerIn(ctx, u, h)
 		if err != nil {
 			c.Warn("the state of %s is unknown: %v", name, err)
 			continue
@@ -130,6 +130,17 @@ func (c Client) IsUnderway(ctx context.Context, u *diagnosis.Usage, h v1alpha1.H
 		return holder, len(holder.Pods) > 0 || workload.CountedPods(holder.Job) > 0, nil
 	}
 	return holder, c.withForecast(ctx, u, holder, b).IsNormal(), nil
+}
+
+// blockerIn is blocker without a request for a pause whose claim the usage has. Every lock of a cluster can be paused at once.
+func (c Client) blockerIn(ctx context.Context, u *diagnosis.Usage, h v1alpha1.Hold) (diagnosis.Holder, diagnosis.Blocker, error) {
+	claim := u.ClaimOf(h)
+	if !lockclaim.IsPause(claim) {
+		return c.blocker(ctx, u.Key, h)
+	}
+	now := c.Clock.Now()
+	holder := diagnosis.Holder{Hold: h, Lock: u.Key, Held: now.Sub(h.AcquireTime.Time), Claim: claim}
+	return holder, holder.Blocker(now), nil
 }
 
 func (c Client) blocker(ctx context.Context, lock types.NamespacedName, h v1alpha1.Hold) (diagnosis.Holder, diagnosis.Blocker, error) {
@@ -251,6 +262,9 @@ func DeletedHolders(u *diagnosis.Usage) string {
 func explainHold(h diagnosis.Holder, b diagnosis.Blocker) (awaited, outlook string) {
 	startup, isStartup := lockclaim.StartupOf(h.Claim)
 	switch {
+	case b.Reason == diagnosis.ForPause && !lockclaim.PauseEnd(h.Claim).IsZero():
+		end := Relative(lockclaim.PauseEnd(h.Claim))
+		return " to resume the lock, or for the end of this pause " + end, "this pause ends when it is resumed, or " + end
 	case b.Reason == diagnosis.ForPause:
 		return " to resume the lock", "the hold ends when the lock is resumed"
 	case b.Reason == diagnosis.ForLatePods:

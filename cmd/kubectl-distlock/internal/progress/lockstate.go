@@ -44,7 +44,7 @@ func StateNow(ctx context.Context, c *cli.Cluster, name string) string {
 		return fmt.Sprintf("not free; its holder cannot be read: %v", err)
 	}
 	if pauses, _ := c.Pauses(ctx); len(pauses[name]) > 0 {
-		return printable.Line(diagnosis.PauseText(pauses[name][0]))
+		return printable.Line(diagnosis.PausesText(pauses[name]))
 	}
 	if protocol.IsMarkedBehind(l) {
 		return printable.Line(lockState(l) + "; " + protocol.ErrBehindParent.Error())
@@ -60,7 +60,7 @@ func WithPauseReason(ctx context.Context, c *cli.Cluster, s WaitStatus, name str
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // the waiter can't accept a grant meanwhile
 	defer cancel()
 	if pauses, _ := c.Pauses(ctx); len(pauses[name]) > 0 {
-		s.Note = diagnosis.PauseText(pauses[name][0])
+		s.Note = diagnosis.PausesText(pauses[name])
 	}
 	return s
 }

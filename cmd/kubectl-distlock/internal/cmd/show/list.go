@@ -117,7 +117,7 @@ func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer pr
 // Jobs are held back.
 func noteWhatRowOmits(c *cli.Cluster, u *diagnosis.Usage) {
 	if u.Pause() != nil && !slices.ContainsFunc(u.Lock.Status.Holders, protocol.IsPauseHold) { // its row shows the holder
-		c.Infof("%s is %s", u.Key.Name, printable.Line(diagnosis.PauseText(u.Pause())))
+		c.Infof("%s is %s", u.Key.Name, printable.Line(diagnosis.PausesText(u.Pauses())))
 	}
 	if note := inspect.DeletedHolders(u); note != "" {
 		c.Infof("%s", printable.Line(note))
@@ -216,7 +216,8 @@ func locksTable(locks []diagnosis.Summary) *metav1.Table {
 		details := cli.None
 		by.EndTime = nil // it has its own column
 		if by != (v1alpha1.Attribution{}) {
-			details = s.Name(l.Status.Holders[0].Owner, l.Status.Holders[0].Ref) + ": " + attribution.Text(by)
+			named := inspect.NamedHold(s.Usage)
+			details = s.Name(named.Owner, named.Ref) + ": " + attribution.Text(by)
 		}
 		t.Rows = append(t.Rows, cli.Row(l, l.Name, string(s.State), holders, l.Status.FencingToken, held, expires, inspect.Permits(l),
 			s.Waiting, inspect.Age(s.WaitingSince), inspect.Age(l.CreationTimestamp.Time), details, holdOwners(l)))

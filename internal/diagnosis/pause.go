@@ -1,0 +1,84 @@
+package diagnosis
+
+// A lock stays paused until all its pauses have ended. So whatever describes the lock names the pause that ends last.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/printable"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// MaxPauseReason is the maximum length of a pause's reason, in characters.
+const MaxPauseReason = 200
+
+// PauseText describes one pause, to follow "the lock is". Use PausesText for a lock that can have others.
+func PauseText(c *v1alpha1.LockClaim) string { return "paused" + pauseDetails(c) }
+
+// OtherPauseText describes a pause that does not end last, to follow "the lock has".
+func OtherPauseText(c *v1alpha1.LockClaim) string { return "another pause" + pauseDetails(c) }
+
+func pauseDetails(c *v1alpha1.LockClaim) string {
+	until := ""
+	if end := lockclaim.PauseEnd(c); !end.IsZero() {
+		until = " until " + TimeText(end)
+	}
+	reason := fmt.Sprintf("%.*s", MaxPauseReason, lockclaim.PauseReason(c))
+	return until + ": " + printable.Quote(reason)
+}
+
+// PausesText describes the pause that ends last and counts the others, to follow "the lock is". It needs at least one pause.
+func PausesText(pauses []*v1alpha1.LockClaim) string {
+	return pauseTextAmong(LastToEndFirst(pauses)[0], len(pauses)-1)
+}
+
+func pauseTextAmong(last *v1alpha1.LockClaim, others int) string {
+	if others == 0 {
+		return PauseText(last)
+	}
+	return PauseText(last) + " (and " + OtherPauses(others) + ")"
+}
+
+// OtherPauses returns a positive count, such as "2 other pauses".
+func OtherPauses(count int) string {
+	if count == 1 {
+		return "1 other pause"
+	}
+	return fmt.Sprintf("%d other pauses", count)
+}
+
+// LastToEndFirst returns a sorted copy of a lock's pauses. Those without an end time come first, and then the latest end. The
+// result does not depend on the given order, so that all readers name the same pause.
+func LastToEndFirst(pauses []*v1alpha1.LockClaim) []*v1alpha1.LockClaim {
+	return slices.SortedFunc(slices.Values(pauses), func(a, b *v1alpha1.LockClaim) int {
+		return cmp.Or(compareEnds(b, a), a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
+	})
+}
+
+// compareEnds orders two pauses by their end times. A pause without one ends after any other.
+func compareEnds(a, b *v1alpha1.LockClaim) int {
+	endOfA, endOfB := lockclaim.PauseEnd(a), lockclaim.PauseEnd(b)
+	if endOfA.IsZero() || endOfB.IsZero() {
+		return endOfB.Compare(endOfA) // the zero time is the earliest
+	}
+	return endOfA.Compare(endOfB)
+}
+
+// ResumeCommand returns the command that ends a pause, and no other. It has no text that needs quoting.
+func ResumeCommand(pause *v1alpha1.LockClaim) string {
+	lock := pause.Spec.LockName
+	return fmt.Sprintf("kubectl distlock resume -n %s %s --id %s", pause.Namespace, lock, protocol.PauseID(lock, pause.Name))
+}
+
+// ResumeCommandOf is ResumeCommand for the pause behind a holder or waiter, whose claim the user may be unable to read.
+func (u *Usage) ResumeCommandOf(ref *v1alpha1.ObjectRef) string {
+	pause := &v1alpha1.LockClaim{}
+	pause.Namespace = u.Key.Namespace
+	pause.Name = ref.Name
+	pause.Spec.LockName = u.Key.Name
+	return ResumeCommand(pause)
+}
