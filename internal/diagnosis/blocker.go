@@ -165,12 +165,21 @@ func (h Holder) Blocker(now time.Time) Blocker {
 		b = h.awaitingReady()
 	case h.Ref != nil && h.RevokeTime != nil && h.LeaseDurationSeconds == nil:
 		b = Blocker{
-			Reason: ForClaim, Lasts: now.Sub(h.RevokeTime.Time), Detail: "the hold was revoked and ends when " + ClaimText(h.Ref) + " is deleted",
+			Reason: ForClaim, Lasts: now.Sub(h.RevokeTime.Time), Detail: h.revokedClaimDetail(),
 			Remedy: remedy.DeleteStoppedClaim.Text(protocol.NamespaceOf(h.Ref, h.Lock.Namespace), h.Ref.Name),
 		}
 	}
 	b.Hold = h.Hold
 	return b
+}
+
+// revokedClaimDetail says what ends the revoked hold of a claim without a lease.
+func (h Holder) revokedClaimDetail() string {
+	detail := "the hold was revoked and ends when " + ClaimText(h.Ref) + " is deleted"
+	if h.Claim != nil && !lockclaim.HoldEnd(h.Claim).IsZero() {
+		detail += ", or " + atEndTimeText(lockclaim.HoldEnd(h.Claim))
+	}
+	return detail
 }
 
 // finalizersOf lists an object's finalizers in parentheses. It returns "" if there are none, as in the controller's cache.

@@ -1,181 +1,246 @@
 package diagnosis
 
-// A revocation cannot be undone, so the plugin and the web UI say beforehand what it does to a Job. A forecast is definite only
-// if the Job, its pods and its lock decide the matter. It assumes that nobody intervenes later, that no policy rejects the
-// Job's update, and that the Job does not finish by itself before it is stopped.
+// A revocation cannot be undone, so the plugin and the web UI say beforehand what happens to the holder, which locks it loses,
+// and what ends its hold. A forecast is definite only if the holder's objects and its lock decide the matter. It assumes that
+// nobody intervenes later, and that the holder does not finish by itself before it is stopped.
+//
+// This file covers every kind of holder. The fate of a Job has its own rules, in jobfate.go.
 
 import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
-	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
-// Fate is what becomes of a revoked Job. It continues the Job's name.
+// Fate is what becomes of a revoked holder. It continues the holder's name.
 type Fate string
 
 // The values of Fate. All but CanFail are definite.
 const (
+	// These are the fates of a Job.
 	QueuesAgain     Fate = "queues again"
 	Fails           Fate = "fails"
 	CanFail         Fate = "can fail"
 	DoesNotRunAgain Fate = "does not run again"
+
+	KeepsWaiting Fate = "keeps waiting"         // a multi-lock request that has only some of its locks
+	IsToldToStop Fate = "is told to stop"       // an application, run, or a claim in a member cluster
+	IsMarked     Fate = "is marked as revoked"  // a reservation, or another claim without a lease
+	KeepsPausing Fate = "keeps the lock paused" // a pause
+	WasDeleted   Fate = "was deleted"           // a claim whose hold the controller has yet to remove
 )
 
-// Revocation is a revocation of a Job's hold, or of a member's claim for a Job.
+// HoldEnd is an event that ends a revoked hold. It continues "it loses its locks".
+type HoldEnd string
+
+// The values of HoldEnd.
+const (
+	AtOnce           HoldEnd = "now"
+	OnPodsTerminated HoldEnd = "when its pods have terminated"
+	OnRelease        HoldEnd = "when it releases its hold"
+	OnLeaseExpiry    HoldEnd = "when its lease expires"
+	OnClaimDeletion  HoldEnd = "when the claim is deleted"
+	OnMissedRenewal  HoldEnd = "when the claim is no longer renewed"
+	OnPodStarted     HoldEnd = "when its pod is Ready or has stopped"
+	OnMemberRelease  HoldEnd = "when its hold in the member cluster has ended"
+	OnResume         HoldEnd = "when the pause is resumed"
+	AtEndTime        HoldEnd = "at its end time"
+	// AtUnknownTime is for a claim that was not read, or whose time limit the controller has yet to start.
+	AtUnknownTime HoldEnd = "at any time limit that it has"
+)
+
+// Revocation is the revocation of a hold, with what was read about its holder.
 type Revocation struct {
 	Hold v1alpha1.Hold
 	// Fail reports whether the user asks to fail the Job.
 	Fail bool
-	// Job is nil if it is Gone, or was not read.
-	Job  *batchv1.Job
-	Gone bool
-	// Locks names the locks that the Job holds.
+	// Job and Claim are the object behind the hold. Both are nil if it has none, if that is Gone, or if it was not read.
+	Job   *batchv1.Job
+	Claim *v1alpha1.LockClaim
+	Gone  bool
+	// Locks names the locks that the holder has.
 	Locks []string
 }
 
-// RevocationForecast says what a revocation does to a Job. Its texts have no words that users have chosen, other than names.
+// RevocationForecast says what a revocation does.
 type RevocationForecast struct {
 	Fate Fate
-	// Text is a sentence without its period. It names the Job, its fate, the reason, and the locks that the Job loses.
+	// Reasons explain the fate of a Job, unless that is QueuesAgain or KeepsWaiting.
+	Reasons []FateReason
+	// Locks names the locks that the holder loses, at the first of Ends.
+	Locks []string
+	Ends  []HoldEnd
+	// EndTime is the stored time of AtEndTime, by the API server's clock. It is zero unless that is one of Ends.
+	EndTime time.Time
+	// Text says all of that in sentences, without the last period. It can have a name that a user has chosen.
 	Text string
-	// Alternative is a remedy for a Job that should continue later, or empty. It is of no use after the revocation.
-	Alternative string
+	// Alternative is what to do instead of the revocation, and Remedy what to do after it. Either can be empty. They have no
+	// text that users have chosen, other than the names of objects.
+	Alternative, Remedy string
 }
 
-// These reasons do not fail a Job that is held back instead.
-const (
-	noRetriesAndHasRun = "it has backoffLimit 0 or backoffLimitPerIndex 0, and has run"
-	noRetriesAndMayRun = "it has backoffLimit 0 or backoffLimitPerIndex 0. It queues again only if none of its containers has run when it is stopped"
-)
+const ifMemberIsLost = "If the member cluster is lost, see " + remedy.Manual + "tasks/multi-cluster.md"
 
-// ForecastRevocation predicts what a revocation does to a Job. The usage should include the Job's pods.
+// ForecastRevocation predicts what a revocation does. For a Job, the usage should include its pods.
 func (u *Usage) ForecastRevocation(r Revocation) RevocationForecast {
-	fate, reason := u.fateOf(r)
-	locks := "DistLock " + r.Locks[0]
-	if len(r.Locks) > 1 {
-		locks = "DistLocks " + strings.Join(r.Locks, ", ")
+	f := u.forecastForHolder(r)
+	if f.Locks == nil {
+		f.Locks = r.Locks
 	}
-	outcome := fmt.Sprintf("%s, because %s", fate, reason)
-	if fate == QueuesAgain {
-		outcome = fmt.Sprintf("%s, and %s", fate, reason)
+	locks := "DistLock "
+	if len(f.Locks) > 1 {
+		locks = "DistLocks "
 	}
-	f := RevocationForecast{Fate: fate, Text: fmt.Sprintf("%s %s. It loses %s when its pods have terminated", u.Name(r.Hold.Owner, r.Hold.Ref), outcome, locks)}
+	f.Text = printable.Line(fmt.Sprintf("%s. It loses %s%s %s", f.Text, locks, strings.Join(f.Locks, ", "), f.endsText()))
+	return f
+}
+
+// forecastForHolder returns a forecast whose Text is only about the holder. Its Locks are nil if the holder loses all.
+func (u *Usage) forecastForHolder(r Revocation) RevocationForecast {
+	h := r.Hold
+	name := u.Name(h.Owner, h.Ref)
 	switch {
-	case !protocol.IsJob(r.Hold.Ref):
-		f.Alternative = "If it should continue later, hold it back in its member cluster instead."
-	case reason == noRetriesAndHasRun, reason == noRetriesAndMayRun:
+	case u.keepsWaiting(r):
+		text := fmt.Sprintf("%s has not started, and %s for all its locks", name, KeepsWaiting)
+		return RevocationForecast{Fate: KeepsWaiting, Text: text, Locks: []string{u.Key.Name}, Ends: []HoldEnd{AtOnce}}
+	case protocol.IsJob(h.Ref):
+		return u.forecastForJob(name, r)
+	case MemberName(r.Claim) != "":
+		return u.forecastForMember(r)
+	case !IsBoundToClaim(h):
+		text := fmt.Sprintf("%s %s, and can no longer renew its lease", name, IsToldToStop)
+		return RevocationForecast{Fate: IsToldToStop, Text: text, Ends: []HoldEnd{OnRelease, OnLeaseExpiry}}
+	case r.Gone:
+		return RevocationForecast{Fate: WasDeleted, Text: fmt.Sprintf("%s %s", ClaimText(h.Ref), WasDeleted), Ends: []HoldEnd{AtOnce}}
+	case lockclaim.IsPause(r.Claim), r.Claim == nil && protocol.IsPauseHold(h):
+		return u.forecastForPause(r)
+	}
+	return u.forecastForClaim(r)
+}
+
+// keepsWaiting reports whether a hold is a partial one, of a multi-lock request that its revocation does not end.
+func (u *Usage) keepsWaiting(r Revocation) bool {
+	switch {
+	case !protocol.DecodeRef(r.Hold.Ref).MultiLock:
+		return false
+	case r.Claim != nil:
+		return lockclaim.IsWaiting(r.Claim)
+	case r.Job == nil || !hasNotStarted(r.Job, r.Hold):
+		return false
+	}
+	f := u.fateOf(r)
+	hadSameRisks := f.Fate == CanFail && !slices.Contains(f.reasons(), MayBeSkipped) // a wait can time out without a revocation too
+	return f.Fate == QueuesAgain || hadSameRisks
+}
+
+// hasNotStarted reports whether a Job has no pod, and has had none under a hold.
+func hasNotStarted(job *batchv1.Job, h v1alpha1.Hold) bool {
+	state := workload.StateOf(job)
+	return state.IsAtRest() && state.CanStart() && !state.WasResumedFor(h)
+}
+
+func (u *Usage) forecastForJob(name string, r Revocation) RevocationForecast {
+	fate := u.fateOf(r)
+	f := RevocationForecast{Fate: fate.Fate, Reasons: fate.reasons(), Text: name + " " + fate.text(r.Job), Ends: []HoldEnd{OnPodsTerminated}}
+	if r.Job == nil {
+		return f
+	}
+	if hasNotStarted(r.Job, r.Hold) {
+		f.Ends = []HoldEnd{AtOnce}
+	}
+	if state := workload.StateOf(r.Job, u.pods[r.Job.UID]...); state.CanStart() && !state.Suspended && !state.Completing {
+		f.Text += ". Its pods get SIGTERM"
+	}
+	if slices.Contains(f.Reasons, HasRunWithoutRetries) || slices.Contains(f.Reasons, MayRunWithoutRetries) {
 		f.Alternative = fmt.Sprintf("If it should continue later, hold it back instead: kubectl distlock pause -n %s job/%s --reason REASON", r.Job.Namespace, r.Job.Name)
 	}
 	return f
 }
 
-// fateOf returns the fate of a Job with its reason. For QueuesAgain, that says what happens at the Job's next turn.
-func (u *Usage) fateOf(r Revocation) (Fate, string) {
-	mustFail := r.Fail || u.state().FailReason(r.Hold) != ""
-	switch {
-	case r.Gone, r.Job != nil && r.Job.DeletionTimestamp != nil:
-		return DoesNotRunAgain, "it was deleted"
-	case r.Job == nil && mustFail:
-		return DoesNotRunAgain, "its failure was requested"
-	case r.Job == nil:
-		return CanFail, "its settings cannot be read here, such as its backoffLimit, if-held and podFailurePolicy. Otherwise it queues again"
+// forecastForMember is for a claim at a hub, which stands for a Job or a claim in a member cluster.
+func (u *Usage) forecastForMember(r Revocation) RevocationForecast {
+	name := MemberName(r.Claim)
+	f := RevocationForecast{Fate: IsToldToStop, Text: fmt.Sprintf("%s %s", name, IsToldToStop), Ends: []HoldEnd{OnMemberRelease}}
+	if strings.HasPrefix(lockclaim.Requester(r.Claim), "Job/") {
+		f = u.forecastForJob(name, r)
+		f.Alternative = "If it should continue later, hold it back in its member cluster instead."
 	}
-	job := r.Job
-	state := workload.StateOf(job, u.pods[job.UID]...)
-	isFinishedWorkQueue := job.Spec.Completions == nil && (workload.Successes(job) > 0 || state.Counting)
-	switch {
-	case state.Decided:
-		return DoesNotRunAgain, "it has already ended"
-	case state.Completing, isFinishedWorkQueue:
-		return DoesNotRunAgain, "its work has succeeded"
-	case mustFail:
-		return Fails, "that was requested"
-	case state.HeldBack:
-		return DoesNotRunAgain, "it is held back until it is resumed"
-	}
-	return u.fateOfActiveJob(job, r.Hold)
+	f.Remedy = ifMemberIsLost
+	return f
 }
 
-// fateOfActiveJob is fateOf for a Job that would otherwise continue, and that nobody has asked to fail.
-func (u *Usage) fateOfActiveJob(job *batchv1.Job, h v1alpha1.Hold) (Fate, string) {
-	state := workload.StateOf(job)
-	failsIfItHasRun := workload.RevokedJobOf(job, u.Lock.Spec).Failure().Reason != "" && !state.WasRequeuedAfter(h)
-	hasRun := u.knowsPodsOf(job) && state.WasResumedFor(h) && !workload.IsScaledToZero(job) && workload.PodsOf(job, u.pods[job.UID]...).MayHaveRun()
-	switch successor := u.successorOf(job); {
-	case failsIfItHasRun && hasRun:
-		return Fails, noRetriesAndHasRun
-	case successor != nil:
-		return DoesNotRunAgain, u.ObjectName("Job", successor) + " supersedes it"
-	case request.FromJob(job).Outdated != "":
-		return Fails, "it is an outdated run"
-	case failsIfItHasRun:
-		return CanFail, noRetriesAndMayRun
+func (u *Usage) forecastForPause(r Revocation) RevocationForecast {
+	f := RevocationForecast{
+		Fate: KeepsPausing, Text: fmt.Sprintf("%s %s", ClaimText(r.Hold.Ref), KeepsPausing), Ends: []HoldEnd{OnResume},
+		Remedy: remedy.Resume.Text(u.ResumeCommandOf(r.Hold.Ref)),
 	}
-	if risks := u.risksOfRequeuing(job); len(risks) > 0 {
-		return CanFail, strings.Join(risks, ", and because ") + ". Otherwise it queues again"
+	if r.Claim == nil {
+		f.Ends = append(f.Ends, AtUnknownTime)
+		return f
 	}
-	restart := "restarts its interrupted pods from the beginning at its next turn"
-	if state.Once != "" {
-		restart += ", unless its run-once work is done by then"
-	}
-	return QueuesAgain, restart
+	return f.withEndTime(lockclaim.PauseEnd(r.Claim))
 }
 
-// risksOfRequeuing returns the reasons for which a Job can fail between its suspension and its next start.
-func (u *Usage) risksOfRequeuing(job *batchv1.Job) (risks []string) {
-	add := func(applies bool, risk string) {
-		if applies {
-			risks = append(risks, risk)
+// forecastForClaim is for a hold that lasts as long as its claim, because DistLock cannot tell when its work has stopped.
+func (u *Usage) forecastForClaim(r Revocation) RevocationForecast {
+	ref := r.Hold.Ref
+	f := RevocationForecast{
+		Fate: IsMarked, Ends: []HoldEnd{OnClaimDeletion}, Remedy: remedy.DeleteStoppedClaim.Text(protocol.NamespaceOf(ref, u.Key.Namespace), ref.Name),
+		Text: fmt.Sprintf("%s %s, and can no longer be extended. Commands that run under it are stopped, but other work continues", ClaimText(ref), IsMarked),
+	}
+	if r.Claim == nil {
+		if end := protocol.AttributionIn(u.state().Status, r.Hold.Owner).EndTime; end != nil {
+			return f.withEndTime(end.Time)
+		}
+		f.Ends = append(f.Ends, AtUnknownTime)
+		return f
+	}
+	if _, isStartup := lockclaim.StartupOf(r.Claim); isStartup {
+		f.Text = fmt.Sprintf("%s %s, but its pod keeps starting", ClaimText(ref), IsMarked)
+		f.Ends = append(f.Ends, OnPodStarted)
+	}
+	if lockclaim.RenewalPeriod(r.Claim) > 0 {
+		f.Ends = append(f.Ends, OnMissedRenewal)
+	}
+	if lockclaim.LacksGrantTime(r.Claim) {
+		f.Ends = append(f.Ends, AtUnknownTime)
+	}
+	return f.withEndTime(lockclaim.HoldEnd(r.Claim))
+}
+
+// withEndTime adds AtEndTime, unless the time is zero.
+func (f RevocationForecast) withEndTime(end time.Time) RevocationForecast {
+	if !end.IsZero() {
+		f.Ends = append(f.Ends, AtEndTime)
+		f.EndTime = end
+	}
+	return f
+}
+
+// endsText continues "it loses its locks".
+func (f RevocationForecast) endsText() string {
+	clauses := make([]string, len(f.Ends))
+	for i, end := range f.Ends {
+		clauses[i] = string(end)
+		if end == AtEndTime {
+			clauses[i] = atEndTimeText(f.EndTime)
 		}
 	}
-	r := request.FromJob(job)
-	add(workload.FailsOnExitCode(job), "a FailJob rule in its podFailurePolicy can match the exit code of a terminated pod")
-	add(u.hasUncountedEnd(job), "one of its pods has just ended or is being deleted, which can count toward its backoff limit")
-	add(r.Skip, "it has if-held: Skip, and does not wait if its lock is taken meanwhile")
-	add(r.Timeout > 0, fmt.Sprintf("it waits at most %s for its next turn", r.Timeout))
-	add(r.FailsIfOutdated && request.IsScheduledRun(job), "it has if-outdated: Fail, and does not restart if its CronJob was changed or suspended")
-	add(r.Group != "" && !u.hasJobsOf.Has(job.Namespace), "a newer Job of its group may supersede it")
-	return risks
+	last := len(clauses) - 1
+	if last > 0 {
+		clauses[last] = "or " + clauses[last]
+	}
+	return strings.Join(clauses, ", ")
 }
 
-// hasUncountedEnd reports whether a running Job has a pod that it is losing or has lost, and whose end it has yet to count.
-func (u *Usage) hasUncountedEnd(job *batchv1.Job) bool {
-	if workload.IsWaiting(job) {
-		return false
-	}
-	live := slices.DeleteFunc(slices.Clone(u.pods[job.UID]), func(p corev1.Pod) bool { return workload.IsTerminal(&p) })
-	isDeleted := func(p corev1.Pod) bool { return p.DeletionTimestamp != nil }
-	lacksPod := u.knowsPodsOf(job) && len(live) < int(job.Status.Active)
-	return lacksPod || slices.ContainsFunc(live, isDeleted) || ptr.Deref(job.Status.Terminating, 0) > 0
-}
-
-// successorOf returns the newest Job of a Job's supersede group, unless that is the Job itself.
-func (u *Usage) successorOf(job *batchv1.Job) *batchv1.Job {
-	group := protocol.JobGroup(job)
-	if group == "" {
-		return nil
-	}
-	newest := job
-	for _, other := range u.Jobs {
-		if protocol.JobGroup(other) == group && groupMember(other).Competes() && groupMember(other).IsNewerThan(groupMember(newest)) {
-			newest = other
-		}
-	}
-	if newest.UID == job.UID {
-		return nil
-	}
-	return newest
-}
-
-func groupMember(job *batchv1.Job) protocol.GroupMember {
-	return protocol.GroupMember{Object: job, Request: request.FromJob(job), JobState: workload.StateOf(job)}
-}
+func atEndTimeText(end time.Time) string { return string(AtEndTime) + ", " + TimeText(end) }

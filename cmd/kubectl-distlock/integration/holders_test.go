@@ -54,6 +54,6 @@ func TestHolderName_PodBehindClaim(t *testing.T) {
 	distlock(t, ns, "list").expectExit(t, 0, "Pod/worker-0")
 	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "Pod/worker-0", "Pod/worker-1")
 	for _, name := range []string{"Pod/worker-0", "LockClaim/" + leader, leader} {
-		distlock(t, ns, "revoke", "ledger", name).expectExit(t, 0, "when Pod/worker-0 releases it")
+		distlock(t, ns, "revoke", "ledger", name).expectExit(t, 0, "Pod/worker-0 is told to stop", "when it releases its hold")
 	}
 }

@@ -843,8 +843,8 @@ func TestRevoke_PartialHoldNeedsNoRemedy(t *testing.T) {
 		s.within(11*time.Minute, "the claim collects a", func() bool { return collected().FencingToken != 0 })
 		revoked, u := collected(), must(s.user.inspector().UsageWithPods(s.ctx, s.local.lock("a")))
 		s.local.revoke("a")
-		if said := s.user.inspector().AfterRevocation(s.ctx, u, revoked, false); strings.Contains(said, "kubectl delete") {
-			s.failf("revoke says %q", said)
+		if said := s.user.inspector().ForecastRevocation(s.ctx, u, revoked, false); said.Remedy != "" {
+			s.failf("revoke says %q", said.Remedy)
 		}
 		s.within(time.Minute, "the hold ends", func() bool { return collected().FencingToken != revoked.FencingToken })
 		s.deleteNamedClaim([]string{lockNamespace, "outer"})

@@ -12,6 +12,7 @@ import (
 	"context"
 	"embed"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -163,10 +164,18 @@ func (s *Server) revoke(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	next, err := s.Source.Revoke(context.WithoutCancel(r.Context()), h) // even if the page is closed meanwhile
+	if changed, is := errors.AsType[ForecastChangedError](err); is {
+		answer(w, map[string]Forecast{"revoking": changed.Revoking}, nil)
+		return
+	}
 	answer(w, map[string]Advice{"next": next}, err)
 }
 
 func answer(w http.ResponseWriter, value any, err error) {
+	if _, isOutage := errors.AsType[OutageError](err); isOutage {
+		writeError(w, http.StatusServiceUnavailable, "%v", err)
+		return
+	}
 	if err != nil {
 		writeError(w, http.StatusBadGateway, "%v", err)
 		return

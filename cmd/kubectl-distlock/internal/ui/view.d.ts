@@ -22,6 +22,7 @@ export interface View {
   waited: number;
   from: number;
   locks: Lock[];
+  namesLock: boolean;
   requests: Request[];
   found: number;
 }
@@ -126,7 +127,7 @@ export interface Holder {
   claimGone: boolean;
   isJob: boolean;
   outlook: string;
-  revoking: Advice;
+  revoking: Forecast;
   resume: Advice | null;
   attribution: Attribution;
 }
@@ -150,3 +151,9 @@ export interface Event {
   warning: boolean;
   asked: boolean;
 }
+
+export interface Forecast extends Advice {
+  locks: string;
+}
+
+export type Revocation = { next: Advice } | { revoking: Forecast };

@@ -18,12 +18,28 @@ type Source interface {
 	Changed() <-chan struct{}
 	// View returns the locks and requests that match a query.
 	View(q Query) View
-	// Details describes one lock. If owner is that of a Request, it also explains that request.
+	// Details describes one lock. If owner is that of a Request, it also explains that request. The error is an OutageError if it
+	// says nothing about the lock.
 	Details(ctx context.Context, namespace, lock, owner string) (*Details, error)
 	// Revoke revokes a hold. It returns a message about what happens next, or that the outcome is unknown. After an error,
-	// nothing was revoked.
+	// nothing was revoked. That is a ForecastChangedError if the user must be asked again.
 	Revoke(ctx context.Context, h HoldRef) (Advice, error)
 }
+
+// OutageError wraps the error of a request that the API server has not answered.
+type OutageError struct{ Err error }
+
+// Error returns the text of Err.
+func (e OutageError) Error() string { return e.Err.Error() }
+
+// ForecastChangedError means that a revocation would no longer do what the user has confirmed.
+type ForecastChangedError struct {
+	// Revoking is the current forecast, as in Holder.
+	Revoking Forecast
+}
+
+// Error says that the forecast has changed.
+func (ForecastChangedError) Error() string { return "the effect of the revocation has changed" }
 
 // Query selects the content of a View.
 type Query struct {
@@ -54,8 +70,9 @@ type View struct {
 	Waited       int       `json:"waited"`       // the number of those that have waiters
 	From         int       `json:"from"`         // the offset of the first entry of Locks
 	Locks        []Lock    `json:"locks"`
-	Requests     []Request `json:"requests"` // the matching requests; empty without a search
-	Found        int       `json:"found"`    // their total number, which can exceed len(Requests)
+	NamesLock    bool      `json:"namesLock"` // the search is the name of a lock, which then precedes all other results
+	Requests     []Request `json:"requests"`  // the matching requests; empty without a search
+	Found        int       `json:"found"`     // their total number, which can exceed len(Requests)
 }
 
 // Advice is a text, and the command that ends it.
@@ -86,7 +103,7 @@ type Lock struct {
 	Key       string     `json:"key"`    // the quoted key that Name encodes, if any
 	Holder    string     `json:"holder"` // or the busy keys of a parent; empty if there is neither
 	Since     *time.Time `json:"since"`  // when the first hold was granted
-	Ends      string     `json:"ends"`   // such as "in 2h", for the first hold or the cooldown; empty if that is unknown
+	Ends      string     `json:"ends"`   // such as "in 2h", for the last hold or pause, or the cooldown; empty if one has no end
 	Token     string     `json:"token"`  // JavaScript would round a number
 	Waiting   int        `json:"waiting"`
 	HeldBack  string     `json:"heldBack"` // names the first held-back Jobs
@@ -147,7 +164,7 @@ type Details struct {
 	CronJobs      []inspect.Setting `json:"cronJobs"` // with their schedules
 	Problems      []Finding         `json:"problems"`
 	Doctor        string            `json:"doctor"` // the command that checks the lock's namespace
-	Stale         bool              `json:"stale"`  // whether it lacks problems, because the data was not current
+	Stale         bool              `json:"stale"`  // whether it lacks parts, because of an outage
 	Paused        bool              `json:"paused"`
 	Missing       []string          `json:"missing"` // what could not be read, and why
 }
@@ -173,10 +190,16 @@ type Holder struct {
 	ClaimGone bool      `json:"claimGone"` // its claim or Job is gone, and only the controller has yet to act
 	IsJob     bool      `json:"isJob"`
 	Outlook   string    `json:"outlook"`  // what has to happen before the hold ends
-	Revoking  Advice    `json:"revoking"` // what happens if the hold is revoked
+	Revoking  Forecast  `json:"revoking"` // what happens if the hold is revoked
 	Resume    *Advice   `json:"resume"`   // nil unless it is a pause, which a revocation does not end
 
 	Attribution Attribution `json:"attribution"`
+}
+
+// Forecast says what a revocation does. Its Command is an alternative.
+type Forecast struct {
+	Advice
+	Locks string `json:"locks"` // those that the holder loses, such as "ledger, tape"
 }
 
 // HoldRef names one hold, and no later one of the same owner.
@@ -187,6 +210,8 @@ type HoldRef struct {
 	Token     string `json:"token"`
 	// Fail makes a revoked Job fail instead of queueing again.
 	Fail bool `json:"fail"`
+	// Forecast is the text of the Holder.Revoking that the user has confirmed. If it is empty, any forecast will do.
+	Forecast string `json:"forecast"`
 }
 
 // Waiter is a queued request.

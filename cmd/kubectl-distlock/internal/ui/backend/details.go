@@ -32,13 +32,17 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 	defer cancel()
 	d := &ui.Details{Namespace: namespace, Name: lock, Problems: []ui.Finding{}, Doctor: b.qualify("kubectl distlock doctor -n " + namespace)}
 	wasCurrent := b.freshness().IsCurrent()
-	s := b.inspector(&d.Missing).Select(ctx, b.namespace, types.NamespacedName{Namespace: namespace, Name: lock}, owner)
+	current, recorded := b.inspector(&d.Missing), b.inspector(&d.NotRecorded)
+	outage := &outageDetector{Client: b.client}
+	current.Client = outage
+	recorded.Client = outage
+	s := current.Select(ctx, b.namespace, types.NamespacedName{Namespace: namespace, Name: lock}, owner)
 	if s.Lock == nil && s.Workload == nil {
-		return nil, inspect.ExplainOutage(s.LockErr)
+		return nil, outage.explain(s.LockErr)
 	}
-	d.Stale = !wasCurrent || !b.freshness().IsCurrent()
 	b.addProblems(d, s)
-	past, answer := b.inspector(&d.NotRecorded).ExplainSelection(ctx, s)
+	past, answer := recorded.ExplainSelection(ctx, s)
+	d.Stale = !wasCurrent || !b.freshness().IsCurrent() || outage.occurred.Load()
 	d.Answer = answer
 	if s.Workload != nil {
 		b.addWorkload(d, s.Workload)
@@ -54,7 +58,8 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 	addRunSummaries(d, past.Whole)
 	b.addTimeline(d, past)
 	if len(d.Holders) > 0 {
-		d.NoRevoke = b.whyNoRevoke(ctx, s.Lock.Usage.Key)
+		d.NoRevoke = whyNoRevoke(ctx, outage, s.Lock.Usage.Key)
+		d.Stale = d.Stale || outage.occurred.Load()
 	}
 	return d, nil
 }
@@ -129,7 +134,7 @@ func (b *Backend) addHolders(ctx context.Context, d *ui.Details, lock *inspect.D
 	d.Holders = []ui.Holder{}
 	for _, h := range lock.Holders {
 		row := holderRow(lock.Usage, h.Hold, h.Outlook)
-		row.Revoking = b.revocationEffect(ctx, lock.Usage, h.Hold)
+		row.Revoking = b.revoking(ctx, lock.Usage, h.Hold)
 		row.Resume = b.resumeAdvice(lock.Usage, h.Ref)
 		d.Holders = append(d.Holders, row)
 	}
@@ -140,11 +145,7 @@ func (b *Backend) resumeAdvice(u *diagnosis.Usage, ref *v1alpha1.ObjectRef) *ui.
 	if !u.IsPause(v1alpha1.Waiter{Ref: ref}) {
 		return nil
 	}
-	pause := &v1alpha1.LockClaim{} // the user may be unable to read it
-	pause.Namespace = u.Key.Namespace
-	pause.Name = ref.Name
-	pause.Spec.LockName = u.Key.Name
-	return new(b.advice("", remedy.Resume.Text(diagnosis.ResumeCommand(pause))))
+	return new(b.advice("", remedy.Resume.Text(u.ResumeCommandOf(ref))))
 }
 
 func holderRow(u *diagnosis.Usage, h v1alpha1.Hold, outlook string) ui.Holder {

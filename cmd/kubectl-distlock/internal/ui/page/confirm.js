@@ -4,7 +4,7 @@ import { advice, byId, el, fill } from "./dom.js";
 import { ask, Refusal } from "./server.js";
 
 /** @import { Child } from "./dom.js" */
-/** @import { Advice, Holder } from "../view.d.ts" */
+/** @import { Forecast, Holder, Revocation } from "../view.d.ts" */
 
 /** @typedef {{ namespace: string, lock: string, holder: Holder }} Hold */
 /** @typedef {"asking" | "waiting" | "finished"} Step */
@@ -46,7 +46,7 @@ function show(next, result) {
   step = next;
   stepBegan = performance.now();
   const isAsking = step === "asking";
-  const subject = `hold of ${hold.holder.person} on ${hold.lock}`;
+  const subject = `hold of ${hold.holder.person} on ${hold.holder.revoking.locks}`;
   fill(byId("question"), isAsking ? `Revoke the ${subject}?` : `The ${subject}`);
   fill(byId("result"), result || undefined);
   byId("effect").hidden = !isAsking;
@@ -62,10 +62,22 @@ function show(next, result) {
 async function revoke(fail) {
   show("waiting", "Revoking…");
   const { namespace, lock, holder } = hold;
-  const body = JSON.stringify({ namespace, lock, owner: holder.owner, token: holder.token, fail });
-  const result = await ask("revoke", { method: "POST", body }).then((response) => advice(/** @type {{ next: Advice }} */ (response).next), explain);
-  show("finished", result);
+  const body = JSON.stringify({ namespace, lock, owner: holder.owner, token: holder.token, fail, forecast: holder.revoking.text });
+  try {
+    const response = /** @type {Revocation} */ (await ask("revoke", { method: "POST", body }));
+    if ("revoking" in response) askAgain(response.revoking);
+    else show("finished", advice(response.next));
+  } catch (error) {
+    show("finished", explain(error));
+  }
   onResult();
+}
+
+/** @param {Forecast} revoking the forecast that has replaced the confirmed one */
+function askAgain(revoking) {
+  hold = { ...hold, holder: { ...hold.holder, revoking } };
+  fill(byId("effect"), advice(revoking));
+  show("asking", "Nothing was revoked, because the effect has changed since you were asked. Read it again before you confirm.");
 }
 
 /** @param {unknown} error */
