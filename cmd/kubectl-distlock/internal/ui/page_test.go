@@ -74,10 +74,15 @@ func (s *scripted) View(Query) View {
 	return v
 }
 
-func (s *scripted) Details(context.Context, string, string, string) (*Details, error) {
+func (s *scripted) Details(_ context.Context, _, lock, _ string) (*Details, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return new(s.details), s.failure
+	d := s.details
+	d.Holders = slices.Clone(d.Holders)
+	for i := range d.Holders {
+		d.Holders[i].Revoking.Locks = lock
+	}
+	return &d, s.failure
 }
 
 func (s *scripted) Revoke(_ context.Context, h HoldRef) (Advice, error) {
@@ -232,5 +237,82 @@ func TestPage_AnswerWithSeveralLines_Slow(t *testing.T) {
 	got := s.open(t).Eval(t, "[...document.querySelectorAll('.answer p')].map((p) => p.innerText).join('|')")
 	if want := "ledger is free.|tape is held."; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// If the forecast has changed, the dialog shows the new one and asks again. The second answer confirms that one.
+func TestPage_ForecastHasChanged_Slow(t *testing.T) {
+	s := newScripted()
+	s.details.Holders[0].Revoking.Text = "It queues again."
+	p := s.open(t)
+	pressButton(t, p, ".holders li:first-child button")
+	awaitDialog(t, p, "It queues again.")
+	s.results <- ForecastChangedError{Revoking: Forecast{Advice: Advice{Text: "It fails."}, Locks: "ledger, tape"}}
+	pressButton(t, p, "#revoke")
+	awaitDialog(t, p, "Revoke the hold of anna on ledger, tape?", "It fails.", "Nothing was revoked, because the effect has changed")
+	p.Until(t, "document.activeElement.id === 'keep'")
+	p.Capture(t, "forecast-changed")
+	s.results <- nil
+	pressButton(t, p, "#revoke")
+	awaitDialog(t, p, "Revoked token 1")
+	if first, second := <-s.revocations, <-s.revocations; first.Forecast != "It queues again." || second.Forecast != "It fails." {
+		t.Errorf("it has confirmed %+v and %+v", first, second)
+	}
+}
+
+// The Tab key reaches a command and selects it, and an update keeps it selected.
+func TestPage_KeyboardSelectsCommand_Slow(t *testing.T) {
+	const command = "kubectl distlock resume --context prod -n billing ledger --id restore"
+	s := newScripted()
+	s.details.Problems = []Finding{{Problem: diagnosis.Problem{Message: "It is paused"}, Command: command}}
+	p := s.open(t)
+	p.Eval(t, "document.querySelector('#details header a').focus()")
+	p.Press(t, input.Tab)
+	s.change(func() { s.details.NotRecorded = []string{"an update"} })
+	p.AwaitText(t, "n update")
+	if selected := p.Eval(t, "getSelection().toString()"); selected != command {
+		t.Errorf("the selection is %q", selected)
+	}
+	p.Capture(t, "command-selected")
+	p.Press(t, input.Tab)
+	p.Until(t, "getSelection().toString() === ''")
+}
+
+// From its first failed request, an outage leaves the last good details with their age. It does not bring back those that a
+// later answer has replaced.
+func TestPage_OutageKeepsDetails_Slow(t *testing.T) {
+	outage := OutageError{Err: errors.New("connection refused")}
+	s := newScripted()
+	p := s.open(t)
+	s.change(func() { s.failure = outage })
+	p.AwaitText(t, "These details are ", "anna, load test")
+	p.Capture(t, "outage")
+	s.change(func() { s.failure = errors.New("it does not exist") })
+	p.AwaitText(t, "does not exist")
+	s.change(func() { s.failure = outage })
+	p.AwaitText(t, "onnection refused")
+	p.Until(t, "!document.body.innerText.includes('anna')")
+}
+
+// A response that arrives after a later one is ignored.
+func TestPage_LateResponse_Slow(t *testing.T) {
+	s := newScripted()
+	p := s.open(t)
+	p.Eval(t, `{
+		const real = window.fetch;
+		window.fetch = async (path, options) => {
+			const response = await real(path, options);
+			if (!path.startsWith("lock?") || window.deliver) return response;
+			const details = await response.json();
+			await new Promise((resolve) => { window.deliver = resolve; });
+			return { ok: true, json: async () => details };
+		};
+	}`)
+	p.Until(t, "window.deliver")
+	s.change(func() { s.details.Holders = []Holder{} })
+	p.Eval(t, "document.dispatchEvent(new Event('visibilitychange'))") // it sends another request
+	p.Until(t, "!document.body.innerText.includes('anna')")
+	if p.Eval(t, "window.deliver(), new Promise((done) => setTimeout(() => done(document.body.innerText.includes('anna'))))") != false {
+		t.Error("the page has returned to the earlier holders")
 	}
 }

@@ -1,11 +1,13 @@
 package backend
 
 // Old data would make healthy locks look overdue, so no problem is derived from it. An overview without problems would make
-// stuck locks look healthy, though. So while the data is not current, the page gets the last answer from when it was.
+// stuck locks look healthy, though. So while the data is not current, the page gets the last answer from when it was, and never
+// an earlier one.
 
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -13,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
 // answer is an overview with what it lacks. It is not changed once it is made.
@@ -20,11 +23,12 @@ type answer struct {
 	inspect.Overview
 	freshness ui.Freshness
 	missing   []string
+	began     time.Time
 }
 
 // answer returns the current overview, or else the last one.
 func (b *Backend) answer(ctx context.Context) answer {
-	a := answer{freshness: b.freshness()} // before the data, which is then at least as recent
+	a := answer{freshness: b.freshness(), began: time.Now()} // before the data, which is then at least as recent
 	c := b.inspector(&a.missing)
 	var err error
 	if a.Overview, err = c.Overview(ctx, b.namespace); err != nil {
@@ -34,14 +38,45 @@ func (b *Backend) answer(ctx context.Context) answer {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case isCurrent && !c.Cache.(*cache).isIncomplete:
+	case isCurrent && b.last != nil && a.began.Before(b.last.began): // a concurrent answer is newer
+	case isCurrent && b.last != nil && c.Cache.(*cache).isIncomplete:
+		b.last = new(a.withProblemsOf(b.last))
+	case isCurrent:
 		b.last = &a
-	case !isCurrent && b.last != nil:
+	case b.last != nil:
 		last := *b.last
 		last.freshness = ui.Freshness{Confirmed: last.freshness.Confirmed, Failure: a.freshness.Failure}
 		return last
-	case !isCurrent:
+	default:
 		a.Findings = withoutProblems(a.Findings)
+	}
+	return a
+}
+
+// withProblemsOf returns an incomplete answer with the earlier problems of each lock that has not changed, and that now shows
+// none. An outage can reach the pods before the locks, and a stuck lock looks healthy without its pods.
+func (a answer) withProblemsOf(earlier *answer) answer {
+	troubled := map[types.NamespacedName]diagnosis.Summary{}
+	for _, s := range earlier.Locks {
+		if len(s.Problems) > 0 {
+			troubled[s.Key] = s
+		}
+	}
+	kept := map[types.NamespacedName][]diagnosis.Problem{}
+	a.Locks = slices.Clone(a.Locks)
+	for i, s := range a.Locks {
+		old, found := troubled[s.Key]
+		if found && len(s.Problems) == 0 && old.Lock.ResourceVersion == s.Lock.ResourceVersion {
+			a.Locks[i].State = old.State
+			a.Locks[i].Problems = old.Problems
+			kept[s.Key] = old.Problems
+		}
+	}
+	a.Findings = slices.Clone(a.Findings)
+	for i, f := range a.Findings {
+		if problems, found := kept[f.Usage.Key]; found {
+			a.Findings[i].Problems = problems
+		}
 	}
 	return a
 }

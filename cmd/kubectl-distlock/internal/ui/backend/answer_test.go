@@ -25,6 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -34,6 +35,23 @@ type eventfulCluster struct {
 	emptyCluster
 	board   *Backend
 	history v1alpha1.LockHistory
+	// outage, unless it is nil, fails every list.
+	outage error
+	// revoked has the locks whose status was updated.
+	revoked []string
+}
+
+func (c *eventfulCluster) Status() client.SubResourceWriter { return statusRecorder{cluster: c} }
+
+type statusRecorder struct {
+	client.SubResourceWriter
+	cluster *eventfulCluster
+}
+
+func (r statusRecorder) Update(_ context.Context, l client.Object, _ ...client.SubResourceUpdateOption) error {
+	r.cluster.revoked = append(r.cluster.revoked, l.GetName())
+	r.cluster.board.locks.add(l)
+	return nil
 }
 
 func (c *eventfulCluster) Get(ctx context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
@@ -41,7 +59,7 @@ func (c *eventfulCluster) Get(ctx context.Context, key client.ObjectKey, into cl
 		*h = c.history
 		return nil
 	}
-	for _, w := range []*watched{c.board.jobs, c.board.claims} {
+	for _, w := range []*watched{c.board.locks, c.board.jobs, c.board.claims} {
 		for _, o := range w.list() {
 			if o.GetName() == key.Name && reflect.TypeOf(o) == reflect.TypeOf(into) {
 				reflect.ValueOf(into).Elem().Set(reflect.ValueOf(o).Elem())
@@ -60,7 +78,7 @@ func (c *eventfulCluster) List(_ context.Context, list client.ObjectList, opts .
 			}
 		}
 	}
-	return nil
+	return c.outage
 }
 
 func (*eventfulCluster) Create(_ context.Context, o client.Object, _ ...client.CreateOption) error {
@@ -121,6 +139,34 @@ func eventfulBoard() *Backend {
 	pause.UID, pause.CreationTimestamp, pause.Status.FencingToken = "pause", ago, 7
 	b.claims.add(pause)
 	hold(lock("backup"), protocol.ClaimOwner(pause.UID), protocol.ClaimRef(pause.Name, pause.UID))
+
+	claim := func(c *v1alpha1.LockClaim, locks ...*v1alpha1.DistLock) {
+		c.Namespace, c.UID, c.CreationTimestamp = "billing", types.UID(c.Name), ago
+		b.claims.add(c)
+		for _, l := range locks {
+			hold(l, protocol.ClaimOwner(c.UID), protocol.ClaimRequest(l.Spec, c).Ref)
+			l.Status.Holders[0].LeaseDurationSeconds = c.Spec.LeaseDurationSeconds
+		}
+	}
+	granted := v1alpha1.LockClaimStatus{FencingToken: 7, GrantTime: &ago}
+	claim(&v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Name: "demo", Annotations: map[string]string{v1alpha1.UserAnnotation: "carla", v1alpha1.ReasonAnnotation: "demo"}},
+		Spec:       v1alpha1.LockClaimSpec{LockName: "staging,cdn", HoldSeconds: new(int32(7200))}, Status: granted,
+	}, lock("staging"), lock("cdn"))
+	claim(&v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Name: "deploy"}, Spec: v1alpha1.LockClaimSpec{LockName: "api,web", LeaseDurationSeconds: new(int32(3600))}, Status: granted,
+	}, lock("api"), lock("web"))
+	archive, collecting := lock("archive"), job("compact", "archive,web")
+	hold(archive, protocol.JobOwner(collecting.Name, collecting.UID), protocol.JobRequest(archive.Spec, collecting).Ref)
+
+	prod := lock("prod")
+	timed, open := protocol.PauseClaim(client.ObjectKeyFromObject(prod), "snapshot", "snapshot"), protocol.PauseClaim(client.ObjectKeyFromObject(prod), "incident", "incident")
+	lockclaim.SetPauseEnd(timed, time.Now().Add(30*time.Minute))
+	timed.Status.FencingToken = 7
+	claim(timed, prod)
+	lockclaim.SetCondition(open, metav1.ConditionFalse, v1alpha1.ReasonWaiting, "")
+	claim(open)
+	prod.Status.Queue = []v1alpha1.Waiter{protocol.ClaimWaiter(prod.Spec, open), protocol.JobRequest(prod.Spec, job("release", "prod")).Waiter}
 
 	mail := lock("mail")
 	mail.Spec.MinHoldSeconds = 24 * 3600
@@ -247,6 +293,106 @@ func TestAnswer_Commands(t *testing.T) {
 	for _, want := range []string{"resume --context prod -n billing job/import", "resume --context prod -n billing backup --id restore", "pause --context prod -n billing job/migrate"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no command has %q", want)
+		}
+	}
+}
+
+// An outage keeps the latest answer, even if that was made while only the pods were missing.
+func TestAnswer_NeverOlder(t *testing.T) {
+	t.Parallel()
+	b := eventfulBoard()
+	b.View(ui.Query{})
+	b.pods.fail(errors.New("refused"))
+	b.locks.add(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "devices", ResourceVersion: "2"}})
+	b.View(ui.Query{})
+	b.locks.fail(errors.New("refused"))
+	if row := rowOf(t, b.View(ui.Query{}), "devices"); row.State != diagnosis.Free {
+		t.Errorf("the released lock is shown as %+v", row)
+	}
+}
+
+// The lock with the searched name precedes those that only contain it, even if they have a problem.
+func TestAnswer_SearchForLockName(t *testing.T) {
+	t.Parallel()
+	b := eventfulBoard()
+	b.locks.add(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ware"}})
+	for search, want := range map[string]string{"ware": "ware", "Billing/ware": "ware", "war": "warehouse"} {
+		v := b.View(ui.Query{Search: search})
+		if len(v.Locks) != 2 || v.Locks[0].Name != want || v.NamesLock != (want == "ware") {
+			t.Errorf("searching for %q finds %+v, and names a lock: %t", search, v.Locks, v.NamesLock)
+		}
+	}
+}
+
+// The row, the headline and a waiter all name the pause that ends last. The row has an end only if every pause has one.
+func TestAnswer_SeveralPauses(t *testing.T) {
+	t.Parallel()
+	b := eventfulBoard()
+	expect := func(holder, state, ends string) {
+		t.Helper()
+		d, err := b.Details(t.Context(), "billing", "prod", protocol.JobOwner("release", "release"))
+		fixture.Must(t, err)
+		row, waiter := rowOf(t, b.View(ui.Query{}), "prod"), b.View(ui.Query{Search: "job/release"}).Requests[0]
+		if !strings.HasSuffix(row.Holder, holder) || row.Ends != ends {
+			t.Errorf("the row has %q and ends %q, want %q and %q", row.Holder, row.Ends, holder, ends)
+		}
+		for _, text := range []string{d.State, waiter.State, fmt.Sprint(d.Workload.Fields)} {
+			if !strings.Contains(text, state) {
+				t.Errorf("want %q in: %s", state, text)
+			}
+		}
+	}
+	expect("incident (paused, and 1 other pause)", `paused: "incident" (and 1 other pause)`, "")
+
+	end := time.Now().Add(10*time.Hour + 30*time.Minute)
+	open := &v1alpha1.LockClaim{}
+	fixture.Must(t, b.client.Get(t.Context(), client.ObjectKey{Name: protocol.PauseName("prod", "incident")}, open))
+	lockclaim.SetPauseEnd(open, end)
+	expect("incident (paused, and 1 other pause)", "paused until "+diagnosis.TimeText(end)+`: "incident" (and 1 other pause)`, "in 10h")
+}
+
+// A lock with several holders ends with the last of them, and has no end if one of them has none.
+func TestAnswer_EndOfSeveralHolders(t *testing.T) {
+	t.Parallel()
+	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "builders"}}
+	b := storedBoard()
+	b.locks.store(l)
+	for i, c := range []struct {
+		hours time.Duration
+		want  string
+	}{{hours: 10, want: "in 10h"}, {hours: 20, want: "in 20h"}, {hours: 15, want: "in 20h"}, {}} {
+		owner := fmt.Sprint("holder-", i)
+		l.Status.Holders = append(l.Status.Holders, v1alpha1.Hold{Owner: owner, LeaseDurationSeconds: new(int32(15))})
+		if c.hours > 0 {
+			end := metav1.NewTime(time.Now().Add(c.hours*time.Hour + 30*time.Minute))
+			l.Status.Attributions = append(l.Status.Attributions, v1alpha1.HoldAttribution{Owner: owner, Attribution: v1alpha1.Attribution{EndTime: &end}})
+		}
+		if got := rowOf(t, b.View(ui.Query{}), "builders").Ends; got != c.want {
+			t.Errorf("with %d holders, it ends %q, want %q", i+1, got, c.want)
+		}
+	}
+}
+
+// The row of a finished Job says that it was held back, and only if it was.
+func TestAnswer_JobThatWasHeldBack(t *testing.T) {
+	t.Parallel()
+	created, resumed := time.Now().Add(-time.Hour).Truncate(time.Second), time.Now().Add(-time.Minute).Truncate(time.Second)
+	for want, c := range map[string]struct{ resumed, started time.Time }{
+		"has finished; it did not wait":                                   {started: created},
+		"has finished; it was held back, and started when it was resumed": {resumed: resumed, started: resumed},
+		"has finished; it was held back, and then waited 20s":             {resumed: resumed, started: resumed.Add(20 * time.Second)},
+	} {
+		j := gated("billing", "import")
+		j.CreationTimestamp = metav1.NewTime(created)
+		j.Status = batchv1.JobStatus{StartTime: &metav1.Time{Time: c.started}, Succeeded: 1, Conditions: []batchv1.JobCondition{{Type: batchv1.JobComplete, Status: corev1.ConditionTrue}}}
+		if !c.resumed.IsZero() {
+			j.Annotations[v1alpha1.ResumedAtAnnotation] = c.resumed.UTC().Format(metav1.RFC3339Micro)
+			j.Annotations[v1alpha1.QueuedAtAnnotation] = j.Annotations[v1alpha1.ResumedAtAnnotation]
+		}
+		b := storedBoard()
+		b.jobs.store(j)
+		if got := b.View(ui.Query{Search: "import"}).Requests[0].State; got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

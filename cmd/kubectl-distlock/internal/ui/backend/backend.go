@@ -169,6 +169,8 @@ func (b *Backend) View(q ui.Query) ui.View {
 	}
 	slices.SortStableFunc(shown, order)
 	shown = diagnosis.ProblemsFirst(shown)
+	slices.SortStableFunc(shown, func(a, b diagnosis.Summary) int { return trueFirst(query.names(a.Key), query.names(b.Key)) })
+	v.NamesLock = len(shown) > 0 && query.names(shown[0].Key)
 	v.From = min(q.From, max(len(shown)-1, 0)/ui.PageSize*ui.PageSize)
 	for _, s := range shown[v.From:min(v.From+ui.PageSize, len(shown))] {
 		row := lockRow(s)
@@ -290,8 +292,8 @@ func lockRow(s diagnosis.Summary) ui.Lock {
 		row.Holder = inspect.Holders(u)
 		row.Since = &l.Status.Holders[0].AcquireTime.Time
 	}
-	if end := row.Attribution.EndTime; end != nil {
-		row.Ends = inspect.Relative(end.Time)
+	if end := u.End(); !end.IsZero() {
+		row.Ends = inspect.Relative(end)
 	}
 	if end := inspect.CooldownEnd(l); s.State == diagnosis.Cooldown && !end.IsZero() {
 		row.Ends = inspect.Relative(end)

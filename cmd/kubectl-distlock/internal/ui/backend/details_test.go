@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -82,5 +83,23 @@ func BenchmarkDetails_WaitingJobs(b *testing.B) {
 			b.ReportMetric(float64(len(response))/1e3, "KB/response")
 			b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N*jobs), "µs/Job")
 		})
+	}
+}
+
+// Details that lack a part because of an outage are stale, even before the watches have noticed it. A missing permission is no outage.
+func TestDetails_StaleAtStartOfOutage(t *testing.T) {
+	t.Parallel()
+	for failure, want := range map[error]bool{
+		apierrors.NewServiceUnavailable("restarting"):                             true,
+		apierrors.NewUnauthorized("expired"):                                      true,
+		apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("no role")): false,
+	} {
+		b := eventfulBoard()
+		b.client.(*eventfulCluster).outage = failure
+		d, err := b.Details(t.Context(), "billing", "devices", "")
+		fixture.Must(t, err)
+		if d.Stale != want {
+			t.Errorf("after %q, the details are stale: %t", failure, d.Stale)
+		}
 	}
 }

@@ -165,13 +165,23 @@ func TestPage_SaysWhatWillHappen_Slow(t *testing.T) {
 	show("search-reason", "search=wrong input", "It is held back by anna")
 	show("search-slot", "search=pixel", "holds the lock with slot pixel")
 	show("search-shared-lock", "search=database", "Job/billing/export")
+	b.jobs.add(gated("billing", "warehouse-report"))
+	show("search-lock", "search=warehouse", "Job/warehouse-report")
+	p.Until(t, "document.querySelector('#list tbody a').textContent === 'warehouse'")
 	show("last-runs", "search=cronjob/", "Its last run was skipped", "Its last run was Job/reminders-1")
 	show("cooldown", "namespace=billing&lock=mail", "in cooldown for another 10h")
 	show("held-back", "namespace=billing&lock=ledger&owner="+protocol.JobOwner("import", "import"), "To let it request its lock")
 	p.Until(t, "[...document.querySelectorAll('code')].every((c) => c.textContent.includes('--context prod') && !c.textContent.includes('delete'))")
 	show("pause", "namespace=billing&lock=backup", "backup --id restore")
 	p.Until(t, "!document.querySelector('#details button')")
-	for lock, forecast := range map[string][]string{"devices": {"Job/smoke queues again"}, "ledger": {"Job/migrate fails, because", "DistLocks ledger, schema", "job/migrate --reason"}} {
+	show("several-pauses", "namespace=billing&lock=prod", `The lock is paused: "incident" (and 1 other pause)`, "prod --id snapshot", "prod --id incident")
+	for lock, forecast := range map[string][]string{
+		"devices": {"Job/smoke queues again"},
+		"ledger":  {"Job/migrate fails, because", "DistLocks ledger, schema", "job/migrate --reason"},
+		"staging": {"carla on staging, cdn?", "DistLocks staging, cdn", "at its end time"},
+		"web":     {"DistLocks web, api"},
+		"archive": {"keeps waiting", "DistLock archive now"},
+	} {
 		p.Eval(t, "location.hash = 'namespace=billing&lock="+lock+"'")
 		p.Until(t, "document.title.startsWith('"+lock+"')")
 		p.Click(t, "button[data-holder]", 1)

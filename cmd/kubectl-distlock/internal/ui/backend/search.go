@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
@@ -37,6 +39,11 @@ func (s search) isIn(texts ...string) bool {
 
 // isQualified reports whether the search has a kind or a namespace.
 func (s search) isQualified() bool { return strings.Contains(s.text, "/") }
+
+// names reports whether the search is the whole name of a lock, with or without its namespace.
+func (s search) names(lock types.NamespacedName) bool {
+	return strings.EqualFold(s.typed, lock.Name) || strings.EqualFold(s.typed, lock.String())
+}
 
 func (s search) matchesLock(row diagnosis.Summary, showsNamespace bool) bool {
 	u := row.Usage

@@ -50,10 +50,19 @@ export function el(name, attributes, ...children) {
 export const breakable = (text = "") => text.split(/(?<=[/@.:_])(?=\p{L})|(?<=\p{L}\.)(?=\d)/u).map((part) => [part, el("wbr", {})]);
 
 /**
- * advice returns a text and its command, which one click selects.
+ * advice returns a text and its command, which one click or the Tab key selects.
  * @param {Advice} a
  */
-export const advice = ({ text, command }) => [text, command ? [" ", el("code", {}, command)] : undefined];
+export const advice = ({ text, command }) => [text, command ? [" ", el("code", { tabindex: "0" }, command)] : undefined];
+
+// A command is selected while it has the focus, so that the keyboard can copy it.
+document.addEventListener("focusin", ({ target }) => {
+  if (target instanceof Element && target.matches("code")) getSelection()?.selectAllChildren(target);
+});
+document.addEventListener("focusout", ({ target }) => {
+  const losesFocusToPage = target !== document.activeElement; // and not to another window
+  if (target instanceof Element && target.matches("code") && losesFocusToPage) getSelection()?.removeAllRanges();
+});
 
 /**
  * fill updates an element's children in place. That preserves the focus, the selection and the scroll position.

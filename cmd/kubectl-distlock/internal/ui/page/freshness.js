@@ -40,9 +40,6 @@ export function recordDetails(requested) {
   detailsRequested = requested;
 }
 
-/** hasCurrentView reports whether the last update still counts as current. */
-export const hasCurrentView = () => Date.now() < currentUntil;
-
 /** recordReturn gives the server time for an update and for the details. A hidden tab gets neither. */
 export function recordReturn() {
   returningUntil = Date.now() + lateUpdate;

@@ -3,7 +3,7 @@
 import { linkTo } from "./address.js";
 import { confirmRevocation } from "./confirm.js";
 import { advice, attributionOf, breakable, byId, el, fill, plain, section, since, table } from "./dom.js";
-import { hasCurrentView, recordDetails } from "./freshness.js";
+import { recordDetails } from "./freshness.js";
 import { ask, notResponding, Refusal } from "./server.js";
 
 /** @import { Address } from "./address.js" */
@@ -17,7 +17,9 @@ let asked = { namespace: "", lock: "", owner: "" };
 let opener = null; // the link that gets the focus after closing
 let timer = 0;
 /** @type {{ details: Details, requested: number } | undefined} */
-let last; // the last answer for asked that was not stale
+let last; // the details of asked that are shown
+let sentRequests = 0;
+let shownRequest = 0; // the number of the latest request whose response was handled
 
 /**
  * showDetails shows a lock, or none, and keeps it up to date.
@@ -48,24 +50,34 @@ async function read() {
   if (!now.lock) return;
   if (!document.hidden) {
     const requested = Date.now();
-    /** @type {Child} */
-    let failure;
-    const details = /** @type {Details | undefined} */ (await ask(`lock?${new URLSearchParams(now)}`).catch((error) => {
-      failure = drawFailure(error);
-    }));
-    if (now !== asked) return; // the selection has changed
-    const isStale = details ? details.stale : !hasCurrentView();
-    if (details && !isStale) last = { details, requested };
-    if (isStale && last) {
-      const age = el("p", { class: "problem" }, "These details are ", since(new Date(last.requested).toISOString()), " old.");
-      fill(byId("details"), heading(), age, draw(last.details));
-    } else {
-      fill(byId("details"), heading(), details ? draw(details) : failure);
-    }
-    recordDetails(isStale && last ? last.requested : requested);
+    const number = ++sentRequests;
+    const response = await ask(`lock?${new URLSearchParams(now)}`).then(
+      (details) => ({ details: /** @type {Details} */ (details) }),
+      (/** @type {unknown} */ error) => ({ error }));
+    if (now !== asked || number < shownRequest) return; // the selection has changed, or a later response came first
+    shownRequest = number;
+    show(response, requested);
   }
   clearTimeout(timer);
   timer = setTimeout(read, again);
+}
+
+/**
+ * show shows a response. During an outage, it keeps the last good details instead.
+ * @param {{ details: Details } | { error: unknown }} response
+ * @param {number} requested
+ */
+function show(response, requested) {
+  const isOutage = "details" in response ? response.details.stale : !(response.error instanceof Refusal && response.error.isFromCluster);
+  if (isOutage && last && !last.details.stale) {
+    const age = el("p", { class: "problem" }, "These details are ", since(new Date(last.requested).toISOString()), " old.");
+    fill(byId("details"), heading(), age, draw(last.details));
+    recordDetails(last.requested);
+    return;
+  }
+  last = "details" in response ? { details: response.details, requested } : undefined;
+  fill(byId("details"), heading(), "details" in response ? draw(response.details) : drawFailure(response.error));
+  recordDetails(requested);
 }
 
 document.addEventListener("visibilitychange", read);

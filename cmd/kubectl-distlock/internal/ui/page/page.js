@@ -28,6 +28,8 @@ function draw() {
   const now = shown();
   fill(byId("requests"), view.found > 0 ? drawRequests(now) : undefined);
   fill(byId("locks"), view.locks.length > 0 ? drawLocks(many, now) : undefined, drawPager(now));
+  const [first, second] = view.namesLock ? [byId("locks"), byId("requests")] : [byId("requests"), byId("locks")];
+  if (first.nextElementSibling !== second) first.after(second);
   drawTrouble();
 }
 

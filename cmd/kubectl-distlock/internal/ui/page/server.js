@@ -10,7 +10,17 @@ const pause = 1_000; // milliseconds before the next attempt
 export const notResponding = "kubectl distlock ui is not responding";
 
 /** A Refusal is an error response. Its message is the server's. */
-export class Refusal extends Error {}
+export class Refusal extends Error {
+  /**
+   * @param {string} message
+   * @param {number} status
+   */
+  constructor(message, status) {
+    super(message);
+    /** Whether it is the cluster's answer, such as that a lock does not exist. Otherwise the cluster was not reached. */
+    this.isFromCluster = status === 502;
+  }
+}
 
 /**
  * The secret from the start URL, until the server has judged it. Only an accepted one is stored, so that an old URL does not
@@ -47,7 +57,7 @@ async function send(path, options) {
     offered = null;
     if (response.status !== 401) localStorage.setItem("secret", secret);
   }
-  if (!response.ok) throw new Refusal((await response.text()).trim());
+  if (!response.ok) throw new Refusal((await response.text()).trim(), response.status);
   return response;
 }
 
