@@ -91,6 +91,12 @@ func (s State) FailReason(h v1alpha1.Hold) string {
 	return ""
 }
 
+// WasGrantedAsRevoked reports whether a hold only covers a Job that was found running without its lock. The write that grants
+// such a hold also revokes it.
+func WasGrantedAsRevoked(h v1alpha1.Hold) bool {
+	return h.RevokeTime != nil && h.RevokeTime.Equal(&h.AcquireTime)
+}
+
 // WasRevokedAtMaxHold reports whether a hold was revoked when it had reached spec.maxHoldSeconds. Its two times can come
 // from different clocks, so it is not exact.
 func WasRevokedAtMaxHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold) bool {

@@ -40,6 +40,14 @@ type giveUp struct {
 	holder  string
 }
 
+// groupKey identifies a supersede group. Its note is the UID of the Job that has joined it last.
+type groupKey struct{ namespace, lock, group string }
+
+func groupKeyOf(job *batchv1.Job) groupKey {
+	req := request.FromJob(job)
+	return groupKey{job.Namespace, req.Lock, req.Group}
+}
+
 // holdKey identifies the outcome of a hold. The token is zero for a hold that its Job never used.
 type holdKey struct {
 	lock   types.NamespacedName
@@ -78,7 +86,11 @@ func (r *Recorder) OnJobs() handler.EventHandler {
 	type workQueue = workqueue.TypedRateLimitingInterface[reconcile.Request]
 	return handler.Funcs{
 		CreateFunc: func(ctx context.Context, e event.CreateEvent, _ workQueue) {
-			r.observeJob(ctx, e.Object.(*batchv1.Job), e.IsInInitialList)
+			job := e.Object.(*batchv1.Job)
+			if !e.IsInInitialList {
+				r.noteArrival(job)
+			}
+			r.observeJob(ctx, job, e.IsInInitialList)
 		},
 		UpdateFunc: func(ctx context.Context, e event.UpdateEvent, _ workQueue) {
 			before, now := e.ObjectOld.(*batchv1.Job), e.ObjectNew.(*batchv1.Job)
@@ -90,6 +102,19 @@ func (r *Recorder) OnJobs() handler.EventHandler {
 			}
 		},
 	}
+}
+
+// noteArrival notes a new Job that supersedes the waiting Jobs of its group.
+func (r *Recorder) noteArrival(job *batchv1.Job) {
+	if key := groupKeyOf(job); key.group != "" && !workload.IsHeldBack(job) {
+		r.notes.Set(key, job.UID, noteTTL)
+	}
+}
+
+// hasSuccessor reports whether another Job has recently joined a Job's supersede group.
+func (r *Recorder) hasSuccessor(job *batchv1.Job) bool {
+	last, found := r.notes.Get(groupKeyOf(job))
+	return found && last != job.UID
 }
 
 func hasEnded(job *batchv1.Job) bool { return !workload.StateOf(job).IsActive() }
@@ -158,7 +183,11 @@ func (r *Recorder) recordRun(ctx context.Context, job *batchv1.Job, outcome v1al
 		if r.locks.Get(ctx, key, lock) != nil || !protocol.Allows(lock.Spec, lock.Namespace, job.Namespace) {
 			continue
 		}
-		r.addRun(lock, r.describeRun(lock, job, outcome))
+		run := r.describeRun(lock, job, outcome)
+		r.addRun(lock, run)
+		if wasSkippedBy(run, job) {
+			r.addSkip(lock, run.CronJob, job.CreationTimestamp.Time)
+		}
 	}
 }
 
@@ -211,8 +240,11 @@ func (r *Recorder) giveUpOf(lock *v1alpha1.DistLock, job *batchv1.Job) giveUp {
 	cause := diagnosis.Situation{State: state, Namespace: lock.Namespace}.Explain(req).Cause
 	switch {
 	case found:
+	case request.FromJob(job).HeldBack: // it has no request, so the controller did not end it
 	case state.HasDone(req.Once), req.TryLock && state.MayTimeOut(req): // such a request never stays in the queue
 		note.outcome = workload.GiveUpOutcomes[state.GiveUpReason(req)]
+	case r.hasSuccessor(job):
+		note.outcome = v1alpha1.OutcomeSuperseded
 	case req.Group != "", req.Once != "": // it may have been superseded, or the cached lock may lack its record
 		note.outcome = v1alpha1.OutcomeUnknown
 	}

@@ -39,8 +39,8 @@ const (
 	// writeInterval is the minimum time between writes of one history. The first two writes after an idle period use
 	// initialDelay instead, so that a short hold's end is recorded promptly.
 	writeInterval = time.Minute
-	// writesPerSecond limits the writes of all histories. At this rate, the old versions that etcd retains take about
-	// 30 MB.
+	// writesPerSecond limits the writes of all histories, together with a new leader's reads. At this rate, the old versions
+	// that etcd retains take about 30 MB.
 	writesPerSecond = 10
 	// maxLocks limits the number of locks with unwritten holds. Holds beyond the limit are recorded as a gap.
 	maxLocks = 20_000
@@ -61,7 +61,7 @@ type Recorder struct {
 	leads func() bool
 	queue workqueue.TypedDelayingInterface[types.NamespacedName]
 
-	// notes has what a later event or write needs to know about a Job, by giveUpKey and holdKey.
+	// notes has what a later event or write needs to know about a Job, by giveUpKey, groupKey and holdKey.
 	notes *cache.Expiring
 
 	mu      sync.Mutex
@@ -88,7 +88,7 @@ func AddTo(mgr ctrl.Manager, clk clock.PassiveClock, leads func() bool) (*Record
 	return r, mgr.Add(r)
 }
 
-// New returns a Recorder that writes through api, and reads locks and Jobs from cached. Pass the changes of locks to its
+// New returns a Recorder that writes through api, and reads locks, Jobs and CronJobs from cached. Pass the changes of locks to its
 // Observe method, and those of Jobs to OnJobs.
 func New(api client.Client, cached client.Reader, clk clock.PassiveClock, leads func() bool) *Recorder {
 	return &Recorder{
@@ -167,25 +167,50 @@ func (r *Recorder) Start(ctx context.Context) error {
 	r.startedAt = r.clock.Now()
 	defer context.AfterFunc(ctx, r.queue.ShutDown)()
 	limit := rate.NewLimiter(writesPerSecond, 1)
+	unread, err := r.locksOfSkippingCronJobs(ctx)
+	r.logError(ctx, err)
+	for key := range unread {
+		r.queue.Add(key)
+	}
 	for {
 		key, stopped := r.queue.Get()
 		if stopped {
 			r.flushing.Go(func() { r.flush(ctx) })
 			return nil
 		}
-		if b := r.popBatch(key); b != nil {
-			err := limit.Wait(ctx)
-			if err == nil {
-				err = r.store(ctx, key, b)
-			}
-			if err != nil {
-				r.requeue(key, b)
-			}
-			r.logError(ctx, err)
-			r.queue.AddAfter(key, writeInterval)
+		if unread.Has(key) && r.tryRestoringSkips(ctx, key, limit) {
+			unread.Delete(key)
 		}
+		r.writeBatch(ctx, key, limit)
 		r.queue.Done(key)
 	}
+}
+
+// tryRestoringSkips reports whether restoreSkips has succeeded, and otherwise schedules another attempt.
+func (r *Recorder) tryRestoringSkips(ctx context.Context, key types.NamespacedName, limit *rate.Limiter) bool {
+	err := r.restoreSkips(ctx, key, limit)
+	if err != nil {
+		r.logError(ctx, err)
+		r.queue.AddAfter(key, writeInterval)
+	}
+	return err == nil
+}
+
+// writeBatch writes a lock's pending holds, if it has any, and schedules the next write.
+func (r *Recorder) writeBatch(ctx context.Context, key types.NamespacedName, limit *rate.Limiter) {
+	b := r.popBatch(key)
+	if b == nil {
+		return
+	}
+	err := limit.Wait(ctx)
+	if err == nil {
+		err = r.store(ctx, key, b)
+	}
+	if err != nil {
+		r.requeue(key, b)
+	}
+	r.logError(ctx, err)
+	r.queue.AddAfter(key, writeInterval)
 }
 
 // popBatch removes and returns a lock's pending holds. If there are none, it forgets the lock.
@@ -215,6 +240,10 @@ func (r *Recorder) requeue(key types.NamespacedName, b *batch) {
 // errPreviousLock means that the history belongs to a deleted lock of the same name, and awaits garbage collection.
 var errPreviousLock = errors.New("the history of an earlier lock of this name is still there")
 
+func belongsToEarlierLock(h *v1alpha1.LockHistory, lock *v1alpha1.DistLock) bool {
+	return len(h.OwnerReferences) > 0 && h.OwnerReferences[0].UID != lock.UID
+}
+
 // store merges a batch into a lock's stored history.
 func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch) error {
 	ctx, cancel := context.WithTimeout(ctx, writeInterval) // a hung request must not block other histories
@@ -232,7 +261,7 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 		return err
 	}
 	owner := metav1.OwnerReference{APIVersion: v1alpha1.GroupVersion.String(), Kind: "DistLock", Name: key.Name, UID: lock.UID}
-	if len(h.OwnerReferences) > 0 && h.OwnerReferences[0].UID != owner.UID {
+	if belongsToEarlierLock(h, lock) {
 		return errPreviousLock
 	}
 	if isNew {

@@ -2,25 +2,36 @@ package history
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // maxSkipped limits the entries of LockHistory.Skipped, and the unwritten skipped runs of a lock.
 const maxSkipped = 32
 
-// ObserveSkip records that a CronJob's run was skipped because a lock was held. It does not block.
-func (r *Recorder) ObserveSkip(lock *v1alpha1.DistLock, cronJob string, created time.Time) {
-	if !r.leads() {
-		return
-	}
+// wasSkippedBy reports whether a run was skipped because of the lock that records it. A run without a cause found that lock
+// available, so it was either released a moment later, or another of the Job's locks was in the way.
+func wasSkippedBy(run v1alpha1.PastRuns, job *batchv1.Job) bool {
+	mayBeOtherLock := run.Reason == "" && request.IsMultiLock(request.LockOf(job))
+	return run.Outcome == v1alpha1.OutcomeSkipped && !mayBeOtherLock
+}
+
+// addSkip records that a CronJob's run was skipped because a lock was not available.
+func (r *Recorder) addSkip(lock *v1alpha1.DistLock, cronJob string, created time.Time) {
 	own := slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool { return diagnosis.CronJobOf(attribution.NameOf(h.Owner, h.Ref)) == cronJob })
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -74,6 +85,44 @@ func (b *batch) ranBetween(s v1alpha1.SkippedRuns, until time.Time) bool {
 	return slices.ContainsFunc(b.entries, func(t entry) bool {
 		return diagnosis.CronJobOf(t.Holder) == s.CronJob && t.HeldSince.After(s.Last.Time) && !t.HeldSince.After(until)
 	})
+}
+
+// locksOfSkippingCronJobs returns the locks that cached CronJobs request with v1alpha1.SkipIfHeld.
+func (r *Recorder) locksOfSkippingCronJobs(ctx context.Context) (sets.Set[types.NamespacedName], error) {
+	var cronJobs batchv1.CronJobList
+	if err := r.locks.List(ctx, &cronJobs, client.UnsafeDisableDeepCopy); err != nil {
+		return nil, fmt.Errorf("listing the cached CronJobs: %w", err)
+	}
+	locks := sets.New[types.NamespacedName]()
+	for i := range cronJobs.Items {
+		cron := &cronJobs.Items[i]
+		if request.FromJob(workload.RequestOfRuns(cron)).Skip {
+			locks.Insert(workload.LocksNamedBy(cron)...)
+		}
+	}
+	return locks, nil
+}
+
+// restoreSkips reports the skipped runs that an earlier leader has stored. Without it, their alert would end until the next
+// write of the history, which for a daily CronJob can take a day.
+func (r *Recorder) restoreSkips(ctx context.Context, key types.NamespacedName, limit *rate.Limiter) error {
+	lock := &v1alpha1.DistLock{}
+	if err := r.locks.Get(ctx, key, lock); err != nil {
+		return client.IgnoreNotFound(err)
+	}
+	if err := limit.Wait(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, writeInterval) // a hung request must not block other histories
+	defer cancel()
+	h := &v1alpha1.LockHistory{}
+	if err := r.api.Get(ctx, key, h); err != nil {
+		return client.IgnoreNotFound(err)
+	}
+	if !belongsToEarlierLock(h, lock) {
+		r.OnSkips(key, skipsAreProblemUntil(r.alertAfterSource(ctx, lock), h))
+	}
+	return nil
 }
 
 // alertAfterSource returns the lock whose alert threshold applies to l, or l if that lock is not cached.

@@ -26,17 +26,20 @@ import (
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
-// Collector implements the metrics in docs/reference/metrics.md without sending any request. It counts
-// grants and releases from the watch on locks, because clients write them too. It is safe for
-// concurrent use.
+// Collector implements the metrics in docs/reference/metrics.md without sending any request. It counts the changes
+// of holds from its watches, because clients and other replicas write them too. It is safe for concurrent use.
 type Collector struct {
 	// Hubs returns whether each hub in use is reachable. Set it before the first scrape.
 	Hubs func() map[string]bool
 	// Keys returns the number of per-key locks and their limit. Set it before the first scrape.
 	Keys func() (keys, limit int)
+	// StartupEnd returns why the pod of a startup claim no longer needs a lock, or "". Set it before Watch.
+	StartupEnd func(lock types.NamespacedName, c *v1alpha1.LockClaim) protocol.StartupEnd
+	// ServerTime estimates the API server's time without a request. Set it before Watch.
+	ServerTime func() (now time.Time, fresh bool)
 
 	clock clock.PassiveClock
-	leads func() bool // Only the leader exports lock metrics, so they can be summed over replicas.
+	leads func() bool // Only the leader exports what every replica observes, so that it can be summed over replicas.
 
 	// OnHolds is called when holds start or end. before is nil for a new lock. It must be set before Watch, and must
 	// not block.
@@ -48,8 +51,10 @@ type Collector struct {
 	mu           sync.Mutex
 	locks        map[types.NamespacedName]*lockStats
 	series       seriesIndex
-	namespaces   map[string]int                     // their locks
-	requests     map[types.UID]*requestStats        // the Jobs and claims, unless they are held back
+	namespaces   map[string]int              // their locks
+	requests     map[types.UID]*requestStats // the Jobs and claims, unless they are held back
+	claims       map[types.UID]observedClaim
+	stops        map[types.UID]*jobStops            // of all Jobs
 	problems     map[budget]map[problem]int         // the values of the series
 	guests       map[lockProblem][]string           // the namespaces of the last setForGuests
 	onlyGuests   map[types.NamespacedName]bool      // see SetOnlyGuests
@@ -70,6 +75,8 @@ func New(clk clock.PassiveClock, leads func() bool) *Collector {
 		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Namespace: "distlock", Name: name, Help: help, Buckets: buckets}, []string{"namespace"})
 	}
 	return &Collector{
+		StartupEnd:      func(types.NamespacedName, *v1alpha1.LockClaim) protocol.StartupEnd { return "" },
+		ServerTime:      func() (time.Time, bool) { return clk.Now(), true },
 		clock:           clk,
 		leads:           leads,
 		wait:            histogram("wait_seconds", "Time that Jobs and LockClaims waited for a grant."),
@@ -81,6 +88,8 @@ func New(clk clock.PassiveClock, leads func() bool) *Collector {
 		series:          seriesIndex{byLabel: map[types.NamespacedName]*series{}, namedKeys: map[types.NamespacedName]int{}},
 		namespaces:      map[string]int{},
 		requests:        map[types.UID]*requestStats{},
+		claims:          map[types.UID]observedClaim{},
+		stops:           map[types.UID]*jobStops{},
 		problems:        map[budget]map[problem]int{},
 		guests:          map[lockProblem][]string{},
 		onlyGuests:      map[types.NamespacedName]bool{},
@@ -127,16 +136,22 @@ func (m *Collector) OnLocks() toolscache.ResourceEventHandler {
 // OnRequests returns the handler for Job and LockClaim events, which Watch registers.
 func (m *Collector) OnRequests() toolscache.ResourceEventHandler {
 	return toolscache.ResourceEventHandlerDetailedFuncs{
-		AddFunc: func(obj any, atStart bool) { m.objectAdded(obj.(client.Object), atStart) },
+		AddFunc: func(obj any, atStart bool) {
+			added := obj.(client.Object)
+			m.objectAdded(added, atStart)
+			m.objectChanged(added, added)
+		},
 		UpdateFunc: func(old, obj any) {
 			before, now := old.(client.Object), obj.(client.Object)
 			switch {
 			case before.GetUID() != now.GetUID():
 				m.objectDeleted(before)
 				m.objectAdded(now, false)
+				before = now
 			case isPostponed(before) || isPostponed(now): // a new wait begins when the mark is gone
 				m.objectAdded(now, false)
 			}
+			m.objectChanged(before, now)
 		},
 		DeleteFunc: func(obj any) { onDelete(obj, m.objectDeleted) },
 	}
@@ -175,65 +190,26 @@ func (m *Collector) objectAdded(o client.Object, atStart bool) {
 	m.requests[o.GetUID()] = &requestStats{since: since, locks: severalLocksOf(o)}
 }
 
+// objectChanged records a version of a Job or claim. An object without an earlier version is passed twice.
+func (m *Collector) objectChanged(before, now client.Object) {
+	switch now := now.(type) {
+	case *batchv1.Job:
+		m.jobChanged(before.(*batchv1.Job), now)
+	case *v1alpha1.LockClaim:
+		m.claimChanged(now)
+	}
+}
+
 func (m *Collector) objectDeleted(o client.Object) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.requests, o.GetUID())
 	delete(m.countedJobs, o.GetUID())
-}
-
-// RecordRevocations records why the controller is about to revoke holds. Call it before the write: any
-// other revocation is attributed to an administrator.
-func (m *Collector) RecordRevocations(lock *v1alpha1.DistLock, revoked []v1alpha1.Hold, facts map[string]protocol.HoldFacts) {
-	if len(revoked) == 0 {
-		return
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	f := m.statsOf(lock)
-	for _, h := range revoked {
-		if previous := f.hold(h); previous != nil {
-			previous.cause = byJob
-			if protocol.ExceedsMaxHold(lock.Spec, facts[h.Owner]) {
-				previous.cause = byMaxHold
-			}
-			if facts[h.Owner].Yield != protocol.NoYield {
-				previous.cause = byYield
-			}
-		}
-	}
-}
-
-// RecordEndReason records why the controller is about to delete a startup claim, for OnHolds.
-func (m *Collector) RecordEndReason(locks []types.NamespacedName, owner string, why protocol.StartupEnd) {
-	m.updateHolds(locks, owner, func(h *holdStats) { h.why = why })
-}
-
-// Expiry is how a claim has run out of time.
-type Expiry int
-
-const (
-	// NotExpired means that it has not.
-	NotExpired Expiry = iota
-	// AsPlanned means that a reservation has reached its end time. The metrics count a release, so that no alert fires.
-	AsPlanned
-	// ByFault means that the claim was not renewed, or that its pod did not start in time.
-	ByFault
-)
-
-// SetExpiry records that a claim is being deleted because it has expired. Set it before the deletion, because the
-// watch can show the end of the hold first, and clear it if the claim survives.
-func (m *Collector) SetExpiry(locks []types.NamespacedName, owner string, expiry Expiry) {
-	m.updateHolds(locks, owner, func(h *holdStats) { h.expiry = expiry })
-}
-
-func (m *Collector) updateHolds(locks []types.NamespacedName, owner string, update func(*holdStats)) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, lock := range locks {
-		if f := m.locks[lock]; f != nil && f.holds[owner] != nil {
-			update(f.holds[owner])
-		}
+	switch o := o.(type) {
+	case *batchv1.Job:
+		m.forgetStops(o)
+	case *v1alpha1.LockClaim:
+		m.forgetClaim(o)
 	}
 }
 
@@ -278,14 +254,13 @@ func (m *Collector) RecordDecision(d Decision) {
 			m.countJobWithoutLock(w.Ref.UID)
 		}
 	}
-	for _, h := range e.Granted {
-		if h.Ref != nil && h.RevokeTime != nil && !d.CountsJob(h.Ref.UID) {
-			continue
-		}
-		if h.Ref != nil && h.RevokeTime != nil {
-			m.countJobWithoutLock(h.Ref.UID)
-		} else if h.Ref != nil {
+	for _, h := range d.Lock.Status.Holders { // another replica may have granted them
+		switch {
+		case h.Ref == nil:
+		case !protocol.WasGrantedAsRevoked(h):
 			delete(m.countedJobs, h.Ref.UID)
+		case d.CountsJob(h.Ref.UID):
+			m.countJobWithoutLock(h.Ref.UID)
 		}
 	}
 }
@@ -299,7 +274,7 @@ func (m *Collector) countJobWithoutLock(job types.UID) {
 	}
 }
 
-// CountGivenUp counts a Job that gave up waiting for a lock.
+// CountGivenUp counts a request that this replica has ended without a grant. A deleted run does not show that to the others.
 func (m *Collector) CountGivenUp(lock *v1alpha1.DistLock, reason string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -30,7 +30,7 @@ var (
 	grantsDesc       = newDesc("grants_total", "Holds granted.", "namespace", "lock")
 	releasesDesc     = newDesc("releases_total", "Holds that ended other than by lease expiry.", "namespace", "lock")
 	expiriesDesc     = newDesc("expiries_total", "Holds whose lease expired, or whose pod did not start in time.", "namespace", "lock")
-	givenUpDesc      = newDesc("given_up_total", "Requests that ended without a grant.", "namespace", "lock", "reason")
+	givenUpDesc      = newDesc("given_up_total", "Requests that this replica has ended without a grant.", "namespace", "lock", "reason")
 	revocationsDesc  = newDesc("revocations_total", "Revoked holds.", "namespace", "lock", "reason")
 )
 
@@ -47,7 +47,7 @@ func (m *Collector) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. Followers export no lock metrics.
+// Collect implements prometheus.Collector. Of the lock metrics, a follower exports only the requests that it has ended.
 func (m *Collector) Collect(ch chan<- prometheus.Metric) {
 	for _, c := range []prometheus.Collector{m.conflicts, m.jobsWithoutLock, m.rejections} {
 		c.Collect(ch)
@@ -65,6 +65,9 @@ func (m *Collector) Collect(ch chan<- prometheus.Metric) {
 		for hub, reachable := range m.Hubs() {
 			ch <- prometheus.MustNewConstMetric(hubDesc, prometheus.GaugeValue, map[bool]float64{true: 1}[reachable], hub)
 		}
+	}
+	for _, r := range rows {
+		r.collectGivenUp(ch)
 	}
 	if !m.leads() {
 		return
@@ -136,7 +139,7 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// collect sends the metrics of one lock.
+// collect sends the leader's metrics of one lock.
 func (r *row) collect(ch chan<- prometheus.Metric) {
 	send := func(d *prometheus.Desc, t prometheus.ValueType, v float64, reason ...string) {
 		ch <- prometheus.MustNewConstMetric(d, t, v, append([]string{r.lock.Namespace, r.lock.Name}, reason...)...)
@@ -164,11 +167,15 @@ func (r *row) collect(ch chan<- prometheus.Metric) {
 	send(grantsDesc, prometheus.CounterValue, float64(r.grants))
 	send(releasesDesc, prometheus.CounterValue, float64(r.releases))
 	send(expiriesDesc, prometheus.CounterValue, float64(r.expiries))
-	for _, reason := range request.GiveUpReasons {
-		send(givenUpDesc, prometheus.CounterValue, float64(r.givenUp[reason]), reason)
-	}
 	for by, n := range r.revocations {
 		send(revocationsDesc, prometheus.CounterValue, float64(n), revocationCause(by).String())
+	}
+}
+
+// collectGivenUp sends the numbers of a lock's requests that this replica has ended.
+func (r *row) collectGivenUp(ch chan<- prometheus.Metric) {
+	for _, reason := range request.GiveUpReasons {
+		ch <- prometheus.MustNewConstMetric(givenUpDesc, prometheus.CounterValue, float64(r.givenUp[reason]), r.lock.Namespace, r.lock.Name, reason)
 	}
 }
 

@@ -20,7 +20,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
@@ -111,7 +110,6 @@ type claimWriter struct {
 	cluster  *Cluster
 	server   *serverclock.Clock
 	replica  *ReplicaState
-	metrics  *metrics.Collector
 	reporter *report.Reporter
 }
 

@@ -24,8 +24,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
-	"github.com/distlock-dev/distlock/controllers/internal/metrics"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
@@ -41,12 +39,11 @@ const claimDeletionGrace = 10 * time.Second
 // expiredClaim is a claim to delete unless it is renewed first.
 type expiredClaim struct {
 	*v1alpha1.LockClaim
-	Expiry metrics.Expiry
-	Why    string
+	Why string
 }
 
 func unrenewedClaim(c *v1alpha1.LockClaim, period time.Duration) expiredClaim {
-	return expiredClaim{c, metrics.ByFault, fmt.Sprintf("was not renewed within %.0f seconds", period.Seconds())}
+	return expiredClaim{c, fmt.Sprintf("was not renewed within %.0f seconds", period.Seconds())}
 }
 
 // claimDeadlines is what the end times of a lock's claims imply.
@@ -227,13 +224,7 @@ func (w *claimWriter) deleteIfUnchanged(ctx context.Context, c *v1alpha1.LockCla
 
 // expire deletes an expired claim, and reports the expiry.
 func (w *claimWriter) expire(ctx context.Context, d *decision, c expiredClaim) error {
-	locks := objects.LocksOfClaim(c.LockClaim)
-	owner := protocol.ClaimOwner(c.UID)
-	w.metrics.SetExpiry(locks, owner, c.Expiry)
 	if err := w.deleteIfUnchanged(ctx, c.LockClaim, c.Why); err != nil {
-		if !notfound.IsObject(err) { // otherwise another replica may have been first
-			w.metrics.SetExpiry(locks, owner, metrics.NotExpired)
-		}
 		return err
 	}
 	w.warnStartingPod(c.LockClaim)

@@ -59,6 +59,23 @@ func (r *startupReader) findEnded(in *reader, claims map[types.UID]*v1alpha1.Loc
 	return ended
 }
 
+// StartupEnd returns why the pod of a startup claim no longer needs a lock, or "" if it does or is not watched. It explains a claim
+// that any replica has deleted, so it awaits neither a grace period nor a waiter to yield to.
+func (p *HolderPodWatcher) StartupEnd(lock types.NamespacedName, c *v1alpha1.LockClaim) protocol.StartupEnd {
+	pod := p.state(lock, watchIDOfStartup(c))
+	why, _ := protocol.EndOfStartup(c, pod.StartupPod)
+	mayYield, _ := pod.mayYield()
+	switch {
+	case why != "":
+		return why
+	case pod.Gone:
+		return protocol.PodDeleted
+	case mayYield:
+		return protocol.StartFailed
+	}
+	return ""
+}
+
 // startupPods returns the pods of the startup claims that hold the lock or are in the stored queue, and of a limited
 // number of interrupted ones. So the number of watches does not grow with the queue. Only the holders, the next
 // waiter and one interrupted claim are essential: each of the others becomes one of those eventually.
@@ -94,7 +111,6 @@ func (d *decision) startupPods() map[podWatchID]*watchedPod {
 
 // endStartup deletes a startup claim, and warns if its hold covered nothing but the init containers.
 func (w *claimWriter) endStartup(ctx context.Context, d *decision, c endedStartup) error {
-	w.metrics.RecordEndReason(objects.LocksOfClaim(c.LockClaim), protocol.ClaimOwner(c.UID), c.why)
 	if err := w.deleteIfUnchanged(ctx, c.LockClaim, "has ended"); err != nil || c.why != protocol.PodReady || c.unprobed == "" {
 		return err
 	}

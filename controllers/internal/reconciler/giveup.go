@@ -75,7 +75,6 @@ type requestWriter struct {
 	metrics *metrics.Collector
 	jobs    *jobWriter
 	claims  *claimWriter
-	onSkip  func(lock *v1alpha1.DistLock, cronJob string, created time.Time)
 	// onGiveUp may be nil.
 	onGiveUp func(lock *v1alpha1.DistLock, job types.UID, reason string, cause diagnosis.Cause)
 }
@@ -134,10 +133,6 @@ func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Re
 		return err
 	}
 	w.recordGiveUp(d, req, reason)
-	lockWasHeld := reason == v1alpha1.ReasonLockHeld && !req.Ineligible && !d.State.Missing
-	if lockWasHeld && job != nil && workload.IsUnstartedScheduledRun(job) {
-		w.onSkip(d.Stored, workload.CronJobName(job, d.Key.Namespace), job.CreationTimestamp.Time)
-	}
 	return nil
 }
 

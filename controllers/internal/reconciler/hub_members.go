@@ -14,7 +14,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/notfound"
@@ -83,7 +82,7 @@ func (r *renewalReader) findUnusedGrants(ctx context.Context, in *reader, lock l
 			continue
 		}
 		if lost := checkMember(ctx, in, r.tracker, lock.Lock.Spec, c); lost {
-			unused = append(unused, expiredClaim{c, metrics.ByFault, "was granted but never used, and " + protocol.MemberLost})
+			unused = append(unused, expiredClaim{c, "was granted but never used, and " + protocol.MemberLost})
 		}
 	}
 	return unused

@@ -48,8 +48,6 @@ type Options struct {
 	Hubs    *hub.Hubs
 	// Sleep blocks for at least d before a conflicting write is retried.
 	Sleep func(d time.Duration)
-	// OnSkip is called when a CronJob's run was skipped because its lock was held. It must not block.
-	OnSkip func(lock *v1alpha1.DistLock, cronJob string, created time.Time)
 	// OnGiveUp is called before a waiting Job is ended with a reason. cause is why it does not have the lock. It must not
 	// block.
 	OnGiveUp func(lock *v1alpha1.DistLock, job types.UID, reason string, cause diagnosis.Cause)
@@ -98,8 +96,8 @@ func New(o Options) *Reconciler {
 	patcher := &JobPatcher{Cluster: c, Metrics: o.Metrics, Replica: replica}
 	multiLocks := &multiLockReader{index: replica.Index, pods: replica.Pods}
 	jobs := &jobWriter{cluster: c, server: o.Server, index: replica.Index, tracker: replica.Tracker, patcher: patcher, reporter: reporter}
-	claims := &claimWriter{cluster: c, server: o.Server, replica: replica, metrics: o.Metrics, reporter: reporter}
-	requests := &requestWriter{cache: c.Client, live: c.Live, index: replica.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip, onGiveUp: o.OnGiveUp}
+	claims := &claimWriter{cluster: c, server: o.Server, replica: replica, reporter: reporter}
+	requests := &requestWriter{cache: c.Client, live: c.Live, index: replica.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onGiveUp: o.OnGiveUp}
 	return &Reconciler{
 		cluster: c, replica: replica, metrics: o.Metrics, server: o.Server, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
 		hubWorkers: newHubWorkers(), writeDelays: newWriteDelays(c, replica.Tracker),
@@ -219,7 +217,6 @@ func (r *Reconciler) advance(ctx context.Context, key types.NamespacedName, sour
 	if s.State.BehindParent != wasBehindParent || inheritedToken { // the first decision did not know that
 		next, effects = r.decide(s)
 	}
-	r.metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)
 
 	return r.store(ctx, s, next, effects)
 }

@@ -132,7 +132,7 @@ func TestAlerts_SkippedRunsOnKey(t *testing.T) {
 		s.local.start(request{kind: claim, locks: "a.1", duration: time.Hour})
 		skipRuns := func() {
 			for range 3 {
-				s.block(request{locks: "a.1", scheduled: true, skip: true})
+				s.block(request{locks: "a.1", scheduled: true, skip: true, scheduledTime: time.Now().Unix()})
 				s.blocked.deleted = true // by the controller
 				s.runFor(time.Minute)
 			}

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/event"
@@ -30,6 +32,7 @@ import (
 type sharedStore struct {
 	mu      sync.Mutex
 	objects store
+	reads   int
 	writes  int
 	// loseEvery is the number of writes after which a response is lost, or zero.
 	loseEvery int
@@ -50,6 +53,13 @@ func (s *sharedStore) put(o client.Object) error {
 	return nil
 }
 
+// requests returns how many reads and writes the store has served.
+func (s *sharedStore) requests() (reads, writes int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.reads, s.writes
+}
+
 // sharedClient is one process's client for a sharedStore.
 type sharedClient struct {
 	client.Client // nil: a Recorder calls only the methods below
@@ -60,11 +70,22 @@ type sharedClient struct {
 func (c *sharedClient) Get(_ context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.reads++
 	stored, err := c.objects.get(key, into)
 	if err == nil {
 		copyInto(into, stored)
 	}
 	return err
+}
+
+func (c *sharedClient) List(_ context.Context, list client.ObjectList, _ ...client.ListOption) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var items []runtime.Object
+	for _, stored := range c.objects[kindOf(list)] {
+		items = append(items, clone(stored))
+	}
+	return meta.SetList(list, items)
 }
 
 func (c *sharedClient) Create(ctx context.Context, o client.Object, _ ...client.CreateOption) error {
@@ -80,13 +101,21 @@ func (c *sharedClient) Update(_ context.Context, o client.Object, _ ...client.Up
 
 // recordHistory runs the real Recorder in the leader. The result must be called when that replica crashes.
 func (c *cluster) recordHistory(histories *sharedStore) (crash func()) {
-	leader := c.liveReplicas()[0]
+	return c.recordHistoryIn(c.liveReplicas()[0], histories)
+}
+
+// recordHistoryIn is recordHistory for any replica, which records as if it were the leader.
+func (c *cluster) recordHistoryIn(leader *replica, histories *sharedStore) (crash func()) {
 	api, locks := &sharedClient{sharedStore: histories}, &sharedClient{sharedStore: &sharedStore{objects: store{}}}
+	for _, o := range slices.Concat(c.list("DistLock"), c.list("CronJob")) { // a Recorder starts after the caches have synced
+		cached := clone(o)
+		objects.Strip(cached)
+		_ = locks.put(cached) // it loses no response
+	}
 	recorder := history.New(api, locks, clock.RealClock{}, func() bool { return true })
 	recorder.OnSkips = leader.options.Metrics.SetRunsSkipped
 	leader.options.Metrics.OnHolds = recorder.Observe
 	leader.options.OnGiveUp = recorder.ExpectGiveUp
-	leader.options.OnSkip = recorder.ObserveSkip
 	leader.reconciler = reconciler.New(leader.options)
 	ctx, cancel := context.WithCancel(c.world.ctx)
 	go func() { _ = recorder.Start(ctx) }() // it returns no error

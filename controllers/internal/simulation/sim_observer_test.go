@@ -23,6 +23,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/plugintest"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // eventTTL is how long Kubernetes keeps an event by default.
@@ -34,7 +35,6 @@ type observer struct {
 	client.Client // nil: they call only the methods below
 	cluster       *cluster
 	events        []corev1.Event
-	lastCause     diagnosis.Cause // of the last Job that gave up
 }
 
 // observe records the events and skipped runs of the cluster's current replicas.
@@ -48,8 +48,7 @@ func (c *cluster) observe() *observer {
 func (o *observer) attach() {
 	o.cluster.reconfigure(func(options *reconciler.Options) {
 		options.Cluster.Events = o
-		options.OnSkip = o.recordSkip
-		options.OnGiveUp = func(_ *v1alpha1.DistLock, _ types.UID, _ string, cause diagnosis.Cause) { o.lastCause = cause }
+		options.OnGiveUp = o.recordSkip
 	})
 }
 
@@ -70,7 +69,16 @@ func (o *observer) Eventf(regarding, _ runtime.Object, eventType, reason, _, not
 }
 
 // recordSkip models the history of a lock with one CronJob.
-func (o *observer) recordSkip(l *v1alpha1.DistLock, cronJob string, created time.Time) {
+func (o *observer) recordSkip(l *v1alpha1.DistLock, uid types.UID, reason string, cause diagnosis.Cause) {
+	jobs := o.cluster.list("Job")
+	i := slices.IndexFunc(jobs, func(j client.Object) bool { return j.GetUID() == uid })
+	if i < 0 || reason != v1alpha1.ReasonLockHeld {
+		return
+	}
+	cronJob, created := workload.CronJobName(jobs[i].(*batchv1.Job), l.Namespace), jobs[i].GetCreationTimestamp().Time
+	if cronJob == "" {
+		return
+	}
 	h := &v1alpha1.LockHistory{ObjectMeta: metav1.ObjectMeta{Namespace: l.Namespace, Name: l.Name, OwnerReferences: []metav1.OwnerReference{{UID: l.UID}}}}
 	skipped := v1alpha1.SkippedRuns{CronJob: cronJob, First: metav1.NewTime(created)}
 	if before := latest(o.cluster, h); before != nil {
@@ -79,7 +87,7 @@ func (o *observer) recordSkip(l *v1alpha1.DistLock, cronJob string, created time
 	skipped.Runs++
 	skipped.Last = metav1.NewTime(created)
 	h.Skipped = []v1alpha1.SkippedRuns{skipped}
-	h.Runs = []v1alpha1.PastRuns{{CronJob: cronJob, Outcome: v1alpha1.OutcomeSkipped, Reason: string(o.lastCause), Runs: 1, First: skipped.Last, Last: skipped.Last}}
+	h.Runs = []v1alpha1.PastRuns{{CronJob: cronJob, Outcome: v1alpha1.OutcomeSkipped, Reason: string(cause), Runs: 1, First: skipped.Last, Last: skipped.Last}}
 	o.cluster.apply(change{object: h})
 }
 

@@ -23,9 +23,12 @@ import (
 type scrape map[string]float64
 
 // scrape returns the leader's metrics. Timestamps count from the start of the simulation, as promtool's clock does.
-func (c *cluster) scrape() scrape {
+func (c *cluster) scrape() scrape { return c.scrapeOf(c.liveReplicas()[0]) }
+
+// scrapeOf is scrape for any replica.
+func (c *cluster) scrapeOf(r *replica) scrape {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(c.liveReplicas()[0].options.Metrics)
+	registry.MustRegister(r.options.Metrics)
 	values := scrape{`up{job="distlock-controller-manager-metrics"}`: 1}
 	for _, family := range must(registry.Gather()) {
 		for _, m := range family.GetMetric() {

@@ -59,14 +59,16 @@ func (c *cluster) startReplica() *replica {
 		Client: &connection{cluster: c, process: r.process, informers: r.informers}, Live: live,
 		Clock: offsetClock(w.clockOffset), Events: &clientevents.FakeRecorder{Events: w.events}, Elected: r.elected, Limits: w.limits,
 	}
+	reports := func() bool { return w.allReport || clients.Leads() }
 	r.options = reconciler.Options{
-		Cluster: clients, Replica: reconciler.NewReplicaState(clients), Metrics: metrics.New(clients.Clock, clients.Leads), Scope: &scope.Scope{},
+		Cluster: clients, Replica: reconciler.NewReplicaState(clients), Metrics: metrics.New(clients.Clock, reports), Scope: &scope.Scope{},
 		Pods: reconciler.NewHolderPodWatcher(w.ctx, nil, clients.Clock), Hubs: reconciler.NewHubs(w.ctx, clients, ""), Sleep: w.sleep,
 		Server: must(serverclock.New(clients.Clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: live})),
-		OnSkip: func(*v1alpha1.DistLock, string, time.Time) {},
 		Wake:   func(key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) },
 	}
 	r.options.Metrics.Hubs = func() map[string]bool { return r.options.Hubs.Reachable(w.ctx, clients.Client) }
+	r.options.Metrics.StartupEnd = r.options.Pods.StartupEnd
+	r.options.Metrics.ServerTime = r.options.Server.Now
 	r.options.Replica.Keys.Retention = w.keyRetention
 	r.options.Pods.Start = r.watchPod(c)
 	r.reconciler, r.watches = reconciler.New(r.options), &reconciler.Watches{Cluster: clients, Replica: r.options.Replica, Scope: r.options.Scope}
@@ -162,7 +164,9 @@ func (r *replica) Add(lock reconcile.Request) { r.AddAfter(lock, 0) }
 // AddAfter keeps only the earliest deadline of a lock, like controller-runtime's priority queue.
 func (r *replica) AddAfter(lock reconcile.Request, d time.Duration) {
 	w, key := r.world, lock.NamespacedName
-	if !r.options.Cluster.Leads() {
+	if r.options.Cluster.Leads() {
+		d += w.leaderDelay
+	} else {
 		d += w.followerDelay
 	}
 	at := w.now + d

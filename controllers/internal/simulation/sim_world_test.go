@@ -59,7 +59,9 @@ type world struct {
 	slowWrites          bool
 	gateOutageRate      float64 // of the webhook calls for a pod's status
 	followerDelay       time.Duration
-	events              chan string // receives the recorded events, unless it is nil
+	leaderDelay         time.Duration // of its reconciles, so that the follower acts; its watches stay current
+	allReport           bool          // followers count and export as if they were the leader
+	events              chan string   // receives the recorded events, unless it is nil
 	// extraDelay, if set, delays chosen requests on their way to the server. written is nil for a read.
 	extraDelay func(c *connection, written client.Object) time.Duration
 	unlistable string     // a kind whose lists fail

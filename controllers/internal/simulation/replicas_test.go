@@ -1,0 +1,317 @@
+package simulation
+
+// What users are told must not depend on which replica has acted. These tests let the follower act.
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/workload"
+)
+
+// reportsToReach are patterns for what the schedules of TestRandomSchedules_ReportsIgnoreWhoActs must produce.
+var reportsToReach = []string{
+	`^distlock_revocations_total.*"admin"`, `^distlock_revocations_total.*"job"`, `^distlock_revocations_total.*"maxHold"`,
+	`^distlock_revocations_total.*"notStarted"`, `^distlock_expiries_total`,
+	`^turn .*/unrenewed .* Expired`, `^turn .*/reservation .* Expired`, `^turn .*/slow-start .* Expired`, `^turn .* PodReady$`,
+	`^run .* Skipped`, `^run .* TimedOut`, `^run .* Superseded`, `^skipped `, `^given up at replica 0`, `^given up at replica 1`,
+}
+
+// Both replicas record as if they were the leader. Their counters and histories are equal, whichever of them has acted, and
+// their sum of requests that gave up is right.
+func TestRandomSchedules_ReportsIgnoreWhoActs(t *testing.T) {
+	t.Parallel()
+	reached := sets.New[string]()
+	forSeeds(t, func(w *world) {
+		g := newGenerator(w)
+		g.enabled = g.enabled.Clone().Delete(faultFeatures...)
+		w.allReport = true
+		w.strictOrder = false
+		histories := []*sharedStore{{objects: store{}}, {objects: store{}}}
+		g.run(func() {
+			w.leaderDelay = pick(w, 0, 300*time.Millisecond, time.Second)
+			for i, r := range w.local.liveReplicas() {
+				w.local.recordHistoryIn(r, histories[i])
+			}
+			g.addEndingsByController()
+		})
+		w.runFor(2 * time.Minute)
+
+		leader := w.local.reportsOf(w.local.replicas[0], histories[0])
+		follower := w.local.reportsOf(w.local.replicas[1], histories[1])
+		if differences := leader.differencesFrom(follower); len(differences) > 0 {
+			w.failf("the reports of the leader and the follower differ: %q", differences)
+		}
+		reached.Insert(leader.lines()...)
+
+		givenUp := 0
+		for i, r := range w.local.replicas {
+			n := w.local.scrapeOf(r).sum("distlock_given_up_total")
+			givenUp += n
+			if n > 0 {
+				reached.Insert(fmt.Sprint("given up at replica ", i))
+			}
+		}
+		if want := w.local.countGivenUp(); givenUp != want {
+			w.failf("the replicas count %d requests that gave up, want %d", givenUp, want)
+		}
+	})
+	for _, pattern := range reportsToReach {
+		if !slices.ContainsFunc(reached.UnsortedList(), regexp.MustCompile(pattern).MatchString) && !t.Failed() {
+			t.Errorf("no schedule has reported %s", pattern)
+		}
+	}
+}
+
+// addEndingsByController schedules scheduled runs that may give up, and claims that only the controller ends.
+func (g *generator) addEndingsByController() {
+	w, c := g.world, g.local
+	for i, run := range []request{{skip: true}, {timeout: 5}, {group: "tick", scheduled: true}} {
+		run.kind = job
+		run.locks = pick(w, g.keyOfA(), g.keyOfA(), "b", "b,c")
+		if run.group != "" {
+			run.locks = "b"
+		}
+		run.cronJob = c.createCronJob(fmt.Sprint("cron", i), run.locks)
+		for n := range 3 {
+			w.after(time.Duration(n)*10*time.Second+w.randomDuration(5*time.Second), nil, func() {
+				run.scheduledTime = time.Now().Unix()
+				c.submit(run)
+			})
+		}
+	}
+	abandon := pick(w, c.createUnrenewedClaim, c.createReservation, c.createSlowStart)
+	w.after(w.randomDuration(30*time.Second), nil, func() { abandon("b") })
+	w.after(w.randomDuration(30*time.Second), nil, func() { c.submit(request{kind: job, locks: "c", obstacle: badImage, timeout: 60}) })
+	w.after(w.randomDuration(30*time.Second), nil, func() { c.submit(request{kind: claim, locks: "c", podName: "server"}) })
+}
+
+func abandonedClaim(name, lock string) *v1alpha1.LockClaim {
+	return &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: lockNamespace, Name: name}, Spec: v1alpha1.LockClaimSpec{LockName: lock}}
+}
+
+// createUnrenewedClaim creates the claim of a script that is killed before its first renewal.
+func (c *cluster) createUnrenewedClaim(lock string) {
+	unrenewed := abandonedClaim("unrenewed", lock)
+	unrenewed.Spec.RenewSeconds = new(int32(10))
+	must(c.create("user", unrenewed))
+}
+
+// createReservation creates a claim that lasts until its end time.
+func (c *cluster) createReservation(lock string) {
+	reservation := abandonedClaim("reservation", lock)
+	reservation.Spec.HoldSeconds = new(int32(5))
+	must(c.create("user", reservation))
+}
+
+// createSlowStart creates the startup claim of a pod that does not become Ready before its end time.
+func (c *cluster) createSlowStart(lock string) {
+	stored := must(c.create("user", &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: lockNamespace, Name: "slow-start"}}))
+	startup := abandonedClaim("slow-start", lock)
+	startup.Annotations = map[string]string{
+		v1alpha1.HoldForAnnotation:    lockclaim.HoldForValue(5 * time.Second),
+		v1alpha1.UntilReadyAnnotation: lockclaim.Startup{Pod: stored.GetName(), UID: stored.GetUID(), Run: "run00001"}.String(),
+	}
+	must(c.create("user", startup))
+}
+
+// sum adds up the series whose names begin with a prefix.
+func (s scrape) sum(prefix string) (total int) {
+	for series, value := range s {
+		if strings.HasPrefix(series, prefix) {
+			total += int(value)
+		}
+	}
+	return total
+}
+
+// countGivenUp returns how many Jobs and claims the controller has ended without a grant, according to their stored versions.
+func (c *cluster) countGivenUp() int {
+	ended := sets.New[string]()
+	for _, version := range c.history {
+		switch o := version.Object.(type) {
+		case *v1alpha1.LockClaim:
+			if protocol.EndingOf(lockclaim.Reason(o)).IsWithoutGrant() {
+				ended.Insert(string(o.UID))
+			}
+		case *batchv1.Job:
+			decision := workload.Decision(o)
+			failed := decision != nil && workload.GiveUpOutcomes[decision.Reason] != ""
+			byUser := slices.ContainsFunc(c.world.requests, func(r *request) bool { return r.deleted && r.object.GetUID() == o.UID })
+			if failed || version.Deleted && !byUser {
+				ended.Insert(string(o.UID))
+			}
+		}
+	}
+	return ended.Len()
+}
+
+// reports are a replica's counters and history entries, without their times. They omit what docs/reference/metrics.md lists
+// as dependent on timing: the cause of a run's end, and so which lock has skipped a multi-lock run.
+type reports struct {
+	counts map[string]int
+	// details are what a replica may lack: the reason for the end of a startup claim, and the holds of a key without waiters.
+	details map[string]string
+}
+
+func (c *cluster) reportsOf(r *replica, histories *sharedStore) reports {
+	all := reports{counts: map[string]int{}, details: map[string]string{}}
+	for series, value := range c.scrapeOf(r) {
+		isCounter := strings.Contains(series, "_total{lock") || strings.HasPrefix(series, "distlock_intruders_total")
+		if value > 0 && isCounter && !strings.HasPrefix(series, "distlock_given_up_total") {
+			all.counts[series] = int(value)
+		}
+	}
+	histories.mu.Lock()
+	defer histories.mu.Unlock()
+	for _, o := range histories.objects["LockHistory"] {
+		all.addHistory(c, o.(*v1alpha1.LockHistory))
+	}
+	return all
+}
+
+func (r reports) addHistory(c *cluster, h *v1alpha1.LockHistory) {
+	for _, turn := range h.Turns {
+		hold := fmt.Sprint("turn ", h.Name, " ", turn.Holder, " ", turn.FencingToken)
+		end := fmt.Sprint(turn.State, " ", turn.Outcome)
+		if isKey := strings.Contains(h.Name, "."); isKey {
+			r.details[hold] = end
+		} else {
+			r.counts[hold+" "+end]++
+		}
+		if turn.EndReason != "" {
+			r.details[hold+" reason"] = turn.EndReason
+		}
+	}
+	for _, run := range h.Runs {
+		r.counts[fmt.Sprint("run ", h.Name, " ", run.CronJob, " ", run.Outcome)] += int(run.Runs)
+	}
+	for _, s := range h.Skipped {
+		cron := c.store["CronJob"][lockKey(s.CronJob)]
+		if cron != nil && !protocol.IsMultiLock(workload.LockNamedBy(cron)) {
+			r.counts[fmt.Sprint("skipped ", h.Name, " ", s.CronJob)] += int(s.Runs)
+		}
+	}
+}
+
+// lines returns everything that is reported.
+func (r reports) lines() (all []string) {
+	for subject, detail := range r.details {
+		all = append(all, subject+" "+detail)
+	}
+	return slices.AppendSeq(all, maps.Keys(r.counts))
+}
+
+// differencesFrom describes how two replicas' reports differ.
+func (r reports) differencesFrom(other reports) (differences []string) {
+	for _, subject := range sets.List(sets.KeySet(r.counts).Union(sets.KeySet(other.counts))) {
+		if r.counts[subject] != other.counts[subject] {
+			differences = append(differences, fmt.Sprintf("%s: %d and %d", subject, r.counts[subject], other.counts[subject]))
+		}
+	}
+	for subject, detail := range r.details {
+		if others, known := other.details[subject]; known && others != detail {
+			differences = append(differences, fmt.Sprintf("%s: %s and %s", subject, detail, others))
+		}
+	}
+	return differences
+}
+
+// withActingFollower creates the lock a, and records its history in a leader that always reconciles after the follower.
+func (w *world) withActingFollower(s spec) *sharedStore {
+	w.withLocks(s, "a")
+	histories := &sharedStore{objects: store{}}
+	w.local.recordHistory(histories)
+	w.leaderDelay = 2 * time.Second
+	w.runFor(5 * time.Second)
+	return histories
+}
+
+// The leader's history and counters say why the follower has deleted a claim.
+func TestFollower_EndsClaim(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		create   func(c *cluster, lock string)
+		want     string
+		expiries int
+	}{
+		"not renewed":        {create: (*cluster).createUnrenewedClaim, want: "Expired ", expiries: 1},
+		"end of its time":    {create: (*cluster).createReservation, want: "Expired "},
+		"pod is never Ready": {create: (*cluster).createSlowStart, want: "Expired ", expiries: 1},
+		"pod is Ready": {want: "Released PodReady", create: func(c *cluster, lock string) {
+			c.submit(request{kind: claim, locks: lock, podName: "server", duration: 10 * time.Second})
+		}},
+		"renewed until its release": {want: "Released ", create: func(c *cluster, lock string) {
+			c.submit(request{kind: claim, locks: lock, renewSeconds: 10, duration: time.Minute})
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				histories := w.withActingFollower(spec{})
+				c.create(w.local, "a")
+				w.runFor(3 * time.Minute)
+				turn := w.storedHistory(histories).Turns[0]
+				got := turn.State + " " + turn.EndReason
+				expiries := w.local.scrape().sum("distlock_expiries_total")
+				if got != c.want || expiries != c.expiries {
+					w.failf("the history has %q with %d expiries, want %q with %d", got, expiries, c.want, c.expiries)
+				}
+			})
+		})
+	}
+}
+
+// The leader counts a revocation once and with its cause, although the follower has stopped the Job.
+func TestFollower_RevokesHold(t *testing.T) {
+	t.Parallel()
+	running := request{kind: job, locks: "a", duration: 30 * time.Second}
+	for name, c := range map[string]struct {
+		spec    spec
+		arrange func(w *world)
+		reason  string
+	}{
+		"yield": {spec: withStartTimeout(10), reason: "notStarted", arrange: func(w *world) {
+			broken := w.local.submit(request{kind: job, locks: "a", obstacle: rejectedPod})
+			w.runFor(2 * time.Second)
+			w.local.complete(request{kind: job, locks: "a"})
+			broken.removeObstacle()
+		}},
+		"time limit": {spec: spec{MaxHoldSeconds: new(int32(10))}, reason: "maxHold", arrange: func(w *world) { w.local.start(running) }},
+		"held back": {reason: "job", arrange: func(w *world) {
+			postponed := w.local.start(running)
+			postponed.holdBack()
+			w.runFor(time.Minute)
+			postponed.resume()
+		}},
+		"administrator": {reason: "admin", arrange: func(w *world) {
+			w.local.start(running)
+			w.local.revoke("a")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				w.withActingFollower(c.spec)
+				c.arrange(w)
+				w.runFor(2 * time.Minute)
+				counters := w.local.scrape()
+				series := fmt.Sprintf(`distlock_revocations_total{lock="a",namespace="app",reason=%q}`, c.reason)
+				if total := counters.sum("distlock_revocations_total"); counters[series] != 1 || total != 1 {
+					w.failf("%v of %d revocations have the reason %s, want 1 of 1", counters[series], total, c.reason)
+				}
+			})
+		})
+	}
+}
