@@ -118,14 +118,16 @@ func TestClaim_HoldForSurvivesRestart(t *testing.T) {
 	untilClaim(t, next, v1alpha1.ReasonGranted)
 }
 
-// A claim that is not renewed counts as an expiry in the metrics and the history. One that is deleted is a release.
+// A claim that a follower deletes because it is not renewed counts as an expiry in the metrics and the history. One that its
+// creator deletes is a release.
 func TestClaim_NotRenewedCountsAsExpiry(t *testing.T) {
 	t.Parallel()
 	ns, clk := namespace(t), &steppedClock{}
-	i := startController(t, ns, func(s *settings) { s.clock = clk })
-	await(t, i.mgr.Elected(), "the election")
+	i := startReplicas(t, ns, func(s *settings) { s.clock = clk })
+	i.rejectEndings()
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	untilClaim(t, claimWith(t, ns, "first", v1alpha1.LockClaimSpec{RenewSeconds: new(int32(60))}), v1alpha1.ReasonGranted)
+	i.awaitMetric(t, "distlock_wait_seconds", 1) // the leader has observed the claim
 	next := untilClaim(t, claimWith(t, ns, "next", v1alpha1.LockClaimSpec{RenewSeconds: new(int32(3600))}), v1alpha1.ReasonWaiting)
 	clk.step(2 * time.Minute)
 	annotate(t, next, "example.com/wake", "1")
@@ -141,7 +143,8 @@ func TestClaim_NotRenewedCountsAsExpiry(t *testing.T) {
 func TestClaim_EndedReservationRaisesNoAlert(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
-	i := startLeader(t, ns)
+	i := startReplicas(t, ns)
+	i.rejectEndings()
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	annotate(t, claimWith(t, ns, "maintenance", v1alpha1.LockClaimSpec{}), v1alpha1.HoldForAnnotation, "1s")
 	i.awaitMetric(t, "distlock_releases_total", 1, `lock="ledger"`)
@@ -156,7 +159,8 @@ func TestClaim_EndedReservationRaisesNoAlert(t *testing.T) {
 func TestClaim_StartupOverrunCountsAsExpiry(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
-	i := startLeader(t, ns)
+	i := startReplicas(t, ns)
+	i.rejectEndings()
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	pod := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "shop"},

@@ -259,7 +259,7 @@ func TestHistory_BusyLockIsRateLimited_Weekly(t *testing.T) {
 func TestHistory_SkippedRunsMetric(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
-	i := startLeader(t, ns)
+	i := startReplicas(t, ns)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	earlier := &v1alpha1.LockHistory{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, RecordedSince: l.CreationTimestamp, RecordedUntil: l.CreationTimestamp,

@@ -28,6 +28,7 @@ type instance struct {
 	mgr        ctrl.Manager
 	reconciler *controllers.Reconciler
 	metrics    prometheus.Collector
+	follower   *instance       // whose metrics are scraped too; see startReplicas
 	ctx        context.Context // ends when the process is killed
 	stop       context.CancelFunc
 	ended      chan struct{} // the manager has, and another replica may lead
@@ -52,6 +53,24 @@ func startController(t *testing.T, ns string, change ...func(*settings)) *instan
 	i.start(t)
 	awaitResponse(t, ns)
 	return i
+}
+
+// startReplicas starts two replicas, as DistLock is installed, and returns the leader.
+func startReplicas(t *testing.T, ns string, change ...func(*settings)) *instance {
+	t.Helper()
+	follower, _ := newStandby(t, ns, change...)
+	follower.start(t)
+	awaitResponse(t, ns)
+	leader := newController(t, ns, change...)
+	leader.follower = follower
+	leader.start(t)
+	await(t, leader.mgr.Elected(), "the election")
+	// The follower would respond to a claim first. The leader has begun to observe once it shows a new lock.
+	first := lockIn(t, ns, "observed", v1alpha1.DistLockSpec{})
+	leader.awaitMetric(t, "distlock_holds", 0, `lock="observed"`)
+	fixture.Must(t, admin.Delete(t.Context(), first))
+	leader.untilNoSeries(t, `lock="observed"`)
+	return leader
 }
 
 // newController returns an instance without starting it.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -23,7 +24,7 @@ import (
 func TestMetrics_CountsClientGrantsAndReleases(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)
-	c := startController(t, ns)
+	c := startReplicas(t, ns)
 	const lock = `lock="nightly"`
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	c.awaitMetric(t, "distlock_holds", 0, lock) // the watch has begun
@@ -53,7 +54,7 @@ func TestMetrics_CountsClientGrantsAndReleases(t *testing.T) {
 func TestMetrics_RevocationsByCause(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
-	c := startController(t, ns)
+	c := startReplicas(t, ns)
 	lockIn(t, ns, "short", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(1))})
 	untilClaim(t, claimOn(t, ns, "late", "short", nil), v1alpha1.ReasonRevoked)
 	c.awaitMetric(t, "distlock_revocations_total", 1, `lock="short"`, `reason="maxHold"`)
@@ -72,7 +73,7 @@ func TestMetrics_RevocationsByCause(t *testing.T) {
 func TestMetrics_WaitInClient(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
-	c := startController(t, ns)
+	c := startReplicas(t, ns)
 	const lock = `lock="nightly"`
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
@@ -132,7 +133,7 @@ func TestMetrics_WaitersAndWaitTime(t *testing.T) {
 func TestMetrics_DeletedLock(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
-	c := startController(t, ns)
+	c := startReplicas(t, ns)
 	l := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	other := lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
 	claim := untilClaim(t, claimOn(t, ns, "claim", "nightly", nil), v1alpha1.ReasonGranted)
@@ -184,8 +185,58 @@ func TestMetrics_CountsRunningJobWhoseLockIsMissing(t *testing.T) {
 	c.awaitMetric(t, "distlock_intruders_total", 1)
 }
 
-// scrapeMetrics returns the scraped values by name and labels. A histogram has one entry for its count and one for its
-// sum.
+// rejectEndings keeps a replica from ending any request or hold. Its watches stay current, and it can write histories.
+func (i *instance) rejectEndings() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.intercept = func(req *http.Request) *http.Response {
+		if req.Method == http.MethodGet || strings.Contains(req.URL.Path, "/lockhistories") {
+			return nil
+		}
+		return internalError(req)
+	}
+}
+
+// The skipped runs that a follower has deleted count in the sum of the replicas, and in the leader's history.
+func TestMetrics_FollowerSkipsRuns(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := startReplicas(t, ns)
+	c.rejectEndings()
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	untilClaim(t, claimOn(t, ns, "forgotten", "ledger", nil), v1alpha1.ReasonGranted)
+	cronJobs := []string{"backup", "export", "report"}
+	for _, name := range cronJobs {
+		jobOn(t, ns, name+"-1", "ledger", fromCronJob(t, ns, name), withRequest(v1alpha1.IfHeldAnnotation, "Skip"),
+			withRequest(batchv1.CronJobScheduledTimestampAnnotation, time.Now().UTC().Format(time.RFC3339)))
+	}
+	c.awaitMetric(t, "distlock_given_up_total", float64(len(cronJobs)), `lock="ledger"`, `reason="LockHeld"`)
+	fixture.Until(t, "the leader has seen the deletions", func() bool {
+		var cached batchv1.JobList
+		return c.mgr.GetCache().List(t.Context(), &cached) == nil && len(cached.Items) == 0
+	})
+	c.stopAfter(t, ns, "ledger", 0)
+	if skipped := historyOf(t, ns, "ledger").Skipped; len(skipped) != len(cronJobs) {
+		t.Errorf("the history has the skipped runs %+v", skipped)
+	}
+}
+
+// A yield that a follower has carried out counts as one, and not as an administrator's revocation.
+func TestMetrics_FollowerRevokesUnstartedJob(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := startReplicas(t, ns)
+	c.rejectEndings()
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{StartTimeoutSeconds: new(int32(1))})
+	jobOn(t, ns, "unscheduled", "ledger")
+	untilStarted(t, ns, "unscheduled")
+	claimOn(t, ns, "next", "ledger", nil)
+	c.awaitMetric(t, "distlock_revocations_total", 1, `lock="ledger"`, `reason="notStarted"`)
+	c.awaitMetric(t, "distlock_revocations_total", 0, `lock="ledger"`, `reason="admin"`)
+}
+
+// scrapeMetrics returns the scraped values by name and labels, summed over the leader and its follower. A histogram has one
+// entry for its count and one for its sum.
 func (i *instance) scrapeMetrics(t *testing.T) map[string]float64 {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
@@ -193,6 +244,9 @@ func (i *instance) scrapeMetrics(t *testing.T) map[string]float64 {
 	families, err := registry.Gather()
 	fixture.Must(t, err)
 	shown := map[string]float64{}
+	if i.follower != nil {
+		shown = i.follower.scrapeMetrics(t)
+	}
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
 			var labels []string
@@ -201,9 +255,9 @@ func (i *instance) scrapeMetrics(t *testing.T) map[string]float64 {
 			}
 			series := "{" + strings.Join(labels, ",") + "}"
 			if h := m.GetHistogram(); h != nil {
-				shown[f.GetName()+"_sum"+series] = h.GetSampleSum()
+				shown[f.GetName()+"_sum"+series] += h.GetSampleSum()
 			}
-			shown[f.GetName()+series] =
+			shown[f.GetName()+series] +=
 				m.GetGauge().GetValue() + m.GetCounter().GetValue() + float64(m.GetHistogram().GetSampleCount())
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -61,11 +62,16 @@ func TestMetrics_MissingPoliciesAfterFirstCheck(t *testing.T) {
 	}
 }
 
-// A replica that is not the leader exports no lock metrics.
-func TestMetrics_FollowerExportsNoLockSeries(t *testing.T) {
+// Of the lock metrics, a follower exports only the requests that it has ended.
+func TestMetrics_FollowerExportsOnlyGivenUp(t *testing.T) {
 	m := busyCollector(3)
 	m.leads = leads(false)
-	for _, f := range gather(t, m) {
+	families := gather(t, m)
+	others := slices.DeleteFunc(slices.Clone(families), func(f *dto.MetricFamily) bool { return f.GetName() == "distlock_given_up_total" })
+	if len(others) == len(families) {
+		t.Error("distlock_given_up_total is missing")
+	}
+	for _, f := range others {
 		ofHub := f.GetName() == "distlock_hub_reachable"
 		if len(f.GetMetric()) != 1 || len(f.GetMetric()[0].GetLabel()) != 0 && !ofHub {
 			t.Errorf("%s has labels, or more than one series", f.GetName())

@@ -57,8 +57,10 @@ func TestMetrics_ReservationReachesEndTime(t *testing.T) {
 	for after, want := range map[time.Duration]protocol.Ending{-time.Minute: protocol.Released, 0: protocol.Expired} {
 		m := New(testclock.NewFakePassiveClock(end.Add(after)), leads(true))
 		held := &v1alpha1.DistLock{}
-		held.Status.Holders = []v1alpha1.Hold{{Owner: "claim/x"}}
-		held.Status.Attributions = []v1alpha1.HoldAttribution{{Owner: "claim/x", Attribution: v1alpha1.Attribution{EndTime: &end}}}
+		held.Status.Holders = []v1alpha1.Hold{{Owner: "claim/x", Ref: &v1alpha1.ObjectRef{UID: "x"}}}
+		reservation := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{UID: "x"}, Spec: v1alpha1.LockClaimSpec{HoldSeconds: new(int32(3600))}}
+		reservation.Status.GrantTime = &metav1.Time{Time: end.Add(-time.Hour - time.Second)}
+		m.claimChanged(reservation)
 		m.observeLock(held, false)
 		if got := m.observeLock(&v1alpha1.DistLock{}, false)[0].Ending; got != want {
 			t.Errorf("%s after its end time: got %s, want %s", after, got, want)

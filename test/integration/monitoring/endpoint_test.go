@@ -25,7 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The leader's metrics are served to authorized clients.
+// The metrics of both replicas are served to authorized clients.
 func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	e := env.New(t)
@@ -66,7 +66,8 @@ func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
 	wantAllServed(t, served)
 
 	standby := start(t, e)
-	s := standby.awaitScrape(t, reader, "is ready", func(s scrape) bool { return s["distlock_conflicts_total"] != nil })
+	s := standby.awaitScrape(t, reader, "counts the requests that it ends", func(s scrape) bool { return s["distlock_given_up_total"] != nil })
+	delete(s, "distlock_given_up_total")
 	for name, family := range s {
 		for _, m := range family.GetMetric() {
 			if strings.HasPrefix(name, "distlock_") && len(m.GetLabel()) > 0 {
