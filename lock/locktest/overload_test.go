@@ -44,6 +44,7 @@ type sale struct {
 	calls   sync.WaitGroup
 
 	requests, conflicts, claims, served, failed atomic.Int64
+	laterClaims                                 atomic.Int64 // of a quorum, outside its first cluster
 }
 
 func newSale(t *testing.T, s *locktest.Server, kind string, clients int) *sale {
@@ -67,9 +68,13 @@ func (p profile) newSale(t *testing.T, s *locktest.Server, kind string, clients 
 	l.cpus = make(chan struct{}, 2*len(l.servers))
 	for range clients {
 		h := holder{kind: kind}
-		for _, server := range l.servers {
+		for i, server := range l.servers {
 			server.SetLatency(latency)
-			h.clients = append(h.clients, faultyClient(t, server, l.pass))
+			pass := l.pass
+			if i > 0 {
+				pass = l.passToLaterCluster
+			}
+			h.clients = append(h.clients, faultyClient(t, server, pass))
 		}
 		if kind == "quorum" {
 			var err error
@@ -107,6 +112,13 @@ func (l *sale) pass(next http.RoundTripper, req *http.Request) (*http.Response, 
 		l.conflicts.Add(1)
 	}
 	return response, err
+}
+
+func (l *sale) passToLaterCluster(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+	if req.Method == http.MethodPost {
+		l.laterClaims.Add(1)
+	}
+	return l.pass(next, req)
 }
 
 // call makes one request, and reports whether it was served.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -228,5 +229,86 @@ func TestQuorum_ClosedBeforeCallback(t *testing.T) {
 			return nil
 		})
 		wantIs(t, err, lock.ErrClosed)
+	})
+}
+
+// A request that has the first cluster outlasts a brief hold in the others. If it moved to their queue instead, it would make
+// the round of the next waiter fail in the same way.
+func TestQuorum_BriefHoldInLaterClusters(t *testing.T) {
+	simulate(t, "two of three", func(t *testing.T, s *locktest.Server) {
+		l := fastWrites.newSale(t, s, "quorum", 2)
+		for _, c := range l.holders[1].clients[1:] {
+			brief, err := c.Acquire(t.Context(), "a")
+			fixture.Must(t, err)
+			l.calls.Go(func() {
+				advance(200 * time.Millisecond)
+				fixture.Must(t, brief.Release(t.Context()))
+			})
+		}
+		served := l.call(0, lock.Wait(saleTimeout))
+		l.calls.Wait()
+		if !served || l.claims.Load() > 0 {
+			t.Errorf("served is %t after %d claims, want true without a claim", served, l.claims.Load())
+		}
+	})
+}
+
+// Other holds in the later clusters make some rounds fail, and those requests then wait in the second cluster. Once those holds
+// have ended, they do not draw the queue there.
+func TestQuorum_QueueReturnsToFirstCluster(t *testing.T) {
+	simulate(t, "overload", func(t *testing.T, s *locktest.Server) {
+		const perSecond, otherHold = 100, 1500 * time.Millisecond
+		l := fastWrites.newSale(t, s, "quorum", 3)
+		var others sync.WaitGroup
+		l.arrive(perSecond, saleTimeout)
+		for _, c := range l.holders[0].clients[1:] {
+			others.Go(func() {
+				other, err := c.Acquire(t.Context(), "a")
+				fixture.Must(t, err)
+				advance(otherHold)
+				fixture.Must(t, other.Release(t.Context()))
+			})
+		}
+		l.arrive(perSecond, otherHold+200*time.Millisecond)
+		others.Wait()
+		l.laterClaims.Store(0)
+		l.served.Store(0)
+		l.arrive(perSecond, saleTimeout)
+		l.calls.Wait()
+		if moved, served := l.laterClaims.Load(), l.served.Load(); moved > 10 || served < 20 {
+			t.Errorf("%d requests have moved to a later cluster and %d were served, want at most 10 and at least 20", moved, served)
+		}
+	})
+}
+
+// rotatedQuorum returns a quorum that lists the clusters from the given one on.
+func rotatedQuorum(t *testing.T, clients []*lock.Client, first int) *lock.Quorum {
+	t.Helper()
+	q, err := lock.NewQuorum(slices.Concat(clients[first:], clients[:first])...)
+	fixture.Must(t, err)
+	return q
+}
+
+// Clients that each begin with another cluster can each get a minority. All their calls are still served.
+func TestQuorum_DifferentOrdersProgress(t *testing.T) {
+	simulate(t, "three orders", func(t *testing.T, s *locktest.Server) {
+		const callsEach = 20
+		l := fastWrites.newSale(t, s, "quorum", 3)
+		for i := range l.holders {
+			l.holders[i].quorum = rotatedQuorum(t, l.holders[i].clients, i)
+		}
+		began := time.Now()
+		for caller := range 6 {
+			l.calls.Go(func() {
+				for range callsEach {
+					l.call(caller, lock.Wait(2*time.Minute))
+				}
+			})
+		}
+		l.calls.Wait()
+		t.Logf("%d calls took %s", l.served.Load(), time.Since(began))
+		if l.failed.Load() > 0 {
+			t.Errorf("%d calls have timed out", l.failed.Load())
+		}
 	})
 }

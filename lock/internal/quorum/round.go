@@ -2,7 +2,10 @@ package quorum
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/retry"
@@ -11,8 +14,14 @@ import (
 )
 
 // A round runs each time a request has finished waiting in one cluster (see request.go), and tries the other clusters
-// without waiting. If it gets no majority, it releases what it has. Otherwise several clients could each keep a
+// without queuing. If it gets no majority, it releases what it has. Otherwise several clients could each keep a
 // minority, and wait for each other forever.
+
+// tryAt repeats an attempt every laterRetryInterval, for one to four times laterRetryTime.
+const (
+	laterRetryInterval = 50 * time.Millisecond
+	laterRetryTime     = 250 * time.Millisecond
+)
 
 // round is one concurrent attempt in all clusters.
 type round struct {
@@ -30,13 +39,18 @@ func (r *request) tryAll(ctx context.Context, won result) (*hold.Hold, []error) 
 	defer detach()
 	n := len(r.members)
 	t := &round{leases: make([]*lease.Lease, n), errs: make([]error, n), results: make(chan result, n)}
+	retryLaterUntil := time.Now().Add(wait.Jitter(laterRetryTime, 3))
 	for i := range r.members {
 		if won.lease != nil && won.member == i {
 			t.leases[i] = won.lease
 			continue
 		}
 		t.pending++
-		go func() { t.results <- r.acquireAt(trying, i, true) }()
+		var retryUntil time.Time
+		if won.lease != nil && i > won.member {
+			retryUntil = retryLaterUntil
+		}
+		go func() { t.results <- r.tryAt(trying, i, retryUntil) }()
 	}
 	t.collect(ctx, r.members.majority())
 	if len(holdsOf(t.leases)) >= r.members.majority() {
@@ -54,6 +68,24 @@ func (r *request) tryAll(ctx context.Context, won result) (*hold.Hold, []error) 
 	defer cancel()
 	_ = release(cleanup, holdsOf(t.leases), r.members.majority())
 	return nil, t.errs
+}
+
+// tryAt tries one cluster, and repeats that until a given time while the lock is held.
+//
+// A request that holds an earlier cluster retries the later ones. After a failed round it would wait in such a cluster's queue,
+// where its hold would make the next waiter's round fail, and so on until two queues compete. The time is random, so that it
+// resolves a tie between clients that list their clusters in different orders.
+func (r *request) tryAt(ctx context.Context, member int, retryUntil time.Time) result {
+	for {
+		res := r.acquireAt(ctx, member, true)
+		if !errors.Is(res.err, lockerr.ErrHeld) || time.Now().After(retryUntil) {
+			return res
+		}
+		retry.Sleep(ctx, laterRetryInterval)
+		if ctx.Err() != nil {
+			return res
+		}
+	}
 }
 
 // collect gathers results until a majority has granted the lock. It waits for memberTimeout, or a
