@@ -2,9 +2,12 @@
 # deletes it as idle. So would the settings of a manifest, even if they equal the parent's for now. A manifest with the owner is
 # an export, which declares no settings of its own.
 #
+# A copy of a key's manifest also has the owner, and would lose its own settings in the same way. kubectl and deployment tools
+# send a field manager with a creation. The controller and import, which create owned keys, send none.
+#
 # A parent is never granted, so a lock that is in use cannot become one.
 #
-# Both rejections are Forbidden. After Invalid, a forced apply would delete and recreate the lock.
+# All rejections are Forbidden. After Invalid, a forced apply would delete and recreate the lock.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -16,12 +19,14 @@ spec:
     resourceRules:
     - apiGroups: [distlock.dev]
       apiVersions: ["*"]
-      operations: [UPDATE]
+      operations: [CREATE, UPDATE]
       resources: [distlocks]
   matchConditions:
   - name: not-the-controller
     expression: > # generated: not-the-controller
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - name: updated-or-created-by-tool
+    expression: request.operation == 'UPDATE' || request.options.?fieldManager.orValue('') != ''
   variables:
   - name: name
     expression: string(dyn(object).metadata.name)
@@ -38,14 +43,21 @@ spec:
         + l.metadata.?managedFields.orValue([]).filter(m, m.operation == 'Apply' && m.?fieldsV1[?'f:spec'].orValue({}).size() > 0
           && !m.?fieldsV1[?'f:metadata'][?'f:ownerReferences'].hasValue()).map(m, string(m.manager)))
   - name: setsSpec
-    expression: dyn(object).?spec != dyn(oldObject).?spec || variables.manifests[1].exists(m, !(m in variables.manifests[0]))
+    expression: >
+      request.operation == 'UPDATE' && (dyn(object).?spec != dyn(oldObject).?spec || variables.manifests[1].exists(m, !(m in variables.manifests[0])))
   - name: addsPerKey
-    expression: dyn(object).?spec.?perKey.orValue(false) && !dyn(oldObject).?spec.?perKey.orValue(false)
+    expression: request.operation == 'UPDATE' && dyn(object).?spec.?perKey.orValue(false) && !dyn(oldObject).?spec.?perKey.orValue(false)
   - name: holders
     expression: dyn(oldObject).?status.?holders.orValue([]).size()
   - name: waiters
     expression: int(dyn(oldObject).?status.?waiting.orValue(0))
   validations:
+  - expression: request.operation != 'CREATE' || variables.parents.size() == 0
+    messageExpression: >
+      'metadata.ownerReferences: ' + variables.name + ' would be a key of DistLock ' + string(variables.parents[0].name)
+      + ', and get its settings. To give this key its own settings, remove metadata.ownerReferences.'
+      + ' To restore an export, use kubectl distlock import'
+    reason: Forbidden
   - expression: variables.parents.size() == 0 || !variables.setsSpec
     messageExpression: >
       'spec: ' + variables.name + ' is a key of DistLock ' + string(variables.parents[0].name) + ', and has its settings. To change all keys, edit that lock.'

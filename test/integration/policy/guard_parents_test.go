@@ -83,6 +83,38 @@ func TestGuardParents_ApplyOfInheritedValues(t *testing.T) {
 	}
 }
 
+// A copy of a key's manifest would lose its own settings, so a tool can create it only without the owner. import and the
+// controller send no field manager, and can create owned keys.
+func TestGuardParents_CopiedKey(t *testing.T) {
+	parent := newLock(newNamespace(t), "orders")
+	parent.Spec = v1alpha1.DistLockSpec{PerKey: true, Capacity: new(int32(5))}
+	fixture.Must(t, author.Create(t.Context(), parent))
+	copied := protocol.LockForKey(parent, "orders.fragile")
+	copied.Spec.Capacity = new(int32(1))
+	copied.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("DistLock"))
+	manifest, err := json.Marshal(copied)
+	fixture.Must(t, err)
+	tool := client.FieldOwner("kubectl-create")
+
+	for _, err := range []error{
+		author.Create(t.Context(), copied.DeepCopy(), tool),
+		author.Patch(t.Context(), copied.DeepCopy(), client.RawPatch(types.ApplyPatchType, manifest), tool),
+	} {
+		expect(t, err, "remove metadata.ownerReferences")
+		expect(t, err, "kubectl distlock import")
+		if !apierrors.IsForbidden(err) {
+			t.Errorf("%v is not Forbidden", err)
+		}
+	}
+	expect(t, author.Create(t.Context(), copied.DeepCopy(), client.DryRunAll), "")
+	expect(t, controller.Create(t.Context(), copied.DeepCopy(), client.DryRunAll, tool), "")
+	otherName := copied.DeepCopy()
+	otherName.Name = "ledger"
+	expect(t, author.Create(t.Context(), otherName, tool), "")
+	copied.OwnerReferences = nil
+	expect(t, author.Create(t.Context(), copied, tool), "")
+}
+
 // A lock that another lock owns, but that does not have the name of a key, is an ordinary lock.
 func TestGuardParents_OwnedLockWithOtherName(t *testing.T) {
 	parent := newLock(newNamespace(t), "orders")

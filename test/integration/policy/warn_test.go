@@ -1,9 +1,12 @@
 package policy
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -145,6 +148,25 @@ func TestWarnJobs_SuspensionWithFieldManager(t *testing.T) {
 	if after := version(); after != before {
 		t.Errorf("a repeated attempt changed the Job from version %s to %s, which would make a controller loop", before, after)
 	}
+}
+
+// A manifest that gains suspend: true does not hold back its waiting Job, so kubectl apply warns. Other applies do not.
+func TestWarnJobs_SuspensionAppliedToWaitingJob(t *testing.T) {
+	job := waitingJob(t, newNamespace(t))
+	apply := func(manifest string) func(client.Client) error {
+		return func(c client.Client) error {
+			patch := fmt.Sprintf(`{"metadata": {"annotations": {%q: %q}}}`, corev1.LastAppliedConfigAnnotation, manifest)
+			return c.Patch(t.Context(), job.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(patch)), client.FieldOwner("kubectl-client-side-apply"))
+		}
+	}
+	expectWarning(t, "", apply(`{"spec":{"suspend":false}}`))
+	expectWarning(t, "spec.suspend had no effect: the Job is waiting for", apply(`{"spec":{"suspend":true}}`))
+	fixture.Must(t, apply(`{"spec":{"suspend":true}}`)(author))
+	expectWarning(t, "", apply(`{"spec":{"backoffLimit":3,"suspend":true}}`))
+
+	// The manifest then says what is already true.
+	job = waitingJob(t, newNamespace(t), func(j *batchv1.JobTemplateSpec) { j.Spec.Suspend = new(true) })
+	expectWarning(t, "", apply(`{"spec":{"suspend":true}}`))
 }
 
 // Replacing a CronJob from a manifest without its lock causes a warning. Removing the annotation deliberately does not.
