@@ -18,7 +18,7 @@ import (
 // report prints what a step has done, and its warnings.
 func (s *session) report(st step, o outcome) error {
 	err := s.plugin.Printf("distlock.distlock.dev/%s (namespace %s): %s%s", st.name.Name, st.name.Namespace, describe(o), s.plugin.DryRunNote())
-	for _, warning := range slices.Concat(exportWarnings(st), destinationWarnings(st, o)) {
+	for _, warning := range slices.Concat(s.exportWarnings(st), destinationWarnings(st, o)) {
 		s.plugin.Infof("warning: DistLock %s %s", st.name, warning)
 	}
 	return err
@@ -49,7 +49,7 @@ func describe(o outcome) string {
 }
 
 // exportWarnings describes what an import cannot carry over.
-func exportWarnings(st step) (warnings []string) {
+func (s *session) exportWarnings(st step) (warnings []string) {
 	if st.exported == nil {
 		return nil
 	}
@@ -58,8 +58,9 @@ func exportWarnings(st step) (warnings []string) {
 		warnings = append(warnings, "was held at the export, and holds are not imported: make sure that the holder has stopped. If its run-once work has succeeded since, that work can run again")
 	}
 	for _, id := range pauseIDs(st.exported) {
-		warnings = append(warnings, fmt.Sprintf("was paused at the export, and pauses are not imported: if it must stay paused, run this before you deploy its workloads: "+
-			"kubectl distlock pause -n %s %s --id %s", st.name.Namespace, st.name.Name, id))
+		command := s.plugin.Qualify(fmt.Sprintf("kubectl distlock pause -n %s %s --id %s", st.name.Namespace, st.name.Name, id))
+		warnings = append(warnings, "was paused at the export, and pauses are not imported: if it must stay paused, run this before you deploy its workloads, "+
+			"and add --for if the pause had an end time: "+command)
 	}
 	if end := cooldownEnd(st.exported); end != "" {
 		warnings = append(warnings, "was in a cooldown at the export, and cooldowns are not imported: if its work must not run again early, deploy its workloads no sooner than "+end)

@@ -5,6 +5,7 @@ package pause
 // and a failed command undoes only a version with its own mark.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,13 +29,19 @@ import (
 // endTimeSlack makes a pause last for all of --for, although both the API server's time and the end time are truncated.
 const endTimeSlack = 2 * time.Second
 
+// overwriteMargin is how far a waiting command moves the imminent end of a pause that it is going to overwrite. If the command
+// fails, that pause lasts for at most this much longer.
+const overwriteMargin = time.Minute
+
 // lockPause is this command's pause of one lock.
 type lockPause struct {
 	*pauseOptions
 	name     string                // of the lock
 	lock     *v1alpha1.DistLock    // the version that was seen last
 	earlier  []*v1alpha1.LockClaim // the pauses that the lock already had
-	reported string                // the holders that the user was last told about
+	reported string                // what the user was last told that the command is waiting for
+
+	cooldownBegan time.Time // at the latest, on this process's clock; zero without a cooldown
 
 	claim       *v1alpha1.LockClaim // the version that was seen last; nil before the request
 	mark        string              // empty until this command has created the claim, or has begun to overwrite it
@@ -90,15 +97,22 @@ func (p *lockPause) newClaim(ctx context.Context, c *cli.Cluster) (*v1alpha1.Loc
 	if p.duration == 0 {
 		return claim, nil
 	}
+	now, err := serverTime(ctx, c)
+	lockclaim.SetPauseEnd(claim, now.Add(p.duration+endTimeSlack))
+	return claim, err
+}
+
+// serverTime returns the API server's time, which may be a second behind.
+func serverTime(ctx context.Context, c *cli.Cluster) (now time.Time, _ error) {
 	server, err := c.ServerClock()
 	if err != nil {
-		return nil, err
+		return now, err
 	}
-	return claim, claimant.Persist(ctx, func(ctx context.Context) error {
-		now, err := server.Time(ctx)
-		lockclaim.SetPauseEnd(claim, now.Add(p.duration+endTimeSlack))
+	err = claimant.Persist(ctx, func(ctx context.Context) (err error) {
+		now, err = server.Time(ctx)
 		return err
 	})
+	return now, err
 }
 
 // reread fails if the pause has been ended, or if another command has overwritten it and this one may not.
@@ -128,6 +142,30 @@ func (p *lockPause) postponeEnd(ctx context.Context, c *cli.Cluster) error {
 	})
 }
 
+// keepInEffect postpones the imminent end of a pause that this command is going to overwrite, and changes nothing else.
+func (p *lockPause) keepInEffect(ctx context.Context, c *cli.Cluster) error {
+	if p.isOwn() || lockclaim.PauseEnd(p.claim).IsZero() {
+		return nil
+	}
+	now, err := serverTime(ctx, c)
+	if err != nil || !endsSoon(p.claim, now) {
+		return err
+	}
+	return p.change(ctx, c, func(ctx context.Context) error {
+		if !endsSoon(p.claim, now) {
+			return nil
+		}
+		postponed := p.claim.DeepCopy()
+		lockclaim.SetPauseEnd(postponed, now.Add(overwriteMargin))
+		return p.replaceAnnotations(ctx, c, postponed.Annotations)
+	})
+}
+
+func endsSoon(pause *v1alpha1.LockClaim, now time.Time) bool {
+	end := lockclaim.PauseEnd(pause)
+	return !end.IsZero() && end.Sub(now) < overwriteMargin/2
+}
+
 // complete gives the pause its final reason and end time.
 func (p *lockPause) complete(ctx context.Context, c *cli.Cluster) error {
 	if p.isOwn() && p.duration == 0 {
@@ -151,11 +189,7 @@ func (p *lockPause) write(ctx context.Context, c *cli.Cluster) error {
 		return err
 	}
 	wanted.Annotations[claimant.AttemptAnnotation] = p.mark
-	err = p.replaceAnnotations(ctx, c, wanted.Annotations)
-	if apierrors.IsForbidden(err) && !retry.DeniedByPolicy(err) {
-		return fmt.Errorf("--for and --overwrite need the verb patch on lockclaims: %w", err)
-	}
-	return err
+	return p.replaceAnnotations(ctx, c, wanted.Annotations)
 }
 
 // replaceAnnotations replaces DistLock's annotations of the claim, unless the claim has changed.
@@ -164,6 +198,9 @@ func (p *lockPause) replaceAnnotations(ctx context.Context, c *cli.Cluster, anno
 	maps.DeleteFunc(next.Annotations, func(key, _ string) bool { return strings.HasPrefix(key, "distlock.dev/") })
 	maps.Copy(next.Annotations, annotations)
 	err := c.Patch(ctx, next, client.MergeFromWithOptions(p.claim, client.MergeFromWithOptimisticLock{}))
+	if apierrors.IsForbidden(err) && !retry.DeniedByPolicy(err) {
+		return fmt.Errorf("--for and --overwrite need the verb patch on lockclaims: %w", err)
+	}
 	if err == nil {
 		p.claim = next
 	}
@@ -172,15 +209,16 @@ func (p *lockPause) replaceAnnotations(ctx context.Context, c *cli.Cluster, anno
 
 // change repeats a conditional write, until it has met a version that reread has accepted.
 func (p *lockPause) change(ctx context.Context, c *cli.Cluster, write func(context.Context) error) error {
-	for {
+	return inspect.RetryConflicts(ctx, func() error {
 		if err := p.reread(ctx, c); err != nil {
 			return err
 		}
 		err := claimant.Persist(ctx, write)
-		if !apierrors.IsConflict(err) && !apierrors.IsNotFound(err) {
-			return err
+		if apierrors.IsNotFound(err) { // reread says that the pause has ended
+			return cmp.Or(p.reread(ctx, c), err)
 		}
-	}
+		return err
+	})
 }
 
 // withdrawAll undoes what this command has written, even after ctx has ended. Once the API server has proved to be
