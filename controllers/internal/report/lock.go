@@ -78,25 +78,17 @@ func (r *Reporter) ReportPauseChange(v View) bool {
 	return true
 }
 
-// reportPause reports a pause to the waiting Jobs.
+// reportPause tells each waiting Job once that its lock is paused. Each Job of a queue can pause its lock, so an event for each
+// pause would be quadratic.
 func (r *Reporter) reportPause(v View, e protocol.Effects) {
 	if v.Pause == nil || v.State.Missing {
 		return
 	}
 	for _, w := range slices.Concat(e.Waiting, e.MultiLockBlocked) {
-		if job := jobOf(v, w.Ref); job != nil && r.Reported.MarkIfNew(job.UID, events.Paused, pauseKey(v, w)) {
+		if job := jobOf(v, w.Ref); job != nil && r.Reported.MarkIfNew(job.UID, events.Paused) {
 			r.Events.Eventf(job, v.Lock, corev1.EventTypeNormal, events.Paused, "Wait", "DistLock %s is %s", v.Key.Name, diagnosis.PauseText(v.Pause))
 		}
 	}
-}
-
-// pauseKey identifies a pause for deduplication. A multi-lock Job has one key for all pauses, so that their events do
-// not alternate.
-func pauseKey(v View, w protocol.Request) string {
-	if protocol.DecodeRef(w.Ref).MultiLock {
-		return ""
-	}
-	return pauseVersion(v.Pause)
 }
 
 // pauseVersion changes when a pause is replaced or overwritten.

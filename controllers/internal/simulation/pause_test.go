@@ -121,7 +121,7 @@ func TestPause_EndInSpec(t *testing.T) {
 	})
 }
 
-// A waiting Job gets an event with the new reason of an overwritten pause.
+// The lock gets an event with the new reason of an overwritten pause.
 func TestPause_OverwrittenReasonInEvent(t *testing.T) {
 	t.Parallel()
 	scenario(t, func(w *world) {
@@ -132,11 +132,61 @@ func TestPause_OverwrittenReasonInEvent(t *testing.T) {
 		w.runFor(time.Minute)
 		user := w.local.observe()
 		w.local.overwritePause(pause, time.Minute)
-		w.within(30*time.Second, "the Job has the event", func() bool {
+		w.within(30*time.Second, "the lock has the event", func() bool {
 			return slices.ContainsFunc(user.events, func(e corev1.Event) bool {
-				return e.InvolvedObject.Kind == "Job" && strings.Contains(e.Message, `"overwritten"`)
+				return e.InvolvedObject.Kind == "DistLock" && strings.Contains(e.Message, `"overwritten"`)
 			})
 		})
+	})
+}
+
+// pauseEventsOn returns the messages of the events about a pause on one kind of object.
+func (o *observer) pauseEventsOn(kind string) (messages []string) {
+	for _, e := range o.events {
+		if e.Reason == events.Paused && e.InvolvedObject.Kind == kind {
+			messages = append(messages, e.Message)
+		}
+	}
+	return messages
+}
+
+// The lock gets an event for each pause, but a waiting Job only for the first.
+func TestPause_OneEventForEachWaitingJob(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		const jobs, pauses = 3, 5
+		w.withLocks(spec{}, "a")
+		user := w.local.observe()
+		w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Minute})
+		for range jobs {
+			w.local.submit(request{kind: job, locks: "a"})
+		}
+		for range pauses {
+			pause := w.local.pauseLock("a", 0)
+			w.runFor(10 * time.Second)
+			must(w.local.delete("admin", pause))
+			w.runFor(10 * time.Second)
+		}
+		if onJobs, onLock := user.pauseEventsOn("Job"), user.pauseEventsOn("DistLock"); len(onJobs) != jobs || len(onLock) != pauses {
+			w.failf("the Jobs have %d events and the lock has %d, want %d and %d", len(onJobs), len(onLock), jobs, pauses)
+		}
+	})
+}
+
+// An idle lock is not reconciled until the next sweep of its waiters, even if it has more pauses than its stored queue holds.
+func TestPause_QuietBeyondStoredQueue(t *testing.T) {
+	t.Parallel()
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{}, "a")
+		for range 50 {
+			w.local.pauseLock("a", 0)
+		}
+		w.runFor(2 * time.Second)
+		user := w.local.observe()
+		w.runFor(time.Second)
+		if next := w.local.replicas[0].due[lockKey("a")] - w.now; len(user.events) > 0 || next < time.Minute {
+			w.failf("the idle lock has got %d events, and its next reconcile is in %s", len(user.events), next)
+		}
 	})
 }
 
