@@ -226,7 +226,9 @@ func (r *revokedHolder) bringAbout(end diagnosis.HoldEnd, f diagnosis.Revocation
 		default:
 			keepsAllFor(untilEndTime / 2)
 		}
-		must(r.local.delete("user", r.claim))
+		if r.failure == "" { // otherwise the claim can be gone
+			must(r.local.delete("user", r.claim))
+		}
 	case diagnosis.OnMissedRenewal:
 		keepsAllFor(10 * time.Minute)
 		r.stopsRenewing = true
