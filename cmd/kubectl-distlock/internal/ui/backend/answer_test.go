@@ -358,13 +358,13 @@ func TestAnswer_EndOfSeveralHolders(t *testing.T) {
 	b := storedBoard()
 	b.locks.store(l)
 	for i, c := range []struct {
-		hours time.Duration
+		hours int
 		want  string
 	}{{hours: 10, want: "in 10h"}, {hours: 20, want: "in 20h"}, {hours: 15, want: "in 20h"}, {}} {
 		owner := fmt.Sprint("holder-", i)
 		l.Status.Holders = append(l.Status.Holders, v1alpha1.Hold{Owner: owner, LeaseDurationSeconds: new(int32(15))})
 		if c.hours > 0 {
-			end := metav1.NewTime(time.Now().Add(c.hours*time.Hour + 30*time.Minute))
+			end := metav1.NewTime(time.Now().Add(time.Duration(c.hours)*time.Hour + 30*time.Minute))
 			l.Status.Attributions = append(l.Status.Attributions, v1alpha1.HoldAttribution{Owner: owner, Attribution: v1alpha1.Attribution{EndTime: &end}})
 		}
 		if got := rowOf(t, b.View(ui.Query{}), "builders").Ends; got != c.want {
