@@ -71,9 +71,8 @@ type Situation struct {
 	State protocol.State
 	// Namespace is the lock's.
 	Namespace string
-	// Pause is the lock's pause that ends last, or nil. OtherPauses counts the rest.
-	Pause       *v1alpha1.LockClaim
-	OtherPauses int
+	// Pauses are the claims that pause the lock.
+	Pauses []*v1alpha1.LockClaim
 	// Absent is set if the lock does not exist or was not read, and Hub if the response of its hub is known.
 	Absent, Hub Wait
 	// First names the waiter at the head of the queue, unless that is the request itself.
@@ -92,8 +91,8 @@ func (s Situation) Explain(r protocol.Request) Wait {
 		return Wait{CauseDeleted, "it is being deleted", remedy.RemoveLockFinalizers.Text()}
 	case hasNoToken(status):
 		return Wait{CauseNoToken, protocol.ErrTokensExhausted.Error(), remedy.RecreateLock.Text()}
-	case s.Pause != nil:
-		return Wait{Cause: CausePaused, Text: "it is " + pauseTextAmong(s.Pause, s.OtherPauses)}
+	case len(s.Pauses) > 0:
+		return Wait{Cause: CausePaused, Text: "it is " + PausesText(s.Pauses)}
 	case r.Deferred != "":
 		return Wait{Cause: CauseDeferred, Text: r.Deferred}
 	case s.State.BehindParent:

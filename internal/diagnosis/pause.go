@@ -33,14 +33,11 @@ func pauseDetails(c *v1alpha1.LockClaim) string {
 
 // PausesText describes the pause that ends last and counts the others, to follow "the lock is". It needs at least one pause.
 func PausesText(pauses []*v1alpha1.LockClaim) string {
-	return pauseTextAmong(LastToEndFirst(pauses)[0], len(pauses)-1)
-}
-
-func pauseTextAmong(last *v1alpha1.LockClaim, others int) string {
-	if others == 0 {
-		return PauseText(last)
+	text := PauseText(LastToEndFirst(pauses)[0])
+	if others := len(pauses) - 1; others > 0 {
+		text += " (and " + OtherPauses(others) + ")"
 	}
-	return PauseText(last) + " (and " + OtherPauses(others) + ")"
+	return text
 }
 
 // OtherPauses returns a positive count, such as "2 other pauses".

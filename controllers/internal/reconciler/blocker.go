@@ -84,7 +84,7 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 	var next diagnosis.Wait
 	if len(e.Waiting) > 0 {
 		view := d.view()
-		view.Pause = nil // a pause that holds the lock is diagnosed below, and a queued one waits like any request
+		view.Pauses = nil // a pause that holds the lock is diagnosed below, and a queued one waits like any request
 		next = view.Explain(e.Waiting[0])
 	}
 	switch {

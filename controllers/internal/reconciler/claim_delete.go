@@ -48,14 +48,14 @@ func unrenewedClaim(c *v1alpha1.LockClaim, period time.Duration) expiredClaim {
 
 // claimDeadlines is what the end times of a lock's claims imply.
 type claimDeadlines struct {
-	Pause             *v1alpha1.LockClaim // the claim that pauses the lock, if any
+	Pauses            []*v1alpha1.LockClaim // the claims that pause the lock
 	EndedPauses       []*v1alpha1.LockClaim
 	EndedReservations []expiredClaim
 }
 
 // readClaimDeadlines is the stage that compares the claims' end times with the API server's clock.
 func readClaimDeadlines(ctx context.Context, in *reader, lock lockSnapshot, claims map[types.UID]*v1alpha1.LockClaim) (d claimDeadlines, err error) {
-	d.Pause, d.EndedPauses, err = findPauses(ctx, in, lock.Lock, claims)
+	d.Pauses, d.EndedPauses, err = findPauses(ctx, in, lock.Lock, claims)
 	if err != nil {
 		return d, err
 	}

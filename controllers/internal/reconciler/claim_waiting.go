@@ -68,7 +68,7 @@ func noticeOf(d *decision, req protocol.Request, c *v1alpha1.LockClaim, wait dia
 		return hubRejectionNotice
 	case d.isParentFor(req):
 		return parentNotice
-	case d.Pause != nil && !namesSeveralLocks(c):
+	case len(d.Pauses) > 0 && !namesSeveralLocks(c):
 		return pauseNotice
 	}
 	return noNotice

@@ -12,20 +12,18 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// findPauses returns the claim that pauses the lock, if any, and the pauses whose duration has passed.
-func findPauses(ctx context.Context, in *reader, lock *v1alpha1.DistLock, claims map[types.UID]*v1alpha1.LockClaim) (active *v1alpha1.LockClaim, ended []*v1alpha1.LockClaim, err error) {
-	var pauses []*v1alpha1.LockClaim
+// findPauses returns the claims that pause the lock, and the pauses whose duration has passed.
+func findPauses(ctx context.Context, in *reader, lock *v1alpha1.DistLock, claims map[types.UID]*v1alpha1.LockClaim) (active, ended []*v1alpha1.LockClaim, err error) {
 	for _, c := range queue.ByUID(claims) {
 		if !lockclaim.IsPause(c) {
 			continue
 		}
 		if protocol.Pauses(c, lock) {
-			pauses = append(pauses, c)
+			active = append(active, c)
 		}
 		passed, err := in.checkDeadline(ctx, lockclaim.PauseEnd(c))
 		if err != nil {
@@ -35,21 +33,20 @@ func findPauses(ctx context.Context, in *reader, lock *v1alpha1.DistLock, claims
 			ended = append(ended, c)
 		}
 	}
-	return pauseToReport(lock, pauses), ended, nil
+	return preferStored(lock, active), ended, nil
 }
 
-// pauseToReport returns the pause that ends last, or nil. It prefers those in the lock's status, which every reconcile reads.
-// Each reads different claims behind the stored queue, so the result would otherwise alternate, and each change is reported.
-func pauseToReport(lock *v1alpha1.DistLock, pauses []*v1alpha1.LockClaim) *v1alpha1.LockClaim {
-	if len(pauses) == 0 {
-		return nil
+// preferStored returns the pauses in the lock's status, or all of them if it has none yet. Each reconcile reads different claims
+// behind the stored queue. A result with those would keep changing, and each change causes a report and another reconcile.
+func preferStored(lock *v1alpha1.DistLock, pauses []*v1alpha1.LockClaim) (stored []*v1alpha1.LockClaim) {
+	for _, c := range pauses {
+		isPause := func(ref *v1alpha1.ObjectRef) bool { return ref.UID == c.UID }
+		if slices.ContainsFunc(protocol.RefsIn(lock.Status), isPause) {
+			stored = append(stored, c)
+		}
 	}
-	refs := protocol.RefsIn(lock.Status)
-	stored := slices.DeleteFunc(slices.Clone(pauses), func(c *v1alpha1.LockClaim) bool {
-		return !slices.ContainsFunc(refs, func(ref *v1alpha1.ObjectRef) bool { return ref.UID == c.UID })
-	})
-	if len(stored) > 0 {
-		pauses = stored
+	if len(stored) == 0 {
+		return pauses
 	}
-	return diagnosis.LastToEndFirst(pauses)[0]
+	return stored
 }

@@ -67,9 +67,10 @@ func (r *Reporter) ReportPauseChange(v View) bool {
 	switch {
 	case v.State.Missing:
 		return false
-	case v.Pause != nil && r.Reported.MarkIfNew(v.Lock.UID, events.Paused, pauseVersion(v.Pause)):
-		r.Events.Eventf(v.Lock, v.Pause, corev1.EventTypeNormal, events.Paused, "Pause", "DistLock %s is %s", v.Key.Name, diagnosis.PauseText(v.Pause))
-	case v.Pause == nil && r.Reported.Clear(v.Lock.UID, events.Paused):
+	case len(v.Pauses) > 0 && r.Reported.MarkIfNew(v.Lock.UID, events.Paused, pauseVersion(v.Pauses)):
+		last := diagnosis.LastToEndFirst(v.Pauses)[0]
+		r.Events.Eventf(v.Lock, last, corev1.EventTypeNormal, events.Paused, "Pause", "DistLock %s is %s", v.Key.Name, diagnosis.PausesText(v.Pauses))
+	case len(v.Pauses) == 0 && r.Reported.Clear(v.Lock.UID, events.Paused):
 		r.Events.Eventf(v.Lock, nil, corev1.EventTypeNormal, events.Resumed, "Resume", "DistLock %s is no longer paused", v.Key.Name)
 	default:
 		return false
@@ -81,19 +82,19 @@ func (r *Reporter) ReportPauseChange(v View) bool {
 // reportPause tells each waiting Job once that its lock is paused. Each Job of a queue can pause its lock, so an event for each
 // pause would be quadratic.
 func (r *Reporter) reportPause(v View, e protocol.Effects) {
-	if v.Pause == nil || v.State.Missing {
+	if len(v.Pauses) == 0 || v.State.Missing {
 		return
 	}
 	for _, w := range slices.Concat(e.Waiting, e.MultiLockBlocked) {
 		if job := jobOf(v, w.Ref); job != nil && r.Reported.MarkIfNew(job.UID, events.Paused) {
-			r.Events.Eventf(job, v.Lock, corev1.EventTypeNormal, events.Paused, "Wait", "DistLock %s is %s", v.Key.Name, diagnosis.PauseText(v.Pause))
+			r.Events.Eventf(job, v.Lock, corev1.EventTypeNormal, events.Paused, "Wait", "DistLock %s is %s", v.Key.Name, diagnosis.PausesText(v.Pauses))
 		}
 	}
 }
 
-// pauseVersion changes when a pause is replaced or overwritten.
-func pauseVersion(pause *v1alpha1.LockClaim) string {
-	return string(pause.UID) + diagnosis.PauseText(pause)
+// pauseVersion changes when the last pause to end is replaced or overwritten, or the number of pauses changes.
+func pauseVersion(pauses []*v1alpha1.LockClaim) string {
+	return string(diagnosis.LastToEndFirst(pauses)[0].UID) + diagnosis.PausesText(pauses)
 }
 
 const (

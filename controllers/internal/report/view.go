@@ -21,8 +21,8 @@ type View struct {
 	State  protocol.State
 	Jobs   map[types.UID]*batchv1.Job
 	Claims map[types.UID]*v1alpha1.LockClaim
-	// Pause is the claim that pauses the lock, if any.
-	Pause       *v1alpha1.LockClaim
+	// Pauses are the claims that pause the lock.
+	Pauses      []*v1alpha1.LockClaim
 	Blocker     Blocker
 	BadRequests []BadRequest
 	// Absent explains a missing lock. HubResponses has the responses of its hub, by owner.
@@ -51,7 +51,7 @@ func (v View) LockSeenFrom(namespace string) *v1alpha1.DistLock {
 
 // Explain returns why a request does not have the lock, as far as the request's namespace may know.
 func (v View) Explain(r protocol.Request) diagnosis.Wait {
-	s := diagnosis.Situation{State: v.State, Namespace: v.Key.Namespace, Pause: v.Pause, Absent: v.Absent, Hub: v.HubResponses[r.Owner], First: "another request"}
+	s := diagnosis.Situation{State: v.State, Namespace: v.Key.Namespace, Pauses: v.Pauses, Absent: v.Absent, Hub: v.HubResponses[r.Owner], First: "another request"}
 	s.State.Status = v.Lock.Status
 	w := s.Explain(r)
 	disallowed := errors.Is(v.State.CheckEligible(r, v.Key.Namespace), protocol.ErrNamespaceNotAllowed)

@@ -291,3 +291,22 @@ func TestPause_EndsPartialHold(t *testing.T) {
 		})
 	}
 }
+
+// A waiter is told of the pause that ends last, in whichever order the pauses began.
+func TestPause_WaiterIsToldOfLastEnd(t *testing.T) {
+	t.Parallel()
+	for _, durations := range [][]time.Duration{{0, time.Hour}, {time.Hour, 0}} {
+		simulate(t, 0, func(w *world) {
+			w.withLocks(spec{}, "a")
+			for _, d := range durations {
+				w.local.pauseLock("a", d)
+				w.runFor(time.Second)
+			}
+			waiter := w.local.storeClaim(bareClaim("waiter", "a"))
+			w.runFor(5 * time.Second)
+			if said := lockclaim.Condition(latest(w.local, waiter)).Message; !strings.HasSuffix(said, `paused: "maintenance" (and 1 other pause)`) {
+				w.failf("the waiter is told: %s", said)
+			}
+		})
+	}
+}
