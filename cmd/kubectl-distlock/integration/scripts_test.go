@@ -10,7 +10,6 @@ import (
 	"cmp"
 	"context"
 	"flag"
-	"fmt"
 	"io"
 	"maps"
 	"os/exec"
@@ -32,8 +31,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The test has a fixed seed, unless RAPID_SEED or -rapid.seed selects another. It makes one long check, because rapid
-// would leave out further ones when the timeout of the tests is near.
+// The test has a fixed seed, unless RAPID_SEED or -rapid.seed selects another, as the weekly workflow does. It makes one
+// long check, because rapid would leave out further ones when the timeout of the tests is near.
 func init() {
 	if seed := flag.Lookup("rapid.seed").Value; seed.String() == "0" {
 		_ = seed.Set("1")
@@ -181,16 +180,17 @@ func (m scriptModel) release(c scriptCommand) int {
 	return cli.ExitUsage
 }
 
-// run shares only the hold that DISTLOCK_CLAIM names.
+// run shares only the hold that DISTLOCK_CLAIM names, and requests no new one after that has ended. The scripts do not
+// set DISTLOCK_NAME, so an ended hold can have been of any lock.
 func (m scriptModel) run(c scriptCommand) int {
 	mightBeOwn := c.by.ci == "" && m.looksOwn(c)
 	switch lock := c.locks[0]; {
+	case c.claim != unset && m.namedLock(c) == "":
+		return cli.ExitLost
 	case lock == typoLock:
 		return cli.ExitNoLock
 	case m.namedLock(c) == lock || m.isFree(lock):
 		return 0
-	case mightBeOwn && m.namesEndedHold(c):
-		return cli.ExitLost
 	case mightBeOwn:
 		return cli.ExitUsage
 	}
@@ -298,6 +298,59 @@ func drawCommand(t *rapid.T, m scriptModel) scriptCommand {
 		c.locks = oneOf(t, "locks", c.locks, nil)
 	case "extend":
 		c.locks = nil
+	}
+	return c
+}
+
+// modelExitCodes has every exit code that the model has for each subcommand.
+var modelExitCodes = map[string][]int{
+	"pause":   {0, cli.ExitUsage, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut},
+	"resume":  {0, cli.ExitUsage, cli.ExitNoLock, cli.ExitLost},
+	"acquire": {0, cli.ExitFailed, cli.ExitNoLock, cli.ExitHeld},
+	"extend":  {0, cli.ExitUsage, cli.ExitLost},
+	"release": {0, cli.ExitFailed, cli.ExitUsage, cli.ExitNoLock, cli.ExitLost},
+	"run":     {0, cli.ExitUsage, cli.ExitNoLock, cli.ExitHeld, cli.ExitLost},
+}
+
+// situation is a command's outcome in the model.
+type situation struct {
+	verb string
+	code int
+	// holder is the script that holds the command's lock, if it looks like the command's own.
+	holder string
+}
+
+func (m scriptModel) situationOf(c scriptCommand) situation {
+	trial := scriptModel{pauses: maps.Clone(m.pauses), holds: maps.Clone(m.holds)}
+	s := situation{verb: c.verb, code: modelVerbs[c.verb](trial, c)}
+	if len(c.locks) > 0 && m.looksOwn(c) {
+		s.holder = m.holds[c.locks[0]].by.name
+	}
+	return s
+}
+
+// missingSituations returns the situations that a test must still reach: each exit code of each subcommand, and a run
+// that may not share the hold of the script on a terminal.
+func missingSituations(reached sets.Set[situation]) []situation {
+	missing := sets.New(situation{verb: "run", code: cli.ExitUsage, holder: "manual"})
+	for verb, codes := range modelExitCodes {
+		for _, code := range codes {
+			missing.Insert(situation{verb: verb, code: code})
+		}
+	}
+	for s := range reached {
+		missing.Delete(s, situation{verb: s.verb, code: s.code})
+	}
+	return missing.UnsortedList()
+}
+
+// drawNovelCommand prefers a command whose situation has not been reached.
+func drawNovelCommand(t *rapid.T, m scriptModel, reached sets.Set[situation]) (c scriptCommand) {
+	for range 30 {
+		c = drawCommand(t, m)
+		if !reached.Has(m.situationOf(c)) {
+			break
+		}
 	}
 	return c
 }
@@ -433,20 +486,21 @@ func expire(t *testing.T, claim *v1alpha1.LockClaim) {
 	fixture.AwaitGone(t, admin, claim)
 }
 
-// checkScripts runs a sequence of commands, and fails unless each subcommand has both succeeded and failed in it.
+// checkScripts runs a sequence of commands, and fails if situations are still missing after it.
 func checkScripts(t *testing.T, steps int) {
 	t.Helper()
-	outcomes := sets.New[string]()
+	var reached sets.Set[situation]
 	rapid.Check(t, func(random *rapid.T) {
 		cluster := scriptCluster{t: t, ns: testEnv.Namespace(t), handles: map[string]string{}}
 		for _, lock := range modelLocks {
 			lockIn(t, cluster.ns, lock)
 		}
 		m := cluster.stored()
+		reached = sets.New[situation]()
 		var c scriptCommand
 		for step := range steps {
 			if isRetry := step > 0 && oneOf(random, "retry", false, false, false, false, false, true); !isRetry {
-				c = drawCommand(random, m)
+				c = drawNovelCommand(random, m, reached)
 			}
 			if step%4 == 3 && oneOf(random, "time passes", false, false, false, true) {
 				random.Log("the end times pass")
@@ -455,7 +509,11 @@ func checkScripts(t *testing.T, steps int) {
 				cluster.settle(m)
 			}
 			random.Logf("%s, with DISTLOCK_CLAIM %s: %s", c.by.name, c.claim, cli.ShellWords(c.args()))
+			reached.Insert(m.situationOf(c))
 			want := modelVerbs[c.verb](m, c)
+			if !slices.Contains(modelExitCodes[c.verb], want) {
+				random.Fatalf("modelExitCodes lacks the code %d for %s", want, c.verb)
+			}
 			if got := cluster.run(c); got.code != want {
 				random.Fatalf("exit code %d, want %d:\n%s%s", got.code, want, got.out, got.err)
 			}
@@ -463,11 +521,10 @@ func checkScripts(t *testing.T, steps int) {
 				random.Fatalf("the cluster has %+v, want %+v", got, m)
 			}
 			cluster.settle(m)
-			outcomes.Insert(fmt.Sprint(c.verb, " succeeds: ", want == 0))
 		}
 	})
-	if outcomes.Len() != 2*len(modelVerbs) {
-		t.Errorf("the commands had only these outcomes: %q", sets.List(outcomes))
+	if missing := missingSituations(reached); len(missing) > 0 {
+		t.Errorf("the commands have not reached %+v", missing)
 	}
 }
 

@@ -31,8 +31,11 @@ const (
 )
 
 // withOwnHolds returns the holds that enclose this process, and the reservations that it may share.
-// It fails if it would have to guess which reservation the command is meant for.
+// It fails if the command's reservation has ended, or if it would have to guess which one the command is meant for.
 func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) (enclosing.Holds, error) {
+	if err := claimant.CheckNotEnded(ctx, c, names); isFinal(err) { // underReservation repeats a failed check
+		return nil, err
+	}
 	own, _ := claimant.HoldsToShare(ctx, c, names) // after an error, the request queues as any other
 	for _, claim := range own {
 		if !lockclaim.IsRevoked(claim) {
@@ -44,10 +47,10 @@ func withOwnHolds(ctx context.Context, c *cli.Cluster, names string) (enclosing.
 		}
 		c.Infof("%v", revoked)
 	}
-	outer := enclosing.FromEnv("")
-	if len(own) == 0 || enclosesAll(ctx, c, outer, names) {
+	if len(own) == 0 || claimant.NotEnclosed(ctx, c, names) == "" {
 		return nil, nil
 	}
+	outer := enclosing.FromEnv("")
 	own, err := claimant.SelectToShare(ctx, c, own, names)
 	for _, claim := range own {
 		outer = outer.With(claim.Spec.LockName, claim.Status.FencingToken, enclosing.Owner(protocol.ClaimOwner(claim.UID)))
@@ -60,19 +63,6 @@ func isNamedInEnv(names string) bool {
 	outer := enclosing.FromEnv("")
 	hasHold := func(name string) bool { return len(outer[name]) > 0 }
 	return os.Getenv(enclosing.ClaimEnv) != "" || slices.ContainsFunc(protocol.LockNames(names), hasHold)
-}
-
-// enclosesAll reports whether the environment names a hold of each lock, which is not known to have ended.
-func enclosesAll(ctx context.Context, c *cli.Cluster, outer enclosing.Holds, names string) bool {
-	for _, name := range protocol.LockNames(names) {
-		if len(outer[name]) == 0 {
-			return false
-		}
-		if l, err := c.Lock(ctx, name); err == nil && !encloses(outer, l) {
-			return false
-		}
-	}
-	return true
 }
 
 // suggestReentrant explains that the caller's own reservation blocks the request. This is not an error, because
@@ -101,6 +91,17 @@ type reservation struct {
 	cluster *cli.Cluster
 	hold    *lock.Hold
 	claim   *v1alpha1.LockClaim // nil until it is known
+}
+
+// underReservation is followReservation for a hold of the named locks that run has just obtained. It fails if the
+// command's reservation has ended during the request, which has then obtained a new hold.
+func underReservation(ctx context.Context, c *cli.Cluster, names string, h *lock.Hold) (untilEnd func() time.Duration, err error) {
+	inTime, cancel := context.WithTimeout(ctx, maxRereadInterval)
+	defer cancel()
+	if err := claimant.CheckNotEnded(inTime, c, names); err != nil {
+		return nil, err
+	}
+	return followReservation(ctx, c, h)
 }
 
 // followReservation returns the supervisor's UntilEnd for a hold, which is nil unless the hold belongs to a claim.

@@ -215,7 +215,7 @@ func (o *runOptions) runUnderLock(ctx context.Context, c *cli.Cluster, locks *lo
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
 	if o.reentrant {
-		if s.UntilEnd, err = followReservation(watching, c, h); err != nil {
+		if s.UntilEnd, err = underReservation(watching, c, name, h); err != nil {
 			_ = h.Release(ctx) // closing the client retries and reports a failure
 			return err
 		}
