@@ -16,6 +16,8 @@ const (
 	lockAnnotation = "distlock.dev/lock"
 	// copyPrefix starts the annotations that carry a CronJob's request in its pod template.
 	copyPrefix = "cronjob.distlock.dev/"
+	// pausePrefix starts the name of a pause's claim.
+	pausePrefix = "distlock-pause-"
 )
 
 // uninstall follows the Uninstall section of docs/getting-started/install.md. It can be repeated.
@@ -82,18 +84,30 @@ func checkNoJobIsWaiting(ctx context.Context, c *cluster, o options) error {
 	return err
 }
 
-// printHeldLocks lists the locks whose holds an uninstall would end.
+// printHeldLocks lists the locks whose holds or pauses an uninstall would end.
 func printHeldLocks(ctx context.Context, c *cluster) {
 	type lock struct {
 		Metadata metadata
-		Status   struct{ Holders []struct{} }
+		Status   struct{ Holders []holder }
 	}
 	locks, _ := list[lock](ctx, c, "distlocks.distlock.dev", "--all-namespaces") // a repeated uninstall finds no CRD
 	for _, l := range locks {
-		if len(l.Status.Holders) > 0 {
+		switch {
+		case slices.ContainsFunc(l.Status.Holders, holder.isPause):
+			fmt.Printf("DistLock %s/%s is paused. The pause will end, so suspend the lock's CronJobs first.\n", l.Metadata.Namespace, l.Metadata.Name)
+		case len(l.Status.Holders) > 0:
 			fmt.Printf("DistLock %s/%s is held. Its holders will lose it.\n", l.Metadata.Namespace, l.Metadata.Name)
 		}
 	}
+}
+
+// holder is the part of a lock's hold that an uninstall reads.
+type holder struct {
+	Ref struct{ Kind, Name string }
+}
+
+func (h holder) isPause() bool {
+	return h.Ref.Kind == "LockClaim" && strings.HasPrefix(h.Ref.Name, pausePrefix)
 }
 
 func waitingError(state string, jobs []string) error {

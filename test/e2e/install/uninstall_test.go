@@ -38,6 +38,10 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 	create(t, fixture.Job(ns, "waiter", "ledger"))
 	waiter := get(t, ns, "waiter", func(j *batchv1.Job) bool { return len(j.Status.Conditions) > 0 })
 
+	heldBack := fixture.Job(ns, "held-back", "ledger")
+	heldBack.Spec.Suspend = new(true)
+	create(t, heldBack)
+
 	cron, run := lockedCronJob(t, ns)
 	addPriorityLevel(t)
 
