@@ -51,6 +51,8 @@ func documentedScript(t *testing.T, s database.Server, d *testDatabase, name, pr
 	d.exec(t, "INSERT INTO ledger VALUES (1, 0, 7)")
 	d.expectAccepted(t, "ledger", 7)
 	asItIs := strings.Replace(found[1], "total = total + 100", "total = total", 1)
+	// The syntax error fails the commit after the other statements have run.
+	failedCommit := strings.Replace(found[1], "COMMIT", "COMMIT AND FAIL", 1)
 	dir := filepath.Dir(s.Glob(program))
 	environment = append(s.Command(t.Context(), program).Env, environment...)
 	for _, row := range []struct {
@@ -65,6 +67,7 @@ func documentedScript(t *testing.T, s database.Server, d *testDatabase, name, pr
 		{found[1], "", false, 200},
 		{asItIs, "8", true, 200}, // a write that changes nothing is not stale
 		{asItIs, "7", false, 200},
+		{failedCommit, "9", false, 200},
 	} {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", row.script)
 		cmd.Env = slices.Concat(environment, []string{"DISTLOCK_FENCING_TOKEN=" + row.token, "PATH=" + dir + ":" + os.Getenv("PATH")})
