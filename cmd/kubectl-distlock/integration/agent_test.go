@@ -330,30 +330,33 @@ func TestAgent_SecretRequiredOutsidePod(t *testing.T) {
 	distlock(t, "default", "agent", "ledger").expectExit(t, cli.ExitUsage, `"ledger": unexpected argument`)
 }
 
-// The documented curl script acquires and releases the lock, and does not send the secret to a proxy.
-func TestAgent_DocumentedCurlScript(t *testing.T) {
+// The documented request holds the lock until it is interrupted, and does not send the secret to a proxy.
+func TestAgent_DocumentedCurlRequest(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
 	a := startAgent(t, ns)
-	const work = "# … the work, which passes on $token …\n"
-	script := strings.ReplaceAll(env.Commands(t, "docs/tasks/other-languages.md", "curl"), "127.0.0.1:7717", a.address)
-	if !strings.Contains(script, work) {
-		t.Fatalf("no work in\n%s", script)
-	}
-	script = strings.Replace(script, work, "kubectl get distlock ledger -o jsonpath='{.status.fencingToken}'; echo \" is $token\"; echo \"$line\" >line\n", 1)
-	dir := t.TempDir()
+	request := strings.ReplaceAll(env.Commands(t, "docs/tasks/other-languages.md", "curl"), "127.0.0.1:7717", a.address)
 	httpProxy := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		t.Errorf("the proxy got %s %s, with the authorization %q", r.Method, r.URL, r.Header.Get("Authorization"))
 	}))
 	defer httpProxy.Close()
 	variables := fmt.Sprintf("unset no_proxy NO_PROXY\nexport http_proxy=%s %s='%s'\n", httpProxy.URL, agent.SecretEnv, agentSecret)
-	out := testEnv.Shell(t, dir, ns, variables+script)
-	token := protocol.TokenText(v1alpha1.Hold{FencingToken: untilLock(t, ns, "ledger", "free", isFree).Status.FencingToken})
-	if out != token+" is "+token+"\n" {
-		t.Errorf("prints %q, and the token is %s", out, token)
+	curl := start(t, unattended(t, ns, variables+strings.Replace(request, "\ncurl ", "\nexec curl ", 1)))
+	line := curl.until(t, `"token"`)
+	if token := protocol.TokenText(untilHeld(t, ns).Status.Holders[0]); !strings.Contains(line, `"token":"`+token+`"`) {
+		t.Errorf("the response is %s, and the token is %s", line, token)
 	}
+	arguments, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", curl.Process.Pid))
+	fixture.Must(t, err)
+	if strings.Contains(string(arguments), agentSecret) {
+		t.Errorf("the secret is in the arguments %q", arguments)
+	}
+	fixture.Must(t, curl.Process.Signal(os.Interrupt))
+	curl.awaitExit(t, -1)
+	untilLock(t, ns, "ledger", "free", isFree)
+
 	const withoutVarying = ` | sed 's/"id":"[^"]*"/ID/; s/[0-9.]//g'`
-	got := testEnv.Shell(t, dir, ns, "cat line"+withoutVarying)
+	got := testEnv.Shell(t, t.TempDir(), ns, "echo '"+line+"'"+withoutVarying)
 	shown := testEnv.Shell(t, env.Root(t), ns, "grep '^{.id' docs/tasks/other-languages.md"+withoutVarying)
 	if got != shown {
 		t.Errorf("the agent responds with %s, but the page shows %s", got, shown)

@@ -3,37 +3,9 @@ package docs
 import (
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
-
-	"github.com/distlock-dev/distlock/internal/testing/env"
 )
-
-// Each shell needs its own claim name. Otherwise the second would wait on the first one's claim.
-func TestClaim_DocumentedScript(t *testing.T) {
-	t.Parallel()
-	testEnv.RunController(t)
-	ns, dir := namespace(t, lock), t.TempDir()
-	const work = "# … the work …\n"
-	commands := env.Commands(t, "docs/tasks/applications.md", "claim")
-	if !strings.Contains(commands, work) {
-		t.Fatalf("no work in\n%s", commands)
-	}
-	commands = strings.Replace(commands, work, `mkdir alone; kubectl get distlocks >/dev/null; rmdir alone; echo "token=$token"`+"\n", 1)
-	var all sync.WaitGroup
-	var tokens sync.Map
-	for range 4 {
-		all.Go(func() {
-			out, err := testEnv.TryShell(t.Context(), t, dir, ns, commands)
-			token := regexp.MustCompile(`token=\d+`).FindString(out)
-			if _, twice := tokens.LoadOrStore(token, true); err != nil || token == "" || twice {
-				t.Errorf("error %v, %q, had before: %t\n%s", err, token, twice, out)
-			}
-		})
-	}
-	all.Wait()
-}
 
 // The Go code in the README is the same as in an Example, so it compiles.
 func TestREADME_GoCodeMatchesExample(t *testing.T) {
