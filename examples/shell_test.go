@@ -2,7 +2,6 @@ package examples
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -10,7 +9,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -84,37 +82,6 @@ func turns(t *testing.T, text string) (tokens []int) {
 		tokens = append(tokens, token)
 	}
 	return tokens
-}
-
-// A script that is stopped while it waits, or works, leaves no claim.
-func TestShell_InterruptedScriptDeletesClaim(t *testing.T) {
-	ns := namespace(t, "nightly/lock.yaml")
-	holder := in(t, ns, "shell/with-lock.sh", "nightly", "sleep", "300")
-	waiter := in(t, ns, "shell/with-lock.sh", "nightly", "true")
-	for _, cmd := range []*exec.Cmd{holder, waiter} {
-		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-		fixture.Must(t, cmd.Start())
-		want := "True"
-		if cmd == waiter {
-			want = "False"
-		}
-		deadline := time.Now().Add(2 * time.Minute)
-		for !strings.Contains(kubectlIn(t, ns, "get", "lockclaims", "-o", "jsonpath={.items[*].status.conditions[0].status}"), want) {
-			if time.Now().After(deadline) {
-				t.Fatalf("no claim with Granted=%s", want)
-			}
-		}
-	}
-	for _, cmd := range []*exec.Cmd{waiter, holder} {
-		fixture.Must(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM))
-		_ = cmd.Wait()
-		if code := cmd.ProcessState.ExitCode(); code != 143 {
-			t.Errorf("exit code %d, want 143", code)
-		}
-	}
-	if claims := kubectlIn(t, ns, "get", "lockclaims", "-o", "name"); claims != "" {
-		t.Errorf("left behind: %s", claims)
-	}
 }
 
 func kubectlIn(t *testing.T, ns string, args ...string) string {

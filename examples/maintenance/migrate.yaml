@@ -1,12 +1,5 @@
-# A Job that leaves its lock paused if it fails. Put in your own image and command, and apply pipelines/role.yaml first.
-# See docs/tasks/pause.md.
-apiVersion: distlock.dev/v1alpha1
-kind: DistLock
-metadata:
-  name: staging
-  annotations:
-    distlock.dev/alert-after: 1h   # longer than any healthy hold or wait
----
+# A Job that leaves its lock paused if it fails. Put in your own image, command and resources.
+# Create the lock and apply pipelines/role.yaml first. See docs/tasks/pause.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -63,9 +56,14 @@ spec:
         command: [sh, -ec]
         args:
         - |
-          /distlock/kubectl-distlock pause staging --id migration --overwrite
+          /distlock/kubectl-distlock pause staging --id migration --overwrite \
+            --reason "job/migrate is running or has failed. Repair the data before you resume"
           /shop migrate
           /distlock/kubectl-distlock resume staging --id migration
+        resources:
+          requests:
+            cpu: 100m
+            memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

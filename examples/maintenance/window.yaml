@@ -1,4 +1,4 @@
-# Pauses a lock for four hours every Sunday. Apply pipelines/role.yaml first.
+# Pauses a lock from 01:30 to 06:00 every Sunday. Create the lock and apply pipelines/role.yaml first.
 # See docs/tasks/pause.md.
 apiVersion: v1
 kind: ServiceAccount
@@ -22,7 +22,7 @@ kind: CronJob
 metadata:
   name: window
 spec:
-  schedule: "0 2 * * 0"
+  schedule: "30 1 * * 0"
   timeZone: Etc/UTC
   startingDeadlineSeconds: 3600   # a late run would pause the lock outside the window
   jobTemplate:
@@ -39,7 +39,7 @@ spec:
           containers:
           - name: main
             image: DISTLOCK_IMAGE
-            command: [kubectl-distlock, pause, staging, --id=window, --for=4h, --no-wait, --overwrite]
+            command: [kubectl-distlock, pause, staging, --id=window, --for=4h30m, --no-wait, --overwrite]
             resources:
               requests:
                 cpu: 10m

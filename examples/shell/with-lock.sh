@@ -2,7 +2,7 @@
 # with-lock.sh LOCK COMMAND...: runs a command under a lock, using only kubectl. The command receives DISTLOCK_NAME and
 # DISTLOCK_FENCING_TOKEN. DISTLOCK_WAIT is the timeout for acquiring the lock, such as 10m.
 #
-# The claim holds the lock until it is deleted, so you must delete it manually if this script is killed or its machine crashes.
+# The claim holds the lock until it is deleted. Delete it manually if this script is killed, its machine crashes, or its cleanup fails.
 # The script does not forward signals: it keeps the lock until the command exits. To stop both, signal their process group.
 # If the hold is lost or revoked, the script exits with code 79 after the command has ended. `kubectl distlock run` stops the
 # command instead, and uses a lease.

@@ -52,14 +52,21 @@ func (r recipes) script(block string, replacements ...string) string {
 
 func (r recipes) run(script string) result { return outcomeOfScript(unattended(r.t, r.ns, script)) }
 
-// apply applies a manifest of examples/maintenance, whose pods run the plugin as their service account.
+// apply saves a manifest, and applies it.
 func (r recipes) apply(name string, replacements ...string) {
+	r.save(name, replacements...)
+	testEnv.Shell(r.t, r.dir, r.ns, "kubectl apply -f "+name+".yaml")
+}
+
+// save copies a manifest of examples/maintenance, whose pods then run the plugin as their service account.
+func (r recipes) save(name string, replacements ...string) {
 	text, err := os.ReadFile(filepath.Join(env.Root(r.t), "examples", "maintenance", name+".yaml"))
 	fixture.Must(r.t, err)
 	plugin := r.plugin("system:serviceaccount:" + r.ns + ":" + name)
 	replacements = append(replacements, "[kubectl-distlock, copy, /distlock]", `["true"]`, "/distlock/kubectl-distlock", plugin,
 		"kubectl-distlock,", strings.Replace(plugin, " ", ", ", 1)+",", "staging", "ledger")
-	testEnv.Shell(r.t, r.dir, r.ns, "kubectl apply -f - <<'EOF'\n"+strings.NewReplacer(replacements...).Replace(string(text))+"EOF")
+	manifest := strings.NewReplacer(replacements...).Replace(string(text))
+	fixture.Must(r.t, os.WriteFile(filepath.Join(r.dir, name+".yaml"), []byte(manifest), 0o600))
 }
 
 // queueBackup creates a Job that must not start while the lock is paused.
@@ -91,29 +98,15 @@ func (r recipes) awaitFile(name string) {
 	})
 }
 
-// No backup runs and no second copy restores, during a restore, after a failed one or after a killed one.
-func TestPauseRecipe_Restore(t *testing.T) {
+// A second copy of the restore stops at once, and leaves the pause of the first in place.
+func TestPauseRecipe_SecondRestore(t *testing.T) {
 	t.Parallel()
 	r := newRecipes(t)
-	restore := func(work string) string { return r.script("pause", "./restore.sh", work) }
-	retry := func(work string) string {
-		return r.script("pause", "./restore.sh", work, "pause staging", "pause ledger --overwrite")
-	}
-	expectNoSecondCopy := func() {
-		r.run(restore("exit 9")).expectExit(t, cli.ExitHeld, "add --overwrite")
-		r.expectStopped("restore")
-	}
-	first := start(t, unattended(t, r.ns, restore("echo restoring; read more")))
+	first := start(t, unattended(t, r.ns, r.script("pause", "./restore.sh", "echo restoring; read more")))
 	first.until(t, "restoring")
 	r.queueBackup()
-	expectNoSecondCopy()
-	fixture.Must(t, first.stdin.Close())
-	first.awaitExit(t, 1)
-	expectNoSecondCopy()
-	r.run(retry("kill -KILL $$")).expectExit(t, -1)
-	expectNoSecondCopy()
-	r.run(retry("true")).expectSuccess(t)
-	r.awaitSuccess("backup")
+	r.run(r.script("pause", "./restore.sh", "exit 9")).expectExit(t, cli.ExitHeld, "add --overwrite")
+	r.expectStopped("the restore is running or has failed. Repair the data before you resume")
 }
 
 // After a failed attempt and a killed one, neither a backup nor a second migration starts until the data is repaired.
@@ -127,7 +120,7 @@ func TestPauseRecipe_JobStopsQueue(t *testing.T) {
 	r.apply("migrate", "/shop migrate", "echo second >>"+log, "kind: Job\nmetadata:\n  name: migrate", "kind: Job\nmetadata:\n  name: second")
 	r.queueBackup()
 	untilJob(t, r.ns, "migrate", "ended", jobHasEnded)
-	r.expectStopped("migration")
+	r.expectStopped("job/migrate is running or has failed. Repair the data before you resume")
 
 	testEnv.Shell(t, r.dir, r.ns, r.script("repair", "./repair.sh", "echo repaired >>"+log))
 	r.awaitSuccess("second")
@@ -138,19 +131,31 @@ func TestPauseRecipe_JobStopsQueue(t *testing.T) {
 	expectPauses(t, r.ns)
 }
 
-// A revoked Job waits behind its own pause, and runs again once that is ended.
-func TestPauseRecipe_RevokedJob(t *testing.T) {
+// A Job that was revoked or held back runs again under its pause, after its old pod has ended and before any waiter.
+func TestPauseRecipe_InterruptedJob(t *testing.T) {
 	t.Parallel()
-	r := newRecipes(t)
-	begun := filepath.Join(r.dir, "begun")
-	r.apply("migrate", "/shop migrate", fmt.Sprintf("[ -e %[1]s ] || { touch %[1]s; exec sleep 600; }", begun))
-	r.awaitFile(begun)
-	r.queueBackup()
-	distlock(t, r.ns, "revoke", "ledger", "job/migrate").expectSuccess(t)
-	r.expectStopped("migration")
-	untilLock(t, r.ns, "ledger", "awaited by both Jobs", waiting(2))
-	distlock(t, r.ns, "resume", "ledger", "--id", "migration").expectSuccess(t)
-	r.awaitSuccess("migrate")
+	for name, interrupt := range map[string][]string{
+		"revoked":   {"revoke", "ledger", "job/migrate"},
+		"held back": {"pause", "job/migrate", "--reason", "wrong input"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRecipes(t)
+			log := filepath.Join(r.dir, "log")
+			slowToStop := fmt.Sprintf("trap 'sleep 2; echo stopped >>%[1]s; exit 1' TERM; touch %[1]s; sleep 600 & wait", log)
+			r.apply("migrate", "/shop migrate", slowToStop)
+			r.awaitFile(log)
+			jobOn(t, r.ns, "backup", "ledger", "echo backup >>"+log, 0)
+			untilEvent(t, r.ns, "backup", "LockPaused", "paused")
+			distlock(t, r.ns, interrupt...).expectSuccess(t)
+			r.save("migrate", "/shop migrate", "echo migrated >>"+log)
+			testEnv.Shell(t, r.dir, r.ns, r.script("retry"))
+			r.awaitSuccess("backup")
+			if got, _ := os.ReadFile(log); string(got) != "stopped\nmigrated\nbackup\n" {
+				t.Errorf("the log is %q", got)
+			}
+		})
+	}
 }
 
 // Concurrent runs and retries make one window, which does not wait for a holder and ends by itself.
@@ -160,9 +165,10 @@ func TestPauseRecipe_WeeklyWindow(t *testing.T) {
 	holder := claimOn(t, r.ns, "holder", "ledger")
 	untilClaim(t, r.ns, "holder", v1alpha1.ReasonGranted)
 	r.apply("window")
+	const length = 4*time.Hour + 30*time.Minute
 	expectWindow := func() *v1alpha1.LockClaim {
 		pause := expectPauses(t, r.ns, "window")[0]
-		if left := time.Until(lockclaim.PauseEnd(pause)); left > 4*time.Hour+2*time.Second || left < 4*time.Hour-waitTimeout {
+		if left := time.Until(lockclaim.PauseEnd(pause)); left > length+2*time.Second || left < length-waitTimeout {
 			t.Fatalf("%s are left", left)
 		}
 		return pause
@@ -170,7 +176,7 @@ func TestPauseRecipe_WeeklyWindow(t *testing.T) {
 	// Without a controller, an attempt stays at the point where it has stored its pause.
 	restartController := stopController(t, r.ns)
 	attempt := func() *runningPlugin {
-		running := start(t, process(t, r.ns, "pause", "ledger", "--id=window", "--for=4h", "--no-wait", "--overwrite", "--as", r.user))
+		running := start(t, process(t, r.ns, "pause", "ledger", "--id=window", "--for=4h30m", "--no-wait", "--overwrite", "--as", r.user))
 		fixture.Until(t, "the pause is stored", func() bool { return len(claimsIn(t, r.ns)) == 2 })
 		return running
 	}

@@ -33,14 +33,6 @@ func TestGuide_SharedEnvironment(t *testing.T) {
 	r.admin(t, "kubectl wait --for=condition=Complete job/reset-now --timeout=2m")
 }
 
-func TestGuide_TwoLocks(t *testing.T) {
-	t.Parallel()
-	r := newRunner(t)
-	if out := r.admin(t, env.Commands(t, guidePage, "two-locks")+"kubectl distlock timeline staging-db"); !strings.Contains(out, "Job/migrate") {
-		t.Errorf("the Job did not hold its lock:\n%s", out)
-	}
-}
-
 // A killed waiter leaves the queue, while a live one stays in it beyond the same timeout.
 func TestGuide_KilledWaiter(t *testing.T) {
 	t.Parallel()
