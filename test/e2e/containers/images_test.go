@@ -40,7 +40,7 @@ type image struct {
 
 // buildImages writes the archives of the workloads' images into a directory.
 func buildImages(ctx context.Context, dir string) error {
-	shop := map[string]string{"shop": "test/e2e/containers/shop"}
+	shop := map[string]string{"shop": "test/e2e/containers/shop", "bin/sh": "test/e2e/containers/sh"}
 	for _, i := range []image{
 		{name: "docker.io/library/busybox:1.37", programs: map[string]string{"bin/sleep": "test/e2e/containers/sleep"}, config: v1.Config{Env: []string{"PATH=/bin"}}},
 		{name: imageWork, programs: map[string]string{
