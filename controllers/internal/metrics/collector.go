@@ -255,11 +255,7 @@ func (m *Collector) RecordDecision(d Decision) {
 		}
 	}
 	for _, h := range d.Lock.Status.Holders { // another replica may have granted them
-		switch {
-		case h.Ref == nil:
-		case !protocol.WasGrantedAsRevoked(h):
-			delete(m.countedJobs, h.Ref.UID)
-		case d.CountsJob(h.Ref.UID):
+		if h.Ref != nil && protocol.WasGrantedAsRevoked(h) && d.CountsJob(h.Ref.UID) {
 			m.countJobWithoutLock(h.Ref.UID)
 		}
 	}

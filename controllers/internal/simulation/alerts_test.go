@@ -376,3 +376,26 @@ func TestAlerts_HolderOfDeletedLockIsNoIntruder(t *testing.T) {
 		}
 	})
 }
+
+// A Job that has lost one of its two locks is one intruder, however often they are reconciled while its pod terminates.
+func TestAlerts_MultiLockIntruderCountsOnce(t *testing.T) {
+	t.Parallel()
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{}, "a", "b")
+		holder := w.local.submit(request{kind: job, locks: "a,b"})
+		holder.controller.run = func(*pod) {}
+		w.runFor(10 * time.Second)
+		w.local.crashControllers()
+		must(w.local.delete("admin", w.local.lock("b")))
+		must(w.local.create("admin", &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: lockNamespace, Name: "b"}}))
+		w.local.startControllers()
+		for range 5 {
+			w.local.submit(request{kind: job, locks: "a"})
+			w.local.submit(request{kind: job, locks: "b"})
+			w.runFor(10 * time.Second)
+		}
+		if count := w.local.scrape()["distlock_intruders_total{}"]; count != 1 {
+			w.failf("counted %v intruders, want 1", count)
+		}
+	})
+}
