@@ -178,14 +178,19 @@ func TestPause_QuietBeyondStoredQueue(t *testing.T) {
 	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
-		for range 50 {
+		const pauses = 50
+		user := w.local.observe()
+		for range pauses {
 			w.local.pauseLock("a", 0)
 		}
-		w.runFor(2 * time.Second)
-		user := w.local.observe()
-		w.runFor(time.Second)
-		if next := w.local.replicas[0].due[lockKey("a")] - w.now; len(user.events) > 0 || next < time.Minute {
-			w.failf("the idle lock has got %d events, and its next reconcile is in %s", len(user.events), next)
+		// Time can stand still while the controller spins, so each run also ends at a number of events.
+		if w.runUntil(2*time.Second, func() bool { return len(user.events) > 2*pauses }) {
+			w.failf("%d pauses have caused %d events", pauses, len(user.events))
+		}
+		before := len(user.events)
+		w.runUntil(time.Second, func() bool { return len(user.events) > before })
+		if next := w.local.replicas[0].due[lockKey("a")] - w.now; len(user.events) > before || next < time.Minute {
+			w.failf("the idle lock has got %d events, and its next reconcile is in %s", len(user.events)-before, next)
 		}
 	})
 }
