@@ -126,3 +126,27 @@ func TestAlerts_SkippedRunsAfterFailover(t *testing.T) {
 		}
 	})
 }
+
+// A new leader raises no alert about the skipped runs of a deleted lock that had the same name.
+func TestAlerts_SkippedRunsOfEarlierLock(t *testing.T) {
+	t.Parallel()
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.setAlertAfter("a", "2m")
+		histories := &sharedStore{objects: store{}}
+		crash := w.local.recordHistory(histories)
+		w.local.start(request{kind: claim, locks: "a", duration: time.Hour})
+		w.local.submitEachMinute(w.local.createSkippingCronJob("a"))
+
+		crash()
+		histories.mu.Lock()
+		histories.objects["LockHistory"][lockKey("a")].(*v1alpha1.LockHistory).OwnerReferences[0].UID = "earlier"
+		histories.mu.Unlock()
+		w.local.replaceControllers()
+		defer w.local.recordHistory(histories)()
+		w.runFor(10 * time.Second)
+		if got := w.local.locksWithSkippedRuns(); len(got) > 0 {
+			w.failf("the alert is for %v", got)
+		}
+	})
+}

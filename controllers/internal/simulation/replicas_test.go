@@ -254,6 +254,14 @@ func TestFollower_EndsClaim(t *testing.T) {
 		"pod is Ready": {want: "Released PodReady", create: func(c *cluster, lock string) {
 			c.submit(request{kind: claim, locks: lock, podName: "server", duration: 10 * time.Second})
 		}},
+		"pod is deleted": {want: "Released PodDeleted", create: func(c *cluster, _ string) {
+			c.start(startup("server", time.Minute)).starting.remove(0, true)
+		}},
+		"pod yields": {want: "Released StartFailed", create: func(c *cluster, _ string) {
+			failing := c.start(c.world.replicaOf("shop-bad"))
+			c.submit(c.world.replicaOf("shop-good"))
+			failing.starting.crashLoop()
+		}},
 		"renewed until its release": {want: "Released ", create: func(c *cluster, lock string) {
 			c.submit(request{kind: claim, locks: lock, renewSeconds: 10, duration: time.Minute})
 		}},
@@ -290,6 +298,26 @@ func TestFollower_RevokesHold(t *testing.T) {
 			broken.removeObstacle()
 		}},
 		"time limit": {spec: spec{MaxHoldSeconds: new(int32(10))}, reason: "maxHold", arrange: func(w *world) { w.local.start(running) }},
+		"time limit of a claim": {spec: spec{MaxHoldSeconds: new(int32(10))}, reason: "maxHold", arrange: func(w *world) {
+			w.local.start(request{kind: claim, locks: "a", duration: 30 * time.Second})
+		}},
+		"yield just before the time limit": {spec: spec{StartTimeoutSeconds: new(int32(10)), MaxHoldSeconds: new(int32(12))}, reason: "notStarted", arrange: func(w *world) {
+			broken := w.local.submit(request{kind: job, locks: "a", obstacle: rejectedPod})
+			w.runFor(2 * time.Second)
+			w.local.complete(request{kind: job, locks: "a"})
+			broken.removeObstacle()
+		}},
+		"suspended by another actor": {reason: "job", arrange: func(w *world) {
+			w.local.start(running).editJob(func(j *batchv1.Job) { j.Spec.Suspend = new(true) })
+		}},
+		"superseded": {reason: "job", arrange: func(w *world) {
+			canceling := running
+			canceling.group = "deploy"
+			canceling.cancels = true
+			w.local.start(canceling)
+			w.runFor(2 * time.Second)
+			w.local.submit(canceling)
+		}},
 		"held back": {reason: "job", arrange: func(w *world) {
 			postponed := w.local.start(running)
 			postponed.holdBack()
@@ -314,4 +342,73 @@ func TestFollower_RevokesHold(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The leader's history says whether the follower has superseded a scheduled run. It does not blame a held-back Job, or the run itself.
+func TestFollower_SupersedesRun(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		end  func(c *cluster, waiting *request)
+		want v1alpha1.Outcome
+	}{
+		"newer Job": {want: v1alpha1.OutcomeSuperseded, end: func(c *cluster, _ *request) {
+			c.submit(request{kind: job, locks: "a", group: "tick"})
+		}},
+		"deleted": {want: v1alpha1.OutcomeUnknown, end: func(_ *cluster, waiting *request) { waiting.deleteJob(false) }},
+		"deleted beside a held-back Job": {want: v1alpha1.OutcomeUnknown, end: func(c *cluster, waiting *request) {
+			c.submit(request{kind: job, locks: "a", group: "tick", suspended: true})
+			c.world.runFor(5 * time.Second)
+			waiting.deleteJob(false)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 0, func(w *world) {
+				histories := w.withActingFollower(spec{})
+				w.local.start(request{kind: claim, locks: "a", duration: time.Hour})
+				cron := w.local.createCronJob("tick", "a")
+				waiting := w.local.submit(request{kind: job, locks: "a", group: "tick", scheduled: true, cronJob: cron, scheduledTime: time.Now().Unix()})
+				w.runFor(10 * time.Second)
+				c.end(w.local, waiting)
+				w.runFor(2 * time.Minute)
+				if runs := w.storedHistory(histories).Runs; len(runs) != 1 || runs[0].Outcome != c.want {
+					w.failf("the history has the runs %+v, want one that is %s", runs, c.want)
+				}
+			})
+		})
+	}
+}
+
+// A Job that runs without its lock gets a hold that is revoked from the start, and no administrator is blamed for that.
+func TestFollower_RevokesIntruder(t *testing.T) {
+	t.Parallel()
+	simulate(t, 0, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: 20 * time.Second})
+		w.local.drainWithoutLock(request{kind: job, locks: "a"})
+		w.leaderDelay = 2 * time.Second
+		w.runFor(time.Minute)
+		if count := w.local.scrape()[`distlock_revocations_total{lock="a",namespace="app",reason="job"}`]; count != 1 {
+			w.failf("%v revocations have the reason job, want 1", count)
+		}
+	})
+}
+
+// A Job that fails at a yield, because its attempts have used up maxHoldSeconds, counts as not started.
+func TestFollower_FailsJobAtYield(t *testing.T) {
+	t.Parallel()
+	simulate(t, 0, func(w *world) {
+		w.withActingFollower(spec{StartTimeoutSeconds: new(int32(10)), MaxHoldSeconds: new(int32(20)), MaxHoldPolicy: v1alpha1.MaxHoldFail})
+		broken := w.local.submit(request{kind: job, locks: "a", obstacle: rejectedPod})
+		for range 6 {
+			w.runFor(5 * time.Second)
+			w.local.submit(request{kind: job, locks: "a"})
+		}
+		w.within(5*time.Minute, "the Job fails at a yield", func() bool { return workload.FailedAtYieldCause(broken.storedJob()) != "" })
+		w.runFor(time.Minute)
+		counters := w.local.scrape()
+		yields := int(counters[`distlock_revocations_total{lock="a",namespace="app",reason="notStarted"}`])
+		if total := counters.sum("distlock_revocations_total"); yields == 0 || yields != total {
+			w.failf("%d of %d revocations are yields, want all", yields, total)
+		}
+	})
 }
