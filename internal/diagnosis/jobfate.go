@@ -142,26 +142,50 @@ func (u *Usage) fateOf(r Revocation) JobFate {
 	case state.Decided:
 		return because(DoesNotRunAgain, JobEnded, "it has already ended")
 	case isFinishedWorkQueue(job, pods...):
-		return finishedWorkQueue
+		return u.fateOfFinishedWorkQueue(job, r.Hold, mustFail)
 	case state.Completing:
 		return because(DoesNotRunAgain, WorkSucceeded, "its work has succeeded")
 	case mustFail:
-		return because(Fails, FailureRequested, "that was requested")
+		return failsOnRequest
 	case state.HeldBack:
 		return because(DoesNotRunAgain, StaysHeldBack, "it is held back until it is resumed")
 	}
 	return u.fateOfActiveJob(job, r.Hold)
 }
 
+const noRetries = "it has backoffLimit 0 or backoffLimitPerIndex 0"
+
+var (
+	failsOnRequest      = because(Fails, FailureRequested, "that was requested")
+	failsWithoutRetries = because(Fails, HasRunWithoutRetries, noRetries+", and has run")
+)
+
+// fateOfFinishedWorkQueue is fateOf for a Job that Kubernetes completes as soon as it has no pod, unless the controller fails it first.
+func (u *Usage) fateOfFinishedWorkQueue(job *batchv1.Job, h v1alpha1.Hold, mustFail bool) JobFate {
+	switch {
+	case job.Status.Active == 0, workload.StateOf(job, u.pods[job.UID]...).Completing:
+		return finishedWorkQueue
+	case mustFail:
+		return failsOnRequest
+	case u.failsIfItHasRun(job, h):
+		return failsWithoutRetries
+	}
+	return finishedWorkQueue
+}
+
+// failsIfItHasRun reports whether the controller fails a revoked Job that has run, instead of requeuing it.
+func (u *Usage) failsIfItHasRun(job *batchv1.Job, h v1alpha1.Hold) bool {
+	return workload.RevokedJobOf(job, u.Lock.Spec).Failure().Reason != "" && !workload.StateOf(job).WasRequeuedAfter(h)
+}
+
 // fateOfActiveJob is fateOf for a Job that would otherwise continue, and that nobody has asked to fail.
 func (u *Usage) fateOfActiveJob(job *batchv1.Job, h v1alpha1.Hold) JobFate {
-	const noRetries = "it has backoffLimit 0 or backoffLimitPerIndex 0"
 	state := workload.StateOf(job)
-	failsIfItHasRun := workload.RevokedJobOf(job, u.Lock.Spec).Failure().Reason != "" && !state.WasRequeuedAfter(h)
+	failsIfItHasRun := u.failsIfItHasRun(job, h)
 	hasRun := u.knowsPodsOf(job) && state.WasResumedFor(h) && !workload.IsScaledToZero(job) && workload.PodsOf(job, u.pods[job.UID]...).MayHaveRun()
 	switch successor := u.successorOf(job); {
 	case failsIfItHasRun && hasRun:
-		return because(Fails, HasRunWithoutRetries, noRetries+", and has run")
+		return failsWithoutRetries
 	case successor != nil:
 		return because(DoesNotRunAgain, HasSuccessor, u.ObjectName("Job", successor)+" supersedes it")
 	case request.FromJob(job).Outdated != "":

@@ -25,7 +25,7 @@ import (
 // Fate is what becomes of a revoked holder. It continues the holder's name.
 type Fate string
 
-// The values of Fate. All but CanFail are definite.
+// The values of Fate. All but CanFail and IsUnknown are definite.
 const (
 	// These are the fates of a Job.
 	QueuesAgain     Fate = "queues again"
@@ -38,6 +38,7 @@ const (
 	IsMarked     Fate = "is marked as revoked"  // a reservation, or another claim without a lease
 	KeepsPausing Fate = "keeps the lock paused" // a pause
 	WasDeleted   Fate = "was deleted"           // a claim whose hold the controller has yet to remove
+	IsUnknown    Fate = "cannot be read here"   // a claim, whose kind decides what happens
 )
 
 // HoldEnd is an event that ends a revoked hold. It continues "it loses its locks".
@@ -55,8 +56,10 @@ const (
 	OnMemberRelease  HoldEnd = "when its hold in the member cluster has ended"
 	OnResume         HoldEnd = "when the pause is resumed"
 	AtEndTime        HoldEnd = "at its end time"
-	// AtUnknownTime is for a claim that was not read, or whose time limit the controller has yet to start.
+	// AtUnknownTime is for a pause that was not read, and for a claim whose time limit the controller has yet to start.
 	AtUnknownTime HoldEnd = "at any time limit that it has"
+	// OnUnknownEvent is for a claim that was not read. It can be a partial hold, a starting pod's, a member's or a renewed one.
+	OnUnknownEvent HoldEnd = "earlier, depending on the claim"
 )
 
 // Revocation is the revocation of a hold, with what was read about its holder.
@@ -124,6 +127,8 @@ func (u *Usage) forecastForHolder(r Revocation) RevocationForecast {
 		return RevocationForecast{Fate: WasDeleted, Text: fmt.Sprintf("%s %s", ClaimText(h.Ref), WasDeleted), Ends: []HoldEnd{AtOnce}}
 	case lockclaim.IsPause(r.Claim), r.Claim == nil && protocol.IsPauseHold(h):
 		return u.forecastForPause(r)
+	case r.Claim == nil:
+		return u.forecastForUnreadClaim(r)
 	}
 	return u.forecastForClaim(r)
 }
@@ -161,7 +166,8 @@ func (u *Usage) forecastForJob(name string, r Revocation) RevocationForecast {
 	if state := workload.StateOf(r.Job, u.pods[r.Job.UID]...); state.CanStart() && !state.Suspended && !state.Completing {
 		f.Text += ". Its pods get SIGTERM"
 	}
-	if slices.Contains(f.Reasons, HasRunWithoutRetries) || slices.Contains(f.Reasons, MayRunWithoutRetries) {
+	lacksRetries := slices.Contains(f.Reasons, HasRunWithoutRetries) || slices.Contains(f.Reasons, MayRunWithoutRetries)
+	if lacksRetries && !isFinishedWorkQueue(r.Job, u.pods[r.Job.UID]...) {
 		f.Alternative = fmt.Sprintf("If it should continue later, hold it back instead: kubectl distlock pause -n %s job/%s --reason REASON", r.Job.Namespace, r.Job.Name)
 	}
 	return f
@@ -198,13 +204,6 @@ func (u *Usage) forecastForClaim(r Revocation) RevocationForecast {
 		Fate: IsMarked, Ends: []HoldEnd{OnClaimDeletion}, Remedy: remedy.DeleteStoppedClaim.Text(protocol.NamespaceOf(ref, u.Key.Namespace), ref.Name),
 		Text: fmt.Sprintf("%s %s, and can no longer be extended. Commands that run under it are stopped, but other work continues", ClaimText(ref), IsMarked),
 	}
-	if r.Claim == nil {
-		if end := protocol.AttributionIn(u.state().Status, r.Hold.Owner).EndTime; end != nil {
-			return f.withEndTime(end.Time)
-		}
-		f.Ends = append(f.Ends, AtUnknownTime)
-		return f
-	}
 	if _, isStartup := lockclaim.StartupOf(r.Claim); isStartup {
 		f.Text = fmt.Sprintf("%s %s, but its pod keeps starting", ClaimText(ref), IsMarked)
 		f.Ends = append(f.Ends, OnPodStarted)
@@ -216,6 +215,19 @@ func (u *Usage) forecastForClaim(r Revocation) RevocationForecast {
 		f.Ends = append(f.Ends, AtUnknownTime)
 	}
 	return f.withEndTime(lockclaim.HoldEnd(r.Claim))
+}
+
+// forecastForUnreadClaim names what the lock itself shows about the end of a hold.
+func (u *Usage) forecastForUnreadClaim(r Revocation) RevocationForecast {
+	ref := r.Hold.Ref
+	f := RevocationForecast{Fate: IsUnknown, Text: fmt.Sprintf("%s %s, so what happens to its work is unknown", ClaimText(ref), IsUnknown)}
+	f.Ends = []HoldEnd{OnClaimDeletion}
+	f.Remedy = remedy.DeleteStoppedClaim.Text(protocol.NamespaceOf(ref, u.Key.Namespace), ref.Name)
+	if end := protocol.AttributionIn(u.state().Status, r.Hold.Owner).EndTime; end != nil {
+		f = f.withEndTime(end.Time)
+	}
+	f.Ends = append(f.Ends, OnUnknownEvent)
+	return f
 }
 
 // withEndTime adds AtEndTime, unless the time is zero.

@@ -28,16 +28,17 @@ type revokedHolder struct {
 	// claim is set unless a request plays the holder.
 	claim         *v1alpha1.LockClaim
 	stopsRenewing bool
-	// hidesClaims makes the forecast without reading the claim.
-	hidesClaims bool
 }
 
-// holderKinds arranges each kind of holder other than a running local Job, and has the fate that it must be told.
-var holderKinds = []struct {
+// holderKind arranges a kind of holder, and has the fate that it must be told.
+type holderKind struct {
 	name    string
 	fate    diagnosis.Fate
 	arrange func(*revokedHolder)
-}{
+}
+
+// holderKinds has each kind of holder other than a running local Job.
+var holderKinds = []holderKind{
 	{name: "run", fate: diagnosis.IsToldToStop, arrange: func(r *revokedHolder) {
 		r.locks = pick(r.world, "a", "a,b", "b,a")
 		r.start(request{kind: program, locks: r.locks, duration: 24 * time.Hour, throughClaim: r.chance(0.5), leaseSeconds: pick[int32](r.world, 15, 60)})
@@ -49,7 +50,6 @@ var holderKinds = []struct {
 	{name: "reservation", fate: diagnosis.IsMarked, arrange: func(r *revokedHolder) {
 		r.locks = pick(r.world, "a", "a,b", "b,a")
 		r.reserve(func(c *v1alpha1.LockClaim) { c.Spec.HoldSeconds = new(60 + r.rand.Int32N(600)) })
-		r.hidesClaims = r.locks == "a" && r.chance(0.3)
 	}},
 	{name: "extended reservation", fate: diagnosis.IsMarked, arrange: func(r *revokedHolder) {
 		r.reserve(func(c *v1alpha1.LockClaim) { c.Spec.HoldSeconds = new(int32(60)) })
@@ -88,6 +88,19 @@ var holderKinds = []struct {
 		r.cluster = r.hub
 		r.start(request{kind: claim, locks: "a", duration: 3 * time.Minute})
 	}},
+}
+
+func newRevokedHolder(w *world, kind holderKind) *revokedHolder {
+	w.logf("the holder is a %s", kind.name)
+	r := &revokedHolder{scene: &scene{world: w}, cluster: w.local, locks: "a"}
+	if strings.HasSuffix(kind.name, "of a member") {
+		r.hubLock(spec{})
+	} else {
+		r.lock(spec{}, "a", "b")
+	}
+	kind.arrange(r)
+	r.runFor(2*time.Second + r.randomDuration(20*time.Second))
+	return r
 }
 
 func (r *revokedHolder) start(holder request) { r.holder = r.local.start(holder) }
@@ -131,15 +144,7 @@ func TestRevocationForecast_EndOfHoldComesTrue(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds && !t.Failed(); seed++ {
 		kind := holderKinds[seed%uint64(len(holderKinds))]
 		simulate(t, seed, func(w *world) {
-			w.logf("the holder is a %s", kind.name)
-			r := &revokedHolder{scene: &scene{world: w}, cluster: w.local, locks: "a"}
-			if strings.HasSuffix(kind.name, "of a member") {
-				r.hubLock(spec{})
-			} else {
-				r.lock(spec{}, "a", "b")
-			}
-			kind.arrange(r)
-			r.runFor(2*time.Second + r.randomDuration(20*time.Second))
+			r := newRevokedHolder(w, kind)
 			reached.Insert(r.check(kind.fate))
 		})
 	}
@@ -152,11 +157,32 @@ func TestRevocationForecast_EndOfHoldComesTrue(t *testing.T) {
 	}
 }
 
+// A user may be unable to read a holder's claim, such as that of a guest. The forecast then names each event that ends the hold,
+// or says that the hold can end earlier. It still has a reservation's end time, which the lock stores.
+func TestRevocationForecast_UnreadClaim(t *testing.T) {
+	t.Parallel()
+	for _, kind := range holderKinds {
+		simulate(t, *firstSeed, func(w *world) {
+			r := newRevokedHolder(w, kind)
+			l := r.cluster.lock("a")
+			hold := l.Status.Holders[0]
+			if protocol.IsJob(hold.Ref) {
+				return
+			}
+			informed := r.forecast(hold)
+			unread := diagnosis.Usages{}.Of(l).ForecastRevocation(diagnosis.Revocation{Hold: hold, Locks: informed.Locks})
+			namesAllEnds := sets.New(unread.Ends...).HasAll(informed.Ends...)
+			admitsOthers := strings.Contains(unread.Text, "earlier") || informed.Fate == diagnosis.KeepsPausing
+			lacksEndTime := informed.Fate == diagnosis.IsMarked && !unread.EndTime.Equal(informed.EndTime)
+			if lacksEndTime || !namesAllEnds && !admitsOthers {
+				t.Errorf("without the claim of a %s, the forecast is %q, but with it %q", kind.name, unread.Text, informed.Text)
+			}
+		})
+	}
+}
+
 func (r *revokedHolder) forecast(hold v1alpha1.Hold) diagnosis.RevocationForecast {
 	l, user := r.cluster.lock("a"), (&observer{cluster: r.cluster}).inspector()
-	if r.hidesClaims {
-		return diagnosis.Usages{}.Of(l).ForecastRevocation(diagnosis.Revocation{Hold: hold, Locks: []string{"a"}})
-	}
 	return user.ForecastRevocation(r.ctx, must(user.UsageWithPods(r.ctx, l)), hold, false)
 }
 
