@@ -262,6 +262,11 @@ func TestFollower_EndsClaim(t *testing.T) {
 			c.submit(c.world.replicaOf("shop-good"))
 			failing.starting.crashLoop()
 		}},
+		"stored pause with its end in the spec": {want: "Released ", create: func(c *cluster, lock string) {
+			pause := protocol.PauseClaim(lockKey(lock), "upgrade", "maintenance")
+			pause.Spec.RenewSeconds = new(int32(60))
+			must(c.create("admin", pause))
+		}},
 		"renewed until its release": {want: "Released ", create: func(c *cluster, lock string) {
 			c.submit(request{kind: claim, locks: lock, renewSeconds: 10, duration: time.Minute})
 		}},
@@ -342,6 +347,52 @@ func TestFollower_RevokesHold(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A time limit also counts as the cause at the holder's other lock, and in the member whose Job a hub's limit has failed.
+func TestFollower_TimeLimitElsewhere(t *testing.T) {
+	t.Parallel()
+	limited := spec{MaxHoldSeconds: new(int32(10))}
+	for name, c := range map[string]struct {
+		create func(w *world)
+		holder request
+	}{
+		"other lock": {holder: request{kind: claim, locks: "a,b"}, create: func(w *world) {
+			w.local.createLock("b", limited)
+			w.withLocks(spec{}, "a")
+		}},
+		"hub": {holder: request{kind: job, locks: "a"}, create: func(w *world) {
+			w.withHubLock(spec{})
+			w.hub.editSpec("a", func(s *spec) { s.MaxHoldSeconds = limited.MaxHoldSeconds })
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				c.create(w)
+				w.leaderDelay = 2 * time.Second
+				c.holder.duration = time.Minute
+				w.local.start(c.holder)
+				w.runFor(2 * time.Minute)
+				if n := w.local.scrape()[`distlock_revocations_total{lock="a",namespace="app",reason="maxHold"}`]; n != 1 {
+					w.failf("%v revocations have the reason maxHold, want 1", n)
+				}
+			})
+		})
+	}
+}
+
+// A failed start that no waiter makes yield has expired at its end time.
+func TestFollower_FailedStartReachesEndTime(t *testing.T) {
+	t.Parallel()
+	simulate(t, 0, func(w *world) {
+		histories := w.withActingFollower(spec{})
+		failing := w.local.start(request{kind: claim, locks: "a", podName: "server", replicaSet: "shop-1", yields: true, duration: time.Hour})
+		failing.starting.crashLoop()
+		w.runFor(startupEndTime + 2*time.Minute)
+		if turn := w.storedHistory(histories).Turns[0]; turn.State != string(protocol.Expired) || turn.EndReason != "" {
+			w.failf("the history has %+v", turn)
+		}
+	})
 }
 
 // The leader's history says whether the follower has superseded a scheduled run. It does not blame a held-back Job, or the run itself.
