@@ -84,5 +84,7 @@ func TestOwnHold_Revoked(t *testing.T) {
 		return meta.IsStatusConditionFalse(c.Status.Conditions, v1alpha1.GrantedCondition)
 	})
 	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "kubectl distlock release lockclaim/mine")
-	distlock(t, ns, "acquire", "ledger", "--wait", "3s").expectExit(t, cli.ExitTimedOut, "kubectl distlock release lockclaim/mine")
+	// The advice follows the controller's response, so any --wait could end first.
+	_, messages := startWithMessages(t, process(t, ns, "acquire", "ledger"))
+	messages.until(t, "kubectl distlock release lockclaim/mine")
 }
