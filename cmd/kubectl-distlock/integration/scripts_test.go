@@ -170,7 +170,7 @@ func (m scriptModel) release(c scriptCommand) int {
 	case named != "" && (!byLock || c.locks[0] == named):
 		delete(m.holds, named)
 		return 0
-	case m.namesEndedHold(c), !byLock && c.claim != unset:
+	case m.namesEndedHold(c):
 		return cli.ExitLost
 	case byLock && c.locks[0] == typoLock:
 		return cli.ExitNoLock
@@ -185,7 +185,7 @@ func (m scriptModel) release(c scriptCommand) int {
 func (m scriptModel) run(c scriptCommand) int {
 	mightBeOwn := c.by.ci == "" && m.looksOwn(c)
 	switch lock := c.locks[0]; {
-	case c.claim != unset && m.namedLock(c) == "":
+	case m.namesEndedHold(c):
 		return cli.ExitLost
 	case lock == typoLock:
 		return cli.ExitNoLock
@@ -235,7 +235,7 @@ func (m scriptModel) namedLock(c scriptCommand) string {
 }
 
 func (m scriptModel) namesEndedHold(c scriptCommand) bool {
-	return c.claim == asPrinted && m.lockOf(c.by) == ""
+	return c.claim != unset && m.lockOf(c.by) == ""
 }
 
 func (m scriptModel) looksOwn(c scriptCommand) bool {
@@ -346,7 +346,7 @@ func missingSituations(reached sets.Set[situation]) []situation {
 
 // drawNovelCommand prefers a command whose situation has not been reached.
 func drawNovelCommand(t *rapid.T, m scriptModel, reached sets.Set[situation]) (c scriptCommand) {
-	for range 30 {
+	for range 150 {
 		c = drawCommand(t, m)
 		if !reached.Has(m.situationOf(c)) {
 			break
