@@ -131,30 +131,34 @@ func TestPauseRecipe_JobStopsQueue(t *testing.T) {
 	expectPauses(t, r.ns)
 }
 
-// A Job that was revoked or held back runs again under its pause, after its old pod has ended and before any waiter.
-func TestPauseRecipe_InterruptedJob(t *testing.T) {
+// A Job that was held back runs again under its pause, after its old pod has ended and before any waiter.
+func TestPauseRecipe_HeldBackJob(t *testing.T) {
 	t.Parallel()
-	for name, interrupt := range map[string][]string{
-		"revoked":   {"revoke", "ledger", "job/migrate"},
-		"held back": {"pause", "job/migrate", "--reason", "wrong input"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r := newRecipes(t)
-			log := filepath.Join(r.dir, "log")
-			slowToStop := fmt.Sprintf("trap 'sleep 2; echo stopped >>%[1]s; exit 1' TERM; touch %[1]s; sleep 600 & wait", log)
-			r.apply("migrate", "/shop migrate", slowToStop)
-			r.awaitFile(log)
-			jobOn(t, r.ns, "backup", "ledger", "echo backup >>"+log, 0)
-			untilEvent(t, r.ns, "backup", "LockPaused", "paused")
-			distlock(t, r.ns, interrupt...).expectSuccess(t)
-			r.save("migrate", "/shop migrate", "echo migrated >>"+log)
-			testEnv.Shell(t, r.dir, r.ns, r.script("retry"))
-			r.awaitSuccess("backup")
-			if got, _ := os.ReadFile(log); string(got) != "stopped\nmigrated\nbackup\n" {
-				t.Errorf("the log is %q", got)
-			}
-		})
+	expectRerunAfter(t, "pause", "job/migrate", "--reason", "wrong input")
+}
+
+// So does a revoked Job. The hold of one that is deleted during its revocation lasts for another minute.
+func TestPauseRecipe_RevokedJobRunsAgain_Weekly(t *testing.T) {
+	t.Parallel()
+	expectRerunAfter(t, "revoke", "ledger", "job/migrate")
+}
+
+// expectRerunAfter interrupts the migration with a subcommand, and follows the recipe for the corrected Job.
+func expectRerunAfter(t *testing.T, interrupt ...string) {
+	t.Helper()
+	r := newRecipes(t)
+	log := filepath.Join(r.dir, "log")
+	slowToStop := fmt.Sprintf("trap 'sleep 2; echo stopped >>%[1]s; exit 1' TERM; touch %[1]s; sleep 600 & wait", log)
+	r.apply("migrate", "/shop migrate", slowToStop)
+	r.awaitFile(log)
+	jobOn(t, r.ns, "backup", "ledger", "echo backup >>"+log, 0)
+	untilEvent(t, r.ns, "backup", "LockPaused", "paused")
+	distlock(t, r.ns, interrupt...).expectSuccess(t)
+	r.save("migrate", "/shop migrate", "echo migrated >>"+log)
+	testEnv.Shell(t, r.dir, r.ns, r.script("retry"))
+	r.awaitSuccess("backup")
+	if got, _ := os.ReadFile(log); string(got) != "stopped\nmigrated\nbackup\n" {
+		t.Errorf("the log is %q", got)
 	}
 }
 

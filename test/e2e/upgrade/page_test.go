@@ -44,7 +44,7 @@ func TestUpgradePage_PausesAndHeldBackJobs(t *testing.T) {
 
 	fixture.Must(t, s.Install(t.Context(), s.tree))
 	for _, stop := range s.rollOut(t, replicas, "old", s.manager) {
-		defer stop()
+		t.Cleanup(stop)
 	}
 	oldPlugin("resume jobs --id=window")
 	s.AwaitClaim("distlock-pause-jobs.freeze", v1alpha1.ReasonGranted)
