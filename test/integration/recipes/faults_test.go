@@ -27,7 +27,7 @@ const (
 	sigkill      fault = "sigkill"       // to all its processes, after SIGTERM
 	revocation   fault = "revocation"
 	endOfHold    fault = "end-of-hold"
-	restart      fault = "restart" // the work fails, and somebody restarts its stage after the pipeline has ended
+	restart      fault = "restart" // the work fails, and a user restarts its stage after the pipeline has ended
 )
 
 var allFaults = []fault{failure, lostResponse, failedWork, sigterm, sigtermGroup, sigkill, revocation, endOfHold, restart}

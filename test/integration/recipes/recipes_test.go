@@ -287,7 +287,7 @@ func maintenanceRecipes(t *testing.T) []recipe {
 			violations: []violation{overlap, openedTooSoon},
 			after:      []fault{endOfHold},
 			file:       pausePage,
-			statement:  "Nothing stops your maintenance if somebody ends its pause.",
+			statement:  "Nothing stops your maintenance if another user ends its pause.",
 		}}
 	}
 	return all

@@ -48,7 +48,7 @@ func CheckNotEnded(ctx context.Context, c *cli.Cluster, locks string) error {
 		return nil
 	}
 	text := fmt.Sprintf("the hold in $%s has ended, or is in another namespace or cluster: no LockClaim %q in namespace %q has it. "+
-		"To request DistLock %q anew, unset %[1]s",
+		"To request DistLock %q again, unset %[1]s",
 		enclosing.ClaimEnv, name, c.Namespace, locks)
 	if own, _ := HoldsToShare(ctx, c, locks); len(own) > 0 { // the suggestion is optional
 		text += ".\nYour other hold can belong to a later run or have another slot. To select that, run:" + exports(own)
