@@ -265,7 +265,7 @@ func (r *revokedHolder) bringAbout(end diagnosis.HoldEnd, f diagnosis.Revocation
 	case diagnosis.OnPodsTerminated:
 		r.within(time.Minute, "its pod terminates", func() bool { return !r.holder.isRunning() })
 		return time.Minute
-	case diagnosis.AtUnknownTime:
+	case diagnosis.AtUnknownTime, diagnosis.OnUnknownEvent:
 		r.failf("the forecast lacks a stored end time: %s", f.Text)
 	}
 	return responseTime
