@@ -55,9 +55,10 @@ func TestUI_Credentials_Slow(t *testing.T) {
 			openLink(t, p, "ledger")
 			p.AwaitText(t, "The lock is free", "Live")
 			fixture.Must(t, os.WriteFile(plugin+".wait", nil, 0o600))
-			for _, part := range []string{"#stale", "#details"} {
-				p.Until(t, fmt.Sprintf("document.querySelector(%q).innerText.includes(%q)", part, pending))
-			}
+			const partShows = "document.querySelector(%q).innerText.includes(%q)"
+			p.Until(t, fmt.Sprintf(partShows, "#stale", pending))
+			p.Until(t, fmt.Sprintf(partShows, "#details", "These details are "))
+			p.Until(t, fmt.Sprintf(partShows, "#details", "The lock is free"))
 			expectNoText(t, p, "API server has not responded")
 			p.Capture(t, "sign-in")
 			fixture.Must(t, os.Remove(plugin+".wait"))
