@@ -119,9 +119,7 @@ func expectSearchResults(t *testing.T, page *browser.Page) {
 		page.Type(t, query)
 		page.Press(t, input.End) // the theme searches when a key is released
 		const firstLinks = `[...document.querySelectorAll(".md-search-result__item > a:first-child")]`
-		// The status has no number while it says that a part of the query matches nothing.
-		matches := `parseInt(` + status + `)`
-		page.Until(t, matches+` > 0 && `+firstLinks+`.length >= Math.min(3, `+matches+`)`)
+		page.Until(t, status+`.includes("matching") && `+firstLinks+`.length >= Math.min(3, parseInt(`+status+`) || 0)`)
 		found := strings.Fields(page.Eval(t, firstLinks+`.slice(0, 3).map(a => a.pathname).join(" ")`).(string))
 		if !slices.Contains(found, "/distlock/"+want) {
 			t.Errorf("%q finds %v, but not %s", query, found, want)
