@@ -210,7 +210,7 @@ type HoldRef struct {
 	Token     string `json:"token"`
 	// Fail makes a revoked Job fail instead of queueing again.
 	Fail bool `json:"fail"`
-	// Forecast is the text of the Holder.Revoking that the user has confirmed. If it is empty, any forecast will do.
+	// Forecast is the text of the Holder.Revoking that the user has confirmed.
 	Forecast string `json:"forecast"`
 }
 

@@ -71,6 +71,19 @@ func TestRevoke_ForecastHasChanged(t *testing.T) {
 	}
 }
 
+// A request that confirms no forecast revokes nothing.
+func TestRevoke_WithoutForecast(t *testing.T) {
+	t.Parallel()
+	b := eventfulBoard()
+	request := confirmed("devices", firstHolder(t, b, "devices"))
+	request.Forecast = ""
+	_, err := b.Revoke(t.Context(), request)
+	revoked := b.client.(*eventfulCluster).revoked
+	if _, asksAgain := errors.AsType[ui.ForecastChangedError](err); !asksAgain || len(revoked) > 0 {
+		t.Errorf("got %v, and has revoked %q", err, revoked)
+	}
+}
+
 // The name of an application's hold can be any text, which never becomes a command.
 func TestRevoke_OwnerStaysText(t *testing.T) {
 	t.Parallel()
