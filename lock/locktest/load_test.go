@@ -115,9 +115,11 @@ func TestLoad_HoldsAndWaiters_Weekly(t *testing.T) {
 			}
 		}))
 		contended, other := createLocks(s, "contended", n), s.Client()
+		var blocking []*lock.Hold
 		for _, name := range contended {
-			_, err := other.Acquire(t.Context(), name, lock.Lease(time.Hour))
+			h, err := other.Acquire(t.Context(), name, lock.Lease(time.Hour))
 			fixture.Must(t, err)
+			blocking = append(blocking, h)
 		}
 		w.delay(300 * time.Millisecond)
 		waited := make(chan []error)
@@ -126,7 +128,7 @@ func TestLoad_HoldsAndWaiters_Weekly(t *testing.T) {
 		}()
 		wantNoErrors(t, concurrently(createLocks(s, "held", n), func(name string) error { _, err := c.Acquire(t.Context(), name); return err }))
 		advance(30 * time.Second)
-		fixture.Must(t, other.Close(t.Context()))
+		wantNoErrors(t, concurrently(blocking, func(h *lock.Hold) error { return h.Release(t.Context()) }))
 		released := time.Now()
 		wantNoErrors(t, <-waited)
 		t.Logf("served %d waiters in %s; %d requests and %d failures in total", n, time.Since(released), w.requests.Load(), failures.Load())
