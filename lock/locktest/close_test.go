@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -359,6 +360,7 @@ func TestClose_CanceledContextWithUnreleasedHolds(t *testing.T) {
 			if early := time.Now().Before(promised); early != c.releases || s.Held("a") || s.Held("b") {
 				t.Errorf("Close returned %s after the validity; held: %t, %t", time.Since(promised), s.Held("a"), s.Held("b"))
 			}
+			synctest.Wait() // a timer has written the log
 			if got := strings.Count(logged.String(), "Close is waiting"); got != c.logs {
 				t.Errorf("logged %q", &logged)
 			}
