@@ -26,9 +26,9 @@ func createLocks(s *locktest.Server, prefix string, n int) (names []string) {
 	return names
 }
 
-func acquireEach(t *testing.T, c *lock.Client, names []string) (holds []*lock.Hold) {
+func acquireEach(t *testing.T, c *lock.Client, names []string, opts ...lock.Option) (holds []*lock.Hold) {
 	for _, name := range names {
-		h, err := c.Acquire(t.Context(), name)
+		h, err := c.Acquire(t.Context(), name, opts...)
 		fixture.Must(t, err)
 		holds = append(holds, h)
 	}
@@ -114,13 +114,8 @@ func TestLoad_HoldsAndWaiters_Weekly(t *testing.T) {
 				t.Errorf("%s: %v", e.Kind, e.Err)
 			}
 		}))
-		contended, other := createLocks(s, "contended", n), s.Client()
-		var blocking []*lock.Hold
-		for _, name := range contended {
-			h, err := other.Acquire(t.Context(), name, lock.Lease(time.Hour))
-			fixture.Must(t, err)
-			blocking = append(blocking, h)
-		}
+		contended := createLocks(s, "contended", n)
+		blocking := acquireEach(t, s.Client(), contended, lock.Lease(time.Hour))
 		w.delay(300 * time.Millisecond)
 		waited := make(chan []error)
 		go func() {
