@@ -206,6 +206,16 @@ public class Habits {
     System.out.println(request(defaults.waitAtMost(Duration.ofSeconds(1L << 32))));
   }
 
+  /**
+   * After a cancellation or an interrupt, a hold ends in the background. The agent can serve the next request before that thread
+   * has its response, and an exit at that moment would warn that the work might not be recorded.
+   */
+  static void awaitClientThreads() throws InterruptedException {
+    for (Thread thread : Thread.getAllStackTraces().keySet()) {
+      if (thread.getName().equals("distlock")) thread.join();
+    }
+  }
+
   public static void main(String[] arguments) throws Exception {
     switch (arguments[0]) {
       case "LossInTransaction" -> lossInTransaction();
@@ -221,5 +231,6 @@ public class Habits {
       case "Durations" -> durations();
       default -> throw new IllegalArgumentException(arguments[0]);
     }
+    awaitClientThreads();
   }
 }
