@@ -38,7 +38,7 @@ func inEachLanguage(t *testing.T, test func(t *testing.T, program []string)) {
 				suite.MissingTool(t, program[0], "add it to PATH")
 			}
 			if program[0] == "java" {
-				program = []string{"java", "-cp", compileJavaClient(t), program[1]}
+				program = []string{"java", "-XX:-UsePerfData", "-cp", compileJavaClient(t), program[1]}
 			}
 			test(t, program)
 		})

@@ -292,5 +292,5 @@ func java21Command(t *testing.T, sources ...string) []string {
 	classes := t.TempDir()
 	javac := []string{exampleRuntime(t, "javac21"), "-Xlint:all", "-Werror", "-d", classes, "../../../clients/java/DistLock.java"}
 	run(t, "", nil, append(javac, sources...)...)
-	return []string{exampleRuntime(t, "java21"), "-XX:TieredStopAtLevel=1", "-cp", classes}
+	return javaCommand(exampleRuntime(t, "java21"), classes)
 }

@@ -373,7 +373,7 @@ console.log(String(await Promise.all(mistakes.map(outcome))));`},
 			command := map[string][]string{
 				"python3": {"python3", "-B", "-c", pythonPrelude + c.script},
 				"node":    {"node", "--input-type=module", "-e", nodePrelude + c.script},
-				"java":    {"java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Habits", c.name},
+				"java":    javaCommand("java", classes, "Habits", c.name),
 			}[c.program]
 			s := &scene{T: t}
 			s.startTestAgent()

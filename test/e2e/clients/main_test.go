@@ -88,3 +88,9 @@ func run(t *testing.T, dir string, environment []string, command ...string) stri
 	}
 	return string(out)
 }
+
+// javaCommand returns the command for a JVM that starts quickly. It has no file of performance data, because JVMs that start
+// together can lock each other's, and then print a warning among the output that a test compares.
+func javaCommand(program, classPath string, arguments ...string) []string {
+	return append([]string{program, "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-cp", classPath}, arguments...)
+}

@@ -103,7 +103,7 @@ public class Periodic {
 	compile(t)
 	s := &scene{T: t}
 	s.startTestAgent()
-	p := start(t, []string{"java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Periodic"}, s.environment()...)
+	p := start(t, javaCommand("java", classes, "Periodic"), s.environment()...)
 	p.expect("rent")
 	s.expire("ledger", "")
 	p.do("continue", "rent")
@@ -119,7 +119,7 @@ func TestManual_JavaProgram(t *testing.T) {
 	compile(t)
 	s := &scene{T: t}
 	s.startTestAgent()
-	if out := run(t, classes, s.environment(), "java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Main"); !strings.Contains(out, "booking power with token ") {
+	if out := run(t, classes, s.environment(), javaCommand("java", classes, "Main")...); !strings.Contains(out, "booking power with token ") {
 		t.Errorf("printed %q", out)
 	}
 }

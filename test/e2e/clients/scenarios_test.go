@@ -478,8 +478,8 @@ func TestClients_Scenarios(t *testing.T) {
 		"python3": {"python3", "-B", "testdata/driver.py"},
 		asyncio:   {"python3", "-B", "testdata/driver.py", "async"},
 		"node":    {"node", "testdata/driver.mjs"},
-		"java":    {"java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Driver"},
-		callAsync: {"java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Driver", "async"},
+		"java":    javaCommand("java", classes, "Driver"),
+		callAsync: javaCommand("java", classes, "Driver", "async"),
 	}
 	for _, scenario := range scenarios {
 		for _, name := range append([]string{"python3", "node", "java"}, scenario.also...) {
