@@ -3,6 +3,7 @@ package reconciler
 // A scheduled run is normally deleted if its lock has a record of its work, or if a newer Job supersedes it. The record or
 // the newer Job may come from another CronJob, which was copied for other work and has kept the name. The deletion would then
 // lose the run's work without a trace, so the run fails instead, unless its CronJob declares that the work is shared.
+// A rerun, which would complete without its work, fails in the same case.
 //
 // A record does not say who has written it, so any other CronJob with the name counts. The CronJobs come from the cache,
 // so a skip sends no request for them.
@@ -40,7 +41,7 @@ func OnceKeysOf(o client.Object) []string {
 
 func onceKey(lock types.NamespacedName, name string) string { return lock.String() + "/" + name }
 
-// sharesWork is workload.SharesWork for the CronJob of a scheduled run. It is false if that CronJob is not cached.
+// sharesWork is workload.SharesWork for the CronJob of a run. It is false if that CronJob is not cached.
 func sharesWork(ctx context.Context, cache client.Reader, run *batchv1.Job) (bool, error) {
 	key := types.NamespacedName{Namespace: run.Namespace, Name: request.CronJobOf(run).Name}
 	var cron batchv1.CronJob
@@ -52,7 +53,8 @@ func sharesWork(ctx context.Context, cache client.Reader, run *batchv1.Job) (boo
 
 // explainSharedOnceName returns why a Job whose work is recorded must fail, or "" if it can be skipped.
 func explainSharedOnceName(ctx context.Context, cache client.Reader, d *decision, job *batchv1.Job) (string, error) {
-	if !request.IsScheduledRun(job) {
+	isForScheduledTime := request.CronJobOf(job) != nil && !request.WorkTime(job).IsZero()
+	if !isForScheduledTime {
 		return "", nil
 	}
 	if shared, err := sharesWork(ctx, cache, job); shared || err != nil {
@@ -66,7 +68,7 @@ func explainSharedOnceName(ctx context.Context, cache client.Reader, d *decision
 		request.LockOf(job), other, v1alpha1.OnceAnnotation, job.Annotations[v1alpha1.OnceAnnotation], remedy.ShareOrRename.Text(v1alpha1.OnceAnnotation)), nil
 }
 
-// describeOtherCronJob describes another CronJob that can record work under the run-once name of a scheduled run, or returns
+// describeOtherCronJob describes another CronJob that can record work under the run-once name of a run, or returns
 // "" if there is none. It reveals no name from another namespace.
 func describeOtherCronJob(ctx context.Context, cache client.Reader, d *decision, run *batchv1.Job) (string, error) {
 	var cronJobs batchv1.CronJobList
