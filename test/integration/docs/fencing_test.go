@@ -29,7 +29,7 @@ func TestFencing_Walkthrough(t *testing.T) {
 	followPage(t, namespace(t), read(t, path(t, fencing)))
 }
 
-// After a Node is deleted, a replacement pod has the lost pod's token. With either documented setting, the Job fails
+// After a Node is deleted, a replacement pod has the lost pod's token. With the documented setting, the Job fails
 // instead, and the next Job gets a greater token. The cases share one Node, because Kubernetes takes up to a minute
 // to collect its pods.
 func TestFencing_NodeDeleted_Slow(t *testing.T) {
@@ -38,31 +38,24 @@ func TestFencing_NodeDeleted_Slow(t *testing.T) {
 	c := testEnv.Client()
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "deleted"}}
 	fixture.Must(t, c.Create(t.Context(), node))
-	documented := &batchv1.Job{}
-	manifest := firstManifest(t, section(t, read(t, path(t, fencing)), "Protect a Job against Node deletion"))
-	fixture.Must(t, yaml.UnmarshalStrict([]byte(manifest), documented))
-	documented.Spec.Template.Spec.NodeName = node.Name
-	retrying := documented.DeepCopy()
-	retrying.Spec.PodFailurePolicy = nil
-	withoutRetries := retrying.DeepCopy()
-	withoutRetries.Spec.BackoffLimit = new(int32(0))
+	retrying := fixture.Job("", "report", "report", "sleep", "60")
+	retrying.Spec.BackoffLimit = new(int32(2))
+	retrying.Spec.Template.Spec.NodeName = node.Name
+	documented := retrying.DeepCopy()
+	advice := section(t, read(t, path(t, fencing)), "Protect a Job against Node deletion")
+	fixture.Must(t, yaml.UnmarshalStrict([]byte(matches(advice, "set `(.*?)`", "$1")[0]), &documented.Spec))
 
 	replaced := startWithoutKubelet(t, retrying)
-	protected := map[string]*corev1.Pod{
-		batchv1.JobReasonPodFailurePolicy:     startWithoutKubelet(t, documented),
-		batchv1.JobReasonBackoffLimitExceeded: startWithoutKubelet(t, withoutRetries),
-	}
+	lost := startWithoutKubelet(t, documented)
 	fixture.Must(t, c.Delete(t.Context(), node))
 
 	if next := awaitNextPod(t, replaced); podToken(t, next) != podToken(t, replaced) {
 		t.Errorf("without protection, pod %s has the token %d, want %d again", next.Name, podToken(t, next), podToken(t, replaced))
 	}
-	for reason, lost := range protected {
-		if next := awaitNextPod(t, lost); podToken(t, next) <= podToken(t, lost) {
-			t.Fatalf("%s: pod %s has the token %d after %d", reason, next.Name, podToken(t, next), podToken(t, lost))
-		}
-		awaitOutput(t, lost.Namespace, `kubectl get job report -o jsonpath='{.status.conditions[?(@.type=="Failed")].reason}'`, reason)
+	if next := awaitNextPod(t, lost); podToken(t, next) <= podToken(t, lost) {
+		t.Fatalf("pod %s has the token %d after %d", next.Name, podToken(t, next), podToken(t, lost))
 	}
+	awaitOutput(t, lost.Namespace, `kubectl get job report -o jsonpath='{.status.conditions[?(@.type=="Failed")].reason}'`, batchv1.JobReasonBackoffLimitExceeded)
 }
 
 // startWithoutKubelet creates a Job and its lock in a new namespace, reports its pod as running, and queues another Job.
