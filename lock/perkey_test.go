@@ -259,7 +259,7 @@ func TestPerKey_QuotaReached(t *testing.T) {
 func createHeldKey(t *testing.T, parent *v1alpha1.DistLock, name string) {
 	t.Helper()
 	key := protocol.LockForKey(parent, name)
-	fixture.Must(t, admin.Create(t.Context(), key))
+	fixture.Must(t, admin.Create(t.Context(), key, fixture.AsImport))
 	s, err := protocol.StateOf(key)
 	fixture.Must(t, err)
 	s, err = s.Grant(protocol.NewWaiter(key.Spec, "other", nil, nil, new(int32(3600)), nil), time.Now())

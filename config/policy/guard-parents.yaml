@@ -2,8 +2,9 @@
 # deletes it as idle. So would the settings of a manifest, even if they equal the parent's for now. A manifest with the owner is
 # an export, which declares no settings of its own.
 #
-# A copy of a key's manifest also has the owner, and would lose its own settings in the same way. kubectl and deployment tools
-# send a field manager with a creation. The controller and import, which create owned keys, send none.
+# A copy of a key's manifest also has the owner, and would lose its own settings in the same way. So only the controller
+# and the plugin's import can create an owned key. The API server names the plugin's field manager after its user agent. A copy can
+# come with its original's managedFields, but the owner reference then passes to the copy's creator.
 #
 # A parent is never granted, so a lock that is in use cannot become one.
 #
@@ -25,8 +26,10 @@ spec:
   - name: not-the-controller
     expression: > # generated: not-the-controller
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
-  - name: updated-or-created-by-tool
-    expression: request.operation == 'UPDATE' || request.options.?fieldManager.orValue('') != ''
+  - name: not-an-import
+    expression: >
+      request.operation == 'UPDATE' || ![dyn(object).metadata.?managedFields.orValue([])].exists(all, all.size() <= 1024 && all.exists(m,
+        m.?manager.orValue('') == 'kubectl-distlock' && m.?fieldsV1[?'f:metadata'][?'f:ownerReferences'].hasValue()))
   variables:
   - name: name
     expression: string(dyn(object).metadata.name)

@@ -183,3 +183,37 @@ func TestKueue_MaxExecTime(t *testing.T) {
 	n.awaitEvent("MaximumExecutionTimeExceeded", "10s")
 	n.awaitRuns("limited+token", "next+token")
 }
+
+// Kueue preempts a pod that then exits with code 0. The Job runs again, although the documented podFailurePolicy ignores the
+// preemption, and it has no retries.
+func TestKueue_PreemptedJobRunsAgain(t *testing.T) {
+	startController(t)
+	startKueue(t, "batch/job, pod", false)
+	n := newTenant(t, "named")
+	testEnv.Shell(t, n.dir, n.namespace, allowPreemption)
+	job := n.job("preempted", "named", true)
+	job.Spec.BackoffLimit = new(int32(0))
+	job.Spec.PodFailurePolicy = &batchv1.PodFailurePolicy{Rules: []batchv1.PodFailurePolicyRule{{
+		Action:          batchv1.PodFailurePolicyActionIgnore,
+		OnPodConditions: []batchv1.PodFailurePolicyOnPodConditionsPattern{{Type: "TerminationTarget", Status: corev1.ConditionTrue}},
+	}}}
+	script := &job.Spec.Template.Spec.Containers[0].Command[2]
+	*script = "trap 'exit 0' TERM; " + *script
+	n.create(job)
+	n.awaitRuns("preempted+token")
+
+	urgent := n.job("urgent", "named", false)
+	urgent.Labels["kueue.x-k8s.io/priority-class"] = "urgent"
+	n.create(urgent)
+	n.awaitRuns("preempted+token", "urgent")
+	n.finish("urgent")
+	n.awaitRuns("preempted+token", "urgent", "preempted+token")
+	n.finish("preempted")
+	fixture.In(t, testEnv.Client(), n.namespace).AwaitJob("preempted", "complete", fixture.Complete)
+}
+
+// allowPreemption creates the priority class urgent, whose workloads can preempt the others of the queue named.
+const allowPreemption = `
+kubectl patch clusterqueue "$(kubectl get localqueue named -o jsonpath={.spec.clusterQueue})" --type=merge \
+  -p '{"spec": {"preemption": {"withinClusterQueue": "LowerPriority"}}}'
+echo '{"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": "WorkloadPriorityClass", "metadata": {"name": "urgent"}, "value": 100}' | kubectl apply -f -`

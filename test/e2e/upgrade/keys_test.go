@@ -1,8 +1,12 @@
 package upgrade
 
 import (
+	"encoding/json"
+	"os"
+	"path/filepath"
 	"testing"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -38,7 +42,7 @@ func (s *releasedCluster) holdKeys(names ...string) {
 }
 
 // An upgrade, a rollback and another upgrade leave each key with its parent. Each version changes the keys, and one of them
-// is behind its parent throughout.
+// is behind its parent throughout. The previous plugin can import a key after the upgrade.
 func TestRollback_Keys(t *testing.T) {
 	s := newReleasedCluster(t)
 	patch := func(name, spec string) { patchLock(t, s.admin, s.namespace, name, `{"spec": `+spec+`}`) }
@@ -52,6 +56,7 @@ func TestRollback_Keys(t *testing.T) {
 	stopNew := s.startController(t, "new", env.BuildController(t))
 	patch("orders", `{"capacity": 4}`)
 	s.AwaitLock("orders.old", "following during the rollout", ownedWithCapacity(4))
+	s.importKeyWithReleasedPlugin(t)
 	stopOld()
 	s.holdKeys("orders.new")
 	patch("orders", `{"capacity": 5}`)
@@ -77,4 +82,23 @@ func TestRollback_Keys(t *testing.T) {
 	}
 	fixture.Must(t, s.admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "phones.lab"}}))
 	s.AwaitLock("phones.lab", "following once it is free", ownedWithSlots)
+}
+
+// importKeyWithReleasedPlugin checks that the previous release's plugin can create an owned key, although other tools cannot.
+func (s *releasedCluster) importKeyWithReleasedPlugin(t *testing.T) {
+	t.Helper()
+	parent := s.CreateLock("refunds", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, Remember: 5}))
+	key := protocol.LockForKey(parent, "refunds.1")
+	fixture.Until(t, "other tools cannot create the key", func() bool {
+		return apierrors.IsForbidden(s.admin.Create(t.Context(), key.DeepCopy(), client.DryRunAll))
+	})
+
+	key.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("DistLock"))
+	key.Status = v1alpha1.DistLockStatus{FencingToken: 7000, Done: []string{"refund"}}
+	export, err := json.Marshal(key)
+	fixture.Must(t, err)
+	dir := t.TempDir()
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "export.json"), export, 0o600))
+	fixture.Must(t, run(t.Context(), dir, s.plugin, "import", "export.json", "--kubeconfig", s.Kubeconfig(), "--namespace", s.namespace))
+	s.AwaitLock(key.Name, "owned, with its record", func(l *v1alpha1.DistLock) bool { return !isDetached(l) && len(l.Status.Done) == 1 })
 }

@@ -59,6 +59,18 @@ func prefixed(short annotations) annotations {
 	return all
 }
 
+// createByUpdate stores a CronJob without annotations, and then adds them. Its own can therefore override the lock of its jobTemplate.
+func createByUpdate(t *testing.T, cron *batchv1.CronJob) {
+	t.Helper()
+	own, jobs := cron.Annotations, cron.Spec.JobTemplate.Annotations
+	cron.Annotations = nil
+	cron.Spec.JobTemplate.Annotations = nil
+	fixture.Must(t, author.Create(t.Context(), cron))
+	cron.Annotations = own
+	cron.Spec.JobTemplate.Annotations = jobs
+	fixture.Must(t, author.Update(t.Context(), cron))
+}
+
 // The runs follow the latest manifest, whichever layout it replaces.
 func TestGateCronJobs_RunsFollowTheManifest(t *testing.T) {
 	layouts := []struct{ own, jobs, want annotations }{
@@ -76,7 +88,7 @@ func TestGateCronJobs_RunsFollowTheManifest(t *testing.T) {
 	for _, first := range layouts {
 		stored := newCronJob(ns)
 		stored.Annotations, stored.Spec.JobTemplate.Annotations = prefixed(first.own), prefixed(first.jobs)
-		fixture.Must(t, author.Create(t.Context(), stored))
+		createByUpdate(t, stored)
 		for _, next := range layouts {
 			cron := stored.DeepCopy()
 			cron.Annotations, cron.Spec.JobTemplate.Annotations = prefixed(next.own), prefixed(next.jobs)
@@ -94,7 +106,7 @@ func TestGateCronJobs_RunsFollowTheManifest(t *testing.T) {
 func TestGateJobs_EditedManualRunKeepsItsValues(t *testing.T) {
 	cron := newCronJob(newNamespace(t), lock("b"), annotate("distlock.dev/wait-timeout", "1h"))
 	cron.Annotations = prefixed(annotations{"lock": "a"})
-	fixture.Must(t, author.Create(t.Context(), cron))
+	createByUpdate(t, cron)
 	got := runOf(t, cron, lock("c"), func(j *batchv1.JobTemplateSpec) { delete(j.Annotations, "distlock.dev/wait-timeout") })
 	if !maps.Equal(got, annotations{"lock": "c"}) {
 		t.Errorf("the run requests %v", got)
@@ -237,6 +249,27 @@ func TestCheckCronJobs_ReplaceRejected(t *testing.T) {
 	})
 }
 
+// A new CronJob is rejected if its runs would not acquire a lock that its jobTemplate names.
+func TestCheckCronJobs_SecondLock(t *testing.T) {
+	const ignored = `spec.jobTemplate.metadata.annotations[distlock.dev/lock]: "b" is missing from metadata.annotations`
+	for _, r := range []struct{ own, jobs, want string }{
+		{own: "a", jobs: "b", want: ignored},
+		{own: "a", jobs: "a, b", want: ignored},
+		{own: "other/b", jobs: "b", want: ignored},
+		{own: "a", jobs: "a"},
+		{own: "a, b", jobs: "b"},
+		{own: "a,b", jobs: "b, a"},
+		{own: "default/b", jobs: "b"},
+		{own: "b", jobs: "default/b"},
+	} {
+		t.Run(r.own+" and "+r.jobs, func(t *testing.T) {
+			cron := newCronJob("default", lock(r.jobs))
+			cron.Annotations = prefixed(annotations{"lock": r.own})
+			expect(t, author.Create(t.Context(), cron, client.DryRunAll), r.want)
+		})
+	}
+}
+
 // The CronJob is invalid and predates DistLock. The garbage collector must still be able to remove its finalizer.
 func TestCheckCronJobs_BeingDeleted(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
@@ -292,7 +325,7 @@ func TestGateJobs_CronJobRunWithInjectedLock(t *testing.T) {
 func TestKeepJobs_ReappliedRunKeepsOverrides(t *testing.T) {
 	cron := newCronJob(newNamespace(t), lock("b"))
 	cron.Annotations = prefixed(annotations{"lock": "a", "wait-timeout": "1h"})
-	fixture.Must(t, author.Create(t.Context(), cron))
+	createByUpdate(t, cron)
 	template := cron.Spec.JobTemplate.DeepCopy()
 	job := &batchv1.Job{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 	job.Namespace, job.Name = cron.Namespace, "run"

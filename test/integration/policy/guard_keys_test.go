@@ -41,7 +41,7 @@ func TestGuardKeys_OnlyPerKeyLocks(t *testing.T) {
 			l := newLock(namespace, c.lock)
 			l.OwnerReferences, l.Finalizers = c.owners, []string{"example.com/keep"} // from the garbage collector, if its owner is missing
 			expect(t, controller.Create(t.Context(), l.DeepCopy(), client.DryRunAll), c.want)
-			fixture.Must(t, author.Create(t.Context(), l))
+			fixture.Must(t, author.Create(t.Context(), l, fixture.AsImport))
 			adopted := l.DeepCopy()
 			adopted.OwnerReferences, adopted.Spec.AllowedNamespaces = []metav1.OwnerReference{owner}, []string{"guest"}
 			expect(t, controller.Patch(t.Context(), adopted, client.MergeFrom(l), client.DryRunAll), c.want)

@@ -83,8 +83,8 @@ func TestGuardParents_ApplyOfInheritedValues(t *testing.T) {
 	}
 }
 
-// A copy of a key's manifest would lose its own settings, so a tool can create it only without the owner. import and the
-// controller send no field manager, and can create owned keys.
+// A copy of a key's manifest would lose its own settings, so a tool can create it only without the owner, whether or not
+// it sends a field manager. The plugin and the controller can create owned keys.
 func TestGuardParents_CopiedKey(t *testing.T) {
 	parent := newLock(newNamespace(t), "orders")
 	parent.Spec = v1alpha1.DistLockSpec{PerKey: true, Capacity: new(int32(5))}
@@ -95,8 +95,16 @@ func TestGuardParents_CopiedKey(t *testing.T) {
 	manifest, err := json.Marshal(copied)
 	fixture.Must(t, err)
 	tool := client.FieldOwner("kubectl-create")
+	imported := protocol.LockForKey(parent, "orders.imported")
+	fixture.Must(t, author.Create(t.Context(), imported, fixture.AsImport))
+	imported.Status.FencingToken = 1_000_000
+	fixture.Must(t, admin.Status().Update(t.Context(), imported, fixture.AsImport))
+	withManagedFields := copied.DeepCopy()
+	withManagedFields.ManagedFields = imported.ManagedFields
 
 	for _, err := range []error{
+		author.Create(t.Context(), copied.DeepCopy()),
+		author.Create(t.Context(), withManagedFields),
 		author.Create(t.Context(), copied.DeepCopy(), tool),
 		author.Patch(t.Context(), copied.DeepCopy(), client.RawPatch(types.ApplyPatchType, manifest), tool),
 	} {
@@ -106,7 +114,6 @@ func TestGuardParents_CopiedKey(t *testing.T) {
 			t.Errorf("%v is not Forbidden", err)
 		}
 	}
-	expect(t, author.Create(t.Context(), copied.DeepCopy(), client.DryRunAll), "")
 	expect(t, controller.Create(t.Context(), copied.DeepCopy(), client.DryRunAll, tool), "")
 	otherName := copied.DeepCopy()
 	otherName.Name = "ledger"

@@ -20,7 +20,7 @@ import (
 func withoutChecks(t *testing.T, store func()) {
 	t.Helper()
 	setAction := func(action admissionregistrationv1.ValidationAction) {
-		for _, name := range []string{"request", "gated", "pods", "spelling"} {
+		for _, name := range []string{"request", "gated", "cronjobs", "pods", "spelling"} {
 			binding := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: "distlock-check-" + name}}
 			patchAs(t, admin, binding, fmt.Sprintf(`{"spec": {"validationActions": [%q]}}`, action))
 		}
@@ -56,6 +56,7 @@ func TestStored_MistakeIsKept(t *testing.T) {
 		{name: "Boolean in a Job", manifest: storedJob(onceTrue, ""), rejection: "is not a switch"},
 		{name: "Boolean in a CronJob", manifest: storedCronJob(onceTrue, "", ""), rejection: "is not a switch"},
 		{name: "Boolean in a jobTemplate", manifest: storedCronJob("", onceTrue, ""), rejection: "is not a switch"},
+		{name: "second lock in a jobTemplate", manifest: storedCronJob(lock, "distlock.dev/lock: disk", ""), rejection: "is missing from metadata.annotations"},
 		{name: "plain pod", manifest: "---\n{apiVersion: v1, kind: Pod, metadata: {name: again, annotations: {" + lock + "}}, " + storedPodSpec + "}", rejection: plainPod},
 	}
 	appliers := make([]applier, len(cases))

@@ -37,7 +37,7 @@ func TestWarnLocks_DeletingLockWithRaisedToken(t *testing.T) {
 	ns := newNamespace(t)
 	parent, key := newLock(ns, "orders"), newLock(ns, "orders.1")
 	for _, l := range []*v1alpha1.DistLock{parent, key} {
-		fixture.Must(t, admin.Create(t.Context(), l))
+		fixture.Must(t, admin.Create(t.Context(), l, fixture.AsImport))
 		remove := func(c client.Client) error { return c.Delete(t.Context(), l.DeepCopy()) }
 		l.Status.FencingToken = 1
 		fixture.Must(t, admin.Status().Update(t.Context(), l))

@@ -1,14 +1,20 @@
 package policy
 
 import (
+	"context"
+	"fmt"
+	"strings"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/grammar"
@@ -43,6 +49,41 @@ func TestWarnWorkloads_UnsupportedKind(t *testing.T) {
 			&appsv1.DaemonSet{ObjectMeta: plain, Spec: appsv1.DaemonSetSpec{Selector: selector, Template: pods(annotatePods(key, "nightly"))}})
 	}
 }
+
+// A lock on the custom resource of a batch operator causes the same warning. The CRDs are stand-ins without a schema.
+func TestWarnWorkloads_CustomResource(t *testing.T) {
+	for name, kind := range map[string]schema.GroupVersionKind{
+		"JobSet":           {Group: "jobset.x-k8s.io", Version: "v1alpha2", Kind: "JobSet"},
+		"MPIJob":           {Group: "kubeflow.org", Version: "v2beta1", Kind: "MPIJob"},
+		"SparkApplication": {Group: "sparkoperator.k8s.io", Version: "v1beta2", Kind: "SparkApplication"},
+		"Volcano Job":      {Group: "batch.volcano.sh", Version: "v1alpha1", Kind: "Job"},
+	} {
+		crd := &unstructured.Unstructured{}
+		fixture.Must(t, yaml.Unmarshal(fmt.Appendf(nil, standInCRD, strings.ToLower(kind.Kind)+"s", kind.Group, kind.Version, kind.Kind), crd))
+		fixture.Must(t, admin.Create(t.Context(), crd))
+		t.Cleanup(func() { fixture.Must(t, admin.Delete(context.WithoutCancel(t.Context()), crd)) })
+		work := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{}}}
+		work.SetGroupVersionKind(kind)
+		work.SetNamespace("default")
+		work.SetName("work")
+		fixture.Until(t, name+" is served", func() bool { return admin.Create(t.Context(), work.DeepCopy(), client.DryRunAll) == nil })
+		expectWarningOnCreate(t, "", work.DeepCopy())
+		work.SetAnnotations(map[string]string{v1alpha1.LockAnnotation: "gpus"})
+		expectWarningOnCreate(t, "distlock.dev/lock has no effect on a "+name+", which runs without a lock", work)
+	}
+}
+
+// standInCRD is the format of a CRD. Its arguments are the plural, the group, the version and the kind.
+const standInCRD = `
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: %[1]s.%[2]s, annotations: {api-approved.kubernetes.io: unapproved}}
+spec:
+  group: %[2]s
+  scope: Namespaced
+  names: {kind: %[4]s, plural: %[1]s}
+  versions: [{name: %[3]s, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
+`
 
 // A lock on a workload with replicas points to the startup lock.
 func TestWarnWorkloads_PointsToStartupLock(t *testing.T) {

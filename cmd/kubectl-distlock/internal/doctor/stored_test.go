@@ -19,6 +19,7 @@ func TestStoredMistakes_Warnings(t *testing.T) {
 		lock     = "distlock.dev/lock: ledger, "
 		onceTrue = lock + `distlock.dev/once: "True"`
 		finished = `status: {conditions: [{type: Complete, status: "True"}]}`
+		inJobs   = `spec: {jobTemplate: {metadata: {annotations: {distlock.dev/lock: disk}}}}`
 	)
 	for name, c := range map[string]struct {
 		cronJob                   bool
@@ -30,6 +31,9 @@ func TestStoredMistakes_Warnings(t *testing.T) {
 		"a run with one":              {annotations: onceTrue, fields: "spec: {template: {metadata: {annotations: {cronjob.distlock.dev/lock: ledger}}}}"},
 		"another name":                {annotations: lock + "distlock.dev/once: true-up"},
 		"a finished, misspelled hook": {annotations: "distlock.io/lock: ledger", fields: finished, want: "AnnotationMisspelled"},
+		"another lock in jobTemplate": {cronJob: true, annotations: lock, fields: inJobs, want: "LockOverridden"},
+		"that lock also in metadata":  {cronJob: true, annotations: `distlock.dev/lock: "ledger, disk"`, fields: inJobs},
+		"that lock only there":        {cronJob: true, fields: inJobs},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var o metav1.Object = &batchv1.Job{}
