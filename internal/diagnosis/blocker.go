@@ -82,10 +82,13 @@ func MostUrgent(blockers []Blocker) Blocker {
 }
 
 // rank orders blockers, the most urgent first. On a busy semaphore, some holder is always waiting for the Job controller,
-// which must not hide a holder whose next pod is overdue.
+// which must not hide a holder whose next pod is overdue. Neither must a pause hide a Job that is running during it.
 func (b Blocker) rank() time.Duration {
-	if b.Stalled && b.IsNormal() {
+	switch {
+	case b.Stalled && b.IsNormal():
 		return Indefinitely - 1
+	case b.Reason == ForPause:
+		return Indefinitely - 2
 	}
 	return b.NormalFor
 }

@@ -40,6 +40,14 @@ func PausesText(pauses []*v1alpha1.LockClaim) string {
 	return text
 }
 
+// PausesBlocking returns the pauses that a request does not name, in the same order.
+func PausesBlocking(r protocol.Request, pauses []*v1alpha1.LockClaim) []*v1alpha1.LockClaim {
+	if r.DuringPause == "" {
+		return pauses
+	}
+	return slices.DeleteFunc(slices.Clone(pauses), func(c *v1alpha1.LockClaim) bool { return c.Name == r.DuringPause })
+}
+
 // OtherPauses returns a positive count, such as "2 other pauses".
 func OtherPauses(count int) string {
 	if count == 1 {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -118,7 +119,7 @@ func Held(l *v1alpha1.DistLock, reason error) *HeldError {
 		e.Since = h.AcquireTime.Time
 		e.Attribution = protocol.AttributionIn(l.Status, h.Owner)
 		e.HolderName = attribution.HolderName(h)
-		e.paused = protocol.IsPauseHold(h)
+		e.paused = slices.ContainsFunc(l.Status.Holders, protocol.IsPauseHold)
 	}
 	return e
 }

@@ -100,7 +100,11 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 	var blockers []diagnosis.Blocker
 	now, _ := t.server.Now() // the times of claims, Jobs and pods are on the control plane's clocks
 	withPods := t.pods.Jobs(d.Key)
-	for _, h := range d.Stored.Status.Holders {
+	holds := d.Stored.Status.Holders
+	if len(e.Waiting) > 0 && d.view().PassesPause(e.Waiting[0]) {
+		holds = protocol.DisplayedHolds(d.Stored.Status)
+	}
+	for _, h := range holds {
 		holder := t.describeHolder(ctx, d, h)
 		if job := holder.Job; job != nil { // the cache does not show when a pod ended, so the tracker times the blocker
 			holder = holder.WithPodsEnded(withPods[job.UID] != nil, now)

@@ -26,9 +26,9 @@ func PermitsUnused(h v1alpha1.Hold, field string, permits *int32) string {
 
 // heldBy names the holder and its blocker.
 func heldBy(v View) string {
-	holders := v.Lock.Status.Holders
+	holders := protocol.DisplayedHolds(v.Lock.Status)
 	h := holders[0]
-	if v.Blocker.Hold.Owner != "" {
+	if v.Blocker.Hold.Owner != "" && v.Blocker.Reason != diagnosis.ForPause {
 		h = v.Blocker.Hold
 	}
 	a := attributionOf(v, h)

@@ -52,7 +52,10 @@ func (r *Reporter) waitingNote(v View, w protocol.Request, job *batchv1.Job, wai
 		return fmt.Sprintf("Waiting until DistLocks %s are free at the same time; %s: %s", request.LockOf(job), v.Key.Name, wait.Text)
 	}
 	note := fmt.Sprintf("Waiting for DistLock %s: %s", request.LockOf(job), wait.Text)
-	if position, total := r.positionOf(v.Lock, w); position > 0 && w.Deferred == "" && !v.IsCrossNamespace(w) {
+	if w.Deferred != "" || v.IsCrossNamespace(w) || v.PassesPause(w) {
+		return note
+	}
+	if position, total := r.positionOf(v.Lock, w); position > 0 {
 		note += fmt.Sprintf("; position %d of %d", position, total)
 	}
 	return note

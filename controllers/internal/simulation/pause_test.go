@@ -36,10 +36,15 @@ func (c *cluster) overwritePause(pause *v1alpha1.LockClaim, d time.Duration) {
 }
 
 // checkPause reports a grant while a pause heads the stored queue. Once a pause holds the lock,
-// mutual exclusion takes over.
+// checkHoldsBesidePause takes over.
 func (c *cluster) checkPause(l *v1alpha1.DistLock) {
 	before := c.previous[l.UID]
-	if c.previous[l.UID] = l; before == nil || len(before.Status.Queue) == 0 {
+	c.previous[l.UID] = l
+	if before == nil {
+		return
+	}
+	c.checkHoldsBesidePause(before, l)
+	if len(before.Status.Queue) == 0 {
 		return
 	}
 	head, _ := c.store["LockClaim"][lockKey(before.Status.Queue[0].Ref.Name)].(*v1alpha1.LockClaim)

@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
@@ -18,7 +19,7 @@ var features = append([]string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
 	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work", "small-limits",
 	"supersede", "cancel", "minToken", "lease", "through-claim", "renew", "eviction", "before-1.36", "startup", "disturb-pod",
-	"scheduled", "unstartable", "startTimeout",
+	"scheduled", "unstartable", "startTimeout", "during-pause", "rerun",
 	"raise", "revoke", "fail", "maintenance", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
 	"slow-writes", "delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
 }, jobFeatures...)
@@ -32,7 +33,7 @@ var races = []string{"multi-lock", "raise", "late-write", "rival"}
 
 // jobRequests lists the features that interact with a Job's outcome. Most bugs in that area need three or four
 // features at once, so some schedules use only Jobs and concentrate on a few.
-var jobRequests = []string{"once", "revoke", "fail", "maxHold", "capacity", "supersede", "cancel", "delete-job", "before-1.36", "hold-back"}
+var jobRequests = []string{"once", "revoke", "fail", "maxHold", "capacity", "supersede", "cancel", "delete-job", "before-1.36", "hold-back", "during-pause", "rerun"}
 
 // unknownToHistoryCheck lists the features that package invariants does not support.
 var unknownToHistoryCheck = []string{"hub", "raise", "minToken", "guest", "tick", "ahead", "edit-finished", "recreate-pod"}
@@ -250,7 +251,60 @@ func (g *generator) submitRequest() {
 	if g.use("unstartable", 0.3) {
 		r.obstacle = pick(w, badImage, badImage, rejectedPod, slowPull, slowInit)
 	}
+	isLocalAndSingle := !r.guest && !protocol.IsMultiLock(r.locks)
+	isMember := w.hub != nil && c != w.hub && r.locks == a
+	if isLocalAndSingle && !isMember && g.use("during-pause", 0.4) {
+		r.duringPause = pick(w, "fix", "fix", "restore")
+		g.schedulePause(c, r.locks, r.duringPause)
+	}
+	if isLocalAndSingle && r.group == "" && g.use("rerun", 0.3) {
+		r = g.scheduleReruns(c, r)
+	}
 	g.scheduleUserEdits(c.submit(r))
+}
+
+// schedulePause usually adds a pause with an ID, now or soon, unless the lock has it by then.
+func (g *generator) schedulePause(c *cluster, lock, id string) {
+	w := g.world
+	if w.chance(0.2) {
+		return
+	}
+	w.after(w.randomDuration(pick(w, time.Millisecond, 5*time.Second)), nil, func() {
+		pause := protocol.PauseClaim(lockKey(lock), id, "maintenance")
+		if c.store["LockClaim"][lockKey(pause.Name)] != nil {
+			return
+		}
+		lockclaim.SetPauseEnd(pause, time.Now().Add(time.Minute))
+		created := must(c.create("admin", pause))
+		w.after(w.randomDuration(80*time.Second), nil, func() {
+			if latest(c, created) != nil {
+				must(c.delete("admin", created))
+			}
+		})
+	})
+}
+
+// scheduleReruns returns a Job as a scheduled run that often fails, and schedules two reruns of its time. Those can arrive
+// before that run has ended.
+func (g *generator) scheduleReruns(c *cluster, run request) request {
+	w := g.world
+	run.cronJob = g.cronJobFor(c, run.locks)
+	run.scheduledTime = pick[int64](w, 60, 120)
+	run.once = ""
+	if run.mode == "" && run.permits == 0 && !run.skip {
+		run.once = "report"
+	}
+	rerun := run
+	rerun.manual = true
+	rerun.rerun = true
+	rerun.obstacle = ""
+	for range 2 {
+		w.after(w.randomDuration(20*time.Second), nil, func() { g.scheduleUserEdits(c.submit(rerun)) })
+	}
+	if w.chance(0.6) {
+		run.jobShape = jobShape{failures: 1}
+	}
+	return run
 }
 
 // cronJobFor returns the one CronJob that requests some locks.

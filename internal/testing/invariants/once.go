@@ -72,14 +72,17 @@ func GaveUp(ending *batchv1.JobCondition) bool {
 // WorkOf returns a Job's run-once work as its lock records it, or "".
 func WorkOf(j *batchv1.Job) string {
 	name := j.Annotations[v1alpha1.OnceAnnotation]
-	if name == "" || metav1.GetControllerOf(j) == nil {
-		return name
+	if name == "" {
+		return ""
 	}
-	at, err := time.Parse(time.RFC3339, j.Annotations[batchv1.CronJobScheduledTimestampAnnotation])
-	if err != nil {
-		return "" // a manual run of a CronJob
+	if at, err := time.Parse(time.RFC3339, j.Annotations[batchv1.CronJobScheduledTimestampAnnotation]); err == nil {
+		return fmt.Sprintf("%s@%d", name, at.Unix())
 	}
-	return fmt.Sprintf("%s@%d", name, at.Unix())
+	isManualRun := metav1.GetControllerOf(j) != nil
+	if isManualRun && j.Annotations[v1alpha1.OwnOnceAnnotation] != name {
+		return ""
+	}
+	return name
 }
 
 // mayLeave reports whether a Job may leave the queue at any time.

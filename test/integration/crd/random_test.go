@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"pgregory.net/rapid"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -18,11 +20,15 @@ import (
 // corrupted and sent as a dry run, on which the schema and protocol.Validate must agree.
 func TestTransitions_RandomWrites(t *testing.T) {
 	accepted, spoilt, refused := 0, 0, 0
+	reached := sets.New[string]()
 	ctx := t.Context()
 	rapid.Check(t, func(t *rapid.T) {
 		l, err := newLock(ctx, drawSpec(t))
 		if err != nil {
 			t.Fatal(err)
+		}
+		if rapid.Bool().Draw(t, "paused") {
+			grantPause(ctx, t, l)
 		}
 		for range rapid.IntRange(1, 10).Draw(t, "operations") {
 			if rapid.IntRange(0, 7).Draw(t, "change the spec") == 0 {
@@ -44,8 +50,12 @@ func TestTransitions_RandomWrites(t *testing.T) {
 			other := *next.Status.DeepCopy()
 			what := corrupt(t, &other, state.Status)
 			spoilt++
-			if checkAgreement(ctx, t, what, l, other) != nil {
+			violation := checkAgreement(ctx, t, what, l, other)
+			if violation != nil {
 				refused++
+			}
+			if next.HoldingPause() != "" && len(next.Status.Holders) > 1 {
+				reached.Insert(fmt.Sprint(next.Status.Holders[0].Mode, " Job"), fmt.Sprint(violation))
 			}
 			if rules, err := write(ctx, l, next.Status); err != nil || rules != nil {
 				t.Fatalf("a legal write is rejected: %v %q", err, rules)
@@ -56,6 +66,23 @@ func TestTransitions_RandomWrites(t *testing.T) {
 	t.Logf("%d writes of the protocol were accepted; of %d others, both validators rejected %d", accepted, spoilt, refused)
 	if refused == 0 || refused == spoilt {
 		t.Error("the spoilt writes test nothing")
+	}
+	if !reached.HasAll("Exclusive Job", "Shared Job", protocol.ErrNotExclusive.Error()) {
+		t.Errorf("beside a pause, the writes have reached only %q", sets.List(reached))
+	}
+}
+
+// grantPause grants a free lock to the pause that some of the random Jobs name.
+func grantPause(ctx context.Context, t *rapid.T, l *v1alpha1.DistLock) {
+	state, err := protocol.StateOf(l)
+	if err == nil {
+		state, err = state.Grant(v1alpha1.Waiter{Owner: pause.Owner, Mode: pause.Mode, Permits: 1, Ref: pause.Ref}, noon)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if rules, err := write(ctx, l, state.Status); err != nil || rules != nil {
+		t.Fatalf("the pause is rejected: %v %q", err, rules)
 	}
 }
 
@@ -102,7 +129,7 @@ func drawWaiter(t *rapid.T) v1alpha1.Waiter {
 // stays the same.
 func randomTransition(t *rapid.T, s protocol.State) (next protocol.State) {
 	now := noon.Add(time.Duration(rapid.IntRange(0, 1000).Draw(t, "now")) * time.Millisecond)
-	if len(s.Status.Holders) == 0 || rapid.IntRange(0, 2).Draw(t, "decide or not") == 0 {
+	if len(s.WithoutPause().Status.Holders) == 0 || rapid.IntRange(0, 2).Draw(t, "decide or not") == 0 {
 		next, _ = protocol.Decide(s, drawObserved(t, s), now)
 		return next
 	}
@@ -130,11 +157,15 @@ func drawObserved(t *rapid.T, s protocol.State) protocol.Observed {
 	for i := range rapid.IntRange(0, 5).Draw(t, "requests") {
 		r := protocol.Request{Waiter: drawWaiter(t), FirstVersion: int64(i), Running: rapid.IntRange(0, 5).Draw(t, "running") == 0}
 		r.Owner = fmt.Sprint(i, r.Owner)
+		if r.LeaseDurationSeconds == nil {
+			r.Ref = protocol.JobRef("job", types.UID(r.Owner))
+			r.DuringPause = rapid.SampledFrom([]string{pauseName, pauseName, pauseName + "2", ""}).Draw(t, "pause")
+		}
 		o.Requests = append(o.Requests, r)
 	}
 	for _, h := range s.Status.Holders {
 		o.Holds[h.Owner] = protocol.HoldFacts{
-			Ended:    rapid.IntRange(0, 2).Draw(t, "ended") == 0,
+			Ended:    rapid.IntRange(0, 2).Draw(t, "ended") == 2,
 			MustStop: rapid.IntRange(0, 2).Draw(t, "must stop") == 0,
 		}
 	}
@@ -148,7 +179,7 @@ func corrupt(t *rapid.T, st *v1alpha1.DistLockStatus, before v1alpha1.DistLockSt
 	}
 	i := rapid.IntRange(0, len(st.Holders)-1).Draw(t, "hold")
 	h := &st.Holders[i]
-	switch rapid.IntRange(0, 9).Draw(t, "spoil") {
+	switch rapid.IntRange(0, 13).Draw(t, "spoil") {
 	case 0:
 		h.FencingToken++
 		return "a hold's token one up"
@@ -176,6 +207,20 @@ func corrupt(t *rapid.T, st *v1alpha1.DistLockStatus, before v1alpha1.DistLockSt
 	case 8:
 		st.Holders = append(st.Holders, exclusiveHold(h.Owner+"'", h.FencingToken))
 		return "an Exclusive hold more with the same token"
+	case 9:
+		h.Ref = nil
+		return "a hold without its object"
+	case 10:
+		leased(h)
+		return "a hold with a lease"
+	case 11:
+		slices.Reverse(st.Holders)
+		return "the holds in reverse"
+	case 12:
+		twin := *h
+		twin.Owner += "'"
+		st.Holders = slices.Insert(st.Holders, 0, twin)
+		return "a hold twice, with another owner"
 	}
 	st.Holders = append(st.Holders, sharedHold(h.Owner+"'", h.FencingToken))
 	return "a Shared hold more with the same token"

@@ -3,6 +3,7 @@ package inspect
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -58,7 +59,7 @@ func Holders(u *diagnosis.Usage) string {
 
 // HoldersAs is Holders with another description of the first hold.
 func HoldersAs(u *diagnosis.Usage, describe func(v1alpha1.Hold) string) string {
-	holds := u.Lock.Status.Holders
+	holds := protocol.DisplayedHolds(u.Lock.Status)
 	if len(holds) == 0 && u.Pause() != nil {
 		return None + " (paused)"
 	}
@@ -81,7 +82,7 @@ func HoldersAs(u *diagnosis.Usage, describe func(v1alpha1.Hold) string) string {
 	switch pauses := len(u.Pauses()); {
 	case pauses > 1 && protocol.IsPauseHold(holds[0]):
 		s += " (paused, and " + diagnosis.OtherPauses(pauses-1) + ")"
-	case pauses > 0 || protocol.IsPauseHold(holds[0]):
+	case pauses > 0 || slices.ContainsFunc(u.Lock.Status.Holders, protocol.IsPauseHold):
 		s += " (paused)"
 	}
 	return s
@@ -180,7 +181,7 @@ func Permits(l *v1alpha1.DistLock) string {
 	return PermitsTaken(l)
 }
 
-// IsHeldExclusively reports whether a lock has an Exclusive hold, which is then its only one.
+// IsHeldExclusively reports whether a lock has an Exclusive hold. That of a pause does not count while a Job is running during it.
 func IsHeldExclusively(l *v1alpha1.DistLock) bool {
 	return len(l.Status.Holders) > 0 && l.Status.Holders[0].Mode == v1alpha1.Exclusive
 }
@@ -191,7 +192,7 @@ func PermitsTaken(l *v1alpha1.DistLock) string {
 		return None
 	}
 	var taken int64
-	for _, h := range l.Status.Holders {
+	for _, h := range protocol.DisplayedHolds(l.Status) {
 		taken += int64(h.Permits)
 	}
 	return fmt.Sprintf("%d/%d", taken, *l.Spec.Permits())

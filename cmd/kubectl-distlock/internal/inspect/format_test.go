@@ -7,6 +7,8 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // describe shows every field of the spec: unsetting any one of them changes the description.
@@ -37,5 +39,20 @@ func TestSettings_EverySpecField(t *testing.T) {
 		if !hasExample {
 			t.Errorf("no example sets %s", field.Name)
 		}
+	}
+}
+
+// The row of a paused lock in list and in the web UI names the Job that is running, and counts only its permits.
+func TestHolders_JobDuringPause(t *testing.T) {
+	l := &v1alpha1.DistLock{Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}}
+	l.Status.Holders = []v1alpha1.Hold{
+		{Owner: "job", Mode: v1alpha1.Shared, Permits: 2, Ref: protocol.JobRef("hotfix", "1")},
+		{Owner: "pause", Mode: v1alpha1.Exclusive, Permits: 1, Ref: protocol.ClaimRef(protocol.PauseName("ledger", "freeze"), "2")},
+	}
+	if got := inspect.Holders(&diagnosis.Usage{Lock: l}); got != "Job/hotfix (paused)" {
+		t.Errorf("the holders are %q", got)
+	}
+	if got := inspect.Permits(l); got != "2/2" {
+		t.Errorf("the permits are %q", got)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // endBeforeNext ends each hold no later than the start of the next one, unless both are Shared. The recorded end can be
-// missing or too late.
+// missing or too late. A Job's hold does not end a pause, because the Job may have named it.
 func (b *builder) endBeforeNext() {
 	var holds []*Entry
 	for i, e := range b.entries {
@@ -18,12 +18,18 @@ func (b *builder) endBeforeNext() {
 	}
 	// Among the holds that began at the same time, none is followed by a greater token, so none ends another.
 	slices.SortFunc(holds, func(x, y *Entry) int { return cmp.Or(x.HeldSince.Compare(y.HeldSince), cmp.Compare(y.Token, x.Token)) })
-	var all, exclusive laterHolds
+	var all, exclusive, otherThanJobs laterHolds
 	for _, e := range slices.Backward(holds) {
 		next := exclusive.firstAbove(e.Token)
 		if e.Mode == v1alpha1.Exclusive {
 			next = all.firstAbove(e.Token)
 			exclusive = exclusive.with(e)
+		}
+		if e.isPause() {
+			next = otherThanJobs.firstAbove(e.Token)
+		}
+		if !e.isJob() {
+			otherThanJobs = otherThanJobs.with(e)
 		}
 		all = all.with(e)
 		if next != nil && e.State != Holding && next.HeldSince.Before(firstNonZero(e.Until, b.now)) {
@@ -55,11 +61,12 @@ func (holds laterHolds) with(earliest *Entry) laterHolds {
 	return append(holds.above(earliest.Token), earliest)
 }
 
-// narrowGaps shrinks each gap by the periods in which a known holder had the lock exclusively.
+// narrowGaps shrinks each gap by the periods in which a known holder had the lock exclusively. Jobs can hold it
+// during a pause, so that does not count.
 func (b *builder) narrowGaps() {
 	var byStart []period
 	for _, e := range b.entries {
-		if e.Mode == v1alpha1.Exclusive && e.State != Unknown {
+		if e.Mode == v1alpha1.Exclusive && e.State != Unknown && !e.isPause() {
 			byStart = append(byStart, period{start: e.HeldSince, end: e.end(b.now)})
 		}
 	}

@@ -51,3 +51,22 @@ func TestNarrowGaps_UnorderedHolds(t *testing.T) {
 		t.Errorf("the gap lasts from %s to %s", gap.HeldSince, gap.Until)
 	}
 }
+
+// A pause whose end was not recorded lasts at most until the next hold that is not a Job's. A gap within it remains.
+func TestBounds_Pause(t *testing.T) {
+	hold := func(holder string, state State, token int64, since, until int) Entry {
+		return Entry{Holder: holder, State: state, Mode: v1alpha1.Exclusive, Token: token, HeldSince: at(since).Time, Until: at(until).Time}
+	}
+	b := builder{now: at(90).Time, entries: []Entry{
+		hold("LockClaim/distlock-pause-ledger.a", Unknown, 1, 0, 50), hold("Job/fix", Released, 2, 10, 20), hold("Pod/app", Released, 3, 30, 40),
+		hold("LockClaim/distlock-pause-ledger.b", Released, 4, 50, 80), {State: Gap, HeldSince: at(60).Time, Until: at(70).Time},
+	}}
+	b.endBeforeNext()
+	b.narrowGaps()
+	if got := b.entries[0].Until; !got.Equal(at(30).Time) {
+		t.Errorf("the pause ends at %s", got)
+	}
+	if got := b.entries[4].Held(b.now); got != 10*minute {
+		t.Errorf("the gap lasts for %s", got)
+	}
+}

@@ -70,7 +70,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 	return Timeline{
 		Incomplete: incomplete, Namespace: s.Lock.Namespace, Lock: s.Lock.Name, From: from, To: now,
 		Entries: entries, Runs: b.runsOfPeriod(from), Notes: notesFromEvents(s.Events, entries, from), cronJobs: b.cronJobs,
-		cooldowns: cooldowns, whyUnknown: b.whyUnknown(), resumed: b.resumedJobs(), otherLocks: b.otherLocks(),
+		cooldowns: cooldowns, whyUnknown: b.whyUnknown(), resumed: b.resumedJobs(), otherLocks: b.otherLocks(), namedPauses: b.namedPauses(),
 	}
 }
 

@@ -81,6 +81,21 @@ func (e Entry) isPause() bool {
 	return strings.HasPrefix(e.Holder, "LockClaim/"+protocol.PausePrefix) && e.State != SummedUp
 }
 
+func (e Entry) isJob() bool { return strings.HasPrefix(e.Holder, "Job/") && e.State != SummedUp }
+
+// hasNamed reports whether an entry belongs to a Job that was not blocked by another entry, because that is the pause which it
+// names. For a deleted Job, only a grant during the pause shows that.
+func (t Timeline) hasNamed(job, pause Entry) bool {
+	if !job.isJob() || !pause.isPause() {
+		return false
+	}
+	if named, exists := t.namedPauses[job.Holder]; exists {
+		return pause.Holder == named
+	}
+	grantedLater := pause.Token > 0 && job.Token > pause.Token
+	return grantedLater && pause.State != Unknown && pause.end(t.To).Sub(job.HeldSince) > precision
+}
+
 // blocker is a hold or a gap, with the part of a wait for which it has lasted.
 type blocker struct {
 	Entry

@@ -73,7 +73,7 @@ func (t Timeline) explain(found, called int) (part Timeline) {
 			continue
 		}
 		part.Entries = append(part.Entries, e)
-		if i == found || e.State == Unguarded {
+		if i == found || e.State == Unguarded || t.hasNamed(late, e) {
 			continue
 		}
 		switch own := e.isSameJob(late); { // a revoked Job queues again while it stops
@@ -85,7 +85,7 @@ func (t Timeline) explain(found, called int) (part Timeline) {
 		}
 	}
 	part.Notes = slices.DeleteFunc(slices.Clone(t.Notes), func(n Note) bool { return n.Time.Before(from) || n.Time.After(part.To) })
-	queued := t.describeWait(period{start: from, end: until}, blockers) + t.pausesBetween(from, until) + t.otherLocksOf(late)
+	queued := t.describeWait(period{start: from, end: until}, blockers) + t.pausesBetween(late, from, until) + t.otherLocksOf(late)
 	part.Answer = t.Sentence(late) + ". " + late.explainDelay(t.To, queued)
 	if t.resumed[late.Holder] {
 		part.Answer += " Before it joined the queue, it was held back."
@@ -136,11 +136,12 @@ func (t Timeline) find(matches func(Entry) bool) (found, called int) {
 	return found, len(all)
 }
 
-// pausesBetween names the pauses in a period. A pause blocks waiters even before it holds the lock.
-func (t Timeline) pausesBetween(from, until time.Time) string {
+// pausesBetween names the pauses that have blocked a waiter in a period. A pause does so even before it holds the lock.
+func (t Timeline) pausesBetween(waiter Entry, from, until time.Time) string {
 	var times []string
 	for _, e := range t.Entries {
-		if e.isPause() && !e.startTime().IsZero() && e.startTime().Before(until) && e.end(t.To).After(from) {
+		inPeriod := !e.startTime().IsZero() && e.startTime().Before(until) && e.end(t.To).After(from)
+		if e.isPause() && inPeriod && !t.hasNamed(waiter, e) {
 			times = append(times, t.clockTime(e.startTime())+e.reasonInParentheses())
 		}
 	}
@@ -194,7 +195,7 @@ func (e Entry) heldBetween(from, until, now time.Time) time.Duration {
 
 // isSameJob reports whether two entries belong to one Job. Programs can share a name.
 func (e Entry) isSameJob(other Entry) bool {
-	return e.Holder == other.Holder && strings.HasPrefix(e.Holder, "Job/") && e.State != SummedUp
+	return e.Holder == other.Holder && e.isJob()
 }
 
 // run matches the suffix that a CronJob adds to the names of its Jobs.

@@ -8,6 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -90,6 +91,17 @@ func (b *builder) otherLocks() map[string][]string {
 		}
 	}
 	return others
+}
+
+// namedPauses returns Timeline.namedPauses.
+func (b *builder) namedPauses() map[string]string {
+	named := map[string]string{}
+	for _, j := range b.Jobs {
+		if pause := protocol.NamedPause(request.FromJob(j)); pause != "" {
+			named[b.ObjectName("Job", j)] = attribution.HistoryNameOf("", protocol.ClaimRef(pause, ""))
+		}
+	}
+	return named
 }
 
 // addUnguarded adds the Jobs that ran without passing the gate.

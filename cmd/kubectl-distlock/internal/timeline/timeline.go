@@ -34,6 +34,8 @@ type Timeline struct {
 	resumed map[string]bool
 	// otherLocks has the other locks that each existing multi-lock Job requests, by Entry.Holder.
 	otherLocks map[string][]string
+	// namedPauses maps the Entry.Holder of each existing Job that names a pause to that of the pause.
+	namedPauses map[string]string
 }
 
 // Entry is a hold, a wait, several merged holds, runs of a CronJob that ended without the lock, or a gap in the record.
