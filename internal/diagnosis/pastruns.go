@@ -10,6 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -148,4 +150,32 @@ func PastRunOf(j *batchv1.Job, lockNamespace string) v1alpha1.PastRuns {
 		run.Detail = workload.FailedAtYieldCause(j)
 	}
 	return run
+}
+
+// PastRerunOf returns the record of a rerun, as far as its Job shows it. It is not found for any other Job, or for a rerun
+// that no CronJob owns.
+func PastRerunOf(j *batchv1.Job, lockNamespace string) (rerun v1alpha1.PastRerun, found bool) {
+	cronJob, scheduled := workload.CronJobName(j, lockNamespace), request.WorkTime(j)
+	if !request.IsRerun(j) || cronJob == "" || scheduled.IsZero() {
+		return rerun, false
+	}
+	ref := protocol.JobRef(j.Name, j.UID)
+	if j.Namespace != lockNamespace {
+		ref = protocol.MarkRef(ref, false, j.Namespace)
+	}
+	rerun = v1alpha1.PastRerun{
+		CronJob: cronJob, Holder: attribution.HistoryNameOf("", ref), Outcome: workload.OutcomeOf(j),
+		Scheduled: metav1.NewTime(scheduled.Truncate(time.Minute)), // as in PastRunOf
+	}
+	if decision := workload.Decision(j); decision != nil {
+		rerun.Ended = new(decision.LastTransitionTime)
+	}
+	return rerun, true
+}
+
+// HasRerun reports whether some records include a rerun. Its outcome counts, because a Job can be recreated with its name.
+func HasRerun(all []v1alpha1.PastRerun, rerun v1alpha1.PastRerun) bool {
+	return slices.ContainsFunc(all, func(r v1alpha1.PastRerun) bool {
+		return r.Holder == rerun.Holder && r.Scheduled.Equal(&rerun.Scheduled) && r.Outcome == rerun.Outcome
+	})
 }

@@ -273,8 +273,9 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 	r.OnSkips(key, skipsAreProblemUntil(r.alertAfterSource(ctx, lock), h))
 	startRunRecord(h, lock, isNew && b.isFirstUseOf(lock), r.startedAt, r.clock.Now())
 	runsChanged := b.addRunsTo(h, r.clock.Now())
+	rerunsChanged := b.addRerunsTo(h, r.clock.Now())
 	turnsChanged := b.lock != nil && b.addTo(h, r.startedAt, r.clock.Now())
-	if !turnsChanged && !skipsChanged && !runsChanged {
+	if !turnsChanged && !skipsChanged && !runsChanged && !rerunsChanged {
 		return nil
 	}
 	r.addOutcomes(key, h.Turns)

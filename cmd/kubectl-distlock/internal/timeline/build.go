@@ -54,6 +54,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 	b.addDeletedWaiters()
 	b.addUnguarded()
 	b.addOutcomes()
+	b.addReruns()
 	b.addUnrecordedRuns(from)
 	incomplete := b.addUnwritten(from)
 	b.narrowGaps()
@@ -69,7 +70,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 	}
 	return Timeline{
 		Incomplete: incomplete, Namespace: s.Lock.Namespace, Lock: s.Lock.Name, From: from, To: now,
-		Entries: entries, Runs: b.runsOfPeriod(from), Notes: notesFromEvents(s.Events, entries, from), cronJobs: b.cronJobs,
+		Entries: entries, Runs: b.runsOfPeriod(from), Reruns: b.rerunsOfPeriod(from), Notes: notesFromEvents(s.Events, entries, from), cronJobs: b.cronJobs,
 		cooldowns: cooldowns, whyUnknown: b.whyUnknown(), resumed: b.resumedJobs(), otherLocks: b.otherLocks(), namedPauses: b.namedPauses(),
 	}
 }
@@ -106,6 +107,7 @@ type builder struct {
 	positions map[string]int   // queue positions by name
 
 	runs        []v1alpha1.PastRuns
+	reruns      []v1alpha1.PastRerun
 	runsWritten time.Time // when the history's runs were last written, or zero
 	cronJobs    map[string]cronJobFacts
 }

@@ -127,21 +127,15 @@ func (b *builder) addUnrecordedRuns(from time.Time) {
 	slices.SortFunc(jobs, func(x, y *batchv1.Job) int { return request.ScheduledTime(x).Compare(request.ScheduledTime(y)) })
 	for _, j := range jobs {
 		run := diagnosis.PastRunOf(j, b.Lock.Namespace)
-		if workload.IsHeldBack(j) {
-			run.Outcome = cmp.Or(run.Outcome, stillHeldBack)
-		}
-		if workload.IsWaiting(j) {
-			run.Outcome = cmp.Or(run.Outcome, stillWaiting)
-		}
-		if b.Pending.Has(j.UID) {
-			run.Outcome = cmp.Or(run.Outcome, stillPending)
-		}
-		run.Outcome = cmp.Or(run.Outcome, stillRunning)
+		run.Outcome = b.outcomeOf(j)
 		add(run, ptr.Deref(workload.Decision(j), batchv1.JobCondition{}).LastTransitionTime.Time)
 	}
 	for _, e := range slices.Backward(b.entries) { // the last hold of a run has its outcome
 		cronJob, scheduled := diagnosis.RunNamed(e.Holder)
 		if delay := e.HeldSince.Sub(scheduled); cronJob == "" || e.Token == 0 || delay < -time.Minute || delay > diagnosis.MaxRunDelay {
+			continue
+		}
+		if isRerun(b.reruns, e.Holder) { // its name also ends with a scheduled time
 			continue
 		}
 		run := unknownRun(cronJob, scheduled)
@@ -151,6 +145,21 @@ func (b *builder) addUnrecordedRuns(from time.Time) {
 		add(run, e.Until)
 	}
 	b.addLastScheduledRuns(from)
+}
+
+// outcomeOf returns the outcome of a Job, or its state if it has not ended.
+func (b *builder) outcomeOf(j *batchv1.Job) v1alpha1.Outcome {
+	switch outcome := workload.OutcomeOf(j); {
+	case outcome != "":
+		return outcome
+	case workload.IsHeldBack(j):
+		return stillHeldBack
+	case workload.IsWaiting(j):
+		return stillWaiting
+	case b.Pending.Has(j.UID):
+		return stillPending
+	}
+	return stillRunning
 }
 
 // addLastScheduledRuns describes each CronJob, and adds its last run if only its status shows that.

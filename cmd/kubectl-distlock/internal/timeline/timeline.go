@@ -23,6 +23,8 @@ type Timeline struct {
 	// Runs are the scheduled runs of the period and the gaps in their record, by scheduled time. In addition to the outcomes
 	// of a LockHistory, they can be Running, Pending or Waiting. Such runs are included even if they were scheduled earlier.
 	Runs []v1alpha1.PastRuns `json:"runs,omitempty"`
+	// Reruns are those that have ended in the period, or have not ended. They have the outcomes of Runs.
+	Reruns []v1alpha1.PastRerun `json:"reruns,omitempty"`
 	// Notes are the events that the entries don't cover, oldest first.
 	Notes []Note `json:"notes,omitempty"`
 

@@ -1,0 +1,71 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// The random schedules keep every invariant while reruns make up for failed runs, and meet runs that have done the work.
+func TestRandomSchedules_ReachReruns(t *testing.T) {
+	t.Parallel()
+	reached := map[string]int{}
+	forSchedulesWith(t, "rerun", func(w *world) {
+		for _, r := range w.requests {
+			follows := func(matches func(*request) bool) bool {
+				return r.rerun && slices.ContainsFunc(w.requests, func(other *request) bool { return other.sameWork(r) && matches(other) })
+			}
+			isDone := r.outcome == v1alpha1.ReasonAlreadyDone
+			for what, applies := range map[string]bool{
+				"makes up for a run":    r.hasSucceeded() && follows(func(run *request) bool { return !run.rerun && run.started() && !run.hasSucceeded() }),
+				"done by the run":       isDone && follows(func(run *request) bool { return !run.rerun && run.hasSucceeded() }),
+				"done by another rerun": isDone && follows(func(other *request) bool { return other.rerun && other.hasSucceeded() }),
+				"without once":          r.rerun && r.once == "" && r.hasSucceeded(),
+				"during a pause":        r.rerun && r.passedPause,
+			} {
+				reached[what] += boolToCount(applies)
+			}
+		}
+	})
+	checkReached(t, reached)
+}
+
+// Of two reruns of a failed run, only the first does the work. After all Jobs are gone, the summary still counts one failed
+// run, and says that it was made up for.
+func TestRerun_Reports(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		histories := &sharedStore{objects: store{}, loseEvery: 3}
+		w.local.recordHistory(histories)
+		w.runFor(time.Until(time.Now().Truncate(time.Minute).Add(2 * time.Minute)))
+		run := request{kind: job, locks: "a", once: "billing", cronJob: w.local.createCronJob("billing", "a"), scheduledTime: time.Now().Unix()}
+		rerun := run
+		rerun.manual = true
+		rerun.rerun = true
+		run.failures = 1
+		for _, r := range []request{run, rerun, rerun} {
+			w.local.complete(r)
+		}
+		first, second := w.requests[1], w.requests[2]
+		if !first.hasSucceeded() || second.started() || second.outcome != v1alpha1.ReasonAlreadyDone {
+			w.failf("the reruns have ended with %s and %s", first.outcome, second.outcome)
+		}
+		scheduled := time.Unix(run.scheduledTime, 0).UTC().Format(time.RFC3339)
+		if fields := fmt.Sprint((&observer{cluster: w.local}).describe(first).Fields); !strings.Contains(fields, "Rerun Of "+scheduled) {
+			w.failf("describe shows %s", fields)
+		}
+		for _, r := range w.requests {
+			r.deleteJob(false)
+		}
+		w.runFor(3 * time.Minute)
+		const want = "1 run. 1 failed. A rerun has made up for the run at "
+		if summary, _ := w.local.summarize(histories, time.Hour, "billing"); !strings.Contains(summary, want) {
+			w.failf("the summary is: %s", summary)
+		}
+	})
+}
