@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A hold from the cache takes effect only if a live read shows it unchanged.
@@ -29,6 +30,22 @@ func TestConfirmHold_LockHasChanged(t *testing.T) {
 		c.change(live.lock)
 		if _, err := confirmHold(t.Context(), live, nil, d, hold); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+// A decision is confirmed only by its own version of the lock, and then stays confirmed while a client writes the lock.
+func TestConfirmUnchanged_OncePerDecision(t *testing.T) {
+	live := newScriptedCluster(v1alpha1.DistLockSpec{})
+	early, late := &decision{Stored: live.lock.DeepCopy()}, &decision{Stored: live.lock.DeepCopy()}
+	fixture.Must(t, confirmUnchanged(t.Context(), live, early))
+	live.lock.ResourceVersion = "101"
+	if err := confirmUnchanged(t.Context(), live, early); err != nil {
+		t.Errorf("the confirmed decision got %v", err)
+	}
+	for range 2 {
+		if err := confirmUnchanged(t.Context(), live, late); !errors.Is(err, ErrStale) {
+			t.Errorf("the outdated decision got %v, want ErrStale", err)
 		}
 	}
 }

@@ -11,6 +11,7 @@ package reconciler
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -101,7 +102,10 @@ func judgeWaiter(
 	facts.Waiter = &protocol.UngrantableWaiter{AtFault: atFault, Lasted: now.Sub(times.Since)}
 	verdict := facts.Verdict()
 	if verdict.Answer == protocol.ReadCronJob && !times.NextCheck.After(now) {
-		changed, err := cronJobs.readChangedAnnotations(ctx, in.live, run, atFault)
+		q := cronJobQuestion{run: run.UID, atFault: strings.Join(atFault, ",")}
+		changed, err := in.findings.changedCronJobs.readOnce(in, q, func() ([]string, error) {
+			return cronJobs.readChangedAnnotations(ctx, in.live, run, atFault)
+		})
 		if err != nil {
 			log.FromContext(ctx).Error(err, "can't determine whether a waiting run is outdated; retrying soon", "job", run.Name)
 		}

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -107,6 +108,38 @@ func TestLockPredates_Key(t *testing.T) {
 		s := &queueScan{in: &reader{cache: cachedParent{lock: c.cached}}, lock: lockSnapshot{Key: client.ObjectKeyFromObject(key), Lock: key}}
 		if got := s.lockPredates(t.Context(), queue.Entry{Created: jobCreated}); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+// A running Job counts as having no hold only if no grant since the snapshot can explain its run. Other clients' grants don't.
+func TestConfirmHasNoHold_LockHasChanged(t *testing.T) {
+	const jobToken = 7
+	for name, c := range map[string]struct {
+		tokenBefore, tokenAfter int64
+		change                  func(*jobCluster)
+		want                    error
+	}{
+		"granted to others":        {tokenBefore: jobToken, tokenAfter: 20},
+		"token of an earlier lock": {tokenBefore: 2, tokenAfter: jobToken - 1},
+		"granted and released":     {tokenBefore: jobToken - 1, tokenAfter: jobToken, want: ErrStale},
+		"released, then others":    {tokenBefore: 2, tokenAfter: 20, want: ErrStale},
+		"held":                     {tokenBefore: 20, tokenAfter: 20, change: func(a *jobCluster) { a.grant("work") }, want: ErrStale},
+		"recreated":                {tokenBefore: 20, tokenAfter: 20, change: func(a *jobCluster) { a.lock.UID = "other" }, want: ErrStale},
+		"edited":                   {tokenBefore: 20, tokenAfter: 20, change: func(a *jobCluster) { a.lock.Generation++ }, want: ErrStale},
+	} {
+		a := newJobCluster()
+		a.arrive("work", time.Minute)
+		a.resume(a.jobs["work"])
+		a.lock.Status.FencingToken = c.tokenBefore
+		read := lockSnapshot{Key: a.key, Lock: a.lock.DeepCopy()}
+		a.lock.ResourceVersion = "101"
+		a.lock.Status.FencingToken = c.tokenAfter
+		if c.change != nil {
+			c.change(a)
+		}
+		if err := confirmHasNoHold(t.Context(), a, read, a.jobs["work"]); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
 		}
 	}
 }

@@ -19,11 +19,17 @@ var (
 // Random schedules keep every invariant.
 func TestRandomSchedules_Invariants(t *testing.T) {
 	t.Parallel()
-	covered, failures := coverage{}, 0
+	covered, failures, checkedRetries := coverage{}, 0, 0
 	for seed := *firstSeed; seed < *firstSeed+*seeds && failures < *maxFailures; seed++ {
-		if simulate(t, seed, func(w *world) { covered.add(randomSchedule(w)) }).failure != "" {
+		w := simulate(t, seed, func(w *world) { covered.add(randomSchedule(w)) })
+		if w.failure != "" {
 			failures++
 		}
+		checkedRetries += w.checkedRetries()
+	}
+	t.Logf("%d reconciles listed pods and then made more than %d writes", checkedRetries, maxRepeatedLists)
+	if checkedRetries == 0 && *seeds >= 100 && failures == 0 {
+		t.Error("no burst of conflicts has followed a list of pods")
 	}
 	report, missing := covered.report()
 	t.Log(report)

@@ -128,8 +128,8 @@ var safeguards = []safeguard{
 	{
 		name:   "lock-after-conflict",
 		file:   reconcilerDir + "reconciler.go",
-		old:    "r.advance(ctx, key, fromServer)",
-		new:    "r.advance(ctx, key, either(OFF, fromCache, fromServer))",
+		old:    "fromServer, found) // after a conflict",
+		new:    "either(OFF, fromCache, fromServer), found) // after a conflict",
 		missed: onlySavesTime, // The write conflicts again until the cache has caught up.
 	},
 	{
