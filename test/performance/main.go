@@ -41,6 +41,7 @@ var phases = map[string]func(context.Context, *testbed) error{
 	"semaphore-hang-up":  measureSemaphoreHangUps,
 	"read-lock":          measureReadLock,
 	"large-semaphore":    measureLargeSemaphore,
+	"release":            measureRelease,
 	"keys":               measureNewKeys,
 	"storage":            measureStorage,
 	"rounds":             measureRounds,
@@ -54,7 +55,7 @@ var phases = map[string]func(context.Context, *testbed) error{
 }
 
 var (
-	only       = flag.String("only", "client,handover,hot,overload,mutex,semaphore,semaphore-overload,long-holders,cancel,agent-cancel,mutex-hang-up,semaphore-hang-up,read-lock,large-semaphore,keys,storage,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there are also kueue and batch, which build Kueue")
+	only       = flag.String("only", "client,handover,hot,overload,mutex,semaphore,semaphore-overload,long-holders,cancel,agent-cancel,mutex-hang-up,semaphore-hang-up,read-lock,large-semaphore,release,keys,storage,rounds,gate,policies,size,scale,kills", "phases to run, separated by commas; there are also kueue and batch, which build Kueue")
 	samples    = flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
 	slowWrites = flag.Bool("slow-writes", false, "make etcd's writes take 15 to 40 ms, and 1% of them 300 ms; leaves out Redis and ZooKeeper")
 )
