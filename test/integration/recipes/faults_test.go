@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -42,19 +44,47 @@ const (
 	daemonStep = "daemon"
 )
 
-// step is a call in an attempt without a fault.
+// step is a call in an attempt.
 type step struct {
-	name   string // the command and the number of its call, as in release-1
-	isHeld bool   // the recipe has the lock
+	name       string // the command and the number of its call, as in release-1
+	command    string
+	isHeld     bool // the recipe has the lock
+	afterFault bool
 }
 
 // injection is a fault at the step with a name. The zero value injects nothing.
 type injection struct {
 	fault fault
 	step  string
+	// The first fault runs the script's trap, which then gets trapFault at trapStep. Both are empty for a single fault.
+	trapFault fault
+	trapStep  string
 }
 
-func (i injection) String() string { return string(i.fault) + "@" + i.step }
+func (i injection) String() string {
+	first := string(i.fault) + "@" + i.step
+	if i.trapFault == "" {
+		return first
+	}
+	return first + "," + string(i.trapFault) + "@" + i.trapStep
+}
+
+// injectionsInTrap returns an interruption with each failure of each command that has followed it in an attempt. A trap
+// also runs without a fault, but then its work has already ended. Only a command's first call counts, because the number
+// of calls in a loop depends on timing.
+func injectionsInTrap(interruption injection, steps []step) (all []injection) {
+	seen := sets.New(workStep)
+	for _, s := range steps {
+		if !s.afterFault || seen.Has(s.command) {
+			continue
+		}
+		seen.Insert(s.command)
+		for _, f := range []fault{failure, lostResponse} {
+			all = append(all, injection{fault: interruption.fault, step: interruption.step, trapFault: f, trapStep: s.name})
+		}
+	}
+	return all
+}
 
 // injectionsAt returns each fault at each step that it fits.
 func (r recipe) injectionsAt(steps []step) (all []injection) {
@@ -128,7 +158,11 @@ func (a *attempt) beginStep(ctx context.Context, command string) (fault, error) 
 	defer a.mu.Unlock()
 	a.calls[command]++
 	name := fmt.Sprint(command, "-", a.calls[command])
-	a.steps = append(a.steps, step{name: name, isHeld: isHeld})
+	a.steps = append(a.steps, step{name: name, command: command, isHeld: isHeld, afterFault: a.hasFault.Load()})
+	if a.hasFault.Load() && name == a.injection.trapStep {
+		a.wasInjectedInTrap.Store(true)
+		return a.injection.trapFault, nil
+	}
 	if name != a.injection.step || a.wasInjected.Swap(true) {
 		return "", nil
 	}
@@ -163,7 +197,7 @@ func (a *attempt) serveCommand(ctx context.Context, c call, f fault, isDaemon bo
 // timeout replaces the timeout of kubectl wait. It is short if the awaited state may never come.
 func (a *attempt) timeout() time.Duration {
 	isDueInJob := slices.Contains(a.recipe.jobSteps, a.injection.step) && !a.wasInjected.Load()
-	jobWillFail := isDueInJob && slices.Contains([]fault{failure, lostResponse, failedWork, endOfHold}, a.injection.fault)
+	jobWillFail := isDueInJob && slices.Contains([]fault{failure, lostResponse, failedWork, revocation, endOfHold}, a.injection.fault)
 	if jobWillFail || a.hasFault.Load() {
 		return 2 * stopTime
 	}
@@ -210,6 +244,7 @@ func (a *attempt) endHold(ctx context.Context) error {
 
 // serveWork lets the work run, and checks that it has the lock until its end.
 func (a *attempt) serveWork(ctx context.Context, c call, f fault) error {
+	a.hasWorked.Store(true)
 	turns := a.turns()
 	if turns > a.turnsBefore+1 {
 		a.report(workAfterTurn)

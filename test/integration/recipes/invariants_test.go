@@ -25,10 +25,11 @@ const (
 	falseSuccess violation = "the exit code is 0, but the work has not succeeded under the lock"
 
 	// 3. Afterwards the lock is free, has an end time, or is paused on purpose, and its spec is unchanged. Failed
-	// maintenance stays paused.
+	// maintenance stays paused, and a retry does not cancel the next scheduled run.
 	endlessHold   violation = "a claim without an end is left"
 	changedSpec   violation = "the lock's spec has changed"
 	openedTooSoon violation = "the competitor gets the lock although the maintenance has failed"
+	skippedRun    violation = "the next scheduled run is skipped"
 
 	// 4. A rerun succeeds.
 	failedRerun violation = "the recipe fails without a fault"
@@ -44,8 +45,11 @@ type exception struct {
 }
 
 func (e exception) permits(v violation, i injection) bool {
-	fitsStep := e.step == "" || e.step == i.step
-	return fitsStep && slices.Contains(e.violations, v) && slices.Contains(e.after, i.fault)
+	return slices.Contains(e.violations, v) && (e.fits(i.fault, i.step) || e.fits(i.trapFault, i.trapStep))
+}
+
+func (e exception) fits(f fault, step string) bool {
+	return slices.Contains(e.after, f) && (e.step == "" || e.step == step)
 }
 
 // Each exception is stated where the users of its recipe read.
@@ -55,6 +59,16 @@ func TestRecipes_ExceptionsAreStated(t *testing.T) {
 			if e.statement == "" || !strings.Contains(readFile(t, e.file), e.statement) {
 				t.Errorf("%s: %s does not state %q", r.name, e.file, e.statement)
 			}
+		}
+	}
+}
+
+// The search can inject faults into every trap that runs when a script exits.
+func TestRecipes_TrapsAreInterrupted(t *testing.T) {
+	for _, r := range allRecipes(t) {
+		hasTrap := strings.Contains(strings.Join(r.stages, "\n"), " EXIT")
+		if hasTrap && r.interruptAt == "" {
+			t.Errorf("%s has a trap, but no interruptAt", r.name)
 		}
 	}
 }

@@ -28,6 +28,9 @@ type recipe struct {
 	jobSteps []string  // the steps that run in a Job, for whose success the script waits
 	pipeline *pipeline // nil unless the stages are those of a CI system
 
+	interruptAt string // a step at which a signal runs the script's trap before the work has ended
+	nextRun     string // a script that creates the Job nextRunName as its CronJob's next run, which must not be skipped
+
 	hasLease        bool // its hold is that of run
 	isMaintenance   bool // it pauses the lock, and must not resume it after a failure
 	needsRepair     bool // earlier maintenance has failed
@@ -55,6 +58,7 @@ const (
 	// binPlaceholder stands for a trial's directory with the links to testdata/step. A pod does not have it in its PATH.
 	binPlaceholder = "@BIN@"
 	work           = binPlaceholder + "/work"
+	nextRunName    = "next"
 
 	reference        = "docs/reference/kubectl.md"
 	environmentsPage = "docs/tasks/environments.md"
@@ -109,10 +113,11 @@ func scriptRecipes(t *testing.T) []recipe {
 	}}
 	for _, shell := range []string{"sh", "bash"} {
 		all = append(all, recipe{
-			name:   "acquire-" + shell,
-			lock:   "ledger",
-			shell:  shell,
-			stages: []string{env.Commands(t, reference, "acquire") + work},
+			name:        "acquire-" + shell,
+			lock:        "ledger",
+			shell:       shell,
+			stages:      []string{env.Commands(t, reference, "acquire") + work},
+			interruptAt: "work-1",
 			exceptions: []exception{{
 				violations: []violation{overlap},
 				after:      []fault{endOfHold},
@@ -131,10 +136,11 @@ func scriptRecipes(t *testing.T) []recipe {
 func withLock(t *testing.T) recipe {
 	t.Helper()
 	return recipe{
-		name:   "with-lock",
-		lock:   "ledger",
-		shell:  "sh",
-		stages: []string{"set -- ledger " + work + "\n" + readFile(t, withLockScript)},
+		name:        "with-lock",
+		lock:        "ledger",
+		shell:       "sh",
+		stages:      []string{"set -- ledger " + work + "\n" + readFile(t, withLockScript)},
+		interruptAt: "work-1",
 		exceptions: []exception{{
 			violations: []violation{endlessHold},
 			after:      []fault{sigkill},
@@ -195,20 +201,24 @@ func twoLocks(t *testing.T) recipe {
 	t.Helper()
 	deploy := replaced(t, env.Commands(t, environmentsPage, "two-locks"), "echo migrating", work, "wait-timeout=5m", "wait-timeout=30s")
 	return recipe{
-		name:     "two-locks",
-		lock:     "staging",
-		spec:     v1alpha1.DistLockSpec{LeaseDurationSeconds: fixture.SteadyLeaseSeconds},
-		shell:    "sh",
-		stages:   []string{deploy},
-		hasLease: true,
-		jobSteps: []string{"work-1"},
+		name:        "two-locks",
+		lock:        "staging",
+		spec:        v1alpha1.DistLockSpec{LeaseDurationSeconds: fixture.SteadyLeaseSeconds},
+		shell:       "sh",
+		stages:      []string{deploy},
+		hasLease:    true,
+		jobSteps:    []string{"work-1"},
+		interruptAt: "kubectl-wait-1",
 		exceptions: []exception{{
 			violations: []violation{overlap},
 			after:      []fault{sigkill, revocation, endOfHold},
 			file:       environmentsPage,
 			statement:  "If the deploy is killed or loses its hold, the Job continues with only `staging-db`.",
 		}},
-		regressions: []injection{{fault: sigtermGroup, step: "work-1"}},
+		regressions: []injection{
+			{fault: sigtermGroup, step: "work-1"},
+			{fault: sigtermGroup, step: "kubectl-wait-1", trapFault: failure, trapStep: "kubectl-get-1"},
+		},
 	}
 }
 
@@ -218,6 +228,10 @@ func dailyRetry(t *testing.T) recipe {
 	_, manifest, _ := strings.Cut(readFile(t, onceADayPage), "\n---\n")
 	cronJob, _, _ := strings.Cut(manifest, "```")
 	cronJob = replaced(t, cronJob, `[sleep, "1"]`, `["`+work+`"]`, "  schedule:", "  suspend: true\n  schedule:")
+	// This run is no step of the recipe, so it has another command.
+	const nextRun = "kubectl delete job " + nextRunName + ` --ignore-not-found --interactive=false
+		kubectl create job ` + nextRunName + ` --from=cronjob/digest --dry-run=client -o json |
+		kubectl patch --local -f - -o json -p 'spec: {template: {spec: {containers: [{name: main, command: ["true"]}]}}}' | kubectl create -f -`
 	return recipe{
 		name:            "daily-retry",
 		lock:            "digest",
@@ -226,6 +240,8 @@ func dailyRetry(t *testing.T) recipe {
 		shell:           "sh",
 		stages:          []string{env.Commands(t, onceADayPage, "retry")},
 		jobSteps:        []string{"work-1"},
+		interruptAt:     "kubectl-wait-1",
+		nextRun:         nextRun,
 		hasNoCompetitor: true,
 		exceptions: []exception{{
 			violations: []violation{changedSpec},

@@ -18,12 +18,13 @@ var seed = flag.Uint64("recipes.seed", 2, "selects the sample of TestRecipes_Sam
 
 // Each recipe keeps the invariants without a fault, after the faults that once broke it, and after one random fault.
 func TestRecipes_SampledFaults(t *testing.T) {
-	search(t, sample)
+	search(t, false, sample)
 }
 
-// Each recipe keeps the invariants after each single fault at each of its commands.
+// Each recipe keeps the invariants after each single fault at each of its commands, and after each failure in the trap
+// that an interruption runs.
 func TestRecipes_EveryFault_Weekly(t *testing.T) {
-	search(t, func(_ recipe, all []injection) []injection { return all })
+	search(t, true, func(_ recipe, all []injection) []injection { return all })
 }
 
 // sample returns a recipe's regressions and one further injection. It draws the fault first, so that the faults which
@@ -43,9 +44,9 @@ func sample(r recipe, all []injection) []injection {
 	return append(slices.Clone(r.regressions), candidates[random.IntN(len(candidates))])
 }
 
-// search runs each recipe without a fault to learn its steps, and then with the selected injections. Unless -run leaves
-// out some trials, it fails if a fault was not tried.
-func search(t *testing.T, selectFrom func(recipe, []injection) []injection) {
+// search runs each recipe without a fault to learn its steps, and then with the selected injections. withTraps takes another
+// trial to learn the steps of a trap. Unless -run leaves out some trials, search fails if a fault was not tried.
+func search(t *testing.T, withTraps bool, selectFrom func(recipe, []injection) []injection) {
 	t.Helper()
 	testEnv.RunController(t)
 	recipes := allRecipes(t)
@@ -61,7 +62,11 @@ func search(t *testing.T, selectFrom func(recipe, []injection) []injection) {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
 			steps := newTrial(t, r, injection{}).run()
-			selected := selectFrom(r, r.injectionsAt(steps))
+			all := r.injectionsAt(steps)
+			if withTraps && r.interruptAt != "" {
+				all = append(all, findInjectionsInTrap(t, r)...)
+			}
+			selected := selectFrom(r, all)
 			mu.Lock()
 			pending += len(selected) - 1
 			mu.Unlock()
@@ -77,4 +82,15 @@ func search(t *testing.T, selectFrom func(recipe, []injection) []injection) {
 			}
 		})
 	}
+}
+
+// findInjectionsInTrap interrupts a recipe to learn the steps of its trap.
+func findInjectionsInTrap(t *testing.T, r recipe) []injection {
+	t.Helper()
+	interruption := injection{fault: sigtermGroup, step: r.interruptAt}
+	found := injectionsInTrap(interruption, newTrial(t, r, interruption).run())
+	if len(found) == 0 {
+		t.Errorf("no command has followed %s", interruption)
+	}
+	return found
 }

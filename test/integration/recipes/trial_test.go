@@ -29,7 +29,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// trial runs a recipe with at most one fault, in its own namespace and directory.
+// trial runs a recipe with one injection, in its own namespace and directory.
 type trial struct {
 	t          *testing.T
 	recipe     recipe
@@ -40,8 +40,9 @@ type trial struct {
 	spec       v1alpha1.DistLockSpec // of the lock, before the first attempt
 	competitor *competitor           // nil if the recipe has none
 
-	wasInjected atomic.Bool
-	needsRepair atomic.Bool // the latest work has begun, and has not succeeded
+	wasInjected       atomic.Bool
+	wasInjectedInTrap atomic.Bool
+	needsRepair       atomic.Bool // the latest work has begun, and has not succeeded
 }
 
 func newTrial(t *testing.T, r recipe, i injection) *trial {
@@ -52,13 +53,19 @@ func newTrial(t *testing.T, r recipe, i injection) *trial {
 	in := fixture.In(t, testEnv.Client(), tr.lock.Namespace)
 	tr.spec = in.CreateLock(r.lock, fixture.Spec(r.spec)).Spec
 	if r.setUp != "" {
-		testEnv.Shell(t, tr.dir, tr.lock.Namespace, "PATH="+tr.path("real")+":$PATH\n"+tr.expand(r.setUp))
+		tr.runWithoutSteps(r.setUp)
 	}
 	tr.needsRepair.Store(r.needsRepair)
 	if !r.hasNoCompetitor {
 		tr.startCompetitor()
 	}
 	return tr
+}
+
+// runWithoutSteps runs a script with the real programs. It must succeed.
+func (tr *trial) runWithoutSteps(script string) {
+	tr.t.Helper()
+	testEnv.Shell(tr.t, tr.dir, tr.lock.Namespace, "PATH="+tr.path("real")+":$PATH\n"+tr.expand(script))
 }
 
 func (tr *trial) path(elements ...string) string {
@@ -135,7 +142,8 @@ func (tr *trial) run() []step {
 		tr.expectUndisturbed(first, succeeded)
 		return first.steps
 	}
-	if !tr.wasInjected.Load() {
+	missedTrap := tr.injection.trapFault != "" && !tr.wasInjectedInTrap.Load()
+	if !tr.wasInjected.Load() || missedTrap {
 		tr.t.Fatalf("the recipe has not reached the step, but only %v", first.steps)
 	}
 	if tr.injection.fault == restart {
@@ -167,6 +175,7 @@ type attempt struct {
 	turnsBefore int // of the competitor
 
 	hasFault     atomic.Bool // the fault was injected into this attempt
+	hasWorked    atomic.Bool // the work has begun
 	hasSucceeded atomic.Bool // the work has succeeded under the lock
 	leftovers    []v1alpha1.LockClaim
 
@@ -213,6 +222,9 @@ func (a *attempt) run(stages []string, variables ...string) bool {
 		a.report(falseSuccess)
 	}
 	a.checkLock()
+	if a.recipe.nextRun != "" && a.hasWorked.Load() {
+		a.checkNextRun()
+	}
 	return succeeded
 }
 
@@ -344,4 +356,16 @@ func (a *attempt) checkLock() {
 	if competitorHolds && a.recipe.isMaintenance && a.needsRepair.Load() {
 		a.report(openedTooSoon)
 	}
+}
+
+// checkNextRun checks that the work has not left a cooldown, in which the CronJob's next run would be skipped.
+func (a *attempt) checkNextRun() {
+	in := fixture.In(a.t, testEnv.Client(), a.lock.Namespace)
+	isReleased := func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 }
+	in.AwaitLock(a.lock.Name, "released by the work", isReleased)
+	a.runWithoutSteps(a.recipe.nextRun)
+	if next := in.AwaitJob(nextRunName, "finished", fixture.Finished); fixture.Token(next) == 0 {
+		a.report(skippedRun)
+	}
+	in.AwaitLock(a.lock.Name, "released by the next run", isReleased)
 }
