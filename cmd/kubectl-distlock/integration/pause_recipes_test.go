@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -120,12 +123,91 @@ func TestPauseRecipe_JobStopsQueue(t *testing.T) {
 	r.apply("migrate", "/shop migrate", "echo second >>"+log, "kind: Job\nmetadata:\n  name: migrate", "kind: Job\nmetadata:\n  name: second")
 	r.queueBackup()
 	untilJob(t, r.ns, "migrate", "ended", jobHasEnded)
-	r.expectStopped("job/migrate is running or has failed. Repair the data before you resume")
+	r.expectStopped(migrationFailure)
 
 	testEnv.Shell(t, r.dir, r.ns, r.script("repair", "./repair.sh", "echo repaired >>"+log))
 	r.awaitSuccess("second")
 	r.awaitSuccess("backup")
 	if got, _ := os.ReadFile(log); string(got) != "failed\nkilled\nrepaired\nsecond\n" {
+		t.Errorf("the log is %q", got)
+	}
+	expectPauses(t, r.ns)
+}
+
+// migrationFailure is the reason of the migration's pause.
+const migrationFailure = "job/migrate is running or has failed. Repair the data before you resume"
+
+// failMigration runs a migration that has no retries and fails, and queues the backup behind its pause.
+func (r recipes) failMigration(replacements ...string) {
+	r.t.Helper()
+	r.apply("migrate", append(replacements, "/shop migrate", "exit 1", "backoffLimit: 1", "backoffLimit: 0")...)
+	untilJob(r.t, r.ns, "migrate", "ended", jobHasEnded)
+	r.queueBackup()
+	r.expectStopped(migrationFailure)
+}
+
+// start runs a script in the directory of the manifests, and returns a function that waits for its success.
+func (r recipes) start(script string) (awaitSuccess func()) {
+	var running sync.WaitGroup
+	r.t.Cleanup(running.Wait)
+	running.Go(func() {
+		if out, err := testEnv.TryShell(r.t.Context(), r.t, r.dir, r.ns, script); err != nil {
+			r.t.Errorf("%v: %s", err, out)
+		}
+	})
+	return running.Wait
+}
+
+// A corrected migration that fails again leaves the queue stopped. The next one is a holder: a restore's pause waits for it,
+// and its work is recorded, so a later release does not repeat it.
+func TestPauseRecipe_CorrectedJobHoldsLock(t *testing.T) {
+	t.Parallel()
+	r := newRecipes(t)
+	testEnv.Shell(t, r.dir, r.ns, `kubectl patch distlock ledger --type=merge -p '{"spec": {"remember": 10}}'`)
+	once := []string{"mode: Exclusive", "mode: Exclusive\n    distlock.dev/once: schema-42"}
+	r.failMigration(once...)
+	testEnv.Shell(t, r.dir, r.ns, r.script("retry", "condition=Complete", "condition=Failed"))
+	r.expectStopped(migrationFailure)
+
+	log, finish := filepath.Join(r.dir, "log"), filepath.Join(r.dir, "finish")
+	work := fmt.Sprintf("echo started >>%[1]s; until [ -e %[2]s ]; do sleep 0.1; done; echo migrated >>%[1]s", log, finish)
+	r.save("migrate", append(once, "/shop migrate", work)...)
+	awaitRetry := r.start(r.script("retry"))
+	r.awaitFile(log)
+	awaitRestore := r.start(r.script("pause", "./restore.sh", "echo restored >>"+log))
+	untilLock(t, r.ns, "ledger", "awaited by the restore", func(l *v1alpha1.DistLock) bool {
+		return slices.ContainsFunc(l.Status.Queue, func(w v1alpha1.Waiter) bool { return w.Ref.Name == protocol.PauseName("ledger", "restore") })
+	})
+	fixture.Must(t, os.WriteFile(finish, nil, 0o600))
+	awaitRetry()
+	awaitRestore()
+	r.awaitSuccess("backup")
+
+	distlock(t, r.ns, "wait", "ledger", "--done=schema-42").expectSuccess(t)
+	testEnv.Shell(t, r.dir, r.ns, "kubectl delete job migrate --interactive=false && kubectl apply -f migrate.yaml")
+	untilJob(t, r.ns, "migrate", "complete", fixture.Complete)
+	if got, _ := os.ReadFile(log); string(got) != "started\nmigrated\nrestored\n" {
+		t.Errorf("the log is %q", got)
+	}
+}
+
+// A corrected migration starts neither during a repair, nor after that has failed, but only after its rerun has succeeded.
+func TestPauseRecipe_RepairExcludesCorrectedJob(t *testing.T) {
+	t.Parallel()
+	r := newRecipes(t)
+	r.failMigration()
+	log := filepath.Join(r.dir, "log")
+	r.save("migrate", "/shop migrate", "echo migrated >>"+log, "kind: Job\nmetadata:\n  name: migrate", "kind: Job\nmetadata:\n  name: corrected")
+	createCorrected := "kubectl annotate --local -f migrate.yaml distlock.dev/during-pause=migration -o yaml | kubectl apply -f -"
+	if out, err := testEnv.TryShell(t.Context(), t, r.dir, r.ns, r.script("repair", "./repair.sh", createCorrected+"; false")); err == nil {
+		t.Fatalf("the repair has not failed: %s", out)
+	}
+	untilEvent(t, r.ns, "corrected", "LockPaused", "paused")
+
+	testEnv.Shell(t, r.dir, r.ns, r.script("repair", "./repair.sh", "echo repaired >>"+log))
+	r.awaitSuccess("corrected")
+	r.awaitSuccess("backup")
+	if got, _ := os.ReadFile(log); string(got) != "repaired\nmigrated\n" {
 		t.Errorf("the log is %q", got)
 	}
 	expectPauses(t, r.ns)
