@@ -13,6 +13,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -122,8 +124,8 @@ func TestOutdated_ChangedAnnotations(t *testing.T) {
 	}
 }
 
-// A run that waited for a deploy fails without a pod. The event's command starts the new version, and that manual run
-// is exempt from the check.
+// A run that waited for a deploy fails without a pod. The event advises a rerun, which starts the new version, and is exempt
+// from the check.
 func TestOutdated_FailsAndAdvisesManualRun(t *testing.T) {
 	t.Parallel()
 	ns := newServedLock(t, "nightly")
@@ -138,9 +140,8 @@ func TestOutdated_FailsAndAdvisesManualRun(t *testing.T) {
 	}
 
 	editCronJob(t, cron, func(c *batchv1.CronJob) { c.Spec.Suspend = new(true) })
-	event := fixture.AwaitEvent(t, admin, ns, "OutdatedRun", "kubectl", client.MatchingFields{"regarding.name": cron.Name})
-	_, args, _ := strings.Cut(event.Note, "kubectl")
-	controlPlane.Shell(t, t.TempDir(), ns, "kubectl"+args)
+	fixture.AwaitEvent(t, admin, ns, "OutdatedRun", remedy.Rerun.Text(ns, old.Name), client.MatchingFields{"regarding.name": cron.Name})
+	fixture.Must(t, admin.Create(t.Context(), workload.NewRerun(cron, request.WorkTime(old))))
 	fixture.AwaitAny(t, admin, ns, "of the new version", func(p *corev1.Pod) bool { return p.Spec.Containers[0].Image == "new" })
 }
 

@@ -81,6 +81,26 @@ func TestRunOnce_TwoCronJobsShareScheduledTime(t *testing.T) {
 	untilFree(t, ns, "invoices")
 }
 
+// Two manual runs with a run-once name of their own do the work once.
+func TestRunOnce_ManualRunsWithOwnName(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{Remember: 10})
+	cron := cronJobOn(t, ns, func(c *batchv1.CronJob) { c.Annotations[v1alpha1.OnceAnnotation] = "billing" })
+	run := func(name string) *batchv1.Job {
+		j := &batchv1.Job{Spec: *cron.Spec.JobTemplate.Spec.DeepCopy(), ObjectMeta: metav1.ObjectMeta{
+			Namespace: ns, Name: name, Annotations: map[string]string{v1alpha1.OnceAnnotation: "billing-2026-01"},
+		}}
+		fixture.Must(t, admin.Create(t.Context(), j))
+		return j
+	}
+	pod := podOf(t, run("mine"))
+	run("on-call")
+	setPhase(t, pod, corev1.PodSucceeded)
+	untilJob(t, ns, "on-call", "skipped", func(j *batchv1.Job) bool { return workload.OutcomeOf(j) == v1alpha1.OutcomeAlreadyDone })
+}
+
 // The skipped run of a copied CronJob fails. That of a CronJob which declares that the work is shared is deleted.
 func TestRunOnce_SharedNameNeedsDeclaration(t *testing.T) {
 	t.Parallel()

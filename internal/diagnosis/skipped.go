@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/remedy"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // longWait is the default threshold of the alert DistLockWaitingLong.
@@ -51,9 +52,10 @@ func AlertAfterSource(l *v1alpha1.DistLock) types.NamespacedName {
 // runName matches the display name of a CronJob's scheduled run.
 var runName = regexp.MustCompile(`^Job/(.+)-\d+$`) //nolint:forbidigo // a name, not a message
 
-// CronJobOf returns the CronJob, as in v1alpha1.SkippedRuns, of a holder's display name, or "".
+// CronJobOf returns the CronJob, as in v1alpha1.SkippedRuns, of a holder's display name, or "". A rerun is a manual run,
+// although its name also ends with a number.
 func CronJobOf(holder string) string {
-	if found := runName.FindStringSubmatch(holder); found != nil {
+	if found := runName.FindStringSubmatch(holder); found != nil && !workload.IsRerunName(holder) {
 		return found[1]
 	}
 	return ""

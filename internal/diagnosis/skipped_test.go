@@ -55,3 +55,16 @@ func TestSkipped_Cause(t *testing.T) {
 		}
 	}
 }
+
+// The hold of a rerun is not taken for that of a scheduled run, although its name ends with the same minutes.
+func TestCronJobOf_Rerun(t *testing.T) {
+	for holder, want := range map[string]string{
+		"Job/billing-30064500":             "billing",
+		"Job/billing-rerun-x7k2q-30064500": "",
+		"Job/billing-rerun-daily-30064500": "billing-rerun-daily",
+	} {
+		if got := CronJobOf(holder); got != want {
+			t.Errorf("%s: got %q, want %q", holder, got, want)
+		}
+	}
+}

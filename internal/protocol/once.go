@@ -6,7 +6,9 @@ package protocol
 
 import (
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/grammar"
@@ -47,6 +49,18 @@ func (s State) Remember(work string) State {
 		}
 	}
 	return next
+}
+
+// MayHaveDropped reports whether the lock may have dropped a record of work for a scheduled time: its records of scheduled
+// runs are full, and the next one that it would drop is not for an earlier time.
+func (s State) MayHaveDropped(scheduled time.Time) bool {
+	records := slices.DeleteFunc(slices.Clone(s.Status.Done), func(work string) bool { return !isScheduledWork(work) })
+	if len(records) == 0 || len(records) < s.recordLimit() {
+		return false
+	}
+	_, seconds, _ := strings.Cut(records[0], "@")
+	oldest, err := strconv.ParseInt(seconds, 10, 64)
+	return err != nil || oldest >= scheduled.Unix()
 }
 
 // recordLimit returns how many records of each kind the lock keeps.

@@ -2,6 +2,7 @@ package protocol_test
 
 import (
 	"testing"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -20,6 +21,28 @@ func TestRemember_Repeated(t *testing.T) {
 	s = s.Remember("c")
 	if !s.HasDone("a") {
 		t.Errorf("without spec.remember, the records became %v", s.Status.Done)
+	}
+}
+
+// A missing record proves nothing about a time that full records no longer reach.
+func TestMayHaveDropped_ScheduledTimes(t *testing.T) {
+	for name, c := range map[string]struct {
+		done      []string
+		scheduled int64
+		want      bool
+	}{
+		"no records":                     {scheduled: 100},
+		"room for another":               {done: []string{"a@200"}, scheduled: 100},
+		"full of named work":             {done: []string{"v1", "v2", "a@200"}, scheduled: 100},
+		"before the oldest":              {done: []string{"a@200", "a@300"}, scheduled: 100, want: true},
+		"another CronJob's at that time": {done: []string{"b@200", "a@300"}, scheduled: 200, want: true},
+		"after the oldest":               {done: []string{"a@200", "a@300"}, scheduled: 250},
+		"displaced by an older rerun":    {done: []string{"a@300", "a@100"}, scheduled: 200, want: true},
+	} {
+		s := protocol.State{Spec: v1alpha1.DistLockSpec{Remember: 2}, Status: v1alpha1.DistLockStatus{Done: c.done}}
+		if got := s.MayHaveDropped(time.Unix(c.scheduled, 0)); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
 	}
 }
 

@@ -17,6 +17,11 @@ import (
 
 const prefix = "distlock.dev/"
 
+// overriddenKey returns the annotation in which the gate records a value of a jobTemplate that its CronJob's metadata overrides.
+func overriddenKey(key string) string {
+	return v1alpha1.CronJobCopyPrefix + prefix + "overrides." + key[len(prefix):]
+}
+
 // RequestOfRuns returns metadata with the request of a CronJob's runs. The CronJob's own annotations take
 // precedence over those of its jobTemplate.
 func RequestOfRuns(cron *batchv1.CronJob) *metav1.ObjectMeta {
@@ -67,7 +72,7 @@ func WithInheritedRequest(job *batchv1.Job) *batchv1.Job {
 		copied = requestOfPods(&job.Spec.Template)
 	}
 	isOverridden := func(key string) bool {
-		value, found := job.Spec.Template.Annotations[v1alpha1.CronJobCopyPrefix+prefix+"overrides."+key[len(prefix):]]
+		value, found := job.Spec.Template.Annotations[overriddenKey(key)]
 		return found && value == job.Annotations[key]
 	}
 	if own := request.LockOf(job); own != "" && own != grammar.CanonicalList(copied[v1alpha1.LockAnnotation]) && !isOverridden(v1alpha1.LockAnnotation) {
@@ -83,7 +88,19 @@ func WithInheritedRequest(job *batchv1.Job) *batchv1.Job {
 	if workOfCronJob != "" && heir.Annotations[v1alpha1.OnceAnnotation] == workOfCronJob {
 		request.MarkIfManual(&heir.ObjectMeta)
 	}
+	delete(heir.Annotations, v1alpha1.OwnOnceAnnotation) // a copy can have its original's
+	if hasOwnWorkName(job) {
+		request.MarkOwnWork(&heir.ObjectMeta)
+	}
 	return &heir
+}
+
+// hasOwnWorkName reports whether a run has a run-once name that does not come from its CronJob, as the variable ownOnce in
+// gate-jobs.yaml does.
+func hasOwnWorkName(run *batchv1.Job) bool {
+	name, copied := run.Annotations[v1alpha1.OnceAnnotation], CopiedRequest(&run.Spec)
+	overridden := run.Spec.Template.Annotations[overriddenKey(v1alpha1.OnceAnnotation)]
+	return name != "" && copied[v1alpha1.LockAnnotation] != "" && name != copied[v1alpha1.OnceAnnotation] && name != overridden
 }
 
 // LockNamedBy returns the lock that a Job or CronJob requests, or "".

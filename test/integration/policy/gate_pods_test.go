@@ -161,3 +161,37 @@ func TestGatePods_AssignedSlotWins(t *testing.T) {
 		}
 	}
 }
+
+// Each container of a pod with a scheduled time gets that time, unless it has its own variable, however long its env is.
+func TestGatePods_ScheduledTime(t *testing.T) {
+	own := corev1.EnvVar{Name: v1alpha1.ScheduledTimeEnv, Value: "mine"}
+	long := make([]corev1.EnvVar, 1025)
+	for i := range long {
+		long[i].Name = fmt.Sprint("V", i)
+	}
+	plain := podOf(waitingJob(t, newNamespace(t)))
+	gated := plain.DeepCopy()
+	fixture.Must(t, createAsJobController(t, gated))
+	for name, c := range map[string]struct {
+		env  []corev1.EnvVar
+		want string
+	}{
+		"no variables":            {want: pastTime},
+		"the other variables":     {env: gated.Spec.Containers[0].Env, want: pastTime},
+		"its own":                 {env: []corev1.EnvVar{own}, want: own.Value},
+		"a long env":              {env: long, want: pastTime},
+		"a long env with its own": {env: append(slices.Clone(long), own), want: own.Value},
+	} {
+		pod := plain.DeepCopy()
+		pod.Annotations[v1alpha1.ScheduledTimeAnnotation] = pastTime
+		pod.Spec.Containers[0].Env = slices.Clone(c.env)
+		fixture.Must(t, createAsJobController(t, pod))
+		values := map[string]string{}
+		for _, e := range pod.Spec.Containers[0].Env { // the last definition wins
+			values[e.Name] = e.Value
+		}
+		if got := values[v1alpha1.ScheduledTimeEnv]; got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
