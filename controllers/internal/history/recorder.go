@@ -275,10 +275,10 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 	runsChanged := b.addRunsTo(h, r.clock.Now())
 	rerunsChanged := b.addRerunsTo(h, r.clock.Now())
 	turnsChanged := b.lock != nil && b.addTo(h, r.startedAt, r.clock.Now())
-	if !turnsChanged && !skipsChanged && !runsChanged && !rerunsChanged {
+	outcomesChanged := r.addOutcomes(key, h.Turns)
+	if !turnsChanged && !skipsChanged && !runsChanged && !rerunsChanged && !outcomesChanged {
 		return nil
 	}
-	r.addOutcomes(key, h.Turns)
 	h.OwnerReferences = []metav1.OwnerReference{owner}
 	if isNew {
 		h.Namespace = key.Namespace
