@@ -29,7 +29,7 @@ func (r *Reporter) reportWaiter(ctx context.Context, v View, w protocol.Request,
 		allowed := protocol.Allows(v.Lock.Spec, v.Key.Namespace, job.Namespace)
 		r.Index.SetReported(v.Key, job.UID, w.Ineligible && !allowed)
 	case w.Running:
-		r.warnJob(v, w.Ref, events.RunningWithoutLock, "Suspend", "Suspending the Job, which is running without holding DistLock %s; the lock is not granted until its pods have terminated", v.Key.Name)
+		r.warnJob(v, w.Ref, events.RunningWithoutLock, "Suspend", "Stopping the Job, which is running without holding DistLock %s; the lock is not granted until its pods have terminated", v.Key.Name)
 	case wait.Cause == diagnosis.CauseRejected && !w.MultiLock:
 		if r.warnJob(v, w.Ref, events.TooManyPermits, "Wait", "Can't acquire DistLock %s: %s", v.Key.Name, wait) {
 			LogRejected(ctx, v.Key, w.Owner, protocol.ErrTooManyPermits)
