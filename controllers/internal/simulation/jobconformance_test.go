@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -56,6 +57,10 @@ var jobScripts = map[string]struct {
 	"work queue, suspended":    {jobShape{workQueue: true, parallelism: 2}, []jobStep{exitZero, suspendJob, stopWith143}},
 	"failed index":             {jobShape{indexed: true, failsIndexes: true, parallelism: 2, completions: 2}, []jobStep{exitOne, exitZero}},
 	"success policy":           {jobShape{indexed: true, successCount: 1, parallelism: 2, completions: 2}, []jobStep{exitZero, stopWith143}},
+	"retry per index":          {indexedShape(2, 2, jobShape{failsIndexes: true, indexRetries: 1, failsAtFirstIndex: true}), []jobStep{exitOne, exitOne, stopWith143}},
+	"FailIndex rule":           {indexedShape(2, 2, jobShape{failsIndexes: true, indexRetries: 1, failsIndexOnExitCode: true}), []jobStep{exitOne, exitZero}},
+	"In rule":                  {jobShape{backoffLimit: 1, failsOnExitOne: true}, []jobStep{suspendJob, stopWith143, resumeJob, exitOne}},
+	"several success rules":    {indexedShape(3, 3, jobShape{successIndexes: "0,2", successCount: 2, countedIndexes: "0-1"}), []jobStep{exitZero, exitZero, stopWith143}},
 	"blocked failure":          {jobShape{}, []jobStep{blockUpdates, exitOne}},
 	"blocked success":          {jobShape{}, []jobStep{blockUpdates, exitZero}},
 	"blocked suspension":       {jobShape{}, []jobStep{blockUpdates, suspendJob, exitZero}},
@@ -85,8 +90,9 @@ func TestJobControllerModel_Conformance_Slow(t *testing.T) {
 func conformanceJob(namespace string, shape jobShape) *batchv1.Job {
 	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "job"}, Spec: shape.spec()}
 	job.Spec.Template.Spec = corev1.PodSpec{
-		RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{Name: "main", Image: "example.com/main"}},
-		NodeName: "none", // so that a deletion is graceful
+		RestartPolicy: cmp.Or(job.Spec.Template.Spec.RestartPolicy, corev1.RestartPolicyNever),
+		Containers:    []corev1.Container{{Name: "main", Image: "example.com/main"}},
+		NodeName:      "none", // so that a deletion is graceful
 	}
 	return job
 }

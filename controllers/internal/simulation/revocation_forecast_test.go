@@ -109,6 +109,8 @@ func caseWithReason(w *world, reason diagnosis.FateReason) revocationCase {
 		h.sidecarStop = 4 * time.Second
 	case diagnosis.WorkQueueFinished:
 		h.workQueue, h.parallelism, h.failures = true, 2, 1 // the replacement of the failed pod is still working
+	case diagnosis.MayFinishWorkQueue:
+		h.workQueue, h.parallelism, h.failures, h.sidecarStop = true, 2, 1, 4*time.Second
 	case diagnosis.FailureRequested:
 		c.fail = true
 	case diagnosis.StaysHeldBack:
@@ -199,7 +201,7 @@ func TestHoldBackForecast_ComesTrue(t *testing.T) {
 		fates[caseWithReason(w, diagnosis.WorkQueueFinished).checkHoldBack(&scene{world: w})]++
 	})
 	t.Log(fates)
-	for _, fate := range []diagnosis.Fate{diagnosis.QueuesAgain, diagnosis.CanFail, diagnosis.DoesNotRunAgain} {
+	for _, fate := range []diagnosis.Fate{diagnosis.QueuesAgain, diagnosis.CanFail, diagnosis.Fails} {
 		if fates[fate] == 0 && *seeds >= 100 && !t.Failed() {
 			t.Errorf("no forecast was %q", fate)
 		}
@@ -225,7 +227,7 @@ func (c revocationCase) checkHoldBack(s *scene) diagnosis.Fate {
 		s.holder.resume()
 	}
 	s.runUntil(10*time.Minute, func() bool { return s.isResumedAfter(hold) || s.holder.ended() })
-	finishedFirst := hasUncountedSuccess || c.mayHaveFinishedFirst(running)
+	finishedFirst := hasUncountedSuccess || mayHaveFinishedFirst(running)
 	if !s.cameTrue(forecast.Fate, hold, finishedFirst) {
 		s.failf("the outcome of %+v is %q, but the forecast was %+v", c, s.holder.outcome, forecast)
 	}
@@ -323,16 +325,16 @@ func (c revocationCase) check(s *scene) diagnosis.RevocationForecast {
 		return now.FencingToken != hold.FencingToken
 	})
 	s.runUntil(10*time.Minute, func() bool { return s.isResumedAfter(hold) || s.holder.ended() })
-	if !s.cameTrue(forecast.Fate, hold, c.mayHaveFinishedFirst(running)) {
+	if !s.cameTrue(forecast.Fate, hold, mayHaveFinishedFirst(running)) {
 		s.failf("the outcome is %q, and the Job was resumed: %t, but the forecast was: %s", s.holder.outcome, s.isResumedAfter(hold), forecast.Text)
 	}
 	return forecast
 }
 
-// mayHaveFinishedFirst covers what no forecast can know: that a pod is about to finish, or whether the last success meets a
-// success policy. running are the pods at the time of the forecast.
-func (c revocationCase) mayHaveFinishedFirst(running []*pod) bool {
-	return slices.ContainsFunc(running, func(p *pod) bool { return !p.interrupted }) || c.holder.successCount > 0
+// mayHaveFinishedFirst covers what no forecast can know: that a pod is about to finish.
+// running are the pods at the time of the forecast.
+func mayHaveFinishedFirst(running []*pod) bool {
+	return slices.ContainsFunc(running, func(p *pod) bool { return !p.interrupted })
 }
 
 func (s *scene) isResumedAfter(hold v1alpha1.Hold) bool {
@@ -341,9 +343,10 @@ func (s *scene) isResumedAfter(hold v1alpha1.Hold) bool {
 }
 
 // cameTrue reports whether the Job has met a fate after its hold.
-func (s *scene) cameTrue(fate diagnosis.Fate, hold v1alpha1.Hold, mayHaveFinishedFirst bool) bool {
+func (s *scene) cameTrue(fate diagnosis.Fate, hold v1alpha1.Hold, finishedFirst bool) bool {
 	outcome, isResumed := s.holder.outcome, s.isResumedAfter(hold)
-	if mayHaveFinishedFirst && outcome == succeeded && !isResumed {
+	endedWorkQueue := s.holder.workQueue && outcome == v1alpha1.ReasonRevoked
+	if finishedFirst && (outcome == succeeded || endedWorkQueue) && !isResumed {
 		return true
 	}
 	return map[diagnosis.Fate]bool{

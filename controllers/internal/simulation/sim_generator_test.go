@@ -243,7 +243,7 @@ func (g *generator) submitRequest() {
 		g.submitClaimOrProgram(c, r)
 		return
 	}
-	r.jobShape = g.randomShape()
+	r.jobShape = g.randomShape(&r)
 	r.suspended = g.use("suspended", 0.25)
 	if !r.guest && r.once == "" && !r.scheduled && g.use("scheduled", 0.5) {
 		r.cronJob = g.cronJobFor(c, r.locks)

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -13,66 +12,6 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
-
-// jobShape describes a Job's spec and the behavior of its pods. The zero value is one pod that succeeds.
-type jobShape struct {
-	parallelism, completions int32 // default to 1
-	workQueue                bool  // no completions
-	indexed                  bool
-	successCount             int32 // of a successPolicy
-	backoffLimit             int32
-	deadlineSeconds          int64 // activeDeadlineSeconds
-	failsIndexes             bool  // backoffLimitPerIndex: 0
-	failsOnExitCode          bool  // a FailJob rule for any exit code but 42
-	ignoresDisruptions       bool  // an Ignore rule for DisruptionTarget
-
-	failures    int           // how many of its first pods exit with code 1
-	trapsSignal bool          // its pods exit with code 0 after SIGTERM
-	sidecarStop time.Duration // see container
-	hasSidecar  bool          // admission adds a native sidecar to the Job, which runs while a pod is pending
-	adopted     bool          // the gate missed it, so its pod template lacks the gate's marks
-}
-
-// By default, a simulated Job has no retries, so a revocation fails it. Either of these makes it start again instead.
-var withRetry = jobShape{backoffLimit: 1}
-
-const requeue = v1alpha1.MaxHoldRequeue
-
-func (s jobShape) spec() batchv1.JobSpec {
-	spec := batchv1.JobSpec{
-		Parallelism: new(max(s.parallelism, 1)), Completions: new(max(s.completions, 1)), BackoffLimit: new(s.backoffLimit),
-		PodReplacementPolicy: new(batchv1.Failed), Suspend: new(true), ActiveDeadlineSeconds: nonZero(s.deadlineSeconds),
-	}
-	if s.workQueue {
-		spec.Completions = nil
-	}
-	if s.indexed {
-		spec.CompletionMode = new(batchv1.IndexedCompletion)
-	}
-	if s.failsIndexes {
-		spec.BackoffLimitPerIndex, spec.BackoffLimit = new(int32(0)), new(int32(math.MaxInt32))
-	}
-	if s.successCount > 0 {
-		spec.SuccessPolicy = &batchv1.SuccessPolicy{Rules: []batchv1.SuccessPolicyRule{{SucceededCount: new(s.successCount)}}}
-	}
-	var rules []batchv1.PodFailurePolicyRule
-	if s.ignoresDisruptions {
-		rules = append(rules, batchv1.PodFailurePolicyRule{
-			Action:          batchv1.PodFailurePolicyActionIgnore,
-			OnPodConditions: []batchv1.PodFailurePolicyOnPodConditionsPattern{{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue}},
-		})
-	}
-	if s.failsOnExitCode {
-		rules = append(rules, batchv1.PodFailurePolicyRule{
-			Action:      batchv1.PodFailurePolicyActionFailJob,
-			OnExitCodes: &batchv1.PodFailurePolicyOnExitCodesRequirement{Operator: batchv1.PodFailurePolicyOnExitCodesOpNotIn, Values: []int32{42}},
-		})
-	}
-	if rules != nil {
-		spec.PodFailurePolicy = &batchv1.PodFailurePolicy{Rules: rules}
-	}
-	return spec
-}
 
 func nativeSidecar() []corev1.Container {
 	return []corev1.Container{{Name: "sidecar", RestartPolicy: new(corev1.ContainerRestartPolicyAlways)}}
@@ -123,6 +62,9 @@ func (r *request) runJob() {
 	if r.editsWhenFinished {
 		w.after(w.randomDuration(300*time.Millisecond), nil, r.editFinishedJob)
 	}
+	if r.expires {
+		w.after(w.randomDuration(100*time.Millisecond), nil, r.controller.deleteExpired)
+	}
 }
 
 // runPod starts a new pod, if it can start.
@@ -145,8 +87,12 @@ func (r *request) startWork(p *pod) {
 	w, annotations := r.cluster.world, p.stored.Annotations
 	work := w.begin(r, must(strconv.ParseInt(annotations[v1alpha1.TokenAnnotation], 10, 64)), annotations[v1alpha1.SlotAnnotation])
 	c := container{duration: r.duration, stopCode: 143, sidecarStop: r.sidecarStop, exited: func() { w.end(work) }}
+	c.restartsOnFailure = r.restartsOnFailure
 	if r.parallelism > 1 {
 		c.duration = w.randomDuration(r.duration)
+	}
+	if r.quickAfterToken != 0 && p.token > r.quickAfterToken {
+		c.duration = time.Second
 	}
 	if len(r.runs) <= r.failures {
 		c.exitCode = 1

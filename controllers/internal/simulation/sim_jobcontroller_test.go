@@ -13,6 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
 // jobController models kube-controller-manager for one Job with podReplacementPolicy Failed. It follows
@@ -34,6 +36,10 @@ type jobController struct {
 	missedPod bool
 	// expectsUntil, unless it is zero, is when missedPod expires. As in Kubernetes, that triggers no sync.
 	expectsUntil time.Duration
+	// missedByGate is set if the gate's webhook was unavailable for the write that it had to turn into a failure.
+	missedByGate bool
+	// failedByGate is set if the gate has failed the Job.
+	failedByGate bool
 	// rejectsPods is set if admission rejects every pod.
 	rejectsPods bool
 	// retryAt is the end of the backoff after a pod failure, and dueAt the time of a sync without an event.
@@ -129,7 +135,7 @@ func (jc *jobController) createPod(template *corev1.PodTemplateSpec, index int) 
 		metav1.SetMetaDataAnnotation(&object.ObjectMeta, batchv1.JobCompletionIndexAnnotation, strconv.Itoa(index))
 	}
 	object = must(jc.create("kube", object)).(*corev1.Pod)
-	jc.pods = append(jc.pods, &pod{cluster: jc.cluster, uid: object.UID, stored: object})
+	jc.pods = append(jc.pods, &pod{cluster: jc.cluster, uid: object.UID, stored: object, token: tokenOf(object), index: index})
 	return jc.pods[len(jc.pods)-1]
 }
 
@@ -157,6 +163,13 @@ func (jc *jobController) collectGarbage(orphan bool) {
 	}
 }
 
+// deleteExpired is the controller for ttlSecondsAfterFinished.
+func (jc *jobController) deleteExpired() {
+	if _, err := jc.delete("kube", jc.job); err == nil {
+		jc.collectGarbage(false)
+	}
+}
+
 func isIndexed(job *batchv1.Job) bool {
 	return ptr.Deref(job.Spec.CompletionMode, "") == batchv1.IndexedCompletion
 }
@@ -164,6 +177,12 @@ func isIndexed(job *batchv1.Job) bool {
 func indexOf(p *corev1.Pod) int {
 	index, _ := strconv.Atoi(p.Annotations[batchv1.JobCompletionIndexAnnotation])
 	return index
+}
+
+// tokenOf returns zero for a copy of a pod.
+func tokenOf(p *corev1.Pod) int64 {
+	token, _ := strconv.ParseInt(p.Annotations[v1alpha1.TokenAnnotation], 10, 64)
+	return token
 }
 
 // parseIndexes reads a list such as 0,2-3.

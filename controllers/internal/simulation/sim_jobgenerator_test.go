@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"slices"
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -9,25 +10,25 @@ import (
 
 // jobFeatures vary the spec of Jobs, the behavior of their pods, and what users do to both.
 var jobFeatures = []string{
-	"multi-pod", "indexed", "work-queue", "success-policy", "failure-policy", "pod-failure", "sidecar", "trap", "adopted",
+	"multi-pod", "indexed", "work-queue", "success-policy", "failure-policy", "pod-failure", "sidecar", "trap", "adopted", "on-failure", "ttl",
 	"scale", "edit-finished", "orphan", "delete-pod", "recreate-pod", "finalizer", "gate-outage", "hold-back", "suspended",
 }
 
-func (g *generator) randomShape() (s jobShape) {
+// randomShape returns only the combinations that the API server and admission accept for a request.
+func (g *generator) randomShape(r *request) (s jobShape) {
 	w := g.world
 	switch {
 	case g.use("indexed", 0.3):
-		s = jobShape{indexed: true, parallelism: pick[int32](w, 1, 2, 3), completions: pick[int32](w, 2, 3), failsIndexes: w.chance(0.4)}
-		if g.use("success-policy", 0.5) {
-			s.successCount = pick[int32](w, 1, 2)
-		}
-	case g.use("work-queue", 0.25):
+		s = g.randomIndexedShape()
+	case g.use("work-queue", 0.3):
 		s = jobShape{workQueue: true, parallelism: pick[int32](w, 1, 2, 3)}
 	case g.use("multi-pod", 0.25):
 		s = jobShape{parallelism: pick[int32](w, 1, 2, 3), completions: pick[int32](w, 2, 3)}
 	}
 	if g.use("failure-policy", 0.4) {
 		s.ignoresDisruptions = w.chance(0.7)
+		s.failsOnExitOne = w.chance(0.2)
+		s.failsIndexOnExitCode = s.failsIndexes && w.chance(0.5)
 		s.failsOnExitCode = !s.ignoresDisruptions || w.chance(0.3)
 	}
 	if g.use("pod-failure", 0.3) {
@@ -36,7 +37,28 @@ func (g *generator) randomShape() (s jobShape) {
 	if g.use("sidecar", 0.4) {
 		s.sidecarStop = w.randomDuration(6 * time.Second)
 	}
-	s.backoffLimit, s.trapsSignal, s.adopted = pick[int32](w, 0, 2, 6), g.use("trap", 0.6), g.use("adopted", 0.3)
+	s.restartsOnFailure = s.podFailurePolicy() == nil && !s.failsIndexes && g.use("on-failure", 0.3)
+	s.expires = r.once == "" && g.use("ttl", 0.3)
+	s.backoffLimit = pick[int32](w, 0, 2, 6)
+	s.trapsSignal = g.use("trap", 0.6)
+	s.adopted = g.use("adopted", 0.3)
+	return s
+}
+
+func (g *generator) randomIndexedShape() jobShape {
+	w := g.world
+	s := jobShape{indexed: true, parallelism: pick[int32](w, 1, 2, 3), completions: pick[int32](w, 2, 3), failsIndexes: w.chance(0.4)}
+	if s.failsIndexes {
+		s.indexRetries = pick[int32](w, 0, 1)
+		s.failsAtFirstIndex = w.chance(0.3)
+	}
+	if g.use("success-policy", 0.5) {
+		s.successIndexes = pick(w, "", "0", "1", "0-1")
+		if s.successIndexes == "" || w.chance(0.5) {
+			s.successCount = pick[int32](w, 1, 2)
+			s.countedIndexes = pick(w, "", "0,1")
+		}
+	}
 	return s
 }
 
@@ -60,11 +82,7 @@ func (g *generator) scheduleUserEdits(r *request) {
 		if g.use("finalizer", 0.1) || g.frequent.Has("finalizer") && g.use("finalizer", 0.3) {
 			r.controller.blockedUntil = w.now + pick(w, 20*time.Second, 8*time.Minute)
 		}
-		if work := min(r.duration, 10*time.Second); w.chance(0.5) {
-			w.sleep(w.randomDuration(work))
-		} else { // between the end of the work and the Job's completion
-			w.sleep(work + w.randomDuration(r.sidecarStop+time.Second))
-		}
+		g.awaitMomentOfEdit(r)
 		victim := pick(w, r.controller.pods...)
 		switch {
 		case r.ended():
@@ -84,6 +102,21 @@ func (g *generator) scheduleUserEdits(r *request) {
 			r.deleteJob(true)
 		}
 	})
+}
+
+// awaitMomentOfEdit returns at one of the moments at which an edit can change a started Job's outcome.
+func (g *generator) awaitMomentOfEdit(r *request) {
+	w, work := g.world, min(r.duration, 10*time.Second)
+	switch {
+	case r.parallelism > 1 && w.chance(0.5): // just after the first of several pods has ended
+		hasEnded := func(p *pod) bool { return p.endedAt != 0 }
+		w.await(&r.cluster.changed, func() bool { return r.ended() || slices.ContainsFunc(r.controller.pods, hasEnded) })
+		w.sleep(w.randomDuration(500 * time.Millisecond))
+	case w.chance(0.5):
+		w.sleep(w.randomDuration(work))
+	default: // between the end of the work and the Job's completion
+		w.sleep(work + w.randomDuration(r.sidecarStop+time.Second))
+	}
 }
 
 // holdBackForAWhile pauses a Job unless the plugin would refuse to.

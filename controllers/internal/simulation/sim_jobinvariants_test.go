@@ -9,6 +9,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -17,44 +18,107 @@ import (
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
-// checkCountedPods reports run-once work that succeeded because of an interrupted pod.
+// checkCountedPods reports a Job that succeeded without work that DistLock has interrupted, and run-once work that succeeded
+// because of any interrupted pod.
 func (w *world) checkCountedPods(r *request) {
 	if r.once != "" && slices.ContainsFunc(r.controller.pods, func(p *pod) bool { return p.counted && p.interrupted }) {
 		w.failf("run-once: an interrupted pod of %s counts as a success", r.name)
 	}
+	if r.lacksInterruptedWork() {
+		w.failf("outcome: %s has succeeded without the work that DistLock interrupted", r.name)
+	}
 }
 
-// checkRecords reports a run-once record for work that never ran.
-func (c *cluster) checkRecords(l *v1alpha1.DistLock) {
-	for _, work := range l.Status.Done {
-		if !slices.ContainsFunc(c.world.runs, func(r *run) bool { return work == r.once || work == fmt.Sprint(r.once, "@", r.scheduledTime) }) {
-			c.world.failf("run-once: %s records %s, which never ran", l.Name, work)
+// lacksInterruptedWork reports whether DistLock has interrupted work of a Job that is still needed, and that no other pod has done.
+func (r *request) lacksInterruptedWork() bool {
+	if r.controller.missedByGate { // the limit of the webhook gate during an outage
+		return false
+	}
+	var stopped, successes []*pod
+	for _, p := range r.controller.pods {
+		if p.stopped && p.interrupted {
+			stopped = append(stopped, p)
+		} else if p.counted {
+			successes = append(successes, p)
 		}
 	}
+	if len(stopped) == 0 {
+		return false
+	}
+	if r.workQueue { // only a later pod has seen that the queue is empty
+		lastStopped := stopped[len(stopped)-1]
+		return !slices.ContainsFunc(successes, func(p *pod) bool { return p.token > lastStopped.token })
+	}
+	return !r.isCompletedBy(successes)
+}
+
+// isCompletedBy reports whether the successes of these pods are enough for a Job with completions.
+func (r *request) isCompletedBy(successes []*pod) bool {
+	spec := r.controller.job.Spec
+	if !r.indexed {
+		return len(successes) >= int(*spec.Completions)
+	}
+	indexes := sets.New[int]()
+	for _, p := range successes {
+		indexes.Insert(p.index)
+	}
+	return indexes.Len() >= int(*spec.Completions) || meetsSuccessPolicy(spec.SuccessPolicy, indexes)
+}
+
+// checkRecords reports a run-once record for work that never ran, or that only a Job without all its work has done.
+func (c *cluster) checkRecords(l *v1alpha1.DistLock) {
+	for _, work := range l.Status.Done {
+		hasDoneIt := func(r *run) bool {
+			isSameWork := work == r.once || work == fmt.Sprint(r.once, "@", r.scheduledTime)
+			return isSameWork && (r.kind != job || r.hasDoneItsWork())
+		}
+		if !slices.ContainsFunc(c.world.runs, hasDoneIt) {
+			c.world.failf("run-once: %s records %s, which was not done", l.Name, work)
+		}
+	}
+}
+
+func (r *request) hasDoneItsWork() bool {
+	hasSuccess := slices.ContainsFunc(r.controller.pods, func(p *pod) bool { return p.counted })
+	return hasSuccess && !r.lacksInterruptedWork()
 }
 
 // checkStop reports a Job that DistLock suspends or fails although its work had succeeded before the revocation.
 func (c *cluster) checkStop(before, after *batchv1.Job) {
 	stops := !*before.Spec.Suspend && *after.Spec.Suspend || len(after.Status.Conditions) > len(before.Status.Conditions)
 	i := slices.IndexFunc(c.world.requests, func(r *request) bool { return r.name == after.Name })
-	if !stops || i < 0 || before.Spec.Completions == nil || isIndexed(before) {
+	if !stops || i < 0 {
 		return
 	}
-	// Only another pod, such as a copy, keeps this Job from completing, so stopping the Job loses no work.
-	if u := before.Status.UncountedTerminatedPods; u != nil && before.Status.Active > 0 && before.Status.Succeeded+int32(len(u.Succeeded)) >= *before.Spec.Completions {
-		return
-	}
-	r, done := c.world.requests[i], int32(0)
+	r := c.world.requests[i]
 	revokedAt, revoked := c.revocationOf(r)
-	for _, p := range r.controller.pods {
-		willCount := p.stored != nil && len(p.stored.Finalizers) > 0 && p.stored.Status.Phase != corev1.PodFailed
-		if p.reportedAt != 0 && p.reportedAt < revokedAt && (p.counted || willCount) {
-			done++
-		}
-	}
-	if revoked && done >= *before.Spec.Completions {
+	if revoked && r.hadSucceededBefore(revokedAt) && !isKeptActiveByOtherPod(before) {
 		c.world.failf("revocation: %s is stopped although its work had already succeeded", r.name)
 	}
+}
+
+// hadSucceededBefore reports whether the pods that had finished before a time complete a Job, once they are counted.
+func (r *request) hadSucceededBefore(at time.Duration) bool {
+	var successes []*pod
+	hasOtherWork := false
+	for _, p := range r.controller.pods {
+		willCount := p.stored != nil && len(p.stored.Finalizers) > 0 && p.stored.Status.Phase != corev1.PodFailed
+		if p.reportedAt != 0 && p.reportedAt < at && (p.counted || willCount) {
+			successes = append(successes, p)
+		} else if p.endedAt == 0 || p.endedAt >= at {
+			hasOtherWork = true
+		}
+	}
+	if r.workQueue {
+		return len(successes) > 0 && !hasOtherWork
+	}
+	return r.isCompletedBy(successes)
+}
+
+// isKeptActiveByOtherPod reports whether a Job has counted all its completions, and still has an active pod, such as a copy.
+// The guarantee does not cover that pod: it has no share in the Job's work, so it is stopped.
+func isKeptActiveByOtherPod(j *batchv1.Job) bool {
+	return j.Spec.Completions != nil && j.Status.Active > 0 && workload.Successes(j) >= *j.Spec.Completions
 }
 
 // revocationOf returns when the first of a Job's current holds was revoked.
@@ -91,8 +155,11 @@ func (c *cluster) holds(r *request) bool {
 	})
 }
 
-// validateJobStatus implements the one API server validation rule that the controller's writes could violate.
+// validateJobStatus implements the API server's validation rules that the writes of the controller or the gate could violate.
 func validateJobStatus(j *batchv1.Job) error {
+	if workload.HasCondition(j, batchv1.JobComplete) && workload.HasCondition(j, batchv1.JobFailureTarget) {
+		return errors.New("cannot set Complete=True and FailureTarget=true conditions")
+	}
 	if parseIndexes(j.Status.CompletedIndexes).Intersection(parseIndexes(ptr.Deref(j.Status.FailedIndexes, ""))).Len() > 0 {
 		return errors.New("failedIndexes and completedIndexes overlap")
 	}

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
@@ -25,6 +26,7 @@ type jobSync struct {
 	terminating            int32
 	succeeded, failed      int32
 	completed, lostIndexes sets.Set[int]
+	unreplaced             map[int]*corev1.Pod // see findUnreplaced
 	decision               *batchv1.JobCondition
 }
 
@@ -33,6 +35,7 @@ func (s *jobSync) sync() bool {
 	status := &s.job.Status
 	status.UncountedTerminatedPods = cmp.Or(status.UncountedTerminatedPods, &batchv1.UncountedTerminatedPods{})
 	s.countPods()
+	s.findUnreplaced()
 	if status.StartTime == nil && !*s.job.Spec.Suspend {
 		status.StartTime = new(metav1.Now().Rfc3339Copy())
 	}
@@ -42,6 +45,7 @@ func (s *jobSync) sync() bool {
 	}
 	if s.decision = s.decide(); s.decision != nil {
 		for _, p := range s.active {
+			s.podOf(p).stopped = slices.Contains(protocol.FailReasons, s.decision.Reason)
 			s.podOf(p).delete("kube")
 		}
 		s.terminating, s.active = s.terminating+int32(len(s.active)), nil
@@ -75,7 +79,7 @@ func (s *jobSync) countPods() {
 			s.completed.Insert(indexOf(p))
 		case s.actionFor(p) != batchv1.PodFailurePolicyActionIgnore:
 			s.failed++
-			if s.job.Spec.BackoffLimitPerIndex != nil { // the model supports only zero
+			if s.failsIndex(p) {
 				s.lostIndexes.Insert(indexOf(p))
 			}
 			fallthrough
@@ -86,18 +90,6 @@ func (s *jobSync) countPods() {
 	if isIndexed(s.job) {
 		s.succeeded, s.lostIndexes = int32(s.completed.Len()), s.lostIndexes.Difference(s.completed)
 	}
-}
-
-// actionFor evaluates a pod failure policy. It supports NotIn for exit codes, and the condition DisruptionTarget.
-func (s *jobSync) actionFor(p *corev1.Pod) batchv1.PodFailurePolicyAction {
-	for _, rule := range ptr.Deref(s.job.Spec.PodFailurePolicy, batchv1.PodFailurePolicy{}).Rules {
-		code := exitCodeOf(p)
-		disrupted := slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.DisruptionTarget })
-		if rule.OnExitCodes != nil && code != 0 && !slices.Contains(rule.OnExitCodes.Values, code) || rule.OnExitCodes == nil && disrupted {
-			return rule.Action
-		}
-	}
-	return batchv1.PodFailurePolicyActionCount
 }
 
 func (s *jobSync) decide() *batchv1.JobCondition {
@@ -112,13 +104,15 @@ func (s *jobSync) decide() *batchv1.JobCondition {
 		return p.Status.Phase == corev1.PodFailed && s.actionFor(p) == batchv1.PodFailurePolicyActionFailJob
 	}):
 		return s.addCondition(batchv1.JobFailureTarget, batchv1.JobReasonPodFailurePolicy)
-	case s.failed > *spec.BackoffLimit:
+	case s.failed > *spec.BackoffLimit, s.restarts() >= max(*spec.BackoffLimit, 1):
 		return s.addCondition(batchv1.JobFailureTarget, batchv1.JobReasonBackoffLimitExceeded)
 	case s.isPastDeadline():
 		return s.addCondition(batchv1.JobFailureTarget, batchv1.JobReasonDeadlineExceeded)
+	case spec.MaxFailedIndexes != nil && s.lostIndexes.Len() > int(*spec.MaxFailedIndexes):
+		return s.addCondition(batchv1.JobFailureTarget, batchv1.JobReasonMaxFailedIndexesExceeded)
 	case s.lostIndexes.Len() > 0 && s.lostIndexes.Len()+s.completed.Len() >= int(*spec.Completions):
 		return s.addCondition(batchv1.JobFailureTarget, batchv1.JobReasonFailedIndexes)
-	case spec.SuccessPolicy != nil && s.succeeded >= *spec.SuccessPolicy.Rules[0].SucceededCount:
+	case meetsSuccessPolicy(spec.SuccessPolicy, s.completed):
 		return s.addCondition(batchv1.JobSuccessCriteriaMet, batchv1.JobReasonSuccessPolicy)
 	}
 	return nil
@@ -163,6 +157,7 @@ func (s *jobSync) managePods() {
 		for len(s.active) > want && s.untrack(s.active[len(s.active)-1]) {
 			excess := s.podOf(s.active[len(s.active)-1])
 			excess.discarded = true
+			excess.stopped = *s.job.Spec.Suspend
 			excess.delete("kube")
 			s.active, s.terminating = s.active[:len(s.active)-1], s.terminating+1
 		}
@@ -186,6 +181,7 @@ func (s *jobSync) managePods() {
 		}
 		template := s.job.Spec.Template.DeepCopy()
 		template.Finalizers = []string{batchv1.JobTrackingFinalizer}
+		s.passOnFailureCount(template, index)
 		created := s.createPod(template, index)
 		s.active, missing = append(s.active, created.stored), missing-1
 		s.run(created)
@@ -255,7 +251,8 @@ func (s *jobSync) countReady() (ready int32) {
 func (s *jobSync) listEndedPods() (ended []*corev1.Pod) {
 	listed := s.job.Status.UncountedTerminatedPods
 	for _, p := range s.pods {
-		if len(p.Finalizers) == 0 || !workload.IsTerminal(p) && s.decision == nil {
+		isOver := workload.IsTerminal(p) && s.unreplaced[indexOf(p)] != p
+		if len(p.Finalizers) == 0 || !isOver && s.decision == nil {
 			continue
 		}
 		ended = append(ended, p)
@@ -283,7 +280,7 @@ func (s *jobSync) dropUntracked(list *[]types.UID) int32 {
 }
 
 func (s *jobSync) store() bool {
-	stored, err := s.update("kube", s.job, true)
+	stored, err := s.update("kube", s.throughGate(s.job), true)
 	if err == nil {
 		s.job = clone(stored.(*batchv1.Job))
 	}

@@ -19,10 +19,20 @@ type pod struct {
 	stored  *corev1.Pod // nil once it is gone
 	// onDelete delivers SIGTERM.
 	onDelete func()
+	// exit makes the running main container exit now.
+	exit func(code int32)
+	// lingers is the least time for which the kubelet keeps it after it has terminated and was deleted.
+	lingers time.Duration
 	// released reports whether the kubelet has confirmed the deletion.
 	released bool
 
+	token    int64
+	index    int
+	restarts int32 // of its main container
+
+	stopped     bool          // deleted because DistLock has suspended or failed its Job
 	interrupted bool          // its work was interrupted
+	endedAt     time.Duration // when its main container ended, if it has run
 	reportedAt  time.Duration // when the kubelet reported that uninterrupted work had succeeded
 	counted     bool          // as a success, by the Job controller
 	discarded   bool          // removed as excess by the Job controller, so it is never counted
@@ -110,14 +120,27 @@ func (p *pod) report(phase corev1.PodPhase, code int32) bool {
 			delete(stored.Annotations, v1alpha1.RetryInterruptedAnnotation)
 		}
 		stored.Status.Phase, stored.Status.ContainerStatuses = phase, exitedWith(code)
+		stored.Status.ContainerStatuses[0].RestartCount = p.restarts
 	})
 	return admitted
+}
+
+// runningStatus is the status of a running main container.
+func runningStatus(restarts int32) []corev1.ContainerStatus {
+	return []corev1.ContainerStatus{{Name: "main", RestartCount: restarts, State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
+}
+
+func (p *pod) restart() {
+	p.restarts++
+	p.edit("kubelet", func(stored *corev1.Pod) { stored.Status.ContainerStatuses = runningStatus(p.restarts) })
 }
 
 // container describes the behavior of a pod's main container.
 type container struct {
 	duration time.Duration
 	exitCode int32
+	// restartsOnFailure makes the kubelet start the container again if it fails. It then succeeds.
+	restartsOnFailure bool
 	// stopCode is the exit code after SIGTERM.
 	stopCode int32
 	// sidecarStop is how long a native sidecar takes to stop after the main container.
@@ -131,10 +154,15 @@ type container struct {
 func (p *pod) runKubelet(c container) {
 	w := p.cluster.world
 	var events signal
+	code, exitsNow := c.exitCode, false
+	p.exit = func(with int32) {
+		code, exitsNow = with, true
+		w.broadcast(&events)
+	}
 	sleep := func(d time.Duration, interruptible bool) {
 		end := w.now + d
 		w.after(d, nil, func() { w.broadcast(&events) })
-		w.await(&events, func() bool { return w.now >= end || interruptible && p.interrupted })
+		w.await(&events, func() bool { return w.now >= end || interruptible && (p.interrupted || exitsNow) })
 	}
 	deleted, ended := false, false
 	p.onDelete = func() {
@@ -142,13 +170,18 @@ func (p *pod) runKubelet(c container) {
 		w.broadcast(&events)
 	}
 	w.spawn(nil, func() {
-		code := c.exitCode
 		sleep(c.duration, true)
+		for c.restartsOnFailure && code != 0 && !p.interrupted {
+			code, exitsNow = 0, false
+			p.restart()
+			sleep(c.duration, true)
+		}
 		if p.interrupted {
 			code = c.stopCode
 			sleep(w.randomDuration(8*time.Second), false)
 		}
 		ended = true
+		p.endedAt = w.now
 		c.exited()
 		if code == 0 && !p.interrupted {
 			p.reportedAt = w.now
@@ -165,7 +198,7 @@ func (p *pod) runKubelet(c container) {
 			p.report(phaseAfter(code), code)
 		}
 		w.await(&events, func() bool { return deleted })
-		sleep(w.randomDuration(2*time.Second), false)
+		sleep(p.lingers+w.randomDuration(2*time.Second), false)
 		p.release()
 	})
 }
