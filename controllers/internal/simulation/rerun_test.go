@@ -14,7 +14,7 @@ import (
 func TestRandomSchedules_ReachReruns(t *testing.T) {
 	t.Parallel()
 	reached := map[string]int{}
-	forSchedulesWith(t, "rerun", func(w *world) {
+	forSchedulesWith(t, []string{"rerun", "during-pause"}, func(w *world) {
 		for _, r := range w.requests {
 			follows := func(matches func(*request) bool) bool {
 				return r.rerun && slices.ContainsFunc(w.requests, func(other *request) bool { return other.sameWork(r) && matches(other) })
