@@ -29,8 +29,8 @@ func TestNewRerun_Name(t *testing.T) {
 		if len(validation.IsDNS1123Label(got+c.lastIndex)) > 0 || !strings.HasSuffix(got, "-30064500") || !IsRerunName(got) {
 			t.Errorf("%s: got %q", name, got)
 		}
-		if got == NewRerun(cron, scheduled).Name && got == NewRerun(cron, scheduled).Name {
-			t.Errorf("%s: every rerun has the name %q", name, got)
+		if got == NewRerun(cron, scheduled).Name {
+			t.Errorf("%s: two reruns have the name %q", name, got)
 		}
 	}
 }
