@@ -367,7 +367,7 @@ func TestAlerts_HolderOfDeletedLockIsNoIntruder(t *testing.T) {
 	t.Parallel()
 	simulate(t, 0, func(w *world) {
 		w.withLocks(spec{}, "a")
-		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
+		holder := w.local.start(request{kind: job, locks: "a", duration: time.Hour, jobShape: withRetry})
 		must(w.local.delete("admin", w.local.lock("a")))
 		w.within(time.Minute, "the Job is suspended", func() bool { return *holder.storedJob().Spec.Suspend })
 		w.runFor(time.Minute)

@@ -153,7 +153,14 @@ func (o *observer) misdiagnosis(g *generator, seen sets.Set[diagnosis.Cause]) st
 		if r.kind != job || r.cluster != o.cluster || r.storedJob() == nil || !workload.IsWaiting(r.storedJob()) {
 			continue
 		}
-		locks := o.describe(r).Locks
+		description := o.describe(r)
+		if workload.IsHeldBack(r.storedJob()) { // it requests no lock
+			if !strings.Contains(fmt.Sprint(description), v1alpha1.HeldBackPrefix) {
+				return r.name + " is held back, but describe does not say so"
+			}
+			continue
+		}
+		locks := description.Locks
 		blocks := func(l plugintest.LockExplanation) bool {
 			return l.Cause != diagnosis.CauseFree && l.Cause != diagnosis.CauseGranted
 		}

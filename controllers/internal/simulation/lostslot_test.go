@@ -270,7 +270,7 @@ func TestLostSlot_SidecarNeverStops(t *testing.T) {
 	simulate(t, 0, func(w *world) {
 		w.withLocks(fourSlots, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Hour})
-		finished := w.local.start(request{kind: job, locks: "a", jobShape: jobShape{sidecarStop: 2 * time.Minute}})
+		finished := w.local.start(request{kind: job, locks: "a", jobShape: jobShape{sidecarStop: 2 * time.Minute, backoffLimit: 1}})
 		w.runFor(5 * time.Second)
 		finished.controller.pods[0].reportedAt = 0 // no invariant can expect this work to count
 		w.local.loseHold("a", finished)

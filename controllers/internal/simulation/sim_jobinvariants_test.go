@@ -105,7 +105,7 @@ func (r *request) hadSucceededBefore(at time.Duration) bool {
 		willCount := p.stored != nil && len(p.stored.Finalizers) > 0 && p.stored.Status.Phase != corev1.PodFailed
 		if p.reportedAt != 0 && p.reportedAt < at && (p.counted || willCount) {
 			successes = append(successes, p)
-		} else if p.endedAt == 0 || p.endedAt >= at {
+		} else if p.terminatedAt == 0 || p.terminatedAt >= at { // a failed pod is still active while its sidecar is stopping
 			hasOtherWork = true
 		}
 	}

@@ -30,12 +30,13 @@ type pod struct {
 	index    int
 	restarts int32 // of its main container
 
-	stopped     bool          // deleted because DistLock has suspended or failed its Job
-	interrupted bool          // its work was interrupted
-	endedAt     time.Duration // when its main container ended, if it has run
-	reportedAt  time.Duration // when the kubelet reported that uninterrupted work had succeeded
-	counted     bool          // as a success, by the Job controller
-	discarded   bool          // removed as excess by the Job controller, so it is never counted
+	stopped      bool          // deleted because DistLock has suspended or failed its Job
+	interrupted  bool          // its work was interrupted
+	endedAt      time.Duration // when its main container ended, if it has run
+	terminatedAt time.Duration // when the kubelet reported its final phase
+	reportedAt   time.Duration // when the kubelet reported that uninterrupted work had succeeded
+	counted      bool          // as a success, by the Job controller
+	discarded    bool          // removed as excess by the Job controller, so it is never counted
 }
 
 // edit changes the stored pod, and removes it once the kubelet and all finalizers allow that.
@@ -193,6 +194,7 @@ func (p *pod) runKubelet(c container) {
 		for !p.report(phaseAfter(code), code) {
 			sleep(time.Second, false)
 		}
+		p.terminatedAt = w.now
 		if p.stored != nil && p.stored.Status.Phase != phaseAfter(code) {
 			sleep(w.randomDuration(2*time.Second), false)
 			p.report(phaseAfter(code), code)
