@@ -115,7 +115,7 @@ func TestDecide_EndsHold(t *testing.T) {
 			want: "a=100", effects: "next 15.5s"},
 		"by expiry, when it is revoked and its holder is silent": {given: given(leased, revoke("a")), waiting: b, holds: factsOf("a", protocol.HoldFacts{Unchanged: 16500 * time.Millisecond}),
 			want: "b=102", effects: "granted b=102; expired a=100!; next 16.5s"},
-		"not, when it is bound and revoked": {given: given(a, revoke("a")), waiting: b, holds: factsOf("a", protocol.HoldFacts{Unchanged: time.Hour, Held: time.Hour, MustStop: true}),
+		"not, when it is bound and revoked": {given: given(a, revoke("a")), waiting: b, holds: factsOf("a", protocol.HoldFacts{Unchanged: time.Hour, Held: time.Hour, MustStop: v1alpha1.RevokedForJob}),
 			want: "a=100! < b", effects: "waiting b" + heldSuffix},
 		"not by what is known of another": {given: given(a), waiting: b, holds: factsOf("b", protocol.HoldFacts{Ended: true}),
 			want: "a=100 < b", effects: "waiting b" + heldSuffix},
@@ -147,9 +147,9 @@ func TestDecide_RevokesHold(t *testing.T) {
 	a, leased := acquire(bound(exclusive("a"))), acquire(exclusive("a"))
 	max60 := v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))}
 	checkDecisions(t, map[string]decideCase{
-		"when its object must stop":     {given: given(a), holds: factsOf("a", protocol.HoldFacts{MustStop: true}), want: "a=100!", effects: "revoked a=100"},
-		"once":                          {given: given(a, revoke("a")), holds: factsOf("a", protocol.HoldFacts{MustStop: true}), want: "a=100!"},
-		"not when it has ended already": {given: given(a), holds: factsOf("a", protocol.HoldFacts{MustStop: true, Ended: true}), want: "free", effects: "released a=100"},
+		"when its object must stop":     {given: given(a), holds: factsOf("a", protocol.HoldFacts{MustStop: v1alpha1.RevokedForJob}), want: "a=100!", effects: "revoked a=100"},
+		"once":                          {given: given(a, revoke("a")), holds: factsOf("a", protocol.HoldFacts{MustStop: v1alpha1.RevokedForJob}), want: "a=100!"},
+		"not when it has ended already": {given: given(a), holds: factsOf("a", protocol.HoldFacts{MustStop: v1alpha1.RevokedForJob, Ended: true}), want: "free", effects: "released a=100"},
 		"not before maxHoldSeconds": {spec: max60, given: given(a), holds: factsOf("a", protocol.HoldFacts{Held: time.Minute - 1}),
 			want: "a=100", effects: "next 1ns"},
 		"after maxHoldSeconds": {spec: max60, given: given(a), holds: factsOf("a", protocol.HoldFacts{Held: time.Minute}),

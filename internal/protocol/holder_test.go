@@ -58,10 +58,10 @@ func TestEvaluateJobHold_Table(t *testing.T) {
 		"running":                       {job: job{Pods: mayStart, Token: "7"}},
 		"about to start":                {job: job{Pods: mayStart, Suspended: true}},
 		"collecting":                    {job: job{Pods: mayStart, Suspended: true, Lock: "a,b"}, want: facts{Idle: true}},
-		"resumed while collecting":      {job: job{Pods: mayStart, Lock: "a,b"}, want: facts{MustStop: true}},
+		"resumed while collecting":      {job: job{Pods: mayStart, Lock: "a,b"}, want: facts{MustStop: v1alpha1.RevokedForJob}},
 		"requeued, but not yet stopped": {job: job{Pods: mayStart, Suspended: true, RevokedToken: 7}, revoked: true},
 		"requeued and stopped":          {job: job{Pods: stopped, Suspended: true, RevokedToken: 7}, revoked: true, endsWithPods: true},
-		"requeued, but not yet revoked": {job: job{Pods: stopped, Suspended: true, RevokedToken: 7}, want: facts{MustStop: true}},
+		"requeued, but not yet revoked": {job: job{Pods: stopped, Suspended: true, RevokedToken: 7}, want: facts{MustStop: v1alpha1.RevokedAsIneligible}},
 	} {
 		hold := v1alpha1.Hold{FencingToken: 7, RevokeTime: valueIf(c.revoked, &metav1.MicroTime{})}
 		got, endsWithPods := protocol.State{}.EvaluateJobHold(hold, c.job, true)
@@ -90,13 +90,13 @@ func TestEvaluateClaimHold_Table(t *testing.T) {
 		"done, but its client renews":     {leased: true, started: true, done: true},
 		"done before its status":          {done: true, want: facts{Ended: true, Done: "work"}},
 		"done, and disallowed since":      {disallowed: true, started: true, done: true, want: facts{Ended: true, Done: "work"}},
-		"done, but never allowed":         {disallowed: true, done: true, want: facts{MustStop: true, Idle: true}},
-		"disallowed, and not told yet":    {disallowed: true, want: facts{MustStop: true, Idle: true}},
-		"disallowed, and told":            {disallowed: true, revoked: true, want: facts{Ended: true, MustStop: true, Idle: true}},
+		"done, but never allowed":         {disallowed: true, done: true, want: facts{MustStop: v1alpha1.RevokedAsIneligible, Idle: true}},
+		"disallowed, and not told yet":    {disallowed: true, want: facts{MustStop: v1alpha1.RevokedAsIneligible, Idle: true}},
+		"disallowed, and told":            {disallowed: true, revoked: true, want: facts{Ended: true, MustStop: v1alpha1.RevokedAsIneligible, Idle: true}},
 		"token is not withdrawn yet":      {revoked: true},
-		"token is withdrawn":              {withdrawn: true, want: facts{Ended: true, MustStop: true, Idle: true}},
+		"token is withdrawn":              {withdrawn: true, want: facts{Ended: true, MustStop: v1alpha1.RevokedAsIneligible, Idle: true}},
 		"collecting":                      {locks: "a,b", want: facts{Idle: true}},
-		"revoked at another of its locks": {locks: "a,b", started: true, revoked: true, want: facts{MustStop: true}},
+		"revoked at another of its locks": {locks: "a,b", started: true, revoked: true, want: facts{MustStop: v1alpha1.RevokedWithOtherLock}},
 	} {
 		claim := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: c.locks, Once: "work"}}
 		claim.Namespace = "app" + valueIf(c.disallowed, "-other")

@@ -268,7 +268,7 @@ func (w *world) reconcile(t *rapid.T) {
 			Unchanged: rapid.SampledFrom([]time.Duration{0, 16500*time.Millisecond - 1, 16500 * time.Millisecond}).Draw(t, "unchanged"),
 			Held:      time.Duration(rapid.IntRange(0, 9).Draw(t, "held")) * time.Second,
 			Ended:     rapid.IntRange(0, 3).Draw(t, "ended") == 0,
-			MustStop:  rapid.IntRange(0, 3).Draw(t, "must stop") == 0,
+			MustStop:  rapid.SampledFrom([]v1alpha1.RevokeReason{v1alpha1.RevokedForJob, "", "", ""}).Draw(t, "must stop"),
 			Claimed:   rapid.Bool().Draw(t, "claimed"),
 			Done:      rapid.SampledFrom([]string{"", workOf(h.Owner)}).Draw(t, "done"),
 		}

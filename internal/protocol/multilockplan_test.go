@@ -84,7 +84,7 @@ func TestMultiLockPlan_DecisionPreventsStart(t *testing.T) {
 		},
 		"its hold is revoked": {
 			lock:     lockWith(v1alpha1.DistLockSpec{}, holdOf(r)),
-			observed: protocol.Observed{Holds: map[string]protocol.HoldFacts{r.Owner: {MustStop: true}}},
+			observed: protocol.Observed{Holds: map[string]protocol.HoldFacts{r.Owner: {MustStop: v1alpha1.RevokedForJob}}},
 		},
 	} {
 		c.observed.MultiLocks = []protocol.MultiLockFacts{multiLockFacts(r, c.lock, c.lock)}

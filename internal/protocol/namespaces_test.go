@@ -12,7 +12,7 @@ func TestAnyNamespace_ExclusiveGuest(t *testing.T) {
 	s := State{Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2)), AllowedNamespaces: []string{v1alpha1.AnyNamespace}}}
 	claim := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: "locks/backups", Mode: new(v1alpha1.Exclusive)}}
 	claim.Namespace = "guest"
-	if facts := s.EvaluateClaimHold(v1alpha1.Hold{Mode: v1alpha1.Exclusive, FencingToken: 1}, claim, "locks"); !facts.MustStop {
+	if facts := s.EvaluateClaimHold(v1alpha1.Hold{Mode: v1alpha1.Exclusive, FencingToken: 1}, claim, "locks"); facts.MustStop != v1alpha1.RevokedAsIneligible {
 		t.Errorf("the hold can start: %+v", facts)
 	}
 	r := ClaimRequest(s.Spec, claim)

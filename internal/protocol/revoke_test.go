@@ -23,7 +23,7 @@ func TestFailsIfItHasRun_Holds(t *testing.T) {
 		"at the hub's limit":          {hold: job, facts: HoldFacts{RevokedAtHub: hubLimit}, want: true},
 		"yielding at the hub's limit": {hold: job, facts: HoldFacts{RevokedAtHub: hubLimit, Yield: YieldAndRequeue}},
 		"revoked at the hub":          {hold: job, facts: HoldFacts{RevokedAtHub: v1alpha1.Revocation{Reason: v1alpha1.ReasonRevoked}}},
-		"before it":                   {hold: job, facts: HoldFacts{Held: time.Second, MustStop: true}},
+		"before it":                   {hold: job, facts: HoldFacts{Held: time.Second, MustStop: v1alpha1.RevokedForJob}},
 		"ended":                       {hold: job, facts: HoldFacts{Held: time.Minute, Ended: true}},
 		"yielding":                    {hold: job, facts: HoldFacts{Held: time.Minute, Yield: YieldAndRequeue}},
 		"revoked already":             {hold: v1alpha1.Hold{Ref: job.Ref, RevokeTime: &metav1.MicroTime{}}, facts: HoldFacts{Held: time.Minute}},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -51,13 +52,13 @@ func (w *watchedLock) write(after time.Duration, decide func(protocol.State) (pr
 	var changes []metrics.HoldChange
 	for _, h := range before.Status.Holders {
 		if !slices.ContainsFunc(w.lock.Status.Holders, func(o v1alpha1.Hold) bool { return o.FencingToken == h.FencingToken }) {
-			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: w.grantTimes[h.Owner], Waited: w.arrivals[h.Owner], Ending: protocol.Released})
+			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Holder: attribution.HistoryNameOf(h.Owner, h.Ref), Token: h.FencingToken, Since: w.grantTimes[h.Owner], Waited: w.arrivals[h.Owner], Ending: protocol.Released})
 		}
 	}
 	for _, h := range w.lock.Status.Holders {
 		if h.FencingToken > before.Status.FencingToken {
 			w.grantTimes[h.Owner] = w.now
-			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: w.now, Waited: w.arrivals[h.Owner]})
+			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Holder: attribution.HistoryNameOf(h.Owner, h.Ref), Token: h.FencingToken, Since: w.now, Waited: w.arrivals[h.Owner]})
 		}
 	}
 	for _, b := range watching {
@@ -200,7 +201,8 @@ func TestHistory_InterruptedWatch(t *testing.T) {
 	w.release(time.Minute)
 	w.grant(time.Minute, "c")
 	b.observe(before, w.lock, []metrics.HoldChange{
-		{Owner: "a", Token: before.Status.FencingToken, Since: start, Ending: protocol.Released}, {Owner: "c", Token: w.lock.Status.FencingToken, Since: w.now},
+		{Owner: "a", Holder: "a", Token: before.Status.FencingToken, Since: start, Ending: protocol.Released},
+		{Owner: "c", Holder: "c", Token: w.lock.Status.FencingToken, Since: w.now},
 	}, w.now)
 	h := &v1alpha1.LockHistory{}
 	b.addTo(h, start, w.now)

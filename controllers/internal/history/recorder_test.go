@@ -41,7 +41,7 @@ func TestRecorder_ResumesWhenCRDIsApplied(t *testing.T) {
 			})
 			r := New(api, stored, clock.RealClock{}, func() bool { return true })
 			go func() { _ = r.Start(t.Context()) }() // it returns no error
-			r.Observe(nil, lock, []metrics.HoldChange{{Owner: "a", Token: 99, Since: time.Now()}})
+			r.Observe(nil, lock, []metrics.HoldChange{{Owner: "a", Holder: "a", Token: 99, Since: time.Now()}})
 			<-time.After(5 * writeInterval)
 			history, key := &v1alpha1.LockHistory{}, client.ObjectKeyFromObject(lock)
 			if err := stored.Get(t.Context(), key, history); !apierrors.IsNotFound(err) {

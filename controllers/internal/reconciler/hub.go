@@ -10,6 +10,7 @@ package reconciler
 // the lock or starts a holder. That also lets the hub safely delete a lost member's claim that was never renewed.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -214,7 +215,7 @@ func (w *hubWriter) renewHold(ctx context.Context, s protocol.State, atHub *hubS
 		case err != nil:
 			atHub.Err = err
 		case !protocol.BacksHold(renewed, h.FencingToken, revokedToken):
-			facts.MustStop = true
+			facts.MustStop = cmp.Or(facts.MustStop, v1alpha1.RevokedForHub)
 			facts.RevokedAtHub = lockclaim.RevocationAtHub(renewed)
 			atHub.stops[h.Owner] = fmt.Sprintf("hub %s no longer confirms the hold", atHub.Name)
 		default:
@@ -226,7 +227,7 @@ func (w *hubWriter) renewHold(ctx context.Context, s protocol.State, atHub *hubS
 		}
 	}
 	if lease.HasExpired() {
-		facts.MustStop = true
+		facts.MustStop = cmp.Or(facts.MustStop, v1alpha1.RevokedForHub)
 		atHub.stops[h.Owner] = fmt.Sprintf("this cluster has not reached hub %s for %s", s.Spec.Hub.Name, lease.Limit)
 	}
 	if lease.Limit > 0 {

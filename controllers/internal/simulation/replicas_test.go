@@ -28,10 +28,11 @@ var reportsToReach = []string{
 	`^distlock_revocations_total.*"notStarted"`, `^distlock_expiries_total`,
 	`^turn .*/unrenewed .* Expired`, `^turn .*/reservation .* Expired`, `^turn .*/slow-start .* Expired`, `^turn .* PodReady$`,
 	`^run .* Skipped`, `^run .* TimedOut`, `^run .* Superseded`, `^skipped `, `^given up at replica 0`, `^given up at replica 1`,
+	`^session Released$`, `^session Expired$`, `^session Revoked$`, `^released after another lock was revoked$`,
 }
 
 // Both replicas record as if they were the leader. Their counters and histories are equal, whichever of them has acted, and
-// their sum of requests that gave up is right.
+// agree with what has really happened. Their sum of requests that gave up is right.
 func TestRandomSchedules_ReportsIgnoreWhoActs(t *testing.T) {
 	t.Parallel()
 	reached := sets.New[string]()
@@ -43,10 +44,13 @@ func TestRandomSchedules_ReportsIgnoreWhoActs(t *testing.T) {
 		histories := []*sharedStore{{objects: store{}}, {objects: store{}}}
 		g.run(func() {
 			w.leaderDelay = pick(w, 0, 300*time.Millisecond, time.Second)
+			w.runFor(time.Second) // for the replicas to list what the setup has left
+			w.local.startLedger()
 			for i, r := range w.local.liveReplicas() {
 				w.local.recordHistoryIn(r, histories[i])
 			}
 			g.addEndingsByController()
+			g.addSessions()
 		})
 		w.runFor(2 * time.Minute)
 
@@ -56,6 +60,8 @@ func TestRandomSchedules_ReportsIgnoreWhoActs(t *testing.T) {
 			w.failf("the reports of the leader and the follower differ: %q", differences)
 		}
 		reached.Insert(leader.lines()...)
+		w.local.ledger.checkReports(w.local.replicas[0], histories[0])
+		reached.Insert(w.local.ledger.cases()...)
 
 		givenUp := 0
 		for i, r := range w.local.replicas {
@@ -97,6 +103,29 @@ func (g *generator) addEndingsByController() {
 	w.after(w.randomDuration(30*time.Second), nil, func() { abandon("b") })
 	w.after(w.randomDuration(30*time.Second), nil, func() { c.submit(request{kind: job, locks: "c", obstacle: badImage, timeout: 60}) })
 	w.after(w.randomDuration(30*time.Second), nil, func() { c.submit(request{kind: claim, locks: "c", podName: "server"}) })
+}
+
+// addSessions schedules programs whose holds join a session, and outlast a lease. Some die while they hold their lock.
+func (g *generator) addSessions() {
+	w, c := g.world, g.local
+	g.used.Insert("session")
+	for i := range 2 {
+		session := fmt.Sprint("session-", i)
+		c.createLock(session, spec{})
+		w.after(w.randomDuration(30*time.Second), nil, func() {
+			r := c.submit(request{kind: program, locks: pick(w, "b", "c"), session: session, leaseSeconds: 6, duration: 10 * time.Second})
+			w.spawn(nil, func() {
+				w.await(&c.changed, func() bool { return r.started() || r.ended() })
+				w.sleep(w.randomDuration(5 * time.Second))
+				switch pick(w, "", "", "crash", "revoke") {
+				case "crash":
+					w.crash(r.process)
+				case "revoke":
+					c.revoke(r.locks)
+				}
+			})
+		})
+	}
 }
 
 func abandonedClaim(name, lock string) *v1alpha1.LockClaim {
@@ -151,7 +180,8 @@ func (c *cluster) countGivenUp() int {
 			decision := workload.Decision(o)
 			failed := decision != nil && workload.GiveUpOutcomes[decision.Reason] != ""
 			byUser := slices.ContainsFunc(c.world.requests, func(r *request) bool { return r.deleted && r.object.GetUID() == o.UID })
-			if failed || version.Deleted && !byUser {
+			wasSkipped := version.Deleted && !byUser && decision == nil // a finished Job is deleted after its TTL
+			if failed || wasSkipped {
 				ended.Insert(string(o.UID))
 			}
 		}

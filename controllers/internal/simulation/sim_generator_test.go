@@ -36,7 +36,7 @@ var races = []string{"multi-lock", "raise", "late-write", "rival"}
 var jobRequests = []string{"once", "revoke", "fail", "maxHold", "capacity", "supersede", "cancel", "delete-job", "before-1.36", "hold-back", "during-pause", "rerun"}
 
 // unknownToHistoryCheck lists the features that package invariants does not support.
-var unknownToHistoryCheck = []string{"hub", "raise", "minToken", "guest", "tick", "ahead", "edit-finished", "recreate-pod"}
+var unknownToHistoryCheck = []string{"session", "hub", "raise", "minToken", "guest", "tick", "ahead", "edit-finished", "recreate-pod"}
 
 type generator struct {
 	*world

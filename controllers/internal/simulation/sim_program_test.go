@@ -216,6 +216,10 @@ func (a *attempt) release(success bool) {
 			a.runs[0].succeeded = true
 		}
 	}
+	a.deleteClaim()
+}
+
+func (a *attempt) deleteClaim() {
 	for w := a.cluster.world; client.IgnoreNotFound(a.api.Delete(w.ctx, a.claim)) != nil; {
 		w.sleep(pollInterval)
 	}
@@ -233,13 +237,29 @@ func (r *request) runInSession() {
 	ofSession := *r
 	ofSession.locks = r.session
 	heartbeat, hold := newAttempt(&ofSession), newAttempt(r)
-	if !heartbeat.try() || !hold.try() {
-		w.failf("the locks of %s are not free", r.name)
+	finish := func(outcome string) {
+		hold.release(false)
+		heartbeat.release(false)
+		w.finish(r, outcome)
+	}
+	if !hold.acquire() {
+		finish(aborted)
 		return
 	}
-	must(hold.change(r.locks, func(s protocol.State) (protocol.State, error) {
+	if hold.claim.UID != "" {
+		hold.deleteClaim() // it would request the lock again once the hold refers to the session
+	}
+	if !heartbeat.try() {
+		w.failf("the session of %s is not free", r.name)
+		return
+	}
+	bound, err := hold.change(r.locks, func(s protocol.State) (protocol.State, error) {
 		return s.BindToSession(hold.owner, hold.token, protocol.SessionRef(r.cluster.lock(r.session)), time.Now())
-	}))
+	})
+	if err != nil { // it was revoked at once
+		finish(aborted)
+		return
+	}
 	renew := func() time.Duration {
 		validUntil := heartbeat.renew()
 		if h, holds := must(protocol.StateOf(r.cluster.lock(r.locks))).Hold(hold.owner); !holds || h.RevokeTime != nil {
@@ -248,17 +268,19 @@ func (r *request) runInSession() {
 		return validUntil
 	}
 	outcome, validUntil := aborted, renew()
-	work := w.begin(r, hold.token, "")
-	for finish := w.now + r.duration; w.now < min(work.until, validUntil); validUntil = renew() {
+	if validUntil <= w.now {
+		finish(aborted)
+		return
+	}
+	work := w.begin(r, hold.token, protocol.SlotsOf(bound.Status, hold.owner))
+	for end := w.now + r.duration; w.now < min(work.until, validUntil); validUntil = renew() {
 		work.until = validUntil
-		w.sleep(min(finish-w.now, r.lease()/3))
-		if w.now >= finish && w.now < work.until {
+		w.sleep(min(end-w.now, r.lease()/3))
+		if w.now >= end && w.now < work.until {
 			outcome = succeeded
 			break
 		}
 	}
 	w.end(work)
-	hold.release(false)
-	heartbeat.release(false)
-	w.finish(r, outcome)
+	finish(outcome)
 }

@@ -166,7 +166,7 @@ func drawObserved(t *rapid.T, s protocol.State) protocol.Observed {
 	for _, h := range s.Status.Holders {
 		o.Holds[h.Owner] = protocol.HoldFacts{
 			Ended:    rapid.IntRange(0, 2).Draw(t, "ended") == 2,
-			MustStop: rapid.IntRange(0, 2).Draw(t, "must stop") == 0,
+			MustStop: rapid.SampledFrom([]v1alpha1.RevokeReason{v1alpha1.RevokedForJob, "", ""}).Draw(t, "must stop"),
 		}
 	}
 	return o
