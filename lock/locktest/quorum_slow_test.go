@@ -1,6 +1,7 @@
 package locktest_test
 
 import (
+	"errors"
 	"net/http"
 	"testing"
 	"time"
@@ -97,4 +98,24 @@ func TestQuorum_CredentialsRejectedDuringWait(t *testing.T) {
 			t.Error("the request was granted")
 		}
 	})
+}
+
+// A lock that is held in a majority is reported as held, even if the wait ends before a round would stop retrying those clusters.
+func TestQuorum_ShortWaitReportsHolder(t *testing.T) {
+	for _, wait := range []time.Duration{200 * time.Millisecond, 500 * time.Millisecond, 900 * time.Millisecond} {
+		simulate(t, wait.String(), func(t *testing.T, s *locktest.Server) {
+			c := newClusters(t, s)
+			c[1].Hold("a")
+			c[2].Hold("a")
+			q, members := c.connect(t)
+			for _, m := range members {
+				m.delay(10 * time.Millisecond)
+			}
+			for range 10 { // the length of a round is random
+				if err := startWaiter(t.Context(), q, "a", lock.Wait(wait)).result(t); !errors.Is(err, lock.ErrHeld) {
+					t.Fatalf("the error is %v", err)
+				}
+			}
+		})
+	}
 }
