@@ -194,6 +194,7 @@ var neverRunning = map[string]neverRuns{
 		hub: true, job: request{locks: "a"}, cause: diagnosis.CauseHubRejected, want: hubRejectsA,
 		before: changeAtHub(func(l *spec) { l.Hub = &v1alpha1.Hub{Name: "other"} }),
 	},
+	"hub, names a pause": {hub: true, job: request{locks: "a", duringPause: "fix"}, cause: diagnosis.CauseRejected, want: rejectedAtA},
 	"hub, too many permits": {
 		spec: spec{Slots: []string{"a1"}}, hub: true, job: request{locks: "a", permits: 2}, cause: diagnosis.CauseHubRejected, want: hubRejectsA,
 	},
@@ -269,7 +270,7 @@ func TestAlerts_RowForEachRejection(t *testing.T) {
 		rows           []string // one for each case
 	}{{
 		file: "internal/protocol/eligibility.go", function: "CheckEligible",
-		rows: []string{"invalid request", "hub, names another hub", "guest, not allowed", "guest, only Shared is allowed", "parent", "no run-once records"},
+		rows: []string{"invalid request", "hub, names another hub", "guest, not allowed", "guest, only Shared is allowed", "parent", "no run-once records", "hub, names a pause"},
 	}, {
 		file: "internal/diagnosis/cause.go", function: "rejection",
 		rows: []string{"guest, not allowed", "parent", "no run-once records", "invalid request", "too many permits", "several, one is a hub lock"},

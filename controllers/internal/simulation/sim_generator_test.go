@@ -291,8 +291,9 @@ func (g *generator) scheduleReruns(c *cluster, run request) request {
 	run.cronJob = g.cronJobFor(c, run.locks)
 	run.scheduledTime = pick[int64](w, 60, 120)
 	run.once = ""
-	if run.mode == "" && run.permits == 0 && !run.skip {
+	if run.mode == "" && run.permits == 0 && !run.skip && w.chance(0.8) {
 		run.once = "report"
+		run.expires = false // admission rejects so short a TTL
 	}
 	rerun := run
 	rerun.manual = true
