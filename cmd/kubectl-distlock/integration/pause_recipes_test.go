@@ -183,7 +183,7 @@ func TestPauseRecipe_CorrectedJobHoldsLock(t *testing.T) {
 	awaitRestore()
 	r.awaitSuccess("backup")
 
-	distlock(t, r.ns, "wait", "ledger", "--done=schema-42").expectSuccess(t)
+	distlock(t, r.ns, "wait", "ledger", "--done=schema-42", "--timeout=1m").expectSuccess(t)
 	testEnv.Shell(t, r.dir, r.ns, "kubectl delete job migrate --interactive=false && kubectl apply -f migrate.yaml")
 	untilJob(t, r.ns, "migrate", "complete", fixture.Complete)
 	if got, _ := os.ReadFile(log); string(got) != "started\nmigrated\nrestored\n" {
