@@ -276,3 +276,38 @@ func (r *revokedHolder) neverBecomeReady() {
 	r.holder.starting.boots++
 	r.end(r.holder.starting.work)
 }
+
+// A Job that has collected two of its three locks loses both and its queue position, whichever is revoked. A claim keeps its
+// position, and loses no lock that the forecast does not name.
+func TestRevocationForecast_TwoPartialHolds(t *testing.T) {
+	t.Parallel()
+	for _, revoked := range []string{"a", "b"} {
+		forKinds(t, allKinds, func(w *world, kind requestKind) {
+			w.withLocks(spec{}, "a", "b", "c")
+			w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
+			w.local.start(request{kind: claim, locks: "b", duration: 15 * time.Second})
+			w.local.start(request{kind: claim, locks: "c", duration: 3 * time.Minute})
+			all := w.local.submit(request{kind: kind, locks: "a,b,c", ahead: 600})
+			w.runFor(30 * time.Second)
+			next := []*request{w.local.submit(request{kind: claim, locks: "a"}), w.local.submit(request{kind: claim, locks: "b"})}
+			w.runFor(5 * time.Second)
+
+			l, user := w.local.lock(revoked), (&observer{cluster: w.local}).inspector()
+			f := user.ForecastRevocation(w.ctx, must(user.UsageWithPods(w.ctx, l)), l.Status.Holders[0], false)
+			w.local.revoke(revoked)
+			w.runFor(20 * time.Second)
+			isRequeued := kind == job && all.storedJob().Annotations[v1alpha1.QueuedAtAnnotation] != ""
+			if isRequeued != strings.Contains(f.Text, "end of the queue") {
+				w.failf("it is requeued: %t, but the forecast was: %s", isRequeued, f.Text)
+			}
+			for _, r := range next {
+				isDefinite := slices.Contains(f.Locks, r.locks)
+				isPossible := strings.Contains(f.Text, "collected: "+r.locks)
+				isSurprise := r.started() && !isDefinite && !isPossible
+				if isSurprise || kind == job && (!r.started() || !isDefinite) {
+					w.failf("%s has passed on: %t, but the forecast was: %s", r.locks, r.started(), f.Text)
+				}
+			}
+		})
+	}
+}

@@ -186,7 +186,11 @@ func lastRun(u *diagnosis.Usage, cron *batchv1.CronJob, runs []*batchv1.Job, his
 		return ""
 	}
 	outcome := "no longer exists, and its outcome is unknown"
-	if history := histories(u.Lock); history != nil {
+	history := histories(u.Lock)
+	if history == nil && cron.Namespace != u.Key.Namespace { // the history is in the lock's namespace
+		outcome = "no longer exists, and its outcome is not visible from this namespace"
+	}
+	if history != nil {
 		name := strings.TrimPrefix(u.ObjectName("CronJob", cron), "CronJob/")
 		isLast := func(r v1alpha1.PastRuns) bool {
 			return r.CronJob == name && r.Last.Time.Equal(scheduled.Truncate(time.Minute))

@@ -316,3 +316,25 @@ func TestPage_LateResponse_Slow(t *testing.T) {
 		t.Error("the page has returned to the earlier holders")
 	}
 }
+
+// The dialog for a Job gives the effect of each button, after any caution.
+func TestPage_EffectOfEachButton_Slow(t *testing.T) {
+	s := newScripted()
+	s.details.Holders[0].IsJob = true
+	s.details.Holders[0].Revoking = Forecast{Advice: Advice{Text: "It queues again."}, Failing: "It fails.", Caution: "The controller must return."}
+	p := s.open(t)
+	pressButton(t, p, ".holders li:first-child button")
+	awaitDialog(t, p, "The controller must return.", "Revoke: It queues again.", "Revoke and fail the Job: It fails.")
+	p.Capture(t, "effects")
+}
+
+// A proxy's error page is shown as its status line. It does not prove that nothing was revoked.
+func TestPage_ErrorPageOfProxy_Slow(t *testing.T) {
+	p := newScripted().open(t)
+	pressButton(t, p, ".holders li:first-child button")
+	p.Eval(t, `void (window.fetch = async () =>
+		new Response("<html><h1>nginx</h1></html>", {status: 504, statusText: "Gateway Time-out", headers: {"Content-Type": "text/html"}}))`)
+	pressButton(t, p, "#revoke")
+	awaitDialog(t, p, "may have been revoked", "a proxy has responded with 504 Gateway Time-out")
+	p.Until(t, "!document.body.innerText.includes('nginx')")
+}

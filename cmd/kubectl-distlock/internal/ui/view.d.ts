@@ -154,6 +154,8 @@ export interface Event {
 
 export interface Forecast extends Advice {
   locks: string;
+  failing: string;
+  caution: string;
 }
 
 export type Revocation = { next: Advice } | { revoking: Forecast };

@@ -199,7 +199,9 @@ type Holder struct {
 // Forecast says what a revocation does. Its Command is an alternative.
 type Forecast struct {
 	Advice
-	Locks string `json:"locks"` // those that the holder loses, such as "ledger, tape"
+	Locks   string `json:"locks"`   // those that the holder loses, such as "ledger, tape"
+	Failing string `json:"failing"` // what happens if the Job is also failed; empty unless the holder is a Job
+	Caution string `json:"caution"` // why the revocation has no effect yet, or empty
 }
 
 // HoldRef names one hold, and no later one of the same owner.

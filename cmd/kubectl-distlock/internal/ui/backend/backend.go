@@ -179,6 +179,7 @@ func (b *Backend) View(q ui.Query) ui.View {
 	}
 	if query.text != "" || len(overview.Locks) == 0 { // a namespace without locks can request those of others
 		requests := overview.Requests(query.matchesRequest, func(l *v1alpha1.DistLock) *v1alpha1.LockHistory { return b.history(ctx, l) })
+		slices.SortStableFunc(requests, func(a, b inspect.Request) int { return trueFirst(query.namesRequest(a), query.namesRequest(b)) })
 		v.Found = len(requests)
 		for _, r := range requests[:min(len(requests), ui.PageSize)] {
 			v.Requests = append(v.Requests, requestRow(r))

@@ -134,7 +134,7 @@ func (b *Backend) addHolders(ctx context.Context, d *ui.Details, lock *inspect.D
 	d.Holders = []ui.Holder{}
 	for _, h := range lock.Holders {
 		row := holderRow(lock.Usage, h.Hold, h.Outlook)
-		row.Revoking = b.revoking(ctx, lock.Usage, h.Hold)
+		row.Revoking = b.revoking(lock.Usage, b.inspector(new([]string)).RevocationOf(ctx, lock.Usage, h.Hold))
 		row.Resume = b.resumeAdvice(lock.Usage, h.Ref)
 		d.Holders = append(d.Holders, row)
 	}

@@ -1,12 +1,16 @@
 package backend
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -37,7 +41,7 @@ func TestRevoke_ForecastForEachHolder(t *testing.T) {
 		"devices": "Its pods get SIGTERM. It loses DistLock devices when its pods have terminated.",
 		"staging": "It loses DistLocks staging, cdn when the claim is deleted, " + atEndTime + ".",
 		"web":     "It loses DistLocks web, api when it releases its hold, or when its lease expires.",
-		"archive": "Job/compact has not started, and keeps waiting for all its locks. It loses DistLock archive now.",
+		"archive": "Job/compact has not started, and keeps waiting for all its locks, from the end of the queue. It loses DistLock archive now.",
 	} {
 		h := firstHolder(t, b, lock)
 		result, err := b.Revoke(t.Context(), confirmed(lock, h))
@@ -68,6 +72,100 @@ func TestRevoke_ForecastHasChanged(t *testing.T) {
 	h.Revoking = changed.Revoking
 	if _, err := b.Revoke(t.Context(), confirmed("devices", h)); err != nil || len(cluster.revoked) != 1 {
 		t.Errorf("after the second question, got %v, and has revoked %q", err, cluster.revoked)
+	}
+}
+
+// staleWatch is a cluster in which a Job has changed, although its watch shows no change.
+type staleWatch struct {
+	*eventfulCluster
+	job *batchv1.Job
+	err error
+}
+
+func (c staleWatch) Get(ctx context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
+	if job, isJob := into.(*batchv1.Job); isJob {
+		c.job.DeepCopyInto(job)
+		return c.err
+	}
+	return c.eventfulCluster.Get(ctx, key, into)
+}
+
+// The Job is read from the API server before a revocation. A user who may only watch Jobs can still revoke.
+func TestRevoke_WatchIsStale(t *testing.T) {
+	t.Parallel()
+	forbidden := apierrors.NewForbidden(batchv1.Resource("jobs"), "smoke", errors.New("no"))
+	for name, c := range map[string]struct {
+		change func(*batchv1.Job)
+		err    error
+		want   string // in the error or the new forecast; empty if the hold is revoked
+	}{
+		"unchanged":    {change: func(*batchv1.Job) {}},
+		"no retries":   {change: func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) }, want: "Job/smoke fails"},
+		"recreated":    {change: func(j *batchv1.Job) { j.UID = "other" }, want: "it was deleted"},
+		"no response":  {change: func(*batchv1.Job) {}, err: context.DeadlineExceeded, want: "has not responded"},
+		"only watched": {change: func(*batchv1.Job) {}, err: forbidden},
+	} {
+		b := eventfulBoard()
+		h := firstHolder(t, b, "devices")
+		cluster := staleWatch{eventfulCluster: b.client.(*eventfulCluster), job: &batchv1.Job{}, err: c.err}
+		fixture.Must(t, cluster.eventfulCluster.Get(t.Context(), client.ObjectKey{Name: "smoke"}, cluster.job))
+		c.change(cluster.job)
+		b.client = cluster
+		_, err := b.Revoke(t.Context(), confirmed("devices", h))
+		changed, _ := errors.AsType[ui.ForecastChangedError](err)
+		if said := fmt.Sprint(err, changed.Revoking.Text); !strings.Contains(said, c.want) || (len(cluster.revoked) > 0) != (c.want == "") {
+			t.Errorf("%s: it says %q, and has revoked %q", name, said, cluster.revoked)
+		}
+	}
+}
+
+// A Job has a forecast for each button.
+func TestRevoke_ForecastForFailing(t *testing.T) {
+	t.Parallel()
+	b := eventfulBoard()
+	if job := firstHolder(t, b, "devices").Revoking; !strings.Contains(job.Text, "queues again") || !strings.Contains(job.Failing, "Job/smoke fails") {
+		t.Errorf("a Job has the forecast %+v", job)
+	}
+	if claim := firstHolder(t, b, "staging").Revoking; claim.Failing != "" {
+		t.Errorf("a claim has the forecast %+v", claim)
+	}
+}
+
+// Once the page shows that the controller is not serving, so do the question and the result. An application stops without it.
+func TestRevoke_ControllerIsNotServing(t *testing.T) {
+	t.Parallel()
+	const caution = "must return before"
+	b := eventfulBoard()
+	b.View(ui.Query{})
+	h := firstHolder(t, b, "archive")
+	result, err := b.Revoke(t.Context(), confirmed("archive", h))
+	fixture.Must(t, err)
+	if !strings.Contains(h.Revoking.Caution, caution) || !strings.Contains(result.Text, caution) {
+		t.Errorf("the question is %+v, and the result %q", h.Revoking, result.Text)
+	}
+	if application := firstHolder(t, b, "web").Revoking; application.Caution != "" {
+		t.Errorf("an application has the forecast %+v", application)
+	}
+
+	served := storedBoard()
+	served.locks.store(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}})
+	served.View(ui.Query{})
+	if got := served.caution(diagnosis.RevocationForecast{}); got != "" {
+		t.Errorf("without a problem, the caution is %q", got)
+	}
+}
+
+// If a partial hold has become complete, the result says that the Job holds the lock.
+func TestRevoke_HoldWasReplaced(t *testing.T) {
+	t.Parallel()
+	b := eventfulBoard()
+	request := confirmed("archive", firstHolder(t, b, "archive"))
+	request.Token = "6"
+	result, err := b.Revoke(t.Context(), request)
+	fixture.Must(t, err)
+	revoked := b.client.(*eventfulCluster).revoked
+	if !strings.Contains(result.Text, "Job/compact now holds the lock with the new token 7") || len(revoked) > 0 {
+		t.Errorf("it says %q, and has revoked %q", result.Text, revoked)
 	}
 }
 

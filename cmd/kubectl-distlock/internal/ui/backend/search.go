@@ -45,6 +45,11 @@ func (s search) names(lock types.NamespacedName) bool {
 	return strings.EqualFold(s.typed, lock.Name) || strings.EqualFold(s.typed, lock.String())
 }
 
+// namesRequest reports whether the search is the whole name of a request with its kind, such as job/nightly.
+func (s search) namesRequest(r inspect.Request) bool {
+	return slices.ContainsFunc(spellings(r.Object, r.Namespace), func(name string) bool { return strings.EqualFold(name, s.text) })
+}
+
 func (s search) matchesLock(row diagnosis.Summary, showsNamespace bool) bool {
 	u := row.Usage
 	name := u.Key.Name

@@ -33,8 +33,20 @@ export function confirmRevocation(selected, finished) {
   fill(byId("hold"),
     el("strong", {}, holder.summary),
     el("p", { class: "faint" }, `Held as ${holder.name}, with token ${holder.token}. The lock is in namespace ${namespace}.`));
-  fill(byId("effect"), advice(holder.revoking));
+  showEffects(holder.revoking);
   show("asking", "");
+}
+
+/**
+ * showEffects says what each button does.
+ * @param {Forecast} forecast
+ */
+function showEffects(forecast) {
+  /** @type {(button: string, effect: Child) => Child} */
+  const effectOf = (button, effect) => el("p", {}, el("strong", {}, `${byId(button).textContent}: `), effect);
+  fill(byId("effect"),
+    forecast.caution ? el("p", { class: "problem" }, forecast.caution) : undefined,
+    forecast.failing ? [effectOf("revoke", advice(forecast)), effectOf("fail", forecast.failing)] : el("p", {}, advice(forecast)));
 }
 
 /**
@@ -76,12 +88,13 @@ async function revoke(fail) {
 /** @param {Forecast} revoking the forecast that has replaced the confirmed one */
 function askAgain(revoking) {
   hold = { ...hold, holder: { ...hold.holder, revoking } };
-  fill(byId("effect"), advice(revoking));
+  showEffects(revoking);
   show("asking", "Nothing was revoked, because the effect has changed since you were asked. Read it again before you confirm.");
 }
 
 /** @param {unknown} error */
 function explain(error) {
+  if (error instanceof Refusal && error.isFromProxy) return `The hold may have been revoked, but ${error.message}. Check the lock's holders.`;
   if (error instanceof Refusal) return `Nothing was revoked: ${error.message}`;
   return "kubectl distlock ui did not respond, so the hold may have been revoked. Check the lock's holders.";
 }

@@ -9,16 +9,20 @@ const pause = 1_000; // milliseconds before the next attempt
 /** notResponding replaces the browser's own messages, such as "Failed to fetch". */
 export const notResponding = "kubectl distlock ui is not responding";
 
-/** A Refusal is an error response. Its message is the server's. */
+/** A Refusal is an error response. Its message is the server's, or has the status line of a proxy. */
 export class Refusal extends Error {
   /**
-   * @param {string} message
-   * @param {number} status
+   * @param {Response} response
+   * @param {string} body
    */
-  constructor(message, status) {
-    super(message);
+  constructor(response, body) {
+    const isFromProxy = !response.headers.get("Content-Type")?.startsWith("text/plain"); // as all errors of the server are
+    const statusLine = `${response.status} ${response.statusText}`.trim();
+    super(isFromProxy ? `a proxy has responded with ${statusLine}` : body.trim());
+    /** Whether the server's own response is unknown. */
+    this.isFromProxy = isFromProxy;
     /** Whether it is the cluster's answer, such as that a lock does not exist. Otherwise the cluster was not reached. */
-    this.isFromCluster = status === 502;
+    this.isFromCluster = response.status === 502 && !isFromProxy;
   }
 }
 
@@ -57,7 +61,7 @@ async function send(path, options) {
     offered = null;
     if (response.status !== 401) localStorage.setItem("secret", secret);
   }
-  if (!response.ok) throw new Refusal((await response.text()).trim(), response.status);
+  if (!response.ok) throw new Refusal(response, await response.text());
   return response;
 }
 
