@@ -244,9 +244,33 @@ func TestAlerts_JobCanNeverRun_Slow(t *testing.T) {
 				} else {
 					s.blocked.deleteJob(false)
 				}
-				r.record(w, time.Minute)
+				r.record(w, 3*time.Minute)
 			})
-			r.expectAlerts(t, map[time.Duration][]alert{10 * time.Minute: n.want, 11 * time.Minute: nil})
+			r.expectAlerts(t, map[time.Duration][]alert{10 * time.Minute: n.want, 13 * time.Minute: nil})
+		})
+	}
+}
+
+// An alert fires and keeps firing although the leader crashes every four minutes, and each election takes half a minute.
+func TestAlerts_LeaderChanges_Slow(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"missing lock", "too many permits", "no token left"} {
+		t.Run(name, func(t *testing.T) {
+			r := &recording{interval: 30 * time.Second}
+			simulate(t, 0, func(w *world) {
+				neverRunning[name].arrange(w)
+				for range 4 {
+					r.record(w, 4*time.Minute-r.interval)
+					w.crash(w.local.liveReplicas()[0].process)
+					r.record(w, r.interval)
+					w.local.startControllers()
+				}
+			})
+			want := map[time.Duration][]alert{}
+			for period := 8 * time.Minute; period <= 16*time.Minute; period += r.interval {
+				want[period] = neverRunning[name].want
+			}
+			r.expectAlerts(t, want)
 		})
 	}
 }

@@ -106,8 +106,8 @@ tests:
   input_series:
   - {series: 'distlock_missing_lock_waiters{namespace="books", lock="ledgr"}', values: 2x10}
   alert_rule_test:
-  - {eval_time: 4m, alertname: DistLockNotFound}
-  - eval_time: 6m
+  - {eval_time: 6m, alertname: DistLockNotFound}
+  - eval_time: 7m
     alertname: DistLockNotFound
     exp_alerts:
     - exp_labels: {severity: warning, namespace: books, lock: ledgr}
@@ -121,7 +121,7 @@ tests:
   input_series:
   - {series: 'distlock_missing_lock_waiters{namespace="books", lock="platform/database"}', values: 2x10}
   alert_rule_test:
-  - eval_time: 6m
+  - eval_time: 7m
     alertname: DistLockNotFound
     exp_alerts:
     - exp_labels: {severity: warning, namespace: books, lock: platform/database}
@@ -182,13 +182,13 @@ tests:
   - {series: 'distlock_waiting_since_timestamp_seconds{namespace="books", lock="other"}', values: 60x300 18000x100}
   alert_rule_test:
   - {eval_time: 6h, alertname: DistLockWaitingLong}
-  - eval_time: 6h6m
+  - eval_time: 6h8m
     alertname: DistLockWaitingLong
     exp_alerts:
     - exp_labels: {severity: warning, namespace: books, lock: ledger}
       exp_annotations:
         summary: The first waiter for DistLock books/ledger has waited too long.
-        description: It has waited for 6h 6m 0s and was not granted the lock.
+        description: It has waited for 6h 8m 0s and was not granted the lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockwaitinglong
 
 - name: a lock is held since midnight; another's Shared holders come and go
@@ -353,3 +353,41 @@ tests:
         summary: DistLock shop/orders has the problem repair.
         description: Run kubectl distlock doctor -n shop for the remedy.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockproblem
+
+- name: the leader changes every four minutes, and one scrape finds none
+  interval: 1m
+  input_series:
+  - {series: 'distlock_lock_problem{namespace="books", lock="skipped", reason="RunsSkipped", pod="a", instance="a:8443"}', values: 1x2 stale _x4 1x2 stale _x4 1x2}
+  - {series: 'distlock_lock_problem{namespace="books", lock="skipped", reason="RunsSkipped", pod="b", instance="b:8443"}', values: _x4 1x2 stale _x4 1x2 stale}
+  - {series: 'distlock_missing_lock_waiters{namespace="books", lock="ledgr", pod="a", instance="a:8443"}', values: 1x2 stale _x4 1x2 stale _x4 1x2}
+  - {series: 'distlock_missing_lock_waiters{namespace="books", lock="ledgr", pod="b", instance="b:8443"}', values: _x4 1x2 stale _x4 1x2 stale}
+  - {series: 'distlock_holds{namespace="books", lock="stuck", pod="a", instance="a:8443"}', values: 0x2 stale _x4 0x2 stale _x4 0x2}
+  - {series: 'distlock_holds{namespace="books", lock="stuck", pod="b", instance="b:8443"}', values: _x4 0x2 stale _x4 0x2 stale}
+  - {series: 'distlock_waiting{namespace="books", lock="stuck", pod="a", instance="a:8443"}', values: 1x2 stale _x4 1x2 stale _x4 1x2}
+  - {series: 'distlock_waiting{namespace="books", lock="stuck", pod="b", instance="b:8443"}', values: _x4 1x2 stale _x4 1x2 stale}
+  - {series: 'distlock_held_since_timestamp_seconds{namespace="books", lock="ledger", pod="a", instance="a:8443"}', values: -90000x2 stale _x4 -90000x2 stale _x4 -90000x2}
+  - {series: 'distlock_held_since_timestamp_seconds{namespace="books", lock="ledger", pod="b", instance="b:8443"}', values: _x4 -90000x2 stale _x4 -90000x2 stale}
+  - {series: 'distlock_waiting_since_timestamp_seconds{namespace="books", lock="ledger", pod="a", instance="a:8443"}', values: -90000x2 stale _x4 -90000x2 stale _x4 -90000x2}
+  - {series: 'distlock_waiting_since_timestamp_seconds{namespace="books", lock="ledger", pod="b", instance="b:8443"}', values: _x4 -90000x2 stale _x4 -90000x2 stale}
+  - {series: 'distlock_held_since_timestamp_seconds{namespace="books", lock="singleton", pod="a", instance="a:8443"}', values: -90000x2 stale _x4 -90000x2 stale _x4 -90000x2}
+  - {series: 'distlock_held_since_timestamp_seconds{namespace="books", lock="singleton", pod="b", instance="b:8443"}', values: _x4 -90000x2 stale _x4 -90000x2 stale}
+  - {series: 'distlock_alert_after_seconds{namespace="books", lock="singleton", pod="a", instance="a:8443"}', values: 1e300x2 stale _x4 1e300x2 stale _x4 1e300x2}
+  - {series: 'distlock_alert_after_seconds{namespace="books", lock="singleton", pod="b", instance="b:8443"}', values: _x4 1e300x2 stale _x4 1e300x2 stale}
+  promql_expr_test:
+  # Five alerts have been firing at each of the last twelve evaluations.
+  - expr: count_values("evaluations", count_over_time(ALERTS{alertstate="firing", lock!=""}[12m]))
+    eval_time: 18m
+    exp_samples:
+    - {labels: '{evaluations="12"}', value: 5}
+
+- name: each cause ends within five minutes
+  interval: 1m
+  input_series:
+  - {series: 'distlock_lock_problem{namespace="books", lock="ledger", reason="PodNotTerminated"}', values: 1x4 stale}
+  - {series: 'distlock_missing_lock_waiters{namespace="books", lock="ledgr"}', values: 1x4 stale}
+  - {series: 'distlock_holds{namespace="books", lock="stuck"}', values: 0x4 stale}
+  - {series: 'distlock_waiting{namespace="books", lock="stuck"}', values: 1x4 stale}
+  - {series: 'distlock_held_since_timestamp_seconds{namespace="books", lock="ledger"}', values: -90000x4 stale}
+  - {series: 'distlock_waiting_since_timestamp_seconds{namespace="books", lock="ledger"}', values: -90000x4 stale}
+  promql_expr_test:
+  - {expr: 'count_over_time(ALERTS{alertstate="firing", lock!=""}[15m])', eval_time: 15m}
