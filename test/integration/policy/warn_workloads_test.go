@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
 
@@ -176,6 +177,22 @@ func TestWarnLocks_DeletingRunOnceRecords(t *testing.T) {
 	l.Status.Done = []string{"schema-41", "schema-42"}
 	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	expectWarning(t, `"schema-42" can run again`, func(c client.Client) error { return c.Delete(t.Context(), l) })
+}
+
+// Deleting a parent warns about the run-once records of its keys, but only if they can have any.
+func TestWarnLocks_DeletingRecordsOfKeys(t *testing.T) {
+	for remember, want := range map[int32]bool{0: false, 10: true} {
+		l := newLock(newNamespace(t), "orders")
+		l.Spec = v1alpha1.DistLockSpec{PerKey: true, Remember: remember}
+		fixture.Must(t, admin.Create(t.Context(), l))
+		messages := &warnings{}
+		c, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, messages)
+		fixture.Must(t, err)
+		fixture.Must(t, c.Delete(t.Context(), l))
+		if got := strings.Join(messages.all(), "\n"); strings.Contains(got, "run-once records of its keys") != want {
+			t.Errorf("with remember: %d, got the warnings %q", remember, got)
+		}
+	}
 }
 
 // A maxHoldPolicy without maxHoldSeconds causes a warning.
