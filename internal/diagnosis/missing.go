@@ -33,6 +33,11 @@ func MissingLockRemedy(name string, existing []*v1alpha1.DistLock) string {
 	if similar := Suggest(name, existing); similar != "" {
 		return remedy.CorrectName.Text(similar)
 	}
+	parent := protocol.ParentOf(name)
+	isParent := func(l *v1alpha1.DistLock) bool { return l.Name == parent }
+	if parent != "" && !slices.ContainsFunc(existing, isParent) { // a key that a user creates never follows its parent
+		return remedy.CreateParent.Text(parent)
+	}
 	return remedy.CreateLock.Text()
 }
 

@@ -289,6 +289,13 @@ var missingLocks = []blockage{{
 	},
 	carryOut: func(s *scene, _ []string) { s.local.createLock("a", spec{}) },
 }, {
+	name: "no parent", cause: diagnosis.CauseMissing, finding: diagnosis.LockNotFound, remedy: remedy.CreateParent,
+	arrange: func(s *scene) {
+		s.lock(spec{})
+		s.block(request{locks: "a.1"})
+	},
+	carryOut: func(s *scene, args []string) { s.local.createLock(args[0], spec{PerKey: true}) },
+}, {
 	name: "one of several locks is missing", cause: diagnosis.CauseMissing, finding: diagnosis.LockNotFound, remedy: remedy.RecreateJob,
 	arrange: func(s *scene) {
 		s.lock(spec{}, "a")
