@@ -71,6 +71,26 @@ func TestEvents_HolderDeleted_Slow(t *testing.T) {
 	awaitPromptStart(t, b, time.Now())
 }
 
+// A holder's pod is deleted, and no kubelet confirms that it has stopped. After its grace period, the events name its node
+// and the metrics report the problem, until the pod has terminated.
+func TestEvents_HolderOnLostNode_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := startController(t, ns)
+	l := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	pod := podOf(t, jobOn(t, ns, "a", "nightly"))
+	b := jobOn(t, ns, "b", "nightly")
+	untilQueued(t, ns, "nightly", 1)
+	fixture.Must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(1)))
+	for _, o := range []client.Object{l, b} {
+		awaitEventContaining(t, o, "LockHeldUp", "its pod "+pod.Name+" on node "+node+" has not terminated within its grace period")
+	}
+	c.awaitMetric(t, "distlock_waiting_for", 1, `reason="pods"`)
+	c.awaitMetric(t, "distlock_lock_problem", 1, `reason="PodNotTerminated"`)
+	setPhase(t, pod, corev1.PodFailed)
+	c.untilNoSeries(t, `reason="PodNotTerminated"`)
+}
+
 // A failed pod has been replaced, so the Job again has its maximum number of pods.
 func TestJobRelease_PromptIfDeletedAfterPodReplacement_Slow(t *testing.T) {
 	t.Parallel()

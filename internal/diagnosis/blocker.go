@@ -255,9 +255,11 @@ func isOwnedAndNotDeleted(pod corev1.Pod) bool {
 }
 
 func (h Holder) terminating(state string, now time.Time) Blocker {
-	pod := &h.Pods[0]
+	var pod *corev1.Pod
 	if i := slices.IndexFunc(h.Pods, func(p corev1.Pod) bool { return p.DeletionTimestamp == nil }); i >= 0 {
 		pod = &h.Pods[i]
+	} else {
+		pod = FirstDue(h.Pods)
 	}
 	b := Blocker{
 		Reason: ForPods, Detail: fmt.Sprintf("the Job %s, and its pod %s has not terminated", state, pod.Name),
@@ -375,9 +377,9 @@ func (h Holder) withoutPod() Blocker {
 // not ready although its containers are, which is how the node controller marks the pods of a node that is not ready.
 func onLostNode(pod *corev1.Pod, now time.Time) Blocker {
 	advice := remedy.RecoverLostNode.Text(pod.Spec.NodeName)
-	if end := pod.DeletionTimestamp; end != nil && pod.Spec.NodeName != "" && now.Sub(end.Time) >= Grace {
+	if IsTerminating(pod) && !now.Before(OverdueAt(pod)) {
 		return Blocker{
-			Reason: ForPods, Lasts: now.Sub(end.Time), Remedy: advice,
+			Reason: ForPods, Lasts: now.Sub(pod.DeletionTimestamp.Time), Remedy: advice,
 			Detail: fmt.Sprintf("its pod %s on node %s has not terminated within its grace period", pod.Name, pod.Spec.NodeName),
 		}
 	}

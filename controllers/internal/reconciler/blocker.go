@@ -90,7 +90,7 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 	switch {
 	case next.Cause == diagnosis.CauseCooldown:
 		return diagnosis.Blocker{Reason: diagnosis.ForCooldown}
-	case next.Cause == diagnosis.CauseHub:
+	case next.Cause == diagnosis.CauseHub && len(d.OverduePods) == 0: // otherwise the hub is waiting for this cluster's holder
 		return diagnosis.Blocker{Reason: diagnosis.ForHub}
 	case next.Cause.IsHubProblem():
 		return diagnosis.Blocker{Reason: diagnosis.ForHub, Detail: next.Text}
@@ -131,6 +131,9 @@ func (t *blockerTracker) describeHolder(ctx context.Context, d *decision, h v1al
 	holder.Pods = d.Pods[uid].Left
 	holder.LatePods = d.Pods[uid].LatePods
 	holder.AwaitedWork = d.AwaitedWork[uid]
+	if pod, found := d.OverduePods[uid]; found {
+		holder.Pods = append([]corev1.Pod{pod}, holder.Pods...)
+	}
 	if holder.Job == nil || len(holder.Pods) > 0 {
 		return holder
 	}

@@ -24,6 +24,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -170,8 +171,8 @@ func (w *Watches) OnJobs() handler.EventHandler {
 	})
 }
 
-// OnPods returns the handler for Pod events. It enqueues a pod's locks when the pod ends, gets stuck or is deleted. A
-// pod may already have ended when it is first observed.
+// OnPods returns the handler for Pod events. It enqueues a pod's locks when the pod ends, gets stuck, begins to
+// terminate or is removed. A pod may already have ended when it is first observed.
 func (w *Watches) OnPods() handler.EventHandler {
 	return watchOf(func(q workQueue, before, now *corev1.Pod) {
 		before = cmp.Or(before, &corev1.Pod{})
@@ -180,7 +181,8 @@ func (w *Watches) OnPods() handler.EventHandler {
 			w.Replica.Pods.Remove(dropped, before.UID)
 		}
 		justEnded := workload.IsTerminal(now) && !workload.IsTerminal(before)
-		if justEnded || now.Status.Reason != before.Status.Reason {
+		hasNewDeadline := diagnosis.IsTerminating(now) && !now.DeletionTimestamp.Equal(before.DeletionTimestamp)
+		if justEnded || hasNewDeadline || now.Status.Reason != before.Status.Reason {
 			enqueueAll(q, objects.LocksOf(now))
 		}
 	}, func(q workQueue, last *corev1.Pod, _ bool) {

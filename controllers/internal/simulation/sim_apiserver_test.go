@@ -90,7 +90,11 @@ func (s store) list(kind string, opts ...client.ListOption) (found []client.Obje
 func selectableFields(o client.Object) fields.Set {
 	switch o := o.(type) {
 	case *corev1.Pod:
-		return fields.Set{"metadata.name": o.Name, "status.phase": string(o.Status.Phase), reconciler.StuckIndex: strings.Join(reconciler.StuckPodOf(o), "")}
+		return fields.Set{
+			"metadata.name": o.Name, "status.phase": string(o.Status.Phase),
+			reconciler.StuckIndex:       strings.Join(reconciler.StuckPodOf(o), ""),
+			reconciler.TerminatingIndex: strings.Join(reconciler.TerminatingPodOf(o), ""),
+		}
 	case *batchv1.CronJob:
 		return fields.Set{metav1.ObjectNameField: o.Name, reconciler.OnceIndex: strings.Join(reconciler.OnceKeysOf(o), "")}
 	case *v1alpha1.LockClaim:
