@@ -25,10 +25,18 @@ func OtherPauseText(c *v1alpha1.LockClaim) string { return "another pause" + pau
 func pauseDetails(c *v1alpha1.LockClaim) string {
 	until := ""
 	if end := lockclaim.PauseEnd(c); !end.IsZero() {
-		until = " until " + TimeText(end)
+		until = " until " + TimeText(end) + PauseEndQualifier(c)
 	}
 	reason := fmt.Sprintf("%.*s", MaxPauseReason, lockclaim.PauseReason(c))
 	return until + ": " + printable.Quote(reason)
+}
+
+// PauseEndQualifier returns the words that follow the time at which a pause ends, or "" if that time is final.
+func PauseEndQualifier(c *v1alpha1.LockClaim) string {
+	if lockclaim.IsPauseEndProvisional(c) {
+		return " at the earliest"
+	}
+	return ""
 }
 
 // PausesText describes the pause that ends last and counts the others, to follow "the lock is". It needs at least one pause.
@@ -56,19 +64,27 @@ func OtherPauses(count int) string {
 	return fmt.Sprintf("%d other pauses", count)
 }
 
-// LastToEndFirst returns a sorted copy of a lock's pauses. Those without an end time come first, and then the latest end. The
-// result does not depend on the given order, so that all readers name the same pause.
+// LastToEndFirst returns a sorted copy of a lock's pauses. Those without an end time come first, then those with a provisional
+// one, and then the latest end. The result does not depend on the given order, so that all readers name the same pause.
 func LastToEndFirst(pauses []*v1alpha1.LockClaim) []*v1alpha1.LockClaim {
 	return slices.SortedFunc(slices.Values(pauses), func(a, b *v1alpha1.LockClaim) int {
 		return cmp.Or(compareEnds(b, a), a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
 	})
 }
 
-// compareEnds orders two pauses by their end times. A pause without one ends after any other.
+// compareEnds orders two pauses by their end times. A pause without one ends after any other, and a provisional one can
+// move beyond any that is final.
 func compareEnds(a, b *v1alpha1.LockClaim) int {
 	endOfA, endOfB := lockclaim.PauseEnd(a), lockclaim.PauseEnd(b)
 	if endOfA.IsZero() || endOfB.IsZero() {
 		return endOfB.Compare(endOfA) // the zero time is the earliest
+	}
+	aCanMove, bCanMove := lockclaim.IsPauseEndProvisional(a), lockclaim.IsPauseEndProvisional(b)
+	switch {
+	case aCanMove && !bCanMove:
+		return 1
+	case bCanMove && !aCanMove:
+		return -1
 	}
 	return endOfA.Compare(endOfB)
 }

@@ -324,7 +324,7 @@ func TestAnswer_SearchForLockName(t *testing.T) {
 	}
 }
 
-// The row, the headline and a waiter all name the pause that ends last. The row has an end only if every pause has one.
+// The row, the headline and a waiter all name the pause that ends last. The row has an end only if every pause has a final one.
 func TestAnswer_SeveralPauses(t *testing.T) {
 	t.Parallel()
 	b := eventfulBoard()
@@ -349,6 +349,12 @@ func TestAnswer_SeveralPauses(t *testing.T) {
 	fixture.Must(t, b.client.Get(t.Context(), client.ObjectKey{Name: protocol.PauseName("prod", "incident")}, open))
 	lockclaim.SetPauseEnd(open, end)
 	expect("incident (paused, and 1 other pause)", "paused until "+diagnosis.TimeText(end)+`: "incident" (and 1 other pause)`, "in 10h")
+
+	// A provisional end can move beyond the other pause's.
+	earliest := time.Now().Add(time.Minute)
+	lockclaim.SetPauseEnd(open, earliest)
+	open.Annotations[v1alpha1.PauseProvisionalAnnotation] = "true"
+	expect("incident (paused, and 1 other pause)", "paused until "+diagnosis.TimeText(earliest)+` at the earliest: "incident"`, "")
 }
 
 // A lock with several holders ends with the last of them, and has no end if one of them has none.
