@@ -89,7 +89,7 @@ func AddTo(mgr ctrl.Manager, clk clock.PassiveClock, leads func() bool) (*Record
 }
 
 // New returns a Recorder that writes through api, and reads locks, Jobs and CronJobs from cached. Pass the changes of locks to its
-// Observe method, and those of Jobs to OnJobs.
+// Observe method, those of Jobs to OnJobs, and those of claims to OnClaims.
 func New(api client.Client, cached client.Reader, clk clock.PassiveClock, leads func() bool) *Recorder {
 	return &Recorder{
 		OnSkips: func(types.NamespacedName, time.Time) {}, api: api, locks: cached, clock: clk, leads: leads, notes: cache.NewExpiring(),
@@ -274,9 +274,10 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 	startRunRecord(h, lock, isNew && b.isFirstUseOf(lock), r.startedAt, r.clock.Now())
 	runsChanged := b.addRunsTo(h, r.clock.Now())
 	rerunsChanged := b.addRerunsTo(h, r.clock.Now())
+	pausesChanged := b.addPausesTo(h, r.clock.Now())
 	turnsChanged := b.lock != nil && b.addTo(h, r.startedAt, r.clock.Now())
 	outcomesChanged := r.addOutcomes(key, h.Turns)
-	if !turnsChanged && !skipsChanged && !runsChanged && !rerunsChanged && !outcomesChanged {
+	if !turnsChanged && !skipsChanged && !runsChanged && !rerunsChanged && !pausesChanged && !outcomesChanged {
 		return nil
 	}
 	h.OwnerReferences = []metav1.OwnerReference{owner}

@@ -71,7 +71,8 @@ func Build(s Sources, from, now time.Time) Timeline {
 	return Timeline{
 		Incomplete: incomplete, Namespace: s.Lock.Namespace, Lock: s.Lock.Name, From: from, To: now,
 		Entries: entries, Runs: b.runsOfPeriod(from), Reruns: b.rerunsOfPeriod(from), Notes: notesFromEvents(s.Events, entries, from), cronJobs: b.cronJobs,
-		cooldowns: cooldowns, whyUnknown: b.whyUnknown(), resumed: b.resumedJobs(), otherLocks: b.otherLocks(), namedPauses: b.namedPauses(),
+		cooldowns: cooldowns, whyUnknown: b.whyUnknown(), otherLocks: b.otherLocks(), namedPauses: b.namedPauses(),
+		lockCreated: s.Lock.CreationTimestamp.Time, ungrantedPauses: b.ungrantedPauses(), holdBacks: b.holdBacks(), modes: b.modes(),
 	}
 }
 
@@ -142,6 +143,7 @@ func (b *builder) addHistory(from time.Time) {
 		}
 		if e.Token > 0 {
 			e.Mode = cmp.Or(e.Mode, v1alpha1.Exclusive)
+			e.mayHaveWaited = e.WaitingSince.IsZero() && !b.hasObserved(e.HeldSince)
 		}
 		if t.Longest != nil {
 			e.LongestSeconds = t.Longest.Seconds()
@@ -151,6 +153,33 @@ func (b *builder) addHistory(from time.Time) {
 		}
 		b.entries = append(b.entries, e)
 	}
+}
+
+// hasObserved reports whether the controller was recording the history at a time.
+func (b *builder) hasObserved(at time.Time) bool {
+	isInGap := slices.ContainsFunc(b.History.Turns, func(t v1alpha1.PastTurn) bool {
+		return t.State == v1alpha1.TurnsMissing && !at.Before(t.HeldSince.Time) && !at.After(timeOf(t.Until))
+	})
+	return !isInGap && !at.Before(b.History.RecordedSince.Time)
+}
+
+// ungrantedPauses returns Timeline.ungrantedPauses.
+func (b *builder) ungrantedPauses() (pauses []Entry) {
+	if b.History == nil {
+		return nil
+	}
+	for _, p := range b.History.Pauses {
+		// A pause can be deleted before its claim shows its grant.
+		wasGranted := slices.ContainsFunc(b.entries, func(e Entry) bool {
+			return e.Holder == p.Claim && e.Token > 0 && e.startTime().Before(p.Until.Time) && e.end(b.now).After(p.Since.Time)
+		})
+		if !wasGranted {
+			pauses = append(pauses, Entry{
+				Holder: p.Claim, State: GaveUp, WaitingSince: p.Since.Time, Until: p.Until.Time, Attribution: ptr.Deref(p.Attribution, v1alpha1.Attribution{}),
+			})
+		}
+	}
+	return pauses
 }
 
 // deductFromSums removes the holds that were rebuilt from their Jobs from the SummedUp entries, so that each counts
@@ -244,7 +273,7 @@ func (b *builder) addHolders() {
 		b.holders[h.Owner] = h.FencingToken
 		holder := attribution.HistoryNameOf(h.Owner, h.Ref)
 		if b.find(holder, h.FencingToken) == nil {
-			b.entries = append(b.entries, Entry{Holder: holder, State: Holding, HeldSince: h.AcquireTime.Time, Token: h.FencingToken, Mode: h.Mode})
+			b.entries = append(b.entries, Entry{Holder: holder, State: Holding, HeldSince: h.AcquireTime.Time, Token: h.FencingToken, Mode: h.Mode, mayHaveWaited: true})
 		}
 		e := b.find(holder, h.FencingToken)
 		e.Attribution = cmp.Or(b.Attribution(h.Owner, h.Ref), e.Attribution)

@@ -1,6 +1,6 @@
 package timeline
 
-// This file says what kept a request waiting: holders, cooldowns, or something that is not recorded.
+// This file says what kept a request waiting: a missing lock, holders, cooldowns, pauses, or something that is not recorded.
 
 import (
 	"cmp"
@@ -102,17 +102,27 @@ type blocker struct {
 	overlap time.Duration
 }
 
-// describeWait says who held the lock during a wait, and what accounts for the rest of it.
-func (t Timeline) describeWait(wait period, blockers []blocker) string {
+// period returns the time for which a blocker has lasted.
+func (b blocker) period(now time.Time) period {
+	return period{start: b.HeldSince, end: firstNonZero(b.Until, now)}
+}
+
+// describeWait names the cause of each part of a wait, or says that it is not recorded.
+func (t Timeline) describeWait(waiter Entry, wait period, blockers []blocker) string {
+	var sentences []string
+	var closed []period // in which the lock was granted to no such request, regardless of its holders
+	if missing := (period{start: wait.start, end: t.lockCreated}); wait.covered([]period{missing}) > precision {
+		sentences = append(sentences, "The lock was missing, and was created only at "+t.clockTime(t.lockCreated)+".")
+		closed = append(closed, missing)
+	}
 	var held []period
 	var sum time.Duration
 	for _, b := range blockers {
-		held = append(held, period{start: b.HeldSince, end: firstNonZero(b.Until, t.To)})
+		held = append(held, b.period(t.To))
 		if b.Mode == v1alpha1.Shared && b.State != Unknown {
 			sum += b.overlap
 		}
 	}
-	var sentences []string
 	if len(blockers) > 0 {
 		sentences = append(sentences, "While it waited, the lock was held by "+describeBlockers(blockers)+".")
 	}
@@ -121,8 +131,18 @@ func (t Timeline) describeWait(wait period, blockers []blocker) string {
 	}
 	if cooled := wait.covered(t.cooldowns); cooled >= precision {
 		sentences = append(sentences, "The lock was in cooldown for "+formatDuration(cooled)+" of the wait (minHoldSeconds, lockDelaySeconds).")
+		closed = append(closed, t.cooldowns...)
 	}
-	rest := wait.end.Sub(wait.start) - wait.covered(slices.Concat(held, t.cooldowns))
+	if pauses := t.pausesDuring(waiter, wait); len(pauses) > 0 {
+		sentences = append(sentences, t.describePauses(pauses))
+		for _, e := range pauses {
+			closed = append(closed, period{start: e.startTime(), end: e.end(t.To)})
+		}
+	}
+	if t.mayHaveHadRoom(waiter, wait, blockers, closed) {
+		sentences = append(sentences, "If the holders left room for it, the cause is not recorded: an earlier request or a pause may have come first.")
+	}
+	rest := wait.end.Sub(wait.start) - wait.covered(slices.Concat(held, closed))
 	switch {
 	case len(sentences) == 0:
 		return t.describeUnrecorded("the time it waited")
@@ -130,6 +150,23 @@ func (t Timeline) describeWait(wait period, blockers []blocker) string {
 		sentences = append(sentences, t.describeUnrecorded("the other "+formatDuration(rest)))
 	}
 	return strings.Join(sentences, " ")
+}
+
+// mayHaveHadRoom reports whether a part of a wait is explained only by holds with which the request may have been able to share the
+// lock. Neither their permits nor the capacity at that time are recorded. closed are the periods that have another cause.
+func (t Timeline) mayHaveHadRoom(waiter Entry, wait period, blockers []blocker, closed []period) bool {
+	mode := cmp.Or(waiter.Mode, t.modes[waiter.Holder]) // empty for a deleted waiter
+	certain := slices.Clone(closed)
+	var doubtful []period
+	for _, b := range blockers {
+		switch {
+		case b.Mode == v1alpha1.Shared && mode != v1alpha1.Exclusive, b.State == SummedUp && mode == v1alpha1.Shared:
+			doubtful = append(doubtful, b.period(t.To))
+		case b.Mode == v1alpha1.Exclusive:
+			certain = append(certain, b.period(t.To))
+		}
+	}
+	return wait.covered(slices.Concat(certain, doubtful))-wait.covered(certain) > precision
 }
 
 // WithDeletedHistory returns the timeline of a per-key lock that may have been deleted during the period.
@@ -145,7 +182,7 @@ func (t Timeline) describeUnrecorded(part string) string {
 	if t.whyUnknown != "" {
 		return "The holder is unknown for " + part + ", because " + printable.Line(t.whyUnknown) + "."
 	}
-	return "No holder is recorded for " + part + "."
+	return "No holder or other cause is recorded for " + part + "."
 }
 
 // describeBlockers names the longest holds, and counts the rest. It claims no order, because holds can overlap.

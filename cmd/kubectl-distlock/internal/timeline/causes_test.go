@@ -10,6 +10,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // Behind many concurrent holders, the explanation names the three longest, counts the rest, and claims no order.
@@ -18,7 +19,7 @@ func TestExplain_ConcurrentHolders(t *testing.T) {
 	for i := range 35 {
 		all.Entries = append(all.Entries, Entry{Holder: fmt.Sprint("Job/reader", i), State: Released, Mode: v1alpha1.Shared, HeldSince: at(5).Time, Until: at(16 + i).Time})
 	}
-	all.Entries = append(all.Entries, Entry{Holder: "Job/writer", State: Holding, WaitingSince: at(10).Time, HeldSince: at(50).Time})
+	all.Entries = append(all.Entries, Entry{Holder: "Job/writer", State: Holding, Mode: v1alpha1.Exclusive, WaitingSince: at(10).Time, HeldSince: at(50).Time})
 	part, _ := all.Explain("writer")
 	if want := "held by Job/reader34 for 40m, Job/reader33 for 39m, Job/reader32 for 38m, and 32 more. These holds overlapped."; !strings.HasSuffix(part.Answer, want) {
 		t.Error(part.Answer)
@@ -41,9 +42,9 @@ func TestExplain_CauseWithoutHolder(t *testing.T) {
 		"raised since then": {spec: v1alpha1.DistLockSpec{MinHoldSeconds: 600 * 60}, ending: v1alpha1.TurnReleased, want: "in cooldown for 30m of"},
 		"lock delay": {
 			spec: v1alpha1.DistLockSpec{LockDelaySeconds: 600}, ending: v1alpha1.TurnExpired,
-			want: "in cooldown for 10m of the wait (minHoldSeconds, lockDelaySeconds). No holder is recorded for the other 20m.",
+			want: "in cooldown for 10m of the wait (minHoldSeconds, lockDelaySeconds). No holder or other cause is recorded for the other 20m.",
 		},
-		"no delay after a release": {spec: v1alpha1.DistLockSpec{LockDelaySeconds: 600}, ending: v1alpha1.TurnReleased, want: "for 10m. No holder is recorded for the other 30m."},
+		"no delay after a release": {spec: v1alpha1.DistLockSpec{LockDelaySeconds: 600}, ending: v1alpha1.TurnReleased, want: "for 10m. No holder or other cause is recorded for the other 30m."},
 		"hub": {
 			spec: v1alpha1.DistLockSpec{MinHoldSeconds: 45 * 60, Hub: &v1alpha1.Hub{Name: "central"}}, ending: v1alpha1.TurnReleased,
 			want: "for 10m. The holder is unknown for the other 30m, because only hub central records",
@@ -72,6 +73,47 @@ func TestExplain_WaitHasJustBegun(t *testing.T) {
 	}}
 	part, _ := all.Explain("next")
 	if strings.Contains(part.Answer, "did not have to wait") || !strings.Contains(part.Answer, "held by Job/first") {
+		t.Error(part.Answer)
+	}
+}
+
+// A holder whose Job is gone is said not to have waited only if the controller saw it arrive.
+func TestExplain_DeletedHolder(t *testing.T) {
+	const unknown = "Whether it had to wait is unknown"
+	turn := pastHold("Job/gone", v1alpha1.TurnHolding, 2, 23, 0)
+	waited := turn
+	waited.WaitingSince = new(at(10))
+	gap := pastHold("", v1alpha1.TurnsMissing, 0, 5, 30)
+	for name, c := range map[string]struct {
+		recordedSince int
+		turns         []v1alpha1.PastTurn
+		want          string
+	}{
+		"not yet recorded":   {want: unknown},
+		"granted in a gap":   {turns: []v1alpha1.PastTurn{gap, turn}, want: unknown},
+		"before the history": {recordedSince: 30, turns: []v1alpha1.PastTurn{turn}, want: unknown},
+		"recorded wait":      {turns: []v1alpha1.PastTurn{waited}, want: "waited for 13m"},
+		"granted at once":    {turns: []v1alpha1.PastTurn{turn}, want: "It did not have to wait"},
+	} {
+		history := &v1alpha1.LockHistory{RecordedSince: at(c.recordedSince), RecordedUntil: at(30), Turns: c.turns}
+		part, _ := build(inputs{Lock: lock(2, holdOf("gone", 2, 23)), History: history}, start, at(100).Time).Explain("gone")
+		if !strings.Contains(part.Answer, c.want) {
+			t.Errorf("%s: %s", name, part.Answer)
+		}
+	}
+}
+
+// A pause that was deleted before its claim showed its grant is named once.
+func TestExplain_PauseInBothRecords(t *testing.T) {
+	const claim = "LockClaim/" + protocol.PausePrefix + "ledger.restore"
+	hold := pastHold(claim, v1alpha1.TurnReleased, 1, 49, 50)
+	hold.WaitingSince = new(at(5))
+	history := &v1alpha1.LockHistory{
+		RecordedSince: at(-9000), RecordedUntil: at(60), FencingToken: 2,
+		Turns: []v1alpha1.PastTurn{hold}, Pauses: []v1alpha1.PastPause{{Claim: claim, Since: at(5), Until: at(50)}},
+	}
+	in := inputs{Lock: lock(2), Jobs: []batchv1.Job{job("late", 2, 10, 50, 60)}, History: history}
+	if part, _ := build(in, start, at(100).Time).Explain("late"); !strings.Contains(part.Answer, "The lock was paused at 00:05:00. ") {
 		t.Error(part.Answer)
 	}
 }

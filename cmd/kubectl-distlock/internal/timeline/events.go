@@ -28,7 +28,7 @@ func (b *builder) addGrants() {
 		if e.Reason != diagnosis.EventGranted || hold.Token <= written || b.find(holder, hold.Token) != nil {
 			continue
 		}
-		entry := Entry{Holder: holder, State: Unknown, HeldSince: LastSeen(e), Token: hold.Token, Mode: hold.Mode}
+		entry := Entry{Holder: holder, State: Unknown, HeldSince: LastSeen(e), Token: hold.Token, Mode: hold.Mode, mayHaveWaited: true}
 		for _, since := range waits[e.InvolvedObject.UID] {
 			if since.Before(entry.HeldSince) {
 				entry.WaitingSince = since

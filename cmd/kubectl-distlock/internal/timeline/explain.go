@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
@@ -85,11 +86,8 @@ func (t Timeline) explain(found, called int) (part Timeline) {
 		}
 	}
 	part.Notes = slices.DeleteFunc(slices.Clone(t.Notes), func(n Note) bool { return n.Time.Before(from) || n.Time.After(part.To) })
-	queued := t.describeWait(period{start: from, end: until}, blockers) + t.pausesBetween(late, from, until) + t.otherLocksOf(late)
-	part.Answer = t.Sentence(late) + ". " + late.explainDelay(t.To, queued)
-	if t.resumed[late.Holder] {
-		part.Answer += " Before it joined the queue, it was held back."
-	}
+	queued := t.describeWait(late, period{start: from, end: until}, blockers) + t.otherLocksOf(late)
+	part.Answer = t.Sentence(late) + ". " + t.explainDelay(late, queued)
 	if revoked := t.revocationsBefore(found); revoked > 0 {
 		part.Answer += fmt.Sprintf(" Revoked earlier holds: %d.", revoked)
 	}
@@ -99,10 +97,10 @@ func (t Timeline) explain(found, called int) (part Timeline) {
 	return part
 }
 
-// revocationsBefore counts the revoked holds that an entry's Job had before it.
+// revocationsBefore counts the revoked holds that an entry's Job had before it. A hold-back does not count.
 func (t Timeline) revocationsBefore(entry int) (count int) {
 	for _, e := range t.Entries[:entry] {
-		if e.State == Revoked && e.isSameJob(t.Entries[entry]) {
+		if e.State == Revoked && e.Outcome != v1alpha1.OutcomeHeldBack && e.isSameJob(t.Entries[entry]) {
 			count++
 		}
 	}
@@ -110,13 +108,19 @@ func (t Timeline) revocationsBefore(entry int) (count int) {
 }
 
 // explainDelay accounts for the time before a request's work began. queued describes its time in the queue.
-func (e Entry) explainDelay(now time.Time, queued string) string {
+func (t Timeline) explainDelay(e Entry, queued string) string {
 	var causes []string
-	if e.State == Waiting || e.Waited(now) >= time.Second {
+	switch {
+	case e.State == Waiting || e.Waited(t.To) >= time.Second:
 		causes = append(causes, queued)
+	case e.mayHaveWaited && e.WaitingSince.IsZero():
+		causes = append(causes, "Whether it had to wait is unknown, because its arrival is not recorded.")
 	}
 	if !e.StartedAt.IsZero() {
 		causes = append(causes, fmt.Sprintf("It stayed suspended for %s after the grant, until the controller resumed it.", formatDuration(e.StartedAt.Sub(e.HeldSince))))
+	}
+	if heldBack := t.describeHoldBack(e); heldBack != "" {
+		causes = append(causes, heldBack)
 	}
 	return cmp.Or(strings.Join(causes, " "), "It did not have to wait for the lock.")
 }
@@ -136,19 +140,25 @@ func (t Timeline) find(matches func(Entry) bool) (found, called int) {
 	return found, len(all)
 }
 
-// pausesBetween names the pauses that have blocked a waiter in a period. A pause does so even before it holds the lock.
-func (t Timeline) pausesBetween(waiter Entry, from, until time.Time) string {
+// pausesDuring returns the pauses that have blocked a waiter in a period, in the order in which they began. A pause does so even
+// before it holds the lock.
+func (t Timeline) pausesDuring(waiter Entry, wait period) []Entry {
+	pauses := slices.DeleteFunc(slices.Clone(t.Entries), func(e Entry) bool { return !e.isPause() })
+	pauses = slices.DeleteFunc(append(pauses, t.ungrantedPauses...), func(e Entry) bool {
+		inPeriod := !e.startTime().IsZero() && e.startTime().Before(wait.end) && e.end(t.To).After(wait.start)
+		return !inPeriod || t.hasNamed(waiter, e)
+	})
+	slices.SortStableFunc(pauses, func(x, y Entry) int { return x.startTime().Compare(y.startTime()) })
+	return pauses
+}
+
+// describePauses names at least one pause in a sentence.
+func (t Timeline) describePauses(pauses []Entry) string {
 	var times []string
-	for _, e := range t.Entries {
-		inPeriod := !e.startTime().IsZero() && e.startTime().Before(until) && e.end(t.To).After(from)
-		if e.isPause() && inPeriod && !t.hasNamed(waiter, e) {
-			times = append(times, t.clockTime(e.startTime())+e.reasonInParentheses())
-		}
+	for _, e := range pauses {
+		times = append(times, t.clockTime(e.startTime())+e.reasonInParentheses())
 	}
-	if len(times) == 0 {
-		return ""
-	}
-	return " The lock was paused at " + strings.Join(times, " and ") + "."
+	return "The lock was paused at " + strings.Join(times, " and ") + "."
 }
 
 // reasonInParentheses continues a text with the reason of an entry, if that is recorded.

@@ -160,6 +160,8 @@ func (e Entry) outcomeInWords() string {
 	switch {
 	case e.EndReason != "":
 		return strings.ToLower(string(e.State)) + ": " + printable.Line(e.EndReason)
+	case e.Outcome == v1alpha1.OutcomeHeldBack:
+		return "held back"
 	case e.Outcome == v1alpha1.OutcomeUnknown:
 		return strings.ToLower(string(e.State)) + ", with an unknown outcome"
 	}

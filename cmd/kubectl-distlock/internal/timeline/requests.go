@@ -61,6 +61,7 @@ func (b *builder) addJob(j *batchv1.Job) {
 	if e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
 		e.WaitingSince = since
 	}
+	e.mayHaveWaited = false
 	if e.State == Unknown && !finished.IsZero() {
 		e.State = State(ending)
 		e.Until = finished
@@ -71,15 +72,16 @@ func (b *builder) addJob(j *batchv1.Job) {
 	e.FinishedAt = timeOf(diagnosis.FinishedLongBefore(j, e.end(b.now)))
 }
 
-// resumedJobs returns Timeline.resumed.
-func (b *builder) resumedJobs() map[string]bool {
-	resumed := map[string]bool{}
+// modes returns Timeline.modes.
+func (b *builder) modes() map[string]v1alpha1.Mode {
+	modes := map[string]v1alpha1.Mode{}
 	for _, j := range b.Jobs {
-		if request.FromJob(j).WaitsSinceResume() {
-			resumed[b.ObjectName("Job", j)] = true
-		}
+		modes[b.ObjectName("Job", j)] = protocol.JobRequest(b.Lock.Spec, j).Mode
 	}
-	return resumed
+	for _, c := range b.Claims {
+		modes[b.ObjectName("LockClaim", c)] = protocol.ClaimRequest(b.Lock.Spec, c).Mode
+	}
+	return modes
 }
 
 // otherLocks returns Timeline.otherLocks.
@@ -119,7 +121,11 @@ func (b *builder) addClaim(c *v1alpha1.LockClaim) {
 	holder, since := b.ObjectName("LockClaim", c), lockclaim.Arrival(c)
 	if token, holds := b.holders[protocol.ClaimOwner(c.UID)]; holds {
 		e := b.find(holder, token)
-		if e != nil && e.State == Holding && e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
+		if e == nil || e.State != Holding {
+			return
+		}
+		e.mayHaveWaited = false
+		if e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
 			e.WaitingSince = since
 		}
 		return

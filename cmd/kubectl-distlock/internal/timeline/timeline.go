@@ -32,8 +32,14 @@ type Timeline struct {
 	cooldowns []period
 	// whyUnknown is a clause that says why Entries can lack holders even outside a gap, or empty.
 	whyUnknown string
-	// resumed has the Entry.Holder of each Job whose last wait began when it was resumed after being held back.
-	resumed map[string]bool
+	// lockCreated is when the lock was created. A wait can begin earlier.
+	lockCreated time.Time
+	// ungrantedPauses are the recorded pauses that ended before they got the lock. They are not in Entries.
+	ungrantedPauses []Entry
+	// holdBacks has the last hold-back of each existing Job that has had one, by Entry.Holder.
+	holdBacks map[string]holdBack
+	// modes has the mode that each existing Job or claim requests, by Entry.Holder.
+	modes map[string]v1alpha1.Mode
 	// otherLocks has the other locks that each existing multi-lock Job requests, by Entry.Holder.
 	otherLocks map[string][]string
 	// namedPauses maps the Entry.Holder of each existing Job that names a pause to that of the pause.
@@ -73,6 +79,9 @@ type Entry struct {
 	Turns int64 `json:"turns,omitempty"`
 	// LongestSeconds is the duration of the longest merged hold.
 	LongestSeconds float64 `json:"longestSeconds,omitempty"`
+
+	// mayHaveWaited means that a zero WaitingSince does not rule out a wait, because no source has seen the request arrive.
+	mayHaveWaited bool
 }
 
 // State is the kind and outcome of an Entry.

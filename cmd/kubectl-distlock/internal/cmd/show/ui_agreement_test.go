@@ -337,7 +337,7 @@ func (v viewer) comparePast(t *testing.T, o client.Object) {
 	switch {
 	case blocker != "" && v.readsAll():
 		expectIn(t, d.Answer, blocker)
-	case !v.allows("LockHistory", hostNamespace) && strings.Contains(d.Answer, "No holder is recorded"):
+	case !v.allows("LockHistory", hostNamespace) && strings.Contains(d.Answer, "No holder or other cause is recorded"):
 		t.Errorf("without the history, the page says: %s", d.Answer)
 	}
 }
