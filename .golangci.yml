@@ -140,6 +140,7 @@ linters:
           - "!${config-path}/controllers/internal/reconciler/perkey.go"
           - "!${config-path}/controllers/internal/reconciler/problems.go"
           - "!${config-path}/controllers/internal/reconciler/reconciler.go"
+          - "!${config-path}/controllers/internal/reconciler/terminating.go"
           - "!${config-path}/controllers/internal/reconciler/waitreason.go"
           deny:
           - {pkg: github.com/distlock-dev/distlock/internal/diagnosis, desc: "no decision depends on an explanation: put the fact in lockclaim, protocol or workload"}

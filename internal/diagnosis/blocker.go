@@ -377,7 +377,7 @@ func (h Holder) withoutPod() Blocker {
 // not ready although its containers are, which is how the node controller marks the pods of a node that is not ready.
 func onLostNode(pod *corev1.Pod, now time.Time) Blocker {
 	advice := remedy.RecoverLostNode.Text(pod.Spec.NodeName)
-	if IsTerminating(pod) && !now.Before(OverdueAt(pod)) {
+	if workload.IsTerminating(pod) && !now.Before(OverdueAt(pod)) {
 		return Blocker{
 			Reason: ForPods, Lasts: now.Sub(pod.DeletionTimestamp.Time), Remedy: advice,
 			Detail: fmt.Sprintf("its pod %s on node %s has not terminated within its grace period", pod.Name, pod.Spec.NodeName),

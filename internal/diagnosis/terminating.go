@@ -6,14 +6,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-
-	"github.com/distlock-dev/distlock/internal/workload"
 )
-
-// IsTerminating reports whether a pod was deleted, and its node has yet to report that it has stopped.
-func IsTerminating(pod *corev1.Pod) bool {
-	return pod.DeletionTimestamp != nil && pod.Spec.NodeName != "" && !workload.IsTerminal(pod)
-}
 
 // OverdueAt returns when a terminating pod counts as having outlasted its grace period, on the API server's clock. A
 // pod's deletionTimestamp is the end of that period, and a healthy kubelet needs a moment more to report the kill.

@@ -24,7 +24,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -181,7 +180,7 @@ func (w *Watches) OnPods() handler.EventHandler {
 			w.Replica.Pods.Remove(dropped, before.UID)
 		}
 		justEnded := workload.IsTerminal(now) && !workload.IsTerminal(before)
-		hasNewDeadline := diagnosis.IsTerminating(now) && !now.DeletionTimestamp.Equal(before.DeletionTimestamp)
+		hasNewDeadline := workload.IsTerminating(now) && !now.DeletionTimestamp.Equal(before.DeletionTimestamp)
 		if justEnded || hasNewDeadline || now.Status.Reason != before.Status.Reason {
 			enqueueAll(q, objects.LocksOf(now))
 		}
