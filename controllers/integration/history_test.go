@@ -271,3 +271,23 @@ func TestHistory_SkippedRunsMetric(t *testing.T) {
 		withRequest(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
 	i.awaitMetric(t, "distlock_lock_problem", 1, `lock="ledger"`, `reason="RunsSkipped"`)
 }
+
+// A pause that ends before it gets the lock is recorded with its reason, and not as a hold.
+func TestHistory_PauseWithoutGrant(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startLeader(t, ns)
+	newHolder(t, ns, "service", 3600)
+	untilHistory(t, ns, "service", "program Holding")
+	key := types.NamespacedName{Namespace: ns, Name: "service"}
+	pause := protocol.PauseClaim(key, "upgrade", "maintenance")
+	fixture.Must(t, admin.Create(t.Context(), pause))
+	lock := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: key.Name}}
+	fixture.Await(t, admin, lock, "paused", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	fixture.Must(t, admin.Delete(t.Context(), pause))
+	fixture.Until(t, "the pause is recorded", func() bool { return len(historyOf(t, ns, key.Name).Pauses) == 1 })
+	h := historyOf(t, ns, key.Name)
+	if h.Pauses[0].Attribution.Reason != "maintenance" || summarizeHistory(h) != "program Holding" {
+		t.Errorf("recorded: %+v and %+v", h.Pauses, h.Turns)
+	}
+}
