@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/grammar"
@@ -38,29 +37,58 @@ func (s State) Remember(work string) State {
 		return s
 	}
 	next := s.clone()
-	next.Status.Done = append(next.Status.Done, work)
-	for i, kept := len(next.Status.Done)-1, 0; i >= 0; i-- {
-		if isScheduledWork(next.Status.Done[i]) != isScheduledWork(work) {
-			continue
+	for {
+		records := next.recordsOfKind(work)
+		if len(records) < most {
+			break
 		}
-		kept++
-		if kept > most {
-			next.Status.Done = slices.Delete(next.Status.Done, i, i+1)
-		}
+		dropped := firstToDrop(records)
+		next.Status.Done = slices.DeleteFunc(next.Status.Done, func(done string) bool { return done == dropped })
 	}
+	next.Status.Done = append(next.Status.Done, work)
 	return next
 }
 
-// MayHaveDropped reports whether the lock may have dropped a record of work for a scheduled time: its records of scheduled
-// runs are full, and the next one that it would drop is not for an earlier time.
-func (s State) MayHaveDropped(scheduled time.Time) bool {
-	records := slices.DeleteFunc(slices.Clone(s.Status.Done), func(work string) bool { return !isScheduledWork(work) })
+// recordsOfKind returns the records that share their limit with work, from the oldest.
+func (s State) recordsOfKind(work string) []string {
+	return slices.DeleteFunc(slices.Clone(s.Status.Done), func(done string) bool { return isScheduledWork(done) != isScheduledWork(work) })
+}
+
+// firstToDrop returns the oldest record, unless a rerun has recorded an earlier time of the same work since.
+func firstToDrop(records []string) string {
+	dropped := records[0]
+	for _, record := range records[1:] {
+		if isEarlierRun(record, dropped) {
+			dropped = record
+		}
+	}
+	return dropped
+}
+
+// MayHaveDropped reports whether the lock may have dropped the record of a scheduled run: its records of scheduled runs are
+// full, and the oldest one with the same work name is not for an earlier time.
+func (s State) MayHaveDropped(work string) bool {
+	records := s.recordsOfKind(work)
 	if len(records) == 0 || len(records) < s.recordLimit() {
 		return false
 	}
-	_, seconds, _ := strings.Cut(records[0], "@")
-	oldest, err := strconv.ParseInt(seconds, 10, 64)
-	return err != nil || oldest >= scheduled.Unix()
+	name, _ := splitScheduledWork(work)
+	oldest := slices.IndexFunc(records, func(record string) bool { return strings.HasPrefix(record, name+"@") })
+	return oldest < 0 || !isEarlierRun(records[oldest], work)
+}
+
+// isEarlierRun reports whether a and b are scheduled runs with one work name, and a has the earlier time.
+func isEarlierRun(a, b string) bool {
+	nameOfA, secondOfA := splitScheduledWork(a)
+	nameOfB, secondOfB := splitScheduledWork(b)
+	return nameOfA == nameOfB && secondOfA < secondOfB
+}
+
+// splitScheduledWork returns the work name and the Unix time of a scheduled run. The time is zero for named work.
+func splitScheduledWork(work string) (name string, second int64) {
+	name, text, _ := strings.Cut(work, "@")
+	second, _ = strconv.ParseInt(text, 10, 64)
+	return name, second
 }
 
 // recordLimit returns how many records of each kind the lock keeps.

@@ -1,8 +1,8 @@
 package protocol_test
 
 import (
+	"fmt"
 	"testing"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -36,11 +36,13 @@ func TestMayHaveDropped_ScheduledTimes(t *testing.T) {
 		"full of named work":             {done: []string{"v1", "v2", "a@200"}, scheduled: 100},
 		"before the oldest":              {done: []string{"a@200", "a@300"}, scheduled: 100, want: true},
 		"another CronJob's at that time": {done: []string{"b@200", "a@300"}, scheduled: 200, want: true},
+		"another CronJob's old rerun":    {done: []string{"b@100", "a@300"}, scheduled: 200, want: true},
+		"only another CronJob's":         {done: []string{"b@100", "b@300"}, scheduled: 200, want: true},
 		"after the oldest":               {done: []string{"a@200", "a@300"}, scheduled: 250},
 		"displaced by an older rerun":    {done: []string{"a@300", "a@100"}, scheduled: 200, want: true},
 	} {
 		s := protocol.State{Spec: v1alpha1.DistLockSpec{Remember: 2}, Status: v1alpha1.DistLockStatus{Done: c.done}}
-		if got := s.MayHaveDropped(time.Unix(c.scheduled, 0)); got != c.want {
+		if got := s.MayHaveDropped(fmt.Sprint("a@", c.scheduled)); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}
@@ -88,5 +90,39 @@ func TestJobRequest_SharedRunOnce(t *testing.T) {
 	r := protocol.JobRequest(s.Spec, &metav1.ObjectMeta{Name: "job", Annotations: annotations})
 	if _, err := s.Grant(r.Waiter, noon); err != nil {
 		t.Errorf("the Job has to wait: %v", err)
+	}
+}
+
+// A rerun records an earlier time after later ones. The lock still drops the earliest time first, but never the new record, and
+// knows which times it may have dropped.
+func TestRemember_RerunsOutOfOrder(t *testing.T) {
+	for name, days := range map[string][]int64{
+		"within the records": {1, 3, 4, 2, 5, 6},
+		"before all records": {3, 4, 5, 1, 2},
+		"in order":           {1, 2, 3, 4, 5},
+	} {
+		s := protocol.State{Spec: v1alpha1.DistLockSpec{Remember: 3}}
+		for i, day := range days {
+			s = s.Remember(fmt.Sprint("bill@", day))
+			if !s.HasDone(fmt.Sprint("bill@", day)) || len(s.Status.Done) != min(i+1, 3) {
+				t.Errorf("%s: after day %d, the records are %v", name, day, s.Status.Done)
+			}
+			for _, done := range days[:i] {
+				if !s.HasDone(fmt.Sprint("bill@", done)) && !s.MayHaveDropped(fmt.Sprint("bill@", done)) {
+					t.Errorf("%s: with the records %v, day %d looks as if it had not succeeded", name, s.Status.Done, done)
+				}
+			}
+		}
+	}
+}
+
+// Another CronJob's record is dropped in its turn, however early its time. An import relies on that order.
+func TestRemember_OtherWorkKeepsItsTurn(t *testing.T) {
+	s := protocol.State{Spec: v1alpha1.DistLockSpec{Remember: 3}}
+	for _, work := range []string{"hourly@200", "hourly@300", "monthly@100", "hourly@400", "hourly@500"} {
+		s = s.Remember(work)
+	}
+	if !s.HasDone("monthly@100") {
+		t.Errorf("the records are %v", s.Status.Done)
 	}
 }

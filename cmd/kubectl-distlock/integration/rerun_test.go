@@ -104,7 +104,10 @@ func TestRerun_WorkIsDoneOnce(t *testing.T) {
 	expectOutcome(t, ns, late, v1alpha1.OutcomeAlreadyDone)
 	expectRuns(2)
 	paste(t, said, "distlock forget")
-	again, _ := rerun(t, ns, "job/"+late)
+	if r := distlock(t, ns, "rerun", "job/"+late); r.code != 1 || !strings.Contains(r.err, "has succeeded") {
+		t.Errorf("without its record, the rerun of a Job that has succeeded exited with %d: %s", r.code, r.err)
+	}
+	again, _ := rerun(t, ns, "job/"+late, "--force")
 	expectOutcome(t, ns, again, v1alpha1.OutcomeSucceeded)
 	expectRuns(3)
 }
