@@ -502,3 +502,23 @@ func TestHeldBack_TransitionsAreHealthy(t *testing.T) {
 		s.within(0, "doctor reports the controller", func() bool { return s.user.reports(diagnosis.ControllerStalled) })
 	})
 }
+
+// A Job keeps its priority even if it is resumed in the second of its creation, which a replica's estimate of the time can precede.
+func TestHeldBack_ResumedAtOnceKeepsPriority(t *testing.T) {
+	t.Parallel()
+	forSeeds(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: job, locks: "a", duration: 30 * time.Second})
+		ordinary := w.local.submit(request{kind: job, locks: "a", suspended: true})
+		w.runFor(2*time.Second + w.randomDuration(time.Second))
+		ordinary.resume() // the replica reads the API server's time, without its fraction
+		w.runFor(3*time.Second + w.randomDuration(time.Second))
+		urgent := w.local.submit(request{kind: job, locks: "a", ahead: 600, suspended: true})
+		w.runFor(100 * time.Millisecond)
+		urgent.resume()
+		w.within(time.Minute, "the urgent Job starts", urgent.started)
+		if ordinary.started() {
+			w.failf("the urgent Job has lost its priority")
+		}
+	})
+}
