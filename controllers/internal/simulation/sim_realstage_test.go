@@ -89,23 +89,23 @@ func (s *realStage) lock() *v1alpha1.DistLock {
 	return l
 }
 
-func (s *realStage) update(write func(ctx context.Context) error) {
-	fixture.Must(s.t, retry.RetryOnConflict(retry.DefaultBackoff, func() error { return write(s.t.Context()) }))
+func (s *realStage) update(write func() error) {
+	fixture.Must(s.t, retry.RetryOnConflict(retry.DefaultBackoff, write))
 }
 
 func (s *realStage) editSpec(edit func(*spec)) {
-	s.update(func(ctx context.Context) error {
+	s.update(func() error {
 		l := s.lock()
 		edit(&l.Spec)
-		return s.Update(ctx, l)
+		return s.Update(s.t.Context(), l)
 	})
 }
 
 func (s *realStage) editStatus(edit func(protocol.State) protocol.State) {
-	s.update(func(ctx context.Context) error {
+	s.update(func() error {
 		l := s.lock()
 		l.Status = edit(must(protocol.StateOf(l))).Status
-		return s.Status().Update(ctx, l)
+		return s.Status().Update(s.t.Context(), l)
 	})
 }
 
@@ -153,10 +153,10 @@ func (s *realStage) job() *batchv1.Job {
 }
 
 func (s *realStage) markJob(value string) {
-	s.update(func(ctx context.Context) error {
+	s.update(func() error {
 		job := s.job()
 		job.Annotations[v1alpha1.RejectedAnnotation] = value
-		return s.Update(ctx, job, client.FieldOwner("kubectl-distlock")) // the gate ignores a mark from a manifest
+		return s.Update(s.t.Context(), job, client.FieldOwner("kubectl-distlock")) // the gate ignores a mark from a manifest
 	})
 }
 
@@ -169,8 +169,8 @@ func (s *realStage) pods() []*corev1.Pod {
 }
 
 func (s *realStage) exit(p *corev1.Pod, code int32) {
-	s.update(func(ctx context.Context) error {
-		return cmp.Or(s.Get(ctx, client.ObjectKeyFromObject(p), p), s.kubelet.exit(ctx, p, code))
+	s.update(func() error {
+		return cmp.Or(s.Get(s.t.Context(), client.ObjectKeyFromObject(p), p), s.kubelet.exit(s.t.Context(), p, code))
 	})
 }
 
