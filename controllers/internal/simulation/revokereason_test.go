@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"strings"
+	"slices"
 	"testing"
 	"time"
 
@@ -190,6 +191,28 @@ func TestRevokeReason_OtherLocksOfRequest(t *testing.T) {
 		w.runFor(3 * time.Minute)
 		w.local.wantRevocations("a", "maxHold")
 		if turns := w.storedHistory(histories).Turns; len(turns) != 1 || turns[0].State != string(protocol.Revoked) {
+			w.failf("the history has %+v", turns)
+		}
+	})
+}
+
+// If one partial hold is revoked, only a Job also loses its others. Those that another request keeps do not count as revoked.
+func TestRevokeReason_OtherPartialHolds(t *testing.T) {
+	t.Parallel()
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.local.createLock("b", spec{})
+		w.local.createLock("c", spec{})
+		histories := w.withActingFollower(spec{})
+		w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
+		w.local.start(request{kind: claim, locks: "b", duration: 15 * time.Second})
+		w.local.start(request{kind: claim, locks: "c", duration: 3 * time.Minute})
+		w.local.submit(request{kind: kind, locks: "a,b,c", ahead: 600})
+		w.runFor(30 * time.Second)
+		w.local.revoke("b")
+		w.runFor(7 * time.Minute)
+		turns := w.storedHistory(histories).Turns
+		isRevoked := slices.ContainsFunc(turns, func(turn v1alpha1.PastTurn) bool { return turn.State == string(protocol.Revoked) })
+		if isRevoked != (kind == job) {
 			w.failf("the history has %+v", turns)
 		}
 	})

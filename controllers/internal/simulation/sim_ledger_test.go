@@ -121,7 +121,8 @@ func (g *ledger) revoke(h *realHold, actor string, l *v1alpha1.DistLock) {
 	r := g.requestOf(h)
 	for _, other := range g.holds {
 		isSibling := other.Owner == h.Owner && r != nil && r.uses(other.lock) && r.uses(h.lock)
-		if other == h || isSibling && !other.hasEnded && other.causes == nil {
+		isLostToo := isSibling && (r.kind == job || other.FencingToken == h.FencingToken) // others keep their partial holds
+		if other == h || isLostToo && !other.hasEnded && other.causes == nil {
 			other.causes = causes
 		}
 	}
