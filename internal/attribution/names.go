@@ -31,6 +31,12 @@ func MatchesName(given, name string) bool {
 	return given == name || withoutNamespace
 }
 
+// MayHaveJoinedSession reports whether a hold that was recorded under one display name can now have another, if the token is the
+// same. A hold that joins a session takes the name of the session's lock.
+func MayHaveJoinedSession(recorded, name string) bool {
+	return strings.HasPrefix(name, "DistLock/") && !strings.HasPrefix(recorded, "Job/")
+}
+
 // maxHistoryName is the maximum length of a name in a LockHistory, in characters.
 const maxHistoryName = 128
 

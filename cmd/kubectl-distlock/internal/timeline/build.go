@@ -259,7 +259,7 @@ func timeOf(t *metav1.Time) time.Time {
 
 func (b *builder) isHeld(e Entry) bool {
 	return slices.ContainsFunc(b.Lock.Status.Holders, func(h v1alpha1.Hold) bool {
-		return h.FencingToken == e.Token && attribution.MatchesName(e.Holder, attribution.HistoryNameOf(h.Owner, h.Ref))
+		return h.FencingToken == e.Token && attribution.MatchesName(e.Holder, b.nameOf(h))
 	})
 }
 
@@ -271,7 +271,7 @@ func (b *builder) addHolders() {
 	b.holders = map[string]int64{}
 	for _, h := range b.Lock.Status.Holders {
 		b.holders[h.Owner] = h.FencingToken
-		holder := attribution.HistoryNameOf(h.Owner, h.Ref)
+		holder := b.nameOf(h)
 		if b.find(holder, h.FencingToken) == nil {
 			b.entries = append(b.entries, Entry{Holder: holder, State: Holding, HeldSince: h.AcquireTime.Time, Token: h.FencingToken, Mode: h.Mode, mayHaveWaited: true})
 		}
