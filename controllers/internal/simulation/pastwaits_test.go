@@ -196,3 +196,54 @@ func TestPastWaits_HoldBackIsNoRevocation(t *testing.T) {
 		})
 	}
 }
+
+// A lock counts as missing until its creation or its parent's, but not while an earlier lock of its name was held.
+func TestPastWaits_LateOrRecreatedLock(t *testing.T) {
+	t.Parallel()
+	answerAfterEnd := func(w *world, r *request, lock string) string {
+		w.within(30*time.Minute, "the Job ends", r.ended)
+		return must((&observer{cluster: w.local}).inspector().ExplainPast(w.ctx, r.storedJob(), lockKey(lock), time.Hour)).Part.Answer
+	}
+	t.Run("late parent", func(t *testing.T) {
+		scenario(t, func(w *world) {
+			w.withLocks(spec{})
+			waiter := w.local.submit(request{kind: job, locks: "a.1"})
+			w.runFor(10 * time.Minute)
+			w.local.createLock("a", spec{PerKey: true})
+			if answer := answerAfterEnd(w, waiter, "a.1"); !strings.Contains(answer, "The lock was missing") {
+				w.failf("the answer is: %s", answer)
+			}
+		})
+	})
+	t.Run("recreated", func(t *testing.T) {
+		scenario(t, func(w *world) {
+			w.withLocks(spec{}, "a")
+			w.local.start(request{kind: job, locks: "a", duration: 12 * time.Minute})
+			waiter := w.local.submit(request{kind: job, locks: "a"})
+			w.runFor(10 * time.Minute)
+			w.local.deleteLock("a")
+			w.within(20*time.Minute, "the lock is gone", func() bool { return w.local.lock("a") == nil })
+			w.local.createLock("a", spec{})
+			answer := answerAfterEnd(w, waiter, "a")
+			if strings.Contains(answer, "missing") || !strings.Contains(answer, "The lock was recreated at") {
+				w.failf("the answer is: %s", answer)
+			}
+		})
+	})
+}
+
+// The answer for a Job that was skipped at once names the holder of that moment.
+func TestPastWaits_SkippedAtOnce(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		withMutex(w)
+		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Minute})
+		w.runFor(10 * time.Second)
+		skipped := w.local.submit(request{kind: job, locks: "a", skip: true})
+		w.within(time.Minute, "the Job is skipped", skipped.ended)
+		answer := (&observer{cluster: w.local}).answer(skipped)
+		if strings.Contains(answer, "did not have to wait") || !strings.Contains(answer, "held by Job/"+holder.name) {
+			w.failf("the answer is: %s", answer)
+		}
+	})
+}

@@ -111,7 +111,13 @@ func (b blocker) period(now time.Time) period {
 func (t Timeline) describeWait(waiter Entry, wait period, blockers []blocker) string {
 	var sentences []string
 	var closed []period // in which the lock was granted to no such request, regardless of its holders
-	if missing := (period{start: wait.start, end: t.lockCreated}); wait.covered([]period{missing}) > precision {
+	missing := period{start: wait.start, end: t.lockCreated}
+	heldBefore := func(b blocker) bool { return b.State != Gap && t.lockCreated.Sub(b.HeldSince) > precision }
+	switch {
+	case wait.covered([]period{missing}) <= precision:
+	case slices.ContainsFunc(blockers, heldBefore):
+		sentences = append(sentences, "The lock was recreated at "+t.clockTime(t.lockCreated)+".")
+	default:
 		sentences = append(sentences, "The lock was missing, and was created only at "+t.clockTime(t.lockCreated)+".")
 		closed = append(closed, missing)
 	}

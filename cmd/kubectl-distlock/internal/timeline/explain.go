@@ -1,7 +1,6 @@
 package timeline
 
 import (
-	"cmp"
 	"fmt"
 	"path"
 	"regexp"
@@ -87,7 +86,7 @@ func (t Timeline) explain(found, called int) (part Timeline) {
 	}
 	part.Notes = slices.DeleteFunc(slices.Clone(t.Notes), func(n Note) bool { return n.Time.Before(from) || n.Time.After(part.To) })
 	queued := t.describeWait(late, period{start: from, end: until}, blockers) + t.otherLocksOf(late)
-	part.Answer = t.Sentence(late) + ". " + t.explainDelay(late, queued)
+	part.Answer = strings.TrimSpace(t.Sentence(late) + ". " + t.explainDelay(late, queued))
 	if revoked := t.revocationsBefore(found); revoked > 0 {
 		part.Answer += fmt.Sprintf(" Revoked earlier holds: %d.", revoked)
 	}
@@ -122,7 +121,30 @@ func (t Timeline) explainDelay(e Entry, queued string) string {
 	if heldBack := t.describeHoldBack(e); heldBack != "" {
 		causes = append(causes, heldBack)
 	}
-	return cmp.Or(strings.Join(causes, " "), "It did not have to wait for the lock.")
+	switch {
+	case len(causes) > 0:
+		return strings.Join(causes, " ")
+	case e.HeldSince.IsZero():
+		return t.describeHoldersAt(e.startTime())
+	}
+	return "It did not have to wait in the queue for this hold."
+}
+
+// describeHoldersAt names the holders at the moment at which a request ended without waiting, or returns "".
+func (t Timeline) describeHoldersAt(at time.Time) string {
+	var names []string
+	for _, e := range t.Entries {
+		if e.Token > 0 && e.State != Unknown && e.heldBetween(at, at.Add(precision), t.To) > 0 {
+			names = append(names, e.holderName())
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	if more := len(names) - namedHolders; more > 0 {
+		names = append(names[:namedHolders], fmt.Sprintf("%d more", more))
+	}
+	return "At that time, the lock was held by " + enumerate(names) + "."
 }
 
 // find returns the index of the entry to explain, or -1, and the number of matches.
