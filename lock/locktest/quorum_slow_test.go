@@ -102,7 +102,7 @@ func TestQuorum_CredentialsRejectedDuringWait(t *testing.T) {
 
 // A lock that is held in a majority is reported as held, even if the wait ends before a round would stop retrying those clusters.
 func TestQuorum_ShortWaitReportsHolder(t *testing.T) {
-	for _, wait := range []time.Duration{200 * time.Millisecond, 500 * time.Millisecond, 900 * time.Millisecond} {
+	for _, wait := range []time.Duration{50 * time.Millisecond, 200 * time.Millisecond, 500 * time.Millisecond, 900 * time.Millisecond} {
 		simulate(t, wait.String(), func(t *testing.T, s *locktest.Server) {
 			c := newClusters(t, s)
 			c[1].Hold("a")
