@@ -102,10 +102,12 @@ func (r *request) hadSucceededBefore(at time.Duration) bool {
 	var successes []*pod
 	hasOtherWork := false
 	for _, p := range r.controller.pods {
-		willCount := p.stored != nil && len(p.stored.Finalizers) > 0 && p.stored.Status.Phase != corev1.PodFailed
+		isTracked := p.stored != nil && len(p.stored.Finalizers) > 0
+		willCount := isTracked && p.stored.Status.Phase != corev1.PodFailed
+		isUncountedFailure := isTracked && !willCount // the Job's status still has it as active
 		if p.reportedAt != 0 && p.reportedAt < at && (p.counted || willCount) {
 			successes = append(successes, p)
-		} else if p.terminatedAt == 0 || p.terminatedAt >= at { // a failed pod is still active while its sidecar is stopping
+		} else if p.terminatedAt == 0 || p.terminatedAt >= at || isUncountedFailure { // a failed pod is still active while its sidecar is stopping
 			hasOtherWork = true
 		}
 	}
