@@ -37,6 +37,20 @@ func (c interruption) allowedResults() []jobResult {
 	return []jobResult{restarts}
 }
 
+// allowedRealResults also allows a late success not to count. After its stall, the real Job controller can see the suspension before
+// that success. It then deletes the pod like any that it interrupts.
+func (c interruption) allowedRealResults() []jobResult {
+	if !c.moment.isLate() {
+		return c.allowedResults()
+	}
+	uncounted := c
+	uncounted.moment = beforeSuccess
+	if c.earlierSuccesses() > 0 {
+		uncounted.moment = afterSuccess
+	}
+	return slices.Concat(c.allowedResults(), uncounted.allowedResults())
+}
+
 // reasonToFail returns the reason with which the controller itself fails the unfinished Job, or "".
 func (c interruption) reasonToFail() string {
 	switch c.stop {
@@ -183,7 +197,7 @@ func compareWithRealCluster(t *testing.T, cases []interruption) {
 		plays.Go(func() {
 			t.Run(c.String(), func(t *testing.T) {
 				result := c.play(cluster.newStage(t, c))
-				if allowed := c.allowedResults(); !slices.Contains(allowed, result) {
+				if allowed := c.allowedRealResults(); !slices.Contains(allowed, result) {
 					t.Errorf("the result is %+v, want one of %+v", result, allowed)
 				}
 			})

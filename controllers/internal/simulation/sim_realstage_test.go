@@ -41,6 +41,8 @@ func newRealStages(t *testing.T) *realStages {
 	e := env.New(t)
 	guard := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: "distlock-guard-locks"}}
 	fixture.Must(t, e.Client().Delete(t.Context(), guard)) // so that a held lock can be lost
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "none"}}
+	fixture.Must(t, e.Client().Create(t.Context(), node)) // or its pods would be garbage collected
 	for _, name := range []string{"first", "second"} {
 		faults.StartReplica(t, e.Cluster, faults.ReplicaOptions{Name: name, Flags: []string{env.WithoutWebhook}})
 	}
@@ -123,6 +125,9 @@ func (s *realStage) submit(r request) {
 	job.Spec.PodReplacementPolicy = nil
 	job.Annotations = r.requestAnnotations()
 	job.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int64(600))
+	if r.expires {
+		job.Finalizers = []string{"example.com/result"} // so that its result can still be read
+	}
 	if r.hasSidecar {
 		job.Spec.Template.Spec.InitContainers = nativeSidecar()
 		job.Spec.Template.Spec.InitContainers[0].Image = "example.com/sidecar"
