@@ -209,6 +209,21 @@ func TestHistory_InterruptedWatch(t *testing.T) {
 	want(t, h, "a Unknown 4m, c Holding")
 }
 
+// A hub's token is a version of another cluster, so it is no sign of an interrupted watch.
+func TestHistory_HandoverWithTokenOfHub(t *testing.T) {
+	w, b := newLock(t), &batch{}
+	w.grant(0, "a", b)
+	w.lock.Spec.Hub = &v1alpha1.Hub{Name: "central"}
+	w.write(time.Minute, func(s protocol.State) (protocol.State, error) {
+		s.Status.FencingToken = 9000
+		s.Status.Holders = []v1alpha1.Hold{{Owner: "b", Mode: v1alpha1.Exclusive, FencingToken: 9000}}
+		return s, nil
+	}, b)
+	h := &v1alpha1.LockHistory{}
+	b.addTo(h, start, w.now)
+	want(t, h, "a Released 1m, b Holding")
+}
+
 // If a lock changes hands hundreds of times a second, every hold is counted, and long holds keep their own entries.
 func TestHistory_HotLockStaysSmall(t *testing.T) {
 	w, h, turns := newLock(t), &v1alpha1.LockHistory{}, int64(0)
