@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -106,6 +107,16 @@ func TestSummarize_CountsOnlyWhatIsKnown(t *testing.T) {
 		if want := "CronJob/poll since 00:00: " + c.want; got != want {
 			t.Errorf("%s:\n got: %s\nwant: %s", name, got, want)
 		}
+	}
+}
+
+// The counts begin with the first minute of the period, so a gap in that minute can hide a run.
+func TestSummarize_GapInFirstMinute(t *testing.T) {
+	gapEnd := metav1.NewTime(start.Add(2 * time.Second))
+	history := withRuns(v1alpha1.PastRuns{Outcome: v1alpha1.OutcomeGap, First: at(-1), Last: gapEnd, Merged: true})
+	got := build(inputs{Lock: lock(0), History: history}, start.Add(30*time.Second), at(480).Time).Summarize("poll")
+	if want := "CronJob/poll since 00:00: 0 runs. The history is incomplete at 00:00, so runs may be missing."; got != want {
+		t.Errorf("\n got: %s\nwant: %s", got, want)
 	}
 }
 
