@@ -108,7 +108,7 @@ func TestJobRelease_FinalizerCannotBeRemoved_Slow(t *testing.T) {
 	setPhase(t, pod, corev1.PodFailed)
 	c.awaitMetric(t, "distlock_waiting_for", 1, `reason="pods"`)
 	revoke(t, a.Namespace, "nightly", ownerOf(a))
-	if l := reconcileAndGet(t, a.Namespace, "nightly"); heldBy(a)(l) {
+	if l := reconcileAfreshAndGet(t, a.Namespace, "nightly"); heldBy(a)(l) {
 		t.Errorf("the revoked Job keeps the lock: %+v", l.Status)
 	}
 }

@@ -149,7 +149,7 @@ func TestRunningWithoutLock_DeletedJobLeavesQueueWithItsPod(t *testing.T) {
 	deleteJob(t, d.job, metav1.DeletePropagationForeground)
 	d.awaitJobWatch(t)
 	setPhase(t, d.pod, corev1.PodFailed)
-	queue := reconcileAndGet(t, d.job.Namespace, "nightly").Status.Queue
+	queue := reconcileAfreshAndGet(t, d.job.Namespace, "nightly").Status.Queue
 	if slices.ContainsFunc(queue, func(w v1alpha1.Waiter) bool { return w.Owner == ownerOf(d.job) }) {
 		t.Errorf("the Job is still queued after its pod has terminated: %+v", queue)
 	}

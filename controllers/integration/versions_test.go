@@ -24,6 +24,14 @@ func reconcileAndGet(t *testing.T, ns, lock string) *v1alpha1.DistLock {
 	return seen
 }
 
+// reconcileAfreshAndGet is reconcileAndGet for a reconcile that reads everything after the call. The first claim can be
+// answered by a reconcile that is already in progress, and whose attempts share what they have read.
+func reconcileAfreshAndGet(t *testing.T, ns, lock string) *v1alpha1.DistLock {
+	t.Helper()
+	reconcileAndGet(t, ns, lock)
+	return reconcileAndGet(t, ns, lock)
+}
+
 func getLock(t *testing.T, ns, name string) *v1alpha1.DistLock {
 	t.Helper()
 	l := &v1alpha1.DistLock{}
