@@ -116,18 +116,19 @@ tier_fast() {
   if regrouped; then
     run_with_race -skip="$left_to_other_tiers" $(fast_packages)
   else
-    together fast_with_control_plane fast_without_control_plane
+    together fast_on_real_time fast_on_virtual_time
   fi
 }
 
-fast_with_control_plane() {
+fast_on_real_time() {
   run_with_race -p=2 -skip="$left_to_other_tiers" $(fast_packages | grep -Fxv "$(without_control_plane)")
+  cached run_with_race -p=1 -skip="$left_to_other_tiers" $(fast_packages | grep -Fx "$(without_control_plane)")
 }
 
-fast_without_control_plane() {
+fast_on_virtual_time() {
   # The race detector would only slow the simulator down, because each scenario runs one goroutine at a time.
   cached run . -skip="$left_to_other_tiers" ./controllers/internal/simulation
-  cached run_with_race -p=1 -skip="$left_to_other_tiers" ./lock/locktest $(fast_packages | grep -Fx "$(without_control_plane)")
+  cached run_with_race -skip="$left_to_other_tiers" ./lock/locktest
 }
 
 tier_integration() {
