@@ -6,6 +6,8 @@ metadata:
   labels:
     app.kubernetes.io/name: distlock
     app.kubernetes.io/component: controller-manager
+  annotations:
+    downscaler/exclude: "true" # no Job gets its lock while the controller is scaled to zero
 spec:
   # Both replicas track every lease, so failover does not delay expiry.
   replicas: 2
