@@ -20,7 +20,7 @@ const (
 	pausePrefix = "distlock-pause-"
 )
 
-// uninstall follows the Uninstall section of docs/getting-started/install.md. It can be repeated.
+// uninstall follows docs/getting-started/uninstall.md. It can be repeated.
 func uninstall(ctx context.Context, c *cluster, o options) error {
 	if err := checkOwnership(ctx, c); err != nil {
 		return err

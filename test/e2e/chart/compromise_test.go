@@ -97,7 +97,7 @@ func TestCompromise_Controller_Weekly(t *testing.T) {
 // The documented steps revoke the token for Prometheus, although Helm recreates its Secret.
 func TestCompromise_ScraperToken_Weekly(t *testing.T) {
 	s := newHelmCluster(t, withDeployments)
-	s.shell(createServiceMonitorCRD)
+	s.createPrometheusCRDs()
 	s.helm("install", "distlock", env.Chart(t), "-n", system, "--create-namespace", "--set=serviceMonitor.enabled=true,serviceMonitor.tokenSecret=true")
 	webhook, err := s.NeedsWebhook()
 	fixture.Must(t, err)
@@ -145,19 +145,7 @@ spec:
   jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: example.com/work}]}}}}
 END
 `
-	cronJobAccount          = "kubectl get cronjob nightly -o jsonpath='{.spec.jobTemplate.spec.template.spec.serviceAccountName}'"
-	createServiceMonitorCRD = `kubectl create -f - <<'END'
-apiVersion: apiextensions.k8s.io/v1
-kind: CustomResourceDefinition
-metadata: {name: servicemonitors.monitoring.coreos.com}
-spec:
-  group: monitoring.coreos.com
-  scope: Namespaced
-  names: {kind: ServiceMonitor, plural: servicemonitors}
-  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
-END
-until kubectl get servicemonitors; do :; done
-`
+	cronJobAccount = "kubectl get cronjob nightly -o jsonpath='{.spec.jobTemplate.spec.template.spec.serviceAccountName}'"
 )
 
 // shell runs commands in the namespace of the workloads, and returns their output.

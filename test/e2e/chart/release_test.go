@@ -4,8 +4,10 @@ package chart
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -74,10 +76,62 @@ func (s helmCluster) gates() string {
 	return strings.Join(gates, " ")
 }
 
-// Jobs continue through every Helm operation.
+// prometheusCRD is completed by a kind and its plural. It stands in for a CRD of the Prometheus operator.
+const prometheusCRD = `kubectl create -f - <<'END'
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: %[2]s.monitoring.coreos.com}
+spec:
+  group: monitoring.coreos.com
+  scope: Namespaced
+  names: {kind: %[1]s, plural: %[2]s}
+  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
+END
+until kubectl get %[2]s; do :; done
+`
+
+// createPrometheusCRDs returns once the kinds that the values serviceMonitor and alerts need are served.
+func (s helmCluster) createPrometheusCRDs() {
+	s.t.Helper()
+	s.shell(fmt.Sprintf(prometheusCRD, "ServiceMonitor", "servicemonitors"))
+	s.shell(fmt.Sprintf(prometheusCRD, "PrometheusRule", "prometheusrules"))
+}
+
+// productionValues saves the chart values of the production checklist, and returns the file's path.
+func productionValues(t *testing.T) string {
+	t.Helper()
+	page := env.ExpandedPage(t, "docs/operations/production.md")
+	block := regexp.MustCompile("(?s)<!-- values: .*?```yaml\n(.*?)```").FindStringSubmatch(page)
+	if block == nil {
+		t.Fatal("the production checklist has no chart values")
+	}
+	file := filepath.Join(t.TempDir(), "production.yaml")
+	fixture.Must(t, os.WriteFile(file, []byte(block[1]), 0o600))
+	return file
+}
+
+// expectProductionObjects checks that the release in a namespace has what the production checklist promises.
+func (s helmCluster) expectProductionObjects(namespace string) {
+	s.t.Helper()
+	const deployment = "deployment distlock-controller-manager"
+	for _, c := range []struct{ objects, fields, want string }{
+		{objects: deployment, fields: "{.spec.template.spec.tolerations[*].tolerationSeconds}", want: "30 30"},
+		{objects: "prioritylevelconfigurations -l app.kubernetes.io/name=distlock", fields: "{.items[*].kind}", want: "PriorityLevelConfiguration"},
+		{objects: "servicemonitors,prometheusrules -l release=kube-prometheus-stack", fields: "{.items[*].kind}", want: "ServiceMonitor PrometheusRule"},
+	} {
+		got := s.shell(fmt.Sprintf("kubectl get -n %s %s -o jsonpath='%s'", namespace, c.objects, c.fields))
+		if got != c.want {
+			s.t.Errorf("%s: %s is %q, want %q", c.objects, c.fields, got, c.want)
+		}
+	}
+}
+
+// The chart installs with the values of the production checklist, and Jobs continue through every Helm operation.
 func TestChart_JobsSurviveHelmOperations(t *testing.T) {
 	s := newHelmCluster(t)
-	s.helm("install", "one", env.Chart(t), "--namespace=locks", "--create-namespace")
+	s.createPrometheusCRDs()
+	s.helm("install", "one", env.Chart(t), "--namespace=locks", "--create-namespace", "-f", productionValues(t))
+	s.expectProductionObjects("locks")
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	stop := s.startController("locks")
 	s.CreateLock("ledger")
