@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -65,6 +66,17 @@ func (s site) commands(page, name string) string {
 	s.Helper()
 	return strings.NewReplacer("payments", s.ns, " -A", " -n "+s.ns, "--context old", "--context east", "--context new", "--context west").
 		Replace(env.Commands(s.T, page, name))
+}
+
+// forOneNamespace returns a command of the backup page, with the flag that the page adds to its step for one namespace.
+func (s site) forOneNamespace(name string, step int) string {
+	s.Helper()
+	addition := regexp.MustCompile(fmt.Sprintf("In step %d, add `(\\S+) payments`", step))
+	flag := addition.FindStringSubmatch(env.ExpandedPage(s.T, backupPage))
+	if flag == nil {
+		s.Fatalf("%s adds no flag to step %d", backupPage, step)
+	}
+	return strings.TrimSpace(s.commands(backupPage, name)) + " " + flag[1] + " " + s.ns
 }
 
 // sh runs commands with the plugin, in the site's directory and with a cluster as the current context.
@@ -261,11 +273,11 @@ func TestRestore_WithVeleroStandIn(t *testing.T) {
 	s.sh(east, "kubectl delete job without-lock -n "+s.ns)
 	s.run(east, s.job("late-ship", "orders.2"))
 
-	s.restore(west, backup, "namespaces")
+	s.restore(west, backup, s.commands(backupPage, "namespaces"))
 	if said := s.sh(west, s.commands(backupPage, "import")); !strings.Contains(said, "/ledger was held at the export") {
 		t.Errorf("the import does not warn about the hold:\n%s", said)
 	}
-	s.restore(west, backup, "velero")
+	s.restore(west, backup, s.commands(backupPage, "velero"))
 	s.expectProtected(west)
 	s.resumeJobWithoutLock(west)
 	s.run(west, s.job("migrate", "ledger", once, "schema-42"), s.job("refund", "orders.1", once, "refund"), s.job("deploy-3", "ledger"), s.job("new-ship", "orders.2"))
@@ -289,9 +301,9 @@ func TestRestore_OneNamespace(t *testing.T) {
 	s.sh(east, env.Commands(t, backupPage, "export"))
 	backup := backUp(t, east, s.ns, live.ns, deleted.ns)
 
-	s.restore(west, backup, "onenamespace")
-	s.sh(west, s.commands(backupPage, "oneimport"))
-	s.restore(west, backup, "onevelero")
+	s.restore(west, backup, s.commands(backupPage, "onenamespace"))
+	s.sh(west, s.forOneNamespace("import", 3))
+	s.restore(west, backup, s.forOneNamespace("velero", 5))
 
 	s.expectProtected(west)
 	s.resumeJobWithoutLock(west)

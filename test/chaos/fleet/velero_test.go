@@ -77,7 +77,7 @@ func (f restoreFilter) selects(resource string, o client.Object) bool {
 // without their status. It creates a namespace that is selected or has such a Job, but never updates an existing one.
 func (s site) restore(c *fleet.Cluster, backup []savedNamespace, command string) {
 	s.Helper()
-	args := s.sh(c, `velero() { echo "$@"; }; `+s.commands(backupPage, command))
+	args := s.sh(c, `velero() { echo "$@"; }; `+command)
 	filter := parseRestore(s.T, strings.Fields(args))
 	for _, saved := range backup {
 		jobs := slices.DeleteFunc(slices.Clone(saved.jobs.Items), func(j batchv1.Job) bool {

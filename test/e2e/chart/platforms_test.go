@@ -72,17 +72,19 @@ func TestChart_Subchart(t *testing.T) {
 	})
 }
 
-// The values in the monitoring page's commands render what kube-prometheus-stack selects, and what OpenShift accepts.
+// The documented values render what kube-prometheus-stack selects, and what OpenShift accepts.
 func TestChart_DocumentedMonitoring(t *testing.T) {
 	withEachHelm(t, func(t *testing.T, render func(...string) (string, error)) {
-		for _, c := range []struct{ commands, template, want string }{
-			{commands: "stack", template: "monitor", want: "\n    release: kube-prometheus-stack\n"},
-			{commands: "stack", template: "alerts", want: "\n    release: kube-prometheus-stack\n"},
-			{commands: "openshift", template: "monitor", want: "credentials: {name: distlock-metrics-scraper"},
-			{commands: "openshift", template: "alerts", want: "kind: PrometheusRule"},
+		stack := "--values=" + productionValues(t)
+		_, set, _ := strings.Cut(env.Commands(t, "docs/operations/monitoring.md", "openshift"), "--set ")
+		openShift := "--set=" + strings.TrimSpace(set)
+		for _, c := range []struct{ values, template, want string }{
+			{values: stack, template: "monitor", want: "\n    release: kube-prometheus-stack\n"},
+			{values: stack, template: "alerts", want: "\n    release: kube-prometheus-stack\n"},
+			{values: openShift, template: "monitor", want: "credentials: {name: distlock-metrics-scraper"},
+			{values: openShift, template: "alerts", want: "kind: PrometheusRule"},
 		} {
-			_, values, _ := strings.Cut(env.Commands(t, "docs/operations/monitoring.md", c.commands), "--set ")
-			out, err := render(env.Chart(t), "--set", strings.TrimSpace(values), "--show-only=templates/generated/"+c.template+".yaml")
+			out, err := render(env.Chart(t), c.values, "--show-only=templates/generated/"+c.template+".yaml")
 			if !strings.Contains(out, c.want) {
 				t.Errorf("%+v: got %.500s (%v)", c, out, err)
 			}
