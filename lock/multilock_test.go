@@ -120,7 +120,8 @@ func TestMultiLock_ErrorGivesReason(t *testing.T) {
 	fixture.Await(t, admin, b, "free", free)
 }
 
-// Transfers between two accounts succeed although single-lock callers always wait for both.
+// Transfers between two accounts succeed although single-lock callers always wait for both. The simulator checks how soon,
+// in TestMultiLock_ServedWithinTimeout.
 func TestDoAll_BusyLocks(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -147,5 +148,7 @@ func TestDoAll_BusyLocks(t *testing.T) {
 		fixture.Await(t, admin, l, "busy", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) > 1 })
 	}
 	transfer := func(context.Context, *lock.Hold) error { return nil }
-	fixture.Must(t, newProgram(t, ns).DoAll(t.Context(), []string{"a", "b"}, transfer, lock.Wait(30*time.Second)))
+	// The collection delay is a tenth of the generous timeout. A priority leaves two seconds of it.
+	ahead := lock.Ahead(waitTimeout/10 - 2*time.Second)
+	fixture.Must(t, newProgram(t, ns).DoAll(t.Context(), []string{"a", "b"}, transfer, lock.Wait(waitTimeout), ahead))
 }
