@@ -253,6 +253,82 @@ func TestQuorum_BriefHoldInLaterClusters(t *testing.T) {
 	})
 }
 
+// A round does not retry an earlier cluster. A request that is waiting there goes first, and two rounds that retried each other's
+// cluster would both keep a minority until they end.
+func TestQuorum_RoundRetriesOnlyLaterClusters(t *testing.T) {
+	for name, c := range map[string]struct {
+		released   int
+		wantServed bool
+	}{
+		"earlier cluster": {released: 0, wantServed: false},
+		"later cluster":   {released: 2, wantServed: true},
+	} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			all := newClusters(t, s)
+			others := [3]*lock.Hold{1: all[1].Hold("a"), 2: all[2].Hold("a")}
+			request := all.request(t)
+			advance(time.Second)
+			if waiters := all[1].Status("a").Queue; len(waiters) != 1 {
+				t.Fatalf("after its first round, the request is not waiting in the second cluster: %+v", waiters)
+			}
+			others[0] = all[0].Hold("a")
+
+			fixture.Must(t, others[1].Release(t.Context())) // a round begins, and lasts for at least 200 ms
+			advance(75 * time.Millisecond)
+			fixture.Must(t, others[c.released].Release(t.Context()))
+			advance(100 * time.Millisecond)
+			if served := all[c.released].Held("a"); served != c.wantServed {
+				t.Errorf("the round has acquired the released cluster: %t, want %t", served, c.wantServed)
+			}
+			request.granted(t)
+		})
+	}
+}
+
+// timeUntil returns how long it takes until a condition holds, to the millisecond.
+func timeUntil(t *testing.T, what string, condition func() bool) time.Duration {
+	t.Helper()
+	began := time.Now()
+	for !condition() {
+		if time.Since(began) > time.Minute {
+			t.Fatal("timed out waiting until " + what)
+		}
+		advance(time.Millisecond)
+	}
+	return time.Since(began)
+}
+
+// The length of a failed round and the pause after it are random. Otherwise clients that each have a minority could give it up
+// and try again in step, forever.
+func TestQuorum_RoundsHaveJitter(t *testing.T) {
+	simulate(t, "held in two clusters", func(t *testing.T, s *locktest.Server) {
+		c := newClusters(t, s)
+		c[1].Hold("a")
+		c[2].Hold("a")
+		q, _ := c.connect(t)
+		var rounds, pauses []time.Duration
+		for range 20 { // that many random times agree with a probability below 1e-14
+			ctx, cancel := context.WithCancel(t.Context())
+			done := background(func() error {
+				_, err := q.Acquire(ctx, "a")
+				return err
+			})
+			timeUntil(t, "a round begins", func() bool { return c[0].Held("a") })
+			rounds = append(rounds, timeUntil(t, "the round ends", func() bool { return !c[0].Held("a") }))
+			pauses = append(pauses, timeUntil(t, "the request queues", func() bool { return len(c[1].Status("a").Queue) > 0 }))
+			cancel()
+			wantIs(t, <-done, context.Canceled)
+			advance(time.Second)
+		}
+		for name, times := range map[string][]time.Duration{"rounds": rounds, "pauses": pauses} {
+			const resolution = 2 * time.Millisecond
+			if slices.Max(times)-slices.Min(times) <= resolution {
+				t.Errorf("the %s have the same length: %v", name, times)
+			}
+		}
+	})
+}
+
 // Other holds in the later clusters make some rounds fail, and those requests then wait in the second cluster. Once those holds
 // have ended, they do not draw the queue there.
 func TestQuorum_QueueReturnsToFirstCluster(t *testing.T) {

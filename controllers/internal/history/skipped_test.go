@@ -1,12 +1,21 @@
 package history
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"golang.org/x/time/rate"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // skippedAt returns a batch in which the CronJob backup was skipped at each of the given hours.
@@ -42,6 +51,42 @@ func TestSkippedRuns_Threshold(t *testing.T) {
 		if got := !skipsAreProblemUntil(alertingAfter(c.alertAfter), h).IsZero(); got != c.want {
 			t.Errorf("skipped for %s with alert-after %q: problem is %t", c.span, c.alertAfter, got)
 		}
+	}
+}
+
+// A key has the threshold of its parent unless it has its own, both when skipped runs are stored and when a new leader reads them.
+func TestSkippedRuns_ThresholdOfKey(t *testing.T) {
+	scheme := runtime.NewScheme()
+	fixture.Must(t, v1alpha1.AddToScheme(scheme))
+	for name, c := range map[string]struct {
+		ofParent, ofKey string
+		hours           int // between the first and the last skipped run
+		want            bool
+	}{
+		"shorter than the default": {ofParent: "1h", hours: 2, want: true},
+		"longer than the default":  {ofParent: "never", hours: 12, want: false},
+		"the key has its own":      {ofParent: "never", ofKey: "1h", hours: 2, want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			parent := alertingAfter(c.ofParent)
+			parent.Name = "orders"
+			parent.ResourceVersion = "1"
+			parent.Spec.PerKey = true
+			lock := protocol.LockForKey(parent, "orders.1")
+			lock.Annotations = alertingAfter(c.ofKey).Annotations
+			key := client.ObjectKeyFromObject(lock)
+			api := fake.NewClientBuilder().WithScheme(scheme).WithObjects(parent, lock).Build()
+			var problems []bool
+			r := New(api, api, clock.RealClock{}, func() bool { return true })
+			defer r.queue.ShutDown()
+			r.OnSkips = func(_ types.NamespacedName, until time.Time) { problems = append(problems, !until.IsZero()) }
+
+			fixture.Must(t, r.store(t.Context(), key, skippedAt(0, c.hours/2, c.hours)))
+			fixture.Must(t, r.restoreSkips(t.Context(), key, rate.NewLimiter(rate.Inf, 1)))
+			if !slices.Equal(problems, []bool{c.want, c.want}) {
+				t.Errorf("when stored and when read, the runs are a problem: %v, want %t", problems, c.want)
+			}
+		})
 	}
 }
 
