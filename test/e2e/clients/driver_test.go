@@ -88,9 +88,19 @@ func (p *process) do(command, prefix string) string {
 	return p.expect(prefix)
 }
 
+// signal sends a signal. After SIGSTOP, it waits until the process has stopped, because its other threads keep running until
+// the thread that receives the signal is scheduled.
 func (p *process) signal(signal syscall.Signal) {
 	p.t.Helper()
 	fixture.Must(p.t, p.cmd.Process.Signal(signal))
+	if signal != syscall.SIGSTOP {
+		return
+	}
+	fixture.Until(p.t, "the process has stopped", func() bool {
+		var status syscall.WaitStatus
+		_, err := syscall.Wait4(p.cmd.Process.Pid, &status, syscall.WUNTRACED|syscall.WNOHANG, nil)
+		return err == nil && status.Stopped()
+	})
 }
 
 // awaitExit returns the exit code, and the remaining output.
