@@ -288,6 +288,8 @@ func maintenanceRecipes(t *testing.T) []recipe {
 		name:   "repair-without-pause", // the Job has failed before its own pause
 		setUp:  failedJob,
 		stages: []string{repair},
+		// If its first pause is ended before the second, nothing keeps the lock closed in between. The script then fails at its end.
+		exceptions: []exception{afterEndedPause("pause-2", workAfterTurn)},
 	}, {
 		name:        "corrected-job",
 		setUp:       pause + failedJob + "cat >migrate.yaml" + heredoc(corrected),
@@ -299,14 +301,20 @@ func maintenanceRecipes(t *testing.T) []recipe {
 		all[i].lock = "staging"
 		all[i].shell = "sh"
 		all[i].isMaintenance = true
-		all[i].exceptions = []exception{{
-			violations: []violation{overlap, openedTooSoon},
-			after:      []fault{endOfHold},
-			file:       pausePage,
-			statement:  "Nothing stops your maintenance if another user ends its pause.",
-		}}
+		all[i].exceptions = append(all[i].exceptions, afterEndedPause("", overlap, openedTooSoon))
 	}
 	return all
+}
+
+// afterEndedPause permits violations after another user has ended a recipe's pause at a step, or at any step for "".
+func afterEndedPause(step string, violations ...violation) exception {
+	return exception{
+		violations: violations,
+		after:      []fault{endOfHold},
+		step:       step,
+		file:       pausePage,
+		statement:  "Nothing stops your maintenance if another user ends its pause.",
+	}
 }
 
 func pipelineRecipes(t *testing.T) []recipe {
