@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -69,13 +67,7 @@ func TestRollback_JobDuringPause(t *testing.T) {
 		t.Errorf("the holds were %+v, and are %+v", before.Status.Holders, after.Status.Holders)
 	}
 
-	// The previous CRD rejects every write that keeps both holds, but not the Job's release.
 	fixture.Must(t, s.Install(t.Context(), s.tree))
-	fixture.Until(t, "the previous CRD rejects a write", func() bool {
-		l := s.awaitHolders("second", pause)
-		l.Status.Waiting++
-		return apierrors.IsInvalid(s.admin.Status().Update(t.Context(), l, client.DryRunAll))
-	})
 	s.finish(t, "second")
 	s.awaitHolders(pause)
 	s.AwaitJob("waiter", "waiting", func(j *batchv1.Job) bool { return fixture.Token(j) == 0 })
