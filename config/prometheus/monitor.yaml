@@ -16,6 +16,8 @@ spec:
   - port: https
     path: /metrics
     scheme: https
+    # The alerts about a lock need a scrape at least once a minute, whatever the default of Prometheus is.
+    interval: 30s
     # Keep the lock's namespace in the `namespace` label.
     honorLabels: true
     bearerTokenFile: /var/run/secrets/kubernetes.io/serviceaccount/token

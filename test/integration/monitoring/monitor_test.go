@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -54,5 +55,20 @@ func TestServiceMonitor_SelectsService(t *testing.T) {
 		if target := `up{job="` + service.Name + `"}`; strings.Contains(expr, "up{") && !strings.Contains(expr, target) {
 			t.Errorf("no target is like that of %s", expr)
 		}
+	}
+}
+
+// The ServiceMonitor does not depend on the default interval of Prometheus, with which the alerts about a lock may never fire.
+func TestServiceMonitor_ScrapesOftenEnough(t *testing.T) {
+	var monitor struct {
+		Spec struct {
+			Endpoints []struct {
+				Interval metav1.Duration `json:"interval"`
+			} `json:"endpoints"`
+		} `json:"spec"`
+	}
+	fixture.Must(t, yaml.Unmarshal(read(t, "config", "prometheus", "monitor.yaml"), &monitor))
+	if interval := monitor.Spec.Endpoints[0].Interval.Duration; interval <= 0 || interval > time.Minute {
+		t.Errorf("its interval is %s, want one of at most a minute", interval)
 	}
 }

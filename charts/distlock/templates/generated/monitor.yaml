@@ -18,6 +18,8 @@ spec:
   - port: https
     path: /metrics
     scheme: https
+    # The alerts about a lock need a scrape at least once a minute, whatever the default of Prometheus is.
+    interval: 30s
     # Keep the lock's namespace in the `namespace` label.
     honorLabels: true
     {{- if .Values.serviceMonitor.tokenSecret }}
