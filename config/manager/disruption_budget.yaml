@@ -4,6 +4,8 @@ kind: PodDisruptionBudget
 metadata:
   name: distlock-controller-manager
   namespace: distlock-system
+  annotations:
+    downscaler/exclude: "true" # with maxUnavailable set to zero, no drain could evict the controller
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
