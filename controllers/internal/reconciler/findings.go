@@ -75,6 +75,9 @@ func idOfHold(h v1alpha1.Hold) holdID {
 type startQuestion struct {
 	hold                       holdID
 	blocksWaiter, revokedAtHub bool
+	// atLimit reports whether the hold has reached maxHoldSeconds. Each attempt measures the hold's age again, and would revoke
+	// it with a verdict from before the limit.
+	atLimit bool
 }
 
 // jobQuestion asks about a Job in a given state.

@@ -10,7 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/workload"
 )
 
 // The verdict on a finished holder applies to the next attempt, unless its hold or the lock's spec has changed. The test
@@ -48,6 +50,89 @@ func TestReadOnce_HoldHasChanged(t *testing.T) {
 				t.Errorf("in the second attempt, the hold has ended: %t; want %t", ended, c.wantEnded)
 			}
 		})
+	}
+}
+
+// A stuck holder is judged again if an input of its verdict has changed between two attempts.
+func TestReadOnce_StartHasChanged(t *testing.T) {
+	const limit = 10 * time.Minute
+	for name, c := range map[string]struct {
+		startTimeout  int32
+		first, second startingJob
+	}{
+		"a waiter has arrived": {startTimeout: 60, second: startingJob{blocksWaiter: true}},
+		"the hub has revoked it": {
+			startTimeout: 3600, first: startingJob{blocksWaiter: true}, second: startingJob{blocksWaiter: true, revokedAtHub: true},
+		},
+		"it has reached its limit": {
+			startTimeout: 3600,
+			first:        startingJob{blocksWaiter: true, facts: protocol.HoldFacts{Held: limit - time.Millisecond}},
+			second:       startingJob{blocksWaiter: true, facts: protocol.HoldFacts{Held: limit}},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := newStartingCluster(t)
+			makeScheduledRun(a.job)
+			a.lock.Spec.StartTimeoutSeconds = new(c.startTimeout)
+			a.lock.Spec.MaxHoldSeconds = new(int32(limit.Seconds()))
+			a.yieldsAfter(0)
+			a.advance(limit)
+			lock := lockSnapshot{Key: a.key, Lock: a.lock, State: protocol.State{Spec: a.lock.Spec, Status: a.lock.Status}}
+			in := a.reconciler.newReader(a.key)
+			yields := func(s startingJob) bool {
+				s.hold = a.hold
+				s.job = a.job
+				verdict, err := a.reconciler.starts.judgeHolder(t.Context(), in, lock, s)
+				fixture.Must(t, err)
+				return verdict.Yield() != protocol.NoYield
+			}
+			if yields(c.first) {
+				t.Fatal("the holder yields in the first attempt")
+			}
+			if !yields(c.second) {
+				t.Error("the holder does not yield in the second attempt")
+			}
+		})
+	}
+}
+
+// The pods of a suspended holder have ended. That no longer frees the lock if the Job is resumed before the next attempt.
+func TestReadOnce_HolderWasResumed(t *testing.T) {
+	a := newJobCluster()
+	a.arrive("work", time.Minute)
+	hold := a.grant("work")
+	in := a.reconciler.newReader(a.key)
+	haveEnded := func() bool {
+		pods, err := checkPods(t.Context(), in, a.reconciler.replica.Index, hold.Ref, workload.StateOf(a.jobs["work"]), &hold)
+		fixture.Must(t, err)
+		return pods.Ended
+	}
+	if !haveEnded() {
+		t.Fatal("the pods of the suspended Job have not ended")
+	}
+	a.update(t.Context(), "work", a.resume)
+	if haveEnded() {
+		t.Error("the pods of the resumed Job count as ended")
+	}
+}
+
+// A Job without a hold has stopped. If someone resumes it before the next attempt, it counts as running without its lock again.
+func TestReadOnce_JobWithoutHoldWasResumed(t *testing.T) {
+	a := newJobCluster()
+	a.arrive("work", time.Minute)
+	a.reconciler.replica.Index.UpdateJob(a.key, protocol.JobRef("work", "work"), protocol.JobRecord.ObservePod)
+	found := &findings{}
+	isRunning := func() bool {
+		s, err := a.reconciler.read(t.Context(), a.key, fromServer, found)
+		fixture.Must(t, err)
+		return s.Observed.Requests[0].Running
+	}
+	if isRunning() {
+		t.Fatal("the suspended Job counts as running")
+	}
+	a.update(t.Context(), "work", a.resume)
+	if !isRunning() {
+		t.Error("the resumed Job does not count as running")
 	}
 }
 

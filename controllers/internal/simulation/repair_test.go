@@ -548,3 +548,30 @@ func (c *cluster) createGuestCronJob(lock string) *batchv1.CronJob {
 	cron.ObjectMeta = metav1.ObjectMeta{Namespace: guestNamespace, Name: cron.Name, Annotations: cron.Annotations, ManagedFields: cron.ManagedFields}
 	return must(c.create("user", cron)).(*batchv1.CronJob)
 }
+
+// The stuck runs of corrected CronJobs are repaired when they first reach maxHoldSeconds, even if a reconcile is retried across that moment.
+func TestRepair_RetryAcrossMaxHold(t *testing.T) {
+	t.Parallel()
+	const holders = 4 // whose revocations conflict with each other
+	for seed := range uint64(8) {
+		simulate(t, seed, func(w *world) {
+			w.slowWrites = true
+			w.extraDelay = func(*connection, client.Object) time.Duration { return 10 * time.Millisecond }
+			w.withLocks(spec{Capacity: new(int32(holders)), MaxHoldSeconds: new(int32(30))}, "a")
+			var runs []*request
+			for i := range holders {
+				cron := w.local.createCronJob(fmt.Sprint("cron", i), "a")
+				runs = append(runs, w.local.submit(request{kind: job, locks: "a", cronJob: cron, obstacle: badImage}))
+				w.runFor(w.randomDuration(150 * time.Millisecond))
+			}
+			w.runFor(25 * time.Second)
+			for _, r := range runs {
+				w.local.editCronJob(r.cronJob, changeImage)
+			}
+			isLeft := func(r *request) bool { return r.outcome != v1alpha1.ReasonOutdated }
+			if !w.runUntil(25*time.Second, func() bool { return !slices.ContainsFunc(runs, isLeft) }) {
+				w.failf("a run was not repaired at its first limit")
+			}
+		})
+	}
+}
