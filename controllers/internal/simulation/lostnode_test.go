@@ -95,25 +95,25 @@ func TestLostNode_ReportedAfterGracePeriod(t *testing.T) {
 	}
 }
 
-// A pod on a lost node is a problem only while a request is waiting, which can be one for several locks.
-func TestLostNode_OnlyWithWaiter(t *testing.T) {
+// A pod on a lost node is a problem even if no request is waiting, as for a lock's only CronJob with concurrencyPolicy Forbid.
+func TestLostNode_WithoutWaiter(t *testing.T) {
 	t.Parallel()
-	for _, locks := range []string{"a", "a,b"} {
-		withScene(t, func(s *scene) {
-			s.lock(spec{}, "a", "b")
-			s.holder = s.local.start(request{kind: job, locks: "a", duration: 30 * time.Minute})
-			restore := s.holderPod().loseNode(30 * time.Second)
-			s.runFor(20 * time.Minute)
-			if s.local.reportsOverduePod("a") || s.user.hasHeldUpEvent("a", "") {
-				s.failf("the pod delays no request, but is reported")
-			}
-			s.block(request{locks: locks})
-			s.within(5*time.Second, "the problem begins", func() bool { return s.local.reportsOverduePod("a") })
-			s.blocked.deleteJob(false)
-			s.within(5*time.Second, "the problem ends", func() bool { return !s.local.reportsOverduePod("a") })
-			restore()
-		})
-	}
+	withScene(t, func(s *scene) {
+		s.lock(spec{}, "a")
+		s.holder = s.local.start(request{kind: job, locks: "a", duration: 30 * time.Minute})
+		const grace = 5 * time.Minute
+		restore := s.holderPod().loseNode(grace)
+		s.runFor(grace)
+		if s.local.reportsOverduePod("a") {
+			s.failf("the pod is within its grace period, but is reported")
+		}
+		s.within(diagnosis.Grace+2*time.Second, "the problem begins", func() bool { return s.local.reportsOverduePod("a") })
+		if !s.user.reports(diagnosis.HolderStuck) {
+			s.failf("doctor does not explain the alert:\n%s", s.user.said())
+		}
+		restore()
+		s.within(30*time.Second, "the problem ends", func() bool { return !s.local.reportsOverduePod("a") })
+	})
 }
 
 // A pod that is within its grace period does not hide an overdue pod of the same revoked Job.
@@ -152,8 +152,8 @@ func TestLostNode_Alert_Slow(t *testing.T) {
 	r.expectAlerts(t, map[time.Duration][]alert{7 * time.Minute: nil, 9 * time.Minute: firing, 12 * time.Minute: firing, 15 * time.Minute: nil})
 }
 
-// In random workloads that lose nodes, the metric reports exactly the locks whose waiters an overdue pod is blocking. Each
-// such lock has an event, and doctor reports it.
+// In random workloads that lose nodes, the metric reports exactly the locks whose holder has an overdue pod. If that
+// blocks a waiter, the lock has an event, and doctor reports it.
 func TestRandomSchedules_LostNodes(t *testing.T) {
 	t.Parallel()
 	reached := map[string]int{"running Job": 0, "revoked Job": 0, "deleted Job": 0, "multi-lock Job": 0, "within grace period": 0, "no waiter": 0}
@@ -207,14 +207,14 @@ func (o *observer) misreportedNode(seen map[string]bool) string {
 		holder := c.holderWithOverduePod(l, seen)
 		isRequested := slices.ContainsFunc(c.world.requests, func(r *request) bool { return r != holder && r.uses(l.Name) && !r.ended() })
 		switch reported := c.reportsOverduePod(l.Name); {
-		case reported && (holder == nil || !isRequested):
-			return l.Name + " is reported without an overdue pod and a waiter"
+		case reported && holder == nil:
+			return l.Name + " is reported without an overdue pod"
 		case holder == nil:
+		case !reported:
+			return l.Name + " has an overdue pod, but no problem in the metrics"
 		case !isRequested:
 			seen["no waiter"] = true
 		case len(l.Status.Queue) == 0: // its other requests are holders, or are waiting for other locks
-		case !reported:
-			return l.Name + " is blocked by an overdue pod, but has no problem in the metrics"
 		case !o.hasHeldUpEvent(l.Name, ""):
 			return l.Name + " is blocked by an overdue pod, but has no event"
 		case !o.reports(diagnosis.HolderStuck):
