@@ -59,3 +59,20 @@ func TestRevokeReason_FirstStands(t *testing.T) {
 		}
 	}
 }
+
+// A hub tells its member that a hold has reached the limit even if the Job has also yielded, and never for another reason.
+func TestRevocationOf_EachReason(t *testing.T) {
+	for reason, want := range map[v1alpha1.RevokeReason]string{
+		v1alpha1.RevokedAtMaxHold:         v1alpha1.ReasonMaxHoldExceeded,
+		v1alpha1.RevokedForYieldAtMaxHold: v1alpha1.ReasonMaxHoldExceeded,
+		v1alpha1.RevokedForYield:          v1alpha1.ReasonRevoked,
+		v1alpha1.RevokedAtHubMaxHold:      v1alpha1.ReasonRevoked,
+		v1alpha1.RevokedForJob:            v1alpha1.ReasonRevoked,
+		v1alpha1.RevokedByAdministrator:   v1alpha1.ReasonRevoked,
+	} {
+		h := v1alpha1.Hold{RevokeTime: new(metav1.NowMicro()), RevokeReason: reason}
+		if got := (State{}).RevocationOf(h).Reason; got != want {
+			t.Errorf("%s: the member is told %q, want %q", reason, got, want)
+		}
+	}
+}

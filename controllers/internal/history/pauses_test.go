@@ -30,3 +30,15 @@ func TestAddPauses_Limits(t *testing.T) {
 		t.Errorf("a week later, the pauses are %+v", h.Pauses)
 	}
 }
+
+// A script that pauses a lock each night uses the same claim name. The history has each of its pauses.
+func TestAddPauses_SameIDAgain(t *testing.T) {
+	h := &v1alpha1.LockHistory{}
+	for _, minute := range []int{0, 24 * 60} {
+		pause := v1alpha1.PastPause{Claim: "LockClaim/pause-backup", Since: metav1.NewTime(atMinute(minute)), Until: metav1.NewTime(atMinute(minute + 5))}
+		(&batch{pauses: []v1alpha1.PastPause{pause}}).addPausesTo(h, pause.Until.Time)
+	}
+	if len(h.Pauses) != 2 {
+		t.Errorf("the pauses are %+v, want both", h.Pauses)
+	}
+}
