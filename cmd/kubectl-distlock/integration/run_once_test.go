@@ -34,6 +34,7 @@ func TestRunOnce_SucceededWorkIsSkipped(t *testing.T) {
 	for _, flags := range [][]string{{"--once", ""}, {"--once", "a b"}, {"--once", "a", "--shared"}} {
 		distlock(t, ns, slices.Concat([]string{"run", "ledger"}, flags, []string{"--", "true"})...).expectExit(t, cli.ExitUsage, "once")
 	}
+	distlock(t, ns, "run", "ledger", "--once", "sum@1799190000", "--", "true").expectExit(t, cli.ExitUsage, "--once", "must be 1 to 100 letters")
 	distlock(t, newLedgerNamespace(t), "run", "ledger", "--once", "a", "--", "true").expectExit(t, cli.ExitUsage, "--once: a: DistLock", "spec.remember")
 }
 

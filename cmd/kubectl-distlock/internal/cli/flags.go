@@ -27,7 +27,11 @@ type restrictedValue struct {
 
 // Set implements pflag.Value.
 func (v restrictedValue) Set(text string) error {
-	if v.flagValue.Set(text) != nil || !v.allowed() {
+	err := v.flagValue.Set(text)
+	if _, hasEarlierRule := v.flagValue.(restrictedValue); hasEarlierRule && err != nil {
+		return err
+	}
+	if err != nil || !v.allowed() {
 		return errors.New(v.rule)
 	}
 	return nil
