@@ -232,6 +232,25 @@ func TestPastWaits_LateOrRecreatedLock(t *testing.T) {
 	})
 }
 
+// A key is newer than its CronJob. The timeline suggests that it was deleted as idle only if it has no run-once records, which keep it.
+func TestPastWaits_KeyIsNewerThanCronJob(t *testing.T) {
+	t.Parallel()
+	for once, want := range map[string]string{"": "DistLock deletes an idle per-key lock", "sum": "begins with its creation"} {
+		scenario(t, func(w *world) {
+			w.withLocks(spec{PerKey: true, Remember: 10}, "a")
+			cron := w.local.createCronJob("sum", "a.1")
+			w.runFor(10 * time.Minute)
+			run := w.local.submit(request{kind: job, locks: "a.1", once: once, cronJob: cron, scheduledTime: time.Now().Unix()})
+			w.within(time.Minute, "the run ends", run.ended)
+			w.runFor(historyDelay)
+			past := must((&observer{cluster: w.local}).inspector().ExplainPast(w.ctx, cron, lockKey("a.1"), time.Hour))
+			if note := past.Part.Incomplete; !strings.Contains(note, want) {
+				w.failf("with the run-once name %q, the note is: %s", once, note)
+			}
+		})
+	}
+}
+
 // The answer for a Job that was skipped at once names the holder of that moment.
 func TestPastWaits_SkippedAtOnce(t *testing.T) {
 	t.Parallel()

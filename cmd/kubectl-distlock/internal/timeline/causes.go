@@ -183,6 +183,13 @@ func (t Timeline) WithDeletedHistory() Timeline {
 	return t
 }
 
+// WithLateHistory returns the timeline of a per-key lock that was created during the period, and that DistLock now keeps.
+func (t Timeline) WithLateHistory() Timeline {
+	const note = "The history of this per-key lock begins with its creation. For the time until then, only the existing Jobs are known."
+	t.Incomplete = strings.TrimSpace(t.Incomplete + " " + note)
+	return t
+}
+
 // describeUnrecorded describes a part of a wait that has no known cause.
 func (t Timeline) describeUnrecorded(part string) string {
 	if t.whyUnknown != "" {

@@ -117,3 +117,23 @@ func TestExplain_PauseInBothRecords(t *testing.T) {
 		t.Error(part.Answer)
 	}
 }
+
+// A pause does not read as an ordinary hold of its author: neither in the answer about a past wait, nor in its sentence or its row.
+func TestExplain_PauseIsCalledOne(t *testing.T) {
+	pause := Entry{
+		Holder: "LockClaim/" + protocol.PausePrefix + "ledger", State: Released, Token: 1, HeldSince: at(5).Time, Until: at(50).Time,
+		Attribution: v1alpha1.Attribution{User: "anna", Reason: "restore"},
+	}
+	late := Entry{Holder: "Job/late", State: Holding, Token: 2, WaitingSince: at(10).Time, HeldSince: at(50).Time}
+	all := Timeline{From: start, To: at(100).Time, Entries: []Entry{pause, late}}
+	part, _ := all.Explain("late")
+	for text, want := range map[string]string{
+		part.Answer:         "the lock was held by anna's pause for 40m.",
+		all.Sentence(pause): "anna's pause held the lock",
+		all.rowName(pause):  "anna's pause, restore",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q lacks %q", text, want)
+		}
+	}
+}

@@ -51,7 +51,7 @@ func (e Entry) objectName() string {
 	return printable.Line(e.Holder)
 }
 
-// holderName names the person or object behind an entry.
+// holderName names the person or object behind an entry, as in "anna" or "anna's pause".
 func (e Entry) holderName() string {
 	switch e.State { //nolint:exhaustive // the other states have a holder
 	case Gap:
@@ -59,19 +59,23 @@ func (e Entry) holderName() string {
 	case SummedUp:
 		return fmt.Sprintf("(%d holds) %s", e.Turns, e.objectName())
 	}
-	return printable.Line(cmp.Or(attribution.Person(e.Attribution), e.objectName()))
+	person := attribution.Person(e.Attribution)
+	if person != "" && e.isPause() { // without a person, the claim's name shows that
+		person += "'s pause"
+	}
+	return printable.Line(cmp.Or(person, e.objectName()))
 }
 
 // rowName is holderName with the reason, and with the end time of a hold that continues.
 func (t Timeline) rowName(e Entry) string {
-	a := e.Attribution
-	if e.State == SummedUp || a == (v1alpha1.Attribution{}) {
+	if e.State == SummedUp {
 		return e.holderName()
 	}
-	if e.State != Holding {
-		a.EndTime = nil
+	shown := v1alpha1.Attribution{Reason: e.Attribution.Reason}
+	if e.State == Holding {
+		shown.EndTime = e.Attribution.EndTime
 	}
-	return attribution.Summary(a, e.objectName(), t.To)
+	return attribution.Summary(shown, e.holderName(), t.To)
 }
 
 // longest returns the maximum duration of merged holds.
