@@ -4,11 +4,15 @@ package integration
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
@@ -59,6 +63,20 @@ func TestUI_Freshness_Slow(t *testing.T) {
 			p.Capture(t, "slow-details")
 			stalls.Store(false)
 			p.AwaitText(t, "Revoke the hold of LockClaim/second", "Live")
+		},
+		"only the events fail": func(t *testing.T, b *browser.Browser) {
+			ns := newLedgerNamespace(t)
+			first := claimOn(t, ns, "first", "ledger")
+			var fails atomic.Bool
+			p, _ := openUIIn(t, b, ns, "--kubeconfig", newEventBreaker(t, &fails))
+			openLink(t, p, "ledger")
+			p.AwaitText(t, "Revoke the hold of LockClaim/first", "Live")
+			fails.Store(true)
+			fixture.Must(t, admin.Delete(t.Context(), first))
+			claimOn(t, ns, "second", "ledger")
+			p.AwaitText(t, "Revoke the hold of LockClaim/second", "Events are missing", "Live")
+			expectNoText(t, p, "Revoke the hold of LockClaim/first")
+			p.Capture(t, "no-events")
 		},
 		"the tab returns from the background": func(t *testing.T, b *browser.Browser) {
 			const setHidden = `Object.defineProperty(document, "hidden", { value: %t, configurable: true });
@@ -206,4 +224,20 @@ func awaitStale(t *testing.T, p *browser.Page, cause string) {
 	p.AwaitText(t, "Not up to date", "Last updated ")
 	p.Until(t, fmt.Sprintf("document.querySelector('#stale').innerText.includes(%q)", cause))
 	expectNoText(t, p, "Failed to fetch", "aborted", "EOF", "deadline exceeded", "/apis/")
+}
+
+// newEventBreaker starts a proxy that forwards requests as the administrator, but rejects those for events while fails is true. It
+// returns the path of its kubeconfig.
+func newEventBreaker(t *testing.T, fails *atomic.Bool) string {
+	t.Helper()
+	forward := newForwarder(t)
+	p := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/events") && fails.Load() {
+			http.Error(w, "etcd is down", http.StatusServiceUnavailable)
+			return
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	t.Cleanup(p.Close)
+	return kubeconfigOfProxy(t, p.URL, &clientcmdapi.AuthInfo{Token: "any"})
 }

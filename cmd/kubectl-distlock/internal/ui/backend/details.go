@@ -33,7 +33,8 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 	d := &ui.Details{Namespace: namespace, Name: lock, Problems: []ui.Finding{}, Doctor: b.qualify("kubectl distlock doctor -n " + namespace)}
 	wasCurrent := b.freshness().IsCurrent()
 	current, recorded := b.inspector(&d.Missing), b.inspector(&d.NotRecorded)
-	outage := &outageDetector{Client: b.client}
+	events := &optionalEvents{Client: b.client}
+	outage := &outageDetector{Client: events}
 	current.Client = outage
 	recorded.Client = outage
 	s := current.Select(ctx, b.namespace, types.NamespacedName{Namespace: namespace, Name: lock}, owner)
@@ -42,6 +43,7 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 	}
 	b.addProblems(d, s)
 	past, answer := recorded.ExplainSelection(ctx, s)
+	events.warnIfMissing(current.Warn)
 	d.Stale = !wasCurrent || !b.freshness().IsCurrent() || outage.occurred.Load()
 	d.Answer = answer
 	if s.Workload != nil {

@@ -1,6 +1,6 @@
 package backend
 
-// The watches take some seconds to notice an outage. Details that are read meanwhile lack their events, history or pods. They
+// The watches take some seconds to notice an outage. Details that are read meanwhile lack their history or pods. They
 // must not replace the last good ones, which the page keeps until the outage ends.
 
 import (
