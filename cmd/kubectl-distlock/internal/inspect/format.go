@@ -46,10 +46,12 @@ func Summary(u *diagnosis.Usage, owner string, ref *v1alpha1.ObjectRef) string {
 
 // Identify is Summary followed by the holder's name, if it has left that out.
 func Identify(u *diagnosis.Usage, h v1alpha1.Hold) string {
-	if attribution.Person(u.Attribution(h.Owner, h.Ref)) == "" {
+	name := u.Name(h.Owner, h.Ref)
+	person := attribution.Person(u.Attribution(h.Owner, h.Ref))
+	if person == "" || person == name {
 		return Summary(u, h.Owner, h.Ref)
 	}
-	return Summary(u, h.Owner, h.Ref) + " (" + u.Name(h.Owner, h.Ref) + ")"
+	return Summary(u, h.Owner, h.Ref) + " (" + name + ")"
 }
 
 // Holders summarizes the holders of a lock, such as "Job/nightly +2".

@@ -56,3 +56,16 @@ func TestHolders_JobDuringPause(t *testing.T) {
 		t.Errorf("the permits are %q", got)
 	}
 }
+
+// A holder's name follows the person only if it adds something. A run is named after its user.
+func TestIdentify_NameAppearsOnce(t *testing.T) {
+	h := v1alpha1.Hold{Owner: "root@vm"}
+	for user, want := range map[string]string{"root@vm": "root@vm", "anna": "anna (root@vm)", "": "root@vm"} {
+		l := &v1alpha1.DistLock{}
+		l.Status.Holders = []v1alpha1.Hold{h}
+		l.Status.Attributions = []v1alpha1.HoldAttribution{{Owner: h.Owner, Attribution: v1alpha1.Attribution{DeclaredUser: user}}}
+		if got := inspect.Identify(&diagnosis.Usage{Lock: l}, h); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

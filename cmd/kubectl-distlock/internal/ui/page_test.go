@@ -328,13 +328,17 @@ func TestPage_EffectOfEachButton_Slow(t *testing.T) {
 	p.Capture(t, "effects")
 }
 
-// A proxy's error page is shown as its status line. It does not prove that nothing was revoked.
+// A proxy's error page is shown as its status line. It does not prove that nothing was revoked, even as plain text.
 func TestPage_ErrorPageOfProxy_Slow(t *testing.T) {
 	p := newScripted().open(t)
-	pressButton(t, p, ".holders li:first-child button")
-	p.Eval(t, `void (window.fetch = async () =>
-		new Response("<html><h1>nginx</h1></html>", {status: 504, statusText: "Gateway Time-out", headers: {"Content-Type": "text/html"}}))`)
-	pressButton(t, p, "#revoke")
-	awaitDialog(t, p, "may have been revoked", "a proxy has responded with 504 Gateway Time-out")
-	p.Until(t, "!document.body.innerText.includes('nginx')")
+	for _, contentType := range []string{"text/html", "text/plain; charset=utf-8"} {
+		pressButton(t, p, ".holders li:first-child button")
+		p.Eval(t, fmt.Sprintf(`void (window.fetch = async () =>
+			new Response("<html><h1>nginx</h1></html>", {status: 504, statusText: "Gateway Time-out", headers: {"Content-Type": %q}}))`, contentType))
+		pressButton(t, p, "#revoke")
+		awaitDialog(t, p, "may have been revoked", "a proxy has responded with 504 Gateway Time-out")
+		p.Until(t, "!document.body.innerText.includes('nginx')")
+		p.Capture(t, "proxy")
+		pressButton(t, p, "#dismiss")
+	}
 }

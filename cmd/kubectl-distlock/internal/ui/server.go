@@ -184,8 +184,10 @@ func answer(w http.ResponseWriter, value any, err error) {
 	_ = json.NewEncoder(w).Encode(value) //nolint:errchkjson // if it can't be written, the page is gone
 }
 
-// writeError responds with a plain-text error.
+// writeError responds with a plain-text error. Its header lets the page tell it from the error of a proxy, which may have
+// forwarded the request.
 func writeError(w http.ResponseWriter, status int, format string, args ...any) {
+	w.Header().Set("Distlock-Error", "true")
 	http.Error(w, fmt.Sprintf(format, args...), status)
 }
 

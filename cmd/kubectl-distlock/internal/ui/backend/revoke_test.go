@@ -38,7 +38,7 @@ func TestRevoke_ForecastForEachHolder(t *testing.T) {
 	fixture.Must(t, b.client.Get(t.Context(), client.ObjectKey{Name: "demo"}, reservation))
 	atEndTime := "or at its end time, " + diagnosis.TimeText(lockclaim.HoldEnd(reservation))
 	for lock, want := range map[string]string{
-		"devices": "Its pods get SIGTERM. It loses DistLock devices when its pods have terminated.",
+		"devices": "Its pods get SIGTERM when the DistLock controller stops the Job. It loses DistLock devices when its pods have terminated.",
 		"staging": "It loses DistLocks staging, cdn when the claim is deleted, " + atEndTime + ".",
 		"web":     "It loses DistLocks web, api when it releases its hold, or when its lease expires.",
 		"archive": "Job/compact has not started, and keeps waiting for all its locks, from the end of the queue. It loses DistLock archive now.",

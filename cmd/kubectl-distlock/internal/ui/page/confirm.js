@@ -32,7 +32,7 @@ export function confirmRevocation(selected, finished) {
   const { namespace, holder } = hold;
   fill(byId("hold"),
     el("strong", {}, holder.summary),
-    el("p", { class: "faint" }, `Held as ${holder.name}, with token ${holder.token}. The lock is in namespace ${namespace}.`));
+    el("p", { class: "faint" }, `Held${holder.person === holder.name ? "" : ` as ${holder.name},`} with token ${holder.token}. The lock is in namespace ${namespace}.`));
   showEffects(holder.revoking);
   show("asking", "");
 }
@@ -94,9 +94,9 @@ function askAgain(revoking) {
 
 /** @param {unknown} error */
 function explain(error) {
-  if (error instanceof Refusal && error.isFromProxy) return `The hold may have been revoked, but ${error.message}. Check the lock's holders.`;
-  if (error instanceof Refusal) return `Nothing was revoked: ${error.message}`;
-  return "kubectl distlock ui did not respond, so the hold may have been revoked. Check the lock's holders.";
+  if (error instanceof Refusal && !error.isFromProxy) return `Nothing was revoked: ${error.message}`;
+  const cause = error instanceof Refusal ? error.message : "kubectl distlock ui did not respond";
+  return `The result is unknown, because ${cause}. The hold may have been revoked. If the lock does not show that, the request can still take effect later.`;
 }
 
 /**

@@ -16,7 +16,7 @@ export class Refusal extends Error {
    * @param {string} body
    */
   constructor(response, body) {
-    const isFromProxy = !response.headers.get("Content-Type")?.startsWith("text/plain"); // as all errors of the server are
+    const isFromProxy = !response.headers.has("Distlock-Error"); // which all errors of the server have
     const statusLine = `${response.status} ${response.statusText}`.trim();
     super(isFromProxy ? `a proxy has responded with ${statusLine}` : body.trim());
     /** Whether the server's own response is unknown. */
