@@ -5,7 +5,8 @@ package reconciler
 // the Job needs an intervention, and otherwise before the event expires. No decision about the lock depends on it.
 //
 // Each reason costs a write, and a lock can have thousands of waiters, so most of this file limits those writes. A
-// reconcile reads only some of the waiters. A sweep makes it read them all.
+// reconcile reads only some of the waiters. A sweep makes it read them all once, and later reconciles read a few at a time of
+// those that still need a write.
 
 import (
 	"context"
@@ -28,7 +29,8 @@ import (
 
 const (
 	// An ordinary wait is stored after waitReasonDelay, at the latest one waitReasonSweep later. Together they are less
-	// than the hour for which Kubernetes keeps the Job's event. Shorter waits cost no write.
+	// than the hour for which Kubernetes keeps the Job's event. Shorter waits cost no write, and neither do
+	// shorter pauses.
 	waitReasonDelay = 30 * time.Minute
 	waitReasonSweep = 15 * time.Minute
 	// maxWaitReasons limits the writes of one reconcile, because they delay the next handover.
@@ -62,19 +64,21 @@ const (
 
 // storeWaitReasons stores in each waiting Job why it waits, and returns when to call it again. A Job is written only if
 // its cause has changed, and a handover changes none. A failed write never fails the reconcile.
-func (r *Reconciler) storeWaitReasons(ctx context.Context, d *decision) (recheck time.Duration) {
+func (r *Reconciler) storeWaitReasons(ctx context.Context, d *decision) time.Duration {
 	isRequested := len(d.Observed.Requests) > 0 || d.HasUnread
 	if !r.cluster.Leads() || !isRequested {
 		return 0
 	}
 	now := r.cluster.Clock.Now()
+	view := d.view()
+	view.Pauses = lastingPauses(d.Pauses, now)
 	written := 0
 	for _, req := range d.Observed.Requests {
 		job := d.waitingJob(req)
 		if job == nil || isAboutOtherLock(job, d.Key.Name) {
 			continue
 		}
-		reason := d.waitReason(job, req)
+		reason := d.waitReason(job, req, view.Explain(req))
 		if !isWaitReasonDue(reason, job, req, now) {
 			continue
 		}
@@ -84,11 +88,21 @@ func (r *Reconciler) storeWaitReasons(ctx context.Context, d *decision) (recheck
 			state = r.storeWaitReason(ctx, job, reason)
 		}
 		if state == reasonPostponed {
-			r.replica.Index.SetReported(d.Key, job.UID, false)
-			recheck = time.Second
+			r.replica.Index.PostponeReport(d.Key, job.UID)
 		}
 	}
+	var recheck time.Duration
+	if r.replica.Index.ResumeReports(d.Key, maxWaitReasons) {
+		recheck = time.Second
+	}
 	return protocol.Soonest(recheck, r.sweepWaiters(d, now))
+}
+
+// lastingPauses returns the pauses that are old enough to be stored as a reason. Each Job of a queue can pause its lock, and
+// each such pause would otherwise cost two writes for every waiter.
+func lastingPauses(pauses []*v1alpha1.LockClaim, now time.Time) []*v1alpha1.LockClaim {
+	isRecent := func(pause *v1alpha1.LockClaim) bool { return now.Sub(pause.CreationTimestamp.Time) < waitReasonDelay }
+	return slices.DeleteFunc(slices.Clone(pauses), isRecent)
 }
 
 // reserveWaitReason applies the limits on writes, and sets a Job's marks. written is the number of writes that this
@@ -153,8 +167,7 @@ func (d *decision) waitingJob(req protocol.Request) *batchv1.Job {
 
 // waitReason returns what to store about a Job's wait, or the zero value if that is not known yet. The causes that a
 // handover can change are all stored as CauseWaiting.
-func (d *decision) waitReason(job *batchv1.Job, req protocol.Request) diagnosis.WaitReason {
-	wait := d.view().Explain(req)
+func (d *decision) waitReason(job *batchv1.Job, req protocol.Request, wait diagnosis.Wait) diagnosis.WaitReason {
 	lock, queued := request.LockOf(job), "the Job is queued"
 	if protocol.IsMultiLock(lock) { // req.MultiLock is false while it collects
 		lock = d.Key.Name
